@@ -69,10 +69,11 @@ async function writeLines(file: FileHandle, lines: Iterable<string>): Promise<vo
   for (const line of lines) {
     piece += `${line}\n`
     if (piece.length < pieceLength) continue
-    await file.write(piece)
+    await file.appendFile(piece)
     piece = ''
   }
-  await file.write(piece)
+  // All of it: `write` takes what there is room for, and is content.
+  await file.appendFile(piece)
 }
 
 /** Each line when it is wanted: all of them would be a third longer than what they tell of. */

@@ -3,6 +3,7 @@
  * number.
  */
 
+import { execFileSync } from 'node:child_process'
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
@@ -106,4 +107,22 @@ t.test('there are so many, and none is removed for another one', async (t) => {
   await t.rejects(writeOrphanReport(place, orphans, at + 1_000), /100 reports already: move away/)
   await t.resolves(writeOrphanReport({ ...place, pair: 'another' }, orphans, at), 'of each pair')
   t.equal(readdirSync(place.folder).length, mostReports + 1)
+})
+
+t.test('one for which there is no room is none', (t) => {
+  const { folder } = placeOf(t)
+  const frame = { ...orphans.frames[1], data: Buffer.alloc(20_000).toJSON().data }
+  const program = `
+    import { writeOrphanReport } from '#lib/store/orphan-reports.js'
+    const given = ${JSON.stringify(frame)}
+    const frames = [{ ...given, data: Uint8Array.from(given.data) }]
+    const orphans = { ...${JSON.stringify(orphans)}, frames }
+    const place = { folder: ${JSON.stringify(folder)}, pair: 'p', member: 'a' }
+    await writeOrphanReport(place, orphans, 1).then(console.log, ({ code }) => console.log(code))`
+  // No file may have more than 8 KiB.
+  const limited = ['-c', 'ulimit -f 8; exec "$@"', 'bash', process.execPath]
+  const out = execFileSync('bash', [...limited, '--input-type=module', '-e', program])
+  t.equal(`${out}`.trim(), 'EFBIG')
+  t.strictSame(readdirSync(folder), [], 'and nothing of it is left')
+  t.end()
 })
