@@ -7,6 +7,8 @@ export class Acknowledging {
   #frameNo = 0
   #progressNo = 0
   #may = false
+  /** Progress is counted anew over each link: the former numbers would mean something else. */
+  #isBetweenLinks = false
   /** The last one is to be said again, or a first one for what a load brought. */
   #isDue = false
 
@@ -20,6 +22,7 @@ export class Acknowledging {
     this.#frameNo = frameNo
     this.#progressNo = 0
     this.#may = true
+    this.#isBetweenLinks = false
     this.#isDue = false
   }
 
@@ -27,15 +30,21 @@ export class Acknowledging {
     this.#may = false
   }
 
-  /** Progress is counted anew, over a new link. */
+  /** Nothing is said before `startAgain`: the link is gone. */
+  pause(): void {
+    this.#isBetweenLinks = true
+  }
+
+  /** The primary goes on over a new link. */
   startAgain(): void {
+    this.#isBetweenLinks = false
     this.#progressNo = 0
     this.#isDue = true
   }
 
   /** Whether anything is to be said of what is held; it counts as said then. */
   take(frameNo: number, progressNo: number): boolean {
-    if (!this.#may) return false
+    if (!this.#may || this.#isBetweenLinks) return false
     const isSaid = frameNo === this.#frameNo && progressNo === this.#progressNo
     if (isSaid && !this.#isDue) return false
     this.#frameNo = frameNo

@@ -79,6 +79,7 @@ export class Follow {
 
   detach(): void {
     this.#link = undefined
+    this.#acknowledging.pause()
     this.#reports.detach()
     this.#staging.detach()
     this.#writer.take()
