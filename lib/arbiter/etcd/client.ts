@@ -117,14 +117,15 @@ export class EtcdClient implements ArbiterPort {
   async #ask(question: Question, signal: AbortSignal | undefined): Promise<Answer> {
     const { endpoints } = this.#options
     let failure: PairError = unreachable(this.name, 'there is no endpoint')
+    let refusal: PairError | undefined
     for (const endpoint of [...endpoints.slice(this.#at), ...endpoints.slice(0, this.#at)]) {
       this.#assertOpen(signal)
       try {
         const found = await this.#askOne({ ...question, endpoint }, signal)
         if (found.kind === 'found' || found.kind === 'swapped') return found
-        // Answered by one, it is the answer of all.
-        if (found.kind !== 'failed') throw refused(this.name, found.why)
-        failure = this.#failed(question, false, found.why)
+        // Another one may serve it all the same: not so a learner, which has no vote yet.
+        if (found.kind === 'failed') failure = this.#failed(question, false, found.why)
+        else refusal ??= refused(this.name, found.why)
       } catch (error) {
         if (!(error instanceof LostQuestion)) throw error
         signal?.throwIfAborted()
@@ -133,9 +134,9 @@ export class EtcdClient implements ArbiterPort {
       }
       // Another question may have passed it over already.
       if (endpoints[this.#at] === endpoint) this.#at = (this.#at + 1) % endpoints.length
-      if (failure.code === 'ERR_HOTPAIR_ARBITER_UNKNOWN') break
+      if (failure.code === 'ERR_HOTPAIR_ARBITER_UNKNOWN') throw failure
     }
-    throw failure
+    throw refusal ?? failure
   }
 
   #failed(question: Question, isUnsent: boolean, cause: unknown): PairError {

@@ -8,7 +8,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import t from 'tap'
+import t, { type Test } from 'tap'
 import { areSameRecords, encodeRecord } from '#lib/wire/record.js'
 import { arbiterContract, collect } from '../contract.js'
 import { Passage } from '../passage.js'
@@ -215,14 +215,40 @@ t.test('over TLS, to who has the right certificate only', { skip }, async (t) =>
   })
 })
 
-t.test('what answers and is no etcd is no arbiter', async (t) => {
-  const server = createServer((_, response) => response.end(answer)).listen(0, '127.0.0.1')
+/** The address of one that answers what `answer` gives. */
+async function answering(t: Test, answer: () => string, status = 200): Promise<string> {
+  const server = createServer((_, response) => response.writeHead(status).end(answer()))
   t.teardown(() => server.close())
-  await new Promise((done) => server.once('listening', done))
+  await new Promise<void>((done) => server.listen(0, '127.0.0.1', done))
   const address = server.address()
-  const port = typeof address === 'object' && address ? address.port : 0
+  return urlOf(typeof address === 'object' && address ? address.port : 0)
+}
+
+t.test('an endpoint that has no vote yet is passed over', { skip }, async (t) => {
+  let asked = 0
+  const learner = await answering(
+    t,
+    () => {
+      asked += 1
+      // As etcd 3.5 says it; 3.4 calls it unavailable.
+      return JSON.stringify({ code: 9, message: 'etcdserver: rpc not supported for learner' })
+    },
+    400,
+  )
+  const client = clientOf(t, [learner, (await etcd()).url], 'learner', { timeoutMs })
+  const record = recordOf({})
+  t.same(await client.swap(undefined, record), { isSwapped: true })
+  t.ok(areSameRecords(await client.read(), record))
+  t.equal(asked, 1, 'and not asked first again')
+  await t.rejects(clientOf(t, [learner, urlOf(1)], 'learner').read(), {
+    code: 'ERR_HOTPAIR_ARBITER_REFUSED',
+    message: /learner/,
+  })
+})
+
+t.test('what answers and is no etcd is no arbiter', async (t) => {
   let answer = '<html>'
-  const client = clientOf(t, [urlOf(port)], 'line-4')
+  const client = clientOf(t, [await answering(t, () => answer)], 'line-4')
   await t.rejects(client.read(), { code: 'ERR_HOTPAIR_ARBITER_UNREACHABLE', message: /no etcd/ })
   await t.rejects(client.swap(undefined, recordOf({})), { code: 'ERR_HOTPAIR_ARBITER_UNKNOWN' })
   answer = 'x'.repeat(100_000)
