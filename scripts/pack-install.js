@@ -63,12 +63,14 @@ function locate(command) {
   return realpathSync(found)
 }
 
+/** As `npm pack` does it, but for the addon of this folder, which it would compile once more. */
 function pack() {
-  const args = ['pack', '--json', '--loglevel=error', '--pack-destination', work]
-  const stdio = ['ignore', 'pipe', 'inherit']
-  const printed = run('npm', args, { cwd: root, stdio, timeout: 600_000 })
-  // What the scripts of the package print comes first.
-  const [{ filename }] = JSON.parse(printed.slice(printed.lastIndexOf('\n[')))
+  const stdio = ['ignore', 'inherit', 'inherit']
+  for (const script of ['build', 'prepack']) {
+    run('npm', ['run', script], { cwd: root, stdio, timeout: 600_000 })
+  }
+  const args = ['pack', '--ignore-scripts', '--json', '--loglevel=error', '--pack-destination']
+  const [{ filename }] = JSON.parse(run('npm', [...args, work], { cwd: root }))
   return join(work, filename)
 }
 
