@@ -74,6 +74,9 @@ export const mostBytes: number = 4_096 * 1_048_576
 
 /** The layout of fields. Throws ConfigError. */
 export function layoutOf(schema: Schema): Layout {
+  if (typeof schema !== 'object' || schema === null) {
+    throw wrong(`must be an object of fields, not ${String(schema)}`)
+  }
   const names = Object.keys(schema)
   if (names.length === 0 || names.length > mostFields) {
     throw wrong(`must have 1 to ${mostFields} fields, not ${names.length}`)

@@ -113,5 +113,6 @@ export function sharedState(schema: Schema | { readonly bytes: number }): Shared
 }
 
 function isRaw(schema: Schema | { readonly bytes: number }): schema is { readonly bytes: number } {
-  return Object.keys(schema).length === 1 && typeof schema['bytes'] === 'number'
+  // What a JavaScript program gives may be nothing at all: the layout refuses it.
+  return typeof schema?.['bytes'] === 'number' && Object.keys(schema).length === 1
 }

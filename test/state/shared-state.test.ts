@@ -2,9 +2,10 @@
  * The layout of a shared state and what a program sees of it.
  */
 
+import { deserialize, serialize } from 'node:v8'
 import t from 'tap'
 import { layoutOf, mostBytes, pageBytes, type Schema } from '#lib/state/schema.js'
-import { sharedState } from '#lib/state/shared-state.js'
+import { type SharedState, sharedState } from '#lib/state/shared-state.js'
 
 t.test('fields lie in the order given, each aligned to its element', (t) => {
   const layout = layoutOf({
@@ -74,6 +75,21 @@ t.test('every field is a view of the memory, without a copy', (t) => {
   t.end()
 })
 
+t.test('what was saved by its names is put back into another layout', (t) => {
+  const open = <State>(plan: SharedState<State>) => plan.open(new ArrayBuffer(plan.bytes)).state
+  const former = open(sharedState({ count: 'u32', total: 'i64', list: { f64: 3 } }))
+  Object.assign(former, { count: 7, total: -5n })
+  former.list.set([1, 2, 3])
+  const saved = serialize({ ...former })
+  former.list[1] = 9
+  const state = open(sharedState({ more: 'u8', list: { f64: 5 }, total: 'i64', count: 'u32' }))
+  const { list, ...numbers } = deserialize(saved)
+  Object.assign(state, numbers)
+  state.list.set(list)
+  t.strictSame([state.count, state.total, ...state.list], [7, -5n, 1, 2, 3, 0, 0])
+  t.end()
+})
+
 t.test('what the schema does not have cannot be added, nor a list be replaced', (t) => {
   const { state } = sharedState({ list: { u8: 2 }, big: 'u64' }).open(new ArrayBuffer(4_096))
   t.throws(() => Object.assign(state, { other: 1 }), TypeError)
@@ -132,6 +148,8 @@ t.test('the digest tells layouts apart, by name, kind, length and order', (t) =>
 
 t.test('what is wrong with a schema is named', (t) => {
   const wrong: [unknown, RegExp][] = [
+    [undefined, /must be an object of fields, not undefined/],
+    ['u8', /must be an object of fields, not u8/],
     [{}, /1 to 1000 fields, not 0/],
     [{ a: 'int' }, /field "a" must be one of i8/],
     [{ a: 7, b: 'u8' }, /field "a"/],
