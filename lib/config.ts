@@ -259,8 +259,12 @@ function appOf<State>(app: App<State>, stateBytes: number): App<State> {
     throw wrong(`app.${key}`, 'must be a function', app[key])
   }
   const migrate: unknown = Reflect.get(app, 'migrate')
-  if (migrate !== undefined && (typeof migrate !== 'function' || state !== undefined)) {
-    throw wrong('app.migrate', 'must be a function, and only beside a plain state', migrate)
+  if (migrate !== undefined && state !== undefined) {
+    const why = 'is for a plain state only: what sharedState() has laid out cannot be migrated'
+    throw new ConfigError('app.migrate', `app.migrate ${why}`)
+  }
+  if (migrate !== undefined && typeof migrate !== 'function') {
+    throw wrong('app.migrate', 'must be a function', migrate)
   }
   if (state === undefined || state.bytes <= stateBytes) return app
   const must = `must be at least the ${state.bytes} bytes of app.state`

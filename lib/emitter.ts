@@ -46,7 +46,7 @@ export class Emitter {
   }
 
   /** Every event from now on, until the member has stopped, `signal` aborts or the reader ends. */
-  async *events(signal?: AbortSignal): AsyncGenerator<PairEvent, void, undefined> {
+  events(signal?: AbortSignal): AsyncGenerator<PairEvent, void, undefined> {
     const buffer: PairEvent[] = []
     let wake: (() => void) | undefined
     const read = (event: PairEvent) => {
@@ -54,23 +54,52 @@ export class Emitter {
       buffer.push(event)
       wake?.()
     }
-    const stop = () => wake?.()
-    this.#readers.add(read)
-    signal?.addEventListener('abort', stop, { once: true })
-    try {
-      while (signal?.aborted !== true && (buffer.length > 0 || !this.#isOver)) {
-        const event = buffer.shift()
-        if (event !== undefined) yield event
-        else {
-          await new Promise<void>((resolve) => {
-            wake = resolve
-          })
-          wake = undefined
-        }
-      }
-    } finally {
+    let isEnded = signal?.aborted === true
+    const end = () => {
+      isEnded = true
       this.#readers.delete(read)
-      signal?.removeEventListener('abort', stop)
+      signal?.removeEventListener('abort', end)
+      wake?.()
     }
+    // Not at the first step of the reader's loop: what comes before it is from now on, too.
+    if (!isEnded) {
+      this.#readers.add(read)
+      signal?.addEventListener('abort', end, { once: true })
+    }
+    const isOver = () => this.#isOver
+    async function* steps(): AsyncGenerator<PairEvent, void, undefined> {
+      try {
+        while (!isEnded && (buffer.length > 0 || !isOver())) {
+          const event = buffer.shift()
+          if (event !== undefined) yield event
+          else {
+            await new Promise<void>((resolve) => {
+              wake = resolve
+            })
+            wake = undefined
+          }
+        }
+      } finally {
+        end()
+      }
+    }
+    return endedBy(steps(), end)
   }
+}
+
+/** `end` is called also for a reader ended before its first step: none of its code runs then. */
+function endedBy<Item>(
+  reader: AsyncGenerator<Item, void, undefined>,
+  end: () => void,
+): AsyncGenerator<Item, void, undefined> {
+  const { return: leave, throw: fail } = reader
+  reader.return = (value) => {
+    end()
+    return leave.call(reader, value)
+  }
+  reader.throw = (error) => {
+    end()
+    return fail.call(reader, error)
+  }
+  return reader
 }

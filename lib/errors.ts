@@ -22,7 +22,7 @@ export const errorCodes = {
   ERR_HOTPAIR_JOURNAL:
     'the journal cannot be begun, and nothing was opened; while the member is open: it has ended, and the pair goes on; in a replay: it cannot be read, or the application fails',
   ERR_HOTPAIR_UNIT:
-    'the unit of this member, a process of its own, is not there or cannot be joined',
+    'the unit of this member, a process of its own, is not there, cannot be joined, or stood still and was killed',
   ERR_HOTPAIR_CLOSED: 'the member is closed or closing; the input was not taken here',
   ERR_HOTPAIR_NOT_PRIMARY:
     'only the primary takes an input without (source, seq); the input was not taken',

@@ -21,7 +21,7 @@ import type {
 } from './member/contract.js'
 import { refuseForce } from './member/force.js'
 import { Host } from './member/host.js'
-import { intakeOf } from './member/intake.js'
+import { intakeOf, wasTransferred } from './member/intake.js'
 import { statusOf } from './member/status.js'
 import { Switchovers } from './member/switchover.js'
 import type { MemberOptions } from './options.js'
@@ -69,6 +69,7 @@ class PairMember<State> implements Member<State> {
   readonly #switchovers: Switchovers
   readonly #preparing = new AbortController()
   readonly #abort = () => void this.close()
+  #toldRole: Role = 'starting'
   #isPrepared = false
   #closing: Promise<void> | undefined
 
@@ -78,16 +79,19 @@ class PairMember<State> implements Member<State> {
     this.#switchovers = new Switchovers({
       ask: (ms) => this.#host.ask({ type: 'switchover-asked', deadline: millis(ms) }),
       cancel: () => this.#host.ask({ type: 'switchover-cancelled' }),
+      isArbiterAway: () => this.#host.right.isArbiterAway,
     })
   }
 
+  /** A new primary takes nothing before its record is written, and is none for a caller yet. */
   get role(): Role {
-    return this.#state.role
+    const { role } = this.#state
+    return role === 'primary' && !this.#host.server.isRuling ? this.#toldRole : role
   }
 
   get mode(): Mode | undefined {
     const state = this.#state
-    if (state.role !== 'primary') return undefined
+    if (state.role !== 'primary' || this.role !== 'primary') return undefined
     if (state.mode !== 'paired') return 'solo'
     return state.link === state.mirror ? 'paired' : 'waiting'
   }
@@ -130,7 +134,10 @@ class PairMember<State> implements Member<State> {
   }
 
   until(milestone: Milestone, options?: { readonly signal?: AbortSignal }): Promise<void> {
-    const signal = options?.signal
+    return this.#when(() => this.#isReached(milestone), options?.signal)
+  }
+
+  #when(isReached: () => boolean, signal: AbortSignal | undefined): Promise<void> {
     return new Promise((resolve, reject) => {
       const settle = (error?: unknown) => {
         this.#emitter.off('role', check)
@@ -141,7 +148,7 @@ class PairMember<State> implements Member<State> {
       }
       const abort = () => settle(signal?.reason)
       const check = () => {
-        if (this.#isReached(milestone)) settle()
+        if (isReached()) settle()
         else if (this.role === 'stopped') settle(new ClosedError())
       }
       if (signal?.aborted) return abort()
@@ -194,13 +201,11 @@ class PairMember<State> implements Member<State> {
     refuseForce(this.#state, this.#config.observe)
     if (isDryRun) return
     signal?.throwIfAborted()
-    const ask = () => this.#host.ask({ type: 'force-asked' })
-    // One that rules to no avail gives that up first.
-    const hasRuled = this.role === 'primary'
-    if (hasRuled) ask()
+    // One that rules to no avail goes on in a reign of its own.
+    const above = this.role === 'primary' ? this.epoch : 0
     // Awaited from before on: with the event, when all that comes with the rule is done.
-    const rules = this.until('primary', signal && { signal })
-    if (!hasRuled) ask()
+    const rules = this.#when(() => this.role === 'primary' && this.epoch > above, signal)
+    this.#host.ask({ type: 'force-asked' })
     await rules.catch((reason: unknown) => {
       this.#host.ask({ type: 'force-cancelled' })
       throw reason
@@ -238,6 +243,10 @@ class PairMember<State> implements Member<State> {
     if (!(data instanceof Uint8Array)) {
       return new InputError('ERR_HOTPAIR_INPUT', 'an input must be a Uint8Array (a Buffer is one)')
     }
+    if (wasTransferred(data)) {
+      const text = 'the buffer of the input was transferred before, and has no bytes any more'
+      return new InputError('ERR_HOTPAIR_INPUT', text)
+    }
     if (data.length > inputBytes) {
       const text = `an input of ${data.length} bytes is above limits.inputBytes = ${inputBytes}; it was not taken`
       return new InputError('ERR_HOTPAIR_INPUT_TOO_LARGE', text)
@@ -257,6 +266,7 @@ class PairMember<State> implements Member<State> {
   }
 
   #onRole(role: Role): void {
+    this.#toldRole = role
     if (role === 'loading' || role === 'primary') this.#prepare()
     if (role !== 'stopped') return
     this.#preparing.abort(new ClosedError())

@@ -6,7 +6,7 @@
 
 import { ConfigError } from '../errors.js'
 import { OperatorClient } from '../operator/client.js'
-import { defaultListen } from '../operator/options.js'
+import { defaultListen, operatorUrl, refuseUnsaid, withoutLogin } from '../operator/options.js'
 import { secretInFile } from './secrets.js'
 
 /** The options of every command that asks a member. */
@@ -55,16 +55,24 @@ export function clientsOf(
 
 function tokenOf(given: Given, env: NodeJS.ProcessEnv): string | undefined {
   const { HOTPAIR_TOKEN_FILE: usual, HOTPAIR_TOKEN: token } = env
-  if (given['token-file'] !== undefined) return secretInFile('--token-file', given['token-file'])
-  return usual ? secretInFile('HOTPAIR_TOKEN_FILE', usual) : token || undefined
+  if (given['token-file'] !== undefined) return tokenIn('--token-file', given['token-file'])
+  if (usual) return tokenIn('HOTPAIR_TOKEN_FILE', usual)
+  if (token) refuseUnsaid('HOTPAIR_TOKEN', token)
+  return token || undefined
+}
+
+function tokenIn(key: string, path: string): string {
+  const token = secretInFile(key, path)
+  refuseUnsaid(`${key}: the token in ${path}`, token)
+  return token
 }
 
 /** A host alone is enough, for whoever types it at night. */
 function urlOf(key: string, given: string): URL {
   const isWhole = /^https?:\/\//.test(given)
-  const hasPort = /:\d+$/.test(given)
-  const text = isWhole ? given : `http://${given}${hasPort ? '' : `:${usualPort}`}`
-  if (URL.canParse(text)) return new URL(text)
-  const form = 'must be an address such as control-a:7480 or https://control-a'
-  throw new ConfigError(key, `${key} ${form}, not ${JSON.stringify(given)}`)
+  const hasPort = /:\d+\/?$/.test(given)
+  const url = operatorUrl(isWhole ? given : `http://${given}${hasPort ? '' : `:${usualPort}`}`)
+  if (url !== undefined) return url
+  const form = 'must be an address such as control-a:7480 or https://control-a, and no more'
+  throw new ConfigError(key, `${key} ${form}, not ${JSON.stringify(withoutLogin(given))}`)
 }

@@ -35,7 +35,7 @@ interface Call {
   readonly isJson: boolean
 }
 
-/** Resolves when all were shown; with `--follow` never. */
+/** Resolves when all were shown; with `--follow` never, but it ends where a token is refused. */
 export async function eventsCommand(args: readonly string[]): Promise<void> {
   const call = callOrRefuse(() => callOf(args), usage)
   if (call === 'help') return console.log(usage)
@@ -44,8 +44,15 @@ export async function eventsCommand(args: readonly string[]): Promise<void> {
   const show = (entry: Entry) => console.log(isJson ? JSON.stringify(entry) : eventText(entry))
   const tell = (says: string) => console.error(`hotpair: ${says}`)
   if (isFollowing) {
-    await Promise.all(clients.map((client) => follow(client, { after, show, tell })))
-    return
+    try {
+      return void (await Promise.all(
+        clients.map((client) => follow(client, { after, show, tell })),
+      ))
+    } catch (error) {
+      tell(whyNot(error))
+      // The other one is still being followed.
+      process.exit(unanswered)
+    }
   }
   const answers = await Promise.allSettled(clients.map((client) => client.events(after)))
   const found = answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : []))

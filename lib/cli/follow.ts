@@ -7,7 +7,7 @@ import type { Entry } from '../operator/chronicle.js'
 import type { OperatorClient } from '../operator/client.js'
 import { systemClock } from '../runtime/clock.js'
 import { millis } from '../units.js'
-import { whyNot } from './look.js'
+import { needsToken, whyNot } from './look.js'
 import { counted } from './quantities.js'
 
 /** From a broken connection to the next try. */
@@ -24,7 +24,7 @@ interface Following {
   readonly tell: (says: string) => void
 }
 
-/** Never resolves. */
+/** Never resolves; rejects where the member wants another token. */
 export async function follow(client: Followed, following: Following): Promise<never> {
   const { show, tell } = following
   let { after } = following
@@ -54,6 +54,7 @@ export async function follow(client: Followed, following: Following): Promise<ne
       trouble = `${client.url.host} has ended the connection`
       tell(`${trouble}; it is tried again`)
     } catch (error) {
+      if (needsToken(error)) throw error
       const why = whyNot(error)
       if (trouble === undefined) tell(`${why}; it is tried again`)
       trouble = why

@@ -19,7 +19,7 @@ export function settingsText({ pair, members, folder }: Beginning, member: Membe
   const own = operatorOf(members, member)
   const other = operatorOf(members, member === 'a' ? 'b' : 'a')
   const json = JSON.stringify
-  return `// Member ${member} of the pair ${pair}: hotpair run MODULE --config ${member}.jsonc
+  return `// Member ${member} of the pair ${json(pair)}: hotpair run MODULE --config ${member}.jsonc
 // Both members need the same settings but for "member", "folder" and "operator".
 {
   "pair": ${json(pair)},
@@ -51,10 +51,15 @@ export function settingsText({ pair, members, folder }: Beginning, member: Membe
 `
 }
 
-/** Of one host the second member takes the next port. */
+/** Of one host the second member takes the next port. Ports that the members have are left out. */
 export function operatorOf(members: Beginning['members'], member: MemberId): Address {
   const isOneHost = members.a.host === members.b.host || Object.values(members).every(isHere)
-  return { host: members[member].host, port: isOneHost && member === 'b' ? 7_481 : 7_480 }
+  const taken = Object.values(members).flatMap(({ port }) => [port, port + 1])
+  // Four of six may be taken.
+  const [first = 0, next = 0] = [7480, 7481, 7482, 7483, 7484, 7485].filter(
+    (port) => !taken.includes(port),
+  )
+  return { host: members[member].host, port: isOneHost && member === 'b' ? next : first }
 }
 
 function isHere({ host }: Address): boolean {

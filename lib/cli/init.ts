@@ -4,7 +4,7 @@
  */
 
 import { randomBytes } from 'node:crypto'
-import { existsSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { addressesOf } from '../config/addresses.js'
 import { text } from '../config/check.js'
@@ -20,7 +20,8 @@ files \`secret\` and \`token\`, which only you can read. Nothing is overwritten.
 
   PAIR           the name of the service
   ADDRESS        host:port of member a, then of b; default: 127.0.0.1:7400 and 127.0.0.1:7402
-  --folder PATH  where they are written, and will lie on both hosts; default: here
+  --folder PATH  where they are written, and will lie on both hosts; it is made where it is missing,
+                 none above it. Default: here
   --json         says in one line of JSON what was written
 
 example:
@@ -49,6 +50,7 @@ export function initCommand(args: readonly string[]): void {
   try {
     const present = paths.find(existsSync)
     if (present !== undefined) throw new Error(`${present} is there already: nothing was written`)
+    if (!existsSync(folder)) mkdirSync(folder)
     for (const { path, content, mode } of files) writeFileSync(path, content, { mode, flag: 'wx' })
   } catch (error) {
     console.error(`hotpair: ${reasonOf(error)}`)
@@ -56,12 +58,18 @@ export function initCommand(args: readonly string[]): void {
     return
   }
   if (isJson) return console.log(JSON.stringify({ written: paths }))
+  const token = typed(join(folder, 'token'))
   console.log(`written: ${paths.join(', ')}
 
 1. Read a.jsonc and b.jsonc. Where the members have hosts of their own, copy the folder to the other
    one: ${folder}
-2. On each host: hotpair run MODULE --config ${join(folder, 'a.jsonc')} (or b.jsonc)
-3. hotpair status ${written(operatorOf(members, 'a'))} --token-file ${join(folder, 'token')}`)
+2. On each host: hotpair run MODULE --config ${typed(join(folder, 'a.jsonc'))} (or b.jsonc)
+3. hotpair status ${written(operatorOf(members, 'a'))} --token-file ${token}`)
+}
+
+/** As a shell takes it for one word. */
+function typed(path: string): string {
+  return /^[\w./@:+-]+$/.test(path) ? path : `'${path.replaceAll("'", "'\\''")}'`
 }
 
 function callOf(args: readonly string[]) {

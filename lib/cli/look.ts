@@ -15,6 +15,8 @@ export interface Look {
   readonly pair: PairSight | undefined
   /** Who has not answered, and what was wrong there. */
   readonly failures: readonly string[]
+  /** One of them wants a token, or another one: it is not to be asked again. */
+  readonly isRefused: boolean
   /** Who has answered, and by whom that one is asked; the primary before the other one. */
   readonly clients: ReadonlyMap<MemberId, OperatorClient>
 }
@@ -45,12 +47,14 @@ export function rulersOf({ members }: PairSight): readonly MemberSight[] {
 
 async function lookOnce(asked: readonly OperatorClient[]): Promise<Look> {
   const failures: string[] = []
+  let isRefused = false
   const answers = await Promise.all(
     asked.map(async (client) => {
       try {
         return [{ client, pair: await client.status() }]
       } catch (error) {
         failures.push(whyNot(error))
+        isRefused ||= needsToken(error)
         return []
       }
     }),
@@ -58,7 +62,7 @@ async function lookOnce(asked: readonly OperatorClient[]): Promise<Look> {
   const found = answers.flat().sort((one, other) => rank(one.pair) - rank(other.pair))
   const [first, second] = found.map(({ pair }) => pair)
   const clients = new Map(found.map(({ pair, client }) => [pair.asked, client]))
-  const look = { pair: first, failures, clients }
+  const look = { pair: first, failures, isRefused, clients }
   if (first === undefined || second === undefined) return look
   if (first.pair !== second.pair) {
     const stranger = `${found[1]?.client.url.host} belongs to another pair, ${second.pair}`
@@ -83,6 +87,13 @@ function better(id: MemberId, one: PairSight, other: PairSight): MemberSight | U
 
 /** What went wrong with a question, and what can be done about it where that is known. */
 export function whyNot(error: unknown): string {
-  const needsToken = error instanceof OperatorError && error.status === 401
-  return needsToken ? `${error.message}: give it by --token-file` : reasonOf(error)
+  return needsToken(error) ? `${reasonOf(error)}: give it by --token-file` : reasonOf(error)
+}
+
+/**
+ * Whoever then asks again and again with a wrong token has this whole host shut out: the right ones
+ * too, and the member that asks the other one from here.
+ */
+export function needsToken(error: unknown): boolean {
+  return error instanceof OperatorError && error.status === 401
 }

@@ -3,6 +3,7 @@
  * down, the secret or the file that it is in, and the operator's side.
  */
 
+import type { Addresses } from '../config/addresses.js'
 import { partsOf, wrong } from '../config/check.js'
 import { type Config, configOf } from '../config.js'
 import { type NotifyOptions, ordersOf } from '../operator/notify.js'
@@ -51,8 +52,20 @@ export function memberSettings(path: string): MemberSettings {
     const operatorConfig = operator && operatorSettings(operator)
     const notify = notifyOf(hook)
     const config = configOf({ ...options, app: anyApp })
+    if (operatorConfig) refuseTakenPort(operatorConfig, config.addresses)
     return { options, notify, operatorConfig, config }
   })
+}
+
+/** Of one host everybody needs ports of its own: else the member opens, and ends for this. */
+function refuseTakenPort({ host, port }: OperatorSettings, { self, peer }: Addresses): void {
+  const isEverywhere = ['0.0.0.0', '::'].includes(host)
+  const here = [...self, ...peer].filter(
+    (each) => each.host === host || (isEverywhere && self.includes(each)),
+  )
+  if (!here.some((each) => port === each.port || port === each.port + 1)) return
+  const must = 'must not be a port of a member, which has the one above its own too'
+  throw wrong('operator.listen', must, `${host}:${port}`)
 }
 
 function notifyOf(given: unknown): NotifyOptions | undefined {

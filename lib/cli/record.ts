@@ -3,11 +3,12 @@
  */
 
 import { openArbiter } from '../arbiter/open.js'
-import { arbiterOf } from '../config/arbiter.js'
+import { type ArbiterChoice, arbiterOf } from '../config/arbiter.js'
 import { refuseUnknown, text } from '../config/check.js'
 import { ConfigError, isPairError, reasonOf } from '../errors.js'
 import { systemClock } from '../runtime/clock.js'
 import { flagsIn, helpFlag, jsonAnyway } from './flags.js'
+import { memberSettings } from './member-settings.js'
 import { callOrRefuse, refuse } from './refuse.js'
 import { secretKeys, secretsOf } from './secrets.js'
 import { readSettings } from './settings-file.js'
@@ -15,7 +16,7 @@ import { bigintsAsText } from './witness.js'
 
 const usage = `usage: hotpair record --config FILE [--json]
 
-  --config FILE  JSON: { "pair", "secret" or "secretFile", "arbiter" } as the members have them
+  --config FILE  JSON: that of a member, or { "pair", "secret" or "secretFile", "arbiter" } of it
   --json         changes nothing: it says JSON anyway
 
 The record is one line of JSON on standard output: null where nothing was ever kept.
@@ -35,7 +36,7 @@ export async function recordCommand(args: readonly string[]): Promise<void> {
     console.log(usage)
     return
   }
-  const { pair, secrets, choice } = settingsOf(path)
+  const { pair, secrets, arbiter: choice } = settingsOf(path)
   const owner = { pair, member: 'a', secrets, clock: systemClock, random: Math.random } as const
   const arbiter = await openArbiter(choice, owner)
   try {
@@ -57,14 +58,25 @@ function pathOf(args: readonly string[]): string {
   return config ?? refuse('nothing says which pair: give --config FILE', usage)
 }
 
-function settingsOf(path: string) {
-  const check = (given: Readonly<Record<string, unknown>>) => {
-    refuseUnknown(given, known, '')
-    const secrets = secretsOf('', given)
-    const choice = arbiterOf(given['arbiter'], secrets.length > 0)
-    if (choice.kind === 'none')
-      throw new ConfigError('arbiter', "arbiter is 'none': there is no record but the members'")
-    return { pair: text('pair', given['pair'], 1, 64), secrets, choice }
-  }
-  return callOrRefuse(() => readSettings(path, check), usage)
+interface RecordSettings {
+  readonly pair: string
+  readonly secrets: readonly string[]
+  readonly arbiter: ArbiterChoice
+}
+
+function settingsOf(path: string): RecordSettings {
+  return callOrRefuse(() => {
+    const isOfMember = readSettings(path, (given) => 'members' in given)
+    const settings = isOfMember ? memberSettings(path).config : readSettings(path, fewSettings)
+    if (settings.arbiter.kind !== 'none') return settings
+    const says = `in ${path}: arbiter is 'none': there is no record but the members'`
+    throw new ConfigError('arbiter', says)
+  }, usage)
+}
+
+function fewSettings(given: Readonly<Record<string, unknown>>): RecordSettings {
+  refuseUnknown(given, known, '')
+  const secrets = secretsOf('', given)
+  const arbiter = arbiterOf(given['arbiter'], secrets.length > 0)
+  return { pair: text('pair', given['pair'], 1, 64), secrets, arbiter }
 }

@@ -4,11 +4,12 @@
  */
 
 import { appModule } from '../config/app-module.js'
-import { ConfigError, reasonOf } from '../errors.js'
+import { ConfigError, type PairError, reasonOf } from '../errors.js'
 import { type Member, openMember } from '../member.js'
 import { Chronicle } from '../operator/chronicle.js'
 import { type Notifier, notifyRoles } from '../operator/notify.js'
 import { type Operator, serveWith } from '../operator/serve.js'
+import { causeInWords } from './causes.js'
 import { eventText } from './event-text.js'
 import { flagsIn, helpFlag } from './flags.js'
 import { type MemberSettings, memberSettings } from './member-settings.js'
@@ -30,7 +31,7 @@ const usage = `usage: hotpair run MODULE --config FILE [--quiet] [--json]
 SIGTERM and SIGINT end it in order: a primary gives the rule to the other member first.
 
 example:
-  hotpair run counter.js --config a.jsonc
+  hotpair run counter.mjs --config a.jsonc
 
 exit codes: 0 it was ended, 1 the member cannot be opened, or has stopped by itself, 2 the call, the
 file or the module is wrong`
@@ -71,6 +72,7 @@ class Program {
   readonly #ending = new AbortController()
   #operator: Operator | undefined
   #notifier: Notifier | undefined
+  #shown: string | undefined
 
   constructor(member: Member<unknown>, call: Call) {
     this.#member = member
@@ -94,8 +96,16 @@ class Program {
     for (const signal of ['SIGTERM', 'SIGINT'] as const) {
       process.once(signal, () => void this.#end(0))
     }
-    this.#member.on('role', ({ role }) => {
-      if (role === 'stopped' && !this.#ending.signal.aborted) void this.#end(1)
+    let last: PairError | undefined
+    this.#member.on('fault', ({ error }) => {
+      last = error
+      if (error.code === 'ERR_HOTPAIR_PROCESS_THREW' && !isQuiet) this.#showPlace(error)
+    })
+    this.#member.on('role', ({ role, cause }) => {
+      if (role !== 'stopped' || this.#ending.signal.aborted) return
+      if (last !== undefined) this.#showPlace(last)
+      console.error(`hotpair: the member has stopped by itself: ${causeInWords(cause, undefined)}`)
+      void this.#end(1)
     })
     try {
       const { operatorConfig } = settings
@@ -106,6 +116,16 @@ class Program {
       console.error(`hotpair: ${reasonOf(error)}`)
       await this.#end(1)
     }
+  }
+
+  /** Events have the message alone: of a fault in the application its author needs the line. */
+  #showPlace({ cause }: PairError): void {
+    if (!(cause instanceof Error)) return
+    // Each frame may throw, and does so at the same place, whoever has called the application.
+    const place = cause.stack?.split('\n', 2).join()
+    if (place === this.#shown) return
+    this.#shown = place
+    console.error(cause.stack)
   }
 
   async #end(code: number): Promise<void> {

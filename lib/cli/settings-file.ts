@@ -39,7 +39,31 @@ function parsed(path: string): Readonly<Record<string, unknown>> {
   }
   if (typeof settings !== 'object' || settings === null || Array.isArray(settings))
     throw new ConfigError('--config', `the file ${path} must hold one JSON object`)
+  refuseSaidTwice(path, text)
   return { ...settings }
+}
+
+/** What begins or ends an object, or a text in quotes: a key where a colon stands behind it. */
+const braceOrQuoted = /[{}]|("(?:\\.|[^"\\])*")(\s*:)?/g
+
+/**
+ * Refuses a key that stands twice in one object of `text`, which is JSON. The engine takes the last
+ * one without a word: whoever takes the slashes off an arbiter above `"arbiter": "none"` had none.
+ */
+function refuseSaidTwice(path: string, text: string): void {
+  const open: Set<unknown>[] = []
+  for (const { 0: found, 1: quoted = '', 2: colon, index } of text.matchAll(braceOrQuoted)) {
+    if (found === '{') open.push(new Set())
+    if (found === '}') open.pop()
+    if (colon === undefined) continue
+    const key: unknown = JSON.parse(quoted)
+    if (open.at(-1)?.has(key)) {
+      const line = text.slice(0, index).split('\n').length
+      const says = `has ${quoted} twice, again in line ${line}: leave one of them`
+      throw new ConfigError('--config', `the file ${path} ${says}`)
+    }
+    open.at(-1)?.add(key)
+  }
 }
 
 /** What stands around a fault, as the engine shows it for some: so many characters to each side. */

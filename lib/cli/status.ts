@@ -38,7 +38,7 @@ interface Call {
   readonly isJson: boolean
 }
 
-/** Resolves when it was shown; with `--watch` never. */
+/** Resolves when it was shown; with `--watch` only where a member refuses the token. */
 export async function statusCommand(args: readonly string[]): Promise<void> {
   const call = callOrRefuse(() => callOf(args), usage)
   if (call === 'help') return console.log(usage)
@@ -49,7 +49,9 @@ export async function statusCommand(args: readonly string[]): Promise<void> {
     const look = await lookAt(call.clients)
     process.exitCode = codeOf(look)
     const says = call.isJson ? json(look) : text(look, hasColour)
-    if (!call.isWatching) return look.pair ? console.log(says) : console.error(says)
+    // Whoever reads JSON reads it where it always comes.
+    if (!call.isWatching || look.isRefused)
+      return look.pair || call.isJson ? console.log(says) : console.error(says)
     console.log(isScreen && !call.isJson ? `${home}${says}` : says)
     await new Promise<void>((resolve) => systemClock.setTimer(againMs, resolve))
   }

@@ -2,7 +2,7 @@
  * `hotpair switchover`: has the other member rule, or says why that cannot be and what to wait for.
  */
 
-import { oneOf } from '../config/check.js'
+import { oneOf, text } from '../config/check.js'
 import { ConfigError, isPairError } from '../errors.js'
 import type { OperatorClient } from '../operator/client.js'
 import type { PairSight } from '../operator/sight.js'
@@ -137,6 +137,7 @@ function callOf(args: readonly string[]): Call | 'help' {
   if (values.help) return 'help'
   const { reason, json: isJson, force: isForced, yes: isSure, 'dry-run': isDryRun } = values
   const deadlineMs = wholeNumber('--deadline', values.deadline, deadlineBounds)
+  if (reason !== undefined) text('--reason', reason, 0, 500)
   const to = values.to === undefined ? undefined : oneOf('--to', values.to, ['a', 'b'])
   if (isForced && to === undefined) {
     throw new ConfigError('--to', '--force needs --to MEMBER: who shall begin')

@@ -3,14 +3,16 @@
  * managers start it, and a server with `unit: 'process'` does by itself.
  *
  * It listens on a socket until it is ended by SIGTERM or SIGINT. A second one on the same socket
- * ends at once, and the first goes on.
+ * ends at once, and the first goes on; but one that a server has started gives way to one that
+ * stays, or a service manager would start that in vain for as long as the server lives.
  */
 
-import { ConfigError, reasonOf } from '../errors.js'
+import { ConfigError, isPairError, reasonOf } from '../errors.js'
 import { openUnit, type UnitHandle, type UnitReport } from '../native/unit.js'
 import { systemClock } from '../runtime/clock.js'
 import type { Timer } from '../runtime/ports-clock.js'
 import { millis } from '../units.js'
+import { endPassingUnits, fileAt } from './passing-unit.js'
 import { callOrRefuse, refuse } from './refuse.js'
 import { serviceManager } from './service-manager.js'
 import { type UnitSettings, unitSettings } from './unit-settings.js'
@@ -32,16 +34,22 @@ examples:
   hotpair unit --config /etc/line-4/unit.json
   hotpair unit --socket /run/line-4/a --once      ends with its server
 
-exit codes: 0 it was ended, 1 it cannot listen (another unit does, or the path will not do), 2 the
-call or the file is wrong`
+exit codes: 0 it was ended, 1 it cannot listen (another unit does, or the path will not do) or its
+socket was removed, 2 the call or the file is wrong`
 
 const phases = ['waiting', 'serving', 'gone'] as const
 
+/** How long a unit that was asked to give way may take, and how often it is looked for. */
+const givesWayMs = 2_000
+const givesWayLookMs = 20
+/** Between two looks whether a server would still find this unit. */
+const socketLookMs = 1_000
+
 /** Runs until the process is ended. */
-export function unitCommand(args: readonly string[]): void {
+export async function unitCommand(args: readonly string[]): Promise<void> {
   const settings = settingsOf(args)
   if (settings === 'help') console.log(usage)
-  else new UnitProgram(settings).run()
+  else await new UnitProgram(settings).run()
 }
 
 function settingsOf(args: readonly string[]): UnitSettings | 'help' {
@@ -50,23 +58,30 @@ function settingsOf(args: readonly string[]): UnitSettings | 'help' {
 
 class UnitProgram {
   readonly #settings: UnitSettings
-  readonly #unit: UnitHandle
+  #unit: UnitHandle | undefined
+  /** The socket that it has made. */
+  #file = ''
   /** Ends this process when nobody needs it any more. */
   #lingering: Timer | undefined
 
   constructor(settings: UnitSettings) {
     this.#settings = settings
-    this.#unit = open(settings.socket, (report) => this.#changed(report))
   }
 
-  run(): void {
+  async run(): Promise<void> {
+    const unit = await open(this.#settings, (report) => this.#changed(report))
+    this.#unit = unit
+    this.#file = fileAt(this.#settings.socket)
     for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => this.#end())
     // Nobody has to listen to what it says.
     for (const stream of [process.stdout, process.stderr]) stream.on('error', () => {})
     // The threads of the unit do not keep Node alive.
-    const stay = () => void systemClock.setTimer(millis(60_000), stay)
+    const stay = () => {
+      this.#look()
+      systemClock.setTimer(millis(socketLookMs), stay)
+    }
     stay()
-    this.#changed(this.#unit.report())
+    this.#changed(unit.report())
   }
 
   #changed({ phase, incarnation, ...report }: UnitReport): void {
@@ -79,18 +94,38 @@ class UnitProgram {
     this.#lingering = systemClock.setTimer(millis(lingerMs), () => this.#end())
   }
 
-  #end(): never {
-    this.#unit.close()
-    process.exit(0)
+  /** Where its file is gone the next server cannot find it, nor have the ports that it holds. */
+  #look(): void {
+    const { socket } = this.#settings
+    if (this.#unit?.report().phase === 1 || fileAt(socket) === this.#file) return
+    console.error(`hotpair: somebody has removed ${socket}: no server can find this unit any more`)
+    this.#end(1)
+  }
+
+  #end(code = 0): never {
+    this.#unit?.close()
+    process.exit(code)
   }
 }
 
-function open(path: string, onRing: (report: UnitReport) => void): UnitHandle {
-  try {
-    return openUnit(path, serviceManager(process.env, process.pid), onRing)
-  } catch (error) {
-    if (error instanceof ConfigError) return refuse(error.message, usage)
-    console.error(`hotpair: ${reasonOf(error)}`)
-    return process.exit(1)
+/** In the place of a unit that ends with its server, too, if this one stays. */
+async function open(
+  { socket, once }: UnitSettings,
+  onRing: (report: UnitReport) => void,
+): Promise<UnitHandle> {
+  const until = systemClock.now() + givesWayMs
+  for (let givesWay = false; ; ) {
+    try {
+      return openUnit(socket, serviceManager(process.env, process.pid), onRing)
+    } catch (error) {
+      if (error instanceof ConfigError) return refuse(error.message, usage)
+      const isTaken = isPairError(error) && error.code === 'ERR_HOTPAIR_ADDRESS_IN_USE'
+      if (isTaken && !once) givesWay = endPassingUnits(socket) || givesWay
+      if (!givesWay || systemClock.now() > until) {
+        console.error(`hotpair: ${reasonOf(error)}`)
+        return process.exit(1)
+      }
+    }
+    await new Promise<void>((resolve) => systemClock.setTimer(millis(givesWayLookMs), resolve))
   }
 }

@@ -7,6 +7,7 @@ import { resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { ConfigError, reasonOf } from '../errors.js'
 import type { App } from '../options.js'
+import { text } from './check.js'
 
 export interface AppModule {
   readonly app: App<unknown>
@@ -29,17 +30,20 @@ export async function appModule(path: string): Promise<AppModule> {
     const where = error instanceof Error ? error.stack : undefined
     throw new ConfigError('module', `${path} cannot be loaded: ${where ?? reasonOf(error)}`)
   }
-  // What CommonJS exports may stand one step deeper.
-  const found = [exports['app'], exports['default'], propertyOf(exports['default'], 'app')]
-  const app = found.find(isApp)
-  if (app !== undefined) {
-    const { appVersion } = exports
-    return { app, appVersion: typeof appVersion === 'string' ? appVersion : undefined, exports }
+  // What CommonJS exports may stand one step deeper: all of it, or what Node did not find by name.
+  const deeper = exports['default']
+  const all = typeof deeper === 'object' ? { ...deeper, ...exports } : exports
+  const app = [all['app'], deeper].find(isApp)
+  if (app === undefined) {
+    throw new ConfigError(
+      'module',
+      `${path} exports no application: it must export \`app\`, with init (or state) and process, as openMember takes it`,
+    )
   }
-  throw new ConfigError(
-    'module',
-    `${path} exports no application: it must export \`app\`, with init (or state) and process, as openMember takes it`,
-  )
+  const { appVersion: given } = all
+  // Left out, it would be that of the version before, whose state `migrate` would never be given.
+  const appVersion = given === undefined ? undefined : text('appVersion', given, 0, 200)
+  return { app, appVersion, exports: all }
 }
 
 function propertyOf(value: unknown, name: string): unknown {

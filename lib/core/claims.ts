@@ -2,9 +2,9 @@
  * The right by arbiter: its record is changed by compare-and-swap of the whole, by a member that is
  * in sync by it (docs/PROTOCOL.md#21).
  *
- * One claim at a time, followed to its end: until the arbiter has answered it may come true. What
- * may be claimed is decided from the record that was read last; where another one is found, the
- * claim is refused and the question is decided anew.
+ * One claim at a time, followed to its end: until the arbiter has answered it may come true, unless
+ * it surely never got there. What may be claimed is decided from the record that was read last;
+ * where another one is found, the claim is refused and the question is decided anew.
  */
 
 import { type Epoch, epochOf, type Millis, millis } from '../units.js'
@@ -105,6 +105,11 @@ function isRenounced({ inSync, epoch }: PairRecord, peer: PeerView | undefined):
 /** Whether it gives its member a reign of its own. */
 export function isForReign({ type }: ClaimPurpose): boolean {
   return type !== 'pair' && type !== 'hand-over'
+}
+
+/** Whether it was made because the other one was found lost, which may be taken back. */
+export function isForLoss(pending: Claim | undefined): boolean {
+  return pending?.purpose.type === 'take-over' || pending?.purpose.type === 'go-solo'
 }
 
 /** The reign that a pending claim may yet give; 0: none. */

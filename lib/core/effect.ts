@@ -56,6 +56,11 @@ export type InstantEffect =
       readonly next: ArbiterRecord
       readonly delay: Millis
     }
+  /**
+   * What was claimed is not wanted any more: report `withdrawn` if it was surely not done and will
+   * not be. Else it is followed to its end.
+   */
+  | { readonly type: 'withdraw-claim' }
   | ({ readonly type: 'begin' } & Beginning)
   /** Ask the primary at the other end of the link for a load. */
   | { readonly type: 'ask-load' }

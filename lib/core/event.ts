@@ -126,6 +126,8 @@ export type Happening =
       readonly claim: bigint
       readonly found: ArbiterRecord | undefined
     }
+  /** The arbiter has never heard of `claim`, and will not. */
+  | { readonly type: 'withdrawn'; readonly claim: bigint }
   | { readonly type: 'close-asked' }
   /** An effect failed that the order of the list depends on, or an invariant broke. */
   | { readonly type: 'broken' }
@@ -140,6 +142,6 @@ export type TimerName = 'start' | 'ask' | 'reopen' | 'steady' | 'drain' | 'hando
 export type Event = Happening & Moment
 
 /** What the arbiter says: decided beside the roles, in `roles/answers.ts`. */
-export type ArbiterEvent = Extract<Event, { type: 'kept' | 'granted' | 'refused' }>
+export type ArbiterEvent = Extract<Event, { type: 'kept' | 'granted' | 'refused' | 'withdrawn' }>
 /** What the roles decide. */
 export type RoleEvent = Exclude<Event, ArbiterEvent | { type: 'force-asked' | 'force-cancelled' }>

@@ -25,8 +25,7 @@ export function observes({ draw }: Presence): boolean {
  * members are in sync then, so the other one can go on (docs/PROTOCOL.md#8).
  */
 export function renounceable(state: State): Epoch {
-  // A claim that comes true would contradict it.
-  if (claimedReign(state) !== none) return none
+  // A reign that was claimed goes with it, as the beats say: see `withClaims`.
   if (state.role === 'standby') return state.epoch
   return state.role === 'primary' && state.mode === 'paired' ? state.epoch : none
 }

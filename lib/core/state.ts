@@ -115,10 +115,9 @@ export interface PeerView {
   readonly answered: bigint
   /** `process-gone` is final for the incarnation, `unreachable` is taken back by a fresh beat. */
   readonly condition: 'alive' | 'process-gone' | 'unreachable'
-  /**
-   * Set while its event loop hangs: the frame inside which it does, 0 where none is known. A
-   * finding and no loss: the member is alive, and what it says counts.
-   */
+  /** The highest reign that it has claimed, and may have used up. */
+  readonly claimed: Epoch
+  /** Set while its event loop hangs, though it lives: inside which frame, 0 where none is known. */
   readonly hungIn: number | undefined
 }
 

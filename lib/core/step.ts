@@ -7,9 +7,9 @@
  */
 
 import { type Epoch, epochOf, type Incarnation, peerOf } from '../units.js'
-import { claimedReign } from './claims.js'
+import { claimedReign, isForLoss } from './claims.js'
 import type { Effect, Transition } from './effect.js'
-import type { Event } from './event.js'
+import type { ArbiterEvent, Event } from './event.js'
 import { presenceOf, withClaims } from './presence.js'
 import { newlyLost, tellResync } from './resync.js'
 import { onAnswer } from './roles/answers.js'
@@ -56,8 +56,7 @@ export function step(state: State, said: Event, config: CoreConfig): Transition<
 }
 
 function decide(state: State, event: Event, config: CoreConfig): Transition<State> {
-  if (event.type === 'kept' || event.type === 'granted' || event.type === 'refused')
-    return onAnswer(state, event, config)
+  if (isAnswer(event)) return onAnswer(state, event, config)
   if (event.type === 'force-asked') return onForceAsked(state, event, config)
   if (event.type === 'force-cancelled') return takeForceBack(state)
   switch (state.role) {
@@ -74,6 +73,10 @@ function decide(state: State, event: Event, config: CoreConfig): Transition<Stat
     case 'stopped':
       return stay(state)
   }
+}
+
+function isAnswer(event: Event): event is ArbiterEvent {
+  return ['kept', 'granted', 'refused', 'withdrawn'].includes(event.type)
 }
 
 /**
@@ -148,12 +151,15 @@ function hear(
       presence: event.presence,
       answered: event.answered,
       condition: 'alive',
+      claimed: epochOf(Math.max(isNewborn ? 0 : (former?.claimed ?? 0), event.presence.claimed)),
       hungIn: isAlive(then, event.incarnation) ? then.peer?.hungIn : undefined,
     }
     const highest = Math.max(then.highest, event.presence.epoch, event.presence.renounced)
     const lost = newlyLost(isNewborn ? undefined : former?.presence, event.presence)
     const told = lost ? [tellResync(peerOf(config.self), lost)] : []
-    return go({ ...then, peer, highest: epochOf(highest) }, ...told)
+    const isBack = then.peer?.condition === 'unreachable' && isForLoss(then.claim)
+    const effects: Effect[] = isBack ? [...told, { type: 'withdraw-claim' }] : told
+    return go({ ...then, peer, highest: epochOf(highest) }, ...effects)
   })
 }
 
@@ -165,7 +171,8 @@ function found(event: Event, incarnation: Incarnation): Event {
 /**
  * Every change of what a member is stands in its beats: added here where a role did not say it
  * itself. What was said before the last change (a newborn proves its former self gone, and is heard
- * in the same step) is said anew.
+ * in the same step) is said anew. What is claimed is said before it is asked for: should this
+ * process be killed between the two, its unit renounces what it has said.
  */
 function sayWhatChanged(
   from: State,
@@ -175,7 +182,9 @@ function sayWhatChanged(
   const before = effects.findLast((effect) => effect.type === 'announce')
   const said = before?.presence ?? presenceOf(from, config)
   if (from === state || isSame(said, presenceOf(state, config))) return { state, effects }
-  return { state, effects: [...effects, announce(state, config)] }
+  const asked = effects.findIndex((effect) => effect.type === 'claim')
+  const at = asked < 0 ? effects.length : asked
+  return { state, effects: effects.toSpliced(at, 0, announce(state, config)) }
 }
 
 function isSame(one: Presence, other: Presence): boolean {

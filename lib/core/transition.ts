@@ -122,7 +122,7 @@ export function rulingPeer(state: State, config: CoreConfig): PeerView | undefin
   const { settings, history, epoch, renounced } = peer.presence
   if (settings !== config.settings || history === undefined) return undefined
   // Its beat thread has renounced this reign, and its event loop does not know it yet.
-  if (renounced === epoch) return undefined
+  if (renounced >= epoch) return undefined
   return peer
 }
 

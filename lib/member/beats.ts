@@ -13,7 +13,7 @@ import { UnitBeats } from '../unit/unit-beats.js'
 import { unitSocketPath } from '../unit/unit-process.js'
 import { type Incarnation, millis } from '../units.js'
 import { familyOf, type Hosts } from './names.js'
-import { startUnit } from './start-unit.js'
+import { endUnit, ensureUnit, startUnit } from './start-unit.js'
 
 /** Where beats go while the other member's name cannot be resolved: nobody is there. */
 const nowhere = { 0: '0.0.0.0', 4: '0.0.0.0', 6: '::' } as const
@@ -57,6 +57,8 @@ export function heartbeatOptions<State>(
 /** How long a unit that was started may take until it listens, and how often it is looked for. */
 const unitPatienceMs = 5_000
 const unitLookMs = 5
+/** From the end of a unit until the one that it gave way to listens. */
+const unitChangeMs = 500
 
 export interface BeatsOwner {
   /** There may be something new to see. */
@@ -86,9 +88,10 @@ export async function openBeats<State>(
   const places = {
     here: (start: BeatsStart) => openHeartbeat(optionsFrom(start), rung),
     atUnit: (start: BeatsStart) => openHeartbeat({ ...optionsFrom(start), unit: path }, rung),
-    startUnit: (ended: (why: string) => void = () => {}) => startUnit(path, ended),
+    startUnit: () => ensureUnit(path),
+    endUnit,
   }
-  const first = await join(places)
+  const first = await join(places.atUnit, (ended) => startUnit(path, ended))
   const { heartbeatMs } = config
   beats = new UnitBeats({ clock: systemClock, heartbeatMs, places, ...owner }, first)
   return beats
@@ -111,27 +114,28 @@ export function marksIn(beats: () => { readonly marks: MarksPort } | undefined):
 }
 
 /** Joins the unit that is there, else starts one and waits until it listens. */
-async function join(places: {
-  readonly atUnit: (start: BeatsStart) => Heartbeat
-  readonly startUnit: (ended: (why: string) => void) => void
-}): Promise<Heartbeat> {
-  const until = systemClock.now() + unitPatienceMs
+async function join(
+  atUnit: (start: BeatsStart) => Heartbeat,
+  start: (ended: (why: string) => void) => void,
+): Promise<Heartbeat> {
+  let until = systemClock.now() + unitPatienceMs
   let whyEnded: string | undefined
   for (let isStarted = false; ; isStarted = true) {
     try {
-      return places.atUnit(atFirst)
+      return atUnit(atFirst)
     } catch (error) {
       if (!isPairError(error) || error.code !== 'ERR_HOTPAIR_UNIT') throw error
-      // Looked for once more after that: it may have ended because another one is there.
-      if (whyEnded !== undefined) {
+      if (systemClock.now() > until) {
+        if (whyEnded === undefined) throw error
         const why = `${error.message}; the one that was started ended: ${whyEnded}`
         throw new NativeError('ERR_HOTPAIR_UNIT', why, { cause: error })
       }
-      if (systemClock.now() > until) throw error
     }
     if (!isStarted) {
-      places.startUnit((why) => {
+      start((why) => {
         whyEnded = why
+        // It may have given way to another one, which does not listen yet.
+        until = systemClock.now() + unitChangeMs
       })
     }
     await new Promise<void>((resolve) => systemClock.setTimer(millis(unitLookMs), resolve))

@@ -52,3 +52,17 @@ export function intakeOf(
     },
   })
 }
+
+/**
+ * Whether the buffer of `data` is another thread's by now, or a reader's. It has no bytes then, but
+ * differs from an empty input in that nothing can be copied from it: that throws.
+ */
+export function wasTransferred({ length, buffer }: Uint8Array): boolean {
+  if (length > 0) return false
+  try {
+    buffer.slice(0, 0)
+    return false
+  } catch {
+    return true
+  }
+}

@@ -16,30 +16,51 @@ export interface Readiness {
 
 type Primary = Extract<State, { role: 'primary' }>
 
-/** `observer`: which member only observes, if one does. */
-export function readinessOf(state: State, self: MemberId, observer?: MemberId): Readiness {
+interface Surroundings {
+  /** Which member only observes, if one does. */
+  readonly observer?: MemberId | undefined
+  /** The member's arbiter does not answer it. */
+  readonly isArbiterAway?: boolean
+}
+
+export function readinessOf(
+  state: State,
+  self: MemberId,
+  { observer, isArbiterAway = false }: Surroundings = {},
+): Readiness {
   const other = peerOf(self)
   if (observer !== undefined) return no(`member ${observer} observes, and never takes over`)
   switch (state.role) {
     case 'primary':
-      return ofPrimary(state, other)
+      return ofPrimary(state, other, isArbiterAway)
     case 'standby':
-      if (state.distrustsBefore === undefined) {
-        return yes(`member ${self} is in sync with member ${other} in reign ${state.epoch}`)
+      if (state.distrustsBefore !== undefined) return no(stoodStill(self, other))
+      if (isArbiterAway) {
+        return no(
+          `member ${self} is in sync, and could not take over from a dead member ${other} before the arbiter answers`,
+        )
       }
-      return no(stoodStill(self, other))
+      return yes(`member ${self} is in sync with member ${other} in reign ${state.epoch}`)
     case 'loading':
       return no(`member ${self} loads the state of member ${other}`)
     case 'fenced':
       return no(`member ${self} holds a state that may lack something, and nobody is heard to rule`)
     case 'starting':
-      return no(`member ${self} is blank, and nobody is heard to rule`)
+      return no(`member ${self} is blank, and ${waitsFor(state, other)}`)
     case 'stopped':
       return no(`member ${self} is closed`)
   }
 }
 
-function ofPrimary(state: Primary, other: MemberId): Readiness {
+/** A record, its own or that of the arbiter, may name somebody who holds the state. */
+function waitsFor({ record, kept, peer }: State, other: MemberId): string {
+  const records = [record, typeof kept === 'object' ? kept : undefined]
+  const isNamed = records.some((each) => each?.inSync.some(({ member }) => member === other))
+  if (!isNamed || peer?.condition === 'alive') return 'nobody is heard to rule'
+  return `waits for member ${other}, which may hold the state by the record and is not heard`
+}
+
+function ofPrimary(state: Primary, other: MemberId, isArbiterAway: boolean): Readiness {
   const { mode, peer, link, mirror, epoch, distrustsBefore } = state
   if (mode === 'paired') {
     if (distrustsBefore !== undefined) return no(stoodStill(peerOf(other), other))
@@ -53,7 +74,12 @@ function ofPrimary(state: Primary, other: MemberId): Readiness {
   if (peer === undefined) return no(`member ${other} has not been heard`)
   if (peer.condition !== 'alive') return no(`member ${other} is ${peer.condition}`)
   if (peer.presence.role !== 'loading') return no(`member ${other} is ${peer.presence.role}`)
-  return no(`member ${other} loads the state${mode === 'pairing' ? ', and is nearly done' : ''}`)
+  if (mode !== 'pairing') return no(`member ${other} loads the state`)
+  return no(
+    isArbiterAway
+      ? `member ${other} has loaded the state, and is in sync only when the arbiter has answered`
+      : `member ${other} loads the state, and is nearly done`,
+  )
 }
 
 /** What was in sync before may be so no longer. */

@@ -50,8 +50,14 @@ export class Right {
     return {
       read: () => this.#claims?.read(),
       claim: (expected, next, delay) => this.#claims?.claim(expected, next, delay),
+      withdraw: () => this.#claims?.withdraw(),
       close: () => this.#claims?.close(),
     }
+  }
+
+  /** There is one, and it does not answer. */
+  get isArbiterAway(): boolean {
+    return this.#arbiter !== undefined && !this.#isReachable
   }
 
   get status(): Pick<Status, 'arbiter' | 'record'> {

@@ -6,7 +6,7 @@
  */
 
 import { spawn } from 'node:child_process'
-import { Socket } from 'node:net'
+import { createConnection, Socket } from 'node:net'
 import { fileURLToPath } from 'node:url'
 import { environmentForOthers } from '../config/environment.js'
 import { reasonOf } from '../errors.js'
@@ -42,4 +42,23 @@ export function startUnit(path: string, ended: (why: string) => void): void {
   child.unref()
   // A pipe is a socket: neither it nor the child keeps this process alive.
   if (child.stderr instanceof Socket) child.stderr.unref()
+}
+
+/**
+ * Starts a unit unless one listens at `path`, as that of a service manager does again. To start a
+ * process stops this one, its beats too, while the kernel copies the map of its memory: some 50 ms
+ * a gigabyte.
+ */
+export function ensureUnit(path: string): void {
+  const look = createConnection(path, () => look.destroy())
+  look.on('error', () => startUnit(path, () => {}))
+}
+
+/** Ends the unit `pid` by SIGKILL, unless it is gone already. */
+export function endUnit(pid: number): void {
+  try {
+    process.kill(pid, 'SIGKILL')
+  } catch {
+    // Then its connection ends by itself.
+  }
 }

@@ -26,7 +26,10 @@ export function statusOf<State>(
     ...{ pair, member, role, mode, epoch, history },
     phase: 'phase' in state ? state.phase : undefined,
     incarnation: host.incarnation,
-    readiness: readinessOf(state, member, observerOf(config, host)),
+    readiness: readinessOf(state, member, {
+      observer: observerOf(config, host),
+      isArbiterAway: host.right.isArbiterAway,
+    }),
     peer: peer && {
       role: peer.presence.role,
       epoch: peer.presence.epoch,

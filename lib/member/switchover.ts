@@ -40,9 +40,18 @@ const failures: Readonly<Record<Exclude<SwitchoverOutcome, 'done'>, [ErrorCode, 
   closed: ['ERR_HOTPAIR_CLOSED', 'the member was closed before the other one was heard to rule'],
 }
 
+/** Each outcome that an arbiter which is away explains. */
+const arbiterAway: Readonly<Partial<Record<SwitchoverOutcome, string>>> = {
+  'not-possible':
+    'the arbiter does not answer, which has to record who is to rule; nothing was begun. Once it answers this can be done; a primary that is closed gives its rule away without it',
+  timeout:
+    'the arbiter, which has to record who is to rule, has not answered by the deadline; this member rules on',
+}
+
 export interface SwitchoverRules {
   ask(deadlineMs: number): void
   cancel(): void
+  isArbiterAway(): boolean
 }
 
 interface Waiting {
@@ -64,6 +73,8 @@ export class Switchovers {
     within('deadlineMs', deadlineMs, 1, longestDeadlineMs, false)
     signal?.throwIfAborted()
     const isFirst = this.#waiting.length === 0
+    // The primary would take nothing more until the deadline.
+    if (isFirst && this.#rules.isArbiterAway()) throw this.#errorOf('not-possible')
     const ended = new Promise<SwitchoverResult>((resolve, reject) => {
       this.#waiting.push({ resolve, reject })
     })
@@ -78,7 +89,7 @@ export class Switchovers {
     this.#waiting = []
     for (const { resolve, reject } of waiting) {
       if (outcome === 'done') resolve({ epoch, tookMs })
-      else reject(errorOf(outcome))
+      else reject(this.#errorOf(outcome))
     }
   }
 
@@ -87,6 +98,12 @@ export class Switchovers {
     const waiting = this.#waiting
     this.#waiting = []
     for (const { reject } of waiting) reject(new ClosedError())
+  }
+
+  #errorOf(outcome: Exclude<SwitchoverOutcome, 'done'>): PairError {
+    const [code, usual] = failures[outcome]
+    const message = (this.#rules.isArbiterAway() && arbiterAway[outcome]) || usual
+    return outcome === 'closed' ? new ClosedError(message) : new PairError(code, message)
   }
 
   async #until(ended: Promise<SwitchoverResult>, signal: AbortSignal): Promise<SwitchoverResult> {
@@ -102,9 +119,4 @@ export class Switchovers {
     })
     return await Promise.race([aborted, ended])
   }
-}
-
-function errorOf(outcome: Exclude<SwitchoverOutcome, 'done'>): PairError {
-  const [code, message] = failures[outcome]
-  return outcome === 'closed' ? new ClosedError(message) : new PairError(code, message)
 }

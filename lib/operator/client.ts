@@ -65,18 +65,18 @@ export class OperatorClient {
   }
 
   /** This member alone, as it sees itself. */
-  sight(): Promise<MemberSight> {
-    return this.#ask('/status?only=self')
+  async sight(): Promise<MemberSight> {
+    return this.#known('incarnation', await this.#ask('/status?only=self'))
   }
 
   /** Both members. The one that is asked may have to wait for the other one first. */
-  status(): Promise<PairSight> {
-    return this.#ask('/status', {}, 2 * answerMs)
+  async status(): Promise<PairSight> {
+    return this.#known('members', await this.#ask('/status', {}, 2 * answerMs))
   }
 
   /** What has happened after entry `after`. */
-  events(after: number): Promise<readonly Entry[]> {
-    return this.#ask(`/events?after=${after}`)
+  async events(after: number): Promise<readonly Entry[]> {
+    return this.#known('length', await this.#ask(`/events?after=${after}`))
   }
 
   /** The same as they come. Resolves when the connection stands. */
@@ -88,7 +88,7 @@ export class OperatorClient {
       const url = new URL(`/events?after=${after}`, this.url)
       const response = await fetch(url, { headers, signal: connection.signal })
       if (!response.ok || response.body === null)
-        throw this.#refusal(response, await response.json())
+        throw this.#refusal(response, jsonIn(await response.text()))
       return entryStream(response.body, connection, systemClock)
     } catch (cause) {
       throw cause instanceof OperatorError ? cause : this.#failure(cause, answerMs)
@@ -121,16 +121,23 @@ export class OperatorClient {
     const late = AbortSignal.timeout(limitMs)
     const signal = init.signal ? AbortSignal.any([init.signal, late]) : late
     let response: Response
-    let answer: unknown
+    let text: string
     try {
       response = await fetch(new URL(path, this.url), { ...init, headers, signal })
-      answer = await response.json()
+      text = await response.text()
     } catch (cause) {
       throw this.#failure(cause, limitMs)
     }
+    const answer = jsonIn(text)
     // It comes from this same library, whose version is in each sight.
-    if (response.ok) return answer as Answer
+    if (response.ok && answer !== undefined) return answer as Answer
     throw this.#refusal(response, answer)
+  }
+
+  /** Refuses what has no `key`: a wrong port may be that of any service, which answers too. */
+  #known<Answer extends object>(key: keyof Answer, answer: Answer): Answer {
+    if (typeof answer === 'object' && answer !== null && key in answer) return answer
+    throw new OperatorError('ERR_HOTPAIR_OPERATOR', `${this.url.host} ${noMember}`)
   }
 
   #headers(accept: string): Headers {
@@ -141,7 +148,11 @@ export class OperatorClient {
 
   #refusal({ status }: Response, answer: unknown): OperatorError {
     const { code, message } = refusalIn(answer)
-    return new OperatorError(code, `${this.url.host} refuses: ${message}`, status)
+    // A member does not say what was wrong with a token, nor whether there was one.
+    const isWrong = status === 401 && this.#token !== undefined
+    const why = isWrong ? 'it wants another token than it was shown' : message
+    const says = why === undefined ? `${noMember} (HTTP ${status})` : `refuses: ${why}`
+    return new OperatorError(code, `${this.url.host} ${says}`, status)
   }
 
   #failure(cause: unknown, limitMs: number): OperatorError {
@@ -161,13 +172,27 @@ export class OperatorClient {
   }
 }
 
+const noMember = 'does not answer as a member does: see which address and port that is'
+
+/** Undefined: it is none. */
+function jsonIn(text: string): unknown {
+  try {
+    return JSON.parse(text)
+  } catch {
+    return undefined
+  }
+}
+
 /** What it says of why; a newer member may have codes that this one has not. */
-function refusalIn(answer: unknown): { readonly code: ErrorCode; readonly message: string } {
+function refusalIn(answer: unknown): {
+  readonly code: ErrorCode
+  readonly message: string | undefined
+} {
   const given: { code?: unknown; message?: unknown } =
     typeof answer === 'object' && answer !== null ? answer : {}
   return {
     code: isCode(given.code) ? given.code : 'ERR_HOTPAIR_OPERATOR',
-    message: typeof given.message === 'string' ? given.message : 'it does not say why',
+    message: typeof given.message === 'string' ? given.message : undefined,
   }
 }
 

@@ -7,6 +7,8 @@
  *
  * It ends after its last run when it is told to, or when the member's process is gone. If that one
  * has not stopped in order before, that is a change of role too, and this the only one to tell it.
+ * If the member is back before its turn comes, whoever runs the program for it by then tells that,
+ * or what is newer.
  */
 
 import { type ChildProcess, spawn } from 'node:child_process'
@@ -14,6 +16,7 @@ import { reasonOf } from '../errors.js'
 import type { Role, RoleCause } from '../events.js'
 import { systemClock } from '../runtime/clock.js'
 import { type MemberId, millis } from '../units.js'
+import { LastTurn, ownTurn } from './notify-turn.js'
 
 /** What the program is told. */
 export interface Change {
@@ -26,7 +29,7 @@ export interface Change {
   readonly epoch: number
 }
 
-/** The first argument, as JSON. */
+/** The first argument, as JSON; the second is the path by which it takes turns. */
 export interface Orders {
   readonly command: readonly string[]
   readonly deadlineMs: number
@@ -42,13 +45,22 @@ const lastWordsMs = 200
 
 class Runner {
   readonly #orders: Orders
-  #isRunning = false
+  readonly #turnPath: string
+  /** Also while somebody runs it for the member's former process. */
+  #isRunning = true
   #isEnding = false
   #waiting: Change | undefined
   #last: Change | undefined
+  #lastTurn: LastTurn | undefined
+  #isSwept = false
 
-  constructor(orders: Orders) {
+  constructor(orders: Orders, turnPath: string) {
     this.#orders = orders
+    this.#turnPath = turnPath
+    void ownTurn(turnPath).then((left) => {
+      this.#waiting ??= left
+      this.#next()
+    })
   }
 
   tell(change: Change): void {
@@ -65,16 +77,25 @@ class Runner {
   /** The member's process is gone. */
   lost(): void {
     const last = this.#last
-    if (this.#isEnding || last === undefined || last.role === 'stopped') return
-    this.tell({ ...last, role: 'stopped', from: last.role, cause: 'died' })
+    if (!this.#isEnding && last !== undefined && last.role !== 'stopped') {
+      this.tell({ ...last, role: 'stopped', from: last.role, cause: 'died' })
+    }
+    if (this.#isRunning) this.#lastTurn = new LastTurn(this.#turnPath)
+  }
+
+  /** Every process of the service is asked to end, the program that runs too. */
+  swept(): void {
+    this.#isSwept = this.#isRunning
   }
 
   #next(): void {
     const change = this.#waiting
     this.#waiting = undefined
+    if (this.#lastTurn?.isWanted) return this.#lastTurn.end(change)
     this.#isRunning = change !== undefined
     if (change !== undefined) this.#run(change)
     else if (this.#isEnding && process.connected) process.disconnect()
+    else this.#lastTurn?.end()
   }
 
   #run(change: Change): void {
@@ -96,6 +117,8 @@ class Runner {
       if (isOver) return
       isOver = true
       child.stderr?.destroy()
+      if (this.#isSwept && child.signalCode === 'SIGTERM') this.#waiting ??= change
+      this.#isSwept = false
       this.#over(change, why && `${why}${said.trim() && `: ${said.trim()}`}`)
     }
     child.stderr?.setEncoding('utf8').on('data', (text: string) => {
@@ -157,12 +180,14 @@ function say(message: FromRunner): void {
   if (process.connected) process.send?.(message)
 }
 
-const runner = new Runner(JSON.parse(process.argv[2] ?? ''))
+const [, , orders = '', turn = ''] = process.argv
+const runner = new Runner(JSON.parse(orders), turn)
 process.on('message', (message: ToRunner) => {
   if (message === 'end') runner.end()
   else runner.tell(message)
 })
 process.on('disconnect', () => runner.lost())
-// A service manager may ask every process of a service to end: this one ends after the member's.
-process.on('SIGTERM', () => {})
+// A service manager may ask every process of a service to end: this one ends after the member's,
+// and a program that did not get to its end is run again.
+process.on('SIGTERM', () => runner.swept())
 say('ready')

@@ -20,6 +20,7 @@ import { PairError, reasonOf } from '../errors.js'
 import type { RoleEvent } from '../events.js'
 import type { Member } from '../member.js'
 import type { Change, FromRunner, Orders, ToRunner } from './notify-runner.js'
+import { turnPath } from './notify-turn.js'
 
 export interface NotifyOptions {
   /**
@@ -138,7 +139,8 @@ class RoleNotifier implements Notifier {
 
   #start(): void {
     try {
-      this.#follow(startRunner(this.#orders))
+      const { pair, member } = this.#member.status()
+      this.#follow(startRunner(this.#orders, turnPath(pair, member, this.#orders.command)))
     } catch (error) {
       this.#fault(`cannot be started: ${reasonOf(error)}`)
     }
@@ -179,9 +181,9 @@ class RoleNotifier implements Notifier {
 }
 
 /** Apart from this process: neither keeps the other one alive. */
-function startRunner(orders: Orders): ChildProcess {
+function startRunner(orders: Orders, turn: string): ChildProcess {
   const program = fileURLToPath(new URL('./notify-runner.js', import.meta.url))
-  const runner = fork(program, [JSON.stringify(orders)], {
+  const runner = fork(program, [JSON.stringify(orders), turn], {
     detached: true,
     stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
     cwd: '/',

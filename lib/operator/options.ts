@@ -4,6 +4,7 @@
  */
 
 import { hiddenText, refuseUnknown, text, wrong } from '../config/check.js'
+import { ConfigError } from '../errors.js'
 import type { Logger } from './log.js'
 
 export interface OperatorOptions {
@@ -48,7 +49,7 @@ export function operatorSettings(options: OperatorOptions = {}): OperatorSetting
   refuseUnknown(options, known, '')
   const { listen = defaultListen, token, peer, logger } = options
   const { host, port } = addressOf(listen)
-  if (token !== undefined) hiddenText('token', token, 16, 1_000)
+  if (token !== undefined) refuseUnsaid('token', hiddenText('token', token, 16, 1_000))
   else if (!isLoopback(host)) {
     throw wrong('token', `is needed, because ${host} can be reached by others`, token)
   }
@@ -56,6 +57,14 @@ export function operatorSettings(options: OperatorOptions = {}): OperatorSetting
     throw wrong('logger', 'must have the methods info, warn and error', logger)
   }
   return { host, port, token, logger, peer: peer === undefined ? undefined : urlOf(peer) }
+}
+
+/** What HTTP takes off a token on its way, or cannot carry, nobody could ever show. */
+export function refuseUnsaid(key: string, token: string): void {
+  if (/^[!-~]([ -~]*[!-~])?$/.test(token)) return
+  const must =
+    'must be of letters, digits and signs of ASCII, without a space or a line end around it'
+  throw new ConfigError(key, `${key} ${must}`)
 }
 
 /** Whether only this machine can speak to that host. */
@@ -79,10 +88,24 @@ function addressOf(listen: unknown): { readonly host: string; readonly port: num
 }
 
 function urlOf(peer: unknown): URL {
-  const must = "must be the address of the other member's, such as http://control-b:7480"
-  const given = text('peer', peer, 1, 1_000)
-  if (!URL.canParse(given)) throw wrong('peer', must, given)
-  const url = new URL(given)
-  if (!['http:', 'https:'].includes(url.protocol)) throw wrong('peer', must, given)
-  return url
+  const url = operatorUrl(text('peer', peer, 1, 1_000))
+  if (url !== undefined) return url
+  const must =
+    "must be the address of the other member's, such as http://control-b:7480, and no more"
+  throw wrong('peer', must, withoutLogin(String(peer)))
+}
+
+/**
+ * Where an operator's side is; undefined: it is no such address. A path or a name with a password
+ * would be left out of each question, without a word.
+ */
+export function operatorUrl(given: string): URL | undefined {
+  const url = URL.canParse(given) ? new URL(given) : undefined
+  if (url === undefined || !['http:', 'https:'].includes(url.protocol)) return undefined
+  return url.href === `${url.origin}/` ? url : undefined
+}
+
+/** For a message, which may end up in a log. */
+export function withoutLogin(url: string): string {
+  return url.replace(/[^/]*@/, '…@')
 }

@@ -44,7 +44,7 @@ export class Switching {
     // Asked first: in the middle of it neither of them rules.
     if (this.#running !== undefined) throw refused(`one is under way already, ${this.#running}`)
     const isRuling = this.#member.role === 'primary'
-    const { readiness, counts, epoch } = this.#member.status()
+    const { readiness, counts, epoch, arbiter } = this.#member.status()
     const answer = { from: this.#id, to: peerOf(this.#id) }
     if (isRuling && wish.to === this.#id) {
       const says = `member ${this.#id} rules already, in reign ${epoch}`
@@ -53,6 +53,8 @@ export class Switching {
     if (wish.force === true) return this.#force(wish, deadlineMs, by)
     if (!isRuling) return this.#passOn(wish, deadlineMs)
     if (!readiness.isReady) throw refused(`the other member cannot take over: ${readiness.because}`)
+    if (arbiter?.isReachable === false)
+      throw refused('the arbiter does not answer, which has to record who is to rule')
     if (wish.isDryRun === true) {
       const outputs = counted(counts.pending, 'output')
       const first = `${outputs} and ${counted(counts.unacknowledged, 'frame')} would be waited for`

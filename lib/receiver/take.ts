@@ -21,9 +21,10 @@ export type Verdict =
   | { readonly type: 'new'; readonly formerHistory: string | undefined }
   /** Confirm, do not hand on. `isCompared` is false when its digest is no longer remembered. */
   | { readonly type: 'known'; readonly isCompared: boolean }
-  /** Do not confirm: `expected` has not come yet. The pair sends it, then this one again. */
+  /** Refuse it, which is not to be silent: `expected` has not come yet. The pair sends that one,
+   *  then this one again; without an answer only when `deliverTimeoutMs` is over. */
   | { readonly type: 'gap'; readonly expected: number }
-  /** Do not confirm: epoch `epoch` rules and sends this number itself. */
+  /** Refuse it: epoch `epoch` rules and sends this number itself. */
   | { readonly type: 'stale'; readonly epoch: number }
   /** Report: other bytes (`digest`) were handed on under this number, so two primaries have ruled.
    *  Confirm when that is dealt with, else the channel stands still; a repeat is `known`. */

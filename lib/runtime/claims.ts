@@ -3,12 +3,12 @@
  *
  * A claim is asked again until the arbiter has said what it keeps: one whose answer was lost may be
  * done already, or later, and asking for the same change again does no harm, for of all that expect
- * one record at most one is done. Decides nothing.
+ * one record at most one is done. One that never left may be withdrawn. Decides nothing.
  */
 
 import type { Happening } from '../core/event.js'
 import type { ArbiterRecord } from '../core/state.js'
-import { asPairError } from '../errors.js'
+import { asPairError, isPairError } from '../errors.js'
 import { type Millis, millis } from '../units.js'
 import type { ArbiterPort, ArbiterSight } from './ports-arbiter.js'
 import type { ClockPort, Timer } from './ports-clock.js'
@@ -25,12 +25,21 @@ export interface ClaimsOptions {
   readonly reach: (sight: Extract<ArbiterSight, { kind: 'reach' }>) => void
 }
 
+/** What was claimed last. */
+interface Asked {
+  /** Nobody wants it any more. */
+  isUnwanted: boolean
+  /** It may have been done, or be done yet. */
+  isInDoubt: boolean
+}
+
 export class Claims {
   readonly #options: ClaimsOptions
   readonly #ending = new AbortController()
   readonly #pauses = new Set<Timer>()
   #unwatch: (() => void) | undefined
   #isReading = false
+  #asked: Asked | undefined
 
   constructor(options: ClaimsOptions) {
     this.#options = options
@@ -70,17 +79,31 @@ export class Claims {
   claim(expected: ArbiterRecord | undefined, next: ArbiterRecord, delay: Millis): void {
     const { arbiter, post } = this.#options
     const { claim } = next
+    const asked: Asked = { isUnwanted: false, isInDoubt: false }
+    this.#asked = asked
+    const swap = async (signal: AbortSignal) => {
+      if (asked.isUnwanted && !asked.isInDoubt) return undefined
+      try {
+        return await arbiter.swap(expected, next, signal)
+      } catch (error) {
+        asked.isInDoubt ||= !isPairError(error) || error.code !== unreachable
+        throw error
+      }
+    }
     const ask = () =>
-      this.#until(
-        (signal) => arbiter.swap(expected, next, signal),
-        (outcome) => {
-          const isOurs = outcome.isSwapped || outcome.found?.claim === claim
-          if (isOurs) post({ type: 'granted', claim })
-          else post({ type: 'refused', claim, found: outcome.found })
-        },
-      )
+      this.#until(swap, (outcome) => {
+        if (outcome === undefined) return post({ type: 'withdrawn', claim })
+        const isOurs = outcome.isSwapped || outcome.found?.claim === claim
+        if (isOurs) post({ type: 'granted', claim })
+        else post({ type: 'refused', claim, found: outcome.found })
+      })
     if (delay === 0) ask()
     else this.#pause(delay, ask)
+  }
+
+  /** The last claim is dropped before it is asked for again, if it has surely not been done. */
+  withdraw(): void {
+    if (this.#asked) this.#asked.isUnwanted = true
   }
 
   /** Asks until there is an answer. */
@@ -114,3 +137,5 @@ export class Claims {
 }
 
 const closed = 'ERR_HOTPAIR_CLOSED'
+/** Surely not done: see `ArbiterPort`. */
+const unreachable = 'ERR_HOTPAIR_ARBITER_UNREACHABLE'

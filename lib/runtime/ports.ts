@@ -50,6 +50,7 @@ export type Told = PairEvent extends infer One
 export interface QuestionsPort {
   read(): void
   claim(expected: ArbiterRecord | undefined, next: ArbiterRecord, delay: Millis): void
+  withdraw(): void
   close(): void
 }
 

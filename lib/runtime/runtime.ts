@@ -198,6 +198,8 @@ export class Runtime {
         return this.#ports.arbiter?.read()
       case 'claim':
         return this.#ports.arbiter?.claim(effect.expected, effect.next, effect.delay)
+      case 'withdraw-claim':
+        return this.#ports.arbiter?.withdraw()
       case 'stop':
         this.#ports.arbiter?.close()
         for (const name of [...this.#timers.keys()]) this.#clearTimer(name)

@@ -17,6 +17,7 @@ type NotServed =
   | 'stop'
   | 'read-arbiter'
   | 'claim'
+  | 'withdraw-claim'
   | 'tell-role'
   | 'tell-mode'
   | 'tell-resync'

@@ -229,6 +229,7 @@ export class Delivery {
     if (lane.isOver || item.state === 'sent') return
     item.state = 'sent'
     lane.failures = 0
+    lane.told = undefined
     lane.hasDelivered = true
     lane.settledIn = this.#intervals.number
     this.#reportSent(lane)
@@ -254,7 +255,9 @@ export class Delivery {
   }
 
   #report(lane: Lane, item: Item, cause: unknown): void {
-    this.#options.onFault(deliverFault(lane, item, cause), lane.channel.name, item.frameNo)
+    const { clock, onFault } = this.#options
+    const fault = deliverFault(lane, item, cause, clock.now())
+    if (fault) onFault(fault, lane.channel.name, item.frameNo)
   }
 
   /**

@@ -17,8 +17,9 @@ export class Faithful {
   readonly #ranges = new Map<ArrayBufferLike, [from: number, to: number][]>()
   #objection: string | undefined
 
-  /** The first objection so far, to be put behind "the state holds". */
+  /** The first objection, to be put behind "the state holds": asked for when all was looked at. */
   get objection(): string | undefined {
+    this.#objection ??= this.#overlap()
     return this.#objection
   }
 
@@ -34,9 +35,9 @@ export class Faithful {
       return `an instance of the class ${nameOf(prototype)}, of which a load gives back the data alone`
     }
     if (ArrayBuffer.isView(object)) {
-      return this.#overlap(object.buffer, object.byteOffset, object.byteLength)
+      return this.#note(object.buffer, object.byteOffset, object.byteLength)
     }
-    if (types.isAnyArrayBuffer(object)) return this.#overlap(object, 0, object.byteLength)
+    if (types.isAnyArrayBuffer(object)) return this.#note(object, 0, object.byteLength)
     if (types.isRegExp(object) && object.lastIndex !== 0) {
       return `the pattern ${String(object)} with a lastIndex of ${object.lastIndex}, which a load sets to 0`
     }
@@ -48,16 +49,27 @@ export class Faithful {
     return `an object of ${nameOf(prototype)} with the property ${JSON.stringify(name)}, which a load leaves out`
   }
 
+  #note(buffer: ArrayBufferLike, from: number, length: number): undefined {
+    if (length === 0) return
+    const ranges = this.#ranges.get(buffer)
+    if (ranges === undefined) this.#ranges.set(buffer, [[from, from + length]])
+    else ranges.push([from, from + length])
+  }
+
   /**
    * Two that share bytes would be apart after a load: writing to one would not change the other.
+   * Sorted once: thousands of small views lie in one slab.
    */
-  #overlap(buffer: ArrayBufferLike, from: number, length: number): string | undefined {
-    if (length === 0) return undefined
-    const ranges = this.#ranges.get(buffer) ?? []
-    const isShared = ranges.some(([start, end]) => from < end && start < from + length)
-    if (isShared) return 'two views of the same bytes of one ArrayBuffer, which a load takes apart'
-    ranges.push([from, from + length])
-    this.#ranges.set(buffer, ranges)
+  #overlap(): string | undefined {
+    for (const ranges of this.#ranges.values()) {
+      let last = 0
+      for (const [from, to] of ranges.sort(([one], [other]) => one - other)) {
+        if (from < last) {
+          return 'two views of the same bytes of one ArrayBuffer, which a load takes apart'
+        }
+        last = to
+      }
+    }
     return undefined
   }
 

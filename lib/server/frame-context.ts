@@ -77,6 +77,10 @@ export class FrameContext implements ProcessContext {
         `send() was called after process() of frame ${this.frameNo} had returned; the output was not taken`,
       )
     }
+    // In JavaScript: a name by itself would be passed over, and the output go elsewhere.
+    if (typeof options === 'string') {
+      throw new PairError('ERR_HOTPAIR_OUTPUT', 'a channel is given as send(data, { channel })')
+    }
     const channel = options?.channel ?? defaultChannel
     if (!(data instanceof Uint8Array)) {
       throw new PairError('ERR_HOTPAIR_OUTPUT', 'an output must be a Uint8Array (a Buffer is one)')

@@ -13,6 +13,7 @@ import type { RegionArrival, RegionPort } from '../runtime/ports-region.js'
 import { digestOf, digestToSend } from './digest.js'
 import { type ImageMeta, packMeta, unpackMeta } from './image.js'
 import { readImage } from './read-image.js'
+import { isThenable } from './thenable.js'
 import type { TimerTable } from './timers.js'
 
 /** Marks are numbers of 48 bits but 0: what two moments have in common by chance is found out. */
@@ -76,7 +77,12 @@ class PlainHolding<State> implements Holding<State> {
   }
 
   begin(): State {
-    return this.#app.init()
+    const state = initially(() => this.#app.init())
+    if (!isThenable(state)) return state
+    throw new PairError(
+      'ERR_HOTPAIR_STATE',
+      'init() has returned a promise; it must be synchronous',
+    )
   }
 
   digest(state: State | undefined, timers: TimerTable): bigint {
@@ -119,12 +125,19 @@ class PlainHolding<State> implements Holding<State> {
     if (this.#app.migrate === undefined) {
       throw new PairError('ERR_HOTPAIR_MIGRATE', `${from} cannot be used: app.migrate is missing`)
     }
+    let migrated: State
     try {
-      return this.#app.migrate(state, fromVersion)
+      migrated = this.#app.migrate(state, fromVersion)
     } catch (cause) {
       const text = `app.migrate has refused ${from}: ${reasonOf(cause)}`
       throw new PairError('ERR_HOTPAIR_MIGRATE', text, { cause })
     }
+    // Found now, and not when this member rules and nobody can be loaded from it.
+    const isNothing = migrated === undefined && state !== undefined
+    const wrong = isNothing ? 'nothing' : objectionTo(migrated)
+    if (wrong === undefined) return migrated
+    const text = `what app.migrate has made of ${from} cannot be used: it is, or holds, ${wrong}`
+    throw new PairError('ERR_HOTPAIR_MIGRATE', text)
   }
 }
 
@@ -147,7 +160,7 @@ class SharedHolding<State> implements Holding<State> {
   begin(): State {
     if (!this.#isBlank) new Uint8Array(this.#region.buffer).fill(0)
     this.#isBlank = false
-    const returned: unknown = this.#app.init?.(this.#state)
+    const returned: unknown = initially(() => this.#app.init?.(this.#state))
     if (returned === undefined) return this.#state
     throw new PairError(
       'ERR_HOTPAIR_STATE',
@@ -186,6 +199,20 @@ class SharedHolding<State> implements Holding<State> {
     this.#isBlank = false
     return { meta, state: this.#state }
   }
+}
+
+/** What `init` returns, or an error that names it: nobody else's code runs as a member begins. */
+function initially<Value>(init: () => Value): Value {
+  try {
+    return init()
+  } catch (cause) {
+    throw new PairError('ERR_HOTPAIR_STATE', `init() threw: ${reasonOf(cause)}`, { cause })
+  }
+}
+
+/** Why nobody could load `state`, if so. */
+function objectionTo(state: unknown): string | undefined {
+  return isThenable(state) ? 'a promise' : digestToSend(state).objection
 }
 
 /** The image of a shared state, now that the digest of the region which was sent is known. */

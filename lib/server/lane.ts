@@ -10,6 +10,7 @@ import type { LaneMarks } from '../runtime/ports-beats.js'
 import type { Timer } from '../runtime/ports-clock.js'
 import type { OutboxRecord } from '../runtime/ports-outbox.js'
 import { Deque } from '../sync/deque.js'
+import { elapsed, type Instant } from '../units.js'
 import type { SentNotice } from '../wire/message.js'
 import type { Channel } from './channels.js'
 import type { Inquiry } from './inquiry.js'
@@ -49,6 +50,8 @@ export interface Lane {
   /** Last number whose notice the standby holds. */
   noticed: number
   failures: number
+  /** What was told last of a failure since anything of it was delivered, and when. */
+  told: { readonly why: string; readonly at: Instant } | undefined
   /** Number of the interval in which a delivery of it last ended by itself, well or not. */
   settledIn: number
   /** One has succeeded since this member began to rule. */
@@ -73,6 +76,7 @@ export function openLane(channel: Channel): Lane {
     begun: 0,
     noticed: channel.sent,
     failures: 0,
+    told: undefined,
     settledIn: -1,
     hasDelivered: false,
     retry: undefined,
@@ -146,9 +150,22 @@ export function overdue(lane: Lane, before: number): readonly Item[] {
   return begun.filter(({ state, begunIn }) => state === 'running' && begunIn < before)
 }
 
-/** Why the delivery of `item` failed, in a sentence. */
-export function deliverFault(lane: Lane, item: Item, cause: unknown): PairError {
+/** As long as a receiver is away for one reason, that is told so often. */
+const againMs = 60_000
+
+/**
+ * Why the delivery of `item` failed, in a sentence; undefined: that was told already. Each output
+ * on its way fails anew at each try, some hundred times a second for a few channels.
+ */
+export function deliverFault(
+  lane: Lane,
+  item: Item,
+  cause: unknown,
+  now: Instant,
+): PairError | undefined {
   const why = reasonOf(cause)
+  if (lane.told?.why === why && elapsed(lane.told.at, now) < againMs) return undefined
+  lane.told = { why, at: now }
   return new PairError(
     'ERR_HOTPAIR_DELIVER',
     `output ${item.number} of channel ${JSON.stringify(lane.channel.name)} could not be delivered: ${why}. It is tried again; its channel waits.`,

@@ -123,6 +123,10 @@ export class Server<State> implements ServerPort {
     return this.#editions.isObserved
   }
 
+  get isRuling(): boolean {
+    return this.#ruling.isRuling
+  }
+
   /** While the other member runs other versions. */
   get mixed(): MixedStatus | undefined {
     const versions = this.#editions.differences

@@ -10,8 +10,7 @@
 
 import { PairError } from '../errors.js'
 import type { ArbiterPort, ArbiterSight } from '../runtime/ports-arbiter.js'
-import type { MemberId, Millis } from '../units.js'
-import { millis } from '../units.js'
+import { elapsed, type Instant, instant, type MemberId, type Millis, millis } from '../units.js'
 import { type ArbiterRecord, areSameRecords } from '../wire/record.js'
 import { ReferenceArbiter } from './reference-arbiter.js'
 import type { VirtualClock } from './virtual-clock.js'
@@ -29,6 +28,7 @@ export interface SimArbiterOptions {
 interface Way {
   /** Requests get lost; answers too. */
   isCut: boolean
+  cutAt: Instant
   /** What is asked meanwhile arrives this much later. */
   heldMs: number
 }
@@ -37,8 +37,8 @@ export class SimArbiter {
   readonly #options: SimArbiterOptions
   readonly #reference = new ReferenceArbiter()
   readonly #ways: Readonly<Record<MemberId, Way>> = {
-    a: { isCut: false, heldMs: 0 },
-    b: { isCut: false, heldMs: 0 },
+    a: { isCut: false, cutAt: instant(0), heldMs: 0 },
+    b: { isCut: false, cutAt: instant(0), heldMs: 0 },
   }
   /** Changes that were done. */
   swaps = 0
@@ -49,7 +49,9 @@ export class SimArbiter {
 
   /** Whether the member `id` reaches it. */
   cut(id: MemberId, isCut: boolean): void {
-    this.#ways[id].isCut = isCut
+    const way = this.#ways[id]
+    if (isCut && !way.isCut) way.cutAt = this.#options.clock.now()
+    way.isCut = isCut
   }
 
   /** It has lost what it kept. */
@@ -87,6 +89,9 @@ export class SimArbiter {
     serve: () => Answer,
   ): Promise<Answer> {
     const { clock, delay, timeoutMs } = this.#options
+    // By then a client knows that its connection is broken, and sends nothing that may be done.
+    const isKnown = way.isCut && elapsed(way.cutAt, clock.now()) > timeoutMs
+    const sure = isKnown ? 'ERR_HOTPAIR_ARBITER_UNREACHABLE' : code
     return new Promise((resolve, reject) => {
       signal?.throwIfAborted()
       const forget = () => over.clear()
@@ -96,7 +101,7 @@ export class SimArbiter {
       }
       const over = clock.setTimer(millis(timeoutMs), () => {
         end()
-        reject(new PairError(code, 'the simulated arbiter has not answered'))
+        reject(new PairError(sure, 'the simulated arbiter has not answered'))
       })
       signal?.addEventListener('abort', forget, { once: true })
       if (way.isCut) return

@@ -121,6 +121,7 @@ class UnitSeat implements SimSeat {
       here: (start) => this.#openHere(start),
       atUnit: (start) => this.#openAtUnit(start),
       startUnit: () => host.startUnit(),
+      endUnit: () => host.unit?.kill(),
     }
     const places = wraps?.places?.(own) ?? own
     // A server that starts waits until a unit is there, and is nobody before.

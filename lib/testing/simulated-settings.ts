@@ -63,6 +63,11 @@ export function programOf<State>(
 ):
   | Pick<PlainApp<State>, 'init' | 'process' | 'migrate'>
   | Pick<SharedApp<State>, 'state' | 'init' | 'process'> {
+  // As from JavaScript, where an arrow function that returns nothing is quickly written.
+  const isMade = typeof app?.init === 'function' || app?.state !== undefined
+  if (!isMade || typeof app.process !== 'function') {
+    throw wrong('app', 'must be, or return, an object with init (or state) and process', app)
+  }
   const { state, init } = app
   const process: SimulatedApp<State>['process'] = (...given) => app.process(...given)
   if (state === undefined) {

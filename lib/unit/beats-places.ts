@@ -22,6 +22,8 @@ export interface BeatsPlaces {
   atUnit(start: BeatsStart): Heartbeat
   /** Starts a unit, which listens a little later. */
   startUnit(): void
+  /** Ends the unit `pid`, which is there and stands still, by SIGKILL. */
+  endUnit(pid: number): void
 }
 
 /** What goes along from one place to the next. */

@@ -7,13 +7,14 @@
  * takes over again. The rules see one `BeatsPort` all the time.
  */
 
-import { reasonOf } from '../errors.js'
+import { NativeError, reasonOf } from '../errors.js'
 import { between, noStatistics, together } from '../native/beat-statistics.js'
 import type { Heartbeat, HeartbeatView } from '../native/heartbeat.js'
 import type { BeatStatistics, BeatsPort, MarksPort, PeerMarks } from '../runtime/ports-beats.js'
 import type { ClockPort, Timer } from '../runtime/ports-clock.js'
 import { millis } from '../units.js'
 import { type BeatsPlaces, type Carried, startAfter, stillKnown } from './beats-places.js'
+import { type Pulse, UnitWatch } from './unit-watch.js'
 
 export interface UnitBeatsOptions {
   readonly clock: ClockPort
@@ -21,7 +22,10 @@ export interface UnitBeatsOptions {
   readonly places: BeatsPlaces
   /** The beats are sent by another process than before. */
   readonly moved: (place: 'embedded' | 'process', reason: string) => void
-  /** Nobody sends them for longer than a unit takes to end. Told once until somebody does. */
+  /**
+   * Nobody sends them for longer than a unit takes to end, or a unit stood still. Told once until
+   * somebody does.
+   */
   readonly stuck: (error: unknown) => void
   /** There may be something new to see. */
   readonly ring: () => void
@@ -57,6 +61,7 @@ export class UnitBeats implements BeatsPort {
   /** Renounced natively where nobody looks any more. */
   #renounced = 0n
   readonly #hosts = new Map<number, string>()
+  readonly #watch: UnitWatch
   /** What former places have shown. */
   #renouncedBefore = 0n
   #statistics = noStatistics
@@ -71,6 +76,9 @@ export class UnitBeats implements BeatsPort {
     this.#options = options
     this.#at = current
     this.#last = current.view()
+    const { clock, heartbeatMs } = options
+    const still = (pid: number, forMs: number) => this.#endStill(pid, forMs)
+    this.#watch = new UnitWatch(clock, heartbeatMs, () => this.#pulse(), still)
   }
 
   /** The doorbell of the present place has rung. */
@@ -166,8 +174,25 @@ export class UnitBeats implements BeatsPort {
 
   close(): void {
     this.#isClosed = true
+    this.#watch.close()
     this.#retry?.clear()
     this.#at?.close()
+  }
+
+  /** Of a unit that has something to send: while the member opens, it has not. */
+  #pulse(): Pulse | undefined {
+    const at = this.#at
+    if (this.unitPid === 0 || at === undefined || at.isLost()) return undefined
+    if (this.#presence === undefined) return undefined
+    return { pid: this.unitPid, seq: at.view().ownSeq }
+  }
+
+  /** Its end brings the beats here, as any. */
+  #endStill(pid: number, forMs: number): void {
+    const { places, stuck } = this.#options
+    const why = `the unit, process ${pid}, has sent no beat for ${forMs} ms, and was killed`
+    places.endUnit(pid)
+    stuck(new NativeError('ERR_HOTPAIR_UNIT', why))
   }
 
   /** The unit has ended: its ports are free now, or will be when it is wholly gone. */

@@ -68,6 +68,9 @@ void BeatPair::give_up_if_asked() noexcept {
   // arming, and this one is good for nothing.
   const Arming armed = gate_.armed();
   if (epoch == 0 || epoch != armed.epoch()) return;
+  // What was said before this arming, newer perhaps than at the beginning of this wake: a reign
+  // that was claimed since then is given up with this one, and the other must hear of it.
+  if (!words_.announced.try_read(presence_)) return;
   // One that has given it up itself cannot go on from here: somebody must be left who can.
   if (presence::word(view_.peer_presence, presence::kRenounced) == epoch) return;
   // Nothing that was announced stands before what was armed.

@@ -92,3 +92,14 @@ t.test('what a later version tells is shown as it is', async (t) => {
   const type = 'eclipse' as Entry['type']
   t.equal(says(type, { of: 'sun' }), '{"of":"sun"}')
 })
+
+t.test(
+  'whatever somebody has said, an event is one line, and no order to a terminal',
+  async (t) => {
+    const reason = 'disk\r\n2026-12-20  \x1b[31mrole\x9b2J'
+    t.equal(
+      says('operator', { what: 'switchover', by: '10.0.0.7', reason }),
+      String.raw`switchover asked for by 10.0.0.7: disk\r\n2026-12-20  \u001b[31mrole?2J`,
+    )
+  },
+)

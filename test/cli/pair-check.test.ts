@@ -66,10 +66,50 @@ t.test("the operators' sides", async (t) => {
   t.same(found(here, here), ['operator.listen is 127.0.0.1:7480 in both, on one host'])
 })
 
+t.test('nobody listens on a port of a member', async (t) => {
+  const message = /operator\.listen must not be a port of a member.*, not "/
+  for (const listen of ['control-a:7400', 'control-a:7401', '0.0.0.0:7401', 'control-b:7400']) {
+    const operator = { listen, token: 'a token of some length' }
+    t.throws(() => settings('a', { operator }), { message }, listen)
+  }
+  for (const port of [7_477, 7_479, 7_480, 7_481, 7_482]) {
+    const members = { a: { host: 'x', port }, b: { host: 'x', port: port + 2 } }
+    for (const member of ['a', 'b'] as const) {
+      const text = settingsText({ pair: 'line 4\n', members, folder }, member)
+      const path = join(folder, 'near.jsonc')
+      writeFileSync(path, text)
+      t.match(memberSettings(path), { config: { member } }, `what init writes, at ${port}`)
+    }
+  }
+})
+
+t.test('a token that no request can show is refused', async (t) => {
+  const message = /token must be of letters, digits and signs of ASCII, without a space/
+  for (const token of [
+    'an operator token\n',
+    ' an operator token',
+    'an operator tökén',
+    '€'.repeat(16),
+  ]) {
+    t.throws(() => settings('a', { operator: { token } }), { message }, JSON.stringify(token))
+  }
+  t.match(settings('a', { operator: { token: 'an operator token' } }), { operatorConfig: {} })
+})
+
 t.test('a wrong value is named with its file', async (t) => {
   t.throws(() => settings('a', { windowMs: 1 }), { message: /in .*a\.json: windowMs must be/ })
   t.throws(() => settings('a', { app: './app.js' }), { message: /app cannot stand in a file/ })
   t.throws(() => settings('a', { operator: { port: 1 } }), { message: /operator\.port is no opt/ })
+})
+
+t.test('a key that stands twice is refused: only the last one would count', async (t) => {
+  const text = settingsText({ pair: 'line-4', members, folder }, 'a')
+  const path = join(folder, 'twice.jsonc')
+  // Whoever wants a witness takes the slashes off, and may leave the line below.
+  writeFileSync(path, text.replace('// "arbiter"', '"arbiter"'))
+  t.throws(() => memberSettings(path), { message: /has "arbiter" twice, again in line 14/ })
+  writeFileSync(path, text.replace('"listen"', '"peer": "http://b", "li\\u0073ten": "{", $&'))
+  t.throws(() => memberSettings(path), { message: /has "listen" twice/ })
 })
 
 t.test('comments are none inside of a text, and keep every place', async (t) => {

@@ -107,7 +107,8 @@ t.test('a hand-over that is refused is claimed again, or given up', async (t) =>
   const lost = decide(state, refused(undefined), asA)
   t.match(lost.state, { role: 'primary', mode: 'paired', switchingSince: undefined })
   t.ok(names(lost.effects).includes('tell-switchover'))
-  const bereft = decide(state, gone, asA).state
+  const { state: bereft, effects } = decide(state, gone, asA)
+  t.ok(names(effects).includes('withdraw-claim'), 'if it never got there')
   t.match(bereft, { switchingSince: undefined, claim: { purpose: { type: 'hand-over' } } })
   const alone = decide(bereft, refused(both), asA)
   t.equal(alone.state.claim?.purpose.type, 'go-solo', 'the one it was for has died meanwhile')
@@ -147,7 +148,7 @@ t.test('over a reign that was renounced the other one claims', async (t) => {
   const word = rulingPresence({ role: 'loading', renounced: outrun.epoch })
   const from = standby({ kept: outrun, peer: peer(word, { condition: 'unreachable' }) })
   const { effects } = decide(from, kept(outrun), asB)
-  t.match(effects, [{ type: 'claim', expected: outrun }])
+  t.match(effects, [{ type: 'announce' }, { type: 'claim', expected: outrun }])
 })
 
 t.test('one that has handed over waits for the word of whoever was granted more', async (t) => {
@@ -156,6 +157,20 @@ t.test('one that has handed over waits for the word of whoever was granted more'
   t.equal(decide(waiting, kept(outrun), asB).state.role, 'standby')
   t.not(decide(standby({ kept: theirs }), kept(outrun), asB).state.role, 'standby')
 })
+
+t.test(
+  'one whose primary was granted more, and hangs before it uses that, keeps its place',
+  async (t) => {
+    const said = rulingPresence({ inSync: self, claimed: outrun.epoch })
+    const from = standby({ kept: theirs, peer: peer(said, { hungIn: 0 }) })
+    const { state } = decide(from, kept(outrun), asB)
+    t.equal(state.role, 'standby')
+    const gaveUp = heard({ ...said, renounced: reign })
+    t.match(decide(state, gaveUp, asB).state.claim, { purpose: { type: 'take-over' } })
+    const solo = heard(rulingPresence({ epoch: outrun.epoch, inSync: undefined }))
+    t.equal(decide(state, solo, asB).state.role, 'loading', 'if it is used, that is heard')
+  },
+)
 
 t.test('a newborn in the place of the primary proves it gone', async (t) => {
   const seen = peer(presence({ role: 'starting', isBlank: true }), { incarnation: newborn })
@@ -239,7 +254,7 @@ t.test('nobody goes on alone by such a renunciation before the arbiter names it'
   const again = decide(first.state, refused(found), asA)
   t.match(
     again.effects,
-    [{ type: 'claim', expected: found }],
+    [{ type: 'announce' }, { type: 'claim', expected: found }],
     'over what the other one was granted',
   )
   t.match(decide(again.state, granted, asA).state, { mode: 'solo' })
@@ -251,9 +266,9 @@ t.test('nobody goes on alone by such a renunciation before the arbiter names it'
   const following = standby({ kept: theirs })
   const asked = decide(following, heard(rulingPresence({ ...claimed, inSync: undefined })), asB)
   t.match(asked.state, { role: 'standby', claim: { purpose: { verdict: 'renounced' } } })
-  t.match(asked.effects, [{ type: 'claim', delay: 0 }])
+  t.match(asked.effects, [{ type: 'announce' }, { type: 'claim', delay: 0 }])
   const anew = decide(asked.state, refused({ ...theirs, claim: 9n }), asB)
-  t.match(anew.effects, [{ type: 'claim', expected: { claim: 9n } }])
+  t.match(anew.effects, [{ type: 'announce' }, { type: 'claim', expected: { claim: 9n } }])
   t.match(decide(anew.state, granted, asB).state, { role: 'primary', mode: 'solo' })
 })
 

@@ -28,7 +28,6 @@ import {
   ignored,
   loading,
   newborn,
-  noReign,
   other,
   peer,
   presence,
@@ -249,10 +248,30 @@ t.test('one that stood still does too, and its gate opens', (t) => {
   t.end()
 })
 
-t.test('while a claim may come true its member renounces nothing natively', (t) => {
-  t.equal(renounceable(inSync), reign)
-  t.equal(renounceable(claiming), noReign)
-  t.equal(renounceable(decide(paired, unheard, asA).state), noReign)
+t.test('whoever hangs with a claim under way renounces both, and is claimed over', (t) => {
+  t.equal(renounceable(claiming), reign)
+  const hung = rulingPresence({ renounced: reign, claimed: epochOf(103) })
+  const { state, effects } = decide(inSync, heard(hung), asB)
+  t.equal(state.role, 'standby', 'the record may come to name that one alone')
+  t.ok(asked(effects))
+  const woken = decide(claiming, { type: 'fenced', epoch: reign }, asB)
+  const late = decide(woken.state, granted(takeOver), asB)
+  t.match(late.state, { role: 'loading', renounced: takeOver.record.epoch })
+  t.end()
+})
+
+t.test('what was claimed of a silence that is over is withdrawn, if it never left', (t) => {
+  const back = decide(claiming, heard(rulingPresence()), asB)
+  t.ok(names(back.effects).includes('withdraw-claim'))
+  const withdrawn: Happening = { type: 'withdrawn', claim: takeOver.record.claim }
+  const { state, effects } = decide(back.state, withdrawn, asB)
+  t.match(state, { role: 'standby', claim: undefined, highest: takeOver.record.epoch })
+  t.equal(asked(effects), undefined)
+  t.ok(asked(decide(claiming, withdrawn, asB).effects), 'silent again, it is claimed anew')
+  const alone = decide(paired, unheard, asA).state
+  const heardAgain = decide(alone, heard(followingPresence()), asA)
+  t.ok(names(heardAgain.effects).includes('withdraw-claim'))
+  t.notOk(names(decide(inSync, heard(rulingPresence()), asB).effects).includes('withdraw-claim'))
   t.end()
 })
 

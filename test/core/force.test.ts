@@ -109,10 +109,13 @@ t.test('one that needs a right which a lost record cannot give is forced too', a
   ]
   for (const { from, config, does } of cases) {
     const asked = decide(from, forced, config)
-    t.match(asked.state, { role: from.role, isForced: true, kept: undefined })
+    t.match(asked.state, { role: from.role, isForced: true, kept: 'lost' })
     t.strictSame(asked.effects, [{ type: 'read-arbiter' }])
     const read = decide(asked.state, { type: 'kept', kept: undefined }, config)
-    t.match(read.effects, [{ type: 'claim', expected: undefined, next: { history } }])
+    t.match(read.effects, [
+      { type: 'announce' },
+      { type: 'claim', expected: undefined, next: { history } },
+    ])
     const granted = decide(read.state, { type: 'granted', claim: entropy }, config)
     t.match(granted.state, { role: 'primary', mode: 'solo', history })
     t.ok(
@@ -143,6 +146,11 @@ t.test('who takes it back before the arbiter has answered is not surprised later
     t.notOk(read.effects.some(({ type }) => type === 'claim'))
   }
   t.strictSame(decide(standby(), { type: 'force-cancelled' }, b).effects, [])
+  const gone = peer(rulingPresence(), { condition: 'process-gone' })
+  const asked = decide(standby({ peer: gone, kept: 'lost' }), forced, asB)
+  const back = decide(asked.state, { type: 'force-cancelled' }, asB)
+  const read = decide(back.state, { type: 'kept', kept: undefined }, asB)
+  t.ok(mayBeForced(read.state), 'and may be asked again')
 })
 
 t.test('one that begins to rule meanwhile ends it', async (t) => {

@@ -110,6 +110,7 @@ export function peer(said: Presence, over: Partial<PeerView> = {}): PeerView {
     presence: said,
     answered: 0n,
     condition: 'alive',
+    claimed: noReign,
     hungIn: undefined,
     ...over,
   }

@@ -296,12 +296,49 @@ for (const [why, from, event] of refused) {
   })
 }
 
+ignored(
+  'the hand-over does not come, and its sender has died: nobody else can take its place',
+  standby({ peer: peer(naming, { condition: 'process-gone' }), highest: given }),
+  { type: 'timer', name: 'handover' },
+  b,
+)
+
+ignored(
+  'the hand-over does not come, and its sender has given that reign up too',
+  standby({ peer: peer({ ...naming, renounced: given }), highest: given }),
+  { type: 'timer', name: 'handover' },
+  b,
+)
+
+t.test('what is handed over lies above what the other one has claimed', (t) => {
+  const used = epochOf(given + 2)
+  const mirror = peer(followingPresence(), { claimed: used })
+  const { effects } = decide({ ...draining, peer: mirror }, { type: 'drained' }, a)
+  const handed = effects.find((effect) => effect.type === 'hand-over')
+  t.ok((handed?.epoch ?? 0) > used)
+  t.end()
+})
+
 rule('beats that are quicker than the data stream are no refusal: it waits', {
   from: standby(),
   event: heard(naming),
   as: b,
   to: standby({ peer: peer(naming), highest: given }),
   effects: [{ type: 'set-timer', name: 'handover', delay: millis(1_000) }],
+})
+
+t.test('beats that are quicker than the word "in sync" are none either', (t) => {
+  const following = loading({ hasState: true, phase: 'catching-up' })
+  const waiting = decide(following, heard(naming), b)
+  t.match(waiting.state, { role: 'loading', phase: 'catching-up', epoch: reign })
+  const told = decide(waiting.state, { type: 'told-in-sync', incarnation: other, epoch: reign }, b)
+  t.match(told.state, { role: 'standby', epoch: reign })
+  t.match(decide(told.state, offered, b).state, { role: 'primary', epoch: given })
+  for (const last of [{ askRenounce: reign }, { renounced: given }]) {
+    const asked = decide(waiting.state, heard({ ...naming, ...last }), b)
+    t.match(asked.state, { role: 'fenced', renounced: given }, 'until its sender gives it up')
+  }
+  t.end()
 })
 
 t.test('a link that ends is none either: its sender may have died', (t) => {

@@ -129,6 +129,7 @@ t.test('a wrong output is a fault of its frame', async (t) => {
   const wrongs: Record<string, (ctx: ProcessContext) => void> = {
     // As from JavaScript.
     text: (ctx) => ctx.send('text' as never),
+    'a name by itself': (ctx) => ctx.send(Buffer.from('x'), 'second' as never),
     unnamed: (ctx) => ctx.send(Buffer.from('x'), { channel: '' }),
     'long name': (ctx) => ctx.send(Buffer.from('x'), { channel: 'x'.repeat(65) }),
     'too large': (ctx) => ctx.send(Buffer.alloc(1_048_577)),

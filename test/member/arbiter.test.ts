@@ -72,6 +72,12 @@ t.test('a pair that is whole needs no arbiter', async (t) => {
   await first.receive(Buffer.from('one'))
   await eventually(() => outputs.length === 1, 'it is sent')
   t.strictSame(roles, [[], []])
+  await t.rejects(first.switchover(), {
+    code: 'ERR_HOTPAIR_SWITCHOVER_STATE',
+    message: /arbiter does not answer/,
+  })
+  const isWarned = () => /before the arbiter answers/.test(second.status().readiness.because)
+  await eventually(isWarned, 'a dead primary would be missed')
   // A renunciation needs none either: both hold all of it.
   await second.close()
   await eventually(() => first.mode === 'solo', 'it goes on alone')
@@ -85,7 +91,8 @@ t.test('an arbiter that has lost its record gives no right', async (t) => {
   const faults = collect(first, 'fault')
   await eventually(() => first.status().arbiter?.isReachable === true, 'it is reached')
   await witness.close()
-  await witnessOf(t, { port: witness.port, folder: folderOf(t) })
+  const folder = folderOf(t)
+  const blank = await witnessOf(t, { port: witness.port, folder })
   await second.close()
   await eventually(() => first.mode === 'solo', 'by renunciation it goes on alone')
   // It rules on. To have a standby it would have to claim that, and finds out.
@@ -99,4 +106,27 @@ t.test('an arbiter that has lost its record gives no right', async (t) => {
   t.not(again.role, 'standby')
   await first.receive(Buffer.from('one'))
   await eventually(() => outputs.length === 1, 'it is sent')
+  // The way out is an operator's word, which has done nothing while the witness is away.
+  const isRefused = () =>
+    first.force({ isDryRun: true }).then(
+      () => false,
+      () => true,
+    )
+  while (await isRefused()) await new Promise((resolve) => setTimeout(resolve, 20))
+  await blank.close()
+  const { epoch } = first
+  const late = new Error('not wished any more')
+  await t.rejects(first.force({ signal: abortedIn(300, late) }), late)
+  await witnessOf(t, { port: witness.port, folder })
+  await eventually(() => first.status().arbiter?.isReachable === true, 'it is reached')
+  t.equal(first.epoch, epoch, 'nor does it later')
+  await soon(first.force(), 'it is recorded')
+  t.ok(first.epoch > epoch)
+  await soon(again.until('paired'), 'the pair is whole')
 })
+
+function abortedIn(ms: number, reason: Error): AbortSignal {
+  const aborter = new AbortController()
+  setTimeout(() => aborter.abort(reason), ms)
+  return aborter.signal
+}

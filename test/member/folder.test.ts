@@ -43,6 +43,15 @@ function homeOf(t: Test): string {
 /** Neither hears the other, as on the first of two hosts that come back after a power cut. */
 const pauseMs = windowMs + 1_000
 
+t.test('a member that calls itself a primary takes inputs: its record is written', async (t) => {
+  const folder = join(homeOf(t), 'records')
+  const member = await open(t, optionsOf('a', await portsOfPair(), echo([]), { folder }))
+  const shows = collect(member, 'role')
+  while (member.role !== 'primary') await new Promise(setImmediate)
+  t.match(shows, [{ role: 'primary' }], 'seen no sooner than told')
+  await soon(member.receive(Buffer.from('first')), 'the first input is accepted')
+})
+
 t.test('a member that was in sync waits for the other one when it starts alone', async (t) => {
   const folder = join(homeOf(t), 'records')
   const { ports, first, second, outputs } = await openPair(t, echo, { folder })

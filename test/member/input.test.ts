@@ -23,9 +23,12 @@ const bytes = (text: string) => Buffer.from(text)
 t.test('an input that is no input is refused, and nothing of it is taken', async (t) => {
   const { first, second, outputs } = await openPair(t, echo, { limits: { inputBytes: 8 } })
   const id = { source: 's', seq: 1 }
+  const transferred = new Uint8Array(4)
+  structuredClone(transferred, { transfer: [transferred.buffer] })
   const rows: [unknown, unknown, string][] = [
     ['text', id, 'ERR_HOTPAIR_INPUT'],
     [undefined, id, 'ERR_HOTPAIR_INPUT'],
+    [transferred, id, 'ERR_HOTPAIR_INPUT'],
     [bytes('x'), { source: '', seq: 1 }, 'ERR_HOTPAIR_INPUT'],
     [bytes('x'), { source: 'x'.repeat(513), seq: 1 }, 'ERR_HOTPAIR_INPUT'],
     [bytes('x'), { source: 'half \ud83d', seq: 1 }, 'ERR_HOTPAIR_INPUT'],

@@ -5,7 +5,9 @@
  * openings in a row leave nothing behind: no descriptor, no timer, no port.
  */
 
+import { getEventListeners } from 'node:events'
 import { readdirSync } from 'node:fs'
+import { Readable } from 'node:stream'
 import { type Member, type Output, openMember, type PairEvent } from 'hotpair'
 import t from 'tap'
 import {
@@ -145,10 +147,12 @@ t.test('events come in order, and end with the member', async (t) => {
   const ports = await portsOfPair()
   const first = await open(t, optionsOf('a', ports, echo([])))
   const read: PairEvent[] = []
-  const reading = (async () => {
-    for await (const event of first.events()) read.push(event)
-  })()
+  const events = first.events()
   await soon(first.until('primary'), 'it rules')
+  // What came before the loop began is in it.
+  const reading = (async () => {
+    for await (const event of events) read.push(event)
+  })()
   await first.close()
   await soon(reading, 'the reader is done')
   t.same(
@@ -177,6 +181,22 @@ t.test('events end with their signal or their reader', async (t) => {
   for await (const _ of first.events({ signal: AbortSignal.abort() })) t.fail('it has aborted')
 })
 
+t.test('a reader that is ended before its first step, or while it waits, is gone', async (t) => {
+  const first = await open(t, optionsOf('a', await portsOfPair(), echo([])))
+  const { signal } = new AbortController()
+  await first.events({ signal })[Symbol.asyncIterator]().return?.()
+  t.same(getEventListeners(signal, 'abort'), [])
+  const stream = Readable.from(first.events({ signal }))
+  stream.on('error', () => {}).destroy(new Error('not needed'))
+  await eventually(() => getEventListeners(signal, 'abort').length === 0, 'the stream lets go')
+  await soon(first.until('primary'), 'it rules')
+  const waiting = first.events({ signal })[Symbol.asyncIterator]()
+  const next = waiting.next()
+  await waiting.return?.()
+  t.match(await soon(next, 'it waits no more'), { done: true })
+  t.same(getEventListeners(signal, 'abort'), [])
+})
+
 t.test('a reader that sleeps loses the oldest events and no memory', async (t) => {
   const app = (outputs: Output[]) => ({
     ...echo(outputs),
@@ -188,7 +208,7 @@ t.test('a reader that sleeps loses the oldest events and no memory', async (t) =
   const first = await open(t, optionsOf('a', ports, app([])))
   await soon(first.until('primary'), 'it rules')
   const events = first.events()[Symbol.asyncIterator]()
-  // The first step begins the reading; the buffer is filled while nobody takes another.
+  // One step is taken; the buffer is filled while nobody takes another.
   const begun = events.next()
   for (let count = 0; count < 1_100; count += 1) await first.receive(bytes('x'))
   t.match(await begun, { value: { type: 'fault', frameNo: 1 } })

@@ -12,6 +12,8 @@ import {
   peer,
   presence,
   primary,
+  recordOf,
+  reign,
   standby,
   starting,
   stopped,
@@ -58,6 +60,21 @@ for (const [name, state, isReady, because] of cases) {
   })
 }
 
+t.test('what cannot be before the arbiter answers', async (t) => {
+  const away = { isArbiterAway: true }
+  t.match(readinessOf(standby(), 'a', away), { isReady: false, because: /before the arbiter/ })
+  const pairing = primary({ mode: 'pairing', peer: peer(presence({ role: 'loading' })) })
+  t.match(readinessOf(pairing, 'a', away), { isReady: false, because: /when the arbiter has/ })
+})
+
+t.test('a record names somebody who is not heard', async (t) => {
+  const state = starting({ peer: undefined, record: recordOf('a', reign) })
+  t.match(readinessOf(state, 'b'), { isReady: false, because: /waits for member a, which may/ })
+})
+
 t.test('who observes takes over in no state', async (t) => {
-  t.match(readinessOf(standby(), 'a', 'a'), { isReady: false, because: /^member a observes/ })
+  t.match(readinessOf(standby(), 'a', { observer: 'a' }), {
+    isReady: false,
+    because: /^member a observes/,
+  })
 })

@@ -5,7 +5,19 @@
 
 import type { Output } from 'hotpair'
 import t from 'tap'
-import { codeOf, collect, echo, eventually, nextEvent, openPair, soon, textOf } from './support.js'
+import {
+  codeOf,
+  collect,
+  echo,
+  eventually,
+  nextEvent,
+  open,
+  openPair,
+  optionsOf,
+  portsOfPair,
+  soon,
+  textOf,
+} from './support.js'
 
 const text = (seq: number) => Buffer.from(`input ${seq}`)
 
@@ -41,6 +53,17 @@ t.test('the rule goes there and back twenty times under load, and nothing is los
   t.same(outputs.map(textOf), expected, 'once each, in order')
   t.same(takeovers, [], 'without a takeover')
   t.equal(outputs.filter(({ isRepeat }) => isRepeat).length, 0)
+})
+
+t.test('it may be asked for as soon as the primary says that the pair is whole', async (t) => {
+  const ports = await portsOfPair()
+  const outputs: Output[] = []
+  const first = await open(t, optionsOf('a', ports, echo(outputs)))
+  await soon(first.until('primary'), 'the first one rules')
+  const second = await open(t, optionsOf('b', ports, echo(outputs)))
+  await soon(first.until('paired'), 'the second one could take over')
+  await soon(first.switchover(), 'it does')
+  t.same([first.role, second.role], ['standby', 'primary'])
 })
 
 t.test('an input without a source that was held is refused: certainly not taken', async (t) => {

@@ -3,7 +3,7 @@
  * it, and that a version which cannot read the other one's state is told so.
  */
 
-import type { Output, PlainApp, RefusedEvent } from 'hotpair'
+import { type Output, type PlainApp, type RefusedEvent, sharedState } from 'hotpair'
 import t from 'tap'
 import {
   type Count,
@@ -123,5 +123,14 @@ t.test('a migrate that is no function, or beside a shared state, is refused', as
   const ports = await portsOfPair()
   const app: PlainApp<Count> = { ...echo([]), migrate: () => ({ count: 0, texts: [] }) }
   Reflect.set(app, 'migrate', 7)
-  await t.rejects(open(t, optionsOf('a', ports, app)), { code: 'ERR_HOTPAIR_CONFIG' })
+  await t.rejects(open(t, optionsOf('a', ports, app)), {
+    code: 'ERR_HOTPAIR_CONFIG',
+    message: 'app.migrate must be a function, not 7',
+  })
+  const migrate = () => {}
+  const shared = { state: sharedState({ count: 'u32' }), process() {}, deliver() {}, migrate }
+  await t.rejects(open(t, optionsOf('a', ports, shared)), {
+    code: 'ERR_HOTPAIR_CONFIG',
+    message: /^app.migrate is for a plain state only/,
+  })
 })

@@ -3,6 +3,7 @@
  * in order leaves the rule to the other one.
  */
 
+import { execFileSync } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -109,6 +110,45 @@ t.test('two members that were begun, checked and run by commands are a pair', as
   const roles = readFileSync(join(folder, 'roles'), 'utf8')
   t.match(roles, /^b: line-4 b standby paired \d+\nb: line-4 b primary takeover \d+\n/m)
   t.match(roles, /^b: line-4 b stopped closed \d+\n$/m, 'the last one is told too')
+})
+
+t.test('the folder of a pair is made, and what is to be typed can be typed', async (t) => {
+  const folder = join(folderOf(t), "it's line 4")
+  const { code, out, err } = await hotpair(t, ['init', 'line-4', '--folder', folder])
+  t.match({ code, err }, { code: 0, err: '' })
+  const [, typed] = /^3\. hotpair status \S+ --token-file (.*)$/m.exec(out) ?? []
+  const said = execFileSync('/bin/sh', ['-c', `printf %s ${typed}`], { encoding: 'utf8' })
+  t.equal(said, join(folder, 'token'))
+  const none = ['init', 'line-4', '--folder', join(folder, 'not', 'there')]
+  t.match(await hotpair(t, none), { code: 1, err: /ENOENT.*mkdir/ }, 'none above it')
+})
+
+t.test('of what the application throws its author sees the line', async (t) => {
+  const { folder, files } = await begin(t)
+  const faulty = join(folder, 'faulty.mjs')
+  const feed = `export async function feed(member) {
+  await member.until('primary')
+  for (const _ of [1, 2, 3]) await member.receive(Buffer.from('tick'))
+}\n`
+  const app = (init: string) =>
+    `export const app = {\n init: () => ${init},\n process: (state) => state.list.push(1),\n deliver() {} }\n`
+  writeFileSync(faulty, app('({})') + feed)
+  const running = start(t, ['run', faulty, '--config', files[0]])
+  await eventually(
+    () => /process\(\) of frame 3 threw/.test(running.out),
+    'it has thrown three times',
+  )
+  running.child.kill('SIGTERM')
+  const { code, err } = await soon(running.ended, 'it has ended')
+  t.match(err, /^TypeError: .*'push'\)\n +at .*faulty\.mjs:3:/)
+  t.same([code, err.match(/TypeError/g)?.length], [0, 1], 'once for all that throw there')
+
+  writeFileSync(faulty, app('missing'))
+  t.match(await hotpair(t, ['run', faulty, '--config', files[0], '--quiet']), {
+    code: 1,
+    out: '',
+    err: /^ReferenceError: missing.*faulty\.mjs:2:.*hotpair: the member has stopped by itself: /s,
+  })
 })
 
 t.test('a program that is not there is refused beforehand', async (t) => {

@@ -4,6 +4,7 @@
  */
 
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
@@ -32,6 +33,8 @@ t.test('a takeover would succeed, until there is nobody to take over', async (t)
   t.match((await hotpair(t, ['status', atB, atA])).out, silent)
   const nobody = { code: 3, out: '', err: `hotpair: no member answers\n${silent}\n` }
   t.same(await hotpair(t, ['status', atB]), nobody)
+  const inJson = { ...nobody, out: `${JSON.stringify({ failures: [silent.trim()] })}\n`, err: '' }
+  t.same(await hotpair(t, ['status', atB, '--json']), inJson)
 })
 
 t.test('with --watch it looks again, and outlives whom it asks', async (t) => {
@@ -59,6 +62,34 @@ t.test('a token is taken from a file or the environment', async (t) => {
   t.match(await hotpair(t, ['status', urls[0]], { HOTPAIR_TOKEN: token }), { code: 0 })
 })
 
+t.test('another token than that of the members is told from none', async (t) => {
+  const { urls } = await openOperated(t, { token: 'sixteen and more characters' })
+  const err = /refuses: it wants another token than it was shown: give it by --token-file/
+  const shown = { HOTPAIR_TOKEN: 'the token of another pair' }
+  t.match(await hotpair(t, ['status', urls[0]], shown), { code: 3, err })
+  // Asked again and again, the member would shut everybody on this host out.
+  t.match(await hotpair(t, ['status', urls[0], '--watch'], shown), { code: 3, err })
+  t.match(await hotpair(t, ['events', urls[0], '--follow'], shown), { code: 3, err })
+})
+
+t.test('what answers and is no member is told as such', async (t) => {
+  const answers: Readonly<Record<string, string>> = {
+    '/status': '{"status":"UP"}',
+    '/events': '<p>',
+  }
+  const server = createServer(({ url = '' }, response) => {
+    response.end(answers[url.replace(/\?.*/, '')])
+  })
+  t.teardown(() => server.close())
+  const port = await new Promise<number>((resolve) => {
+    server.listen(0, '127.0.0.1', () => resolve(Number(Object(server.address()).port)))
+  })
+  const err = /no member answers\n {2}127\.0\.0\.1:\d+ does not answer as a member does/
+  for (const command of ['status', 'switchover', 'events']) {
+    t.match(await hotpair(t, [command, `127.0.0.1:${port}`]), { code: 3, out: '', err }, command)
+  }
+})
+
 t.test('a wrong call is refused by name', async (t) => {
   const refused = (err: RegExp) => ({ code: 2, out: '', err })
   const wach = /Unknown option '--wach': did you mean --watch\?/
@@ -66,6 +97,11 @@ t.test('a wrong call is refused by name', async (t) => {
   t.match(await hotpair(t, ['stauts']), refused(/did you mean status\?/))
   t.match(await hotpair(t, ['status', 'a', 'b', 'c']), refused(/--url names 3 addresses/))
   t.match(await hotpair(t, ['status', 'http://:']), refused(/--url must be an address such as/))
+  for (const url of ['http://control-a/line-4', 'me:hidden@control-a', 'http://me:hidden@b/']) {
+    const ended = await hotpair(t, ['status', url])
+    t.match(ended, refused(/--url must be an address .*, and no more, not "/), url)
+    t.notMatch(ended.err, /hidden/)
+  }
   const none = ['status', '--token-file', '/nowhere']
   t.match(await hotpair(t, none), refused(/--token-file: the file \/nowhere cannot be read/))
 })

@@ -39,6 +39,8 @@ t.test('a refusal says why, who rules, and what to wait for', async (t) => {
   const refused = { isDone: false, code: 'ERR_HOTPAIR_SWITCHOVER_STATE' }
   t.match([json.code, JSON.parse(json.out)], [1, refused])
   t.match(await hotpair(t, ['switchover', '127.0.0.1:1']), { code: 3, err: /no member answers/ })
+  const long = ['switchover', urls[0], '--reason', 'x'.repeat(501)]
+  t.match(await hotpair(t, long), { code: 2, err: /--reason must be a string of 0 to 500/ })
 })
 
 t.test('what cannot be delivered by the deadline stays where it is', async (t) => {

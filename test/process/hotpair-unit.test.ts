@@ -5,10 +5,11 @@
 
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface, type Interface } from 'node:readline'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { openMember } from 'hotpair'
 import t, { type Test } from 'tap'
@@ -50,6 +51,18 @@ async function untilPhase({ lines }: Running, phase: string): Promise<Record<str
     const said = JSON.parse(value)
     if (said.phase === phase) return said
   }
+}
+
+/** Those that servers have started. */
+function passingUnits(socket: string): string[] {
+  return readdirSync('/proc').filter((pid) => {
+    try {
+      const words = readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0')
+      return words.includes(socket) && words.includes('--once')
+    } catch {
+      return false
+    }
+  })
 }
 
 function folder(t: Test): string {
@@ -112,6 +125,69 @@ t.test('a unit that was there first serves one server after the other', async (t
   t.match(await untilPhase(unit, 'gone'), { serverPid: second.pid, taken: 2, died: 1 })
   unit.child.kill('SIGINT')
   t.same(await once(unit.child, 'exit'), [0, null])
+})
+
+t.test('one that stays takes the place of one that a server has started', async (t) => {
+  const unitSocket = join(folder(t), 'unit.sock')
+  const outside = await Outside.open(t, { unit: 'process', unitSocket })
+  const server = outside.start('a')
+  await outside.until(() => server.role === 'primary', 'it rules')
+  const former = passingUnits(unitSocket)
+  const unit = start(t, 'unit', '--socket', unitSocket)
+  await untilPhase(unit, 'waiting')
+  const others = new Set<string>()
+  const watch = setInterval(() => {
+    for (const pid of passingUnits(unitSocket)) others.add(pid)
+  }, 10)
+  t.teardown(() => clearInterval(watch))
+  t.match(await untilPhase(unit, 'serving'), { serverPid: server.pid, refused: 0 })
+  for (const pid of former) others.delete(pid)
+  t.same([...others], [], 'the server has started none beside it')
+  t.equal(server.all('role').length, 1, 'no role has changed')
+  server.send({ type: 'close' })
+  await server.ended
+  t.equal(unit.child.exitCode, null, 'it stays')
+})
+
+const needsRoot = process.getuid?.() !== 0 && 'a mount needs root'
+
+t.test(
+  'one at the same path of another container is left alone',
+  { skip: needsRoot },
+  async (t) => {
+    const home = folder(t)
+    const unitSocket = join(home, 'unit.sock')
+    const words = [process.execPath, program, 'unit', '--socket', unitSocket, '--once']
+    const script = 'mount -t tmpfs -o mode=700 none "$0" && exec "$@"'
+    const stranger = spawn('unshare', ['--mount', 'sh', '-c', script, home, ...words], {
+      stdio: ['ignore', 'pipe', 'inherit'],
+    })
+    t.teardown(() => stranger.kill('SIGKILL'))
+    await once(stranger.stdout, 'data')
+    await untilPhase(start(t, 'unit', '--socket', unitSocket), 'waiting')
+    const err = /another process listens on the socket/
+    t.match(hotpair('unit', '--socket', unitSocket), { code: 1, out: '', err })
+    // Its end would be told here a little later.
+    await sleep(300)
+    t.same([stranger.exitCode, stranger.signalCode], [null, null])
+  },
+)
+
+t.test('a unit whose socket was removed ends, unless it has a server', async (t) => {
+  const home = folder(t)
+  const unitSocket = join(home, 'folder', 'unit.sock')
+  const unit = start(t, 'unit', '--socket', unitSocket)
+  await untilPhase(unit, 'waiting')
+  const outside = await Outside.open(t, { unit: 'process', unitSocket })
+  const first = outside.start('a')
+  await outside.until(() => first.role === 'primary', 'it rules')
+  rmSync(join(home, 'folder'), { recursive: true })
+  await sleep(1_500)
+  t.equal(unit.child.exitCode, null, 'it beats for its server')
+  first.child.kill('SIGKILL')
+  t.same(await once(unit.child, 'exit'), [1, null])
+  const second = outside.start('a')
+  await outside.until(() => second.role === 'primary', 'the ports are free for the next')
 })
 
 t.test('a server whose unit cannot listen says why, without waiting for it', async (t) => {

@@ -124,6 +124,12 @@ t.test('the record is shown as the arbiter has it', async (t) => {
     claim: String(2n ** 127n),
     inSync: [{ member: 'a' }, {}],
   })
+  const members = { a: '127.0.0.1:7000', b: '127.0.0.1:7010' }
+  writeFileSync(config, JSON.stringify({ pair: 'line-4', member: 'a', members, secret, arbiter }))
+  t.match(JSON.parse(hotpair('record', '--config', config).out), { epoch: 7 }, 'of a member')
+  writeFileSync(config, JSON.stringify({ pair: 'line-4', secret, arbiter: 'none' }))
+  const alone = { code: 2, out: '', err: /record\.json: arbiter is 'none'/ }
+  t.match(hotpair('record', '--config', config), alone)
 })
 
 t.test('a wrong call is refused by name', async (t) => {

@@ -4,9 +4,11 @@
  */
 
 import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { type Member, openMember } from 'hotpair'
 import { type NotifyOptions, notifyRoles } from 'hotpair/operator'
@@ -181,6 +183,107 @@ for (const [signal, cause] of [
     t.same(program.lines(), ['primary first-up', `stopped ${cause}`])
   })
 }
+
+t.test('a program that was ended with the whole service is run again', async (t) => {
+  const program = programIn(
+    t,
+    `echo "$3 $4" >> $HERE/log
+echo "$PPID $$" >> $HERE/processes
+[ $3 = primary ] || [ -e $HERE/go ] || exec sleep 1000
+echo "end $3 $4" >> $HERE/log`,
+  )
+  const { app: _, ...options } = optionsOf('a', await portsOfPair(), echo([]))
+  const surroundings: Surroundings = {
+    options,
+    notify: { command: [program.path], deadlineMs: 60_000 },
+  }
+  const child = spawn(process.execPath, [served, JSON.stringify(surroundings)], {
+    stdio: ['ignore', 'ignore', 'inherit'],
+  })
+  t.teardown(() => child.kill('SIGKILL'))
+  await eventually(() => program.lines().length === 2, 'it rules, and the program is run')
+  child.kill('SIGKILL')
+  await eventually(() => program.lines('processes').length === 2, 'its end is being told')
+  writeFileSync(join(program.path, '../go'), '')
+  // As systemd does with what is left of a service whose main process has ended.
+  for (const pid of program.lines('processes')[1]?.split(' ') ?? []) {
+    process.kill(Number(pid), 'SIGTERM')
+  }
+  await eventually(() => program.lines().length === 5, 'it is told again')
+  t.same(program.lines().slice(2), ['stopped died', 'stopped died', 'end stopped died'])
+})
+
+t.test('a member that is back at once is told of last, and never beside the former', async (t) => {
+  const program = programIn(
+    t,
+    `echo "begin $3 $4" >> $HERE/log
+while [ ! -e $HERE/go ]; do sleep 0.05; done
+echo "end $3 $4" >> $HERE/log`,
+  )
+  const ports = await portsOfPair()
+  const { app: _, ...options } = optionsOf('a', ports, echo([]))
+  const surroundings: Surroundings = {
+    options,
+    notify: { command: [program.path], deadlineMs: 60_000 },
+  }
+  const begin = async () => {
+    const child = spawn(process.execPath, [served, JSON.stringify(surroundings)], {
+      stdio: ['ignore', 'pipe', 'inherit'],
+    })
+    t.teardown(() => child.kill('SIGKILL'))
+    await soon(once(child.stdout, 'data'), 'it rules')
+    return child
+  }
+  for (const _ of [1, 2]) {
+    const child = await begin()
+    await eventually(() => program.lines().length === 1, 'the program is run')
+    child.kill('SIGKILL')
+    await soon(once(child, 'exit'), 'it is dead')
+  }
+  const last = await begin()
+  // What would be run beside the first would have begun by then.
+  await sleep(300)
+  t.same(program.lines(), ['begin primary first-up'])
+  writeFileSync(join(program.path, '../go'), '')
+  await eventually(() => program.lines().length === 4, 'the newest change is told')
+  last.kill('SIGTERM')
+  await soon(once(last, 'exit'), 'it closes')
+  t.same(program.lines(), [
+    ...['begin primary first-up', 'end primary first-up'],
+    ...['begin primary first-up', 'end primary first-up'],
+    ...['begin stopped closed', 'end stopped closed'],
+  ])
+})
+
+t.test('a death is told also where the member is back, and nothing yet', async (t) => {
+  const program = programIn(
+    t,
+    `echo "$3 $4" >> $HERE/log
+while [ ! -e $HERE/go ]; do sleep 0.05; done`,
+  )
+  const { app: _, ...options } = optionsOf('a', await portsOfPair(), echo([]))
+  const begin = (startWindowMs: number) => {
+    const surroundings: Surroundings = {
+      options: { ...options, startWindowMs },
+      notify: { command: [program.path], deadlineMs: 60_000 },
+    }
+    const child = spawn(process.execPath, [served, JSON.stringify(surroundings)], {
+      stdio: ['ignore', 'ignore', 'inherit'],
+    })
+    t.teardown(() => child.kill('SIGKILL'))
+    return child
+  }
+  const first = begin(3_000)
+  await eventually(() => program.lines().length === 1, 'the program is run')
+  first.kill('SIGKILL')
+  await soon(once(first, 'exit'), 'it is dead')
+  begin(600_000)
+  // It waits for its turn by then.
+  await sleep(1_500)
+  writeFileSync(join(program.path, '../go'), '')
+  await eventually(() => program.lines().length === 2, 'its death is told')
+  t.same(program.lines(), ['primary first-up', 'stopped died'])
+})
 
 t.test('options that make no sense are refused by name', async (t) => {
   const member = await openMember(optionsOf('a', await portsOfPair(), echo([])))

@@ -74,6 +74,23 @@ t.test('a unit dies and no role changes; a new one is started', async (t) => {
   isWhole(t, outside)
 })
 
+t.test('a unit that stands still is ended, and its member stands by the other', async (t) => {
+  const { outside, folder } = await open(t)
+  const { primary, standby } = await outside.startPair()
+  await outside.feedThrough(50)
+  const unit = folder.unitOf(primary.member)
+  if (unit === undefined) throw new Error('the primary has no unit')
+  process.kill(unit, 'SIGSTOP')
+  outside.feed(50)
+  await outside.until(() => standby.role === 'primary', 'the other one rules')
+  await outside.untilPaired(standby, primary)
+  t.match(primary.all('fault'), [{ code: 'ERR_HOTPAIR_UNIT' }])
+  await outside.feedThrough(50)
+  await outside.until(() => hasMoved(primary, 'process'), 'a new unit beats')
+  t.not(folder.unitOf(primary.member), unit)
+  isWhole(t, outside)
+})
+
 t.test('server and unit die together, as with their machine', async (t) => {
   const { outside, folder } = await open(t)
   const { primary, standby } = await outside.startPair()

@@ -43,6 +43,27 @@ t.test('a failure holds its channel alone, and is tried again with growing pause
   t.strictSame(bench.sent, ['y 1', 'x 1', 'x 2'])
 })
 
+t.test('a receiver that is away is told of once, and again each minute', async (t) => {
+  const bench = new Bench()
+  let why = 'ECONNREFUSED'
+  bench.deliver = () => Promise.reject(new Error(why))
+  bench.produce('x', 1, 64)
+  bench.delivery.open()
+  bench.delivery.release(64)
+  await bench.clock.run(59_000)
+  t.equal(bench.faults.length, 1)
+  await bench.clock.run(62_000)
+  t.equal(bench.faults.length, 2, 'it lasts')
+  why = 'ETIMEDOUT'
+  await bench.clock.run(64_000)
+  t.match(bench.faults.slice(2), [{ message: /ETIMEDOUT/ }], 'for another reason')
+  bench.deliver = ({ number }) => {
+    if (number === 64) throw new Error('ETIMEDOUT')
+  }
+  await bench.clock.run(66_000)
+  t.equal(bench.faults.length, 4, 'and when it was there meanwhile')
+})
+
 t.test('several that failed are begun again in order, before anything new', async (t) => {
   const bench = new Bench()
   bench.produce('x', 1, 5)
@@ -182,7 +203,7 @@ t.test(
     t.strictSame(aborted, [])
     await bench.clock.run(2_400)
     t.strictSame(aborted, ['1 after 1250', '2 after 1001'], 'those of an interval together')
-    t.equal(bench.faults.length, 2, 'one fault for each attempt')
+    t.equal(bench.faults.length, 1, 'told once')
     t.equal(bench.delivery.repeatCount, 2, 'and one more attempt, which goes on')
     await bench.clock.run(2_600)
     t.strictSame(aborted.slice(2), ['1 after 1240', '2 after 1240'], 'until it is overdue, too')

@@ -265,6 +265,7 @@ class Account {
 class Registry extends Map {}
 
 const bytes = new ArrayBuffer(8)
+const threeFrom = (from: number) => new Uint8Array(bytes, from, 3)
 const used = /a/g
 used.test('aa')
 const objections: readonly [string, unknown, RegExp][] = [
@@ -273,6 +274,7 @@ const objections: readonly [string, unknown, RegExp][] = [
   ['a list of a class', [new (class Row extends Array {})()], /class Row/],
   ['views that share bytes', [new Uint8Array(bytes), new DataView(bytes)], /two views/],
   ['a view and its buffer', [bytes, new Uint8Array(bytes, 4)], /two views/],
+  ['views that share a byte, met in any order', [4, 0, 2].map(threeFrom), /two views/],
   ['a pattern in use', used, /lastIndex of 1/],
   ['a property on a map', Object.assign(new Map(), { note: 1 }), /Map.*"note"/],
   ['a property on an error', Object.assign(new Error('a'), { code: 'E' }), /Error.*"code"/],

@@ -55,6 +55,27 @@ t.test('a state that cannot be cloned is said, with what to keep out of it', (t)
   t.end()
 })
 
+t.test('what migrate returns must be a state that others can load', (t) => {
+  class Book {}
+  const image = plain(0).image(meta, { total: 1 })
+  const after = (migrate: (state: unknown) => unknown) => {
+    const app: App<unknown> = { init: fine, process: fine, deliver: fine, migrate }
+    return () => holdingOf(app, undefined).restore(image, fine, undefined, '1').state
+  }
+  t.strictSame(after((state) => [state])(), [{ total: 1 }])
+  for (const [made, what] of [
+    [undefined, /holds, nothing$/],
+    [Promise.resolve({}), /holds, a promise$/],
+    [{ book: new Book() }, /holds, an instance of the class Book/],
+  ] as const) {
+    t.throws(
+      after(() => made),
+      { code: 'ERR_HOTPAIR_MIGRATE', message: what },
+    )
+  }
+  t.end()
+})
+
 const garbage = [
   new Uint8Array(0),
   Uint8Array.of(1, 2, 3),
@@ -118,6 +139,22 @@ t.test('init of a shared state that returns one is refused', (t) => {
   const wrong: unknown = () => ({ total: 1 })
   const { holding } = shared(wrong as () => void)
   t.throws(() => holding.begin(), { code: 'ERR_HOTPAIR_STATE', message: /return nothing/ })
+  t.end()
+})
+
+t.test('an init that throws, or is asynchronous, is named', (t) => {
+  const failing = () => {
+    throw new Error('no file')
+  }
+  for (const [init, message] of [
+    [failing, 'init() threw: no file'],
+    [async () => ({ total: 0 }), 'init() has returned a promise; it must be synchronous'],
+  ] as const) {
+    const holding = holdingOf({ init, process: fine, deliver: fine }, undefined)
+    t.throws(() => holding.begin(), { code: 'ERR_HOTPAIR_STATE', message })
+  }
+  const { holding } = shared(failing)
+  t.throws(() => holding.begin(), { code: 'ERR_HOTPAIR_STATE', message: 'init() threw: no file' })
   t.end()
 })
 

@@ -205,6 +205,12 @@ t.test('options that make no sense are refused', async (t) => {
   for (const wrong of [{ seed: 0.5 }, { windowMs: 10 }, { latencyMs: 0 }, { latencyMs: 90 }]) {
     await t.rejects(simulatePair({ app: adding, ...wrong }), ConfigError, JSON.stringify(wrong))
   }
+  const process = () => {}
+  for (const app of [undefined, () => {}, { process }, { init: process }]) {
+    // As from JavaScript.
+    const refused = { code: 'ERR_HOTPAIR_CONFIG', message: /^app must be, or return, an object/ }
+    await t.rejects(simulatePair({ app: app as never }), refused, String(app))
+  }
 })
 
 t.test(

@@ -75,7 +75,11 @@ const table: Readonly<Record<string, Allowed>> = {
     types: ports,
     packages: /^node:(child_process|fs|net|path|stream|url|util|v8|worker_threads)$/,
   },
-  operator: { values: ['config', 'runtime/clock'], types: ['member', ...ports], packages: /./ },
+  operator: {
+    values: ['config', 'runtime/clock', 'store/own-folder'],
+    types: ['member', ...ports],
+    packages: /./,
+  },
   // Whole programs: `unit` is the one that a member of `unit: 'process'` has beside it, and `run`
   // is a member.
   cli: {

@@ -54,7 +54,13 @@ class Place implements Heartbeat {
     this.seen = { ...blankView, ownSeq: start.firstSeq, peerIncarnation: start.known }
   }
 
-  view = () => this.seen
+  /** Its unit sends no beats, though it lives. */
+  isStill = false
+
+  view = () => {
+    if (!this.isStill) this.seen = { ...this.seen, ownSeq: this.seen.ownSeq + 1n }
+    return this.seen
+  }
   isLost = () => this.isDead
   peerMarks = () => this.told
   announce = (presence: Uint8Array) => void this.calls.push(`announce ${presence[0]}`)
@@ -88,6 +94,7 @@ function stage() {
   const moves: string[] = []
   const held = {
     ...{ isPortTaken: false, hasUnit: true, started: 0, stuck: [] as string[] },
+    killed: [] as number[],
     /** What calls into the addon have taken so far, and what a join takes. */
     ...{ calledMs: 0, joinMs: 0 },
   }
@@ -120,6 +127,10 @@ function stage() {
         },
         startUnit: () => {
           held.started += 1
+        },
+        endUnit: (pid) => {
+          held.killed.push(pid)
+          lose()
         },
       },
       moved: (where, reason) => moves.push(`${where}: ${reason}`),
@@ -201,6 +212,31 @@ t.test('while a port is still held it is tried again', async (t) => {
   await clock.run(clock.now() + 20)
   t.not(last(), first)
   t.same(held.stuck, [])
+})
+
+t.test('a unit that lives and sends no beats is ended, and the server goes on', async (t) => {
+  const { clock, beats, first, last, held } = stage()
+  first.isStill = true
+  await clock.run(clock.now() + 60_000)
+  t.same(held.killed, [], 'it has nothing to send while the member opens')
+  first.isStill = false
+  beats.announce(Uint8Array.of(7))
+  await clock.run(clock.now() + 60_000)
+  t.same(held.killed, [], 'one that beats is left alone')
+  first.isStill = true
+  await clock.run(clock.now() + 1_100)
+  t.same(held.killed, [], 'perhaps the whole host stood still')
+  await clock.run(clock.now() + 2_000)
+  t.same(held.killed, [100])
+  t.not(last(), first)
+  t.match(held.stuck, [/the unit, process 100, has sent no beat for 2000 ms, and was killed/])
+  await clock.run(clock.now() + 60_000)
+  t.same(held.killed, [100], 'the next one beats')
+  t.equal(beats.unitPid, 200)
+  beats.close()
+  last().isStill = true
+  await clock.run(clock.now() + 60_000)
+  t.same(held.killed, [100], 'whoever has closed looks no more')
 })
 
 t.test('a port that does not come free is told once, and what was renounced is kept', async (t) => {

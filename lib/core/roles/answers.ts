@@ -27,13 +27,18 @@ import { handOverGranted, onDrained } from './switchover.js'
 import { takeBack, takeOver } from './takeover.js'
 
 export function onAnswer(state: State, event: ArbiterEvent, config: CoreConfig): Transition<State> {
-  if (event.type === 'kept') return reconsider(noteKept(state, event.kept, config), event, config)
+  if (event.type === 'kept') {
+    const isForced = 'isForced' in state && state.isForced === true
+    const before = isForced ? { ...state, kept: undefined } : state
+    return reconsider(noteKept(before, event.kept, config), event, config)
+  }
   const { claim } = state
   if (claim?.record.claim !== event.claim) return stay(state)
   if (event.type === 'granted') {
     const granted: State = { ...state, kept: claim.record, claim: undefined }
     return use(granted, claim, config) ?? passUp(granted, claim, event, config)
   }
+  if (event.type === 'withdrawn') return reconsider({ ...state, claim: undefined }, event, config)
   const refused = noteFound<State>({ ...state, claim: undefined }, claim, event.found, config)
   // While it was asked for the switchover may have ended, and the other one with it.
   const isHandingOver = refused.role === 'primary' && claim.purpose.type === 'hand-over'
@@ -132,10 +137,25 @@ function reconsiderAsStandby(
 ): Transition<State> {
   const { peer, primary, handover } = state
   // The other one may not want the rule that it was given: what it says next decides.
-  if (isSuperseded(state, config)) return handover ? stay(state) : leftBehind(state, config)
+  if (isSuperseded(state, config)) {
+    return handover || isUnused(state, config) ? stay(state) : leftBehind(state, config)
+  }
   if (peer?.incarnation !== primary) return onLost(state, 'process-gone', event, config)
   if (peer.condition !== 'alive') return onLost(state, peer.condition, event, config)
   return isGivenUp(state, peer.presence) ? takeRenounced(state, event, config) : stay(state)
+}
+
+/**
+ * The arbiter has granted the primary a reign without this member, and that one still rules the one
+ * before, with it: it may hang, and renounce both. When it does not, this member hears of it.
+ */
+function isUnused(state: StandbyState, config: CoreConfig): boolean {
+  const { peer, primary } = state
+  const kept = keptRecord(state)
+  if (kept === undefined || peer?.incarnation !== primary || peer.condition !== 'alive')
+    return false
+  const { epoch, inSync, claimed } = peer.presence
+  return epoch === state.epoch && inSync === config.incarnation && claimed >= kept.epoch
 }
 
 function reconsiderAsPrimary(

@@ -34,8 +34,10 @@ export function onForceAsked(state: State, event: Event, config: CoreConfig): Tr
   if (!mayBeForced(state)) return stay(state)
   if (!config.hasArbiter && isWaiting(state))
     return beginForced(state, recordOfForced(state, event, config), config)
-  // What it keeps is read anew: also what it kept before it lost its record.
-  return go({ ...state, isForced: true, kept: undefined }, { type: 'read-arbiter' })
+  // What it keeps is read anew. That it has lost its record is known until then, and if the word is
+  // taken back.
+  const kept = state.kept === 'lost' ? state.kept : undefined
+  return go({ ...state, isForced: true, kept }, { type: 'read-arbiter' })
 }
 
 /** Whoever has waited for the arbiter in vain does not begin when it answers later. */

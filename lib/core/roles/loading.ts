@@ -132,7 +132,9 @@ function onInstalled(
 
 function onHeard(state: LoadingState, event: Event, config: CoreConfig): Transition<State> {
   const ruling = rulingPeer(state, config)
-  if (ruling === undefined) return lost(state, event, config)
+  if (ruling === undefined) {
+    return isAheadOfItsWord(state, config) ? stay(state) : lost(state, event, config)
+  }
   if (ruling.presence.epoch === state.epoch) {
     const isTrusted = state.distrustsBefore !== undefined && isFresh(state)
     if (!isTrusted) return stay(state)
@@ -149,6 +151,18 @@ function onHeard(state: LoadingState, event: Event, config: CoreConfig): Transit
   const cleared: readonly Effect[] = isHeldOff ? [] : [{ type: 'clear-timer', name: 'ask' }]
   const effects: readonly Effect[] = [{ type: 'drop-load' }, ...cleared, ...again.effects]
   return { state: again.state, effects }
+}
+
+/**
+ * The primary says that it has given its rule to this member, which it gives only to one in sync:
+ * its beats have overtaken that word on the data stream, and the hand-over behind it. If they are
+ * lost, their sender asks to renounce.
+ */
+function isAheadOfItsWord({ phase, peer, epoch }: LoadingState, config: CoreConfig): boolean {
+  if (phase !== 'catching-up' || peer === undefined) return false
+  const { renounced, askRenounce } = peer.presence
+  const isNamed = namedReign(peer, epoch, config) !== undefined
+  return isNamed && renounced < peer.presence.epoch && askRenounce !== epoch
 }
 
 /** The primary is gone, unreachable, or rules no more. */

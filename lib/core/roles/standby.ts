@@ -162,9 +162,10 @@ function onNamed(
 
 /** The hand-over of the reign that this member is named for has not come, and its sender lives. */
 function missHandover(state: StandbyState, config: CoreConfig): Transition<State> {
-  const epoch = namedReign(state.peer, state.epoch, config)
-  const isOver = state.peer?.presence.renounced === epoch
-  return epoch === undefined || isOver ? stay(state) : refuse(state, epoch, config)
+  const { peer } = state
+  const epoch = namedReign(peer, state.epoch, config)
+  if (epoch === undefined || peer?.condition !== 'alive') return stay(state)
+  return peer.presence.renounced >= epoch ? stay(state) : refuse(state, epoch, config)
 }
 
 function onHandedOver(

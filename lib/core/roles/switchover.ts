@@ -12,6 +12,7 @@ import type { SwitchoverOutcome } from '../../events.js'
 import {
   type Epoch,
   elapsed,
+  epochOf,
   type Incarnation,
   type Instant,
   nextEpoch,
@@ -20,7 +21,14 @@ import {
 import { claim, mayClaim } from '../claims.js'
 import type { Effect, Transition } from '../effect.js'
 import type { Event } from '../event.js'
-import type { CoreConfig, PairRecord, PrimaryState, StandbyState, State } from '../state.js'
+import type {
+  CoreConfig,
+  PairRecord,
+  PeerView,
+  PrimaryState,
+  StandbyState,
+  State,
+} from '../state.js'
 import {
   announce,
   common,
@@ -74,23 +82,28 @@ export function onDrained(
   event: Event,
   config: CoreConfig,
 ): Transition<State> {
-  const { switchingSince, mirror } = state
-  if (switchingSince === undefined || mirror === undefined) return stay(state)
-  const record = recordOfHeir(state, mirror, config)
+  const { switchingSince, mirror, peer } = state
+  if (switchingSince === undefined || mirror === undefined || !peer) return stay(state)
+  const record = recordOfHeir(state, peer, config)
   if (!config.hasArbiter) return handOver(state, { switchingSince, mirror }, record, config)
   if (!mayClaim(state, config)) return giveSwitchoverUp(state)
   return claim(state, { type: 'hand-over' }, record, event)
 }
 
 /** The other one rules, both hold all. */
-function recordOfHeir(state: PrimaryState, mirror: Incarnation, config: CoreConfig): PairRecord {
+function recordOfHeir(
+  { history, highest }: PrimaryState,
+  { incarnation, claimed }: PeerView,
+  config: CoreConfig,
+): PairRecord {
   const heir = peerOf(config.self)
   const inSync = [
-    { member: heir, incarnation: mirror },
+    { member: heir, incarnation },
     { member: config.self, incarnation: config.incarnation },
   ]
-  const { history, highest } = state
-  return { history, epoch: nextEpoch(highest, heir), primary: heir, inSync }
+  // It takes no reign below one that it has claimed.
+  const epoch = nextEpoch(epochOf(Math.max(highest, claimed)), heir)
+  return { history, epoch, primary: heir, inSync }
 }
 
 /**
@@ -178,10 +191,8 @@ export function endSwitchover(
     return { state, effects: [{ type: 'clear-timer', name: 'handover' }, ...effects, told] }
   }
   // A member that closes has to settle what it holds: intake goes on first.
-  const released: readonly Effect[] = [
-    { type: 'clear-timer', name: 'drain' },
-    { type: 'release-intake' },
-  ]
+  const released: Effect[] = [{ type: 'clear-timer', name: 'drain' }, { type: 'release-intake' }]
+  if (state.claim?.purpose.type === 'hand-over') released.push({ type: 'withdraw-claim' })
   return { state, effects: [...released, ...effects, told] }
 }
 

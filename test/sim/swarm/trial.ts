@@ -298,8 +298,10 @@ export class Trial {
     }
     if (settings.diverges === 0) this.roles.expectStillness(timersMs)
     await clock.run(clock.now() + timersMs)
-    // A divergence that the last inputs have made may be found late, and is mended.
-    const last = clock.now() + (settings.diverges > 0 ? healMs : 0)
+    // A divergence that the last inputs have made may be found late, and is mended. A new unit may
+    // just have come: its server stands still while it joins it.
+    const isDue = settings.diverges > 0 || settings.unitA || settings.unitB
+    const last = clock.now() + (isDue ? healMs : 0)
     while (clock.now() < last && !this.isWhole) await this.#pass(5, last)
     if (!this.isWhole) findings.report('S6', `it fell apart by itself: ${this.describe()}`)
     else this.#checkEnd()

@@ -18,6 +18,7 @@ function places(
       here: (asked) => changed(own.here(start(asked)), change),
       atUnit: (asked) => changed(own.atUnit(start(asked)), change),
       startUnit: () => own.startUnit(),
+      endUnit: (pid) => own.endUnit(pid),
     }),
   }
 }
@@ -44,6 +45,7 @@ function stillOpen(own: BeatsPlaces): BeatsPlaces {
     here: (start) => watched(() => own.here(start)),
     atUnit: (start) => watched(() => own.atUnit(start)),
     startUnit: () => own.startUnit(),
+    endUnit: (pid) => own.endUnit(pid),
   }
 }
 

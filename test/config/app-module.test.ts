@@ -1,0 +1,34 @@
+/**
+ * The module of a user's program, in the forms in which people export things.
+ */
+
+import { join } from 'node:path'
+import t from 'tap'
+import { appModule } from '#lib/config/app-module.js'
+
+const parts = 'init: () => ({}), process() {}, deliver() {}'
+
+t.test('version and feed are found beside the application, however it is exported', async (t) => {
+  const forms = {
+    'named.mjs': `export const app = { ${parts} }, appVersion = '2', feed = () => {}`,
+    'default.mjs': `export default { app: { ${parts} }, appVersion: '2', feed() {} }`,
+    'mixed.mjs': `export default { ${parts} }; export const appVersion = '2', feed = () => {}`,
+    'exports.cjs': `exports.app = { ${parts} }; exports.appVersion = '2'; exports.feed = () => {}`,
+    // Node finds no names behind the first value that is none.
+    'object.cjs': `const app = { ${parts} }\nmodule.exports = { app, appVersion: '2', feed() {} }`,
+    'flat.cjs': `module.exports = { ${parts}, appVersion: '2', feed() {} }`,
+  }
+  const folder = t.testdir(forms)
+  for (const name of Object.keys(forms)) {
+    const { app, appVersion, exports } = await appModule(join(folder, name))
+    t.type(app.process, 'function', name)
+    t.equal(appVersion, '2', name)
+    t.type(exports['feed'], 'function', name)
+  }
+})
+
+t.test('a version that is no text is refused, and not passed over', async (t) => {
+  const folder = t.testdir({ 'app.mjs': `export const app = { ${parts} }, appVersion = 2` })
+  const message = /^appVersion must be a string of 0 to 200 characters, not 2$/
+  await t.rejects(appModule(join(folder, 'app.mjs')), { code: 'ERR_HOTPAIR_CONFIG', message })
+})
