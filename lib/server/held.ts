@@ -80,8 +80,10 @@ export class Held {
     this.#bytes += size
     if (twin) return twin.answer.add(input.answer)
     const answer = new SharedAnswer(input.answer)
+    // Named one by one: Node.js 20 takes microseconds to add fields behind a spread.
+    const { data, seq } = input
     // One that comes late is put in its place: its source's inputs are taken in their order.
-    queue.insert(place, { ...input, source, answer, since: now, order: this.#arrivals })
+    queue.insert(place, { data, seq, source, answer, since: now, order: this.#arrivals })
     this.#arrivals += 1
     this.#bySource.set(source, queue)
   }
