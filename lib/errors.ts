@@ -97,7 +97,7 @@ export const errorCodes = {
   ERR_HOTPAIR_ARBITER_REFUSED:
     'the arbiter does not serve this member: wrong secret, pair, user or version',
   ERR_HOTPAIR_ARBITER_RECORD:
-    'what the arbiter keeps for the pair cannot be read, or belongs to another one; nothing was changed',
+    'what the arbiter keeps for the pair cannot be read, belongs to another one, or is less than it kept before; nothing was changed',
   ERR_HOTPAIR_NOTIFY:
     'the program that is run at changes of role could not be started, failed, or was ended at its deadline; the pair goes on',
   ERR_HOTPAIR_OPERATOR:

@@ -19,7 +19,7 @@ import type {
   SwitchoverOptions,
   SwitchoverResult,
 } from './member/contract.js'
-import { refuseForce } from './member/force.js'
+import { force } from './member/force.js'
 import { Host } from './member/host.js'
 import { intakeOf, wasTransferred } from './member/intake.js'
 import { statusOf } from './member/status.js'
@@ -197,19 +197,10 @@ class PairMember<State> implements Member<State> {
     return this.#switchovers.begin(options)
   }
 
-  async force({ isDryRun = false, signal }: ForceOptions = {}): Promise<void> {
-    refuseForce(this.#state, this.#config.observe)
-    if (isDryRun) return
-    signal?.throwIfAborted()
-    // One that rules to no avail goes on in a reign of its own.
-    const above = this.role === 'primary' ? this.epoch : 0
-    // Awaited from before on: with the event, when all that comes with the rule is done.
-    const rules = this.#when(() => this.role === 'primary' && this.epoch > above, signal)
-    this.#host.ask({ type: 'force-asked' })
-    await rules.catch((reason: unknown) => {
-      this.#host.ask({ type: 'force-cancelled' })
-      throw reason
-    })
+  force(options: ForceOptions = {}): Promise<void> {
+    const rulesAbove = (epoch: number, signal: AbortSignal) =>
+      this.#when(() => this.role === 'primary' && this.epoch > epoch, signal)
+    return force({ host: this.#host, isObserver: this.#config.observe, rulesAbove }, options)
   }
 
   report(error: PairError): void {

@@ -4,8 +4,9 @@
  */
 
 import { createInterface } from 'node:readline'
+import type { Role } from '../events.js'
 import type { OperatorClient } from '../operator/client.js'
-import { refuseBeside } from '../operator/forcing.js'
+import { keepsHistory, refuseBeside } from '../operator/forcing.js'
 import { isSeen, type PairSight } from '../operator/sight.js'
 import { type MemberId, peerOf } from '../units.js'
 import { forceText } from './force-text.js'
@@ -16,34 +17,46 @@ export function hasTerminal(): boolean {
   return process.stdin.isTTY === true && process.stderr.isTTY === true
 }
 
+/** Whether `to` rules and needs nobody's word for it: it will only say so. */
+export function rulesAlready({ members }: PairSight, to: MemberId): boolean {
+  const own = members[to]
+  return isSeen(own) && own.role === 'primary' && own.arbiter?.isRecordLost !== true
+}
+
 /** Shows on standard error what would be done to `pair`. Rejects where it cannot be. */
 export async function showForce(
   client: OperatorClient,
   pair: PairSight,
   { to, limitMs }: { readonly to: MemberId; readonly limitMs: number },
 ): Promise<void> {
-  refuseIfRuled(pair, to)
-  // Refused by the member itself, before anybody is asked anything.
+  // Refused by the member itself, which knows best why, before anybody is asked anything.
   await client.switchover({ to, force: true, isDryRun: true }, limitMs)
+  refuseIfRuled(pair, to)
   console.error(`${forceText(pair, to)}\n`)
 }
 
 /** Rejects when it is not wished after all, or when somebody has begun to rule meanwhile. */
 export async function confirmForce(
   clients: readonly OperatorClient[],
+  shown: PairSight,
   to: MemberId,
 ): Promise<void> {
-  const answer = await answerTo(`Type ${to} to have member ${to} begin a new history: `)
+  const deed = keepsHistory(roleOf(shown, to)) ? 'write the record anew' : 'begin a new history'
+  const answer = await answerTo(`Type ${to} to have member ${to} ${deed}: `)
   if (answer !== to) throw new Error(`nothing was begun: the answer was not ${to}`)
   const { pair } = await lookAt(clients)
   if (pair !== undefined) refuseIfRuled(pair, to)
 }
 
 /** The members ask each other too, but may not know where. One that rules says so by itself. */
-function refuseIfRuled({ members }: PairSight, to: MemberId): void {
-  const [own, other] = [members[to], members[peerOf(to)]]
-  if (isSeen(own) && own.role === 'primary') return
-  if (isSeen(other)) refuseBeside(other)
+function refuseIfRuled(pair: PairSight, to: MemberId): void {
+  const other = pair.members[peerOf(to)]
+  if (isSeen(other) && !rulesAlready(pair, to)) refuseBeside(other, roleOf(pair, to))
+}
+
+function roleOf({ members }: PairSight, id: MemberId): Role | undefined {
+  const sight = members[id]
+  return isSeen(sight) ? sight.role : undefined
 }
 
 /** One line of the terminal; empty when it was ended. */

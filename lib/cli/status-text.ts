@@ -84,7 +84,8 @@ function heard(peer: MemberSight['peer']): string {
 
 function arbiterOf(arbiter: MemberSight['arbiter']): string {
   if (arbiter === undefined) return 'none'
-  return arbiter.isReachable ? 'answers' : 'does not answer'
+  if (!arbiter.isReachable) return 'does not answer'
+  return arbiter.isRecordLost ? 'has lost its record' : 'answers'
 }
 
 function linkOf({ links }: MemberSight, index: number): string {

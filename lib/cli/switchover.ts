@@ -9,7 +9,7 @@ import type { PairSight } from '../operator/sight.js'
 import { type MemberId, peerOf } from '../units.js'
 import { askFlags, askUsage, clientsOf } from './asked.js'
 import { flagsIn, helpFlag, wholeNumber } from './flags.js'
-import { confirmForce, hasTerminal, showForce } from './force.js'
+import { confirmForce, hasTerminal, rulesAlready, showForce } from './force.js'
 import { lookAt, nobodyAnswers, rulersOf, unanswered, whyNot } from './look.js'
 import { answerOf } from './outlook.js'
 import { callOrRefuse } from './refuse.js'
@@ -22,14 +22,15 @@ The primary takes no further input, lets all that it has taken be delivered, and
 the other member. Whichever of them is asked, the one that rules does it.
 
 Where nobody rules, and the member that is down will not come back, --force has the other one begin
-a new history over what it holds. What only the lost one held is lost, so it asks first.
+a new history over what it holds. What only the lost one held is lost, so it asks first. Where
+the arbiter has lost its record, a member in sync writes that anew and keeps its history.
 
 ${askUsage}
   --to MEMBER        a or b: who shall rule; nothing is done if it does. Default: the other one
   --reason TEXT      stands in the events of the member, with who has asked
   --deadline MS      all must be delivered by then, else the primary rules on; default: 5000. With
                      --force: so long an arbiter is waited for
-  --force            only where nobody rules: has the member of --to begin a new history
+  --force            where nobody rules, or the record is lost: has the member of --to go on
   --yes              with --force: does not ask, for scripts
   --dry-run          only says whether it could be done now, and what would be waited for
   --json             one line of JSON
@@ -89,9 +90,9 @@ export async function switchoverCommand(args: readonly string[]): Promise<void> 
     // Named, so that what two people wish at the same time is done once.
     const to = call.to ?? heirIn(pair)
     const limitMs = deadlineMs + marginMs
-    if (forced !== undefined && !rulersOf(pair).some(({ member }) => member === forced)) {
+    if (forced !== undefined && !rulesAlready(pair, forced)) {
       await showForce(client, pair, { to: forced, limitMs })
-      if (!isDryRun && !call.isSure) await confirmForce(call.clients, forced)
+      if (!isDryRun && !call.isSure) await confirmForce(call.clients, pair, forced)
     }
     // An older member refuses what it does not know: `force` is named only where it is meant.
     const wish = { to, reason, deadlineMs, isDryRun, ...(forced && { force: true }) }

@@ -118,8 +118,15 @@ export interface Status {
   readonly certificate: CertificateStatus | undefined
   /** What was turned away since this member was opened. */
   readonly refused: RefusedCounts
-  /** Who keeps the record for both, and whether it answers; undefined: `arbiter: 'none'`. */
-  readonly arbiter: { readonly name: string; readonly isReachable: boolean } | undefined
+  /** Who keeps the record for both; undefined: `arbiter: 'none'`. */
+  readonly arbiter:
+    | {
+        readonly name: string
+        readonly isReachable: boolean
+        /** It keeps less than it did, and gives no right until a member is forced. */
+        readonly isRecordLost: boolean
+      }
+    | undefined
   /** Where this member keeps its record, and whether that fails; undefined: in memory. */
   readonly record: { readonly path: string; readonly isFailing: boolean } | undefined
   /**
@@ -192,9 +199,10 @@ export interface Member<State> {
   /**
    * The operator's word that nobody else rules, or will: a member that waits begins a new history,
    * over its state if it holds one, and rules. Resolves when it does; an arbiter is waited for.
+   * One in sync, whose arbiter has lost its record, writes that anew and keeps its history.
    *
    * @throws PairError `ERR_HOTPAIR_FORCE` for one that does not wait, or hears a member that rules
-   * or may.
+   * or may; also later, where somebody else has acted before the arbiter has answered.
    */
   force(options?: ForceOptions): Promise<void>
   /** Tells a fault of what works beside this member as an event `fault`, to whoever listens. */

@@ -216,7 +216,7 @@ export class Host<State> {
       tell: this.#tell,
       trace: (from, happening, to) => {
         traceTransition(from, happening, to)
-        this.right.note(from, to)
+        this.right.note(to)
       },
       stopped: () => void this.#end(),
       failed: (cause) => this.fault(asPairError(cause, 'ERR_HOTPAIR_INVARIANT')),

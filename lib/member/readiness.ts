@@ -3,6 +3,7 @@
  * and why: one sentence for whoever has to decide at night. Pure.
  */
 
+import { mayBeForced } from '../core/roles/force.js'
 import type { State } from '../core/state.js'
 import type { MemberId } from '../units.js'
 import { peerOf } from '../units.js'
@@ -21,15 +22,23 @@ interface Surroundings {
   readonly observer?: MemberId | undefined
   /** The member's arbiter does not answer it. */
   readonly isArbiterAway?: boolean
+  /** It keeps less than it did. */
+  readonly isRecordLost?: boolean
 }
 
 export function readinessOf(
   state: State,
   self: MemberId,
-  { observer, isArbiterAway = false }: Surroundings = {},
+  { observer, isArbiterAway = false, isRecordLost = false }: Surroundings = {},
 ): Readiness {
   const other = peerOf(self)
   if (observer !== undefined) return no(`member ${observer} observes, and never takes over`)
+  if (isRecordLost && (state.role === 'primary' || state.role === 'standby')) {
+    const then = mayBeForced(state)
+      ? `member ${self} waits to be forced`
+      : 'would let nobody go on after a death'
+    return no(`the arbiter has lost its record, and ${then}`)
+  }
   switch (state.role) {
     case 'primary':
       return ofPrimary(state, other, isArbiterAway)

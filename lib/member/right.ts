@@ -4,7 +4,9 @@
  */
 
 import { openArbiter } from '../arbiter/open.js'
+import { RecordAudit } from '../arbiter/record-audit.js'
 import type { Config } from '../config.js'
+import { keptRecord } from '../core/claims.js'
 import type { Happening } from '../core/event.js'
 import type { State } from '../core/state.js'
 import { asPairError, PairError } from '../errors.js'
@@ -31,7 +33,13 @@ export class Right {
   #kept: RecordStore | undefined
   #arbiter: ArbiterPort | undefined
   #claims: Claims | undefined
+  #audit: RecordAudit | undefined
   #isReachable = false
+  /** The reign of the last record that the rules have known the arbiter to keep; 0: none. */
+  #keptEpoch = 0
+  /** Who has found that it keeps less. */
+  readonly #lostBy = { rules: false, audit: false }
+  readonly #watchers = new Set<() => void>()
 
   constructor(config: Wanted, owner: RightOwner) {
     this.#config = config
@@ -60,10 +68,16 @@ export class Right {
     return this.#arbiter !== undefined && !this.#isReachable
   }
 
+  /** The arbiter keeps less than it did, and gives no right until a member is forced. */
+  get isRecordLost(): boolean {
+    return this.#lostBy.rules || this.#lostBy.audit
+  }
+
   get status(): Pick<Status, 'arbiter' | 'record'> {
     const { name } = this.#arbiter ?? {}
+    const seen = { isReachable: this.#isReachable, isRecordLost: this.isRecordLost }
     return {
-      arbiter: name === undefined ? undefined : { name, isReachable: this.#isReachable },
+      arbiter: name === undefined ? undefined : { name, ...seen },
       record: this.#kept && { path: this.#kept.path, isFailing: this.#kept.isFailing },
     }
   }
@@ -87,21 +101,31 @@ export class Right {
   /** The rules begin: with what is remembered, and from here on with what the arbiter keeps. */
   begin(): void {
     this.#claims?.open()
+    const arbiter = this.#arbiter
+    const known = () => this.#keptEpoch
+    const found = (isLost: boolean) => this.#noteLoss('audit', isLost)
+    this.#audit = arbiter && new RecordAudit({ arbiter, clock: systemClock, known, found })
     const remembered = this.#kept?.remembered
     this.#owner.post(remembered === undefined ? { type: 'opened' } : { type: 'opened', remembered })
   }
 
-  /** Says what the user has to put right. */
-  note(from: State, to: State): void {
-    if (to.kept !== 'lost' || from.kept === 'lost') return
-    const before = typeof from.kept === 'object' ? ` (reign ${from.kept.epoch})` : ''
-    const message = `the arbiter ${this.#arbiter?.name} keeps less than it did${before}: it has lost what was entrusted to it. A whole pair works on, and no member gets a right from it any more: when one of them is gone, force the other one to go on`
-    this.#owner.fault(new PairError('ERR_HOTPAIR_ARBITER_RECORD', message))
+  /** The rules have come to `state`. */
+  note(state: State): void {
+    this.#keptEpoch = keptRecord(state)?.epoch ?? this.#keptEpoch
+    this.#noteLoss('rules', state.kept === 'lost')
+    for (const changed of this.#watchers) changed()
+  }
+
+  /** Calls `changed` whenever the rules come to another state. Returns what ends it. */
+  watch(changed: () => void): () => void {
+    this.#watchers.add(changed)
+    return () => this.#watchers.delete(changed)
   }
 
   /** Idempotent. */
   async close(): Promise<void> {
     this.#claims?.close()
+    this.#audit?.close()
     await this.#arbiter?.close()
     await this.#kept?.close()
   }
@@ -112,6 +136,15 @@ export class Right {
       const text = `the folder ${folder} cannot be used: ${message}`
       throw new PairError('ERR_HOTPAIR_FOLDER', text, { cause })
     })
+  }
+
+  /** Says what the user has to put right, once, whoever finds it first. */
+  #noteLoss(finder: 'rules' | 'audit', isLost: boolean): void {
+    const isNews = isLost && !this.isRecordLost
+    this.#lostBy[finder] = isLost
+    if (!isNews) return
+    const message = `the arbiter ${this.#arbiter?.name} keeps less than it did (reign ${this.#keptEpoch}): it has lost what was entrusted to it. A whole pair works on, and no member gets a right from it any more: bring the record back, or start the standby anew and force the primary. Where a member is gone, force the other one`
+    this.#owner.fault(new PairError('ERR_HOTPAIR_ARBITER_RECORD', message))
   }
 
   #reach({ isReachable, error }: Extract<ArbiterSight, { kind: 'reach' }>): void {

@@ -29,6 +29,7 @@ export function statusOf<State>(
     readiness: readinessOf(state, member, {
       observer: observerOf(config, host),
       isArbiterAway: host.right.isArbiterAway,
+      isRecordLost: host.right.isRecordLost,
     }),
     peer: peer && {
       role: peer.presence.role,

@@ -1,12 +1,14 @@
 /**
  * The way out where nobody rules and nobody will by itself: a person's word, by HTTP, that one
- * member shall begin a new history (docs/PROTOCOL.md#23).
+ * member shall begin a new history, or go on with its own where the arbiter has lost its record
+ * (docs/PROTOCOL.md#23).
  *
  * That member refuses by itself beside one whose beats say that it rules, or may. Beats can be cut
  * where this way stands, so whoever can be asked here is asked too, and its word counts as much.
  */
 
 import { PairError, reasonOf } from '../errors.js'
+import type { Role } from '../events.js'
 import type { Member } from '../member.js'
 import type { ClockPort } from '../runtime/ports-clock.js'
 import { elapsed, type MemberId, millis, peerOf } from '../units.js'
@@ -31,8 +33,21 @@ export interface ForcedWish extends SwitchoverWish {
   readonly deadlineMs: number
 }
 
-/** @throws PairError `ERR_HOTPAIR_FORCE` where a member that can be asked rules, or may. */
-export function refuseBeside({ member, role }: Pick<MemberSight, 'member' | 'role'>): void {
+/** Whether a member that is forced in `role` holds all of its history, and goes on with it. */
+export function keepsHistory(role: Role | undefined): boolean {
+  return role === 'primary' || role === 'standby'
+}
+
+/**
+ * `forced`: the role of the other one, which is to be forced, where it is known.
+ *
+ * @throws PairError `ERR_HOTPAIR_FORCE` where a member that can be asked rules, or may.
+ */
+export function refuseBeside(
+  { member, role }: Pick<MemberSight, 'member' | 'role'>,
+  forced?: Role,
+): void {
+  if (role === 'loading' && forced === 'primary') return
   if (role === 'starting' || role === 'fenced' || role === 'stopped') return
   const does = { primary: 'rules', standby: 'may take over', loading: 'loads from one that rules' }
   const why = `member ${member} ${does[role]}. In a pair that works a switchover changes the roles`
@@ -47,14 +62,17 @@ export async function forceHere(
 ): Promise<SwitchoverAnswer> {
   await member.force({ isDryRun: true })
   const seen = await lookAt(peerOf(to), member, other)
-  if (typeof seen !== 'string') refuseBeside(seen)
   const { role, counts } = member.status()
+  if (typeof seen !== 'string') refuseBeside(seen, role)
   const history = `a new history ${role === 'starting' ? 'from nothing' : `over a state of ${counts.whole} frames`}`
+  const [would, has] = keepsHistory(role)
+    ? ['write the record anew and go on with its history', 'written the record anew']
+    : [`begin ${history}`, `begun ${history}`]
   const answer = { from: undefined, to }
   if (isDryRun === true) {
     const theirs = typeof seen === 'string' ? `not seen: ${seen}` : `${seen.counts.whole} frames`
     const lost = `what only member ${peerOf(to)} holds would be lost (${theirs})`
-    const says = `member ${to} would begin ${history}; ${lost}`
+    const says = `member ${to} would ${would}; ${lost}`
     return { ...answer, isDone: false, epoch: undefined, tookMs: undefined, says }
   }
   chronicle.act({ at: clock.wall(), what: 'force', to, by, reason })
@@ -67,7 +85,7 @@ export async function forceHere(
   })
   await member.force({ signal: late.signal }).finally(() => timer.clear())
   const { epoch } = member.status()
-  const says = `member ${to} rules in reign ${epoch}, and has begun ${history}`
+  const says = `member ${to} rules in reign ${epoch}, and has ${has}`
   return { ...answer, isDone: true, epoch, tookMs: elapsed(began, clock.now()), says }
 }
 
@@ -84,7 +102,7 @@ export async function forceThere(
     const why = `member ${to} cannot be reached from member ${peerOf(to)}: ${seen}`
     throw new OperatorError('ERR_HOTPAIR_OPERATOR', why)
   }
-  // One that rules already only says so.
+  // One that rules already says so, or asks this one itself.
   if (seen.role !== 'primary') refuseBeside(member.status())
   // That one sees only that this one asks.
   if (isDryRun !== true) chronicle.act({ at: clock.wall(), what: 'force', to, by, reason })

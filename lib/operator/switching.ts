@@ -46,7 +46,9 @@ export class Switching {
     const isRuling = this.#member.role === 'primary'
     const { readiness, counts, epoch, arbiter } = this.#member.status()
     const answer = { from: this.#id, to: peerOf(this.#id) }
-    if (isRuling && wish.to === this.#id) {
+    // A primary needs that word too, to go on alone or to pair again.
+    const isStranded = wish.force === true && arbiter?.isRecordLost === true
+    if (isRuling && wish.to === this.#id && !isStranded) {
       const says = `member ${this.#id} rules already, in reign ${epoch}`
       return { from: answer.to, to: this.#id, isDone: false, epoch, tookMs: undefined, says }
     }

@@ -57,7 +57,7 @@ export const primary: MemberSight = {
   counts,
   queues: [{ name: 'outbox', used: 0, most: 1_000_000 }],
   unit: { place: 'embedded', pid: 4_711 },
-  arbiter: { name: 'witness 10.0.0.3:7500', isReachable: true },
+  arbiter: { name: 'witness 10.0.0.3:7500', isReachable: true, isRecordLost: false },
   record: undefined,
   secrets: { accepted: 1, heard: 1, link: 1 },
   certificate: undefined,

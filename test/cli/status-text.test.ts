@@ -90,7 +90,7 @@ t.test('what is unusual stands below, and nothing else does', async (t) => {
   } as const
   const lines = show(
     {
-      arbiter: { name: 'witness 10.0.0.3:7500', isReachable: false },
+      arbiter: { name: 'witness 10.0.0.3:7500', isReachable: false, isRecordLost: false },
       record: { path: '/var/lib/line-4', isFailing: true },
       queues: [{ name: 'outbox', used: 600, most: 1_000 }],
       refused: { beats: 1, connections: 2_000, links: 0 },

@@ -22,6 +22,8 @@ import {
   windowMs,
 } from './support.js'
 
+t.setTimeout(120_000)
+
 function witnessOf(t: Test, given?: { folder?: string; port?: number }): Promise<TestWitness> {
   return openWitness(t, [{ name: 'test', secrets: [secret] }], given)
 }
@@ -123,6 +125,43 @@ t.test('an arbiter that has lost its record gives no right', async (t) => {
   await soon(first.force(), 'it is recorded')
   t.ok(first.epoch > epoch)
   await soon(again.until('paired'), 'the pair is whole')
+})
+
+t.test('a whole pair tells of a lost record at once, and sees it come back', async (t) => {
+  const witness = await witnessOf(t)
+  const { first, second } = await openPair(t, echo, by(witness))
+  const faults = [first, second].map((member) => collect(member, 'fault'))
+  const bothSay = (isLost: boolean) => () =>
+    [first, second].every((member) => {
+      const { arbiter, readiness } = member.status()
+      return arbiter?.isReachable && arbiter.isRecordLost === isLost && readiness.isReady !== isLost
+    })
+  await eventually(bothSay(false), 'all is well')
+  await witness.close()
+  const blank = await witnessOf(t, { port: witness.port })
+  await eventually(bothSay(true), 'a death would not be survived')
+  t.equal(first.mode, 'paired')
+  await t.rejects(first.force(), { message: /Start the standby anew, then force the primary/ })
+  await blank.close()
+  await witnessOf(t, witness)
+  await eventually(bothSay(false), 'its disk is mounted again')
+  const codes = faults.map((told) => told.map(({ error }) => error.code))
+  t.strictSame(codes, [['ERR_HOTPAIR_ARBITER_RECORD'], ['ERR_HOTPAIR_ARBITER_RECORD']])
+  await soon(first.switchover(), 'it grants as before')
+})
+
+t.test('a member that is forced and then hears a primary says that it was not', async (t) => {
+  const ports = await portsOfPair()
+  const witness = await witnessOf(t)
+  const first = await open(t, optionsOf('a', ports, echo([]), by(witness)))
+  await soon(first.until('primary'), 'it rules')
+  await witness.close()
+  // In the turn in which it has opened it has heard nobody yet.
+  const second = await open(t, optionsOf('b', ports, echo([]), by(witness)))
+  await t.rejects(soon(second.force(), 'it does not wait for ever'), {
+    code: 'ERR_HOTPAIR_FORCE',
+    message: /is loading, and not forced: while its arbiter was asked/,
+  })
 })
 
 function abortedIn(ms: number, reason: Error): AbortSignal {

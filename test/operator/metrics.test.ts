@@ -54,7 +54,7 @@ const provoked: readonly (readonly [changes: Changes, line: string])[] = [
   [{ links: [link] }, 'link_round_trip_seconds{link="0"} 0.002'],
   [{ links: [link] }, 'link_jitter_seconds{link="0"} 0.005'],
   [{ links: [link] }, 'link_lost_ratio{link="0"} 0.1'],
-  [{ arbiter: { name: 'etcd', isReachable: false } }, 'arbiter_reachable 0'],
+  [{ arbiter: { name: 'etcd', isReachable: false, isRecordLost: false } }, 'arbiter_reachable 0'],
   [
     { certificate: { path: '', validUntil: 5_000, isFailing: false } },
     'certificate_expiry_timestamp_seconds 5',

@@ -62,7 +62,8 @@ export class MemberCard {
     this.#say('lag', counts.lag === 0 ? '0' : `${count(counts.lag)}, ${duration(counts.lagMs)}`)
     this.#say('pending', count(counts.pending))
     this.#say('heard', peer === undefined ? 'not yet' : conditionOf(peer))
-    const reached = arbiter?.isReachable ? 'answers' : 'does not answer'
+    const answers = arbiter?.isRecordLost ? 'has lost its record' : 'answers'
+    const reached = arbiter?.isReachable ? answers : 'does not answer'
     this.#say('arbiter', arbiter === undefined ? 'none' : `${arbiter.name} ${reached}`)
     this.#say('reign', sight.epoch === 0 ? 'none' : String(sight.epoch))
     const kept = record?.isFailing ? 'cannot be written' : 'on disk'
