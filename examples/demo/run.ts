@@ -74,6 +74,8 @@ export const grave: readonly string[] = [
   'ERR_HOTPAIR_PROCESS_THREW',
   // A member that is asked for its next input has lost one that was accepted.
   'ERR_HOTPAIR_INPUT_GAP',
+  // An arbiter that is killed keeps its record, and a slow one is not taken to have lost it.
+  'ERR_HOTPAIR_ARBITER_RECORD',
 ]
 
 /** Runs once; rejects only when `signal` aborts. */

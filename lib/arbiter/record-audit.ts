@@ -17,7 +17,7 @@ const againMs = millis(1_000)
 export interface RecordAuditOptions {
   readonly arbiter: Pick<ArbiterPort, 'read' | 'watch'>
   readonly clock: ClockPort
-  /** The reign of the last record that the arbiter is known to have kept; 0: none. */
+  /** The highest reign that the arbiter is known to have kept; 0: none. */
   readonly known: () => number
   /** Whether it keeps less than that. The same may be said again. */
   readonly found: (isLost: boolean) => void

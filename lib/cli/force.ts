@@ -6,7 +6,7 @@
 import { createInterface } from 'node:readline'
 import type { Role } from '../events.js'
 import type { OperatorClient } from '../operator/client.js'
-import { keepsHistory, refuseBeside } from '../operator/forcing.js'
+import { keepsHistory, needsNoWord, refuseBeside } from '../operator/forcing.js'
 import { isSeen, type PairSight } from '../operator/sight.js'
 import { type MemberId, peerOf } from '../units.js'
 import { forceText } from './force-text.js'
@@ -20,7 +20,7 @@ export function hasTerminal(): boolean {
 /** Whether `to` rules and needs nobody's word for it: it will only say so. */
 export function rulesAlready({ members }: PairSight, to: MemberId): boolean {
   const own = members[to]
-  return isSeen(own) && own.role === 'primary' && own.arbiter?.isRecordLost !== true
+  return isSeen(own) && needsNoWord(own)
 }
 
 /** Shows on standard error what would be done to `pair`. Rejects where it cannot be. */

@@ -39,9 +39,7 @@ export interface Presence {
   readonly lost: LostStep | undefined
   /** What this member holds, after it has met the other one, which ruled apart from it. */
   readonly weight: Weight | undefined
-  /**
-   * Digest of all that must match between the members; nobody rules or follows across a difference.
-   */
+  /** Digest of all that must match in both; nobody rules or follows across a difference. */
   readonly settings: bigint
 }
 
@@ -82,6 +80,8 @@ export interface Claim {
   readonly record: ArbiterRecord
   /** What the arbiter kept when it was asked; undefined: nothing. */
   readonly expected: ArbiterRecord | undefined
+  /** By an operator's word, in the place of a record that is lost. */
+  readonly isOverLost?: true
 }
 
 /** Why a history begins. */

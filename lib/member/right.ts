@@ -35,7 +35,7 @@ export class Right {
   #claims: Claims | undefined
   #audit: RecordAudit | undefined
   #isReachable = false
-  /** The reign of the last record that the rules have known the arbiter to keep; 0: none. */
+  /** The highest reign that the rules have known the arbiter to keep; 0: none. */
   #keptEpoch = 0
   /** Who has found that it keeps less. */
   readonly #lostBy = { rules: false, audit: false }
@@ -111,7 +111,7 @@ export class Right {
 
   /** The rules have come to `state`. */
   note(state: State): void {
-    this.#keptEpoch = keptRecord(state)?.epoch ?? this.#keptEpoch
+    this.#keptEpoch = Math.max(this.#keptEpoch, keptRecord(state)?.epoch ?? 0)
     this.#noteLoss('rules', state.kept === 'lost')
     for (const changed of this.#watchers) changed()
   }
@@ -143,7 +143,7 @@ export class Right {
     const isNews = isLost && !this.isRecordLost
     this.#lostBy[finder] = isLost
     if (!isNews) return
-    const message = `the arbiter ${this.#arbiter?.name} keeps less than it did (reign ${this.#keptEpoch}): it has lost what was entrusted to it. A whole pair works on, and no member gets a right from it any more: bring the record back, or start the standby anew and force the primary. Where a member is gone, force the other one`
+    const message = `the arbiter ${this.#arbiter?.name} keeps less than it did (reign ${this.#keptEpoch}): it has lost what was entrusted to it. A whole pair works on, and no member gets a right from it any more: bring the record back, or start the standby anew and force the primary. Where a member has died and the other one waits, force that one`
     this.#owner.fault(new PairError('ERR_HOTPAIR_ARBITER_RECORD', message))
   }
 

@@ -33,7 +33,12 @@ export interface ForcedWish extends SwitchoverWish {
   readonly deadlineMs: number
 }
 
-/** Whether a member that is forced in `role` holds all of its history, and goes on with it. */
+/** It rules, and only says so when it is forced. Without a record a primary may be stuck. */
+export function needsNoWord({ role, arbiter }: Pick<MemberSight, 'role' | 'arbiter'>): boolean {
+  return role === 'primary' && arbiter?.isRecordLost !== true
+}
+
+/** Whether a member that is forced in `role` goes on with its history. */
 export function keepsHistory(role: Role | undefined): boolean {
   return role === 'primary' || role === 'standby'
 }
@@ -102,8 +107,7 @@ export async function forceThere(
     const why = `member ${to} cannot be reached from member ${peerOf(to)}: ${seen}`
     throw new OperatorError('ERR_HOTPAIR_OPERATOR', why)
   }
-  // One that rules already says so, or asks this one itself.
-  if (seen.role !== 'primary') refuseBeside(member.status())
+  if (!needsNoWord(seen)) refuseBeside(member.status(), seen.role)
   // That one sees only that this one asks.
   if (isDryRun !== true) chronicle.act({ at: clock.wall(), what: 'force', to, by, reason })
   return other.switchover(wish, limitMs)

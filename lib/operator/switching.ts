@@ -9,7 +9,7 @@ import type { ClockPort } from '../runtime/ports-clock.js'
 import { type Instant, type MemberId, peerOf } from '../units.js'
 import type { Chronicle } from './chronicle.js'
 import type { OperatorClient, SwitchoverAnswer, SwitchoverWish } from './client.js'
-import { forceHere, forceThere } from './forcing.js'
+import { forceHere, forceThere, needsNoWord } from './forcing.js'
 
 /** As `member.switchover()` has it. */
 const usualDeadlineMs = 5_000
@@ -44,11 +44,10 @@ export class Switching {
     // Asked first: in the middle of it neither of them rules.
     if (this.#running !== undefined) throw refused(`one is under way already, ${this.#running}`)
     const isRuling = this.#member.role === 'primary'
-    const { readiness, counts, epoch, arbiter } = this.#member.status()
+    const { role, readiness, counts, epoch, arbiter } = this.#member.status()
     const answer = { from: this.#id, to: peerOf(this.#id) }
-    // A primary needs that word too, to go on alone or to pair again.
-    const isStranded = wish.force === true && arbiter?.isRecordLost === true
-    if (isRuling && wish.to === this.#id && !isStranded) {
+    const isAsWished = wish.force === true ? needsNoWord({ role, arbiter }) : isRuling
+    if (isAsWished && wish.to === this.#id) {
       const says = `member ${this.#id} rules already, in reign ${epoch}`
       return { from: answer.to, to: this.#id, isDone: false, epoch, tookMs: undefined, says }
     }

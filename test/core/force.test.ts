@@ -16,6 +16,7 @@ import {
   entropy,
   fenced,
   followingPresence,
+  heard,
   history,
   loading,
   other,
@@ -151,6 +152,22 @@ t.test('who takes it back before the arbiter has answered is not surprised later
   const back = decide(asked.state, { type: 'force-cancelled' }, asB)
   const read = decide(back.state, { type: 'kept', kept: undefined }, asB)
   t.ok(mayBeForced(read.state), 'and may be asked again')
+})
+
+t.test('a record stays lost where the other one is heard before it was written', async (t) => {
+  const unheard = peer(rulingPresence(), { condition: 'unreachable' })
+  const read: Happening = { type: 'kept', kept: undefined }
+  const back = heard(rulingPresence())
+  const orders: readonly (readonly Happening[])[] = [
+    [forced, back, read],
+    [forced, read, back, { type: 'withdrawn', claim: entropy }],
+  ]
+  for (const order of orders) {
+    let state: State = standby({ peer: unheard, kept: 'lost' })
+    for (const happening of order) state = decide(state, happening, asB).state
+    t.match(state, { role: 'standby', kept: 'lost', isForced: false })
+    t.ok(mayBeForced({ ...state, peer: unheard }), 'at the next loss it can be forced again')
+  }
 })
 
 t.test('one that begins to rule meanwhile ends it', async (t) => {

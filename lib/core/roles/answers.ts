@@ -28,7 +28,8 @@ import { takeBack, takeOver } from './takeover.js'
 
 export function onAnswer(state: State, event: ArbiterEvent, config: CoreConfig): Transition<State> {
   if (event.type === 'kept') {
-    const isForced = 'isForced' in state && state.isForced === true
+    // A word that comes to nothing leaves a lost record lost: it may be given again.
+    const isForced = 'isForced' in state && state.isForced === true && mayBeForced(state)
     const before = isForced ? { ...state, kept: undefined } : state
     return reconsider(noteKept(before, event.kept, config), event, config)
   }
@@ -38,7 +39,10 @@ export function onAnswer(state: State, event: ArbiterEvent, config: CoreConfig):
     const granted: State = { ...state, kept: claim.record, claim: undefined }
     return use(granted, claim, config) ?? passUp(granted, claim, event, config)
   }
-  if (event.type === 'withdrawn') return reconsider({ ...state, claim: undefined }, event, config)
+  if (event.type === 'withdrawn') {
+    const kept = claim.isOverLost ? 'lost' : state.kept
+    return reconsider({ ...state, kept, claim: undefined }, event, config)
+  }
   const refused = noteFound<State>({ ...state, claim: undefined }, claim, event.found, config)
   // While it was asked for the switchover may have ended, and the other one with it.
   const isHandingOver = refused.role === 'primary' && claim.purpose.type === 'hand-over'

@@ -65,7 +65,9 @@ export function claimForced(
     next.role === 'primary'
       ? ({ type: 'go-solo' } as const)
       : ({ type: 'take-over', verdict } as const)
-  return claim(next, purpose, record, event)
+  const { state: claiming, effects } = claim(next, purpose, record, event)
+  const overLost = claiming.claim && ({ ...claiming.claim, isOverLost: true } as const)
+  return { state: { ...claiming, claim: overLost }, effects }
 }
 
 /** Over the state that is there, or from none. */
