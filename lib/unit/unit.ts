@@ -122,7 +122,9 @@ export class Unit implements UnitPort {
     const isAnother = this.#posted?.incarnation !== view.peerIncarnation
     const wasLost = isLost(this.#posted?.verdict)
     const isBack = wasLost && !isLost(view.verdict)
-    const isAnswered = this.#watching !== undefined && view.answeredSeq > this.#answered
+    // The unit of a dead server answers a new place of the beats too: that brings nobody back.
+    const isAwaited = this.#watching !== undefined && this.#posted?.verdict !== 'process-gone'
+    const isAnswered = isAwaited && view.answeredSeq > this.#answered
     if (isAnother) this.#hasToldTwin = false
     const isGone = view.verdict === 'process-gone' && this.#posted?.verdict !== 'process-gone'
     // Heard before this look, a newborn is what tells of the end of the one that was known.
