@@ -12,7 +12,8 @@ import t, { type Test } from 'tap'
 import { scenarioFolder, scenarioNames } from './swarm/scenario-file.js'
 import type { Replayed, Replaying } from './swarm/scenario-thread.js'
 
-t.setTimeout(120_000)
+// A guard against a hang: beside other tests, on two processors, they take over two minutes.
+t.setTimeout(480_000)
 
 const paths = scenarioNames().map((name) => `${scenarioFolder}/${name}.json`)
 
