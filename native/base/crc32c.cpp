@@ -59,7 +59,7 @@ std::uint32_t run_table(std::uint32_t sum, const std::uint8_t* at, std::size_t l
 #define HOTPAIR_CRC_INSTRUCTION 1
 
 #if defined(__x86_64__)
-#define HOTPAIR_CRC_TARGET __attribute__((target("sse4.2")))
+#define HOTPAIR_CRC_TARGET __attribute__((target("sse4.2,crc32")))
 #else
 #define HOTPAIR_CRC_TARGET
 #endif
