@@ -2,7 +2,7 @@
  * The demo: a hot-standby pair on real input, killed again and again, and a stream that shows
  * nothing of it. `npm run demo`, `npm run demo -- --help`.
  *
- * Exit code 0 only if every run was perfect; 1 if one was not; 2 if the arguments were wrong;
+ * Exit code 0 only if every run was perfect; 1 if one was not or could not run; 2 if the arguments were wrong;
  * 130 when interrupted.
  */
 
@@ -21,13 +21,18 @@ const shortSeconds = 7
 
 /** A page is looked at for so long at most: the judge compares all that has come. */
 const mostServedSeconds = 4 * 3600
+/** Four hours at the default rate. The stream is held in memory, so a higher rate ends sooner. */
+const maxServedRecords = 7_200_000
 
 function print(line: string): void {
   process.stdout.write(`${line}\n`)
 }
 
-async function runAll(settings: Settings, signal: AbortSignal): Promise<RunResult[]> {
-  const all = loadRecords(settings.input ?? flights())
+async function runAll(
+  settings: Settings,
+  all: readonly string[],
+  signal: AbortSignal,
+): Promise<RunResult[]> {
   const records = settings.short ? all.slice(0, shortSeconds * settings.rate) : all
   const expected = expectedOutputs(records)
   const pace = settings.short ? brisk : calm
@@ -49,11 +54,11 @@ async function runAll(settings: Settings, signal: AbortSignal): Promise<RunResul
 /** One run for people to look at: the first interrupt ends the stream, the next one everything. */
 async function serve(
   settings: Settings,
+  all: readonly string[],
   enough: AbortSignal,
   signal: AbortSignal,
 ): Promise<RunResult[]> {
-  const all = loadRecords(settings.input ?? flights())
-  const length = settings.rate * mostServedSeconds
+  const length = Math.min(settings.rate * mostServedSeconds, maxServedRecords)
   const records = Array.from({ length }, (_, index) => all[index % all.length] ?? '')
   const until = async ({ pages, members }: ServedStage) => {
     print(`\n  Member a shows itself at ${pages.a}, member b at ${pages.b}`)
@@ -65,12 +70,28 @@ async function serve(
   return [await run(plan, print, signal)]
 }
 
+/** Exits even if sockets are still open. The exit handler of members.ts kills the members. */
+function fail(error: unknown, code: number, advice = ''): never {
+  process.stderr.write(`${error instanceof Error ? error.message : error}\n${advice}`)
+  process.exit(code)
+}
+
+function readArguments(): { settings: Settings; records: string[] } | undefined {
+  try {
+    const settings = parseSettings(process.argv.slice(2), Date.now())
+    return settings && { settings, records: loadRecords(settings.input ?? flights()) }
+  } catch (error) {
+    return fail(error, 2, `\n${usage}\n`)
+  }
+}
+
 async function main(): Promise<number> {
-  const settings = parseSettings(process.argv.slice(2), Date.now())
-  if (settings === undefined) {
+  const given = readArguments()
+  if (given === undefined) {
     print(usage)
     return 0
   }
+  const { settings, records } = given
   const interrupt = new AbortController()
   const enough = new AbortController()
   for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
@@ -82,8 +103,8 @@ async function main(): Promise<number> {
   try {
     const { signal } = interrupt
     const results = settings.serve
-      ? await serve(settings, enough.signal, signal)
-      : await runAll(settings, signal)
+      ? await serve(settings, records, enough.signal, signal)
+      : await runAll(settings, records, signal)
     const isMany = settings.runs > 1
     for (const result of isMany ? [] : results) print(runWords(result))
     const perfect = results.filter(({ isPerfect }) => isPerfect).length
@@ -97,12 +118,4 @@ async function main(): Promise<number> {
   }
 }
 
-main().then(
-  (code) => {
-    process.exitCode = code
-  },
-  (error: unknown) => {
-    process.stderr.write(`${error instanceof Error ? error.message : error}\n\n${usage}\n`)
-    process.exitCode = 2
-  },
-)
+process.exitCode = await main().catch((error: unknown) => fail(error, 1))

@@ -53,8 +53,8 @@ export interface RunSettings {
   readonly serving?: Serving | undefined
 }
 
-/** Beyond the time that the stream needs: starting, faults in progress, ending. */
-const graceMs = 45_000
+/** A run fails after this long without an accepted record or a delivered output. */
+const stallSeconds = 45
 /**
  * A silence can only be heard once there is sound: the first fault waits for as many outputs. The
  * records themselves are silent for 473 ms before output 533, which no fault should be blamed for.
@@ -85,15 +85,15 @@ export async function run(
   signal: AbortSignal,
 ): Promise<RunResult> {
   const world = await openWorld(settings, print)
-  const totalMs = (settings.records.length / settings.rate) * 1000 + graceMs
-  const deadline = AbortSignal.timeout(totalMs)
+  const watchdog = watchProgress(world, settings)
   try {
-    await live(world, settings, AbortSignal.any([signal, deadline, world.failure.signal]))
+    await live(world, settings, AbortSignal.any([signal, world.failure.signal]))
   } catch (error) {
     signal.throwIfAborted()
     const reason = world.failure.signal.aborted ? world.failure.signal.reason : error
-    world.problems.push(deadline.aborted ? missing(world, settings, totalMs) : messageOf(reason))
+    world.problems.push(messageOf(reason))
   } finally {
+    clearInterval(watchdog)
     // Nobody is started again any more.
     world.failure.abort(new Error('the run is over'))
     world.source.close()
@@ -201,9 +201,14 @@ async function live(world: World, settings: RunSettings, signal: AbortSignal): P
   members.open(members.b)
   source.start()
   timeline.tell('main', 'both members are opened at the same moment; the stream begins')
-  const served = settings.serving?.until({ pages: world.pages, members })
-  const stopped = served?.then(() => source.stop())
-  await until(() => sink.handedOn.length >= soundOutputs || source.remainingMs === 0, signal)
+  settings.serving?.until({ pages: world.pages, members }).then(
+    () => source.stop(),
+    (error) => world.failure.abort(error),
+  )
+  // An input with few outputs must get its faults too.
+  const isUnderWay = () =>
+    sink.handedOn.length >= soundOutputs || source.accepted >= settings.records.length / 4
+  await until(() => isUnderWay() || source.remainingMs === 0, signal)
   const mayGoOn = () => source.remainingMs > quietEndMs
   const onFault = (fault: Fault) => {
     faults.push(fault)
@@ -217,8 +222,11 @@ async function live(world: World, settings: RunSettings, signal: AbortSignal): P
   }
   const parts = { random, members, source, mayGoOn, onFault, onOver, signal }
   const plan = { wanted, pace, hangAfterMs, ...parts }
-  await Promise.all([aborted(signal, source.finished), runFaults(plan), stopped])
+  await Promise.all([aborted(signal, source.finished), runFaults(plan)])
   timeline.tell('main', 'every record is accepted')
+  if (wanted.length > 0 && faults.length === 0) {
+    timeline.tell('main', 'the stream ended before the first fault; lower --rate to see a failover')
+  }
   const taken = source.produced - source.inserted.length
   const expected = world.expected ?? (await expectedInTime(settings.records.slice(0, taken)))
   world.expected = expected
@@ -229,10 +237,25 @@ async function live(world: World, settings: RunSettings, signal: AbortSignal): P
   await members.close(primary, signal)
 }
 
-function missing(world: World, { records }: RunSettings, ms: number): string {
+/** Fails a run that stalls. There is no total deadline: the host may be slower than `rate`. */
+function watchProgress(world: World, settings: RunSettings): NodeJS.Timeout {
+  const { source, sink, failure } = world
+  let previous = 0
+  let idleSeconds = 0
+  return setInterval(() => {
+    const progress = source.accepted + sink.handedOn.length
+    // A served run computes its expected outputs after the last record.
+    const isComputing = world.expected === undefined && source.remainingMs === 0
+    idleSeconds = progress > previous || isComputing ? 0 : idleSeconds + 1
+    previous = progress
+    if (idleSeconds >= stallSeconds) failure.abort(new Error(missing(world, settings)))
+  }, 1000)
+}
+
+function missing(world: World, { records }: RunSettings): string {
   const { source, sink, members, expected = [] } = world
   return (
-    `the run did not end within ${Math.round(ms / 1000)} s: ` +
+    `the run made no progress for ${stallSeconds} s: ` +
     `${source.accepted} of ${records.length} records accepted, ` +
     `${sink.handedOn.length} of ${expected.length} outputs handed on; ${members.describe()}`
   )
@@ -245,6 +268,7 @@ async function until(isSo: () => boolean, signal: AbortSignal): Promise<void> {
 // The promise, or a rejection as soon as the signal aborts.
 function aborted<T>(signal: AbortSignal, promise: Promise<T>): Promise<T> {
   return new Promise((resolve, reject) => {
+    signal.throwIfAborted()
     signal.addEventListener('abort', () => reject(signal.reason), { once: true })
     promise.then(resolve, reject)
   })

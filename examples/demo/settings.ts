@@ -36,8 +36,9 @@ export const usage = `Usage: npm run demo -- [options]
   --seed N           from which all that is random is drawn (default: by the clock)
   --short            the first 35,000 records at most, faults in quick succession
   --runs N           runs in sequence, seeds N, N + 1, …; 1 to 10,000 (default 1)
-  --serve            shows both members on a web page until Ctrl-C, at most for 4 hours: 500
-                     records a second and no faults unless asked for; kill a member yourself
+  --serve            shows both members on a web page until Ctrl-C, for at most 4 hours or
+                     7.2 million records: 500 records a second and no faults unless asked for;
+                     kill a member yourself
   --json             the last line is one JSON object
   --help             this text`
 

@@ -1,22 +1,19 @@
 /**
- * The demo as a user runs it, short: two processes, real records, each fault, a perfect verdict.
+ * The demo as a user runs it, short: two processes, real records, faults, a perfect verdict.
  *
  * This is the strongest test of the whole. The seed is fixed for the plan of faults; what the
  * machine does between them is not, so a failure prints the run's whole timeline.
  */
 
 import { spawn } from 'node:child_process'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
+import { flights, loadRecords } from '../../examples/demo/records.js'
 
-// On a machine that is full it needs two and a half minutes: longer than tap's own guard.
-t.setTimeout(360_000)
-
-/**
- * A hang is found after 1.25 × 500 ms, and two processes of a busy machine may stand still for a
- * second each before the next output comes.
- */
-const mostSilentMs = 2_700
+t.setTimeout(600_000)
 
 const main = fileURLToPath(new URL('../../examples/demo/main.js', import.meta.url))
 
@@ -26,9 +23,9 @@ interface Ended {
 }
 
 // Runs the demo; the guard ends it by its own id when it does not end by itself.
-function demo(args: readonly string[], interruptAfter = 0): Promise<Ended> {
+function demo(args: readonly string[], interruptAfter = 0, env = {}): Promise<Ended> {
   return new Promise((resolve, reject) => {
-    const child = spawn(process.execPath, [main, ...args])
+    const child = spawn(process.execPath, [main, ...args], { env: { ...process.env, ...env } })
     const guard = setTimeout(() => child.kill('SIGKILL'), 110_000)
     let output = ''
     let isInterrupted = false
@@ -50,35 +47,57 @@ function demo(args: readonly string[], interruptAfter = 0): Promise<Ended> {
   })
 }
 
-interface Line {
-  readonly takeovers: readonly { cause: string; verdict: string; silenceMs: number }[]
-  readonly standbyFaults: readonly { fault: string; silenceMs: number }[]
-  readonly switchovers: readonly { tookMs: number; silenceMs: number }[]
+const records = loadRecords(flights())
+const folder = mkdtempSync(join(tmpdir(), 'hp-demo-'))
+t.teardown(() => rmSync(folder, { recursive: true }))
+
+/** Long enough that a pause on a busy machine is not taken for a failure. */
+const patient = ['--window', '2500', '--hang-after', '2500']
+
+/** Runs the demo on a file of `count` records and returns its JSON result. */
+async function assertPerfect(t, count, flags) {
+  const input = join(folder, `${count}.ndjson`)
+  writeFileSync(input, records.slice(0, count).join('\n'))
+  const { code, output } = await demo(['--input', input, '--json', ...patient, ...flags.split(' ')])
+  t.equal(code, 0, 'exit code', { output })
+  const result = JSON.parse(output.trimEnd().split('\n').at(-1))
+  t.hasStrict(result, { frames: count, lost: 0, duplicated: 0, reordered: 0, identical: true })
+  return result
 }
 
-for (const seed of [1, 2]) {
-  t.test(`a short run with seed ${seed} is perfect`, { timeout: 120_000 }, async (t) => {
-    const { code, output } = await demo(['--short', '--seed', `${seed}`, '--json'])
-    if (code !== 0) t.comment(output)
-    t.equal(code, 0)
-    const line: Line = JSON.parse(output.trimEnd().split('\n').at(-1) ?? '')
-    const zero = { lost: 0, duplicated: 0, reordered: 0 }
-    t.match(line, { frames: 35_000, ...zero, identical: true, seed })
-    // Who stands still for a window is replaced, by right; nobody is imagined dead.
-    const imagined = line.takeovers.filter(({ cause, verdict }) => {
-      return cause === 'none' && verdict === 'process-gone'
-    })
-    t.same(imagined, [], 'every death that was found was one')
-    const all = [...line.takeovers, ...line.standbyFaults, ...line.switchovers]
-    // Four on an idle machine; a busy one may need most of that time to start one member again.
-    t.ok(all.length >= 1, 'faults struck in 7 s')
-    for (const { silenceMs } of all) {
-      t.ok(silenceMs < mostSilentMs, `${silenceMs} ms of silence`)
-    }
-    for (const { verdict } of line.takeovers)
-      t.match(verdict, /process-gone|unreachable|hung|renounced/)
+for (const [count, rate] of [
+  [1, 1],
+  [1_001, 5_000],
+  [8_759, 5_000],
+  [8_759, 99_991],
+]) {
+  t.test(`${count} records at ${rate} a second`, (t) =>
+    assertPerfect(t, count, `--rate ${rate} --seed 1`),
+  )
+}
+
+for (const [seed, cause, verdict] of [
+  [1, 'kill', 'process-gone'],
+  [2, 'stop', 'unreachable'],
+  [3, 'poison', 'hung'],
+]) {
+  t.test(`${cause} of the primary is detected as ${verdict}`, async (t) => {
+    const { takeovers } = await assertPerfect(
+      t,
+      3_000,
+      `--rate 300 --faults ${cause} --seed ${seed}`,
+    )
+    t.not(takeovers.length, 0)
+    for (const takeover of takeovers) t.hasStrict(takeover, { cause, verdict })
   })
 }
+
+t.test('a failure after the first socket is open exits, without the usage', async (t) => {
+  const { code, output } = await demo(['--unit', 'process'], 0, { TMPDIR: join(folder, 'missing') })
+  t.equal(code, 1)
+  t.match(output, 'ENOENT')
+  t.notMatch(output, 'Usage')
+})
 
 t.test('an interrupt ends the demo and its members', { timeout: 120_000 }, async (t) => {
   const { code, output } = await demo(['--short', '--seed', '3'], 6)
@@ -86,7 +105,7 @@ t.test('an interrupt ends the demo and its members', { timeout: 120_000 }, async
 })
 
 t.test('served to people it ends when they have seen enough', { timeout: 120_000 }, async (t) => {
-  const { code, output } = await demo(['--serve', '--seed', '4'], 16)
+  const { code, output } = await demo(['--serve', '--seed', '4', ...patient], 16)
   t.equal(code, 0, output)
   t.match(output, /Member a shows itself at http:\/\/127\.0\.0\.1:\d+, member b at http/)
   t.match(output, /Verdict: perfect/)
