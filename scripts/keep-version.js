@@ -1,12 +1,11 @@
 /**
- * Keeps the present version in test/kept, in the place of the one that is there:
- * test/process/former-version has the next one pair with it.
+ * Adds the present version to test/kept. test/process/former-version pairs later ones with it.
  *
- * Run once for each release, after `npm run prebuild-binary`. It is what a user installs, without
+ * Run once for each release, after `npm run release`. It is what a user installs, without
  * what only people and compilers read or the commands need, and with the binary of one platform.
  */
 import { spawnSync } from 'node:child_process'
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -19,12 +18,12 @@ const folder = join(stage, 'hotpair')
 
 function run(command, ...args) {
   const { status, stdout, stderr } = spawnSync(command, args, { cwd: root, encoding: 'utf8' })
-  if (status === 0) return
+  if (status === 0) return stdout
   console.error(`keep-version: ${command} ended with ${status}: ${stdout}${stderr}`)
   process.exit(1)
 }
 
-for (const path of ['package.json', 'LICENSE', 'prebuilds/linux-x64']) {
+for (const path of ['package.json', 'LICENSE', 'prebuilds/linux-x64/hotpair.glibc.node']) {
   cpSync(join(root, path), join(folder, path), { recursive: true })
 }
 const bare = ['--removeComments', '--declarationMap', 'false', '--sourceMap', 'false']
@@ -32,8 +31,7 @@ run('npx', 'tsc', '-p', '.', '--outDir', `${folder}/dist`, ...bare)
 for (const room of ['cli', 'operator', 'replay']) {
   rmSync(join(folder, 'dist', room), { recursive: true })
 }
-rmSync(kept, { recursive: true, force: true })
-mkdirSync(kept)
+writeFileSync(join(folder, 'COMMIT'), run('git', 'rev-parse', 'HEAD'))
 const archive = join(kept, `hotpair-${version}.tgz`)
 // Equal contents make equal archives, whoever packs them and when.
 const plain = ['--sort=name', '--owner=0', '--group=0', '--numeric-owner', '--mtime=2000-01-01']

@@ -1,0 +1,104 @@
+/** Files written by release 0.1.0 open with all their content. */
+import { chmodSync, cpSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { resolve } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { createReceiver, decodeEnvelope, envelopeBytes } from 'hotpair/receiver'
+import t from 'tap'
+import { eventually, open } from '../member/support.js'
+import { until } from '../operator/support.js'
+import { hotpair, patient, start } from '../process/commands.js'
+import { app } from './ledger.js'
+import { enterScratchFolder, freeAddress, freeMembers, ledger, release, secret } from './support.js'
+
+enterScratchFolder()
+cpSync(`${release}data`, '.', { recursive: true })
+// Git does not keep the private modes that hotpair requires.
+for (const path of ['.', ...readdirSync('.', { recursive: true })]) {
+  chmodSync(path, statSync(path).isDirectory() ? 0o700 : 0o600)
+}
+
+const read = (name) => readFileSync(name, 'utf8')
+const expected = JSON.parse(read('expected.json'))
+
+function replaceIn(names, from, to) {
+  for (const name of names) writeFileSync(name, read(name).replaceAll(from, to))
+}
+
+async function outputOf(t, ...args) {
+  const { code, out, err } = await hotpair(t, args)
+  t.equal(code, 0, `hotpair ${args[0]}`, { err })
+  return out
+}
+
+t.test('envelopes', async (t) => {
+  let rest = readFileSync('envelopes.bin')
+  for (const envelope of expected.envelopes) {
+    const length = envelopeBytes(rest)
+    const { data, ...header } = decodeEnvelope(rest.subarray(0, length))
+    t.hasStrict({ ...header, data: Buffer.from(data).toString() }, envelope)
+    rest = rest.subarray(length)
+  }
+  t.equal(rest.length, 0)
+})
+
+t.test('receiver positions', async (t) => {
+  const receiver = createReceiver({ positions: JSON.parse(read('positions.json')) })
+  for (const [index, envelope] of expected.envelopes.entries()) {
+    t.hasStrict(
+      receiver.take({ ...envelope, data: Buffer.from(envelope.data) }),
+      index < expected.taken ? { type: 'known', isCompared: true } : { type: 'new' },
+    )
+  }
+})
+
+t.test('journals and the snapshots in them', async (t) => {
+  const files = readdirSync('journals').map((name) => `journals/${name}`)
+  const report = JSON.parse(await outputOf(t, 'replay', '--json', '--app', ledger, ...files))
+  const journal = { frames: expected.frames, playable: expected.frames, tornBytes: 0 }
+  t.hasStrict(report, { isEqual: true, journals: [journal, journal] })
+  t.equal(report.replayed.length, 2)
+})
+
+// The stored epochs are a century ahead of the clock, so a higher one proves the file was read.
+for (const name of ['a', 'b']) {
+  t.test(`member file of ${name}`, async (t) => {
+    const pair = { pair: 'ledger', members: await freeMembers(), arbiter: 'none', secret, app }
+    const folder = resolve(`member-${name}`)
+    const member = await open(t, { ...pair, ...patient, member: name, folder })
+    await sleep(1.5 * patient.startWindowMs)
+    t.equal(member.role, 'starting', 'it waits for the peer that may hold the state')
+    await member.force()
+    t.ok(member.epoch > expected.epoch)
+  })
+}
+
+t.test('witness file, arbiter record and their settings', async (t) => {
+  const address = await freeAddress()
+  replaceIn(['witness.json', 'record.json'], '@ADDRESS@', address)
+  replaceIn(['witness.json'], '@FOLDER@', resolve('witness'))
+  const witness = start(t, ['witness', '--config', 'witness.json'])
+  await eventually(() => witness.out.includes('listening'), 'the witness listens')
+  t.hasStrict(JSON.parse(await outputOf(t, 'record', '--config', 'record.json')), expected.record)
+  const arbiter = { witness: { address } }
+  const pair = { pair: 'Straße 4', members: await freeMembers(), arbiter, secret, app, ...patient }
+  const members = await Promise.all(['a', 'b'].map((member) => open(t, { ...pair, member })))
+  await eventually(() => members.some(({ role }) => role === 'standby'), 'the members pair')
+  for (const { epoch } of members) t.ok(epoch > expected.record.epoch)
+})
+
+t.test('unit settings', async (t) => {
+  const env = { XDG_RUNTIME_DIR: process.cwd() }
+  t.match(await hotpair(t, ['unit', '--config', 'unit.json'], env), { code: 0, out: '"waiting"' })
+})
+
+t.test('member settings, secret and token', async (t) => {
+  const files = ['a.jsonc', 'b.jsonc']
+  await outputOf(t, 'check', ...files)
+  const operator = await freeAddress()
+  replaceIn(files, '127.0.0.1:7480', operator)
+  for (const port of [7400, 7402, 7481]) replaceIn(files, `127.0.0.1:${port}`, await freeAddress())
+  for (const file of files) start(t, ['run', ledger, '--config', file])
+  const status = () => hotpair(t, ['status', operator, '--token-file', 'token', '--json'])
+  const { out } = await until(status, ({ code }) => code === 0)
+  t.equal(JSON.parse(out).state, 'ok')
+})
