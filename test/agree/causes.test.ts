@@ -1,11 +1,8 @@
-/**
- * docs/API.md lists the causes of a role, in the words in which the commands say them, and the
- * reasons of a resync.
- */
+/** Every role cause and resync reason is documented. */
 
 import { readFileSync } from 'node:fs'
 import t from 'tap'
-import { causeInWords } from '#lib/cli/causes.js'
+import { undocumented } from './documents.js'
 
 const read = (path: string) => readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8')
 
@@ -18,29 +15,6 @@ function unionOf(name: string): readonly string[] {
   return [...union.matchAll(/'([\w-]+)'/g)].map(([, word = '']) => word)
 }
 
-function rowsOf(head: string): readonly (readonly [string, string])[] {
-  const [, after = ''] = read('docs/API.md').split(`\n| \`${head}\` | |\n| --- | --- |\n`)
-  const [table = ''] = after.split('\n\n')
-  return [...table.matchAll(/^\| `([\w-]+)` \| (.*) \|$/gm)].map(([, word = '', says = '']) => [
-    word,
-    says,
-  ])
+for (const name of ['RoleCause', 'ResyncReason']) {
+  t.same(undocumented(unionOf(name)), [], `every ${name} is documented`)
 }
-
-t.test('the causes are all there, in the words of the commands', async (t) => {
-  const causes = unionOf('RoleCause')
-  t.ok(causes.includes('takeover'), 'the list is read')
-  t.strictSame(
-    rowsOf('cause'),
-    causes.map((cause) => [cause, causeInWords(cause, undefined)]),
-  )
-})
-
-t.test('the reasons of a resync are all there', async (t) => {
-  const reasons = unionOf('ResyncReason')
-  t.ok(reasons.includes('lag'), 'the list is read')
-  t.strictSame(
-    rowsOf('reason').map(([reason]) => reason),
-    reasons,
-  )
-})

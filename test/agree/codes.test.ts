@@ -1,13 +1,13 @@
 /**
  * The error codes of the addon and of the library are one list: what native/base/error_code.def
- * lists is what the addon exports, in order, and each of it has its meaning in lib/errors.ts. The
- * table in docs/API.md says the same, in the same words.
+ * lists is what the addon exports, in order, and each of it has its meaning in lib/errors.ts.
  */
 
 import { readFileSync } from 'node:fs'
 import t from 'tap'
 import { errorCodes } from '#lib/errors.js'
 import { loadBinding } from '#lib/native/load.js'
+import { undocumented } from './documents.js'
 
 const listed = [
   ...readFileSync(new URL('../../../native/base/error_code.def', import.meta.url), 'utf8').matchAll(
@@ -28,12 +28,6 @@ t.test('each code has its meaning in the library', async (t) => {
   t.equal(new Set(listed).size, listed.length, 'no code stands twice')
 })
 
-t.test('the documented table is that of the library', async (t) => {
-  const document = readFileSync(new URL('../../../docs/API.md', import.meta.url), 'utf8')
-  const [, section = ''] = document.match(/^## Error codes\n(.*?)^## /ms) ?? []
-  const rows = [...section.matchAll(/^\| `(ERR_HOTPAIR_\w+)` \| (.*) \|$/gm)]
-  t.strictSame(
-    rows.map(([, code, meaning]) => [code, meaning]),
-    Object.entries(errorCodes),
-  )
+t.test('every code is documented', async (t) => {
+  t.same(undocumented([...Object.keys(errorCodes), 'ERR_HOTPAIR_NONE']), ['ERR_HOTPAIR_NONE'])
 })

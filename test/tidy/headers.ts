@@ -61,7 +61,7 @@ export const headersStandAlone: Rule = {
     { 'native/base/a.hpp': '#pragma once\n#include <vector>\nstd::vector<int> a();\n' },
   ],
   check: (sources) => {
-    const folder = join(root, 'build-dev', 'tidy-headers')
+    const folder = join(root, '.cache', 'tidy-headers')
     rmSync(folder, { recursive: true, force: true })
     for (const { path, text } of sources.filter((source) =>
       /^native\/.*\.(hpp|def)$/.test(source.path),
