@@ -48,7 +48,7 @@ t.test('a primary that hangs is told of, and followed on', (t) => {
   t.strictSame(effects, [{ type: 'tell-observed', verdict: 'hung', epoch: reign }])
   const inAnother: Happening = { type: 'hung', incarnation: other, frameNo: 8 }
   t.strictSame(decide(state, inAnother).effects, [], 'once, whatever comes of it')
-  t.notMatch(decide(state, gone).effects, [{ type: 'tell-observed' }])
+  t.notOk(decide(state, gone).effects.some(({ type }) => type === 'tell-observed'))
   const round = decide(state, { type: 'vouched', incarnation: other }).state
   t.match(decide(round, hung).effects, [{ type: 'tell-observed' }], 'and again the next time')
   const hangs = loading({ peer: peer(rulingPresence(), { hungIn: 7 }) })

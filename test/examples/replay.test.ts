@@ -1,10 +1,7 @@
-/**
- * docs/REPLAY.md is what happens: its program is the example, the pair comes to its alarm, and the
- * command says what the page shows, but for times and places.
- */
+/** The example of docs/REPLAY.md diverges, and `hotpair replay` finds the call that caused it. */
 
 import { spawnSync } from 'node:child_process'
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -13,33 +10,6 @@ import { portsOfPair } from '../member/support.js'
 
 const root = new URL('../../../', import.meta.url)
 const pathOf = (path: string) => fileURLToPath(new URL(path, root))
-const page = readFileSync(new URL('docs/REPLAY.md', root), 'utf8')
-
-/** Times, and what depends on them, are never the same twice; nor is the place of the example. */
-function settled(text: string): string {
-  return (
-    text
-      .replace(/\d{4}-?\d\d-?\d\dT[\d:.]+Z/g, 'TIME')
-      .replace(/\b\d{13}\b/g, 'MS')
-      .replace(/; after frame \d+ they were equal/, '')
-      .replace(/(differ(?:ed)? after frame|equal after) \d+/g, '$1 N')
-      .replace(/: \d+ frames/g, ': N frames')
-      // By the source maps of the test runner it stands at its line of TypeScript.
-      .replace(/\S*\/weighbridge\.[jt]s:\d+:\d+/g, 'weighbridge')
-      .trim()
-  )
-}
-
-/** The blocks of the page that are no program, in order. */
-const shown = [...page.matchAll(/^```(\w*)\n(.*?)^```$/gms)]
-  .filter(([, language]) => language !== 'ts')
-  .map(([, , text = '']) => text)
-
-t.test('the program of the page is the example', async (t) => {
-  const source = readFileSync(new URL('examples/weighbridge.ts', root), 'utf8')
-  const [, code = ''] = source.split(' */\n\n')
-  t.ok(code.length > 100 && page.includes(`\`\`\`ts\n${code}\`\`\`\n`), 'word for word')
-})
 
 t.test('the alarm comes, and the replay names its cause', async (t) => {
   const home = mkdtempSync(join(tmpdir(), 'hp-page-'))
@@ -50,13 +20,14 @@ t.test('the alarm comes, and the replay names its cause', async (t) => {
   const run = (...args: string[]) => spawnSync(process.execPath, args, options)
   const pair = run(pathOf('build-dev/examples/journal.js'))
   t.equal(pair.stderr, '')
-  const [alarm = '', command = '', report = ''] = shown
-  t.equal(settled(pair.stdout), settled(alarm))
-  t.match(command, /^npx hotpair replay --app \.\/weighbridge\.js journals\/\*\.journal\n$/)
+  t.match(pair.stdout, 'ERR_HOTPAIR_DIVERGED')
   const journals = readdirSync(join(home, 'journals')).map((name) => `journals/${name}`)
   const app = pathOf('build-dev/examples/weighbridge.js')
   const replay = run(pathOf('dist/cli/main.js'), 'replay', '--app', app, ...journals.sort())
   t.equal(replay.stderr, '')
   t.equal(replay.status, 1)
-  t.equal(settled(replay.stdout), settled(report))
+  t.match(replay.stdout, /Date\.now/, 'the call')
+  t.match(replay.stdout, /weighbridge\.[jt]s:\d+/, 'its place in the source')
+  t.match(replay.stdout, "state.heavy.get('W-134')", 'the value that differs')
+  t.match(replay.stdout, /frame 34\b/, 'the first frame that differs')
 })

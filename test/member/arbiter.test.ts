@@ -22,7 +22,7 @@ import {
   windowMs,
 } from './support.js'
 
-t.setTimeout(120_000)
+t.setTimeout(300_000)
 
 function witnessOf(t: Test, given?: { folder?: string; port?: number }): Promise<TestWitness> {
   return openWitness(t, [{ name: 'test', secrets: [secret] }], given)

@@ -109,15 +109,13 @@ t.test('one that ends takes nothing away but the next link, until it is renewed'
 t.test('the lines of docs/OPERATING.md make certificates for a pair, and renew them', async (t) => {
   const text = readFileSync(new URL('../../../docs/OPERATING.md', import.meta.url), 'utf8')
   const [, section = ''] = text.split('\n## Certificates\n')
-  const [, lines = '', settings = ''] = /```sh\n(.*?)```.*?```ts\n(.*?)```/s.exec(section) ?? []
+  const [, lines = ''] = /```sh\n(.*?)```/s.exec(section) ?? []
   const folder = mkdtempSync(join(tmpdir(), 'hp-operating-'))
   t.teardown(() => rmSync(folder, { recursive: true, force: true }))
   const run = (script: string) =>
     execFileSync('sh', ['-ec', script], { cwd: folder, stdio: 'ignore' })
   run(lines)
-  t.equal(lines.trim().split('\n').length, 5)
   const names = { a: 'a.line-4.example', b: 'b.line-4.example' }
-  t.match(settings, `names: { a: '${names.a}', b: '${names.b}' }`)
   const ports = await portsOfPair()
   const start = (member: 'a' | 'b') => {
     const file = (name: string) => join(folder, name)

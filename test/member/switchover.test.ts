@@ -154,3 +154,18 @@ function stuck(outputs: Output[]) {
     },
   }
 }
+
+t.test('every duration may be fractional', async (t) => {
+  const times = {
+    heartbeatMs: 20.5,
+    windowMs: 1_500.5,
+    startWindowMs: 1_500.5,
+    hangAfterMs: 2_000.5,
+  }
+  const timeouts = { ackTimeoutMs: 2_000.5, deliverTimeoutMs: 9_000.5, askReceiverTimeoutMs: 500.5 }
+  const { first, second } = await openPair(t, echo, { ...times, ...timeouts })
+  first.announceBlock({ atMost: 10.5 })[Symbol.dispose]()
+  await first.receive(Buffer.from('x'))
+  await first.switchover({ deadlineMs: 20_000.5 })
+  t.equal(second.role, 'primary')
+})

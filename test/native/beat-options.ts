@@ -11,8 +11,7 @@ import { encodePresence } from '#lib/wire/presence.js'
 
 /**
  * Interval and window of both, in microseconds. A busy machine may hold a process up for a second:
- * that is no silence, and half of the window tells a death that is found at once from one that is
- * waited for.
+ * that is no silence.
  */
 export const intervalMicros = 20_000
 export const windowMicros = 2_500_000

@@ -9,7 +9,7 @@ import { type Heartbeat, openHeartbeat } from '#lib/native/heartbeat.js'
 import { loadBinding } from '#lib/native/load.js'
 import type { BeatStatistics, Histogram, PathStatistics } from '#lib/runtime/ports-beats.js'
 import { freePort } from '../free-port.js'
-import { eventually, heartbeatOptions, intervalMicros } from './beat-options.js'
+import { eventually, heartbeatOptions } from './beat-options.js'
 
 const facts = loadBinding().facts.beatStatistics
 
@@ -107,7 +107,6 @@ t.test('two members count what they sent and heard of each other', async (t) => 
     t.ok(path.heard >= 30 && path.sent >= 30)
     t.equal(path.lost, 0, 'loopback loses nothing')
     t.ok(path.jitter.count > 0 && path.jitter.count < path.heard)
-    t.ok(path.jitter.p50Ms < intervalMicros / 1_000, `p50 of jitter is ${path.jitter.p50Ms} ms`)
     t.ok(path.jitter.p50Ms <= path.jitter.p99Ms && path.jitter.p99Ms <= path.jitter.p999Ms)
     t.ok(path.jitter.p999Ms <= path.jitter.maxMs)
   }

@@ -6,6 +6,7 @@
  * what to do and answers when its loop runs again. It is no test by itself.
  */
 
+import { readSync } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import { openHeartbeat } from '#lib/native/heartbeat.js'
 import { heartbeatOptions, rulingIn } from './beat-options.js'
@@ -15,9 +16,9 @@ export type Phase = 'timer' | 'poll' | 'immediate' | 'microtask'
 
 /** What a hang-child is asked to do, with times in milliseconds. */
 export type Order =
-  | { readonly type: 'block'; readonly ms: number; readonly frameNo: number }
-  | { readonly type: 'block-in'; readonly ms: number; readonly phase: Phase }
-  | { readonly type: 'announced'; readonly ms: number; readonly atMost: number }
+  | { readonly type: 'block'; readonly frameNo: number }
+  | { readonly type: 'block-in'; readonly phase: Phase }
+  | { readonly type: 'announced'; readonly ms?: number; readonly atMost: number }
   | { readonly type: 'storm'; readonly ms: number; readonly blockMs: number }
 
 /** What it says when it is done. */
@@ -38,7 +39,9 @@ beats.announce(rulingIn(Number(epoch), 'primary'))
 beats.openGate()
 beats.arm(BigInt(epoch))
 
-function standStill(ms: number): void {
+/** Blocks for `ms`, or else until the test writes a byte to standard input. */
+function standStill(ms?: number): void {
+  if (ms === undefined) return void readSync(0, Buffer.alloc(1))
   const end = performance.now() + ms
   while (performance.now() < end);
 }
@@ -51,6 +54,8 @@ async function storm(ms: number, blockMs: number): Promise<number> {
   const end = performance.now() + ms
   let kept: object[] = []
   let longestMs = 0
+  // Leave the poll phase, or the first two blocks would fall into one turn.
+  await new Promise((resolve) => setImmediate(resolve))
   while (performance.now() < end) {
     const begun = performance.now()
     const until = begun + blockMs
@@ -75,11 +80,11 @@ process.on('message', async (order: Order) => {
   let longestMs = 0
   if (order.type === 'block') {
     beats.markFrame(order.frameNo)
-    standStill(order.ms)
+    standStill()
     beats.markFrame(0)
   } else if (order.type === 'block-in') {
     await enter[order.phase]()
-    standStill(order.ms)
+    standStill()
   } else if (order.type === 'announced') {
     beats.announceBlock(order.atMost)
     standStill(order.ms)

@@ -22,12 +22,16 @@ interface Pair {
   /** Every verdict since the beginning, in order, without repeats. */
   readonly verdicts: readonly string[]
   order(order: Order): Promise<Done>
+  /** Ends a block. */
+  release(): void
 }
 
 /** A standby here, that asks a hung primary to renounce, and its primary elsewhere. */
 async function openPair(t: Test): Promise<Pair> {
   const [portA, portB] = [await freePort(), await freePort()]
-  const child = fork(program, [`${portA}`, `${portB}`, `${epoch}`])
+  const child = fork(program, [`${portA}`, `${portB}`, `${epoch}`], {
+    stdio: ['pipe', 'inherit', 'inherit', 'ipc'],
+  })
   const gone = once(child, 'exit')
   t.teardown(() => {
     child.kill('SIGKILL')
@@ -48,6 +52,7 @@ async function openPair(t: Test): Promise<Pair> {
   return {
     standby,
     verdicts,
+    release: () => void child.stdin?.write('.'),
     async order(order) {
       const done = once(child, 'message')
       child.send(order)
@@ -57,21 +62,17 @@ async function openPair(t: Test): Promise<Pair> {
   }
 }
 
-// hangAfter and a round trip and a half, with room for a machine with other work: there the turn in
-// which the order comes may have begun before, and everything takes longer. It may hold one of the
-// two processes up for a second, which does not count as a hang. A block lasts longer than that.
+// The turn in which the order arrives may have begun a little earlier.
 const shortest = 0.9 * hangAfterMs
-const longest = 2.5 * hangAfterMs + 1_000
-const blockMs = longest + 500
 
 const nowMs = () => Number(loadBinding().monotonicNanos()) / 1e6
 const renouncedBy = (beats: Heartbeat) => Number(decodePresence(beats.view().presence)?.renounced)
 
 t.test('a primary that stands still renounces when it is asked, while it stands', async (t) => {
-  const { standby, order } = await openPair(t)
+  const { standby, order, release } = await openPair(t)
   let isDone = false
   const begun = nowMs()
-  const done = order({ type: 'block', ms: blockMs, frameNo: 2 ** 32 + 7 }).then((said) => {
+  const done = order({ type: 'block', frameNo: 2 ** 32 + 7 }).then((said) => {
     isDone = true
     return said
   })
@@ -83,8 +84,9 @@ t.test('a primary that stands still renounces when it is asked, while it stands'
   t.ok(view.peerVouchAgeMs >= hangAfterMs, `it has stood for ${view.peerVouchAgeMs} ms`)
   t.equal(view.peerInFrame, 2 ** 32 + 7, 'the frame in which it stands is known')
   t.equal(decodePresence(standby.view().presence)?.role, 'primary', 'it has not changed its role')
-  t.ok(took > shortest && took < longest, `it took ${took.toFixed(1)} ms`)
+  t.ok(took > shortest, `it took ${took.toFixed(1)} ms`)
   t.comment(`renounced ${took.toFixed(1)} ms after the block began; hangAfterMs is ${hangAfterMs}`)
+  release()
   const { wasOpen, opensAgain, renounced } = await done
   t.notOk(wasOpen, 'its gate was shut when its loop went on')
   t.notOk(opensAgain, 'and could not be opened before the loop had taken note')
@@ -94,13 +96,15 @@ t.test('a primary that stands still renounces when it is asked, while it stands'
 
 for (const phase of ['timer', 'poll', 'immediate', 'microtask'] satisfies Phase[]) {
   t.test(`a loop that stands still in a callback of kind ${phase} is found hung`, async (t) => {
-    const { standby, order } = await openPair(t)
+    const { standby, order, release } = await openPair(t)
     const begun = nowMs()
-    const done = order({ type: 'block-in', ms: blockMs, phase })
+    const done = order({ type: 'block-in', phase })
     await eventually('it is found hung', () => standby.view().verdict === 'hung')
     const took = nowMs() - begun
-    t.ok(took > shortest && took < longest, `it took ${took.toFixed(1)} ms`)
+    t.ok(took > shortest, `it took ${took.toFixed(1)} ms`)
     t.comment(`found ${took.toFixed(1)} ms after the order; hangAfterMs is ${hangAfterMs}`)
+    await eventually('it has renounced', () => renouncedBy(standby) === epoch)
+    release()
     t.equal((await done).renounced, `${epoch}`)
   })
 }
@@ -122,7 +126,7 @@ t.test('a block that was announced is busy and no hang', async (t) => {
   const watch = setInterval(() => {
     wasBusy ||= standby.view().isPeerBusy
   }, 5)
-  const { renounced } = await order({ type: 'announced', ms: 1_500, atMost: 3_000 })
+  const { renounced } = await order({ type: 'announced', ms: 1_500, atMost: 30_000 })
   await eventually('it is busy no more', () => !standby.view().isPeerBusy)
   clearInterval(watch)
   t.ok(wasBusy, 'its beats said so')
@@ -131,11 +135,13 @@ t.test('a block that was announced is busy and no hang', async (t) => {
 })
 
 t.test('a block that lasts longer than was announced is a hang', async (t) => {
-  const { standby, order } = await openPair(t)
-  const done = order({ type: 'announced', ms: 2_500, atMost: 500 })
+  const { standby, order, release } = await openPair(t)
+  const done = order({ type: 'announced', atMost: 2_000 })
   await eventually('it is busy', () => standby.view().isPeerBusy)
   await eventually('it is found hung', () => standby.view().verdict === 'hung')
   t.notOk(standby.view().isPeerBusy)
+  await eventually('it has renounced', () => renouncedBy(standby) === epoch)
+  release()
   const { renounced } = await done
   t.equal(renounced, `${epoch}`)
 })

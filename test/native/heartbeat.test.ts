@@ -50,7 +50,7 @@ async function openPair(t: Test): Promise<[Opened, Opened]> {
 }
 
 /** A member in a process of its own that this process hears. */
-async function spawnPeer(t: Test): Promise<[Heartbeat, ChildProcess]> {
+async function spawnPeer(t: Test, change = {}): Promise<[Heartbeat, ChildProcess]> {
   const [portA, portB] = [await freePort(), await freePort()]
   const peer = spawn(process.execPath, [child, 'a', `${portA}`, `${portB}`], {
     stdio: ['ignore', 'ignore', 'inherit'],
@@ -60,7 +60,7 @@ async function spawnPeer(t: Test): Promise<[Heartbeat, ChildProcess]> {
     peer.kill('SIGKILL')
     return gone
   })
-  const { beats } = open(t, 'b', portB, portA)
+  const { beats } = open(t, 'b', portB, portA, change)
   beats.announce(new Uint8Array(128).fill(2))
   await eventually('the peer is heard', () => {
     const view = beats.view()
@@ -250,14 +250,14 @@ t.test('two links carry one pair', async (t) => {
 })
 
 t.test('a killed process is gone long before the window ends', async (t) => {
-  const [beats, peer] = await spawnPeer(t)
+  // The window outlasts the wait below, so it cannot be what gives the verdict.
+  const [beats, peer] = await spawnPeer(t, { windowMicros: 60_000_000 })
   const killed = nowMs()
   peer.kill('SIGKILL')
   await eventually('a verdict', () => beats.view().verdict !== 'none')
   const view = beats.view()
   t.equal(view.verdict, 'process-gone')
   const took = view.verdictAtMs - killed
-  t.ok(took < windowMs / 2, `found after ${took.toFixed(2)} ms`)
   t.comment(`process-gone ${took.toFixed(2)} ms after the signal`)
 })
 

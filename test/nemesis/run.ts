@@ -86,8 +86,9 @@ export function nemesisFaults(
 const quietEndMs = 4_000
 /** Beyond the time of the stream: starting, a fault in progress, ending. */
 const graceMs = 60_000
-/** How long a storm blows. */
-const stormMs = [700, 3_000] as const
+/** A storm's length in detection windows. One that ends within a window cannot cause a verdict. */
+const stormWindows = [1.4, 6] as const
+const defaultWindowMs = 500
 /** The pair's own default. */
 const defaultHangAfterMs = 500
 /** A fault of a process strikes in such weather one time in three: it must not matter. */
@@ -109,7 +110,7 @@ export async function runNemesis(
   const network = settings.hasNetwork ? await Namespaces.open(seed, hasArbiter) : undefined
   const stage = await Stage.open({ ...settings, seconds: minutes * 60, network, print })
   const nemesis = new Nemesis(stage, settings)
-  const deadline = AbortSignal.timeout(minutes * 60_000 + graceMs)
+  const deadline = AbortSignal.timeout(Math.ceil(minutes * 60_000) + graceMs)
   const ends = AbortSignal.any([signal, deadline, stage.failure.signal])
   try {
     await stage.start(ends)
@@ -212,7 +213,8 @@ class Nemesis {
   }
 
   async #blow(name: StormName, signal: AbortSignal): Promise<void> {
-    const lastsMs = Math.round(this.#random.between(...stormMs))
+    const { windowMs = defaultWindowMs } = this.#settings
+    const lastsMs = Math.round(windowMs * this.#random.between(...stormWindows))
     const passage = await passThrough(this.#stage, name, { lastsMs, signal })
     this.#judge(passage)
     this.#note(name, passage)

@@ -18,6 +18,7 @@ import t, { type Test } from 'tap'
 import { Chronicle } from '#lib/operator/chronicle.js'
 import { Metrics } from '#lib/operator/metrics.js'
 import type { MemberSight } from '#lib/operator/sight.js'
+import { undocumented } from '../agree/documents.js'
 import { echo, nextEvent, open, optionsOf, portsOfPair, soon } from '../member/support.js'
 import { answerOf, ask, openServedPair } from './support.js'
 
@@ -133,15 +134,7 @@ t.test('each metric follows what it is named for', async (t) => {
     [],
     'none is left out',
   )
-
-  t.test('and the document lists them with their meaning', async (t) => {
-    const document = readFileSync(new URL('docs/METRICS.md', root), 'utf8')
-    const rows = [...document.matchAll(/^\| `(hotpair_\w+)` \| [^|]* \| (.*?) \|$/gm)]
-    t.same(
-      rows.map(([, name, meaning]) => `${name} ${meaning}`),
-      [...before.matchAll(/^# HELP (.*)$/gm)].map(([, line]) => line),
-    )
-  })
+  t.same(undocumented(named), [], 'every metric is documented')
 })
 
 t.test('what is unknown does not stand there as 0', async (t) => {
@@ -211,13 +204,7 @@ t.test('each alert is raised by what it is named for, and by nothing else', asyn
   const rules = fileURLToPath(new URL('examples/prometheus/hotpair.rules.yml', root))
   const names = [...readFileSync(rules, 'utf8').matchAll(/^ +- alert: (\w+)$/gm)]
   t.same(Object.keys(alarms).sort(), names.map(([, name]) => name).sort(), 'none is left out')
-  const runbook = readFileSync(new URL('docs/OPERATING.md', root), 'utf8')
-  const explained = [...runbook.matchAll(/^\| `(Hotpair\w+)` \|/gm)]
-  t.same(
-    explained.map(([, name]) => name),
-    names.map(([, name]) => name),
-    'and each has its row in the runbook',
-  )
+  t.same(undocumented(Object.keys(alarms)), [], 'every alert is documented')
   const firing = 'count by (alertname) (ALERTS{alertstate="firing"})'
   const scene = (changes: Record<string, string>, alert?: string) => ({
     interval: '15s',
@@ -249,7 +236,7 @@ t.test('each alert is raised by what it is named for, and by nothing else', asyn
 function promtool(t: Test, args: readonly string[], input?: string): void {
   const { error, status, stdout, stderr } = spawnSync('promtool', args, { input, encoding: 'utf8' })
   if (error !== undefined && process.env['CI'] === undefined) {
-    return t.comment('promtool of the package prometheus is not installed')
+    return void t.pass('promtool', { skip: 'apt-get install prometheus' })
   }
   t.equal(error, undefined)
   t.equal(status, 0, `promtool ${args[0]} ${args[1]}`, { diagnostic: status !== 0, stdout, stderr })

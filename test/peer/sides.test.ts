@@ -6,10 +6,11 @@ import { readSync, writeSync } from 'node:fs'
 import t, { type Test } from 'tap'
 import type { SideWish } from '#lib/runtime/ports-peer.js'
 import type { SideStream } from '#lib/runtime/ports-region.js'
-import { incarnationOf } from '#lib/units.js'
+import { incarnationOf, millis } from '#lib/units.js'
 import { encodeAccept, encodeHello, encodeSide, type Hello } from '#lib/wire/hello.js'
 import { Authority } from './authority.js'
 import { certified } from './certified.js'
+import { HandClock } from './hand-clock.js'
 import { openPair, type Party, packetOf, secret, strangerTo, waitUntil } from './party.js'
 
 /** What became of one wish. */
@@ -56,10 +57,21 @@ function wishAt(t: Test, party: Party, ask: number, end: SideWish['end']): End {
   return at
 }
 
-async function linked(t: Test, both: { readonly secrets?: readonly string[] } = {}) {
+async function linked(t: Test, both = {}) {
   const { a, b } = await openPair(t, { both })
   await Promise.all([a.untilUp(), b.untilUp()])
   return { a, b }
+}
+
+/** A linked pair whose timeouts pass only when the test says so. */
+async function linkedInVirtualTime(t: Test) {
+  const clock = new HandClock()
+  const unclaimedMs = millis(2_000)
+  const expireUnclaimed = async () => {
+    await waitUntil(() => clock.delays.includes(unclaimedMs))
+    clock.move(unclaimedMs)
+  }
+  return { ...(await linked(t, { clock })), expireUnclaimed }
 }
 
 /** Reads exactly `count` bytes of a descriptor that does not block. */
@@ -145,9 +157,10 @@ t.test('who is early waits for the other, in either order', async (t) => {
 })
 
 t.test('another load is not the one that is wished for', async (t) => {
-  const { a, b } = await linked(t)
+  const { a, b, expireUnclaimed } = await linkedInVirtualTime(t)
   const of3 = wishAt(t, a, 3, 'receiver')
   const of4 = wishAt(t, b, 4, 'receiver')
+  await expireUnclaimed()
   await waitUntil(() => of4.failure !== undefined)
   t.equal(of3.side, undefined)
   t.ok(a.peer.counters().strangers >= 1)
@@ -213,9 +226,10 @@ async function impostor(t: Test, a: Party, incarnation: bigint, last: Uint8Array
 }
 
 t.test('another incarnation gets no pages, and is closed', async (t) => {
-  const { a } = await linked(t)
+  const { a, expireUnclaimed } = await linkedInVirtualTime(t)
   const wish = wishAt(t, a, 5, 'sender')
   const socket = await impostor(t, a, 99n, encodeSide(5))
+  await expireUnclaimed()
   await new Promise((closed) => socket.once('close', closed))
   t.equal(wish.side, undefined)
   t.ok(a.peer.counters().strangers >= 1)
@@ -224,11 +238,12 @@ t.test('another incarnation gets no pages, and is closed', async (t) => {
 })
 
 t.test('nobody wished for is kept for long, and only one at a time', async (t) => {
-  const { a } = await linked(t)
+  const { a, expireUnclaimed } = await linkedInVirtualTime(t)
   const first = await impostor(t, a, 2n, encodeSide(5))
   const second = await impostor(t, a, 2n, encodeSide(6))
   await new Promise((closed) => first.once('close', closed))
   t.notOk(second.destroyed, 'the newest one waits')
+  await expireUnclaimed()
   await new Promise((closed) => second.once('close', closed))
   t.match(a.peer.counters(), { strangers: 2, links: 1, sides: 0 })
 })

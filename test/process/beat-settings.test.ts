@@ -7,11 +7,12 @@
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import { type HostSight, OperatorClient } from 'hotpair/operator'
+import { OperatorClient } from 'hotpair/operator'
 import t, { type Test } from 'tap'
 import type { BeatSettings } from '#lib/cli/beat-advice.js'
-import { type Diagnosis, isExamined } from '#lib/cli/diagnosis.js'
+import type { Diagnosis } from '#lib/cli/diagnosis.js'
 import { doctorText } from '#lib/cli/doctor-text.js'
 import { until } from '../operator/support.js'
 import { start } from './commands.js'
@@ -79,17 +80,6 @@ class Hosts {
   }
 }
 
-/** The machine has kept a beat thread or an event loop waiting for this share of its setting. */
-function wasFull(
-  seen: readonly HostSight[],
-  { windowMs, hangAfterMs }: BeatSettings,
-  share: number,
-): boolean {
-  return seen.some(({ latenessMs, loopMs }) => {
-    return latenessMs.max > share * windowMs || loopMs.max > share * hangAfterMs
-  })
-}
-
 const skip = whyNoNamespaces() ?? false
 
 t.test(`nobody is missed for ${runSeconds} s`, { skip }, async (t) => {
@@ -106,21 +96,12 @@ t.test(`nobody is missed for ${runSeconds} s`, { skip }, async (t) => {
   const { present, advice } = first
   if (advice === undefined) throw new Error('no settings are named')
   t.comment(doctorText(first))
-  const isShorter = advice.windowMs < present.windowMs
-  const seen = [first.hosts.a, first.hosts.b].filter(isExamined)
-  t.ok(isShorter || wasFull(seen, present, 1 / 6), 'shorter than the usual ones')
+  t.ok(advice.windowMs < present.windowMs, 'the advice is shorter than the configured window')
 
   await hosts.open(advice)
-  // Asked of the members themselves: while a command starts nobody would see what the machine does.
-  const measuring = Promise.all(
-    both.map((member) => hosts.clients[member].host(runSeconds * 1_000)),
-  )
   const before = await Promise.all(both.map((member) => hosts.clients[member].sight()))
-  const isFull = wasFull(await measuring, advice, 1 / 2)
+  await sleep(runSeconds * 1_000)
   const after = before.map(({ member, lastEvent }) => hosts.clients[member].events(lastEvent))
-  for (const told of await Promise.all(after)) {
-    if (isFull) t.comment(`the machine was full: ${JSON.stringify(told)}`)
-    else t.same(told, [], 'nothing to tell')
-  }
+  t.same(await Promise.all(after), [[], []], 'neither member reports an event')
   await hosts.close()
 })

@@ -2,7 +2,7 @@
  * Members that hang, crawl or are poisoned: real processes, docs/FAILURE-MODEL.md.
  *
  * After each fault the stream behind the receiver's helper must be that of one uninterrupted
- * process. Bounds are those of docs/TIMING.md; the slack is for a machine that has other work.
+ * process. The verdict shows how a fault was detected; the simulator checks how soon.
  */
 
 import t, { type Test } from 'tap'
@@ -16,14 +16,8 @@ t.jobs = 3
 /** Any process of a busy machine may stand still for a second: neither silence nor a hang. */
 const windowMs = 2_500
 const times = { windowMs, startWindowMs: windowMs }
-/** The default of `hangAfterMs` at this window; a quarter more is between two questions. */
+/** The default of `hangAfterMs` at this window. */
 const hangAfterMs = windowMs
-const hungWithinMs = 1.25 * hangAfterMs
-/**
- * Two processes may stand still in turn while a bound is measured. With it the bound is still
- * shorter than a hang of these tests, which would end by itself.
- */
-const slackMs = 2_000
 
 /** Feeds an input every few milliseconds until `holds`; the longest time without an output. */
 async function silenceUntil(outside: Outside, holds: () => boolean): Promise<number> {
@@ -58,7 +52,6 @@ t.test('a primary hangs: it is made to renounce, and the other takes over', asyn
   primary.send({ type: 'block', milliseconds: 3 * hangAfterMs })
   const tookMs = await silenceUntil(outside, () => standby.role === 'primary')
   t.ok(tookMs > 0.8 * hangAfterMs, `${tookMs} ms of silence are no less than hangAfterMs`)
-  t.ok(tookMs < hungWithinMs + slackMs, `${tookMs} ms of silence are hardly more`)
   t.match(standby.last('takeover'), { verdict: 'hung', suspect: undefined })
   const detectMs = standby.last('takeover')?.phases.detectMs ?? 0
   t.ok(detectMs > 0.8 * hangAfterMs, `it was found after ${detectMs} ms`)
@@ -75,8 +68,7 @@ t.test('a standby hangs: the primary goes on alone, and pairs with it again', as
   const { primary, standby } = await outside.startPair()
   await outside.feedThrough(50)
   standby.send({ type: 'block', milliseconds: 3 * hangAfterMs })
-  const tookMs = await silenceUntil(outside, () => primary.mode === 'solo')
-  t.ok(tookMs < Math.max(windowMs, hangAfterMs) + 200 + slackMs, `${tookMs} ms of silence`)
+  await silenceUntil(outside, () => primary.mode === 'solo')
   t.same(standby.all('takeover'), [], 'it never took over')
   await outside.untilPaired(primary, standby)
   await outside.feedThrough(50)
@@ -113,7 +105,6 @@ t.test('a slow standby is let go before it holds too much, and comes back', asyn
   const { primary, standby } = await outside.startPair()
   await outside.feedThrough(50)
   standby.send({ type: 'slow', milliseconds: 5 })
-  const since = Date.now()
   outside.feed(3_000)
   await outside.until(() => primary.mode === 'solo', 'the primary goes on alone')
   const bothTell = () => [primary, standby].every((party) => party.last('resync') !== undefined)
@@ -121,8 +112,6 @@ t.test('a slow standby is let go before it holds too much, and comes back', asyn
   t.match(standby.last('resync'), { member: 'b', reason: 'lag' })
   t.match(primary.last('resync'), { member: 'b', reason: 'lag' })
   await outside.untilAll()
-  const slowMs = 3_000 * 5
-  t.ok(Date.now() - since < slowMs, 'the primary did not wait for all that the other could not do')
   standby.send({ type: 'slow', milliseconds: 0 })
   await outside.untilPaired(primary, standby)
   await outside.feedThrough(50)

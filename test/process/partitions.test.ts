@@ -33,6 +33,8 @@ const mostAttempts = 4
  * network.
  */
 const windowMs = 2_000
+/** A storm shorter than the window could not cause a verdict, even if it dropped every packet. */
+const stormMs = 2 * windowMs
 
 t.setTimeout(isLong ? 900_000 : 300_000)
 t.jobs = 3
@@ -110,15 +112,17 @@ function isReunited(t: Test, passage: Passage): void {
 interface Case {
   readonly storm: StormName
   readonly proves: string
-  readonly ms: number
+  /** Default: `stormMs`. */
+  readonly ms?: number
   readonly look: (t: Test, passage: Passage) => void
 }
 
 /** What the members and the stream go through, one after the other. */
 async function passAll(t: Test, cases: readonly Case[], world: World): Promise<void> {
   await withPair(t, world, async (stage, signal) => {
-    for (const { storm, proves, ms, look } of cases) {
+    for (const { storm, proves, ms = stormMs, look } of cases) {
       const lastsMs = isLong ? 3 * ms : ms
+      t.ok(lastsMs >= stormMs, 'the storm outlasts the detection window')
       const passage = await passThrough(stage, storm, { lastsMs, signal })
       await t.test(`${storms[storm].words}: ${proves}`, async (t) => {
         look(t, passage)
@@ -130,28 +134,27 @@ async function passAll(t: Test, cases: readonly Case[], world: World): Promise<v
 }
 
 const weather: readonly Case[] = [
-  { storm: 'cut-link', proves: 'nothing happens', ms: 1_200, look: isUnmoved },
-  { storm: 'double', proves: 'nothing counts twice', ms: 1_000, look: isUnmoved },
-  { storm: 'reorder', proves: 'order is not needed', ms: 1_000, look: isUnmoved },
-  { storm: 'loss', proves: 'a beat is enough', ms: 1_500, look: isKept },
-  { storm: 'delay', proves: 'late is not silent', ms: 1_500, look: isKept },
-  { storm: 'flap', proves: 'no silence lasts a window', ms: 1_800, look: isKept },
+  { storm: 'cut-link', proves: 'nothing happens', look: isUnmoved },
+  { storm: 'double', proves: 'nothing counts twice', look: isUnmoved },
+  { storm: 'reorder', proves: 'order is not needed', look: isUnmoved },
+  { storm: 'loss', proves: 'a beat is enough', look: isKept },
+  { storm: 'delay', proves: 'late is not silent', look: isKept },
+  { storm: 'flap', proves: 'no silence lasts a window', look: isKept },
   { storm: 'cut-data-link', proves: 'the data is moved', ms: 6_000, look: isMoved },
-  { storm: 'black-hole', proves: 'beats alone are no takeover', ms: 4_000, look: isKept },
+  { storm: 'black-hole', proves: 'beats alone are no takeover', look: isKept },
 ]
 
 const cuts: readonly Case[] = [
   {
     storm: 'cut',
     proves: 'both may rule, and one yields',
-    ms: 3_500,
     look: isReunited,
   },
-  { storm: 'unplug', proves: 'both may rule, one yields', ms: 3_500, look: isReunited },
-  { storm: 'deaf-standby', proves: 'it rules, and they meet again', ms: 3_500, look: isReunited },
-  { storm: 'deaf-primary', proves: 'it goes on, and they meet again', ms: 3_500, look: isReunited },
-  { storm: 'cut-world-standby', proves: 'nothing changes', ms: 1_000, look: isUnmoved },
-  { storm: 'cut-world-primary', proves: 'it rules on and waits', ms: 1_000, look: isUnmoved },
+  { storm: 'unplug', proves: 'both may rule, one yields', look: isReunited },
+  { storm: 'deaf-standby', proves: 'it rules, and they meet again', look: isReunited },
+  { storm: 'deaf-primary', proves: 'it goes on, and they meet again', look: isReunited },
+  { storm: 'cut-world-standby', proves: 'nothing changes', look: isUnmoved },
+  { storm: 'cut-world-primary', proves: 'it rules on and waits', look: isUnmoved },
 ]
 
 /** Whoever rules afterwards, a former primary has loaded from it. */
@@ -179,17 +182,17 @@ function isTaken(t: Test, { before, after, changes }: Passage): void {
 
 /** With an arbiter: no cut makes two senders, and its own loss is nobody's. */
 const arbitrated: readonly Case[] = [
-  { storm: 'arbiter-killed', proves: 'nothing happens', ms: 1_500, look: isUnmoved },
-  { storm: 'arbiter-slow', proves: 'nothing happens', ms: 1_500, look: isUnmoved },
-  { storm: 'arbiter-cut-standby', proves: 'nothing happens', ms: 1_200, look: isUnmoved },
-  { storm: 'arbiter-cut-primary', proves: 'nothing happens', ms: 1_200, look: isUnmoved },
-  { storm: 'cut', proves: 'one of them rules', ms: 4_000, look: isOne },
-  { storm: 'deaf-standby', proves: 'one of them rules', ms: 4_000, look: isOne },
-  { storm: 'deaf-primary', proves: 'one of them rules', ms: 4_000, look: isOne },
-  { storm: 'alone-standby', proves: 'the primary goes on', ms: 4_000, look: isAlone },
+  { storm: 'arbiter-killed', proves: 'nothing happens', look: isUnmoved },
+  { storm: 'arbiter-slow', proves: 'nothing happens', look: isUnmoved },
+  { storm: 'arbiter-cut-standby', proves: 'nothing happens', look: isUnmoved },
+  { storm: 'arbiter-cut-primary', proves: 'nothing happens', look: isUnmoved },
+  { storm: 'cut', proves: 'one of them rules', look: isOne },
+  { storm: 'deaf-standby', proves: 'one of them rules', look: isOne },
+  { storm: 'deaf-primary', proves: 'one of them rules', look: isOne },
+  { storm: 'alone-standby', proves: 'the primary goes on', look: isAlone },
   { storm: 'alone-primary', proves: 'the standby rules', ms: 5_500, look: isTaken },
   { storm: 'cut-slowly', proves: 'one of them rules', ms: 5_500, look: isOne },
-  { storm: 'cut-all', proves: 'nobody rules beside another', ms: 4_000, look: isOne },
+  { storm: 'cut-all', proves: 'nobody rules beside another', look: isOne },
 ]
 
 const skip = why ?? false

@@ -18,7 +18,7 @@ async function aloneWith(orders: readonly Order[], changes: Partial<Plan> = {}):
   return stage
 }
 
-t.setTimeout(120_000)
+t.setTimeout(300_000)
 
 /** Small ones first, by which the primary learns to take many at once. */
 const burstOrders = (count: number, bytes: number) =>

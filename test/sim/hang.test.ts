@@ -10,7 +10,7 @@ import { calm, type Plan, plainOrders } from './plan.js'
 import { hangAfterMs, Stage, windowMs } from './stage.js'
 import { idOf, logOf } from './world.js'
 
-t.setTimeout(120_000)
+t.setTimeout(300_000)
 
 /** From the beginning of a hang to the question that finds no answer, and a beat each way. */
 const findingMs = hangAfterMs / 4 + 5

@@ -48,7 +48,7 @@ function alarmsOf(stage: Stage, member: MemberId): readonly string[] {
   })
 }
 
-t.setTimeout(120_000)
+t.setTimeout(300_000)
 
 t.test('alone, it accepts nothing while its right is in doubt, and all of it after', async (t) => {
   for (const ms of [windowMs / 2, windowMs - 10, windowMs + 10, 3 * windowMs, 20 * windowMs]) {

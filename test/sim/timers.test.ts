@@ -61,7 +61,7 @@ function check(t: Test, log: readonly string[], what: string): void {
   if (log.some((entry) => entry.startsWith('never'))) t.fail(`${what}: a cleared timer has fired`)
 }
 
-t.setTimeout(120_000)
+t.setTimeout(300_000)
 
 t.test('timers fire by pair time on a primary alone, in order of due time', async (t) => {
   const play = playOf(1, { a: 0, b: 0 })

@@ -46,13 +46,16 @@ t.test('two pairs do not see each other', async (t) => {
   const { port } = await openWitness(t, [line4, line5])
   const four = clientOf(t, port, 'line-4', { secret })
   const five = clientOf(t, port, 'line-5', { secret: line5.secrets[0] })
-  const seen: unknown[] = []
+  const seen = []
   five.watch((sight) => seen.push(sight))
   const record = recordOf({ epoch: 9 })
   t.same(await four.swap(undefined, record), { isSwapped: true })
   t.equal(await five.read(), undefined)
   t.same(await four.read(), record)
-  t.notMatch(seen, [{ kind: 'record', record: { epoch: 9 } }])
+  t.same(
+    seen.filter((sight) => sight.record !== undefined),
+    [],
+  )
 })
 
 t.test('a wrong secret is refused as such, a pair that is not served too', async (t) => {

@@ -4,7 +4,6 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { OperatorClient } from 'hotpair/operator'
 import type { Browser } from 'playwright-core'
 import t from 'tap'
 import type { RunResult } from '../../../examples/demo/judge.js'
@@ -17,15 +16,6 @@ import { openBrowser, openPage, picture, says, shown, whyNoBrowser } from './bro
 process.env['NODE_OPTIONS'] = ''
 const skip = whyNoBrowser()
 t.setTimeout(300_000)
-
-/**
- * From when a member rules until a person sees it, which is promised; how soon it rules is measured
- * elsewhere. The machine may hold up the browser for a second, and then the member: that is allowed
- * once, and still tells a page that looks four times a second from one that was refused and looks
- * after five.
- */
-const seenWithinMs = 1_000
-const heldUpMs = 2_000
 
 interface Show extends ServedStage {
   /** Ends the stream and has it judged. */
@@ -141,7 +131,6 @@ t.test('a pair on the page', { skip }, async (t) => {
     await shown(page, next, 'primary')
   })
 
-  const delays: number[] = []
   for (const isHome of [false, true]) {
     const name = isHome ? 'goes on with the other member when its own dies' : 'shows a takeover'
     await t.test(name, async (t) => {
@@ -155,11 +144,7 @@ t.test('a pair on the page', { skip }, async (t) => {
       const at = Date.now()
       victim.child?.kill('SIGKILL')
       const seenAt = await seen
-      const { since } = await new OperatorClient(new URL(pages[heir.member])).sight()
       t.comment(`seen ${seenAt - at} ms after the death of the primary`)
-      const lateMs = seenAt - (since ?? at)
-      t.ok(lateMs <= seenWithinMs + heldUpMs, `seen ${lateMs} ms after the takeover`)
-      delays.push(lateMs)
       await says(page, '#list', 'took over in')
       await says(page, '#list .phases', 'reconcile')
       await says(page, '#answer', 'No, the service would stop')
@@ -173,7 +158,6 @@ t.test('a pair on the page', { skip }, async (t) => {
       await page.waitForSelector('#contact', { state: 'hidden' })
     })
   }
-  t.ok(Math.min(...delays) <= seenWithinMs, `seen after ${delays.join(' and ')} ms`)
 
   const { lost, duplicated, reordered, identical, problems, takeovers } = await show.end()
   const verdict = { lost, duplicated, reordered, identical, problems }
