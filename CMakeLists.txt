@@ -46,6 +46,13 @@ add_library(core STATIC ${core_sources})
 target_include_directories(core PUBLIC native)
 target_link_libraries(core PUBLIC Threads::Threads)
 
+# Parsing the standard headers is a large part of a sanitizer build. The plain build goes without
+# precompiled headers, so it still finds a missing include.
+set(common_headers <algorithm> <array> <atomic> <memory> <optional> <span> <string> <vector>)
+if(HOTPAIR_SANITIZE)
+  target_precompile_headers(core PRIVATE ${common_headers})
+endif()
+
 if(CMAKE_JS_VERSION)
   # cmake-js brings the headers of Node-API only; libuv's lie beside the Node.js that is installed.
   execute_process(
@@ -58,6 +65,9 @@ if(CMAKE_JS_VERSION)
   target_compile_definitions(${PROJECT_NAME} PRIVATE NAPI_VERSION=8 NAPI_DISABLE_CPP_EXCEPTIONS
     NODE_API_SWALLOW_UNTHROWABLE_EXCEPTIONS)
   target_link_libraries(${PROJECT_NAME} PRIVATE core ${CMAKE_JS_LIB})
+  if(HOTPAIR_SANITIZE)
+    target_precompile_headers(${PROJECT_NAME} PRIVATE ${common_headers} native/addon/napi_clean.hpp)
+  endif()
 endif()
 
 # native/test/<name>_test.cpp is one test program each.
@@ -68,6 +78,12 @@ foreach(source IN LISTS test_sources)
   add_executable(${name} ${source})
   target_link_libraries(${name} PRIVATE core)
   add_test(NAME ${name} COMMAND ${name})
+  if(first_test)
+    target_precompile_headers(${name} REUSE_FROM ${first_test})
+  elseif(HOTPAIR_SANITIZE)
+    target_precompile_headers(${name} PRIVATE ${common_headers} <iostream> <random> <thread>)
+    set(first_test ${name})
+  endif()
 endforeach()
 
 # native/fuzz/<name>_fuzz.cpp is one fuzz target each; scripts/fuzz.js runs them.

@@ -63,7 +63,7 @@ function faults(file) {
 
 const files = process.argv.length > 2 ? process.argv.slice(2) : prebuilds()
 if (files.length === 0) {
-  console.error('check-glibc: there is no prebuild to check; `npm run prebuild-binary` makes one.')
+  console.error('check-glibc: there is no prebuild to check; `npm run build` makes one.')
   process.exit(1)
 }
 let faultCount = 0

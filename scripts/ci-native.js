@@ -12,7 +12,7 @@
  * which node-gyp wipes.
  */
 import { execFileSync, spawnSync } from 'node:child_process'
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { fileURLToPath } from 'node:url'
 
@@ -74,7 +74,7 @@ function build() {
 
 function runPrograms() {
   const args = ['--test-dir', `${home}/build`, '--output-on-failure', '--timeout', '120']
-  const { isGood, output } = run('ctest', args, sanitizer?.env)
+  const { isGood, output } = run('ctest', [...args, '--parallel', parallel], sanitizer?.env)
   const sum = /(\d+) tests? failed out of (\d+)/.exec(output)
   const failed = sum ? Number(sum[1]) : 1
   if (!sum) console.log('ci-native: ctest ended without its sum.')
@@ -84,16 +84,10 @@ function runPrograms() {
 
 /** The addon's tests through JavaScript, in children that have the sanitizer's library loaded. */
 function runAddonTests() {
-  const folder = 'build-dev/test/native'
-  const names = existsSync(root + folder) ? readdirSync(root + folder, { recursive: true }) : []
-  const files = names.filter((name) => name.endsWith('.test.js')).map((name) => `${folder}/${name}`)
-  if (files.length === 0) {
-    console.log(
-      `ci-native: no test of the addon under ${folder}; \`npm run build:dev\` makes them.`,
-    )
-    counts.failed++
-    return
-  }
+  // A sanitizer handles the signals that crash.test raises; crash_word_test covers them here.
+  const files = readdirSync(`${root}test/native`)
+    .filter((name) => name.endsWith('.test.ts') && name !== 'crash.test.ts')
+    .map((name) => `native/${name}`)
   const paths = sanitizer.libraries.map((name) =>
     execFileSync('g++', [`-print-file-name=${name}`], { encoding: 'utf8' }).trim(),
   )
@@ -105,9 +99,8 @@ function runAddonTests() {
   }
   rmSync(reports, { recursive: true, force: true })
   mkdirSync(reports, { recursive: true })
-  const testEnv = Object.entries(env).map(([name, value]) => `--test-env=${name}=${value}`)
-  const options = ['--disable-coverage', '--jobs=1', '--timeout=300']
-  const { isGood, output } = run('node', ['scripts/tap-ci.js', ...options, ...testEnv, ...files])
+  const testEnv = Object.entries(env).map(([name, value]) => `--env=${name}=${value}`)
+  const { isGood, output } = run('node', ['scripts/test.js', ...testEnv, ...files])
   const sum = /^(\d+) passed, (\d+) failed, (\d+) skipped$/m.exec(output)
   counts.passed += Number(sum?.[1] ?? 0)
   counts.failed += isGood ? 0 : Math.max(Number(sum?.[2] ?? 0), 1)

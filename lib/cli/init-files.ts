@@ -13,6 +13,28 @@ export interface Beginning {
   readonly folder: string
 }
 
+/** A first application for `hotpair run`. */
+export const counterModule = `// A sample application for hotpair run: counts its inputs.
+export const app = {
+  init: () => ({ count: 0 }),
+  // Runs on both members, so it must be deterministic.
+  process(state, frame, ctx) {
+    state.count += 1
+    ctx.send(Buffer.from(\`count \${state.count}\`))
+  },
+  // Runs on the primary only.
+  deliver: ({ data }) => console.log(Buffer.from(data).toString()),
+}
+
+// Called once the member is open. Connect your inputs here.
+export function feed(member, { signal }) {
+  const timer = setInterval(() => {
+    if (member.role === 'primary') member.receive(Buffer.from('tick')).catch(console.error)
+  }, 1000)
+  signal.addEventListener('abort', () => clearInterval(timer))
+}
+`
+
 /** The settings of one member. */
 export function settingsText({ pair, members, folder }: Beginning, member: MemberId): string {
   const { a, b } = members
@@ -30,7 +52,7 @@ export function settingsText({ pair, members, folder }: Beginning, member: Membe
   "secretFile": ${json(`${folder}/secret`)},
 
   // Without an arbiter two members that cannot hear each other may both rule. With a witness on a
-  // third host (docs/OPERATING.md) only one of them does:
+  // third host (node_modules/hotpair/docs/OPERATING.md) only one of them does:
   // "arbiter": { "witness": { "address": "control-c:7500" } },
   "arbiter": "none",
 
@@ -38,7 +60,7 @@ export function settingsText({ pair, members, folder }: Beginning, member: Membe
   // folder of this host, which is made where it is missing:
   // "folder": ${json(`/var/lib/${encodeURIComponent(pair)}`)},
 
-  // A program that is run at each change of role (docs/OPERATING.md):
+  // A program that is run at each change of role (node_modules/hotpair/docs/OPERATING.md):
   // "notify": { "command": ["/usr/local/bin/on-role"] },
 
   // What 'hotpair status', load balancers and Prometheus ask.

@@ -10,13 +10,14 @@ import { addressesOf } from '../config/addresses.js'
 import { text } from '../config/check.js'
 import { ConfigError, reasonOf } from '../errors.js'
 import { flagsIn, helpFlag } from './flags.js'
-import { type Beginning, operatorOf, settingsText, written } from './init-files.js'
+import { type Beginning, counterModule, operatorOf, settingsText, written } from './init-files.js'
 import { callOrRefuse } from './refuse.js'
 
 const usage = `usage: hotpair init PAIR [ADDRESS ADDRESS] [--folder PATH] [--json]
 
 Writes a.jsonc and b.jsonc, the settings of both members with the reason of each line, and the
-files \`secret\` and \`token\`, which only you can read. Nothing is overwritten.
+files \`secret\` and \`token\`, which only you can read. Also writes a sample application,
+counter.mjs, unless that file exists. Nothing is overwritten.
 
   PAIR           the name of the service
   ADDRESS        host:port of member a, then of b; default: 127.0.0.1:7400 and 127.0.0.1:7402
@@ -46,6 +47,8 @@ export function initCommand(args: readonly string[]): void {
     { path: join(folder, 'secret'), content: random(), mode: 0o600 },
     { path: join(folder, 'token'), content: random(), mode: 0o600 },
   ]
+  const app = join(folder, 'counter.mjs')
+  if (!existsSync(app)) files.push({ path: app, content: counterModule, mode: 0o644 })
   const paths = files.map(({ path }) => path)
   try {
     const present = paths.find(existsSync)
@@ -63,7 +66,7 @@ export function initCommand(args: readonly string[]): void {
 
 1. Read a.jsonc and b.jsonc. Where the members have hosts of their own, copy the folder to the other
    one: ${folder}
-2. On each host: hotpair run MODULE --config ${typed(join(folder, 'a.jsonc'))} (or b.jsonc)
+2. On each host: hotpair run ${typed(app)} --config ${typed(join(folder, 'a.jsonc'))} (or b.jsonc)
 3. hotpair status ${written(operatorOf(members, 'a'))} --token-file ${token}`)
 }
 

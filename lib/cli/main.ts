@@ -58,6 +58,10 @@ const commands: Readonly<Record<string, readonly [load: () => Promise<Command>, 
     async () => (await import('./witness.js')).witnessCommand,
     'keeps the records of pairs, as their arbiter',
   ],
+  rebuild: [
+    async () => (await import('./rebuild.js')).rebuildCommand,
+    'compiles the native addon for this machine',
+  ],
 }
 
 const usage = `usage: hotpair COMMAND [OPTION...]
@@ -76,8 +80,7 @@ const names = Object.keys(commands)
 const command = names.includes(name ?? '') ? commands[name ?? ''] : undefined
 if (command !== undefined) await (await command[0]())(rest)
 else if (name === '--help' || name === '-h') console.log(usage)
-else if (name === '--version')
-  console.log((await import('../operator/version.js')).packageVersion())
+else if (name === '--version') console.log((await import('../operator/version.js')).packageVersion)
 else if (name === undefined) refuse('a command is missing', usage)
 else {
   const meant = nearest(name, names)

@@ -14,9 +14,12 @@ import { fileURLToPath } from 'node:url'
 import { NativeError } from '../errors.js'
 import { type Binding, bindingAbi } from './binding.js'
 
-// From dist/native/ to the folder of the package.
-const root = join(dirname(fileURLToPath(import.meta.url)), '..', '..')
-const buildCommand = 'cd node_modules/hotpair && npx node-gyp-build'
+const rebuildAdvice = 'compile it with `npx hotpair rebuild`'
+
+/** The folder of the installed package. */
+export function packageRoot(): string {
+  return join(dirname(fileURLToPath(import.meta.url)), '..', '..')
+}
 
 /**
  * The addon of this environment. The first call loads it, later ones get the same.
@@ -25,7 +28,18 @@ const buildCommand = 'cd node_modules/hotpair && npx node-gyp-build'
  * cannot be loaded, or when it was built for another version of the contract.
  */
 export function loadBinding(): Binding {
-  return checkBinding(loadFrom(root))
+  try {
+    return checkBinding(loadFrom(packageRoot()))
+  } catch (cause) {
+    // In a bundle this is the bundle's URL, or undefined if the bundle is CommonJS.
+    if (String(import.meta.url).includes('/native/load.js')) throw cause
+    throw new NativeError(
+      'ERR_HOTPAIR_NATIVE',
+      'hotpair cannot load its native addon from a bundle: mark hotpair as external ' +
+        '(esbuild: --external:hotpair) and install it beside the bundle',
+      { cause },
+    )
+  }
 }
 
 /** Loads whatever addon node-gyp-build finds under `folder`. */
@@ -37,7 +51,7 @@ export function loadFrom(folder: string): unknown {
     const where = `${process.platform}-${process.arch}, Node.js ${process.version}`
     throw new NativeError(
       'ERR_HOTPAIR_NATIVE',
-      `no binary of the addon can be loaded for ${where}: build it with \`${buildCommand}\``,
+      `cannot load the native addon for ${where}: ${rebuildAdvice}`,
       { cause },
     )
   }
@@ -48,8 +62,7 @@ export function checkBinding(addon: unknown): Binding {
   if (isBinding(addon)) return addon
   throw new NativeError(
     'ERR_HOTPAIR_NATIVE',
-    `the addon was built for version ${abiOf(addon)} of its contract and this is version ` +
-      `${bindingAbi}: build it anew with \`${buildCommand}\``,
+    `the native addon has ABI version ${abiOf(addon)}, expected ${bindingAbi}: ${rebuildAdvice}`,
   )
 }
 

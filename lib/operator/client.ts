@@ -4,7 +4,7 @@
  */
 
 import { type ErrorCode, errorCodes, PairError } from '../errors.js'
-import { systemClock } from '../runtime/clock.js'
+import { systemClock, timeoutSignal } from '../runtime/clock.js'
 import { type MemberId, millis } from '../units.js'
 import type { Entry } from './chronicle.js'
 import { type EntryStream, entryStream } from './entry-stream.js'
@@ -118,7 +118,7 @@ export class OperatorClient {
   async #ask<Answer>(path: string, init: RequestInit = {}, limitMs = answerMs): Promise<Answer> {
     const headers = this.#headers('application/json')
     if (init.body) headers.set('content-type', 'application/json')
-    const late = AbortSignal.timeout(limitMs)
+    const late = timeoutSignal(limitMs)
     const signal = init.signal ? AbortSignal.any([init.signal, late]) : late
     let response: Response
     let text: string

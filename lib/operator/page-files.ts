@@ -28,9 +28,6 @@ const policy = [
   "frame-ancestors 'none'",
 ].join('; ')
 
-/** Beside the compiled files, and so in the package. */
-const home = new URL('./page/', import.meta.url)
-
 /** The file at `path`; undefined: there is none. `peer`: where the other member is asked. */
 export async function pageFile(path: string, peer?: URL): Promise<PageFile | undefined> {
   const name = path === '/' ? 'index.html' : /^\/page\/([a-z0-9-]+\.[a-z]+)$/.exec(path)?.[1]
@@ -42,7 +39,7 @@ export async function pageFile(path: string, peer?: URL): Promise<PageFile | und
     'referrer-policy': 'no-referrer',
   }
   try {
-    return { headers, bytes: await readFile(new URL(name, home)) }
+    return { headers, bytes: await readFile(new URL(`./page/${name}`, import.meta.url)) }
   } catch {
     return undefined
   }

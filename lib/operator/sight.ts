@@ -106,8 +106,6 @@ export interface UnseenSight {
   readonly unseen: string
 }
 
-const hotpair = packageVersion()
-
 export function isSeen(sight: MemberSight | UnseenSight): sight is MemberSight {
   return 'role' in sight
 }
@@ -128,7 +126,17 @@ export function sightOf(
   const change = last?.role === role ? last : undefined
   return {
     version: sightVersion,
-    ...{ hotpair, pair, member: status.member, at, role, mode, phase, epoch, history },
+    ...{
+      hotpair: packageVersion,
+      pair,
+      member: status.member,
+      at,
+      role,
+      mode,
+      phase,
+      epoch,
+      history,
+    },
     incarnation: status.incarnation.toString(16).padStart(16, '0'),
     since: change?.at,
     cause: change?.cause,

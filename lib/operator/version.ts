@@ -1,10 +1,5 @@
 /**
- * Which version of this package runs, as its manifest says.
+ * The version in package.json; a test compares the two. Reading the file instead would crash a
+ * bundle on import, before the addon loader can explain that hotpair must stay external.
  */
-
-import { readFileSync } from 'node:fs'
-
-export function packageVersion(): string {
-  const manifest = new URL('../../package.json', import.meta.url)
-  return String(JSON.parse(readFileSync(manifest, 'utf8')).version)
-}
+export const packageVersion = '0.2.0'

@@ -24,6 +24,16 @@ export function wallText(ms: number): string {
   return new Date(ms).toISOString()
 }
 
+/** Rounds up: `setTimeout` drops a fraction and fires early, and `AbortSignal.timeout` throws. */
+function timerDelay(ms: number): number {
+  return Math.min(Math.ceil(ms), longestDelayMs)
+}
+
+/** `AbortSignal.timeout` for a delay that may be fractional or very long. */
+export function timeoutSignal(ms: number): AbortSignal {
+  return AbortSignal.timeout(timerDelay(ms))
+}
+
 /** The clock of this process. */
 export const systemClock: ClockPort = {
   now(): Instant {
@@ -33,8 +43,7 @@ export const systemClock: ClockPort = {
     return Date.now()
   },
   setTimer(delay: Millis, fire: () => void): Timer {
-    // Rounded up, because the platform drops fractions and would fire early.
-    const handle = setTimeout(fire, Math.min(Math.ceil(delay), longestDelayMs))
+    const handle = setTimeout(fire, timerDelay(delay))
     return { clear: () => clearTimeout(handle) }
   },
   defer(run: () => void): void {

@@ -61,7 +61,7 @@ function trapped(): readonly Trapped[] {
 const mostSites = 1_000
 
 /** Where our own code lies: what it does during a frame is not the program's. */
-const ownPlace: string = new URL('..', import.meta.url).href
+const ownPlace = (): string => new URL('..', import.meta.url).href
 
 /** One member that has set the trap. */
 export interface TrapUser {
@@ -179,7 +179,7 @@ class Trap {
 
   #tell({ options, sites, frameNo }: Current, call: string, site: string): void {
     // Node itself, or this library, on behalf of the program: not a call that it could leave out.
-    if (site.includes('node:') || site.includes(ownPlace)) return
+    if (site.includes('node:') || site.includes(ownPlace())) return
     if (options.mode === 'report' && (sites.has(site) || sites.size >= mostSites)) return
     sites.add(site)
     const text = `process() of frame ${frameNo} called ${call} (at ${site})`

@@ -237,7 +237,7 @@ export class SimulatedPair<State> {
    * first: the standby has loaded since, and the states are equal again.
    */
   #divergences(): readonly string[] {
-    const help = 'docs/DETERMINISM.md says what to use instead'
+    const help = 'node_modules/hotpair/docs/DETERMINISM.md says what to use instead'
     const told = this.faults.find(({ error }) => error.code === 'ERR_HOTPAIR_DIVERGED')
     if (told !== undefined) return [`${told.member} told: ${told.error.message} ${help}`]
     const versions = this.#pair.members.map(({ hello }) => hello.settings['appVersion'])

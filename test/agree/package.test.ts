@@ -1,23 +1,16 @@
 /**
- * What package.json promises is there: entries, files, dependencies, and an installation by
- * unpacking.
+ * What package.json promises is there: its entry points, and no install script.
  *
  * Most of it fails only at a user's side, after publishing; so it is checked here on each run.
  */
-import { execFileSync } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
+import { packageVersion } from '#lib/operator/version.js'
 
 const root = fileURLToPath(new URL('../../../', import.meta.url))
 const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
-
-function packedFiles(): readonly string[] {
-  const args = ['pack', '--dry-run', '--json', '--ignore-scripts', '--loglevel=error']
-  const [pack] = JSON.parse(execFileSync('npm', args, { cwd: root, encoding: 'utf8' }))
-  return pack.files.map((file: { path: string }) => file.path)
-}
 
 t.test('every path that package.json names exists after the build', async (t) => {
   for (const [entry, target] of Object.entries(manifest.exports)) {
@@ -37,39 +30,13 @@ t.test('every entry says its types first, and the main entry says the same twice
   t.same([manifest.types, manifest.main], [types, main])
 })
 
-t.test('installing is unpacking: two dependencies, no script, no build', async (t) => {
-  t.same(Object.keys(manifest.dependencies).sort(), ['node-addon-api', 'node-gyp-build'])
-  for (const name of ['preinstall', 'install', 'postinstall']) t.notHas(manifest.scripts, name)
-  t.equal(manifest.gypfile, false, 'npm must not add a build of its own')
-  t.notHas(manifest, 'optionalDependencies')
-  t.notHas(manifest, 'bundledDependencies')
-})
-
-t.test('the package holds what a user needs, and nothing of the workshop', async (t) => {
-  const files = packedFiles()
-  for (const path of [
-    'dist/index.js',
-    'dist/operator/page/index.html',
-    'dist/operator/page/page.css',
-    'dist/operator/page/main.js',
-    'dist/operator/page/uplot.js',
-    'dist/operator/page/uplot-license.txt',
-    'lib/index.ts',
-    'binding.gyp',
-    'native/sources.txt',
-    'LICENSE',
-  ]) {
-    t.ok(files.includes(path), path)
+t.test('installing runs no script', async (t) => {
+  for (const name of ['preinstall', 'install', 'postinstall']) {
+    t.equal(manifest.scripts[name], undefined, name)
   }
-  const workshop =
-    /^(test|build-dev|examples|benchmarks|scripts|docs|native\/(test|fuzz))\/|\.test\./
-  t.same(
-    files.filter((path) => workshop.test(path)),
-    [],
-  )
-  const sources = readFileSync(join(root, 'native/sources.txt'), 'utf8')
-  for (const found of sources.matchAll(/^(?:core|addon) (.+)$/gm)) {
-    t.ok(files.includes(found[1] ?? ''), `a build from source needs ${found[1]}`)
+  t.equal(manifest.gypfile, false, 'npm must not add a build of its own')
+  for (const name of ['optionalDependencies', 'bundledDependencies', 'bundleDependencies']) {
+    t.equal(manifest[name], undefined, name)
   }
 })
 
@@ -79,3 +46,5 @@ t.test('the README names the versions of Node that `engines` names', async (t) =
     t.ok(readme.includes(found[1]), `README.md names ${found[1]}`)
   }
 })
+
+t.equal(packageVersion, manifest.version, 'the library reports the version in package.json')

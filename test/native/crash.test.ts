@@ -18,12 +18,6 @@ import type { Deed } from './crash-child.js'
 
 t.setTimeout(300_000)
 
-// Their own handlers lie on the same signals. native/test/crash_word_test runs under them.
-if (/lib[at]san/.test(process.env['LD_PRELOAD'] ?? '')) {
-  t.comment('skipped: a sanitizer is loaded')
-  process.exit(0)
-}
-
 const program = fileURLToPath(new URL('./crash-child.js', import.meta.url))
 /** SIGSEGV, SIGABRT and SIGBUS. */
 const { SIGSEGV: segv, SIGABRT: abort, SIGBUS: bus } = constants.signals

@@ -40,7 +40,7 @@ t.test('an addon of another contract is refused with the command that mends it',
   for (const addon of [{ abi: bindingAbi + 1 }, { abi: 0 }, {}, null, undefined, 7]) {
     t.throws(() => checkBinding(addon), {
       code: 'ERR_HOTPAIR_NATIVE',
-      message: /cd node_modules\/hotpair && npx node-gyp-build/,
+      message: /npx hotpair rebuild/,
     })
   }
 })
@@ -53,7 +53,7 @@ t.test('a folder without a binary is refused with the command that builds one', 
     t.fail('loaded something')
   } catch (error) {
     t.ok(isPairError(error) && error.code === 'ERR_HOTPAIR_NATIVE')
-    t.match(error, { message: /cd node_modules\/hotpair && npx node-gyp-build/ })
+    t.match(error, { message: /npx hotpair rebuild/ })
     t.ok(error instanceof Error && error.cause instanceof Error, 'what lay beneath is kept')
   }
 })

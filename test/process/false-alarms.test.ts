@@ -14,7 +14,7 @@ import t from 'tap'
 import { createRandom } from '../../examples/demo/random.js'
 import { Outside, type Party } from './outside.js'
 
-const { FALSE_ALARM_SECONDS = '5', FALSE_ALARM_SEED = '1' } = process.env
+const { FALSE_ALARM_SECONDS = '60', FALSE_ALARM_SEED = '1' } = process.env
 const seconds = Number(FALSE_ALARM_SECONDS)
 const random = createRandom(Number(FALSE_ALARM_SEED))
 const hog = fileURLToPath(new URL('./programs/hog.js', import.meta.url))

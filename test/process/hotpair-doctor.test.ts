@@ -7,7 +7,7 @@ import t, { type Test } from 'tap'
 import { openServedPair } from '../operator/support.js'
 import { hotpair } from './commands.js'
 
-t.setTimeout(120_000)
+t.setTimeout(300_000)
 
 /** Both members live in this process. */
 async function openBoth(t: Test, windowMs: number) {

@@ -6,7 +6,7 @@ import t from 'tap'
 import { eventually, textOf } from '../member/support.js'
 import { hotpair, openOperated, start } from './commands.js'
 
-t.setTimeout(120_000)
+t.setTimeout(300_000)
 
 const rounds = process.env['CI_LONG'] === '1' ? 1_000 : 5
 

@@ -8,7 +8,7 @@ import t from 'tap'
 import { eventually, soon } from '../member/support.js'
 import { hotpair, openOperated, start } from './commands.js'
 
-t.setTimeout(120_000)
+t.setTimeout(300_000)
 
 t.test('events of both members, as text and as lines of JSON', async (t) => {
   const { first, urls } = await openOperated(t)

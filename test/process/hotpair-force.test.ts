@@ -9,7 +9,7 @@ import { eventually, soon } from '../member/support.js'
 import { openFenced, openWaiting } from '../operator/unruled.js'
 import { hotpair, openOperated, startAtTerminal } from './commands.js'
 
-t.setTimeout(120_000)
+t.setTimeout(300_000)
 
 const force = ['--to', 'b', '--force']
 

@@ -9,7 +9,7 @@ import type { ReplayReport } from '#lib/replay/report.js'
 import { seenIn, seldom, till } from './programs/tills.js'
 import { hotpair, journalOf, moduleOf } from './replaying.js'
 
-t.setTimeout(120_000)
+t.setTimeout(300_000)
 
 /** What is found with `app` over `journal`. */
 function reportOn(t: Test, app: string, journal: string): ReplayReport {

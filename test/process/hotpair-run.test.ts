@@ -12,25 +12,7 @@ import { freePorts } from '../../examples/demo/ports.js'
 import { eventually, soon } from '../member/support.js'
 import { hotpair, start } from './commands.js'
 
-t.setTimeout(120_000)
-
-/** Counts what it is fed, and prints each count. */
-const counter = `
-export const app = {
-  init: () => ({ count: 0 }),
-  process(state, frame, ctx) {
-    state.count += 1
-    ctx.send(Buffer.from('count ' + state.count))
-  },
-  deliver: ({ data }) => console.log(Buffer.from(data).toString()),
-}
-export function feed(member, { signal }) {
-  const timer = setInterval(() => {
-    if (member.role === 'primary') member.receive(Buffer.from('tick')).catch(() => {})
-  }, 20)
-  signal.addEventListener('abort', () => clearInterval(timer))
-}
-`
+t.setTimeout(300_000)
 
 function folderOf(t: Test): string {
   const folder = mkdtempSync(join(tmpdir(), 'hp-run-'))
@@ -55,7 +37,8 @@ async function begin(t: Test) {
     writeFileSync(path, own.replace('"arbiter": "none",', `$& ${times}`))
   }
   const module = join(folder, 'counter.mjs')
-  writeFileSync(module, counter)
+  t.match(written.out, `hotpair run ${module} --config`)
+  writeFileSync(module, readFileSync(module, 'utf8').replace('1000)', '20)'))
   const asked = [`127.0.0.1:${port + 4}`, '--token-file', join(folder, 'token')]
   return { folder, files, module, asked }
 }
@@ -180,4 +163,11 @@ t.test('what cannot be run is refused with its reason', async (t) => {
   writeFileSync(files[1], readFileSync(files[1], 'utf8').replace('"b",', '"a",'))
   const both = { code: 1, out: /will not do:\n {2}both are member a/ }
   t.match(await hotpair(t, ['check', ...files]), both)
+})
+
+t.test('init keeps an existing counter.mjs', async (t) => {
+  const folder = folderOf(t)
+  writeFileSync(join(folder, 'counter.mjs'), 'mine')
+  t.equal((await hotpair(t, ['init', 'line-4', '--folder', folder])).code, 0)
+  t.equal(readFileSync(join(folder, 'counter.mjs'), 'utf8'), 'mine')
 })

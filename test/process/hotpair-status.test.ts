@@ -11,7 +11,7 @@ import t from 'tap'
 import { eventually, soon } from '../member/support.js'
 import { hotpair, openOperated, start } from './commands.js'
 
-t.setTimeout(120_000)
+t.setTimeout(300_000)
 
 t.test('a takeover would succeed, until there is nobody to take over', async (t) => {
   const { first, second, b, urls } = await openOperated(t)

@@ -8,7 +8,7 @@ import t from 'tap'
 import { echo, eventually, openPair, soon } from '../member/support.js'
 import { hotpair, openOperated, patient } from './commands.js'
 
-t.setTimeout(120_000)
+t.setTimeout(300_000)
 
 t.test('the other member rules, whichever is asked', async (t) => {
   const { first, second, urls } = await openOperated(t)

@@ -18,7 +18,7 @@ import { Outside } from './outside.js'
 
 const program = fileURLToPath(new URL('../../../dist/cli/main.js', import.meta.url))
 
-t.setTimeout(120_000)
+t.setTimeout(300_000)
 
 /** Ends before this, or the test fails. */
 const deadlineMs = 20_000

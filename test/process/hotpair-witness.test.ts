@@ -19,7 +19,7 @@ import { portsOfPair } from '../member/support.js'
 const program = fileURLToPath(new URL('../../../dist/cli/main.js', import.meta.url))
 const kills = process.env['CI_LONG'] === '1' ? 100 : 4
 
-t.setTimeout(120_000)
+t.setTimeout(300_000)
 
 function hotpair(...args: string[]): { code: number | null; out: string; err: string } {
   const options = { encoding: 'utf8', timeout: 20_000 } as const

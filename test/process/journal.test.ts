@@ -13,7 +13,7 @@ import { Outside } from './outside.js'
 
 const app = fileURLToPath(new URL('./programs/sums.js', import.meta.url))
 
-t.setTimeout(120_000)
+t.setTimeout(300_000)
 
 t.test('through a takeover and a reload the journals replay equal', async (t) => {
   const folder = join(mkdtempSync(join(tmpdir(), 'hp-journal-')), 'journals')

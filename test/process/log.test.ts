@@ -8,7 +8,7 @@ import { type Logger, logTo } from 'hotpair/operator'
 import t from 'tap'
 import { collect, echo, eventually, openPair, soon } from '../member/support.js'
 
-t.setTimeout(60_000)
+t.setTimeout(300_000)
 
 interface Line {
   readonly level: string

@@ -27,7 +27,7 @@ function nemesis(args: readonly string[]): Promise<Ended> {
   })
 }
 
-t.setTimeout(120_000)
+t.setTimeout(300_000)
 
 t.test('a short run has no violation', async (t) => {
   const faults = whyNoNamespaces() === undefined ? 'kill,cut,loss' : 'kill,stop-standby'

@@ -26,7 +26,7 @@ import {
 } from '../member/support.js'
 import type { Surroundings } from './programs/served.js'
 
-t.setTimeout(120_000)
+t.setTimeout(300_000)
 
 /** A folder with the program `body`, a shell script that finds the folder in $HERE. */
 function programIn(

@@ -10,7 +10,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import { home, hotpair, journalOf, moduleOf, program, tills } from './replaying.js'
 
-t.setTimeout(120_000)
+t.setTimeout(300_000)
 
 t.test('what cannot be used is refused with a sentence', async (t) => {
   const journal = await journalOf('good', 3)

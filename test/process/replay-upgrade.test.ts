@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import { home, hotpair, journalOf, moduleOf, tills } from './replaying.js'
 
-t.setTimeout(120_000)
+t.setTimeout(300_000)
 
 /** A module of `appVersion` that keeps a list where the journal's version 7 has a map. */
 function listing(appVersion: string, price: number): string {

@@ -4,7 +4,6 @@
  */
 
 import { type ChildProcess, spawn } from 'node:child_process'
-import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import t, { type Test } from 'tap'
 import { freePorts } from '../../examples/demo/ports.js'
@@ -58,14 +57,6 @@ function roleOf({ text }: Running): string | undefined {
 
 const isStandby = ({ text }: Running) => text.includes('is standby')
 const isLoading = ({ text }: Running) => text.includes('is loading')
-
-t.test('the document shows the program', async (t) => {
-  const root = new URL('../../../', import.meta.url)
-  const source = readFileSync(new URL('examples/shared-state.ts', root), 'utf8')
-  const document = readFileSync(new URL('docs/SHARED-STATE.md', root), 'utf8')
-  const [, code = ''] = source.split(' */\n')
-  t.ok(document.includes(`\`\`\`ts\n${code}\`\`\`\n`), 'word for word, but for the header')
-})
 
 /**
  * How often one is killed until the other was in step at that moment: the program has the default

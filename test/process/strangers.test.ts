@@ -15,7 +15,7 @@ if (process.platform !== 'linux') {
   process.exit(0)
 }
 
-t.setTimeout(120_000)
+t.setTimeout(300_000)
 
 const host = '127.0.0.1'
 const isLong = process.env['CI_LONG'] === '1'

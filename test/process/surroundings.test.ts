@@ -17,7 +17,7 @@ import { Namespaces, whyNoNamespaces } from './netns/namespaces.js'
 import type { Surroundings } from './programs/served.js'
 
 process.env['NODE_OPTIONS'] = ''
-t.setTimeout(120_000)
+t.setTimeout(300_000)
 
 /** Between two questions of a client. */
 const lookMs = 20

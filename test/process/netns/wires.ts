@@ -33,7 +33,7 @@ export interface Weather {
 const at = (path: string) => fileURLToPath(new URL(`../../../../${path}`, import.meta.url))
 const source = at('test/process/netns/wires_linux.cpp')
 const parts = ['base/clock_posix', 'base/check'].map((part) => at(`native/${part}.cpp`))
-const program = fileURLToPath(new URL('wires', import.meta.url))
+const program = at('.cache/wires')
 const warnings = ['-Wall', '-Wextra', '-Wconversion', '-Werror']
 const options = ['-O2', '-std=c++20', ...warnings, `-I${at('native')}`]
 const run = promisify(execFile)

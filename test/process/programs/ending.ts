@@ -37,7 +37,7 @@ const app: App<Ballast> = {
 function open(member: 'a' | 'b'): Promise<Member<Ballast>> {
   const first = Number(port)
   const members = { a: `127.0.0.1:${first}`, b: `127.0.0.1:${first + 2}` }
-  const times = { heartbeatMs: 20, windowMs: 400, startWindowMs: 400 }
+  const times = { heartbeatMs: 20, windowMs: 1_500, startWindowMs: 1_500 }
   return openMember({ pair: 'ending', member, members, arbiter: 'none', ...times, app })
 }
 

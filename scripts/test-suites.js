@@ -1,0 +1,130 @@
+/** Assigns every test file and check to one suite. docs/TESTING.md describes the suites. */
+import { readdirSync } from 'node:fs'
+import { availableParallelism } from 'node:os'
+import { join } from 'node:path'
+import { root } from './command.js'
+
+/**
+ * @typedef {object} Job One Node.js process.
+ * @property {string} name
+ * @property {readonly string[]} args
+ * @property {NodeJS.ProcessEnv} [env]
+ * @property {boolean} [needsSummary] It fails unless it prints how many tests it ran.
+ *
+ * @typedef {object} Suite
+ * @property {readonly Job[]} jobs
+ * @property {number} concurrency
+ * @property {readonly Job[]} [after] Run once all jobs have ended.
+ * @property {boolean} [failsOnSkip]
+ */
+
+/**
+ * Path prefixes under test/. The first match decides; a file without one is in `quick`.
+ *
+ * @type {readonly (readonly [suite: string, ...prefixes: string[]])[]}
+ */
+const assignments = [
+  ['lint', 'tidy.'],
+  // Need root.
+  ['full', 'process/partitions', 'process/nemesis', 'process/surroundings'],
+  // Use detection windows that need an idle machine.
+  ['full', 'process/false-alarms', 'process/zombie', 'process/beat-settings'],
+  // Cross builds and exhaustive checks.
+  ['full', 'package/release', 'tidy/headers', 'core/reach', 'process/demo-faults'],
+  // A real kill and a real switchover.
+  ['quick', 'process/quick-start', 'member/switchover'],
+  // Need etcd, Chromium, promtool, openssl, git or the npm registry.
+  ['integration', 'arbiter/etcd/etcd', 'operator/', 'package/'],
+  ['integration', 'config/certificate', 'member/certificate', 'peer/certificate', 'peer/sides'],
+  // Start many processes or pairs.
+  ['integration', 'process/', 'compat/', 'examples/', 'agree/commands', 'peer/read-out'],
+  ['integration', 'native/hang', 'native/teardown', 'native/region-', 'native/snapshot-'],
+  ['integration', 'member/rotation', 'member/strangers', 'member/lifecycle', 'member/folder'],
+  // Long simulations.
+  ['integration', 'sim/scenarios-arbiter', 'sim/repeatable', 'sim/handover', 'sim/mixed'],
+]
+
+/** Started first, so that no long job is left running alone at the end. */
+const longest = /^(sim\/(scenarios|swarm)|package\/|compat\/|process\/demo)/
+/** Tests whose coverage counts. Collecting it slows a test down, so the others run without. */
+const covering = /^(core|wire)\//
+export const coverageFolder = join(root, '.cache/coverage')
+/** Many tests wait for timeouts most of the time. */
+const concurrency = 2 * Math.min(availableParallelism(), 8) + 1
+
+/** @type {(name: string, commandLine: string) => Job} */
+const command = (name, commandLine) => ({ name, args: commandLine.split(/\s+/) })
+
+/** @type {(job: Job) => string} */
+const suiteOf = ({ name }) =>
+  assignments.find(([, ...prefixes]) => prefixes.some((each) => name.startsWith(each)))?.[0] ??
+  'quick'
+
+/** @type {readonly Job[]} */
+const files = readdirSync(join(root, 'build-dev/test'), { recursive: true, encoding: 'utf8' })
+  .filter((name) => name.endsWith('.test.js'))
+  .sort()
+  .sort((a, b) => Number(longest.test(b)) - Number(longest.test(a)))
+  .map((name) => ({ name, args: [`build-dev/test/${name}`], needsSummary: true }))
+
+/** @type {(suite: string) => Job[]} */
+const filesOf = (suite) => files.filter((job) => suiteOf(job) === suite)
+
+const sim = 'build-dev/test/sim/swarm/main.js'
+const demo = 'build-dev/examples/demo/main.js'
+
+/** @type {Readonly<Record<string, Suite>>} */
+export const suites = {
+  lint: { concurrency, jobs: filesOf('lint') },
+  quick: {
+    concurrency,
+    jobs: filesOf('quick').map((job) =>
+      covering.test(job.name) ? { ...job, env: { NODE_V8_COVERAGE: coverageFolder } } : job,
+    ),
+    after: [
+      // The two excluded modules hold only types.
+      command(
+        '100 % coverage of lib/core and lib/wire',
+        `node_modules/.bin/c8 report --100 --all --src=dist --skip-full --temp-directory=.cache/coverage
+          --include=dist/core/**/*.js --include=dist/wire/**/*.js
+          --exclude=dist/core/event.js --exclude=dist/core/state.js`,
+      ),
+    ],
+  },
+  integration: {
+    concurrency,
+    jobs: [...filesOf('integration'), command('seeds 21 to 100', `${sim} --seed 21 --seeds 80`)],
+  },
+  full: {
+    concurrency: 1,
+    failsOnSkip: true,
+    jobs: [
+      ...filesOf('full'),
+      command('seeds 101 to 1,000', `${sim} --seed 101 --seeds 900`),
+      command('canaries', `${sim} --canaries`),
+      command('C++ without Node.js', 'scripts/ci-native.js plain'),
+      command('ThreadSanitizer', 'scripts/ci-native.js thread'),
+      command('fuzzers', 'scripts/fuzz.js --seconds 2'),
+      command('demo', `${demo} --seed 1`),
+      command('short demos', `${demo} --short --runs 4 --seed 2`),
+      command('benchmarks', 'build-dev/benchmarks/main.js all --quick --json'),
+    ],
+  },
+}
+
+/**
+ * The test files whose paths start with one of `paths`, whichever suite they are in.
+ *
+ * @param {readonly string[]} paths For example `core/` or `test/core/step.test.ts`.
+ * @returns {Suite}
+ */
+export function selection(paths) {
+  const jobs = paths.flatMap((path) => {
+    const prefix = path.replace(/^(\.\/)?(build-dev\/)?test\/|(?<=\.)ts$/g, '')
+    const found = files.filter(({ name }) => name.startsWith(prefix))
+    if (found.length === 0) throw new Error(`no test file starts with test/${prefix}`)
+    return found
+  })
+  const needsIdleMachine = jobs.some((job) => suiteOf(job) === 'full')
+  return { jobs: [...new Set(jobs)], concurrency: needsIdleMachine ? 1 : concurrency }
+}

@@ -1,0 +1,100 @@
+/** The packed package installs without a compiler, and works where it is installed. */
+import { cpSync, existsSync, readFileSync, rmSync } from 'node:fs'
+import t from 'tap'
+import { assertSurvivesKill } from '../process/quick-start.js'
+import { installTool, Project, pack, root } from './consumer.js'
+
+t.setTimeout(600_000)
+const { tarball, files } = await pack()
+
+t.test('contents', async (t) => {
+  const page = ['index.html', 'page.css', 'main.js', 'uplot.js', 'uplot-license.txt']
+  const cited = files
+    .filter((path) => /^dist\/.*\.js$/.test(path))
+    .flatMap((path) => readFileSync(root + path, 'utf8').match(/docs\/[\w/-]+\.md/g) ?? [])
+  t.ok(cited.includes('docs/DETERMINISM.md'))
+  const needed = [
+    'LICENSE',
+    'lib/index.ts',
+    ...cited,
+    ...page.map((name) => `dist/operator/page/${name}`),
+  ]
+  t.same(
+    needed.filter((path) => !files.includes(path)),
+    [],
+    'nothing is missing',
+  )
+  const unwanted =
+    /^(test|build|build-dev|examples|benchmarks|scripts|native\/(test|fuzz))\/|^[^/]+\.gyp$/
+  t.same(
+    files.filter((path) => unwanted.test(path)),
+    [],
+    'no development file, and no .gyp at the root',
+  )
+  await t.resolves(new Project().run(`${root}node_modules/.bin/publint`, '--strict', tarball))
+})
+
+for (const version of ['this', 'the latest']) {
+  t.test(`npm install, then npm ci, on ${version} Node.js`, async (t) => {
+    const name = `node-linux-${process.arch}`
+    const node =
+      version === 'this'
+        ? process.execPath
+        : await installTool(`${name}@latest`, `${name}/bin/node`)
+    const app = new Project().withoutCompiler(node)
+    await app.run('npm', 'install', tarball)
+    await app.run('npm', 'ci')
+    t.notOk(existsSync(app.path('node_modules/hotpair/build')), 'nothing was compiled')
+    for (const entry of ['', '/receiver', '/operator', '/testing']) {
+      t.ok(
+        Number(await app.run('node', '-p', `Object.keys(require('hotpair${entry}')).length + ''`)) >
+          0,
+      )
+    }
+    t.match(
+      await app.run('npx', 'hotpair', 'unit', '--socket', app.path('s'), '--linger', '1'),
+      '"waiting"',
+    )
+    await assertSurvivesKill(t, app.quickStart(), node)
+    cpSync(`${root}scripts/pack-install-pair.js`, app.path('pair.mjs'))
+    t.match(await app.run('node', 'pair.mjs'), '400 outputs')
+  })
+}
+
+t.test('pnpm 9', async (t) => {
+  const app = new Project().withoutCompiler()
+  const pnpm = await installTool('pnpm@9', 'pnpm/bin/pnpm.cjs')
+  await app.run('node', pnpm, 'add', tarball, '--store-dir', app.path('store'))
+  await assertSurvivesKill(t, app.quickStart())
+})
+
+t.test('a bundle says to mark hotpair external, which works', async (t) => {
+  const app = new Project()
+  await app.run('npm', 'install', tarball)
+  const esbuild = await installTool('esbuild@0.25', '.bin/esbuild')
+  const bundle = (...args) => app.run(esbuild, '--bundle', '--platform=node', ...args)
+  const [imports, body] = readFileSync(app.quickStart(), 'utf8').split(/(?<=from 'hotpair')/)
+  const operator =
+    "import { serveOperator } from 'hotpair/operator'; globalThis.kept = serveOperator"
+  app.write('main.mjs', `${imports}; ${operator}; (async () => {${body}})()`)
+  for (const [format, file] of Object.entries({ esm: 'out.mjs', cjs: 'out.cjs' })) {
+    await bundle('main.mjs', `--format=${format}`, `--outfile=${file}`)
+    await t.rejects(app.run('node', file, 'a'), {
+      stderr: /^\w*Error: .*--external:hotpair.*ERR_HOTPAIR_NATIVE/ms,
+    })
+  }
+  await bundle('main.mjs', '--external:hotpair', '--outfile=out.cjs')
+  await assertSurvivesKill(t, app.path('out.cjs'))
+})
+
+t.test('a package without a binary says to run hotpair rebuild, which works', async (t) => {
+  const app = new Project()
+  await app.run('npm', 'install', tarball)
+  rmSync(app.path('node_modules/hotpair/prebuilds'), { recursive: true })
+  await t.rejects(app.run('node', app.quickStart(), 'a'), { stderr: '`npx hotpair rebuild`' })
+  const { path } = JSON.parse(await app.run('npx', 'hotpair', 'rebuild', '--json'))
+  t.ok(existsSync(path))
+  const failing = app.withoutCompiler().run('npx', 'hotpair', 'rebuild')
+  await t.rejects(failing, { code: 1, stderr: 'ERR_HOTPAIR_NATIVE' })
+  await assertSurvivesKill(t, app.quickStart())
+})

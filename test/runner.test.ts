@@ -1,0 +1,15 @@
+/** The test runner never counts a broken test file as passed. */
+import t from 'tap'
+
+const { runJob } = await import(new URL('../../scripts/test-job.js', import.meta.url).href)
+
+for (const [name, body, counts] of [
+  ['a pass', 't.pass(); t.pass()', { passed: 2, failed: 0, skipped: 0 }],
+  ['a failure', 't.pass(); t.fail(); t.fail()', { passed: 1, failed: 2 }],
+  ['a skipped test', "t.pass(); t.test('x', { skip: true }, () => {})", { failed: 0, skipped: 1 }],
+  ['a crash', "t.pass(); process.kill(process.pid, 'SIGKILL')", { failed: 1 }],
+  ['no assertion', '', { passed: 0, failed: 1 }],
+]) {
+  const args = ['--input-type=module', '-e', `import t from 'tap'; ${body}`]
+  t.hasStrict(await runJob({ name: `runner ${name}`, args, needsSummary: true }), counts, name)
+}
