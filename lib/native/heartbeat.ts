@@ -6,7 +6,10 @@
  * What it shows is a finding about the other process, never a decision about roles.
  */
 
+import { systemClock } from '../runtime/clock.js'
 import type { BeatStatistics, BeatsPort, PeerMarks } from '../runtime/ports-beats.js'
+import type { Timer } from '../runtime/ports-clock.js'
+import { millis } from '../units.js'
 import { between, noStatistics, readStatistics } from './beat-statistics.js'
 import { type HeartbeatView, viewOf } from './beat-view.js'
 import type { Binding } from './binding.js'
@@ -44,6 +47,7 @@ export interface Heartbeat extends BeatsPort {
 // A write takes well under a microsecond, a try of this side about one: a hundred tries fail only
 // when the beat thread was taken off its processor in the middle of a write.
 const mostTries = 100
+const rereadAfter = millis(1)
 
 /**
  * Opens the sockets of `options.links` and begins to listen. Beats go out from the first `announce`
@@ -66,7 +70,7 @@ export function openHeartbeat(options: HeartbeatOptions, onRing: () => void): He
       return `the heartbeat cannot be opened on ${links.join(', ')}`
     },
   )
-  return new BoundHeartbeat(binding, handle, options)
+  return new BoundHeartbeat(binding, handle, { ...options, onRing })
 }
 
 class BoundHeartbeat implements Heartbeat {
@@ -83,13 +87,20 @@ class BoundHeartbeat implements Heartbeat {
   readonly #frameHigh: number
   /** What stands in the upper half of the mark. */
   #markedHigh = 0
+  readonly #onRing: () => void
+  #reread: Timer | undefined
   #last: HeartbeatView
   #statistics: BeatStatistics = noStatistics
 
-  constructor(binding: Binding, handle: HeartbeatHandle, { links }: HeartbeatOptions) {
+  constructor(
+    binding: Binding,
+    handle: HeartbeatHandle,
+    { links, onRing }: HeartbeatOptions & { readonly onRing: () => void },
+  ) {
     const { board } = binding.facts
     this.#binding = binding
     this.#handle = handle
+    this.#onRing = onRing
     this.#askGate = handle.gateQuestion()
     this.marks = new SentMarks(handle.marks, binding.facts.sentMarks)
     this.#linkCount = links.length
@@ -121,8 +132,14 @@ class BoundHeartbeat implements Heartbeat {
     for (let tries = 0; tries < mostTries; tries++) {
       if (!this.#tryCopy()) continue
       this.#last = viewOf(this.#binding, this.#copy.buffer)
-      break
+      return this.#last
     }
+    // The caller gets an old view, and the thread announces each change only once. Without another
+    // notification, a new peer or a verdict could go unnoticed for good.
+    this.#reread ??= systemClock.setTimer(rereadAfter, () => {
+      this.#reread = undefined
+      this.#onRing()
+    })
     return this.#last
   }
 
@@ -189,6 +206,7 @@ class BoundHeartbeat implements Heartbeat {
     // What stands there at the end can still be read after it.
     this.view()
     this.statistics()
+    this.#reread?.clear()
     this.#handle.close()
   }
 

@@ -290,3 +290,23 @@ t.test('what a ring throws is an uncaught exception, and others are still rung',
   t.equal(text, 'caught thrown by the ring\nrung\n')
   t.equal(code, 0)
 })
+
+t.test('a read that collides with a write is followed by another notification', async (t) => {
+  const alone = open(t, 'a', await freePort(), await freePort())
+  const readDuringWrite = () => {
+    // An odd sequence number, as when the writer is preempted in the middle of a write.
+    const { restore } = t.capture(Atomics, 'load', () => 1)
+    alone.beats.view()
+    restore()
+  }
+  for (let round = 0; round < 3; round++) {
+    const before = alone.rings
+    readDuringWrite()
+    await eventually('another notification', () => alone.rings > before)
+  }
+  const timers = () => process.getActiveResourcesInfo().filter((name) => name === 'Timeout').length
+  const before = timers()
+  readDuringWrite()
+  alone.beats.close()
+  t.equal(timers(), before, 'close cancels it')
+})

@@ -43,7 +43,8 @@ const table: Readonly<Record<string, Allowed>> = {
     functions: ['markAsUntransferable'],
   },
   state: { packages: /^node:crypto$/ },
-  native: { types: ports, packages: /^(node-gyp-build|node:.*)$/ },
+  // The clock retries a read of shared memory that collided with a write.
+  native: { values: ['runtime/clock'], types: ports, packages: /^(node-gyp-build|node:.*)$/ },
   // A certificate is read again as it was first read.
   peer: {
     values: ['wire', 'config/certificate', 'config/credentials', 'config/files'],
