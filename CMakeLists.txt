@@ -46,10 +46,10 @@ add_library(core STATIC ${core_sources})
 target_include_directories(core PUBLIC native)
 target_link_libraries(core PUBLIC Threads::Threads)
 
-# Parsing the standard headers is a large part of a sanitizer build. The plain build goes without
-# precompiled headers, so it still finds a missing include.
+# The ASan build runs for every change, so it precompiles headers. The plain build must still find
+# a missing include, and with TSan they make g++ 12 warn falsely about std::string.
 set(common_headers <algorithm> <array> <atomic> <memory> <optional> <span> <string> <vector>)
-if(HOTPAIR_SANITIZE)
+if(HOTPAIR_SANITIZE MATCHES address)
   target_precompile_headers(core PRIVATE ${common_headers})
 endif()
 
@@ -65,7 +65,7 @@ if(CMAKE_JS_VERSION)
   target_compile_definitions(${PROJECT_NAME} PRIVATE NAPI_VERSION=8 NAPI_DISABLE_CPP_EXCEPTIONS
     NODE_API_SWALLOW_UNTHROWABLE_EXCEPTIONS)
   target_link_libraries(${PROJECT_NAME} PRIVATE core ${CMAKE_JS_LIB})
-  if(HOTPAIR_SANITIZE)
+  if(HOTPAIR_SANITIZE MATCHES address)
     target_precompile_headers(${PROJECT_NAME} PRIVATE ${common_headers} native/addon/napi_clean.hpp)
   endif()
 endif()
@@ -80,7 +80,7 @@ foreach(source IN LISTS test_sources)
   add_test(NAME ${name} COMMAND ${name})
   if(first_test)
     target_precompile_headers(${name} REUSE_FROM ${first_test})
-  elseif(HOTPAIR_SANITIZE)
+  elseif(HOTPAIR_SANITIZE MATCHES address)
     target_precompile_headers(${name} PRIVATE ${common_headers} <iostream> <random> <thread>)
     set(first_test ${name})
   endif()

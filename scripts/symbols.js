@@ -13,7 +13,9 @@ const muslLibc = '/lib/ld-musl-x86_64.so.1'
  * @returns {string[]}
  */
 export function unresolvedSymbols(file, system) {
-  return notInSystemLibraries(file, system).filter((name) => !fromNode.test(name))
+  const names = notInSystemLibraries(file, system)
+  if (!names.some((name) => fromNode.test(name))) throw new Error(`no Node-API import in ${file}`)
+  return names.filter((name) => !fromNode.test(name))
 }
 
 /**
@@ -24,7 +26,8 @@ export function unresolvedSymbols(file, system) {
 function notInSystemLibraries(file, system) {
   if (system === 'darwin') {
     const table = run('llvm-nm-19', ['-m', '--undefined-only', file])
-    return table.match(/(?<= _)\S+(?= \(dynamically looked up\))/g) ?? []
+    // A symbol that the linker found is followed by "(from LIBRARY)".
+    return table.match(/(?<= _)\S+(?=( \(dynamically looked up\))?$)/gm) ?? []
   }
   const imports = run('nm', ['-D', '--undefined-only', file]).match(/(?<= U )\S+/g) ?? []
   // The linker appends a version to every symbol that it found in glibc or libstdc++.
