@@ -76,13 +76,17 @@ t.test('present settings that are too tight, or needlessly slow', async (t) => {
     'windowMs is 30, and with heartbeatMs 10 must be 79',
     'hangAfterMs is 30, and must be 36',
   ]
-  t.match(tight, { isWell: false, wrong, slow: [] })
+  t.match(tight, { isWell: false, wrong, slow: { length: 0 } })
   const lines = doctorText(tight).split('\n').slice(0, 3)
   const third = 'advice: heartbeatMs 25, windowMs 125, hangAfterMs 500'
   t.same(lines, [`MEND  line-4: ${wrong[0]}`, `      ${wrong[1]}`, third])
 
   const slow = { heartbeatMs: 50, windowMs: 500, hangAfterMs: 5_000 }
-  t.match(diagnose(far, slow), { isWell: true, wrong: [], slow: ['windowMs', 'hangAfterMs'] })
+  t.match(diagnose(far, slow), {
+    isWell: true,
+    wrong: { length: 0 },
+    slow: ['windowMs', 'hangAfterMs'],
+  })
   const fast = { heartbeatMs: 10, windowMs: 50, hangAfterMs: 500 }
   const ordinary = hostsOf({ ...often, isRealtime: false }, often)
   t.match(diagnose(ordinary, fast), {
@@ -116,11 +120,11 @@ t.test('what must be mended on the hosts, and what is unusual there', async (t) 
 t.test('one host is not examined, or nothing is heard', async (t) => {
   const { a } = hostsOf()
   const half = diagnose({ a, b: { unseen: 'nobody listens there' } })
-  t.match(half, { isWell: false, advice: undefined, slow: [] })
+  t.match(half, { isWell: false, advice: undefined, slow: { length: 0 } })
   t.same(half.wrong, ['the host of b was not examined: nobody listens there'])
   t.match(doctorText(half), /^MEND {2}line-4: the host of b .*\n\na, for 10 min/s)
   const deaf = diagnose(hostsOf({ links: [deafLink] }, { links: [deafLink] }))
-  t.match(deaf, { isWell: false, advice: undefined, slow: [] })
+  t.match(deaf, { isWell: false, advice: undefined, slow: { length: 0 } })
   t.same(deaf.wrong, ['no beats come to a by link 1', 'no beats come to b by link 1'])
 })
 

@@ -42,7 +42,7 @@ t.test('a file', async (t) => {
   })
   t.match(settings({ pairs: { one: { secretFile } } }), { pairs: [{ secrets: [secret] }] })
   const open = { listen: ['127.0.0.1:7500', '[::1]:7500'], pairs: { one: {}, two: {} } }
-  t.match(settings(open), { pairs: [{ secrets: [] }, { secrets: [] }] })
+  t.match(settings(open), { pairs: [{ secrets: { length: 0 } }, { secrets: { length: 0 } }] })
   t.match(witnessSettings(['--config', file(some), '--quiet']), { quiet: true })
   t.equal(witnessSettings(['--help']), 'help')
 })

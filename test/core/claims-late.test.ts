@@ -300,7 +300,7 @@ t.test('what cannot be known or claimed is left alone', async (t) => {
   const elsewhere = { ...theirs, history: historyId('f'.repeat(32)) }
   t.strictSame(decide(standby({ kept: elsewhere }), gone, asB).effects, [])
   const empty = decide(primary({ mode: 'solo' }), { type: 'kept', kept: undefined }, asA)
-  t.match(empty, { state: { role: 'primary', kept: 'nothing' }, effects: [] })
+  t.match(empty, { state: { role: 'primary', kept: 'nothing' }, effects: { length: 0 } })
   const { effects } = decide(primary({ mode: 'paired' }), gone, asA)
   t.strictSame(effects, [{ type: 'read-arbiter' }])
 })

@@ -112,9 +112,13 @@ t.test('nobody waits for it: another one begins when its start window is over', 
   for (const each of said) {
     const from = starting({ peer: peer(each) })
     const heard: Happening = { type: 'heard', incarnation: other, presence: each, answered: 1n }
-    t.match(step(from, eventOf(heard), b), { state: { phase: 'listening' }, effects: [] })
+    t.match(step(from, eventOf(heard), b), {
+      state: { phase: 'listening' },
+      effects: { length: 0 },
+    })
     t.match(step(from, eventOf({ type: 'timer', name: 'start' }), b).state, { role: 'primary' })
-    t.match(step(from, eventOf(gone), b).effects, [], 'nor does its end begin that anew')
+    const effects = step(from, eventOf(gone), b).effects.map(({ type }) => type)
+    t.same(effects, ['announce'], 'its exit does not restart the start window')
     const waiting = step({ ...from, phase: 'waiting' }, eventOf(heard), b)
     t.match(waiting.effects, [{ type: 'set-timer', name: 'start' }], 'its former self has ended')
   }

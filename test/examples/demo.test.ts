@@ -61,7 +61,7 @@ t.test('the command line has defaults, bounds and sentences', async (t) => {
     rate: 10,
   })
   t.strictSame(parseSettings(['--faults', 'none'], 7)?.faults, [])
-  t.match(parseSettings(['--serve'], 7), { serve: true, rate: 500, faults: [] })
+  t.match(parseSettings(['--serve'], 7), { serve: true, rate: 500, faults: { length: 0 } })
   t.throws(() => parseSettings(['--serve', '--short'], 7), /neither --short nor --runs fits/)
   t.equal(parseSettings(['--help'], 7), undefined)
   t.throws(() => parseSettings(['--rate', '0'], 7), /--rate must be a whole number from 1/)

@@ -56,7 +56,7 @@ t.test('a span of time is the difference of two looks', async (t) => {
   t.strictSame(link?.roundTrip.buckets, buckets)
   t.match(between(before, after), { silence: { buckets }, lateness: { buckets } })
   const [nothing] = between(after, after).links
-  t.match(nothing?.roundTrip, { count: 0, p50Ms: 0, p99Ms: 0, maxMs: 0, buckets: [] })
+  t.match(nothing?.roundTrip, { count: 0, p50Ms: 0, p99Ms: 0, maxMs: 0, buckets: { length: 0 } })
   t.strictSame(between(noStatistics, after).links, after.links)
 })
 

@@ -49,10 +49,10 @@ t.test('an undisturbed run is perfect beside a member that is stuck', async (t) 
     inDoubt: 0,
     identical: true,
     seed: 1,
-    takeovers: [],
-    standbyFaults: [],
-    unitFaults: [],
-    switchovers: [],
+    takeovers: { length: 0 },
+    standbyFaults: { length: 0 },
+    unitFaults: { length: 0 },
+    switchovers: { length: 0 },
   })
   t.ok(lines.some((line) => / a +PRIMARY of epoch 1 /.test(line)))
 })

@@ -29,17 +29,17 @@ t.test('a pair that is well, as either member can tell', async (t) => {
   t.match(out, /\na, for \d s .*\nb, for \d s .*\nNode\.js +(\S+) +\1\n/s)
   const both = [urls.a, urls.b, '--seconds', '1', '--json']
   const { isWell, wrong, hosts } = JSON.parse((await hotpair(t, ['doctor', ...both])).out)
-  t.match([isWell, wrong, hosts], [true, [], { a: { member: 'a' }, b: { member: 'b' } }])
+  t.match([isWell, wrong, hosts], [true, { length: 0 }, { a: { member: 'a' }, b: { member: 'b' } }])
 })
 
 t.test('an event loop stands still for too long, and a member goes', async (t) => {
-  const { second, b, urls } = await openBoth(t, 600)
+  const { second, b, urls } = await openBoth(t, 1_800)
   const word = new Int32Array(new SharedArrayBuffer(4))
-  const stand = setInterval(() => Atomics.wait(word, 0, 0, 250), 600)
+  const stand = setInterval(() => Atomics.wait(word, 0, 0, 650), 900)
   t.teardown(() => clearInterval(stand))
   const { code, out } = await hotpair(t, ['doctor', urls.a, '--seconds', '2'])
   clearInterval(stand)
-  t.match([code, out], [1, /^MEND {2}test: .*hangAfterMs is 600, and must be \d+\n/s])
+  t.match([code, out], [1, /^MEND {2}test: .*hangAfterMs is 1800, and must be \d+\n/s])
   await second.close()
   await b.close()
   const alone = await hotpair(t, ['doctor', urls.a, '--seconds', '1'])

@@ -66,7 +66,7 @@ t.test('what is kept outside of the state shows when a run has loaded', async (t
     between: 'runs',
     frame: { frameNo: 30 },
     isByLoad: true,
-    calls: [],
+    calls: { length: 0 },
     runs: [{ outputs: [{ text: /^60: article-7 / }] }, { outputs: [{ text: /^60: article-9 / }] }],
   })
   const words = wordsOf(report)

@@ -20,7 +20,11 @@ t.test('a takeover would succeed, until there is nobody to take over', async (t)
   t.match(await hotpair(t, ['status', atA]), well)
   t.match(await hotpair(t, ['status'], { HOTPAIR_URL: atB }), well)
   const { out } = await hotpair(t, ['status', '--url', `http://${atA}`, '--json'])
-  t.match(JSON.parse(out), { state: 'ok', members: { a: { role: 'primary' } }, failures: [] })
+  t.match(JSON.parse(out), {
+    state: 'ok',
+    members: { a: { role: 'primary' } },
+    failures: { length: 0 },
+  })
 
   await second.close()
   await b.close()

@@ -40,7 +40,7 @@ t.test('through a takeover and a reload the journals replay equal', async (t) =>
   const [killed = '', loaded = '', survivor = ''] = files.map((file) => join(folder, file))
   for (const former of [killed, loaded]) {
     const report = await replayJournals([former, survivor], former === killed ? [] : [app])
-    t.match(report, { isEqual: true, notes: [], compared: { difference: undefined } })
+    t.match(report, { isEqual: true, notes: { length: 0 }, compared: { difference: undefined } })
     t.ok((report.compared?.common ?? 0) >= 500, `${report.compared?.common} frames in common`)
     t.equal(report.journals[1]?.end, '')
   }

@@ -39,7 +39,7 @@ t.test('a short run has no violation', async (t) => {
   if (code !== 0) t.comment(output)
   t.equal(code, 0)
   const line = JSON.parse(output.trimEnd().split('\n').at(-1) ?? '')
-  const zero = { lost: 0, duplicated: 0, twoOpenGates: 0, violations: [] }
+  const zero = { lost: 0, duplicated: 0, twoOpenGates: 0, violations: { length: 0 } }
   t.match(line, { minutes: 0.3, ...zero })
   t.ok(line.faults >= 1, `${line.faults} faults`)
   t.ok(line.outputs > 1_000, `${line.outputs} outputs`)

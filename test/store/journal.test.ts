@@ -209,7 +209,7 @@ t.test('a new history over the state goes on in the same file', async (t) => {
   feed('four')
   const [file = new Uint8Array(0)] = await written()
   const renames = entriesIn(file).filter(({ type }) => type === 'rename')
-  t.match(renames, [{ history }, { history: otherHistory, channels: [] }])
+  t.match(renames, [{ history }, { history: otherHistory, channels: { length: 0 } }])
   t.same(framesIn(file), [1, 2, 3, 1])
 })
 
