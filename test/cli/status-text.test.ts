@@ -135,6 +135,8 @@ t.test('a role that it had before anybody looked has no time', async (t) => {
 })
 
 t.test('colour repeats the word, and is asked for', async (t) => {
+  // From Node.js 22 on, styleText drops colours unless standard output is a terminal.
+  process.env['FORCE_COLOR'] = '1'
   const text = statusText(pairOf(), { failures: ['control-b has no name'], hasColour: true })
   t.ok(text.startsWith('\x1b[1m\x1b[32mOK\x1b[39m\x1b[22m  line-4'))
   t.match(text, /\nunusual:\n {2}control-b has no name$/)
