@@ -16,6 +16,9 @@ import { type Binding, bindingAbi } from './binding.js'
 
 const rebuildAdvice = 'compile it with `npx hotpair rebuild`'
 
+/** Cached: a later lookup would fail without a free descriptor, or after a reinstall. */
+let loaded: Binding | undefined
+
 /** The folder of the installed package. */
 export function packageRoot(): string {
   return join(dirname(fileURLToPath(import.meta.url)), '..', '..')
@@ -29,7 +32,8 @@ export function packageRoot(): string {
  */
 export function loadBinding(): Binding {
   try {
-    return checkBinding(loadFrom(packageRoot()))
+    loaded ??= checkBinding(loadFrom(packageRoot()))
+    return loaded
   } catch (cause) {
     // In a bundle this is the bundle's URL, or undefined if the bundle is CommonJS.
     if (String(import.meta.url).includes('/native/load.js')) throw cause
