@@ -113,7 +113,7 @@ export interface PeerView {
   readonly presence: Presence
   /** The newest own beat that the other has heard: what it says is younger than that beat. */
   readonly answered: bigint
-  /** `process-gone` is final for the incarnation, `unreachable` is taken back by a fresh beat. */
+  /** A fresh heartbeat takes either verdict back: refusals can come from a firewall. */
   readonly condition: 'alive' | 'process-gone' | 'unreachable'
   /** The highest reign that it has claimed, and may have used up. */
   readonly claimed: Epoch

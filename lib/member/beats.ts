@@ -41,6 +41,7 @@ export function heartbeatOptions<State>(
     hangAfterMs: Math.round(hangAfterMs),
     dials: member === 'b',
     killsHung: onHang === 'kill',
+    reportsCrashes: config.onSuspect !== 'retry',
     links: own.map((selfHost, link) => {
       const { port = 0 } = addresses.peer[link] ?? {}
       return {

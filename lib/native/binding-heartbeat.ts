@@ -48,6 +48,8 @@ export interface HeartbeatOptions {
   readonly dials: boolean
   /** A unit kills its server when it hangs, has given its reign up, and the other one rules. */
   readonly killsHung: boolean
+  /** Report a crash or `process.exit()` inside a frame to the peer. Installs signal handlers. */
+  readonly reportsCrashes?: boolean
   readonly links: readonly HeartbeatLink[]
   /** The path of a unit's socket: that process sends the beats. */
   readonly unit?: string
@@ -101,6 +103,10 @@ export interface HeartbeatHandle {
   disarm(): bigint
   /** The event loop may stand still for `millis`, 0 to 600,000, from now on. */
   announceBlock(millis: number): void
+  /** Until `close`, a fatal signal that this process causes itself runs `reportCrash`. */
+  watchCrashes(): void
+  /** Reports the marked frame, if any, as crashed and waits briefly for the peer's answer. */
+  reportCrash(): void
   /** Ends this pair's beats, closes its sockets, detaches the board. Idempotent. */
   close(): void
 }

@@ -70,7 +70,19 @@ export function openHeartbeat(options: HeartbeatOptions, onRing: () => void): He
       return `the heartbeat cannot be opened on ${links.join(', ')}`
     },
   )
+  if (options.reportsCrashes) {
+    handle.watchCrashes()
+    if (crashWatchers.size === 0) process.on('exit', reportExit)
+    crashWatchers.add(handle)
+  }
   return new BoundHeartbeat(binding, handle, { ...options, onRing })
+}
+
+/** All members of a process share one `exit` listener. */
+const crashWatchers = new Set<HeartbeatHandle>()
+
+function reportExit(): void {
+  for (const handle of crashWatchers) handle.reportCrash()
 }
 
 class BoundHeartbeat implements Heartbeat {
@@ -207,6 +219,8 @@ class BoundHeartbeat implements Heartbeat {
     this.view()
     this.statistics()
     this.#reread?.clear()
+    crashWatchers.delete(this.#handle)
+    if (crashWatchers.size === 0) process.off('exit', reportExit)
     this.#handle.close()
   }
 

@@ -12,6 +12,7 @@ import { noStatistics } from '../native/beat-statistics.js'
 import type { Heartbeat, HeartbeatView } from '../native/heartbeat.js'
 import type { SentMarks } from '../native/sent-marks.js'
 import type { BeatStatistics, PeerMarks } from '../runtime/ports-beats.js'
+import { crashAgeMs } from '../unit/unit.js'
 import { type Incarnation, millis } from '../units.js'
 import type { SimBeat, SimBeatsOptions } from './sim-beat.js'
 import { SimGate } from './sim-gate.js'
@@ -35,6 +36,7 @@ export class SimBeats implements Heartbeat {
   /** The server is dead, and the beats say so. */
   #isGone = false
   #hasToldGone = false
+  #crash: Pick<SimBeat, 'vouchAgeMs' | 'frameNo'> | undefined
   #due = 0
   #lastWork = 0
   #ownSeq: number
@@ -199,6 +201,17 @@ export class SimBeats implements Heartbeat {
     if (!this.#isStopped && this.#heard.isFoundGone(incarnation)) this.#options.ring()
   }
 
+  /** A firewall refuses every path to the peer. */
+  findRejected(): void {
+    if (!this.#isStopped && this.#heard.isFoundRejected()) this.#options.ring()
+  }
+
+  /** The server is crashing inside the marked frame, as its signal handler would report. */
+  reportCrash(): void {
+    this.#crash = { vouchAgeMs: crashAgeMs, frameNo: this.#vouch.frameNo }
+    this.#beat()
+  }
+
   get #now(): number {
     return this.#options.time.now()
   }
@@ -295,6 +308,7 @@ export class SimBeats implements Heartbeat {
       frameNo: this.#vouch.frameNo,
       isGone: this.#isGone,
       marks,
+      ...this.#crash,
     }
   }
 }

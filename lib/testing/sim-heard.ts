@@ -51,6 +51,8 @@ export class SimHeard {
   #answeredSeq = 0
   #vouchAgeMs = 0
   #isBusy = false
+  /** The verdict `process-gone` rests on a firewall's refusals. */
+  #isRejected = false
   #inFrame = 0
   #heardAt = 0
   #silentSince = 0
@@ -89,8 +91,17 @@ export class SimHeard {
 
   /** Every path to `incarnation` is refused. True: that is news. */
   isFoundGone(incarnation: Incarnation): boolean {
+    if (this.known === incarnation) this.#isRejected = false
     if (this.known !== incarnation || this.verdict === 'process-gone') return false
     this.#find('process-gone')
+    return true
+  }
+
+  /** A firewall refuses every path. True: that is news. */
+  isFoundRejected(): boolean {
+    if (this.known === undefined || this.verdict === 'process-gone') return false
+    this.#find('process-gone')
+    this.#isRejected = true
     return true
   }
 
@@ -115,7 +126,8 @@ export class SimHeard {
       answer({ of: beat.from, seq: beat.seq })
       return 'nothing'
     }
-    if (isKnown && this.verdict === 'process-gone') return 'nothing'
+    if (isKnown && this.verdict === 'process-gone' && !this.#isRejected) return 'nothing'
+    this.#isRejected = false
     this.echo = { of: beat.from, seq: beat.seq }
     const verdict = verdictOf(beat, this.#options.hangAfterMs)
     const isNews =

@@ -116,6 +116,11 @@ export class SimHost {
     this.#holder?.findGone(incarnation)
   }
 
+  /** A firewall refuses every path to the peer. */
+  findRejected(): void {
+    this.#holder?.findRejected()
+  }
+
   /** A unit listens: the one that is there, or a new one, also in the place of one that stands. */
   ensureUnit(): void {
     if (this.unit?.isRunning) return

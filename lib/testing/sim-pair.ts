@@ -100,6 +100,15 @@ export class SimPair<State> {
     this.#remove(id, (member) => member.die())
   }
 
+  /** Called inside `process`: the server reports a crash, waits a round trip, and dies. */
+  crash(id: MemberId): void {
+    const member = this.member(id)
+    if (member === undefined) return
+    member.block()
+    this.hosts[id].beatsFor(member.incarnation)?.reportCrash()
+    this.options.clock.setTimer(millis(2 * this.options.beatDelay()), () => this.kill(id))
+  }
+
   /** The server of `id` ends in order. */
   end(id: MemberId): void {
     this.#remove(id, (member) => member.leave())
@@ -166,6 +175,15 @@ export class SimPair<State> {
   cutFrom(from: MemberId): void {
     this.net.cutFrom(from)
     this.#link?.holdBack(from)
+  }
+
+  /**
+   * During a cut: a firewall resets every connection of `id`, idle ones too, and refuses new ones.
+   * The detector cannot tell that from the death of the peer.
+   */
+  reject(id: MemberId): void {
+    this.breakLink()
+    this.hosts[id].findRejected()
   }
 
   heal(from: MemberId): void {

@@ -15,6 +15,9 @@ import type { ClockPort, Timer } from '../runtime/ports-clock.js'
 import { type Epoch, epochOf, incarnationOf, millis } from '../units.js'
 import { decodePresence, encodePresence } from '../wire/presence.js'
 
+/** As `peerVouchAgeMs`: the peer crashed inside `peerInFrame` (`kCrashAgeMs` in the addon). */
+export const crashAgeMs: number = 2 ** 32 - 1
+
 export interface UnitOptions {
   readonly clock: ClockPort
   readonly heartbeatMs: number
@@ -162,11 +165,14 @@ export class Unit implements UnitPort {
     const incarnation = incarnationOf(view.peerIncarnation)
     const wasHung = this.#posted?.verdict === 'hung'
     const frameNo = view.peerInFrame
-    if (view.verdict === 'hung') {
+    // The process may be gone already when its crash report is read.
+    const hasCrashed = view.peerVouchAgeMs === crashAgeMs
+    if (view.verdict === 'hung' || hasCrashed) {
       if (wasHung && frameNo === this.#hungIn) return
       this.#posted = { incarnation: view.peerIncarnation, verdict: 'hung' }
       this.#hungIn = frameNo
-      if (!wasHung) tell({ type: 'verdict', verdict: 'hung', silenceMs: view.peerVouchAgeMs })
+      if (!wasHung && !hasCrashed)
+        tell({ type: 'verdict', verdict: 'hung', silenceMs: view.peerVouchAgeMs })
       return post({ type: 'hung', incarnation, frameNo })
     }
     if (view.verdict !== 'none' || !wasHung) return

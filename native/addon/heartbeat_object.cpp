@@ -14,6 +14,7 @@
 #include "addon/addon.hpp"
 #include "addon/args.hpp"
 #include "addon/beat_seat.hpp"
+#include "addon/crash_report.hpp"
 #include "addon/handle.hpp"
 #include "addon/heartbeat_facts.hpp"
 #include "addon/heartbeat_options.hpp"
@@ -87,7 +88,10 @@ class HeartbeatObject final : public Listener {
     return words_->has_news.exchange(0, std::memory_order_acquire) != 0 || has_lost;
   }
 
-  void hush() noexcept override { seat_->leave(false); }
+  void hush() noexcept override {
+    crash_report_.reset();
+    seat_->leave(false);
+  }
 
   void tell(napi_env env) override {
     napi_value undefined = nullptr;
@@ -222,6 +226,17 @@ class HeartbeatObject final : public Listener {
     return {};
   }
 
+  Napi::Value watch_crashes(const Napi::CallbackInfo& info) {
+    if (is_closed(info) || crash_report_ != nullptr) return {};
+    crash_report_ = std::make_unique<CrashReport>(*seat_, *words_);
+    return {};
+  }
+
+  Napi::Value report_crash(const Napi::CallbackInfo&) {
+    if (crash_report_ != nullptr) crash_report_->send();
+    return {};
+  }
+
   Napi::Value close(const Napi::CallbackInfo& info) {
     if (seat_ == nullptr) return {};
     CHECK(napi_detach_arraybuffer(info.Env(), board_.Value()) == napi_ok);
@@ -237,6 +252,7 @@ class HeartbeatObject final : public Listener {
     gate_.shut();
     shared_->gate = nullptr;
     if (HeartbeatThread* beats = thread(); beats != nullptr) beats->remove(*this);
+    crash_report_.reset();
     seat_->leave(in_order);
     seat_.reset();
     words_ = nullptr;
@@ -280,6 +296,7 @@ class HeartbeatObject final : public Listener {
   WordsUse shared_;
   heartbeat::PairWords* words_;
   std::unique_ptr<BeatSeat> seat_;
+  std::unique_ptr<CrashReport> crash_report_;
   bool was_lost_ = false;
   // Not used after the end.
   heartbeat::Gate gate_;
@@ -360,6 +377,8 @@ void register_heartbeat(Napi::Env env, Napi::Object exports, Napi::Object facts)
                              Class::method<&HeartbeatObject::arm>("arm"),
                              Class::method<&HeartbeatObject::disarm>("disarm"),
                              Class::method<&HeartbeatObject::announce_block>("announceBlock"),
+                             Class::method<&HeartbeatObject::watch_crashes>("watchCrashes"),
+                             Class::method<&HeartbeatObject::report_crash>("reportCrash"),
                              Class::method<&HeartbeatObject::close>("close"),
                          });
   exports["openHeartbeat"] = Napi::Function::New<open_heartbeat>(env, "openHeartbeat");

@@ -91,6 +91,10 @@ struct Echo {
   std::int64_t held = 0;
 };
 
+// As the event loop's stall: the server crashed inside `in_frame`. A 0.1.0 peer, which refuses
+// unknown flags, reads this as a hang in that frame.
+inline constexpr std::uint32_t kCrashAgeMs = UINT32_MAX;
+
 namespace flag {
 // The event loop stands in a block that it has announced.
 inline constexpr std::uint32_t kBusy = 1;

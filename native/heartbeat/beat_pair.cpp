@@ -67,6 +67,11 @@ void BeatPair::obey(Commands commands, Instant now) noexcept {
     }
   }
   if (commands & command::kProbe) suspicion_.ask();
+  if ((commands & command::kCrash) != 0 && crash_frame_ == 0) {
+    note_frame();
+    crash_frame_ = frame_;
+    wants_beat_ = true;
+  }
   if (commands & command::kGone) on_gone(now);
   if (commands & command::kMove) {
     for (std::size_t i = 0; i < links_.size(); ++i) {
@@ -144,6 +149,7 @@ void BeatPair::keep_connections(Link& link, Instant now) noexcept {
     link.close(stream);
   }
   if (should_dial(link) && now >= link.redial_at) dial(link, now);
+  dial_sentinel(link, now);
 }
 
 bool BeatPair::has_beat_connection() noexcept {
@@ -152,7 +158,7 @@ bool BeatPair::has_beat_connection() noexcept {
 }
 
 bool BeatPair::says_gone(Instant now) noexcept {
-  if (has_beat_connection()) return false;
+  if (has_beat_connection() || has_sentinel()) return false;
   return std::all_of(links_.begin(), links_.end(),
                      [&](const Link& link) { return link.probes.says_gone(now, config_.timing); });
 }

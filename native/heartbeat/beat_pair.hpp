@@ -72,8 +72,10 @@ inline constexpr Commands kMove = 8;
 inline constexpr Commands kDetach = 16;
 // The server's process is dead.
 inline constexpr Commands kGone = 32;
+// The server is crashing inside the frame on the board.
+inline constexpr Commands kCrash = 64;
 // Those that a server in another process may leave in the words.
-inline constexpr Commands kRemote = kAnnounce | kProbe | kMove;
+inline constexpr Commands kRemote = kAnnounce | kProbe | kMove | kCrash;
 }  // namespace command
 
 class BeatPair {
@@ -180,6 +182,13 @@ class BeatPair {
   bool should_dial(Link& link) const noexcept;
   Nanos connect_deadline() const noexcept;
 
+  // beat_sentinel.cpp
+  void dial_sentinel(Link& link, Instant now) const noexcept;
+  void announce_sentinel(Link& link, Stream& stream, Instant now) noexcept;
+  static void accept_sentinel(const Beat& beat, const Source& source) noexcept;
+  static void close_sentinel(Link& link) noexcept;
+  bool has_sentinel() noexcept;
+
   // beat_gone.cpp
   void on_gone(Instant now) noexcept;
   void send_marks(const PeerMarks& marks, Instant now) noexcept;
@@ -229,6 +238,8 @@ class BeatPair {
   std::uint64_t measured_seq_ = 0;
   // The frame that the event loop was seen in last, 0 for none.
   std::uint64_t frame_ = 0;
+  // The frame in which the server reported a crash, 0 for none.
+  std::uint64_t crash_frame_ = 0;
   // Beats sent.
   std::uint64_t beat_no_ = 0;
   // The keys that opened the last packet that could be opened: 1 or 2; 0 before.

@@ -76,6 +76,8 @@ void BeatPair::on_connected(Link& link, Stream& stream, Instant now) noexcept {
       return send_probe(link, &stream, now);
     case Role::kProbeData:
       return link.probes.data.connected();
+    case Role::kSentinel:
+      return announce_sentinel(link, stream, now);
     case Role::kFree:
     case Role::kArriving:
     case Role::kBeat:
@@ -105,6 +107,7 @@ void BeatPair::on_stream_end(Link& link, Stream& stream, Io status, Instant now)
       return note(link.probes.data);
     case Role::kFree:
     case Role::kArriving:
+    case Role::kSentinel:
       return;
   }
 }
@@ -192,6 +195,7 @@ void BeatPair::on_packet(std::span<const std::uint8_t> bytes, const Source& sour
     source.stream->is_proved = true;
   }
   bring_up(beat, source);
+  accept_sentinel(beat, source);
 }
 
 // A packet under this member's own name: a reflection of its own, or a second process.
@@ -253,6 +257,7 @@ void BeatPair::adopt(const Beat& beat, Instant now) noexcept {
   for (Link& link : links_) {
     Stream* stream = link.beat();
     if (stream != nullptr && stream->incarnation != beat.incarnation) link.close(*stream);
+    close_sentinel(link);
   }
   take(beat, now);
   // Echoes the newcomer, so that it finds this member fresh within a round trip.
@@ -268,6 +273,8 @@ void BeatPair::bring_up(const Beat& beat, const Source& source) noexcept {
   if (!is_dialled && !has_arrived) return;
   // Four windows without an acknowledgement by the peer's kernel: begin anew.
   source.link.promote(*stream, beat.incarnation, config_.timing.window * 4);
+  // Whatever ended the previous connection may have left the sentinel half open.
+  if (is_dialled) close_sentinel(source.link);
   arrivals_[source.link.index()].tcp.reset();
   has_connection_ended_ = false;
   wants_beat_ = true;

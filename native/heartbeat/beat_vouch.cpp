@@ -102,10 +102,14 @@ Presence BeatPair::said_presence() const noexcept {
 
 void BeatPair::say_of_loop(Beat& beat) const noexcept {
   const std::int64_t age_ms = vouch_.age().count / 1'000'000;
-  beat.vouch_age_ms = static_cast<std::uint32_t>(std::min<std::int64_t>(age_ms, UINT32_MAX));
+  beat.vouch_age_ms = static_cast<std::uint32_t>(std::min<std::int64_t>(age_ms, kCrashAgeMs - 1));
   if (vouch_.is_busy()) beat.flags |= flag::kBusy;
   if (is_gone_) beat.flags |= flag::kGone;
   beat.in_frame = is_stopped_ ? 0 : frame_;
+  // A loop that has left the frame, because another thread crashed, was not the cause.
+  if (crash_frame_ == 0 || crash_frame_ != frame_) return;
+  beat.vouch_age_ms = kCrashAgeMs;
+  beat.flags &= ~flag::kBusy;
 }
 
 // By the peer's own account.

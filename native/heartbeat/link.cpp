@@ -96,7 +96,7 @@ Stream* Link::crowded_out() noexcept {
 }
 
 Link::Begun Link::connect(Role role, Instant now) noexcept {
-  CHECK(role == Role::kDial || role == Role::kProbeControl || role == Role::kProbeData);
+  CHECK(role != Role::kFree && role != Role::kArriving && role != Role::kBeat);
   CHECK(find(role) == nullptr);
   Stream* stream = free_stream();
   CHECK(stream != nullptr);

@@ -30,8 +30,8 @@ class BeatPair;
 // has most of them: a peer proves itself within a round trip and an idle stranger does not, and a
 // stranger who fills all places drives out his own connections, not those of the peer's host.
 inline constexpr std::size_t kMostArriving = 8;
-// The beat connection, one being dialled, two probes, and those that have arrived.
-inline constexpr std::size_t kStreams = kMostArriving + 4;
+// The beat connection, one being dialled, the sentinel, two probes, and those that have arrived.
+inline constexpr std::size_t kStreams = kMostArriving + 5;
 
 // What a token of the poller points to.
 struct Watched {
@@ -53,6 +53,8 @@ enum class Role : std::uint8_t {
   kBeat,
   kProbeControl,
   kProbeData,
+  // Idle; see beat_sentinel.cpp.
+  kSentinel,
 };
 
 // One place for a TCP connection. Meaningful only with a role other than kFree.
@@ -137,6 +139,8 @@ class Link {
   Instant redial_at{};
   Nanos redial_after = kFirstRedial;
   Instant dialled_at{};
+  // Earliest time to dial the sentinel again.
+  Instant sentinel_at{};
 
  private:
   Link(const LinkConfig& config, UniqueFd udp, UniqueFd listener) noexcept;

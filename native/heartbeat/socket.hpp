@@ -87,6 +87,8 @@ Io finish_connect(const UniqueFd& stream) noexcept;
 
 // How long sent bytes may stay unacknowledged until the connection counts as ended.
 void set_user_timeout(const UniqueFd& stream, std::uint32_t millis) noexcept;
+// Sends TCP keepalives once the connection has been idle for `seconds`.
+void set_keepalive(const UniqueFd& stream, int seconds) noexcept;
 
 IoResult read_some(const UniqueFd& stream, std::span<std::uint8_t> into) noexcept;
 IoResult write_some(const UniqueFd& stream, std::span<const std::uint8_t> bytes) noexcept;

@@ -283,6 +283,13 @@ void set_user_timeout([[maybe_unused]] const UniqueFd& stream,
 #endif
 }
 
+void set_keepalive(const UniqueFd& stream, [[maybe_unused]] int seconds) noexcept {
+  set_option(stream.get(), SOL_SOCKET, SO_KEEPALIVE, 1);
+#if defined(TCP_KEEPIDLE)
+  set_option(stream.get(), IPPROTO_TCP, TCP_KEEPIDLE, seconds);
+#endif
+}
+
 IoResult read_some(const UniqueFd& stream, std::span<std::uint8_t> into) noexcept {
   const ssize_t count = ::recv(stream.get(), into.data(), into.size(), MSG_DONTWAIT);
   if (count == 0) return {Io::kEnded};

@@ -20,7 +20,7 @@
 namespace hotpair::vigil {
 namespace {
 
-constexpr std::array<int, 5> kSignals{SIGSEGV, SIGBUS, SIGILL, SIGFPE, SIGABRT};
+constexpr std::array<int, 6> kSignals{SIGSEGV, SIGBUS, SIGILL, SIGFPE, SIGTRAP, SIGABRT};
 
 // Our frame, that of the former handler and the registers of the widest processors (11 kB with
 // AMX); a handler of another library may print a backtrace on it.
@@ -28,6 +28,8 @@ constexpr std::size_t kStackBytes = std::size_t{64} << 10;
 
 // Filled and emptied under `installing`; read by the handler.
 std::array<std::atomic<VowWords*>, CrashWord::kMost> places{};
+// By the index of the place, and written before it.
+std::array<const CrashHook*, CrashWord::kMost> hooks{};
 // The handlers of a process and of the children that it forks are the same code.
 std::atomic<pid_t> installer{0};
 // Each is written before the handler is installed and not while it is.
@@ -71,9 +73,18 @@ bool is_abort(int signal, const siginfo_t& info) noexcept {
   return signal == SIGABRT && is_raised && info.si_pid == ::getpid();
 }
 
-void tell(int signal) noexcept {
+void call_hooks(int signal) noexcept {
+  for (std::size_t i = 0; i < places.size(); ++i) {
+    // acquire: pairs with the release in install().
+    if (places[i].load(std::memory_order_acquire) == nullptr || hooks[i] == nullptr) continue;
+    hooks[i]->call(hooks[i]->context, signal);
+  }
+}
+
+void tell(int signal, const siginfo_t& info) noexcept {
   // relaxed: written before the handler was installed.
   if (installer.load(std::memory_order_relaxed) != ::getpid()) return;
+  if (is_fault(info) || info.si_pid == ::getpid()) call_hooks(signal);
   for (std::atomic<VowWords*>& place : places) {
     // acquire: pairs with the release in install().
     VowWords* words = place.load(std::memory_order_acquire);
@@ -102,16 +113,17 @@ void on_signal(int signal, siginfo_t* info, void* context) {
   const int saved = errno;
   const struct sigaction& former = former_actions[index_of(signal)];
   if (is_default(former) || (is_ignored(former) && is_fault(*info))) {
-    tell(signal);
+    tell(signal, *info);
     set_default(signal);
     // Blocked while we are here: it ends the process when the handler returns. A fault comes again
     // by itself, with the registers that the core dump shall show.
-    if (!is_fault(*info)) static_cast<void>(::raise(signal));
+    // A trap does not: execution would continue behind it.
+    if (!is_fault(*info) || signal == SIGTRAP) static_cast<void>(::raise(signal));
   } else if (!is_ignored(former)) {
     call(former, signal, info, context);
     struct sigaction now{};
     const bool has_given_up = ::sigaction(signal, nullptr, &now) == 0 && is_default(now);
-    if (has_given_up || is_abort(signal, *info)) tell(signal);
+    if (has_given_up || is_abort(signal, *info)) tell(signal, *info);
   }
   errno = saved;
 }
@@ -195,16 +207,17 @@ CrashWord::CrashWord(VowWords* words, MappedRegion stack) noexcept
 CrashWord::CrashWord(CrashWord&& other) noexcept
     : words_(std::exchange(other.words_, nullptr)), stack_(std::move(other.stack_)) {}
 
-Result<CrashWord> CrashWord::install(VowWords& words) {
+Result<CrashWord> CrashWord::install(VowWords& words, const CrashHook* hook) {
   const std::lock_guard lock(installing);
   if (installed_count == kMost) {
-    return Error{ErrorCode::kNative, "installing signal handlers for a seventeenth vow"};
+    return Error{ErrorCode::kNative, "installing signal handlers for too many members"};
   }
   Result<MappedRegion> stack = give_stack();
   if (!stack.ok()) return stack.error();
   std::size_t free = 0;
   // relaxed: only changed under the lock.
   while (places[free].load(std::memory_order_relaxed) != nullptr) ++free;
+  hooks[free] = hook;
   // release: pairs with the acquire in tell().
   places[free].store(&words, std::memory_order_release);
   CrashWord installed(&words, std::move(stack).value());

@@ -175,6 +175,8 @@ t.test('the handles have the members of the contract and ask for their arguments
         announce: [new Uint8Array(binding.facts.presenceBytes)],
         arm: [0n],
         announceBlock: [0],
+        watchCrashes: [],
+        reportCrash: [],
         setCounters: [new Uint8Array(binding.facts.counterBytes)],
         setPeerHost: [0, '127.0.0.1'],
       },

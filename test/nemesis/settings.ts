@@ -25,7 +25,7 @@ export const usage = `Usage: npm run nemesis -- [options]
   --json           print no timeline
   --help           this text
 
-Network faults need root, ip, g++ and /dev/net/tun; without these there are none.`
+Network faults need root, ip, nft, g++ and /dev/net/tun; without these there are none.`
 
 /** What the machine gives: the moment, and why there is no network to harm, if there is none. */
 export interface Machine {

@@ -56,6 +56,8 @@ export const storms = {
       await network.heal()
     },
   },
+  reject: firewall('both hosts reject the packets of the peer', () => ['a', 'b']),
+  'reject-standby': firewall("the primary's host rejects the standby", (sky) => [sky.primary]),
   'deaf-standby': steady('the standby hears nothing of the primary', 'split', ({ primary }) => [
     links,
     primary === 'a' ? 'there' : 'back',
@@ -196,6 +198,18 @@ function asked(
       for (const each of of(sky)) await sky.network.set(...each)
       await sleep(sky.lastsMs, undefined, { signal: sky.signal })
       await sky.network.heal()
+    },
+  }
+}
+
+function firewall(words: string, hostsOf: (sky: Sky) => readonly ('a' | 'b')[]): Storm {
+  return {
+    words,
+    allows: 'split',
+    async blow(sky) {
+      const remove = await sky.network.reject(hostsOf(sky))
+      await sleep(sky.lastsMs, undefined, { signal: sky.signal })
+      await remove()
     },
   }
 }

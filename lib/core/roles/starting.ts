@@ -184,14 +184,24 @@ export function mayBegin(
 ): boolean {
   const { peer } = state
   // A member that was heard with a state, and cannot be heard any more, may rule.
-  if (peer?.condition === 'unreachable' && !peer.presence.isBlank) return false
+  const isGone = isPeerGone(state)
+  if (peer && peer.condition !== 'alive' && !isGone && !peer.presence.isBlank) return false
   if (record === undefined) return true
   return record.inSync.every((holder) => {
     // Whoever asks has not begun yet, or has given up what it held.
     if (holder.member === config.self) return true
     if (peer === undefined) return false
-    return peer.incarnation !== holder.incarnation || peer.condition === 'process-gone'
+    return peer.incarnation !== holder.incarnation || isGone
   })
+}
+
+/**
+ * A firewall or a proxy can refuse connections just as a dead process does. An empty member would
+ * wipe the state by acting on that, so it also needs the peer's own announcement that it stopped.
+ */
+function isPeerGone({ role, peer }: State): boolean {
+  if (peer?.condition !== 'process-gone') return false
+  return role !== 'starting' || peer.presence.role === 'stopped'
 }
 
 /**

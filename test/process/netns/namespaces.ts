@@ -45,6 +45,7 @@ export function whyNoNamespaces(): string | undefined {
   for (const [tool, flag] of [
     ['ip', '-V'],
     ['g++', '--version'],
+    ['nft', '--version'],
   ] as const) {
     try {
       execFileSync(tool, [flag], { stdio: 'ignore', timeout })
@@ -161,6 +162,18 @@ export class Namespaces {
   /** Takes the links down at both ends, as both hosts see it when a cable is pulled. */
   async unplug(wires: readonly Wire[]): Promise<void> {
     await Promise.all(wires.map((wire) => this.#setDevice(wire, 'down')))
+  }
+
+  /** A firewall on each of `hosts` rejects what arrives over the links. Returns what removes it. */
+  async reject(hosts: readonly ('a' | 'b')[]): Promise<() => Promise<unknown>> {
+    const nft = (rules: string) =>
+      Promise.all(hosts.map((host) => ip('netns', 'exec', this.#names[host], 'nft', rules)))
+    const rule = 'add rule inet storm input iifname "link*" meta l4proto'
+    await nft(`add table inet storm
+      add chain inet storm input { type filter hook input priority 0; }
+      ${rule} udp reject
+      ${rule} tcp tcp flags & rst == 0 reject with tcp reset`)
+    return () => nft('delete table inet storm')
   }
 
   /** Every wire is whole again. */

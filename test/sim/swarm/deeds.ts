@@ -33,7 +33,7 @@ export function hasAsked(state: State): boolean {
 
 /** Faults that last and may hold a takeover up. */
 const unsettling: ReadonlySet<Deed['do']> = new Set([
-  ...(['stop', 'block', 'slow', 'cut', 'unit-stop'] as const),
+  ...(['stop', 'block', 'slow', 'cut', 'reject', 'unit-stop'] as const),
   ...(['arbiter-gone', 'arbiter-late'] as const),
 ])
 /** From the death of a unit until its server has joined a new one, which listens in time or not. */
@@ -248,6 +248,8 @@ export class Deeds {
         return this.#disturbArbiter(deed)
       case 'disk-down':
         return this.#breakDisk(deed)
+      case 'reject':
+        return this.#reject(deed.from, deed.forMs)
       default:
         return this.#cut(deed.from, deed.forMs)
     }
@@ -261,11 +263,17 @@ export class Deeds {
     }
   }
 
-  #cut(from: Who | 'both', forMs: number): void {
+  #reject(from: Who | 'both', forMs: number): void {
+    const one = from === 'both' ? undefined : this.find(from)
+    // The verdict comes at once, so no such cut is too short to cause a split brain.
+    this.#cut('both', forMs, false)
+    for (const id of one === undefined ? (['a', 'b'] as const) : [one]) this.#trial.pair.reject(id)
+  }
+
+  #cut(from: Who | 'both', forMs: number, isShort = forMs <= this.#harmlessCutMs): void {
     const { pair, clock, findings, settings } = this.#trial
     const one = from === 'both' ? undefined : this.find(from)
     const ways: readonly MemberId[] = one === undefined ? ['a', 'b'] : [one]
-    const isShort = forMs <= this.#harmlessCutMs
     const isHarmless = settings.hasArbiter || isShort || this.#isOneHeldBack()
     if (!isHarmless) findings.makeVoid('S1', 'S2', 'S3', 'S4')
     for (const way of ways) pair.cutFrom(way)

@@ -190,6 +190,7 @@ const allKinds = [
   'arbiter-late',
   'disk-down',
   'alone',
+  'reject',
 ] as const
 
 const ofUnits = /^(unit-|both-|moved )/
@@ -205,6 +206,7 @@ function kindsOf(settings: Settings, { chance }: Draw): readonly Kind[] {
   const arbiter = drawOf(streamOf(settings.seed, 'arbiter kinds'))
   const folder = drawOf(streamOf(settings.seed, 'folder kinds'))
   const kinds = allKinds.filter((kind) => {
+    if (kind === 'reject') return streamOf(settings.seed, 'reject')() < (hasArbiter ? 0.4 : 0.03)
     if (ofArbiter.test(kind)) return hasArbiter && arbiter.chance(0.5)
     if (ofFolder.test(kind)) return settings.hasFolder && folder.chance(0.5)
     return ofUnits.test(kind) ? hasUnits && units.chance(0.6) : chance(0.45)
@@ -268,7 +270,7 @@ class Episodes {
     this.#at(lastFaultMs + 1_000, { do: 'feed', count: Math.max(1, inputCount - this.#inputs) })
     this.#steps.sort((one, other) => one.ms - other.ms)
     this.#at(lastFaultMs + 1_500, { do: 'heal' })
-    const hasSplits = this.#kinds.includes('split')
+    const hasSplits = this.#kinds.includes('split') || this.#kinds.includes('reject')
     if (!hasSplits && this.#settings.diverges === 0 && chance(0.3)) this.#end()
     return this.#steps
   }
@@ -461,6 +463,8 @@ class Episodes {
         const later = at + between(10, windowMs)
         return this.#at(later, { do: 'cut', from: pick('a', 'b', 'both', 'both'), forMs })
       }
+      case 'reject':
+        return this.#reject(at)
       case 'split': {
         const forMs = between(1, 4) * windowMs
         return this.#at(at, { do: 'cut', from: pick('a', 'b', 'both'), forMs })
@@ -481,6 +485,16 @@ class Episodes {
           byMs: pick(-3_000, 3_000, -50, 50),
         })
     }
+  }
+
+  /** Half of the time while a restarted standby is still empty. */
+  #reject(at: number): void {
+    const { pick, between, chance } = this.#draw
+    const { windowMs, beatDelayMs } = this.#settings
+    if (chance(0.5)) this.#at(at, { do: 'kill', who: 'standby', forMs: 1, ifSpare: true })
+    const later = at + 1 + between(0, 5 + 5 * beatDelayMs)
+    const forMs = between(0.1, 4) * windowMs
+    this.#at(later, { do: 'reject', from: pick('a', 'b', 'both'), forMs })
   }
 
   /** A cut that no window is filled by, whatever is lost around it. */

@@ -61,6 +61,8 @@ export type Deed =
   | { readonly do: 'disk-down'; readonly from: Who | 'both'; readonly forMs: number }
   | { readonly do: 'break' }
   | { readonly do: 'cut'; readonly from: Who | 'both'; readonly forMs: number }
+  /** A cut in both directions, during which `from` has its connections reset and refused. */
+  | { readonly do: 'reject'; readonly from: Who | 'both'; readonly forMs: number }
   | { readonly do: 'deaf'; readonly who: Who; readonly forMs: number }
   /** The arbiter does not hear members, or does what they ask for as much later. */
   | {

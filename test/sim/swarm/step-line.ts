@@ -57,6 +57,7 @@ function printDeed(deed: Deed): string {
     case 'rest':
       return deed.do
     case 'cut':
+    case 'reject':
     case 'disk-down':
     case 'arbiter-gone':
     case 'arbiter-late':
@@ -128,6 +129,7 @@ function parseDeed(words: Words): Deed {
     case 'rest':
       return { do: verb }
     case 'cut':
+    case 'reject':
     case 'disk-down':
     case 'arbiter-gone':
     case 'arbiter-late':

@@ -1,0 +1,44 @@
+// CrashReport: tells the peer which frame this process was processing when it crashed.
+//
+// The heartbeat thread still runs while the crashing thread is in its signal handler, so the
+// handler asks it to send the report and waits for the peer's answer. SIGKILL runs no handler, and
+// a signal from another process is not reported: neither says anything about the frame.
+#pragma once
+
+#include <optional>
+#include <thread>
+
+#include "addon/beat_seat.hpp"
+#include "heartbeat/pair_words.hpp"
+#include "vigil/crash_word.hpp"
+
+namespace hotpair::addon {
+
+class CrashReport {
+ public:
+  // Installs the signal handlers. `seat` and `words` must outlive this object.
+  // thread: JavaScript
+  CrashReport(BeatSeat& seat, const heartbeat::PairWords& words);
+  ~CrashReport() = default;
+  CrashReport(const CrashReport&) = delete;
+  CrashReport& operator=(const CrashReport&) = delete;
+  CrashReport(CrashReport&&) = delete;
+  CrashReport& operator=(CrashReport&&) = delete;
+
+  // Does nothing outside a frame. Blocks for up to 250 ms. Async-signal-safe.
+  void send() const noexcept;
+
+ private:
+  static void on_crash(const void* self, int signal) noexcept;
+
+  // CrashWord needs a place to write the signal to; nothing reads it.
+  vigil::VowWords unwatched_;
+  BeatSeat& seat_;
+  const heartbeat::PairWords& words_;
+  const std::thread::id event_loop_ = std::this_thread::get_id();
+  const vigil::CrashHook hook_{&on_crash, this};
+  // Last, so that the handlers are removed before anything that they use.
+  std::optional<vigil::CrashWord> handlers_;
+};
+
+}  // namespace hotpair::addon
