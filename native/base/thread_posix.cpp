@@ -91,7 +91,8 @@ bool set_realtime(bool is_realtime) noexcept {
   // this thread should ever start is ordinary again.
   sched_param parameters{};
   parameters.sched_priority = is_realtime ? 1 : 0;
-  const int policy = is_realtime ? SCHED_FIFO | SCHED_RESET_ON_FORK : SCHED_OTHER;
+  // The flag stays set: clearing it takes CAP_SYS_NICE, even on the way down (sched(7)).
+  const int policy = (is_realtime ? SCHED_FIFO : SCHED_OTHER) | SCHED_RESET_ON_FORK;
   // By number, because musl's function of this name only says that it does nothing.
   return ::syscall(SYS_sched_setscheduler, 0, policy, &parameters) == 0;
 }

@@ -256,6 +256,20 @@ TEST(status_says_whether_the_watcher_got_real_time) {
   std::cout << "  real time: " << (is_allowed ? "yes" : "refused") << "\n";
 }
 
+TEST(real_time_priority_is_dropped_without_privileges) {
+  const pid_t child = ::fork();
+  REQUIRE(child >= 0);
+  if (child == 0) {
+    if (!set_realtime(true)) ::_exit(0);
+    // Root loses CAP_SYS_NICE here; any other user got the priority from RLIMIT_RTPRIO.
+    static_cast<void>(!::setuid(65534));
+    ::_exit(set_realtime(false) ? 0 : 1);
+  }
+  int status = -1;
+  CHECK(::waitpid(child, &status, 0) == child);
+  EXPECT_EQ(status, 0);
+}
+
 int main() {
   const std::optional<Guarded> it = hotpair::test::guarded();
   return it ? guard(*it) : hotpair::test::run_all();
