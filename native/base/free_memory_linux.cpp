@@ -56,36 +56,67 @@ Text text_in(const char* folder, const char* name) noexcept {
   return text_of(path.data());
 }
 
-std::uint64_t room_in_all_groups() noexcept {
-  const Text groups = text_of("/proc/self/cgroup");
-  const char* at = std::strstr(groups.data(), "0::/");
-  if (at == nullptr) return UINT64_MAX;
-  at += 3;
-  const int length = static_cast<int>(std::strcspn(at, "\n"));
+// `group` is empty or starts with a slash.
+std::uint64_t room_with_ancestors(const Path& mount, std::string_view group) noexcept {
   Path folder{};
-  const int written = std::snprintf(folder.data(), folder.size(), "%s%.*s", kGroups, length, at);
-  if (written < 0 || static_cast<std::size_t>(written) >= folder.size()) return UINT64_MAX;
+  // A container without a cgroup namespace is shown the host's path, but mounts only a subtree.
+  for (;; group.remove_prefix(std::min(group.find('/', 1), group.size()))) {
+    const int written = std::snprintf(folder.data(), folder.size(), "%s%.*s", mount.data(),
+                                      static_cast<int>(group.size()), group.data());
+    const bool fits = written > 0 && static_cast<std::size_t>(written) < folder.size();
+    if (group.empty() || (fits && ::access(folder.data(), F_OK) == 0)) break;
+  }
   // A limit of any group above holds for this one too.
   std::uint64_t room = UINT64_MAX;
-  while (std::strlen(folder.data()) >= std::strlen(kGroups)) {
+  while (std::strlen(folder.data()) >= std::strlen(mount.data())) {
     room = std::min(room, room_in_group(folder.data()));
     *std::strrchr(folder.data(), '/') = '\0';
   }
   return room;
 }
 
+// Removes the text up to and including the next `separator`, and returns it without that.
+std::string_view take_field(std::string_view& text, char separator) noexcept {
+  const std::string_view field(text.data(), std::min(text.find(separator), text.size()));
+  text.remove_prefix(std::min(field.size() + 1, text.size()));
+  return field;
+}
+
 }  // namespace
 
+std::uint64_t room_in_all_groups(const char* root, std::string_view membership) noexcept {
+  std::uint64_t room = UINT64_MAX;
+  while (!membership.empty()) {
+    // ID:CONTROLLERS:PATH, without controllers in v2. A hybrid host has lines of both versions.
+    std::string_view line = take_field(membership, '\n');
+    take_field(line, ':');
+    const std::string_view controllers = take_field(line, ':');
+    const bool is_v1 = !controllers.empty();
+    if (is_v1 && controllers.find("memory") == std::string_view::npos) continue;
+    Path mount{};
+    std::snprintf(mount.data(), mount.size(), "%s%s", root, is_v1 ? "/memory" : "");
+    room = std::min(room, room_with_ancestors(mount, line));
+  }
+  return room;
+}
+
 std::uint64_t room_in_group(const char* folder) noexcept {
-  const Text limit = text_in(folder, "memory.max");
+  Text limit = text_in(folder, "memory.max");
+  const bool is_v1 = limit[0] == '\0';
+  if (is_v1) limit = text_in(folder, "memory.limit_in_bytes");
   if (limit[0] < '0' || limit[0] > '9') return UINT64_MAX;
-  const std::uint64_t most = std::strtoull(limit.data(), nullptr, 10);
-  const Text usage = text_in(folder, "memory.current");
+  std::uint64_t most = std::strtoull(limit.data(), nullptr, 10);
+  const Text usage = text_in(folder, is_v1 ? "memory.usage_in_bytes" : "memory.current");
   const Text parts = text_in(folder, "memory.stat");
+  // v1 only: includes the ancestors that a container cannot see.
+  const std::uint64_t inherited = entry(parts, "hierarchical_memory_limit ");
+  if (inherited > 0) most = std::min(most, inherited);
+  // v1 writes "no limit" as the last page boundary below 2^63.
+  if (most >= std::uint64_t{1} << 62) return UINT64_MAX;
   const std::uint64_t used = std::strtoull(usage.data(), nullptr, 10);
   // What lies in shared memory counts as a file there, but has no disk to go back to.
-  const std::uint64_t files = entry(parts, "file ");
-  const std::uint64_t shared = entry(parts, "shmem ");
+  const std::uint64_t files = entry(parts, is_v1 ? "total_cache " : "file ");
+  const std::uint64_t shared = entry(parts, is_v1 ? "total_shmem " : "shmem ");
   const std::uint64_t returnable = files > shared ? files - shared : 0;
   const std::uint64_t held = used > returnable ? used - returnable : 0;
   return most > held ? most - held : 0;
@@ -96,7 +127,7 @@ std::uint64_t free_memory() noexcept {
   const std::uint64_t available = entry(facts, "MemAvailable:") * 1024;
   const std::uint64_t machine =
       available > 0 ? available + entry(facts, "SwapFree:") * 1024 : UINT64_MAX;
-  return std::min(machine, room_in_all_groups());
+  return std::min(machine, room_in_all_groups(kGroups, text_of("/proc/self/cgroup").data()));
 }
 
 }  // namespace hotpair

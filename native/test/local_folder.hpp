@@ -7,10 +7,12 @@
 #include <unistd.h>
 
 #include <cstdlib>
+#include <cstring>
 #include <filesystem>
 #include <string>
 
 #include "base/check.hpp"
+#include "base/unique_fd.hpp"
 
 namespace hotpair::test {
 
@@ -25,6 +27,10 @@ struct LocalFolder {
 
   std::string file(const char* name) const { return path + "/" + name; }
   bool has(const char* name) const { return ::access(file(name).c_str(), F_OK) == 0; }
+  void write(const char* name, const char* text) const {
+    const UniqueFd fd(::open(file(name).c_str(), O_CREAT | O_TRUNC | O_WRONLY, 0600));
+    CHECK(::write(fd.get(), text, std::strlen(text)) == static_cast<ssize_t>(std::strlen(text)));
+  }
 
   std::string path = "/tmp/hotpair-test-XXXXXX";
 };

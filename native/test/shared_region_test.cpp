@@ -238,22 +238,41 @@ TEST(a_reserve_that_the_machine_cannot_give_fails_at_once) {
 
 TEST(the_room_in_a_control_group_is_its_limit_less_what_cannot_be_taken_back) {
   const test::LocalFolder folder;
-  const auto write = [&](const char* name, const char* text) {
-    const UniqueFd file(::open(folder.file(name).c_str(), O_CREAT | O_TRUNC | O_WRONLY, 0600));
-    CHECK(::write(file.get(), text, std::strlen(text)) == static_cast<ssize_t>(std::strlen(text)));
-  };
   EXPECT_EQ(room_in_group(folder.path.c_str()), UINT64_MAX);
-  write("memory.max", "max\n");
+  folder.write("memory.max", "max\n");
   EXPECT_EQ(room_in_group(folder.path.c_str()), UINT64_MAX);
-  write("memory.max", "1000\n");
+  folder.write("memory.max", "1000\n");
   EXPECT_EQ(room_in_group(folder.path.c_str()), 1000u);
-  write("memory.current", "700\n");
+  folder.write("memory.current", "700\n");
   EXPECT_EQ(room_in_group(folder.path.c_str()), 300u);
-  write("memory.stat", "anon 100\nfile 600\nkernel 0\nshmem 200\nfile_mapped 9\n");
+  folder.write("memory.stat", "anon 100\nfile 600\nkernel 0\nshmem 200\nfile_mapped 9\n");
   EXPECT_EQ(room_in_group(folder.path.c_str()), 700u);
-  write("memory.max", "200\n");
+  folder.write("memory.max", "200\n");
   EXPECT_EQ(room_in_group(folder.path.c_str()), 0u);
   EXPECT(room_in_group("/nowhere") == UINT64_MAX);
+}
+
+TEST(cgroup_v1_limits_apply_on_hosts_and_in_containers) {
+  const test::LocalFolder root;
+  for (const char* name : {"memory", "memory/slice", "memory/slice/app"}) {
+    CHECK(::mkdir(root.file(name).c_str(), 0700) == 0);
+  }
+  const auto room = [&](const char* lines) { return room_in_all_groups(root.path.c_str(), lines); };
+  const char* hybrid = "5:cpu:/other\n4:memory:/slice/app\n0::/\n";
+  root.write("memory/slice/app/memory.limit_in_bytes", "9223372036854771712\n");
+  EXPECT_EQ(room(hybrid), UINT64_MAX);
+  root.write("memory/slice/memory.limit_in_bytes", "1000\n");
+  root.write("memory/slice/memory.usage_in_bytes", "700\n");
+  root.write("memory/slice/memory.stat", "cache 1\nshmem 0\ntotal_cache 600\ntotal_shmem 200\n");
+  EXPECT_EQ(room(hybrid), 700u);
+  EXPECT_EQ(room("4:cpu,memory:/docker/1f/slice/app\n"), 700u);
+  EXPECT_EQ(room("5:cpu:/slice/app\n"), UINT64_MAX);
+  root.write("memory/memory.limit_in_bytes", "9223372036854771712\n");
+  root.write("memory/memory.stat", "hierarchical_memory_limit 500\n");
+  EXPECT_EQ(room("4:memory:/docker/1f\n"), 500u);
+  root.write("memory.max", "400\n");
+  EXPECT_EQ(room("0::/\n"), 400u);
+  EXPECT_EQ(room(""), UINT64_MAX);
 }
 
 TEST(what_is_free_can_be_told_here) {
