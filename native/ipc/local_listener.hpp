@@ -6,6 +6,9 @@
 // another process at work, and opening fails. Starts at the same time take turns by a lock on the
 // folder, so that none removes what another has just made. A connection that is opened and closed
 // at once, without a word, is such a look.
+//
+// Outside shared folders such as /tmp the folder may be group-writable, as Kubernetes' fsGroup
+// makes it. Both ends of a connection still check each other's user.
 #pragma once
 
 #include <cstdint>

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include <array>
+#include <cstdio>
 #include <cstring>
 #include <utility>
 
@@ -33,6 +34,14 @@ Error wrong(const char* action, int os_error = 0) noexcept {
   return Error{ErrorCode::kAddress, action, os_error};
 }
 
+// Whether every user may create files beside `folder`, as in /tmp. True if that is unknown.
+bool has_public_parent(const SocketPath& folder) noexcept {
+  std::array<char, sizeof(folder.text) + sizeof("/..")> parent{};
+  std::snprintf(parent.data(), parent.size(), "%s/..", folder.c_str());
+  FileFacts facts;
+  return file_facts_at(parent.data(), facts) != 0 || (facts.rights & S_IWOTH) != 0;
+}
+
 // The folder of the socket, made if it is missing, and safe.
 Result<UniqueFd> open_folder(const SocketPath& path) noexcept {
   SocketPath folder = path;
@@ -50,7 +59,8 @@ Result<UniqueFd> open_folder(const SocketPath& path) noexcept {
   if (facts.uid != ::geteuid()) {
     return wrong("the folder of the socket belongs to another user");
   }
-  if ((facts.rights & (S_IWGRP | S_IWOTH)) != 0) {
+  const std::uint32_t forbidden = has_public_parent(folder) ? S_IWGRP | S_IWOTH : S_IWOTH;
+  if ((facts.rights & forbidden) != 0) {
     return wrong("the folder of the socket can be written by others: take that right away");
   }
   return fd;

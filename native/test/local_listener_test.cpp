@@ -114,6 +114,15 @@ TEST(a_folder_that_others_may_write_is_refused) {
   EXPECT(listener_at(folder.file("unit")).is_open());
 }
 
+TEST(a_folder_on_a_volume_may_be_group_writable) {
+  const LocalFolder volume;
+  const std::string folder = volume.file("run");
+  CHECK(::mkdir(folder.c_str(), 0700) == 0 && ::chmod(folder.c_str(), 0770) == 0);
+  EXPECT(LocalListener::open(volume.file("run/unit").c_str()).ok());
+  CHECK(::chmod(folder.c_str(), 0772) == 0);
+  EXPECT(!LocalListener::open(volume.file("run/unit").c_str()).ok());
+}
+
 TEST(a_folder_that_is_missing_no_folder_or_a_symbolic_link_is_refused) {
   const LocalFolder folder;
   expect_refused(folder.file("no/such/unit"), ErrorCode::kAddress, "making the folder");
