@@ -31,7 +31,9 @@ MappedRegion& MappedRegion::operator=(MappedRegion&& other) noexcept {
 
 void MappedRegion::close() noexcept {
   if (size_ == 0) return;
-  CHECK(munmap(data_, size_) == 0);
+  // ENOMEM: the kernel merged it with its neighbours, and splitting them would exceed
+  // vm.max_map_count. The mapping then stays until the process ends.
+  CHECK(munmap(data_, size_) == 0 || errno == ENOMEM);
   data_ = nullptr;
   size_ = 0;
 }

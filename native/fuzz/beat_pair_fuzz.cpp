@@ -39,7 +39,7 @@ class World {
     words_->turns.note(now_, Nanos{0});
     pair_ = std::move(BeatPair::open(config_, *words_, now_)).value();
     pair_->superseded = {[](void*) noexcept {}, nullptr};
-    CHECK(pair_->attach(*poller_));
+    pair_->attach(*poller_);
   }
   ~World() { pair_->detach(); }
   World(const World&) = delete;

@@ -82,7 +82,7 @@ void BeatLoop::run() noexcept {
     const Wake wake = watch.observe(now, boot_now(), planned);
     if (promptness.observe(now, thread_cpu_time()) != wants_realtime) {
       wants_realtime = !wants_realtime;
-      is_realtime_ = set_realtime(wants_realtime) && wants_realtime;
+      if (set_realtime(wants_realtime)) is_realtime_ = wants_realtime;
     }
     if (wake.stood_still > Nanos{0}) {
       for (BeatPair* pair = pairs_; pair != nullptr; pair = pair->mail.next) {
@@ -134,7 +134,7 @@ bool BeatLoop::take_commands() noexcept {
 void BeatLoop::attach(BeatPair& pair) noexcept {
   pair.mail.next = pairs_;
   pairs_ = &pair;
-  CHECK(pair.attach(*poller_));
+  pair.attach(*poller_);
 }
 
 void BeatLoop::detach(BeatPair& pair) noexcept {

@@ -43,12 +43,11 @@ BeatPair::BeatPair(const PairConfig& config, PairWords& words, FixedList<Link, k
   echo_heard_at_ = now;
 }
 
-bool BeatPair::attach(Poller& poller) noexcept {
+void BeatPair::attach(Poller& poller) noexcept {
   owner_.check();
   for (std::size_t i = 0; i < links_.size(); ++i) {
-    if (!links_[i].attach(poller, *this, static_cast<std::uint8_t>(i))) return false;
+    links_[i].attach(poller, *this, static_cast<std::uint8_t>(i));
   }
-  return true;
 }
 
 void BeatPair::detach() noexcept {
@@ -107,6 +106,11 @@ void BeatPair::excuse(Instant now, const Wake& wake) noexcept {
 bool BeatPair::work(Instant now, BootInstant boot) noexcept {
   owner_.check();
   is_touched = false;
+  for (Link& link : links_) {
+    // Heartbeats that the poller cannot report must not count as silence.
+    if (!link.is_udp_registered()) read_datagrams(link, now);
+    link.register_sockets(now);
+  }
   look_at_loop(now);
   if (const auto newcomer = identity_.settle(circumstances(now))) adopt(*newcomer, now);
   if (suspicion_.wants_round(now)) {
@@ -211,6 +215,7 @@ Instant BeatPair::next_deadline(Instant now) noexcept {
       next = std::min(next, stream.since + patience);
     }
     if (should_dial(link)) next = std::min(next, link.redial_at);
+    next = std::min(next, link.register_at());
   }
   return next;
 }

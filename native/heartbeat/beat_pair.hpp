@@ -128,7 +128,7 @@ class BeatPair {
   BeatStatistics& statistics() noexcept { return words_.board.statistics; }
 
   // thread: beat, all below
-  bool attach(Poller& poller) noexcept;
+  void attach(Poller& poller) noexcept;
   void detach() noexcept;
   void obey(Commands commands, Instant now) noexcept;
   // What a server in another process has left to be done.

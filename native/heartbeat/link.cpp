@@ -7,6 +7,12 @@
 #include "base/check.hpp"
 
 namespace hotpair::heartbeat {
+namespace {
+
+// Between attempts that fail for lack of descriptors or kernel memory.
+constexpr Nanos kRetryAfter = Nanos::millis(100);
+
+}  // namespace
 
 Result<Link> Link::open(const LinkConfig& config) {
   // TCP first: its port is refused when another process listens there, which says more clearly than
@@ -24,7 +30,7 @@ Link::Link(const LinkConfig& config, UniqueFd udp, UniqueFd listener) noexcept
       udp_(std::move(udp)),
       listener_(std::move(listener)) {}
 
-bool Link::attach(Poller& poller, BeatPair& pair, std::uint8_t index) noexcept {
+void Link::attach(Poller& poller, BeatPair& pair, std::uint8_t index) noexcept {
   CHECK(poller_ == nullptr);
   poller_ = &poller;
   udp_watched_ = {&pair, index, Watched::Part::kUdp, 0};
@@ -32,15 +38,25 @@ bool Link::attach(Poller& poller, BeatPair& pair, std::uint8_t index) noexcept {
   for (std::size_t i = 0; i < kStreams; ++i) {
     streams_[i].watched = {&pair, index, Watched::Part::kStream, static_cast<std::uint8_t>(i)};
   }
-  return poller.add(udp_.get(), &udp_watched_, Interest::kRead) &&
-         poller.add(listener_.get(), &listener_watched_, Interest::kRead);
+  register_sockets(register_at_);
+}
+
+void Link::register_sockets(Instant now) noexcept {
+  if (now < register_at_) return;
+  if (!is_udp_registered_) {
+    is_udp_registered_ = poller_->add(udp_.get(), &udp_watched_, Interest::kRead);
+  }
+  if (!is_listener_registered_) {
+    is_listener_registered_ = poller_->add(listener_.get(), &listener_watched_, Interest::kRead);
+  }
+  register_at_ = is_udp_registered_ && is_listener_registered_ ? kNever : now + kRetryAfter;
 }
 
 void Link::detach() noexcept {
   CHECK(poller_ != nullptr);
   for (Stream& stream : streams_) close(stream);
-  poller_->remove(udp_.get());
-  poller_->remove(listener_.get());
+  if (is_udp_registered_) poller_->remove(udp_.get());
+  if (is_listener_registered_) poller_->remove(listener_.get());
   udp_.reset();
   listener_.reset();
   poller_ = nullptr;
@@ -64,8 +80,15 @@ void Link::send(std::span<const std::uint8_t> packet, const Address& to) noexcep
 
 Stream* Link::accept(Instant now) noexcept {
   Address from;
-  UniqueFd fd = accept_one(listener_, from);
-  if (!fd.is_open()) return nullptr;
+  UniqueFd fd;
+  const Io outcome = accept_one(listener_, fd, from);
+  if (outcome == Io::kAgain) return nullptr;
+  if (outcome != Io::kDone) {
+    // The connection stays queued, so the poller would report the listener again at once.
+    if (std::exchange(is_listener_registered_, false)) poller_->remove(listener_.get());
+    register_at_ = now + kRetryAfter;
+    return nullptr;
+  }
   Stream* stream = free_stream();
   CHECK(stream != nullptr);
   stream->fd = std::move(fd);

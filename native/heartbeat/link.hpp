@@ -92,7 +92,13 @@ class Link {
   Link& operator=(Link&&) = delete;
 
   // From here on used by the beat thread only, at this address in memory.
-  [[nodiscard]] bool attach(Poller& poller, BeatPair& pair, std::uint8_t index) noexcept;
+  void attach(Poller& poller, BeatPair& pair, std::uint8_t index) noexcept;
+  // Adds to the poller, once register_at() has come, the control port's sockets that are not in it:
+  // the listener after a failed accept, or either socket if the poller had no room.
+  void register_sockets(Instant now) noexcept;
+  // kNever while both are registered.
+  Instant register_at() const noexcept { return register_at_; }
+  bool is_udp_registered() const noexcept { return is_udp_registered_; }
   // Closes every socket.
   void detach() noexcept;
 
@@ -158,6 +164,9 @@ class Link {
   std::array<Stream, kStreams> streams_;
   // Null until attached.
   Poller* poller_ = nullptr;
+  bool is_udp_registered_ = false;
+  bool is_listener_registered_ = false;
+  Instant register_at_{};
   // One byte more than a packet, so that a longer datagram is seen as such.
   std::array<std::uint8_t, kPacketBytes + 1> datagram_{};
 };

@@ -14,6 +14,7 @@
 
 #include "base/check.hpp"
 #include "base/clock.hpp"
+#include "base/poll.hpp"
 #include "heartbeat/poller.hpp"
 
 namespace hotpair::heartbeat {
@@ -99,9 +100,7 @@ void Poller::remove(int fd) noexcept {
 
 std::span<void*> Poller::wait(Instant deadline, Batch& batch) noexcept {
   auto& sockets = inside_->sockets;
-  const int count =
-      ::poll(sockets.data(), static_cast<nfds_t>(sockets.size()), millis_until(deadline));
-  CHECK(count >= 0 || errno == EINTR);
+  const int count = poll_or_sleep(sockets.data(), sockets.size(), millis_until(deadline));
   if (count <= 0) return {};
   if (sockets[0].revents != 0) {
     std::array<std::uint8_t, 64> rings;

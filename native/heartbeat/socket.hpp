@@ -72,8 +72,9 @@ void send_to(const UniqueFd& udp, std::span<const std::uint8_t> bytes, const Add
 // Where the system does not tell which datagram was refused, always false.
 bool take_udp_refusal(const UniqueFd& udp, const Address& peer) noexcept;
 
-// Nothing when no connection waits. `from` is the other end.
-UniqueFd accept_one(const UniqueFd& listener, Address& from) noexcept;
+// kDone: `fd` is the connection and `from` its other end. kAgain: none waits. Otherwise the
+// connection may still be queued, for example because no descriptor is free.
+Io accept_one(const UniqueFd& listener, UniqueFd& fd, Address& from) noexcept;
 
 struct ConnectResult {
   // kDone: established. kAgain: under way. Otherwise there is no socket.

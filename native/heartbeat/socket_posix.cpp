@@ -222,24 +222,24 @@ bool take_udp_refusal([[maybe_unused]] const UniqueFd& udp,
   return is_refused;
 }
 
-UniqueFd accept_one(const UniqueFd& listener, Address& from) noexcept {
+Io accept_one(const UniqueFd& listener, UniqueFd& fd, Address& from) noexcept {
   from = Address{};
   socklen_t length = sizeof(from.bytes);
   auto* other = reinterpret_cast<sockaddr*>(from.bytes.data());
 #if defined(__linux__)
-  UniqueFd fd(::accept4(listener.get(), other, &length, SOCK_NONBLOCK | SOCK_CLOEXEC));
+  fd = UniqueFd(::accept4(listener.get(), other, &length, SOCK_NONBLOCK | SOCK_CLOEXEC));
 #else
-  UniqueFd fd(::accept(listener.get(), other, &length));
+  fd = UniqueFd(::accept(listener.get(), other, &length));
   if (fd.is_open()) {
     static_cast<void>(::fcntl(fd.get(), F_SETFL, O_NONBLOCK));
     static_cast<void>(::fcntl(fd.get(), F_SETFD, FD_CLOEXEC));
   }
 #endif
-  if (!fd.is_open()) return fd;
+  if (!fd.is_open()) return errno == ECONNABORTED ? Io::kAgain : outcome_of(errno);
   CHECK(length <= sizeof(from.bytes));
   from.length = length;
   set_option(fd.get(), IPPROTO_TCP, TCP_NODELAY, 1);
-  return fd;
+  return Io::kDone;
 }
 
 ConnectResult begin_connect(const Address& self, const Address& peer) noexcept {

@@ -12,7 +12,7 @@
 #include <array>
 #include <utility>
 
-#include "base/check.hpp"
+#include "base/poll.hpp"
 #include "snapshot/stream.hpp"
 
 namespace hotpair::snapshot {
@@ -128,15 +128,14 @@ bool Stream::take_rings() noexcept {
 Stream::Woken Stream::wait(Nanos most) noexcept {
   pollfd ready[2] = {{bell_out_.get(), POLLIN, 0}, {socket_.get(), POLLIN, 0}};
   const auto millis = static_cast<int>((most.count + 999'999) / 1'000'000);
-  const int count = ::poll(ready, 2, std::max(millis, 0));
-  CHECK(count >= 0 || errno == EINTR);
+  const int count = poll_or_sleep(ready, 2, std::max(millis, 0));
   if (take_rings()) return Woken::kRung;
   return count > 0 && ready[1].revents != 0 ? Woken::kSocket : Woken::kTime;
 }
 
 void Stream::wait_for_ring() noexcept {
   pollfd ready{bell_out_.get(), POLLIN, 0};
-  while (!take_rings()) CHECK(::poll(&ready, 1, -1) >= 0 || errno == EINTR);
+  while (!take_rings()) poll_or_sleep(&ready, 1, -1);
 }
 
 void Stream::ring() noexcept {

@@ -39,7 +39,7 @@ class HandPair {
     auto opened = BeatPair::open(config_, words_, now_);
     CHECK(opened.ok());
     pair_ = std::move(opened).value();
-    CHECK(pair_->attach(*poller_));
+    pair_->attach(*poller_);
   }
   ~HandPair() { pair_->detach(); }
 

@@ -1,6 +1,7 @@
 // The unit and its server over a real socket and real shared memory, in one process: beats go out
 // for the server, its death is told with what it had sent, strangers are refused, and a server that
 // writes rubbish into the words harms nobody but itself.
+#include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <unistd.h>
@@ -8,6 +9,7 @@
 #include <atomic>
 #include <bit>
 #include <cstring>
+#include <ctime>
 #include <memory>
 #include <random>
 
@@ -63,6 +65,26 @@ struct Stage {
   Endpoint a;
   std::unique_ptr<UnitHost> host;
 };
+
+// Whether the process uses less than a quarter of a processor while this thread sleeps.
+bool is_idle() {
+  const Instant since = monotonic_now();
+  const std::clock_t before = std::clock();
+  ::poll(nullptr, 0, 200);
+  const Nanos used = Nanos::millis((std::clock() - before) * 1'000 / CLOCKS_PER_SEC);
+  return used * 4 < monotonic_now() - since;
+}
+
+// Whether the process stays idle after `connect` while RLIMIT_NOFILE is `limit`.
+bool is_idle_at_limit(rlim_t limit, const std::function<int()>& connect) {
+  rlimit former{};
+  CHECK(::getrlimit(RLIMIT_NOFILE, &former) == 0);
+  const rlimit lowered{limit, former.rlim_max};
+  CHECK(::setrlimit(RLIMIT_NOFILE, &lowered) == 0);
+  const bool holds = connect() == 0 && is_idle();
+  CHECK(::setrlimit(RLIMIT_NOFILE, &former) == 0);
+  return holds;
+}
 
 }  // namespace
 
@@ -311,6 +333,43 @@ TEST(a_unit_that_ends_is_missed) {
   stage.host->stop();
   EXPECT(eventually([&] { return joined.value()->is_lost(); }));
   EXPECT(!stage.folder.has("unit.sock"));
+}
+
+TEST(the_control_port_waits_for_a_free_descriptor) {
+  Stage stage;
+  const UniqueFd client(::socket(AF_INET, SOCK_STREAM, 0));
+  const hb::Address port = local(stage.ports.a);
+  EXPECT(is_idle_at_limit(8, [&] {
+    return ::connect(client.get(), reinterpret_cast<const sockaddr*>(port.bytes.data()),
+                     port.length);
+  }));
+  auto joined = stage.join();
+  REQUIRE(joined.ok());
+  stage.announce(*joined.value());
+  EXPECT(stage.is_heard());
+}
+
+TEST(the_unit_waits_for_a_free_descriptor) {
+  // At 8 accept fails; at 0 poll fails too.
+  for (const rlim_t limit : {rlim_t{8}, rlim_t{0}}) {
+    Stage stage;
+    const UniqueFd client = ipc::open_local_socket().value();
+    const ipc::SocketPath path = ipc::socket_path(stage.path.c_str()).value();
+    EXPECT(is_idle_at_limit(limit, [&] { return ipc::connect_local(client, path); }));
+    EXPECT(stage.join().ok());
+  }
+}
+
+TEST(the_unit_is_idle_with_more_clients_than_places) {
+  Stage stage;
+  std::array<UniqueFd, 6> clients;
+  for (UniqueFd& client : clients) {
+    client = ipc::open_local_socket().value();
+    REQUIRE(ipc::connect_local(client, ipc::socket_path(stage.path.c_str()).value()) == 0);
+  }
+  EXPECT(is_idle());
+  clients = {};
+  EXPECT(stage.join().ok());
 }
 
 // Every word of the region but the vow, which has a test of its own, while all are at work.

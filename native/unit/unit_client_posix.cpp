@@ -9,6 +9,7 @@
 
 #include "base/check.hpp"
 #include "base/clock.hpp"
+#include "base/poll.hpp"
 #include "ipc/hello.hpp"
 #include "unit/unit_client.hpp"
 #include "unit/unit_messages.hpp"
@@ -38,7 +39,7 @@ Result<void> await_answer(ipc::LocalChannel& channel, ipc::Message& message, Ins
     pollfd wait{channel.fd(), POLLIN, 0};
     const int timeout = millis_until(deadline);
     if (timeout == 0) return Error{ErrorCode::kUnit, "joining the unit, which does not answer"};
-    static_cast<void>(::poll(&wait, 1, timeout));
+    poll_or_sleep(&wait, 1, timeout);
   }
 }
 
@@ -135,7 +136,7 @@ void UnitClient::run() noexcept {
   while (!is_leaving_.load(std::memory_order_acquire)) {  // pairs with leave()
     std::array<pollfd, 2> waits{
         {{bell_end_.waiter.get(), POLLIN, 0}, {is_lost() ? -1 : channel_.fd(), POLLIN, 0}}};
-    static_cast<void>(::poll(waits.data(), waits.size(), -1));
+    poll_or_sleep(waits.data(), waits.size(), -1);
     if (waits[0].revents != 0) {
       silence(bell_end_.waiter);
       note_wait();

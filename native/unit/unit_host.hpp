@@ -88,7 +88,8 @@ class UnitHost {
 
   // thread: unit, all below
   void run() noexcept;
-  void let_in() noexcept;
+  // False: the connection is still queued, for lack of a free place or descriptor.
+  bool let_in() noexcept;
   void hear_guest(Guest& guest) noexcept;
   // False: the guest has to go.
   bool on_message(Guest& guest, ipc::Message& message) noexcept;
@@ -112,6 +113,8 @@ class UnitHost {
   std::unique_ptr<Session> session_;
   std::optional<Served> served_;
   UnitReport now_{};
+  // The next wait leaves out the listener, which would end it at once.
+  bool is_accept_paused_ = false;
   bool has_noted_death_ = false;
   // Of the last server that died here.
   Former former_ = Former::kNone;

@@ -11,6 +11,7 @@
 
 #include "base/check.hpp"
 #include "base/clock.hpp"
+#include "base/poll.hpp"
 #include "unit/unit_host.hpp"
 
 namespace hotpair::unit {
@@ -74,21 +75,21 @@ void UnitHost::run() noexcept {
   while (!is_stopping_.load(std::memory_order_acquire)) {  // pairs with stop()
     std::array<pollfd, 3 + kMostGuests> waits{};
     waits[0] = {waker_.waiter.get(), POLLIN, 0};
-    waits[1] = {listener_.fd(), POLLIN, 0};
+    waits[1] = {is_accept_paused_ ? -1 : listener_.fd(), POLLIN, 0};
     // Negative descriptors are passed over.
     waits[2] = {session_ != nullptr && !session_->is_gone() ? session_->fd() : -1, POLLIN, 0};
     for (std::size_t i = 0; i < kMostGuests; ++i) {
       const Guest& guest = guests_[i];
       waits[3 + i] = {guest.channel ? guest.channel->fd() : -1, POLLIN, 0};
     }
-    static_cast<void>(::poll(waits.data(), waits.size(), timeout()));
+    poll_or_sleep(waits.data(), waits.size(), timeout());
     silence(waker_.waiter);
     if (session_ != nullptr) hear_server();
     if (session_ != nullptr) kill_if_superseded();
     for (Guest& guest : guests_) {
       if (guest.channel) hear_guest(guest);
     }
-    if (waits[1].revents != 0) let_in();
+    is_accept_paused_ = waits[1].revents != 0 && !let_in();
     tell();
     tell_manager();
   }
@@ -102,25 +103,28 @@ void UnitHost::run() noexcept {
 int UnitHost::timeout() const noexcept {
   const bool has_guest = std::any_of(guests_.begin(), guests_.end(),
                                      [](const Guest& guest) { return guest.channel.has_value(); });
+  const bool must_retry = has_guest || is_accept_paused_;
   const Instant next = manager_.next();
-  if (next == kNever) return has_guest ? kRetryMillis : -1;
+  if (next == kNever) return must_retry ? kRetryMillis : -1;
   constexpr std::int64_t hour = 3'600'000;
   const std::int64_t left = (next - monotonic_now()).count / 1'000'000 + 1;
-  return static_cast<int>(std::clamp(left, std::int64_t{0}, has_guest ? kRetryMillis : hour));
+  return static_cast<int>(std::clamp(left, std::int64_t{0}, must_retry ? kRetryMillis : hour));
 }
 
-void UnitHost::let_in() noexcept {
+bool UnitHost::let_in() noexcept {
   Guest* free = std::find_if(guests_.begin(), guests_.end(),
                              [](const Guest& guest) { return !guest.channel; });
-  if (free == guests_.end()) return;
+  if (free == guests_.end()) return false;
   ipc::Accepted accepted = listener_.accept(kOutgoingBytes);
+  if (accepted.status == ipc::Accepted::Status::kFailed) return false;
   if (accepted.status == ipc::Accepted::Status::kRefused) ++now_.refused;
-  if (accepted.status != ipc::Accepted::Status::kChannel) return;
+  if (accepted.status != ipc::Accepted::Status::kChannel) return true;
   free->channel.emplace(std::move(*accepted.channel));
   free->until = monotonic_now() + kPatience;
   free->has_greeted = false;
   // It may have written before it was let in, and then nothing would wake us.
   hear_guest(*free);
+  return true;
 }
 
 void UnitHost::hear_guest(Guest& guest) noexcept {
