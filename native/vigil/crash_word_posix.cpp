@@ -179,7 +179,9 @@ Result<MappedRegion> give_stack() noexcept {
   Result<MappedRegion> memory =
       MappedRegion::open(guard + kStackBytes, "allocating the stack of signal handlers");
   if (!memory.ok()) return memory;
-  CHECK(::mprotect(memory.value().data(), guard, PROT_NONE) == 0);
+  if (::mprotect(memory.value().data(), guard, PROT_NONE) != 0) {
+    return Error{ErrorCode::kNative, "mprotect", errno};
+  }
   stack_t stack{};
   stack.ss_sp = memory.value().data() + guard;
   stack.ss_size = kStackBytes;

@@ -7,6 +7,7 @@
 
 #include "base/check.hpp"
 #include "base/clock.hpp"
+#include "base/poll.hpp"
 #include "vigil/watcher.hpp"
 
 namespace hotpair::vigil {
@@ -129,7 +130,7 @@ void Watcher::nap(std::uint32_t owner) noexcept {
   if (!uses_word() || !kWakesAcrossProcesses) {
     std::array<pollfd, 2> entries{pollfd{watched_.process.get(), POLLIN, 0},
                                   pollfd{watched_.connection.get(), kConnectionEnds, 0}};
-    static_cast<void>(::poll(entries.data(), entries.size(), kNap.count / 1'000'000));
+    poll_or_sleep(entries.data(), entries.size(), kNap.count / 1'000'000);
     return;
   }
   const Instant began = monotonic_now();
