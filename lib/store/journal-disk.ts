@@ -15,7 +15,7 @@ export interface JournalOut {
 }
 
 export interface JournalDisk {
-  /** Makes `folder` where it is missing; rejects where it is not this user's alone. */
+  /** Makes `folder` where it is missing; rejects where `ownFolder` does. */
   own(folder: string): Promise<void>
   /** The names in a folder. */
   list(folder: string): Promise<readonly string[]>

@@ -13,6 +13,7 @@
 import { open, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import { reasonOf } from '../errors.js'
+import { createFile } from './own-folder.js'
 
 /** A file that is being written. */
 export interface FileOut {
@@ -43,7 +44,7 @@ export const systemFiles: Files = {
     }
   },
   async create(path) {
-    const file = await open(path, 'w', 0o600)
+    const file = await createFile(path)
     return {
       write: (bytes) => file.writeFile(bytes),
       sync: () => file.sync(),

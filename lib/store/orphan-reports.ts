@@ -8,13 +8,13 @@
  * most.
  */
 
-import { type FileHandle, open, readdir, unlink } from 'node:fs/promises'
+import { type FileHandle, readdir, unlink } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { OrphanedFrame, Orphans } from '../reunion.js'
 import type { MemberId } from '../units.js'
 import { nameOfPair } from './file-name.js'
 import { type Files, systemFiles } from './kept-file.js'
-import { ownFolder } from './own-folder.js'
+import { createFile, ownFolder } from './own-folder.js'
 
 export interface OrphanReportsOptions {
   readonly folder: string
@@ -47,7 +47,7 @@ export async function writeOrphanReport(
   }
   const path = join(folder, `${prefix}${at}${suffix}`)
   const beside = `${path}.new`
-  const file = await open(beside, 'w', 0o600)
+  const file = await createFile(beside)
   try {
     await writeLines(file, linesOf({ pair, member, at }, orphans))
     await file.sync()

@@ -1,9 +1,10 @@
 /**
- * A folder that only its user writes in: what lies in it was put there by this user's processes.
+ * Creates the folders that hotpair stores files in, and checks who else can write to them.
  */
 
-import { mkdir, stat } from 'node:fs/promises'
-import { tmpdir, userInfo } from 'node:os'
+import { constants, type Stats } from 'node:fs'
+import { type FileHandle, mkdir, open, stat } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
 import { isAbsolute, join } from 'node:path'
 
 /**
@@ -14,12 +15,15 @@ export function folderOfUser(): string {
   const session = process.env['XDG_RUNTIME_DIR']
   return session !== undefined && isAbsolute(session)
     ? join(session, 'hotpair')
-    : join(tmpdir(), `hotpair-${userInfo().uid}`)
+    : join(tmpdir(), `hotpair-${process.geteuid?.()}`)
 }
 
 /**
  * Makes `folder` where it is missing, none above it. Rejects with the reason, as the end of a
- * sentence, where it is no folder, another user's, or one in which others may write.
+ * sentence, where it is no folder, another user's, or world-writable.
+ *
+ * A configured folder may be shared through its group, as Kubernetes' `fsGroup` does with volumes.
+ * The default folder may not: its name is predictable, so another user could create it first.
  */
 export async function ownFolder(folder: string): Promise<void> {
   await mkdir(folder, { mode: 0o700 }).catch((error: NodeJS.ErrnoException) => {
@@ -29,6 +33,25 @@ export async function ownFolder(folder: string): Promise<void> {
   if (!found.isDirectory()) throw new Error('it is no folder')
   const { uid } = found
   const self = process.geteuid?.() ?? uid
-  if (uid !== self) throw new Error(`it belongs to user ${uid}, and this is user ${self}`)
-  if ((found.mode & 0o022) !== 0) throw new Error('others may write in it: take that from them')
+  const isDefault = folder === folderOfUser()
+  if (uid !== self && (isDefault || !isWritableThroughGroup(found))) {
+    throw new Error(`it belongs to user ${uid}, and this is user ${self}`)
+  }
+  if ((found.mode & (isDefault ? 0o022 : 0o002)) !== 0) {
+    const remedy = isDefault ? 'run chmod go-w on it' : 'run chmod o-w on it, or use a subfolder'
+    throw new Error(`others may write in it: ${remedy}`)
+  }
+}
+
+function isWritableThroughGroup({ mode, gid }: Stats): boolean {
+  return (mode & 0o070) === 0o070 && process.getgroups?.().includes(gid) === true
+}
+
+/**
+ * Creates or truncates a file with mode 0600. Rejects on a symbolic link, by which a member of the
+ * folder's group could have a file outside the folder overwritten.
+ */
+export function createFile(path: string): Promise<FileHandle> {
+  const { O_CREAT, O_NOFOLLOW, O_TRUNC, O_WRONLY } = constants
+  return open(path, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW, 0o600)
 }
