@@ -9,7 +9,7 @@
  */
 
 import { randomBytes } from 'node:crypto'
-import { link, rename, rm } from 'node:fs/promises'
+import { chmod, link, rename, rm } from 'node:fs/promises'
 import { connect, createServer, type Server } from 'node:net'
 import { join } from 'node:path'
 import { NativeError, reasonOf } from '../../errors.js'
@@ -43,6 +43,9 @@ export async function holdFolder(folder: string): Promise<HeldFolder> {
   // Not the number of the process: in two containers both may be 1.
   const mine = `${lock}.${randomBytes(5).toString('base64url')}`
   const server = await listen(mine)
+  // A witness of another user in the folder's group must be able to connect, or it would take the
+  // lock for stale. Some file systems have no modes for sockets.
+  await chmod(mine, 0o666).catch(() => {})
   try {
     await place(mine, lock)
   } catch (error) {
@@ -60,7 +63,7 @@ export async function holdFolder(folder: string): Promise<HeldFolder> {
 function listen(path: string): Promise<Server> {
   const server = createServer((socket) => socket.on('error', () => {}).destroy())
   return new Promise((resolve, reject) => {
-    server.once('error', reject)
+    server.on('error', reject)
     server.listen(path, () => {
       server.unref()
       resolve(server)

@@ -3,7 +3,7 @@
  * was killed keeps nobody out.
  */
 
-import { linkSync, readdirSync } from 'node:fs'
+import { linkSync, readdirSync, statSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import t from 'tap'
@@ -35,6 +35,7 @@ t.test('the lock of one that was killed is taken', async (t) => {
   await new Promise((done) => killed.close(done))
   t.strictSame(readdirSync(folder), ['lock'], 'a socket that nobody answers')
   const held = await holdFolder(folder)
+  t.equal(statSync(join(folder, 'lock')).mode & 0o777, 0o666, 'other users can test the lock')
   await t.rejects(holdFolder(folder), taken)
   await held.release()
 })
