@@ -5,7 +5,7 @@
  * `lingerMs`, in which the server may be started again.
  */
 
-import { spawn } from 'node:child_process'
+import { type ChildProcess, spawn } from 'node:child_process'
 import { createConnection, Socket } from 'node:net'
 import { fileURLToPath } from 'node:url'
 import { environmentForOthers } from '../config/environment.js'
@@ -24,21 +24,30 @@ const mostSaid = 2_000
 export function startUnit(path: string, ended: (why: string) => void): void {
   const program = fileURLToPath(new URL('../cli/main.js', import.meta.url))
   const args = [program, 'unit', '--socket', path, '--once', '--linger', String(lingerMs)]
-  const child = spawn(process.execPath, [...args, '--quiet'], {
-    detached: true,
-    stdio: ['ignore', 'ignore', 'pipe'],
-    cwd: '/',
-    env: environmentForOthers(),
-  })
+  let child: ChildProcess
+  try {
+    child = spawn(process.execPath, [...args, '--quiet'], {
+      detached: true,
+      stdio: ['ignore', 'ignore', 'pipe'],
+      cwd: '/',
+      env: environmentForOthers(),
+    })
+  } catch (error) {
+    // Node.js throws some failures, such as ENOMEM, and emits others.
+    return ended(reasonOf(error))
+  }
   let said = ''
-  child.stderr.setEncoding('utf8').on('data', (text: string) => {
+  // Without a free descriptor there is no pipe.
+  child.stderr?.setEncoding('utf8').on('data', (text: string) => {
     said = (said + text).slice(0, mostSaid)
   })
   // Whatever becomes of the pipe, it is not this process's concern.
-  child.stderr.on('error', () => {})
+  child.stderr?.on('error', () => {})
   child.on('error', (error) => ended(reasonOf(error)))
   // After the last of what it has said.
-  child.on('close', (code, signal) => ended(said.trim() || `with ${signal ?? `code ${code}`}`))
+  child.on('close', (code, signal) => {
+    if (child.pid !== undefined) ended(said.trim() || `with ${signal ?? `code ${code}`}`)
+  })
   child.unref()
   // A pipe is a socket: neither it nor the child keeps this process alive.
   if (child.stderr instanceof Socket) child.stderr.unref()
@@ -49,9 +58,9 @@ export function startUnit(path: string, ended: (why: string) => void): void {
  * process stops this one, its beats too, while the kernel copies the map of its memory: some 50 ms
  * a gigabyte.
  */
-export function ensureUnit(path: string): void {
+export function ensureUnit(path: string, ended: (why: string) => void): void {
   const look = createConnection(path, () => look.destroy())
-  look.on('error', () => startUnit(path, () => {}))
+  look.on('error', () => startUnit(path, ended))
 }
 
 /** Ends the unit `pid` by SIGKILL, unless it is gone already. */

@@ -20,8 +20,8 @@ export interface BeatsStart {
 export interface BeatsPlaces {
   here(start: BeatsStart): Heartbeat
   atUnit(start: BeatsStart): Heartbeat
-  /** Starts a unit, which listens a little later. */
-  startUnit(): void
+  /** Starts a unit, which listens a little later. Calls `ended` if it cannot start, or exits. */
+  startUnit(ended: (why: string) => void): void
   /** Ends the unit `pid`, which is there and stands still, by SIGKILL. */
   endUnit(pid: number): void
 }

@@ -208,11 +208,19 @@ export class UnitBeats implements BeatsPort {
   }
 
   #restart(): void {
-    const { clock, places } = this.#options
+    const { clock, places, moved } = this.#options
     this.#retry = clock.setTimer(millis(this.#restartMs), () => {
       this.#restartMs = Math.min(2 * this.#restartMs, longestRestartMs)
-      places.startUnit()
-      this.#retry = clock.setTimer(millis(startupMs), () => this.#return())
+      let failure: string | undefined
+      places.startUnit((why) => {
+        failure = why
+      })
+      this.#retry = clock.setTimer(millis(startupMs), () => {
+        if (failure === undefined) return this.#return()
+        // Keep the ports: without free descriptors they could not be opened again.
+        this.#restart()
+        moved('embedded', `no unit could be started: ${failure}`)
+      })
     })
   }
 

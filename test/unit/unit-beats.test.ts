@@ -94,6 +94,7 @@ function stage() {
   const moves: string[] = []
   const held = {
     ...{ isPortTaken: false, hasUnit: true, started: 0, stuck: [] as string[] },
+    canSpawn: true,
     killed: [] as number[],
     /** What calls into the addon have taken so far, and what a join takes. */
     ...{ calledMs: 0, joinMs: 0 },
@@ -125,8 +126,9 @@ function stage() {
           if (!held.hasUnit) throw new Error('nobody is there')
           return place(200, start)
         },
-        startUnit: () => {
+        startUnit: (ended) => {
           held.started += 1
+          if (!held.canSpawn) ended('EMFILE')
         },
         endUnit: (pid) => {
           held.killed.push(pid)
@@ -371,4 +373,17 @@ t.test('statistics never go back, wherever the beats are sent from', async (t) =
   t.equal(sent(since), 35)
   beats.close()
   t.equal(sent(), 135)
+})
+
+t.test('the server keeps its ports while no unit can be spawned', async (t) => {
+  const { clock, beats, last, held, lose } = stage()
+  held.canSpawn = false
+  lose()
+  const embedded = last()
+  await clock.run(10_000)
+  t.notOk(embedded.calls.includes('close'))
+  held.canSpawn = true
+  await clock.run(60_000)
+  t.equal(beats.unitPid, 200)
+  beats.close()
 })
