@@ -89,7 +89,7 @@ export async function openBeats<State>(
   const places = {
     here: (start: BeatsStart) => openHeartbeat(optionsFrom(start), rung),
     atUnit: (start: BeatsStart) => openHeartbeat({ ...optionsFrom(start), unit: path }, rung),
-    startUnit: () => ensureUnit(path),
+    startUnit: (ended: (why: string) => void) => ensureUnit(path, ended),
     endUnit,
   }
   const first = await join(places.atUnit, (ended) => startUnit(path, ended))
