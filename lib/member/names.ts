@@ -48,8 +48,14 @@ export async function resolveOwn({ host, port }: Address, resolve: Resolve): Pro
 
 /** Whether `address` is one of this host: both members may be here. */
 function isHere(address: string): boolean {
-  const own = Object.values(networkInterfaces()).flatMap((each) => each ?? [])
-  return isLoopback(address) || own.some((each) => each.address === address)
+  if (isLoopback(address)) return true
+  try {
+    const own = Object.values(networkInterfaces()).flatMap((each) => each ?? [])
+    return own.some((each) => each.address === address)
+  } catch {
+    // Listing interfaces needs a free descriptor and AF_NETLINK, which a sandbox may deny.
+    return false
+  }
 }
 
 /**
