@@ -3,12 +3,18 @@
  * and only then.
  */
 
-import { totalmem } from 'node:os'
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import type { ClockPort } from '../runtime/ports-clock.js'
 import { elapsed, type MemberId, type Millis } from '../units.js'
 import type { Served } from './sight.js'
-import { numberIn, type SystemSight, systemBetween, systemCounts } from './system.js'
+import {
+  memoryLimit,
+  numberIn,
+  residentBytes,
+  type SystemSight,
+  systemBetween,
+  systemCounts,
+} from './system.js'
 
 type Beats = ReturnType<Served['beatStatistics']>
 type Link = Beats['links'][number]
@@ -94,9 +100,8 @@ export async function lookAtHost(
     realtimeLimit: numberIn('/proc/self/limits', /^Max realtime priority +(\d+)/m),
     ...systemBetween(before.system, systemCounts(), tookMs),
     memory: {
-      usedBytes: process.memoryUsage.rss(),
-      // Without a limit the system says 0, or more than there is.
-      mostBytes: Math.min(process.constrainedMemory() || totalmem(), totalmem()),
+      usedBytes: residentBytes(),
+      mostBytes: memoryLimit(),
       swappedBytes: kilobytes(numberIn('/proc/self/status', /^VmSwap:\s+(\d+) kB/m)),
     },
     node: process.versions.node,

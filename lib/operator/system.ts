@@ -4,8 +4,9 @@
  * or a container hides it, it is undefined.
  */
 
-import { readFileSync } from 'node:fs'
-import { availableParallelism } from 'node:os'
+import { existsSync, readFileSync } from 'node:fs'
+import { availableParallelism, totalmem } from 'node:os'
+import { join } from 'node:path'
 
 const resources = ['cpu', 'memory', 'io'] as const
 
@@ -61,6 +62,48 @@ export function systemBetween(
     },
     waited: { cpu, memory, io },
   }
+}
+
+/** The resident set size; its peak where /proc cannot be read. */
+export function residentBytes(): number {
+  try {
+    return process.memoryUsage.rss()
+  } catch {
+    return process.resourceUsage().maxRSS * 1_024
+  }
+}
+
+/**
+ * Bytes that this process may use: the host's memory, or the lowest limit of its cgroup (v1 or v2)
+ * and of that one's ancestors, which `process.constrainedMemory()` ignores.
+ */
+export function memoryLimit(
+  root: string = '/sys/fs/cgroup',
+  membership: string = textOf('/proc/self/cgroup'),
+): number {
+  const v1 = cgroupFolders(
+    join(root, 'memory'),
+    /^\d+:[^:]*\bmemory\b[^:]*:(.*)/m.exec(membership)?.[1],
+  )
+  const v2 = cgroupFolders(root, /^0::(.*)/m.exec(membership)?.[1])
+  const limits = [
+    process.constrainedMemory(),
+    ...v1.map((folder) => numberIn(join(folder, 'memory.limit_in_bytes'), /^(\d+)/)),
+    ...v1.map((folder) =>
+      numberIn(join(folder, 'memory.stat'), /^hierarchical_memory_limit (\d+)/m),
+    ),
+    ...v2.map((folder) => numberIn(join(folder, 'memory.max'), /^(\d+)/)),
+  ]
+  return Math.min(totalmem(), ...limits.map((limit) => limit || Infinity))
+}
+
+/** The folders of a cgroup and its ancestors, as in native/base/free_memory_linux.cpp. */
+function cgroupFolders(mount: string, path: string | undefined): readonly string[] {
+  if (path === undefined) return []
+  const names = path.split('/').filter(Boolean)
+  // A container without a cgroup namespace is shown the host's path, but mounts only a subtree.
+  while (names.length > 0 && !existsSync(join(mount, ...names))) names.shift()
+  return [mount, ...names.map((_, index) => join(mount, ...names.slice(0, index + 1)))]
 }
 
 /** What stands in the first brackets of `pattern` in a file; undefined: it is not told. */
