@@ -177,7 +177,8 @@ function endGroup({ pid }: ChildProcess): void {
 }
 
 function say(message: FromRunner): void {
-  if (process.connected) process.send?.(message)
+  // Without a callback, EPIPE from a member that has just died would end this process too.
+  if (process.connected) process.send?.(message, () => {})
 }
 
 const [, , orders = '', turn = ''] = process.argv

@@ -169,8 +169,8 @@ class RoleNotifier implements Notifier {
   }
 
   #say(message: ToRunner): void {
-    // One that has just ended is told of by its end.
-    this.#runner?.send(message, () => {})
+    // A runner that has exited or failed to start emits an event. After EMFILE it has no `send`.
+    if (this.#runner?.connected) this.#runner.send(message, () => {})
   }
 
   #fault(what: string): void {

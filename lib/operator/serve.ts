@@ -122,7 +122,9 @@ class OperatorSide implements Operator {
   open(): Promise<void> {
     const { host, port } = this.#settings
     return new Promise((resolve, reject) => {
-      this.#server.once('error', (cause: NodeJS.ErrnoException) => {
+      this.#server.on('error', (cause: NodeJS.ErrnoException) => {
+        // A failed accept (EMFILE, ENOMEM) affects one connection only.
+        if (this.#server.listening) return
         void this.close()
         const isTaken = cause.code === 'EADDRINUSE'
         const code = isTaken ? 'ERR_HOTPAIR_ADDRESS_IN_USE' : 'ERR_HOTPAIR_ADDRESS'
