@@ -184,3 +184,16 @@ t.test(
     t.pass('through a death and a switchover')
   },
 )
+
+t.test(
+  'HAProxy keeps its clients after one failed check',
+  { skip: skipWithout('haproxy', 'curl') },
+  async (t) => {
+    const scene = await Scene.open(t)
+    const backend = fileURLToPath(new URL('./programs/flaky-backend.js', import.meta.url))
+    scene.start('a', [process.execPath, backend])
+    scene.start('c', ['haproxy', '-db', '-f', example('haproxy/haproxy.cfg')])
+    const curl = ['curl', '--silent', '--max-time', '10', 'http://10.0.0.13:7000']
+    await t.resolves(scene.untilSaid('c', curl, (text) => text === 'still connected', 'an answer'))
+  },
+)
