@@ -77,7 +77,13 @@ export function addressOf(key: string, value: unknown): Address {
   const port = Number(match?.[3])
   if (host === undefined || !(port >= 1 && port <= 65_534)) throw wrong(key, form, value)
   if (match?.[1] !== undefined && isIP(host) !== 6) throw wrong(key, form, value)
+  if (isPortAsHost(host)) throw wrong(key, form, value)
   return { host, port }
+}
+
+/** Whether `host` is a port number. Resolvers and `URL` read 7481 as the address 0.0.29.57. */
+export function isPortAsHost(host: string): boolean {
+  return /^([1-9]\d{0,4}|0\.[01]\.\d+\.\d+)$/.test(host) && host !== '0.0.0.0'
 }
 
 /** Whether nobody outside this host can reach `host`. A name but `localhost` may be anything. */

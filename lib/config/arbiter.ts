@@ -5,9 +5,10 @@
  */
 
 import { ConfigError } from '../errors.js'
-import { type Address, addressOf, isLoopback } from './addresses.js'
+import { type Address, addressOf, isLoopback, isPortAsHost } from './addresses.js'
 import { partsOf, refuseUnknown, text, within, wrong } from './check.js'
-import { fileOf } from './files.js'
+import { fileOf, maxFileBytes, pathOf } from './files.js'
+import { certificatePem, keyPairPem, type NamedFile, parseCertificate } from './pem.js'
 
 /** A witness: `hotpair witness`, on a third host. */
 export interface WitnessArbiter {
@@ -152,6 +153,7 @@ function endpointsOf(key: string, given: unknown, hasTls: boolean): readonly URL
     const isBare = url?.pathname === '/' && url.search === '' && url.username === ''
     if (url === undefined || !(isPlain || url.protocol === 'https:') || !isBare)
       throw wrong(key, form, each)
+    if (isPortAsHost(url.hostname)) throw wrong(key, form, each)
     if (isPlain && hasTls) throw wrong(key, 'must begin with https:// where tls is given', each)
     return url
   })
@@ -164,10 +166,21 @@ function tlsOf(key: string, given: unknown): EtcdChoice['tls'] {
     throw new ConfigError(`${key}.${missing}`, `${key}.${missing} is missing: give both or none`)
   }
   return {
-    ...(ca !== undefined && { ca: fileOf(`${key}.ca`, ca) }),
-    ...(cert !== undefined && { cert: fileOf(`${key}.cert`, cert) }),
-    ...(own !== undefined && { key: fileOf(`${key}.key`, own) }),
+    ...(ca !== undefined && { ca: authoritiesIn(pemFile(`${key}.ca`, ca)) }),
+    ...(cert !== undefined &&
+      keyPairPem({ cert: pemFile(`${key}.cert`, cert), key: pemFile(`${key}.key`, own) })),
   }
+}
+
+function pemFile(key: string, given: unknown): NamedFile {
+  return { key, path: pathOf(key, given), bytes: fileOf(key, given, maxFileBytes.pem) }
+}
+
+/** OpenSSL stops at the first damaged certificate; if that is the first one, it trusts nothing. */
+function authoritiesIn(file: NamedFile): Buffer {
+  const pem = certificatePem(file)
+  parseCertificate(file, pem)
+  return pem
 }
 
 function hidden(key: string, given: unknown): string {

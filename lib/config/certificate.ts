@@ -9,13 +9,9 @@ import { ConfigError } from '../errors.js'
 import type { MemberId } from '../units.js'
 import type { Addresses } from './addresses.js'
 import { partsOf, text, wrong } from './check.js'
-import {
-  type CredentialFiles,
-  type Credentials,
-  credentialsOf,
-  type NamedFile,
-} from './credentials.js'
-import { fileOf, pathOf } from './files.js'
+import { type CredentialFiles, type Credentials, credentialsOf } from './credentials.js'
+import { fileOf, maxFileBytes, pathOf } from './files.js'
+import type { NamedFile } from './pem.js'
 
 /** Paths of files in PEM, and the names of both members. */
 export interface CertificateOption {
@@ -88,7 +84,7 @@ export function certificateOf(
   }
   const both = names === undefined ? hostsOf(pair.addresses) : namesOf(names, pair.member)
   const read = (name: keyof CertificatePaths, path: string): Buffer =>
-    fileOf(`${prefix}${name}`, path)
+    fileOf(`${prefix}${name}`, path, maxFileBytes.pem)
   return { paths, names: both, isRequired, first: credentialsOf(filesOf(paths, read), both.self) }
 }
 

@@ -8,21 +8,20 @@
  * platform's judgement at the other member.
  */
 
-import { createPrivateKey, X509Certificate } from 'node:crypto'
+import type { X509Certificate } from 'node:crypto'
 import { isIP } from 'node:net'
 import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls'
 import { ConfigError, reasonOf } from '../errors.js'
 import { type Span, spanOfCrl } from './crl.js'
-
-/** At least one. */
-type Some<Value> = readonly [Value, ...Value[]]
-
-/** One file, and under which option it was named. */
-export interface NamedFile {
-  readonly key: string
-  readonly path: string
-  readonly bytes: Buffer
-}
+import {
+  blocksIn,
+  certificatePem,
+  fault,
+  keyPairPem,
+  type NamedFile,
+  parseCertificate,
+  type Some,
+} from './pem.js'
 
 /** The files of a member, read. */
 export interface CredentialFiles {
@@ -62,10 +61,10 @@ const uses = { serverAuth: '1.3.6.1.5.5.7.3.1', clientAuth: '1.3.6.1.5.5.7.3.2' 
  * @throws ConfigError
  */
 export function credentialsOf(files: CredentialFiles, names: readonly string[]): Credentials {
-  const { cert, key, ca, crl } = files
+  const { cert, ca, crl } = files
   const shown = certificatesIn(cert)
   const [own] = shown
-  checkKey(own, files)
+  const keyPair = keyPairPem(files)
   const path = pathOf(shown, certificatesIn(ca))
   if (path === undefined) {
     const way = `from the certificate in ${cert.path}, issued by ${quoted(own.issuer)}`
@@ -77,11 +76,10 @@ export function credentialsOf(files: CredentialFiles, names: readonly string[]):
     const called = names.map(quoted).join(' or ')
     throw fault(cert, `the certificate in ${cert.path} is for ${namesIn(own)}, not for ${called}`)
   }
-  const lists = crl === undefined ? [] : partsOf(crl, 'X509 CRL')
+  const lists = crl === undefined ? [] : blocksIn(crl, 'X509 CRL')
   const options: SecureContextOptions = {
-    cert: cert.bytes,
-    key: key.bytes,
-    ca: ca.bytes,
+    ...keyPair,
+    ca: certificatePem(ca),
     ...(crl !== undefined && { crl: [...lists] }),
     minVersion: 'TLSv1.3',
     maxVersion: 'TLSv1.3',
@@ -115,14 +113,8 @@ export function spanOf({ validFrom, validTo }: X509Certificate): Span {
 }
 
 function certificatesIn(file: NamedFile): Some<X509Certificate> {
-  const read = (pem: string): X509Certificate => {
-    try {
-      return new X509Certificate(pem)
-    } catch (error) {
-      throw fault(file, `a certificate in ${file.path} cannot be read: ${reasonOf(error)}`)
-    }
-  }
-  const [first, ...others] = partsOf(file, 'CERTIFICATE')
+  const read = (pem: string): X509Certificate => parseCertificate(file, pem)
+  const [first, ...others] = blocksIn(file, 'CERTIFICATE')
   const all: Some<X509Certificate> = [read(first), ...others.map(read)]
   const length = all.reduce((sum, { raw }) => sum + raw.length, 0)
   if (length <= mostBytes) return all
@@ -130,26 +122,6 @@ function certificatesIn(file: NamedFile): Some<X509Certificate> {
     file,
     `the certificates in ${file.path} have ${length} bytes, ${mostBytes} are the most`,
   )
-}
-
-/** The parts of that kind in a file in PEM. */
-function partsOf(file: NamedFile, kind: string): Some<string> {
-  const pattern = new RegExp(`-----BEGIN ${kind}-----[^-]+-----END ${kind}-----`, 'g')
-  const [first, ...others] = file.bytes.toString('latin1').match(pattern) ?? []
-  if (first !== undefined) return [first, ...others]
-  throw fault(file, `${file.path} has nothing in PEM that begins with BEGIN ${kind}`)
-}
-
-function checkKey(own: X509Certificate, { cert, key }: CredentialFiles): void {
-  const read = () => {
-    try {
-      return createPrivateKey(key.bytes)
-    } catch (error) {
-      throw fault(key, `the key in ${key.path} cannot be read: ${reasonOf(error)}`)
-    }
-  }
-  if (own.checkPrivateKey(read())) return
-  throw fault(key, `the key in ${key.path} is not that of the certificate in ${cert.path}`)
 }
 
 /** From the certificate to an authority that is trusted and has signed itself. */
@@ -205,10 +177,6 @@ function termsOf(lists: readonly string[], crl: NamedFile | undefined): Term[] {
     const span = spanOfCrl(pem)
     return span === undefined ? [] : [{ what: `the list in ${crl?.path}`, ...span }]
   })
-}
-
-function fault({ key }: NamedFile, sentence: string): ConfigError {
-  return new ConfigError(key, `${key}: ${sentence}`)
 }
 
 /** A name in a certificate, in one line. As JSON: it may have come from outside. */

@@ -3,6 +3,7 @@
  * checked before anything is opened.
  */
 
+import { isPortAsHost } from '../config/addresses.js'
 import { hiddenText, refuseUnknown, text, wrong } from '../config/check.js'
 import { ConfigError } from '../errors.js'
 import type { Logger } from './log.js'
@@ -81,7 +82,7 @@ function addressOf(listen: unknown): { readonly host: string; readonly port: num
   const found = /^(?:\[([0-9a-fA-F:.]+)\]|([^:/\s]+)):(\d{1,5})$/.exec(address)
   const port = Number(found?.[3])
   const host = found?.[1] ?? found?.[2]
-  if (host === undefined || port > 65_535) {
+  if (host === undefined || isPortAsHost(host) || port > 65_535) {
     throw wrong('listen', "must be 'host:port', an IPv6 address in brackets", address)
   }
   return { host, port }
@@ -102,7 +103,7 @@ function urlOf(peer: unknown): URL {
 export function operatorUrl(given: string): URL | undefined {
   const url = URL.canParse(given) ? new URL(given) : undefined
   if (url === undefined || !['http:', 'https:'].includes(url.protocol)) return undefined
-  return url.href === `${url.origin}/` ? url : undefined
+  return url.href === `${url.origin}/` && !isPortAsHost(url.hostname) ? url : undefined
 }
 
 /** For a message, which may end up in a log. */

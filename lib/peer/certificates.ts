@@ -8,10 +8,10 @@
  * It judges nobody else, and ends no link.
  */
 
-import { readFile, stat } from 'node:fs/promises'
+import { stat } from 'node:fs/promises'
 import { type CertificateChoice, type CertificatePaths, filesOf } from '../config/certificate.js'
 import { type Credentials, credentialsOf, type Term } from '../config/credentials.js'
-import { unreadable } from '../config/files.js'
+import { fileOfAsync, maxFileBytes } from '../config/files.js'
 import { PairError, reasonOf } from '../errors.js'
 import type { ClockPort, Timer } from '../runtime/ports-clock.js'
 import { elapsed, type Instant, type MemberId, millis } from '../units.js'
@@ -188,13 +188,8 @@ async function appearanceOf(paths: CertificatePaths): Promise<string> {
 }
 
 async function contentsOf({ cert, key, ca, crl }: CertificatePaths): Promise<Contents> {
-  const read = async (name: keyof CertificatePaths, path: string): Promise<Buffer> => {
-    try {
-      return await readFile(path)
-    } catch (error) {
-      throw unreadable(`certificate.${name}`, path, error)
-    }
-  }
+  const read = (name: keyof CertificatePaths, path: string): Promise<Buffer> =>
+    fileOfAsync(`certificate.${name}`, path, maxFileBytes.pem)
   return {
     cert: await read('cert', cert),
     key: await read('key', key),

@@ -2,17 +2,11 @@
  * The option `arbiter`: what is left out gets its default, and what is wrong is named by its key.
  */
 
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import t from 'tap'
 import { arbiterOf } from '#lib/config/arbiter.js'
 import type { ConfigError } from '#lib/errors.js'
 
-const folder = mkdtempSync(join(tmpdir(), 'hp-arbiter-'))
-t.teardown(() => rmSync(folder, { recursive: true }))
-const pem = join(folder, 'ca.pem')
-writeFileSync(pem, 'a certificate')
+const pem = 'never-read.pem'
 
 t.test('what is left out gets its default', async (t) => {
   t.same(arbiterOf('none', false), { kind: 'none' })
@@ -40,10 +34,8 @@ t.test('what is left out gets its default', async (t) => {
     prefix: '/lines/',
     user: 'line-4',
     password: 'pw',
-    tls: { ca: pem, cert: pem, key: pem },
   }
-  const file = Buffer.from('a certificate')
-  t.match(arbiterOf({ etcd }, true), { ...etcd, endpoints: [{}, {}], tls: { ca: file, key: file } })
+  t.match(arbiterOf({ etcd }, true), { ...etcd, endpoints: [{}, {}] })
 })
 
 const url = 'https://etcd-1:2379'
@@ -65,6 +57,8 @@ const wrong: readonly [unknown, string, RegExp][] = [
   [{ etcd: { endpoints: `${url}/v3` } }, 'arbiter.etcd.endpoints', /nothing else/],
   [{ etcd: { endpoints: 'https://u:p@etcd' } }, 'arbiter.etcd.endpoints', /nothing else/],
   [{ etcd: { endpoints: 'http://e', tls: { ca: pem } } }, 'arbiter.etcd.endpoints', /https/],
+  [{ etcd: { endpoints: 'http://2379' } }, 'arbiter.etcd.endpoints', /a host/],
+  [{ witness: { address: '7500:7500' } }, 'arbiter.witness.address', /host:port/],
   [{ etcd: { endpoints: url, prefix: '' } }, 'arbiter.etcd.prefix', /1 to 200/],
   [{ etcd: { endpoints: url, user: 'u' } }, 'arbiter.etcd.password', /is missing/],
   [{ etcd: { endpoints: url, password: 'p' } }, 'arbiter.etcd.user', /is missing/],

@@ -3,12 +3,15 @@
  * found when this one is opened, and named by option and file.
  */
 
+import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { arbiterOf } from '#lib/config/arbiter.js'
 import { certificateOf } from '#lib/config/certificate.js'
 import { spanOfCrl } from '#lib/config/crl.js'
 import { Authority, dayMs } from '../peer/authority.js'
+import { fileSaver, savedForms } from '../saved-files.js'
 
 const authority = new Authority(t)
 const other = new Authority(t, 'another')
@@ -113,12 +116,7 @@ const wrong: readonly [string, unknown, string, RegExp][] = [
     'certificate.ca',
     /odd\.pem cannot be read/,
   ],
-  [
-    'no key',
-    { ...good, key: file('no.key', 'x') },
-    'certificate.key',
-    /the key in .* cannot be read/,
-  ],
+  ['no key', { ...good, key: file('no.key', 'x') }, 'certificate.key', /BEGIN PRIVATE KEY/],
   [
     'the key of another certificate',
     { ...good, key: authority.issue().key },
@@ -188,4 +186,44 @@ for (const [what, option, key, message] of wrong) {
 t.test('a certificate without a secret is refused', async (t) => {
   const open = () => certificateOf(good, { ...pair, hasSecret: false })
   t.throws(open, { code: 'ERR_HOTPAIR_CONFIG', key: 'secret' })
+})
+
+const save = fileSaver(t)
+const read = (path: string): string => readFileSync(path, 'utf8')
+const etcdWith = (tls: object) => arbiterOf({ etcd: { endpoints: 'https://etcd', tls } }, true)
+
+t.test('TLS gets the same PEM from every saved form, for the peer and for etcd', async (t) => {
+  const [cert, key, ca] = [read(good.cert), read(good.key), read(other.ca) + read(authority.ca)]
+  const crl = read(authority.list())
+  const expected = { cert: Buffer.from(cert), key: Buffer.from(key), ca: Buffer.from(ca) }
+  const oneLine = (text: string): string => text.replaceAll('\n', '')
+  const commentedOut = (text: string): string => `# ${read(other.ca)}${text}`
+  for (const [name, form] of Object.entries({ ...savedForms, oneLine, commentedOut })) {
+    const paths = { cert: save(form(cert)), key: save(form(key)), ca: save(form(ca)) }
+    const choice = certificateOf({ ...paths, crl: save(form(crl)) }, pair)
+    t.has(choice?.first.options, { ...expected, crl: [crl] }, name)
+    t.has(etcdWith(paths), { tls: expected }, name)
+  }
+})
+
+t.test('a file that TLS cannot use is refused, for the peer and for etcd', async (t) => {
+  const encryption = {
+    type: 'pkcs8',
+    format: 'pem',
+    cipher: 'aes-128-cbc',
+    passphrase: 'test',
+  } as const
+  for (const [name, content] of [
+    ['ca', ''],
+    ['ca', new X509Certificate(read(good.ca)).raw],
+    ['ca', read(good.ca).replace(/\n.*/, '')],
+    ['ca', read(good.ca).padEnd(2 ** 25 + 1)],
+    ['cert', read(good.cert).slice(0, 200)],
+    ['key', createPrivateKey(read(good.key)).export(encryption)],
+  ] as const) {
+    const paths = { ...good, [name]: save(content) }
+    const code = 'ERR_HOTPAIR_CONFIG'
+    t.throws(() => certificateOf(paths, pair), { code, key: `certificate.${name}` })
+    t.throws(() => etcdWith(paths), { code, key: `arbiter.etcd.tls.${name}` })
+  }
 })
