@@ -14,7 +14,7 @@ import { folderOf } from './config/folder.js'
 import { refuseInReplay } from './config/in-replay.js'
 import { type JournalChoice, journalOf } from './config/journal.js'
 import { type Policies, policiesOf, policyNames } from './config/policies.js'
-import { secretsOf } from './config/secret.js'
+import { NormalizedSecret, secretsOf } from './config/secret.js'
 import { type UnitChoice, unitNames, unitOf } from './config/unit.js'
 import { ConfigError } from './errors.js'
 import type { App, Limits, MemberOptions } from './options.js'
@@ -29,6 +29,8 @@ export interface Config<State> extends Policies, UnitChoice {
   readonly addresses: Addresses
   /** None, one, or two: the first is used, either is accepted. */
   readonly secrets: readonly string[]
+  /** The second secret is the raw form of the first; see `NormalizedSecret`. */
+  readonly hasRawSecret: boolean
   readonly certificate: CertificateChoice | undefined
   readonly arbiter: ArbiterChoice
   /** An absolute path; undefined: the record is kept in memory. */
@@ -148,6 +150,7 @@ export function configOf<State>(options: MemberOptions<State>): Config<State> {
     member,
     addresses,
     secrets,
+    hasRawSecret: options.secret instanceof NormalizedSecret,
     certificate,
     arbiter,
     appVersion:

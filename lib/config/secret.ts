@@ -7,7 +7,19 @@
 import { ConfigError } from '../errors.js'
 import { type Address, isLoopback } from './addresses.js'
 
-const leastLength = 16
+export const leastLength = 16
+
+/**
+ * The secret of a file with a byte order mark, UTF-16 or extra white space. Version 0.1.0 counts
+ * those as part of the secret, so a member uses `raw` with a peer that knows only that form.
+ */
+export class NormalizedSecret {
+  readonly forms: readonly [normalized: string, raw: string]
+
+  constructor(forms: NormalizedSecret['forms']) {
+    this.forms = forms
+  }
+}
 
 /** The option as a list: none, one, or the one in use and the other that is heard too. */
 export function secretsOf(secret: unknown, addresses: readonly Address[]): readonly string[] {
@@ -19,6 +31,7 @@ export function secretsOf(secret: unknown, addresses: readonly Address[]): reado
       `secret is missing, and ${open.host} is not loopback: give both members the same secret of at least ${leastLength} characters, from a file or the environment`,
     )
   }
+  if (secret instanceof NormalizedSecret) return secret.forms
   if (!Array.isArray(secret)) return [checked(secret)]
   const [one, other] = secret
   if (secret.length !== 2 || one === other) {

@@ -36,6 +36,7 @@ export function heartbeatOptions<State>(
     firstSeq,
     known,
     keys: beatKeys(pair, secrets),
+    followsPeerKeys: config.hasRawSecret,
     intervalMicros: Math.round(heartbeatMs * 1_000),
     windowMicros: Math.round(windowMs * 1_000),
     hangAfterMs: Math.round(hangAfterMs),

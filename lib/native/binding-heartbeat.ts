@@ -35,6 +35,8 @@ export interface HeartbeatOptions {
    * of those; beats are sent by the first and heard by both.
    */
   readonly keys: Uint8Array
+  /** With two sets of keys, sends with the set that the peer uses. Default false. */
+  readonly followsPeerKeys?: boolean
   /** Microseconds between two beats, 1,000 to 10,000,000. */
   readonly intervalMicros: number
   /** Microseconds of silence until the verdict `unreachable`, at least three intervals. */

@@ -140,6 +140,8 @@ std::optional<heartbeat::PairConfig> heartbeat_options(Napi::Env env, Napi::Valu
   config.first_seq = read.big("firstSeq");
   if (!read.value("known").IsUndefined()) config.known = read.big("known");
   read.keys("keys", config);
+  config.follows_peer_keys =
+      !read.value("followsPeerKeys").IsUndefined() && read.boolean("followsPeerKeys");
   const std::uint64_t interval = read.whole("intervalMicros", kMostMicros);
   const std::uint64_t window = read.whole("windowMicros", kMostMicros);
   const std::uint64_t hang_after = read.whole("hangAfterMs", kMostMicros / 1'000);

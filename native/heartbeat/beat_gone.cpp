@@ -28,7 +28,7 @@ void BeatPair::send_marks(const PeerMarks& marks, Instant now) noexcept {
     beat.presence = encode_marks(marks, i);
     for (Link& link : links_) {
       beat.link = link.index();
-      encode(beat, config_.keys, packet);
+      encode(beat, sending_keys(view_.peer_key), packet);
       link.send(packet, link.addresses().peer);
       if (Stream* stream = link.beat(); stream != nullptr) link.write(*stream, packet);
     }

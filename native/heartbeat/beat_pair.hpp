@@ -47,6 +47,8 @@ struct PairConfig {
   BeatKeys keys{};
   // While the pair changes its secret: what is heard may be of these, too.
   std::optional<BeatKeys> other_keys;
+  // Both sets come from one secret file, and the peer may know only one: send with the set it uses.
+  bool follows_peer_keys = false;
   Timing timing{};
   // This member opens the beat connections.
   bool dials = false;
@@ -158,6 +160,7 @@ class BeatPair {
   void on_stream_end(Link& link, Stream& stream, Io status, Instant now) noexcept;
   void on_packet(std::span<const std::uint8_t> bytes, const Source& source, Instant now) noexcept;
   Decoded open_packet(std::span<const std::uint8_t> bytes, Beat& beat) noexcept;
+  const BeatKeys& sending_keys(std::uint64_t peer_key) const noexcept;
   void on_own_name(const Beat& beat, const Source& source, Instant now) noexcept;
   void refuse(const Source& source, Instant now) noexcept;
   void turn_out(Link& link, Stream& stream) noexcept;

@@ -8,6 +8,13 @@
 
 namespace hotpair::heartbeat {
 
+// An answer follows the packet that it answers. Everything else follows the newest fresh packet, so
+// that a replayed one cannot switch the keys.
+const BeatKeys& BeatPair::sending_keys(std::uint64_t peer_key) const noexcept {
+  if (config_.follows_peer_keys && peer_key == 2 && config_.other_keys) return *config_.other_keys;
+  return config_.keys;
+}
+
 // A packet with the next number; the caller says what it echoes if not the newest heard.
 Beat BeatPair::compose(BeatKind kind, std::uint8_t link, Instant now) noexcept {
   Beat beat;
@@ -38,7 +45,7 @@ void BeatPair::send_beat(Instant now, bool is_regular) noexcept {
   for (Link& link : links_) {
     LinkStatistics& statistics = words_.board.statistics.links[link.index()];
     beat.link = link.index();
-    encode(beat, config_.keys, packet);
+    encode(beat, sending_keys(view_.peer_key), packet);
     link.send(packet, link.addresses().peer);
     statistics.udp.sent.add(1);
     for (Stream& stream : link.streams()) {
@@ -54,7 +61,7 @@ void BeatPair::send_beat(Instant now, bool is_regular) noexcept {
 void BeatPair::send_probe(Link& link, Stream* stream, Instant now) noexcept {
   if (!is_announced_) return;
   PacketBytes packet;
-  encode(compose(BeatKind::kProbe, link.index(), now), config_.keys, packet);
+  encode(compose(BeatKind::kProbe, link.index(), now), sending_keys(view_.peer_key), packet);
   if (stream == nullptr) return link.send(packet, link.addresses().peer);
   link.write(*stream, packet);
 }
@@ -65,7 +72,7 @@ void BeatPair::answer(const Beat& beat, const Source& source, Instant now) noexc
   Beat reply = compose(BeatKind::kAnswer, source.link.index(), now);
   reply.echo = {beat.incarnation, beat.seq, beat.sent_at, 0};
   PacketBytes packet;
-  encode(reply, config_.keys, packet);
+  encode(reply, sending_keys(opened_by_), packet);
   if (source.stream == nullptr) return source.link.send(packet, source.from);
   source.link.write(*source.stream, packet);
 }

@@ -31,6 +31,10 @@ constexpr std::size_t kOtherKeys = 96;
 constexpr std::size_t kLinks = 128;
 }  // namespace at
 
+// At kKeySets: two sets and `follows_peer_keys`. A 0.1.0 unit refuses this value; it would ignore a
+// separate flag, and its beats would go unheard.
+constexpr std::uint8_t kTwoFollowedSets = 0x82;
+
 constexpr std::size_t kLengthAt = 32;
 static_assert(kLengthAt + 8 == kAddressBytes);
 static_assert(std::tuple_size_v<decltype(Address::bytes)> == kLengthAt);
@@ -82,6 +86,7 @@ std::array<std::uint8_t, kOpenBytes> encode_open(const PairConfig& config) noexc
   store_little<std::uint64_t>(to + at::kFirstSeq, config.first_seq);
   store_keys(to + at::kKeys, config.keys);
   to[at::kKeySets] = config.other_keys ? 2 : 1;
+  if (config.other_keys && config.follows_peer_keys) to[at::kKeySets] = kTwoFollowedSets;
   if (config.other_keys) store_keys(to + at::kOtherKeys, *config.other_keys);
   store_nanos(to + at::kInterval, config.timing.interval);
   store_nanos(to + at::kWindow, config.timing.window);
@@ -109,7 +114,8 @@ std::optional<PairConfig> decode_open(std::span<const std::uint8_t> bytes) noexc
   config.incarnation = load_little<std::uint64_t>(from + at::kIncarnation);
   config.first_seq = load_little<std::uint64_t>(from + at::kFirstSeq);
   config.keys = load_keys(from + at::kKeys);
-  const std::uint8_t key_sets = from[at::kKeySets];
+  config.follows_peer_keys = from[at::kKeySets] == kTwoFollowedSets;
+  const std::uint8_t key_sets = config.follows_peer_keys ? 2 : from[at::kKeySets];
   if (key_sets == 2) config.other_keys = load_keys(from + at::kOtherKeys);
   config.timing = {load_nanos(from + at::kInterval), load_nanos(from + at::kWindow),
                    load_nanos(from + at::kHangAfter)};
