@@ -5,6 +5,7 @@
 
 import { reasonOf } from '../errors.js'
 import type { OperatorClient } from '../operator/client.js'
+import { printable, printableData } from '../operator/printable.js'
 import { isSeen, type PairSight, type UnseenSight } from '../operator/sight.js'
 import { systemClock } from '../runtime/clock.js'
 import { type MemberId, peerOf } from '../units.js'
@@ -55,7 +56,9 @@ export async function doctorCommand(args: readonly string[]): Promise<void> {
     examine('b', look, 1_000 * call.seconds),
   ])
   const diagnosis = diagnosisOf(pair.pair, settingsOf(pair), { a, b })
-  console.log(call.isJson ? JSON.stringify(diagnosis) : doctorText(diagnosis))
+  console.log(
+    call.isJson ? printable(JSON.stringify(diagnosis)) : doctorText(printableData(diagnosis)),
+  )
   process.exitCode = diagnosis.isWell ? 0 : 1
 }
 

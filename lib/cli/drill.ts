@@ -3,6 +3,7 @@
  */
 
 import type { OperatorClient } from '../operator/client.js'
+import { printable, printableData } from '../operator/printable.js'
 import { isSeen, type PairSight } from '../operator/sight.js'
 import { askFlags, askUsage, clientsOf } from './asked.js'
 import { type DrillReport, drillText, timesOf } from './drill-report.js'
@@ -51,7 +52,7 @@ export async function drillCommand(args: readonly string[]): Promise<void> {
   }
   const drilled = await begin(look, call)
   const report = reportOf(look.pair, drilled, await lookAt(call.clients))
-  console.log(call.isJson ? JSON.stringify(report) : drillText(report))
+  console.log(call.isJson ? printable(JSON.stringify(report)) : drillText(printableData(report)))
   process.exitCode = report.isDone ? 0 : 1
 }
 

@@ -4,6 +4,7 @@
  */
 
 import type { Entry } from '../operator/chronicle.js'
+import { printable } from '../operator/printable.js'
 import { causeInWords } from './causes.js'
 import { counted, dayAndTime, duration } from './quantities.js'
 
@@ -62,17 +63,7 @@ export function eventText(entry: Entry): string {
   // A later version may tell what this one has no words for.
   const says = Object.hasOwn(sentences, type) ? sentences[type](told) : JSON.stringify(told)
   const ms = String(Math.floor(at) % 1_000).padStart(3, '0')
-  const line = says.replace(control, escaped)
-  return `${dayAndTime(at)}.${ms}  ${teller}  ${type.padEnd(width)}  ${line}`
-}
-
-/** What would begin another line or order a terminal about: reasons and messages may have it. */
-const control = /[\p{Cc}\u2028\u2029]+/gu
-
-function escaped(found: string): string {
-  return JSON.stringify(found)
-    .slice(1, -1)
-    .replace(/[\x7f-\x9f\u2028\u2029]/g, '?')
+  return printable(`${dayAndTime(at)}.${ms}  ${teller}  ${type.padEnd(width)}  ${says}`)
 }
 
 function time(ms: unknown): string {

@@ -9,6 +9,7 @@ import { eventText } from './event-text.js'
 import { flagsIn, helpFlag, wholeNumber } from './flags.js'
 import { follow } from './follow.js'
 import { nobodyAnswers, unanswered, whyNot } from './look.js'
+import { print, printError } from './output.js'
 import { endWithReader } from './reader.js'
 import { callOrRefuse } from './refuse.js'
 
@@ -41,15 +42,14 @@ export async function eventsCommand(args: readonly string[]): Promise<void> {
   if (call === 'help') return console.log(usage)
   endWithReader()
   const { clients, after, isFollowing, isJson } = call
-  const show = (entry: Entry) => console.log(isJson ? JSON.stringify(entry) : eventText(entry))
-  const tell = (says: string) => console.error(`hotpair: ${says}`)
+  const show = (entry: Entry) => print(isJson ? JSON.stringify(entry) : eventText(entry))
   if (isFollowing) {
     try {
       return void (await Promise.all(
-        clients.map((client) => follow(client, { after, show, tell })),
+        clients.map((client) => follow(client, { after, show, tell: printError })),
       ))
     } catch (error) {
-      tell(whyNot(error))
+      printError(whyNot(error))
       // The other one is still being followed.
       process.exit(unanswered)
     }
@@ -60,7 +60,7 @@ export async function eventsCommand(args: readonly string[]): Promise<void> {
     answer.status === 'rejected' ? [whyNot(answer.reason)] : [],
   )
   for (const entry of found.flat().sort((one, other) => one.at - other.at)) show(entry)
-  if (found.length > 0) return failures.forEach(tell)
+  if (found.length > 0) return failures.forEach(printError)
   console.error(nobodyAnswers(failures))
   process.exitCode = unanswered
 }

@@ -7,6 +7,7 @@ import { createInterface } from 'node:readline'
 import type { Role } from '../events.js'
 import type { OperatorClient } from '../operator/client.js'
 import { keepsHistory, needsNoWord, refuseBeside } from '../operator/forcing.js'
+import { printableData } from '../operator/printable.js'
 import { isSeen, type PairSight } from '../operator/sight.js'
 import { type MemberId, peerOf } from '../units.js'
 import { forceText } from './force-text.js'
@@ -32,7 +33,7 @@ export async function showForce(
   // Refused by the member itself, which knows best why, before anybody is asked anything.
   await client.switchover({ to, force: true, isDryRun: true }, limitMs)
   refuseIfRuled(pair, to)
-  console.error(`${forceText(pair, to)}\n`)
+  console.error(`${forceText(printableData(pair), to)}\n`)
 }
 
 /** Rejects when it is not wished after all, or when somebody has begun to rule meanwhile. */

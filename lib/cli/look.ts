@@ -6,6 +6,7 @@
 import { reasonOf } from '../errors.js'
 import { type OperatorClient, OperatorError } from '../operator/client.js'
 import { outlookOf } from '../operator/outlook.js'
+import { printable } from '../operator/printable.js'
 import { isSeen, type MemberSight, type PairSight, type UnseenSight } from '../operator/sight.js'
 import { systemClock } from '../runtime/clock.js'
 import { type MemberId, millis } from '../units.js'
@@ -28,7 +29,9 @@ const againMs = millis(300)
 export const unanswered = 3
 
 export function nobodyAnswers(failures: readonly string[]): string {
-  return ['hotpair: no member answers', ...failures.map((says) => `  ${says}`)].join('\n')
+  return ['hotpair: no member answers', ...failures.map((says) => `  ${printable(says)}`)].join(
+    '\n',
+  )
 }
 
 /** Asks all at once. */

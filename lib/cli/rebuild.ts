@@ -8,6 +8,7 @@ import { dirname, join, resolve } from 'node:path'
 import { reasonOf } from '../errors.js'
 import { checkBinding, packageRoot } from '../native/load.js'
 import { flagsIn, helpFlag } from './flags.js'
+import { print, printError } from './output.js'
 import { callOrRefuse } from './refuse.js'
 
 const usage = `usage: hotpair rebuild [--json]
@@ -33,9 +34,9 @@ export function rebuildCommand(args: readonly string[]): void {
   if (values.help) return console.log(usage)
   try {
     const path = rebuild(packageRoot())
-    console.log(values.json ? JSON.stringify({ path }) : `built ${path}`)
+    print(values.json ? JSON.stringify({ path }) : `built ${path}`)
   } catch (error) {
-    console.error(`hotpair: ERR_HOTPAIR_NATIVE: cannot build the addon: ${reasonOf(error)}`)
+    printError(`ERR_HOTPAIR_NATIVE: cannot build the addon: ${reasonOf(error)}`)
     process.exitCode = 1
   }
 }

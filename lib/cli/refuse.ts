@@ -3,9 +3,10 @@
  */
 
 import { ConfigError } from '../errors.js'
+import { printableBlock } from '../operator/printable.js'
 
 export function refuse(why: string, usage: string): never {
-  console.error(`hotpair: ${why}\n\n${usage}`)
+  console.error(`hotpair: ${printableBlock(why)}\n\n${usage}`)
   process.exit(2)
 }
 

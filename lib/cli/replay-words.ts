@@ -3,6 +3,7 @@
  * differs, and whatever points at the line of code.
  */
 
+import { printable } from '../operator/printable.js'
 import type {
   ComparedJournals,
   ReplayReport,
@@ -40,7 +41,7 @@ export function wordsOf(report: ReplayReport): string {
   ]
   return paragraphs
     .filter((lines) => lines.length > 0)
-    .map((lines) => lines.join('\n'))
+    .map((lines) => lines.map(printable).join('\n'))
     .join('\n\n')
 }
 

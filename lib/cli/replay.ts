@@ -3,10 +3,13 @@
  * first frame at which the two runs differ (docs/REPLAY.md).
  */
 
+import { inspect } from 'node:util'
 import { ConfigError, isPairError } from '../errors.js'
+import { printable } from '../operator/printable.js'
 import { replayJournals } from '../replay/replay.js'
 import { type Millis, millis } from '../units.js'
 import { flagsIn, helpFlag, wholeNumber } from './flags.js'
+import { printError } from './output.js'
 import { callOrRefuse } from './refuse.js'
 import { wordsOf } from './replay-words.js'
 
@@ -46,11 +49,11 @@ export async function replayCommand(args: readonly string[]): Promise<void> {
   }
   try {
     const report = await replayJournals(call.journals, call.apps, call.patience)
-    console.log(call.isJson ? JSON.stringify(report) : wordsOf(report))
+    console.log(call.isJson ? printable(JSON.stringify(report)) : wordsOf(report))
     process.exitCode = report.isEqual ? 0 : 1
   } catch (error) {
     // What is no refusal of ours is a fault of ours, and shows where. Neither means 'different'.
-    console.error(isPairError(error) ? `hotpair: ${error.message} (${error.code})` : error)
+    printError(isPairError(error) ? `${error.message} (${error.code})` : inspect(error))
     process.exitCode = 2
   }
 }

@@ -12,6 +12,7 @@ import { flagsIn, helpFlag, wholeNumber } from './flags.js'
 import { confirmForce, hasTerminal, rulesAlready, showForce } from './force.js'
 import { lookAt, nobodyAnswers, rulersOf, unanswered, whyNot } from './look.js'
 import { answerOf } from './outlook.js'
+import { print, printError } from './output.js'
 import { callOrRefuse } from './refuse.js'
 
 const usage = `usage: hotpair switchover [URL [URL]] [--to MEMBER] [--reason TEXT] [--deadline MS]
@@ -97,11 +98,11 @@ export async function switchoverCommand(args: readonly string[]): Promise<void> 
     // An older member refuses what it does not know: `force` is named only where it is meant.
     const wish = { to, reason, deadlineMs, isDryRun, ...(forced && { force: true }) }
     const answer = await client.switchover(wish, limitMs)
-    console.log(call.isJson ? JSON.stringify(answer) : answer.says)
+    print(call.isJson ? JSON.stringify(answer) : answer.says)
   } catch (error) {
     const refusal = await refusalOf(error, call.clients)
-    if (call.isJson) console.log(JSON.stringify(refusal))
-    else console.error(`hotpair: ${refusal.says}`)
+    if (call.isJson) print(JSON.stringify(refusal))
+    else printError(refusal.says)
     process.exitCode = 1
   }
 }

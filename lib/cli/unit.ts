@@ -12,6 +12,7 @@ import { openUnit, type UnitHandle, type UnitReport } from '../native/unit.js'
 import { systemClock } from '../runtime/clock.js'
 import type { Timer } from '../runtime/ports-clock.js'
 import { millis } from '../units.js'
+import { print, printError } from './output.js'
 import { endPassingUnits, fileAt } from './passing-unit.js'
 import { callOrRefuse, refuse } from './refuse.js'
 import { serviceManager } from './service-manager.js'
@@ -87,7 +88,7 @@ class UnitProgram {
   #changed({ phase, incarnation, ...report }: UnitReport): void {
     const { once, lingerMs, quiet } = this.#settings
     const { taken } = report
-    if (!quiet) console.log(JSON.stringify({ phase: phases[phase], ...report }))
+    if (!quiet) print(JSON.stringify({ phase: phases[phase], ...report }))
     this.#lingering?.clear()
     if (phase === 0 && once && taken > 0) return this.#end()
     if (phase === 1 || lingerMs === undefined) return
@@ -98,7 +99,7 @@ class UnitProgram {
   #look(): void {
     const { socket } = this.#settings
     if (this.#unit?.report().phase === 1 || fileAt(socket) === this.#file) return
-    console.error(`hotpair: somebody has removed ${socket}: no server can find this unit any more`)
+    printError(`somebody has removed ${socket}: no server can find this unit any more`)
     this.#end(1)
   }
 
@@ -122,7 +123,7 @@ async function open(
       const isTaken = isPairError(error) && error.code === 'ERR_HOTPAIR_ADDRESS_IN_USE'
       if (isTaken && !once) givesWay = endPassingUnits(socket) || givesWay
       if (!givesWay || systemClock.now() > until) {
-        console.error(`hotpair: ${reasonOf(error)}`)
+        printError(reasonOf(error))
         return process.exit(1)
       }
     }

@@ -10,6 +10,7 @@ import { Witness, type WitnessEvent } from '../arbiter/witness/witness.js'
 import { reasonOf } from '../errors.js'
 import { systemClock } from '../runtime/clock.js'
 import { systemFiles } from '../store/kept-file.js'
+import { print, printError } from './output.js'
 import { callOrRefuse } from './refuse.js'
 import { type WitnessSettings, witnessSettings } from './witness-settings.js'
 
@@ -38,7 +39,7 @@ function settingsOf(args: readonly string[]): WitnessSettings | 'help' {
 
 async function run({ listen, folder, pairs, quiet }: WitnessSettings): Promise<void> {
   const tell = (event: object): void => {
-    if (!quiet) console.log(JSON.stringify(event, bigintsAsText))
+    if (!quiet) print(JSON.stringify(event, bigintsAsText))
   }
   // Nobody has to listen to what it says.
   for (const stream of [process.stdout, process.stderr]) stream.on('error', () => {})
@@ -61,7 +62,7 @@ async function open(
     await witness.open(listen)
     return held
   } catch (error) {
-    console.error(`hotpair: ${reasonOf(error)}`)
+    printError(reasonOf(error))
     return process.exit(1)
   }
 }

@@ -11,6 +11,7 @@
 import type { PairEvent, PairEvents } from '../events.js'
 import type { Member } from '../member.js'
 import type { Chronicle, OperatorAct } from './chronicle.js'
+import { printable } from './printable.js'
 
 /** What is needed of a logger: pino, and whatever is called like it. */
 export interface Logger {
@@ -110,7 +111,7 @@ export function logActs(
     const { what, by = 'somebody', count = 1, reason } = act
     const many = count === 1 ? '' : `, the last of ${count}`
     const says = `${by} ${actions[what]}${many}${reason === undefined ? '' : `: ${reason}`}`
-    logger.warn({ pair, member: self, event: { type: 'operator', ...act } }, says)
+    logger.warn({ pair, member: self, event: { type: 'operator', ...act } }, printable(says))
   })
 }
 
@@ -122,7 +123,7 @@ function follow<Of extends Name>(
   const { pair, member: self } = member.status()
   const write = (event: PairEvents[Of]) => {
     const [level, message] = lines[name](event)
-    logger[level]({ pair, member: self, ...fieldsOf(event) }, message)
+    logger[level]({ pair, member: self, ...fieldsOf(event) }, printable(message))
   }
   member.on(name, write)
   return () => void member.off(name, write)

@@ -99,7 +99,7 @@ t.test(
     const reason = 'disk\r\n2026-12-20  \x1b[31mrole\x9b2J'
     t.equal(
       says('operator', { what: 'switchover', by: '10.0.0.7', reason }),
-      String.raw`switchover asked for by 10.0.0.7: disk\r\n2026-12-20  \u001b[31mrole?2J`,
+      String.raw`switchover asked for by 10.0.0.7: disk\r\n2026-12-20  \u001b[31mrole\u009b2J`,
     )
   },
 )
