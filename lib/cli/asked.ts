@@ -6,12 +6,22 @@
 
 import { ConfigError } from '../errors.js'
 import { OperatorClient } from '../operator/client.js'
-import { defaultListen, operatorUrl, refuseUnsaid, withoutLogin } from '../operator/options.js'
-import { secretInFile } from './secrets.js'
+import {
+  defaultListen,
+  operatorSettings,
+  operatorUrl,
+  refuseUnsaid,
+  withoutLogin,
+} from '../operator/options.js'
+import { written } from './init-files.js'
+import { operatorOf } from './operator-section.js'
+import { tokenInFile } from './secrets.js'
+import { readSettings } from './settings-file.js'
 
 /** The options of every command that asks a member. */
 export const askFlags = {
   url: { type: 'string', multiple: true },
+  config: { type: 'string', multiple: true },
   'token-file': { type: 'string' },
   json: { type: 'boolean', default: false },
 } as const
@@ -21,6 +31,7 @@ export const askUsage = `\
   --url URL          the operator's side of a member, like control-a:7480; given twice, of both:
                      where one does not answer, the other one is asked. Default: HOTPAIR_URL (two
                      with a space between them), else 127.0.0.1:7480
+  --config FILE      takes the addresses of both members and the token from a member's settings
   --token-file FILE  the token that it wants. Default: HOTPAIR_TOKEN_FILE, else HOTPAIR_TOKEN`
 
 /** Where a member listens by default. */
@@ -28,11 +39,13 @@ const usualPort = defaultListen.split(':')[1]
 
 interface Given {
   readonly url?: readonly string[] | undefined
+  readonly config?: readonly string[] | undefined
   readonly 'token-file'?: string | undefined
 }
 
 /**
- * One client, or two. An option counts before the environment.
+ * One client, or two. Addresses and `--token-file` override `--config`, which overrides the
+ * environment.
  *
  * @throws ConfigError
  */
@@ -42,36 +55,56 @@ export function clientsOf(
   env: NodeJS.ProcessEnv,
 ): readonly OperatorClient[] {
   const { HOTPAIR_URL: usual = '' } = env
-  const named = [...(given.url ?? []), ...positionals]
-  const fromEnvironment = usual.split(/[\s,]+/).filter((url) => url !== '')
-  const [key, urls] = named.length > 0 ? ['--url', named] : ['HOTPAIR_URL', fromEnvironment]
+  const { config = [], 'token-file': tokenFile } = given
+  const ownToken = tokenFile === undefined ? undefined : tokenInFile('--token-file', tokenFile)
+  const files = config.map((path) => configuredIn(path, ownToken))
+  const sources: readonly (readonly [key: string, urls: readonly string[]])[] = [
+    ['--url', [...(given.url ?? []), ...positionals]],
+    ['--config', files.flatMap(({ urls }) => urls.slice(0, files.length === 1 ? 2 : 1))],
+    ['HOTPAIR_URL', usual.split(/[\s,]+/).filter((url) => url !== '')],
+  ]
+  const [key, urls] = sources.find(([, urls]) => urls.length > 0) ?? ['--url', [defaultListen]]
   if (urls.length > 2)
     throw new ConfigError(key, `${key} names ${urls.length} addresses, and a pair has two members`)
-  const token = tokenOf(given, env)
-  return (urls.length > 0 ? urls : [defaultListen]).map(
-    (url) => new OperatorClient(urlOf(key, url), token),
-  )
+  const token = ownToken ?? files[0]?.token ?? tokenOf(env)
+  return urls.map((url) => new OperatorClient(urlOf(key, url), token))
 }
 
-function tokenOf(given: Given, env: NodeJS.ProcessEnv): string | undefined {
-  const { HOTPAIR_TOKEN_FILE: usual, HOTPAIR_TOKEN: token } = env
-  if (given['token-file'] !== undefined) return tokenIn('--token-file', given['token-file'])
-  if (usual) return tokenIn('HOTPAIR_TOKEN_FILE', usual)
+const loopbackOf: ReadonlyMap<string, string> = new Map([
+  ['0.0.0.0', '127.0.0.1'],
+  ['::', '::1'],
+])
+
+/** Uses only the `operator` section: an operator may not be allowed to read the secret or keys. */
+function configuredIn(
+  path: string,
+  ownToken: string | undefined,
+): { readonly urls: readonly string[]; readonly token: string | undefined } {
+  return readSettings(path, ({ operator }) => {
+    if (operator === undefined) {
+      throw new ConfigError('operator', 'operator is missing, so this member cannot be queried')
+    }
+    const { host, port, peer, token } = operatorSettings(operatorOf(operator, ownToken))
+    const own = written({ host: loopbackOf.get(host) ?? host, port })
+    return { urls: peer === undefined ? [own] : [own, peer.origin], token }
+  })
+}
+
+function tokenOf({
+  HOTPAIR_TOKEN_FILE: path,
+  HOTPAIR_TOKEN: token,
+}: NodeJS.ProcessEnv): string | undefined {
+  if (path) return tokenInFile('HOTPAIR_TOKEN_FILE', path)
   if (token) refuseUnsaid('HOTPAIR_TOKEN', token)
   return token || undefined
 }
 
-function tokenIn(key: string, path: string): string {
-  const token = secretInFile(key, path)
-  refuseUnsaid(`${key}: the token in ${path}`, token)
-  return token
-}
-
-/** A host alone is enough, for whoever types it at night. */
+/** A host alone gets the default port; a port alone means this host. */
 function urlOf(key: string, given: string): URL {
-  const isWhole = /^https?:\/\//.test(given)
-  const hasPort = /:\d+\/?$/.test(given)
-  const url = operatorUrl(isWhole ? given : `http://${given}${hasPort ? '' : `:${usualPort}`}`)
+  const address = given.trim().replace(/^:?([1-9]\d{0,5})$/, '127.0.0.1:$1')
+  const isWhole = /^https?:\/\//.test(address)
+  const hasPort = /:\d+\/?$/.test(address)
+  const url = operatorUrl(isWhole ? address : `http://${address}${hasPort ? '' : `:${usualPort}`}`)
   if (url !== undefined) return url
   const form = 'must be an address such as control-a:7480 or https://control-a, and no more'
   throw new ConfigError(key, `${key} ${form}, not ${JSON.stringify(withoutLogin(given))}`)

@@ -6,6 +6,7 @@
 import { ConfigError } from '../errors.js'
 import { flagsIn, helpFlag } from './flags.js'
 import { type MemberSettings, memberSettings } from './member-settings.js'
+import { print } from './output.js'
 import { misfits } from './pair-check.js'
 import { callOrRefuse } from './refuse.js'
 
@@ -23,20 +24,21 @@ exit codes: 0 they will do, 1 they will not: a line for each reason, 2 the call 
 export function checkCommand(args: readonly string[]): void {
   const call = callOrRefuse(() => callOf(args), usage)
   if (call === 'help') return console.log(usage)
-  const found = call.paths.map(settingsOrReason)
+  const warnings: string[] = []
+  const found = call.paths.map((path) => settingsOrReason(path, warnings))
   const reasons = found.filter((each) => typeof each === 'string')
   const [one, other] = found.filter((each) => typeof each !== 'string')
-  const wrong = one && other ? misfits([one, other]) : reasons
+  const wrong = [...warnings, ...(one && other ? misfits([one, other]) : reasons)]
   const names = call.paths.join(' and ')
-  if (call.isJson) console.log(JSON.stringify({ isFit: wrong.length === 0, misfits: wrong }))
-  else if (wrong.length === 0) console.log(`${names} will do`)
-  else console.log([`${names} will not do:`, ...wrong.map((says) => `  ${says}`)].join('\n'))
+  if (call.isJson) print(JSON.stringify({ isFit: wrong.length === 0, misfits: wrong }))
+  else if (wrong.length === 0) print(`${names} will do`)
+  else print(`${names} will not do:`, ...wrong.map((says) => `  ${says}`))
   process.exitCode = wrong.length === 0 ? 0 : 1
 }
 
-function settingsOrReason(path: string): MemberSettings | string {
+function settingsOrReason(path: string, warnings: string[]): MemberSettings | string {
   try {
-    return memberSettings(path)
+    return memberSettings(path, (message) => warnings.push(message))
   } catch (error) {
     if (error instanceof ConfigError) return error.message
     throw error

@@ -10,7 +10,8 @@ import { addressesOf } from '../config/addresses.js'
 import { text } from '../config/check.js'
 import { ConfigError, reasonOf } from '../errors.js'
 import { flagsIn, helpFlag } from './flags.js'
-import { type Beginning, counterModule, operatorOf, settingsText, written } from './init-files.js'
+import { type Beginning, counterModule, settingsText } from './init-files.js'
+import { print, printError } from './output.js'
 import { callOrRefuse } from './refuse.js'
 
 const usage = `usage: hotpair init PAIR [ADDRESS ADDRESS] [--folder PATH] [--json]
@@ -39,7 +40,7 @@ export function initCommand(args: readonly string[]): void {
   const call = callOrRefuse(() => callOf(args), usage)
   if (call === 'help') return console.log(usage)
   const { beginning, isJson } = call
-  const { folder, members } = beginning
+  const { folder } = beginning
   const random = () => `${randomBytes(secretBytes).toString('base64url')}\n`
   const files = [
     { path: join(folder, 'a.jsonc'), content: settingsText(beginning, 'a'), mode: 0o644 },
@@ -56,18 +57,20 @@ export function initCommand(args: readonly string[]): void {
     if (!existsSync(folder)) mkdirSync(folder)
     for (const { path, content, mode } of files) writeFileSync(path, content, { mode, flag: 'wx' })
   } catch (error) {
-    console.error(`hotpair: ${reasonOf(error)}`)
+    printError(reasonOf(error))
     process.exitCode = 1
     return
   }
-  if (isJson) return console.log(JSON.stringify({ written: paths }))
-  const token = typed(join(folder, 'token'))
-  console.log(`written: ${paths.join(', ')}
-
-1. Read a.jsonc and b.jsonc. Where the members have hosts of their own, copy the folder to the other
-   one: ${folder}
-2. On each host: hotpair run ${typed(app)} --config ${typed(join(folder, 'a.jsonc'))} (or b.jsonc)
-3. hotpair status ${written(operatorOf(members, 'a'))} --token-file ${token}`)
+  if (isJson) return print(JSON.stringify({ written: paths }))
+  const settings = typed(join(folder, 'a.jsonc'))
+  print(
+    `written: ${paths.join(', ')}`,
+    '',
+    '1. Read a.jsonc and b.jsonc. Where the members have hosts of their own, copy the folder to the other',
+    `   one: ${folder}`,
+    `2. On each host: hotpair run ${typed(app)} --config ${settings} (or b.jsonc)`,
+    `3. hotpair status --config ${settings}`,
+  )
 }
 
 /** As a shell takes it for one word. */

@@ -5,16 +5,14 @@
 
 import type { Addresses } from '../config/addresses.js'
 import { partsOf, wrong } from '../config/check.js'
+import { NormalizedSecret } from '../config/secret.js'
 import { type Config, configOf } from '../config.js'
 import { type NotifyOptions, ordersOf } from '../operator/notify.js'
-import {
-  type OperatorOptions,
-  type OperatorSettings,
-  operatorSettings,
-} from '../operator/options.js'
+import { type OperatorSettings, operatorSettings } from '../operator/options.js'
 import type { App, MemberOptions } from '../options.js'
-import { secretInFile, secretsOf } from './secrets.js'
-import { readSettings } from './settings-file.js'
+import { operatorOf } from './operator-section.js'
+import { secretsOf, warnIfDubious } from './secrets.js'
+import { readSettings, type Warn } from './settings-file.js'
 
 export interface MemberSettings {
   /** All but the application. */
@@ -27,7 +25,6 @@ export interface MemberSettings {
   readonly operatorConfig: OperatorSettings | undefined
 }
 
-const operatorKeys = ['listen', 'token', 'tokenFile', 'peer'] as const
 const notifyKeys = ['command', 'deadlineMs'] as const
 
 /** In the place of the application while the rest is checked. */
@@ -38,23 +35,33 @@ const anyApp: App<unknown> = { init: () => ({}), process: () => {}, deliver: () 
  *
  * @throws ConfigError that names the file.
  */
-export function memberSettings(path: string): MemberSettings {
-  return readSettings(path, (given) => {
-    const { secret, secretFile, operator: side, notify: hook, ...rest } = given
-    for (const key of ['app', 'signal']) {
-      if (key in rest) throw wrong(key, 'cannot stand in a file', rest[key])
-    }
-    const [first, second] = secretsOf('', { secret, secretFile })
-    const secrets = second === undefined ? first : [first, second]
-    // Not what the type says until `configOf` has looked at it, which refuses whatever is not.
-    const options = { ...rest, secret: secrets } as unknown as MemberSettings['options']
-    const operator = operatorOf(side)
-    const operatorConfig = operator && operatorSettings(operator)
-    const notify = notifyOf(hook)
-    const config = configOf({ ...options, app: anyApp })
-    if (operatorConfig) refuseTakenPort(operatorConfig, config.addresses)
-    return { options, notify, operatorConfig, config }
-  })
+export function memberSettings(path: string, warn?: Warn): MemberSettings {
+  return readSettings(path, checkMemberSettings, warn)
+}
+
+/** Checks the content of a member's file. Throws ConfigError. */
+export function checkMemberSettings(
+  given: Readonly<Record<string, unknown>>,
+  warn: Warn,
+): MemberSettings {
+  const { secret, secretFile, operator: side, notify: hook, ...rest } = given
+  for (const key of ['app', 'signal']) {
+    if (key in rest) throw wrong(key, 'cannot stand in a file', rest[key])
+  }
+  const [first, second] = secretsOf('', { secret, secretFile }, warn)
+  const both = first && second ? ([first, second] as const) : undefined
+  const secrets = both && secretFile !== undefined ? new NormalizedSecret(both) : (both ?? first)
+  // Not what the type says until `configOf` has looked at it, which refuses whatever is not.
+  const options = { ...rest, secret: secrets } as unknown as MemberSettings['options']
+  const operator = operatorOf(side)
+  const operatorConfig = operator && operatorSettings(operator)
+  const notify = notifyOf(hook)
+  const config = configOf({ ...options, app: anyApp })
+  if (operatorConfig) refuseTakenPort(operatorConfig, config.addresses)
+  warnIfDubious('operator.token', operatorConfig?.token, warn)
+  const { arbiter } = config
+  if (arbiter.kind === 'etcd') warnIfDubious('arbiter.etcd.password', arbiter.password, warn)
+  return { options, notify, operatorConfig, config }
 }
 
 /** Of one host everybody needs ports of its own: else the member opens, and ends for this. */
@@ -75,16 +82,4 @@ function notifyOf(given: unknown): NotifyOptions | undefined {
   const notify = parts as unknown as NotifyOptions
   ordersOf(notify)
   return notify
-}
-
-function operatorOf(given: unknown): OperatorOptions | undefined {
-  if (given === undefined) return undefined
-  const { tokenFile, ...rest } = partsOf<Record<(typeof operatorKeys)[number], unknown>>(
-    'operator',
-    given,
-    operatorKeys,
-  )
-  const token = tokenFile === undefined ? rest.token : secretInFile('operator.tokenFile', tokenFile)
-  // Checked by `operatorSettings`, as what a program hands over.
-  return { ...rest, ...(token !== undefined && { token }) } as OperatorOptions
 }

@@ -8,10 +8,11 @@ import { refuseUnknown, text } from '../config/check.js'
 import { ConfigError, isPairError, reasonOf } from '../errors.js'
 import { systemClock } from '../runtime/clock.js'
 import { flagsIn, helpFlag, jsonAnyway } from './flags.js'
-import { memberSettings } from './member-settings.js'
+import { checkMemberSettings } from './member-settings.js'
+import { print, printError } from './output.js'
 import { callOrRefuse, refuse } from './refuse.js'
 import { secretKeys, secretsOf } from './secrets.js'
-import { readSettings } from './settings-file.js'
+import { readSettings, type Warn } from './settings-file.js'
 import { bigintsAsText } from './witness.js'
 
 const usage = `usage: hotpair record --config FILE [--json]
@@ -40,10 +41,10 @@ export async function recordCommand(args: readonly string[]): Promise<void> {
   const owner = { pair, member: 'a', secrets, clock: systemClock, random: Math.random } as const
   const arbiter = await openArbiter(choice, owner)
   try {
-    console.log(JSON.stringify((await arbiter?.read()) ?? null, bigintsAsText))
+    print(JSON.stringify((await arbiter?.read()) ?? null, bigintsAsText))
   } catch (error) {
     const code = isPairError(error) ? ` (${error.code})` : ''
-    console.error(`hotpair: ${reasonOf(error)}${code}`)
+    printError(`${reasonOf(error)}${code}`)
     process.exitCode = 1
   } finally {
     await arbiter?.close()
@@ -66,17 +67,18 @@ interface RecordSettings {
 
 function settingsOf(path: string): RecordSettings {
   return callOrRefuse(() => {
-    const isOfMember = readSettings(path, (given) => 'members' in given)
-    const settings = isOfMember ? memberSettings(path).config : readSettings(path, fewSettings)
+    const settings = readSettings(path, (given, warn) =>
+      'members' in given ? checkMemberSettings(given, warn).config : fewSettings(given, warn),
+    )
     if (settings.arbiter.kind !== 'none') return settings
     const says = `in ${path}: arbiter is 'none': there is no record but the members'`
     throw new ConfigError('arbiter', says)
   }, usage)
 }
 
-function fewSettings(given: Readonly<Record<string, unknown>>): RecordSettings {
+function fewSettings(given: Readonly<Record<string, unknown>>, warn: Warn): RecordSettings {
   refuseUnknown(given, known, '')
-  const secrets = secretsOf('', given)
+  const secrets = secretsOf('', given, warn)
   const arbiter = arbiterOf(given['arbiter'], secrets.length > 0)
   return { pair: text('pair', given['pair'], 1, 64), secrets, arbiter }
 }

@@ -8,11 +8,13 @@ import { ConfigError, type PairError, reasonOf } from '../errors.js'
 import { type Member, openMember } from '../member.js'
 import { Chronicle } from '../operator/chronicle.js'
 import { type Notifier, notifyRoles } from '../operator/notify.js'
+import { printableBlock } from '../operator/printable.js'
 import { type Operator, serveWith } from '../operator/serve.js'
 import { causeInWords } from './causes.js'
 import { eventText } from './event-text.js'
 import { flagsIn, helpFlag } from './flags.js'
 import { type MemberSettings, memberSettings } from './member-settings.js'
+import { print, printError, printWarning } from './output.js'
 import { callOrRefuse, refuse } from './refuse.js'
 
 const usage = `usage: hotpair run MODULE --config FILE [--quiet] [--json]
@@ -61,7 +63,7 @@ export async function runCommand(args: readonly string[]): Promise<void> {
     await new Program(member, call).run(feed)
   } catch (error) {
     if (error instanceof ConfigError) refuse(error.message, usage)
-    console.error(`hotpair: ${reasonOf(error)}`)
+    printError(reasonOf(error))
     process.exit(1)
   }
 }
@@ -87,9 +89,9 @@ class Program {
     const events = new Chronicle(this.#member, settings.config.member)
     if (!isQuiet) {
       for (const limit of this.#member.status().limits) {
-        console.log(isJson ? JSON.stringify({ type: 'limit', says: limit }) : `limit: ${limit}`)
+        print(isJson ? JSON.stringify({ type: 'limit', says: limit }) : `limit: ${limit}`)
       }
-      events.follow((entry) => console.log(isJson ? JSON.stringify(entry) : eventText(entry)))
+      events.follow((entry) => print(isJson ? JSON.stringify(entry) : eventText(entry)))
     }
     if (settings.notify) this.#notifier = notifyRoles(this.#member, settings.notify)
     // A second signal ends the process at once, as if nobody listened.
@@ -104,7 +106,7 @@ class Program {
     this.#member.on('role', ({ role, cause }) => {
       if (role !== 'stopped' || this.#ending.signal.aborted) return
       if (last !== undefined) this.#showPlace(last)
-      console.error(`hotpair: the member has stopped by itself: ${causeInWords(cause, undefined)}`)
+      printError(`the member has stopped by itself: ${causeInWords(cause, undefined)}`)
       void this.#end(1)
     })
     try {
@@ -113,7 +115,7 @@ class Program {
       await feed?.(this.#member, { signal: this.#ending.signal })
     } catch (error) {
       if (this.#ending.signal.aborted) return
-      console.error(`hotpair: ${reasonOf(error)}`)
+      printError(reasonOf(error))
       await this.#end(1)
     }
   }
@@ -125,7 +127,7 @@ class Program {
     const place = cause.stack?.split('\n', 2).join()
     if (place === this.#shown) return
     this.#shown = place
-    console.error(cause.stack)
+    console.error(printableBlock(String(cause.stack)))
   }
 
   async #end(code: number): Promise<void> {
@@ -162,5 +164,10 @@ function callOf(args: readonly string[]): Call | 'help' {
     throw new ConfigError('--config', 'nothing says which member this is: give --config FILE')
   }
   const settings = memberSettings(values.config)
+  if (settings.config.hasRawSecret) {
+    printWarning(
+      'secretFile has a byte order mark, UTF-16 or extra white space, so its raw form is accepted as a second secret; save it as plain UTF-8 once no member or witness runs 0.1.0',
+    )
+  }
   return { path, settings, isQuiet: values.quiet, isJson: values.json }
 }

@@ -1,10 +1,22 @@
-/**
- * The file of settings that a command is given: one JSON object, in which comments may stand, read
- * whole before anything is opened; a wrong value is named with the file that it stands in.
- */
+/** Reads a settings file: one JSON object, with comments and trailing commas allowed. */
 
-import { readFileSync } from 'node:fs'
-import { ConfigError, reasonOf } from '../errors.js'
+import { getNodeValue, parseTree, printParseErrorCode, visit } from 'jsonc-parser'
+import { decodeText, encodingProblem } from '../config/encoding.js'
+import { fileOf, maxFileBytes } from '../config/files.js'
+import { ConfigError } from '../errors.js'
+import { printWarning } from './output.js'
+
+/**
+ * Reports a value that works but is probably a mistake. It is not an error, because a running pair
+ * may depend on it; `hotpair check` fails on it.
+ */
+export type Warn = (message: string) => void
+
+type Given = Readonly<Record<string, unknown>>
+
+/** The parser is recursive. Valid settings nest four levels deep. */
+const maxDepth = 32
+const syntax = { allowTrailingComma: true }
 
 /**
  * What `check` makes of the object in the file at `path`.
@@ -13,87 +25,72 @@ import { ConfigError, reasonOf } from '../errors.js'
  */
 export function readSettings<Settings>(
   path: string,
-  check: (given: Readonly<Record<string, unknown>>) => Settings,
+  check: (given: Given, warn: Warn) => Settings,
+  warn: Warn = printWarning,
 ): Settings {
-  const given = parsed(path)
+  const given = parseFile(path, warn)
   try {
-    return check(given)
+    return check(given, (message) => warn(`in ${path}: ${message}`))
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error
     throw new ConfigError(error.key, `in ${path}: ${error.message}`)
   }
 }
 
-function parsed(path: string): Readonly<Record<string, unknown>> {
-  let text = ''
-  let settings: unknown
-  try {
-    text = withoutComments(readFileSync(path, 'utf8'))
-    settings = JSON.parse(text)
-  } catch (error) {
-    const says =
-      error instanceof SyntaxError
-        ? `is no JSON: ${syntaxFault(text, error.message)}`
-        : `cannot be read: ${reasonOf(error)}`
-    throw new ConfigError('--config', `the file ${path} ${says}`)
+function parseFile(path: string, warn: Warn): Given {
+  const { text: saved, isValid } = decodeText(fileOf('--config', path, maxFileBytes.text))
+  const text = saved.trimEnd()
+  const fail = (problem: string): never => {
+    throw new ConfigError('--config', `the file ${path} ${problem}`)
   }
-  if (typeof settings !== 'object' || settings === null || Array.isArray(settings))
-    throw new ConfigError('--config', `the file ${path} must hold one JSON object`)
-  refuseSaidTwice(path, text)
-  return { ...settings }
+  if (text === '') fail('is empty')
+  validate(text, (problem) => fail(isValid ? problem : `${problem}; it ${encodingProblem}`))
+  const tree = parseTree(text, [], syntax)
+  if (tree?.type !== 'object') return fail('must hold one JSON object')
+  // The parser's objects have no prototype; their clones are ordinary objects.
+  const given: Given = structuredClone(getNodeValue(tree))
+  // Undecodable bytes in a comment change nothing.
+  if (!isValid && JSON.stringify(given).includes('\ufffd'))
+    warn(`the file ${path} ${encodingProblem}`)
+  return given
 }
 
-/** What begins or ends an object, or a text in quotes: a key where a colon stands behind it. */
-const braceOrQuoted = /[{}]|("(?:\\.|[^"\\])*")(\s*:)?/g
-
-/**
- * Refuses a key that stands twice in one object of `text`, which is JSON. The engine takes the last
- * one without a word: whoever takes the slashes off an arbiter above `"arbiter": "none"` had none.
- */
-function refuseSaidTwice(path: string, text: string): void {
-  const open: Set<unknown>[] = []
-  for (const { 0: found, 1: quoted = '', 2: colon, index } of text.matchAll(braceOrQuoted)) {
-    if (found === '{') open.push(new Set())
-    if (found === '}') open.pop()
-    if (colon === undefined) continue
-    const key: unknown = JSON.parse(quoted)
-    if (open.at(-1)?.has(key)) {
-      const line = text.slice(0, index).split('\n').length
-      const says = `has ${quoted} twice, again in line ${line}: leave one of them`
-      throw new ConfigError('--config', `the file ${path} ${says}`)
-    }
-    open.at(-1)?.add(key)
+/** Fails at the first syntax error or duplicate key, both of which the parser would pass over. */
+function validate(text: string, fail: (problem: string) => never): void {
+  const open: Set<string>[] = []
+  const enter = (): void => {
+    if (open.push(new Set()) > maxDepth) fail(`is nested more than ${maxDepth} levels deep`)
   }
-}
-
-/** What stands around a fault, as the engine shows it for some: so many characters to each side. */
-const surroundings = /, (\.{3})?"([\s\S]*)"(\.{3})? is not valid JSON$/
-const shownAround = 10
-
-/**
- * What is wrong with `text`, and in which line. What stands around that place may be a secret, so
- * it is left out.
- */
-function syntaxFault(text: string, message: string): string {
-  const line = text.slice(0, placeOfFault(text, message)).split('\n').length
-  const what = message.replace(surroundings, '').replace(/ in JSON at position [\s\S]*$/, '')
-  return `${what}, in line ${line}`
-}
-
-function placeOfFault(text: string, message: string): number {
-  const around = surroundings.exec(message)
-  if (around === null) return Number(/ at position (\d+)/.exec(message)?.[1] ?? text.length)
-  const [, isCutBefore, shown = '', isCutBehind] = around
-  if (isCutBefore) return text.indexOf(shown) + shownAround
-  return isCutBehind ? shown.length - shownAround : 0
-}
-
-/** A text in quotes, in which two slashes are no comment; or a comment. */
-const quotedOrComment = /"(?:\\.|[^"\\\n])*"|\/\/[^\n]*|\/\*[\s\S]*?\*\//g
-
-/** Spaces stand for comments, so that the places in messages stay right. */
-export function withoutComments(text: string): string {
-  return text.replace(quotedOrComment, (found) =>
-    found.startsWith('"') ? found : found.replace(/[^\n]/g, ' '),
+  const leave = (): void => void open.pop()
+  visit(
+    text,
+    {
+      onObjectBegin: enter,
+      onArrayBegin: enter,
+      onObjectEnd: leave,
+      onArrayEnd: leave,
+      onObjectProperty(key, _offset, _length, line) {
+        if (open.at(-1)?.has(key))
+          fail(`has ${JSON.stringify(key)} twice, again in line ${line + 1}: remove one`)
+        open.at(-1)?.add(key)
+      },
+      onError(code, offset, length, line, column) {
+        const cause = syntaxCause(printParseErrorCode(code), text.slice(offset, offset + length))
+        fail(`is no JSON: ${cause} at column ${column + 1}, in line ${line + 1}`)
+      },
+    },
+    syntax,
   )
+}
+
+/** Quotes only known words: any other `token` may be a secret. */
+function syntaxCause(errorName: string, token: string): string {
+  if (errorName !== 'InvalidSymbol') return errorName.replace(/\B[A-Z]/g, ' $&').toLowerCase()
+  if (token.startsWith('#')) return 'a comment must begin with //'
+  if (token.startsWith('```')) return 'remove the Markdown code fence'
+  if (/^(NaN|Infinity|True|False|None|undefined)$/.test(token))
+    return `${token} is not a JSON value`
+  const invisible = /[\p{C}\p{Z}]/u.exec(token)?.[0].codePointAt(0)
+  if (invisible === undefined) return 'keys and text need straight double quotes'
+  return `invisible character U+${invisible.toString(16).toUpperCase().padStart(4, '0')}`
 }

@@ -3,6 +3,7 @@
  */
 
 import type { OperatorClient } from '../operator/client.js'
+import { printable, printableData } from '../operator/printable.js'
 import { systemClock } from '../runtime/clock.js'
 import { millis } from '../units.js'
 import { askFlags, askUsage, clientsOf } from './asked.js'
@@ -13,7 +14,7 @@ import { endWithReader } from './reader.js'
 import { callOrRefuse } from './refuse.js'
 import { statusText } from './status-text.js'
 
-const usage = `usage: hotpair status [URL [URL]] [--watch] [--json] [--token-file FILE]
+const usage = `usage: hotpair status [URL [URL]] [--config FILE] [--watch] [--json] [--token-file FILE]
 
 ${askUsage}
   --watch            looks again every second, until it is ended
@@ -22,6 +23,7 @@ ${askUsage}
 examples:
   hotpair status                               the member on this host, and the other one through it
   hotpair status control-a:7480 control-b:7480 each of them, also when the other one is down
+  hotpair status --config a.jsonc              the same, with addresses and token from the settings
   hotpair status >/dev/null || page-somebody   the exit code is the answer
 
 exit codes: 0 a takeover would succeed now, 1 it would not, 2 the call is wrong, 3 no member
@@ -48,7 +50,7 @@ export async function statusCommand(args: readonly string[]): Promise<void> {
   for (;;) {
     const look = await lookAt(call.clients)
     process.exitCode = codeOf(look)
-    const says = call.isJson ? json(look) : text(look, hasColour)
+    const says = call.isJson ? printable(json(look)) : text(look, hasColour)
     // Whoever reads JSON reads it where it always comes.
     if (!call.isWatching || look.isRefused)
       return look.pair || call.isJson ? console.log(says) : console.error(says)
@@ -76,5 +78,5 @@ function json({ pair, failures }: Look): string {
 
 function text({ pair, failures }: Look, hasColour: boolean): string {
   if (pair === undefined) return nobodyAnswers(failures)
-  return statusText(pair, { failures, hasColour })
+  return statusText(printableData(pair), { failures: failures.map(printable), hasColour })
 }

@@ -10,7 +10,7 @@ import { refuseUnknown, text, wrong, wrongKind } from '../config/check.js'
 import { ConfigError } from '../errors.js'
 import { flagsIn, helpFlag, jsonAnyway } from './flags.js'
 import { secretKeys, secretsOf } from './secrets.js'
-import { readSettings } from './settings-file.js'
+import { readSettings, type Warn } from './settings-file.js'
 import { flag } from './unit-settings.js'
 
 export interface WitnessSettings {
@@ -52,13 +52,13 @@ function flagsOf(args: readonly string[]) {
   return flagsIn({ args: [...args], options }).values
 }
 
-function ofFile(given: Readonly<Record<string, unknown>>): WitnessSettings {
+function ofFile(given: Readonly<Record<string, unknown>>, warn: Warn): WitnessSettings {
   refuseUnknown(given, known, '')
   const listen = listenOf(given['listen'])
   const folder = text('folder', given['folder'], 1, 4_096)
   if (!isAbsolute(folder)) throw wrong('folder', 'must be an absolute path', folder)
   const open = listen.find(({ host }) => !isLoopback(host))
-  const pairs = pairsOf(given['pairs'], open)
+  const pairs = pairsOf(given['pairs'], open, warn)
   return { listen, folder, pairs, quiet: flag('quiet', given['quiet']) }
 }
 
@@ -69,13 +69,13 @@ function listenOf(given: unknown): readonly Address[] {
   return list.map((each) => addressOf('listen', each))
 }
 
-function pairsOf(given: unknown, open: Address | undefined): readonly WitnessPair[] {
+function pairsOf(given: unknown, open: Address | undefined, warn: Warn): readonly WitnessPair[] {
   if (typeof given !== 'object' || given === null || Array.isArray(given))
     throw wrongKind('pairs', 'must be an object such as { "line-4": { "secretFile": … } }', given)
   const entries = Object.entries(given)
   if (entries.length < 1 || entries.length > mostPairs)
     throw wrong('pairs', `must name 1 to ${mostPairs} pairs`, entries.length)
-  const pairs = entries.map(([name, parts]) => pairOf(name, parts, open))
+  const pairs = entries.map((entry) => pairOf(entry, open, warn))
   const bare = pairs.find(({ secrets }) => secrets.length === 0)
   const secured = pairs.find(({ secrets }) => secrets.length > 0)
   if (bare === undefined || secured === undefined) return pairs
@@ -85,12 +85,16 @@ function pairsOf(given: unknown, open: Address | undefined): readonly WitnessPai
   )
 }
 
-function pairOf(name: string, parts: unknown, open: Address | undefined): WitnessPair {
+function pairOf(
+  [name, parts]: [string, unknown],
+  open: Address | undefined,
+  warn: Warn,
+): WitnessPair {
   const key = `pairs.${text('a name in pairs', name, 1, 64)}`
   if (typeof parts !== 'object' || parts === null || Array.isArray(parts))
     throw wrongKind(key, 'must be an object such as { "secretFile": "/etc/line-4/secret" }', parts)
   refuseUnknown(parts, pairKeys, `${key}.`)
-  const secrets = secretsOf(`${key}.`, parts)
+  const secrets = secretsOf(`${key}.`, parts, warn)
   if (secrets.length > 0) return { name, secrets }
   if (open === undefined) return { name, secrets: [] }
   throw new ConfigError(

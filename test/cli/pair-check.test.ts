@@ -6,11 +6,11 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { parse } from 'jsonc-parser'
 import t from 'tap'
 import { settingsText } from '#lib/cli/init-files.js'
 import { memberSettings } from '#lib/cli/member-settings.js'
 import { misfits } from '#lib/cli/pair-check.js'
-import { withoutComments } from '#lib/cli/settings-file.js'
 
 const folder = mkdtempSync(join(tmpdir(), 'hp-check-'))
 t.teardown(() => rmSync(folder, { recursive: true }))
@@ -23,7 +23,7 @@ const members = { a: { host: 'control-a', port: 7_400 }, b: { host: 'control-b',
 function settings(member: 'a' | 'b', changes: object = {}) {
   const text = settingsText({ pair: 'line-4', members, folder }, member)
   const path = join(folder, `${member}.json`)
-  writeFileSync(path, JSON.stringify({ ...JSON.parse(withoutComments(text)), ...changes }))
+  writeFileSync(path, JSON.stringify({ ...parse(text), ...changes }))
   return memberSettings(path)
 }
 
@@ -110,12 +110,4 @@ t.test('a key that stands twice is refused: only the last one would count', asyn
   t.throws(() => memberSettings(path), { message: /has "arbiter" twice, again in line 14/ })
   writeFileSync(path, text.replace('"listen"', '"peer": "http://b", "li\\u0073ten": "{", $&'))
   t.throws(() => memberSettings(path), { message: /has "listen" twice/ })
-})
-
-t.test('comments are none inside of a text, and keep every place', async (t) => {
-  const text = '{ // one\n "a": "http://b", /* two\n */ "c": "\\"//" }'
-  const bare = withoutComments(text)
-  t.same(JSON.parse(bare), { a: 'http://b', c: '"//' })
-  t.equal(bare.length, text.length)
-  t.same(bare.split('\n').length, text.split('\n').length)
 })

@@ -68,9 +68,9 @@ t.test('a wrong command line is refused by name', async (t) => {
 })
 
 const wrongFiles: readonly [unknown, RegExp][] = [
-  ['{ "socket": ', /unit\.json is no JSON: Unexpected end of JSON input, in line 1$/],
-  ['{\n  "once" true\n}', /is no JSON: Expected ':' after property name, in line 2$/],
-  ['{\n  "once": yes, "quiet": true\n}', /is no JSON: Unexpected token 'y', in line 2$/],
+  ['{ "socket": ', /unit\.json is no JSON: .* column 12, in line 1$/],
+  ['{\n  "once" true\n}', /is no JSON: .* column 10, in line 2$/],
+  ['{\n  "once": yes, "quiet": true\n}', /is no JSON: .* column 11, in line 2$/],
   [[], /must hold one JSON object/],
   ['null', /must hold one JSON object/],
   [{}, /nothing says which unit this is/],

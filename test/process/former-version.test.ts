@@ -9,6 +9,15 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
+import { Witness } from '#lib/arbiter/witness/witness.js'
+import { memberSettings } from '#lib/cli/member-settings.js'
+import { type WitnessSettings, witnessSettings } from '#lib/cli/witness-settings.js'
+import { systemClock } from '#lib/runtime/clock.js'
+import { systemFiles } from '#lib/store/kept-file.js'
+import { freePort } from '../free-port.js'
+import { echo, open, portsOfPair, soon } from '../member/support.js'
+import { fileSaver, savedForms } from '../saved-files.js'
+import { patient } from './commands.js'
 import { Outside, program } from './outside.js'
 
 t.setTimeout(300_000)
@@ -72,4 +81,68 @@ async function assertPairs(t, former, secret) {
     t.same(outside.offences, [])
     await outside.end()
   }
+}
+
+// Member b dials, so the order of the upgrade decides which version offers a secret.
+for (const { first, second, form, unit, isWitnessOld } of [
+  { first: 'a', second: 'b', form: 'bom', unit: 'embedded', isWitnessOld: true },
+  { first: 'b', second: 'a', form: 'utf16', unit: 'process', isWitnessOld: false },
+] as const) {
+  t.test(
+    `rolling upgrade with a secret file in the form ${form}`,
+    { skip, buffered: true },
+    async (t) => {
+      const folder = join(installFormer(t, '0.1.0', releases['0.1.0']), '../..')
+      const importOld = (name: string) => import(join(folder, 'node_modules/hotpair/dist', name))
+      const save = fileSaver(t)
+      const secret = 'fake-secret-for-tests-only'
+      const secretFile = save(savedForms[form](secret))
+      // The archive has no command line. This is how that of 0.1.0 reads the file.
+      const raw = readFileSync(secretFile, 'utf8').replace(/\r?\n$/, '')
+
+      const address = `127.0.0.1:${await freePort()}`
+      const ofWitness = { listen: address, folder, pairs: { test: { secretFile } } }
+      const { listen, pairs } = witnessSettings([
+        '--config',
+        save(JSON.stringify(ofWitness)),
+      ]) as WitnessSettings
+      const parts = { clock: systemClock, files: systemFiles, folder, pairs, tell: () => {} }
+      const { Witness: OldWitness } = await importOld('arbiter/witness/witness.js')
+      const witness = isWitnessOld
+        ? new OldWitness({ ...parts, pairs: [{ name: 'test', secrets: [raw] }] })
+        : new Witness(parts)
+      await witness.open(listen)
+      t.teardown(() => witness.close())
+
+      const { a, b } = await portsOfPair()
+      const members = { a: `127.0.0.1:${a}`, b: `127.0.0.1:${b}` }
+      const common = { ...patient, pair: 'test', members, arbiter: { witness: { address } } }
+      const app = echo([])
+      const openNew = (changes: object) => {
+        const { options } = memberSettings(
+          save(JSON.stringify({ ...common, secretFile, ...changes })),
+        )
+        return open(t, { ...options, app })
+      }
+      const { openMember: openOld } = await importOld('index.js')
+      const old = await openOld({ ...common, member: second, secret: raw, app })
+      t.teardown(() => old.close())
+      await soon(old.until('primary'), '0.1.0 is primary')
+      const { history } = old
+
+      const unitSocket = unit === 'process' ? join(folder, 'unit.sock') : undefined
+      const upgraded = await openNew({ member: first, unit, unitSocket })
+      await soon(Promise.all([upgraded.until('standby'), old.until('paired')]), 'the versions pair')
+      t.same(upgraded.status().secrets, { accepted: 2, heard: 2, link: 2 })
+
+      await old.close()
+      await soon(upgraded.until('primary'), 'the upgraded member takes over')
+      const last = await openNew({
+        member: second,
+        ...(!isWitnessOld && { secretFile: save(secret) }),
+      })
+      await soon(last.until('standby'), 'both are upgraded')
+      t.equal(last.history, history, 'the state has survived')
+    },
+  )
 }

@@ -99,9 +99,9 @@ t.test('the folder of a pair is made, and what is to be typed can be typed', asy
   const folder = join(folderOf(t), "it's line 4")
   const { code, out, err } = await hotpair(t, ['init', 'line-4', '--folder', folder])
   t.match({ code, err }, { code: 0, err: '' })
-  const [, typed] = /^3\. hotpair status \S+ --token-file (.*)$/m.exec(out) ?? []
+  const [, typed] = /^3\. hotpair status --config (.*)$/m.exec(out) ?? []
   const said = execFileSync('/bin/sh', ['-c', `printf %s ${typed}`], { encoding: 'utf8' })
-  t.equal(said, join(folder, 'token'))
+  t.equal(said, join(folder, 'a.jsonc'))
   const none = ['init', 'line-4', '--folder', join(folder, 'not', 'there')]
   t.match(await hotpair(t, none), { code: 1, err: /ENOENT.*mkdir/ }, 'none above it')
 })
