@@ -5,10 +5,15 @@
  * records are the 200,000 flights of the npm package vega-datasets.
  */
 
-import { readFileSync } from 'node:fs'
+import { decodeText, encodingProblem } from '#lib/config/encoding.js'
+import { readBounded } from '#lib/config/files.js'
+import { reasonOf } from '#lib/errors.js'
+import { printable } from '#lib/operator/printable.js'
 
 /** What `receive` takes at most by default; a larger record would be refused there. */
 const maxBytes = 1024 * 1024
+/** The whole file becomes one string, and V8 has none longer than 512 MiB. */
+const maxFileBytes = 511 * maxBytes
 
 /** Where the default records lie. */
 export function flights(): URL {
@@ -17,7 +22,9 @@ export function flights(): URL {
 
 /** Every record of `file` as one line of JSON. Throws an Error that names file and record. */
 export function loadRecords(file: string | URL): string[] {
-  const records = parseRecords(readFileSync(file, 'utf8'), String(file))
+  const { text, isValid } = decodeText(readBounded(file, maxFileBytes))
+  if (!isValid) throw new Error(`${file} ${encodingProblem}`)
+  const records = parseRecords(text, String(file))
   if (records.length === 0) throw new Error(`${file} holds no records`)
   const tooLarge = records.findIndex((record) => Buffer.byteLength(record) > maxBytes)
   if (tooLarge >= 0) throw new Error(`record ${tooLarge + 1} of ${file} is larger than 1 MiB`)
@@ -26,27 +33,58 @@ export function loadRecords(file: string | URL): string[] {
 
 /** The records in `text`; `name` is for the message when they cannot be read. */
 export function parseRecords(text: string, name: string): string[] {
-  if (text.trimStart().startsWith('[')) return parseArray(text, name)
-  const records: string[] = []
-  for (const [index, line] of text.split('\n').entries()) {
-    if (line.trim() === '') continue
-    records.push(JSON.stringify(parse(line, `line ${index + 1} of ${name}`)))
+  const lines = text.trimEnd().split(/\r\n?|\n/)
+  const first = lines.findIndex((line) => line.trim() !== '')
+  const start = lines[first]?.trim() ?? ''
+  // A line that is a whole array, with more lines after it, is one record.
+  if (start.startsWith('[') && (first === lines.length - 1 || !isJson(start))) {
+    return elementsOf(compact(text, name))
   }
-  return records
+  return lines.flatMap((line, index) =>
+    line.trim() === '' ? [] : [compact(line, `line ${index + 1} of ${name}`)],
+  )
 }
 
-function parseArray(text: string, name: string): string[] {
-  const whole = parse(text, name)
-  if (!Array.isArray(whole)) throw new Error(`${name} begins like an array and is none`)
-  return whole.map((record) => JSON.stringify(record))
-}
-
-function parse(text: string, name: string): unknown {
+function isJson(text: string): boolean {
   try {
-    return JSON.parse(text)
-  } catch (cause) {
-    throw new Error(`${name} is no JSON: ${cause instanceof Error ? cause.message : cause}`, {
-      cause,
-    })
+    JSON.parse(text)
+    return true
+  } catch {
+    return false
   }
+}
+
+const stringOrTrailingComma = /("[^"\\]*(?:\\.[^"\\]*)*")|,(?=\s*(?:[\]}]|$))/g
+const stringOrSpace = /("[^"\\]*(?:\\.[^"\\]*)*")|\s+/g
+
+/** Edits the text, because parsing and serializing would round numbers such as 64-bit ids. */
+function compact(text: string, name: string): string {
+  const json = /,\s*([\]}]|$)/.test(text) ? text.replace(stringOrTrailingComma, '$1') : text
+  try {
+    JSON.parse(json.trim())
+  } catch (cause) {
+    throw new Error(`${name} is no JSON: ${printable(reasonOf(cause))}`, { cause })
+  }
+  return /\s/.test(json) ? json.replace(stringOrSpace, '$1') : json
+}
+
+/** The text of each element of a valid, compact JSON array. */
+function elementsOf(json: string): string[] {
+  const elements: string[] = []
+  let start = 1
+  let depth = 0
+  let isInString = false
+  for (let at = 1; at < json.length - 1; at += 1) {
+    const char = json[at]
+    if (char === '\\') at += 1
+    else if (char === '"') isInString = !isInString
+    else if (isInString) continue
+    else if (char === '[' || char === '{') depth += 1
+    else if (char === ']' || char === '}') depth -= 1
+    else if (char === ',' && depth === 0) {
+      elements.push(json.slice(start, at))
+      start = at + 1
+    }
+  }
+  return json === '[]' ? [] : [...elements, json.slice(start, -1)]
 }

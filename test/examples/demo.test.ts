@@ -12,6 +12,7 @@ import { createRandom } from '../../examples/demo/random.js'
 import { flights, loadRecords, parseRecords } from '../../examples/demo/records.js'
 import { parseSettings } from '../../examples/demo/settings.js'
 import { compare } from '../../examples/demo/verdict.js'
+import { fileSaver, savedForms } from '../saved-files.js'
 
 const records = loadRecords(flights()).slice(0, 20_000)
 const expected = expectedOutputs(records)
@@ -77,4 +78,14 @@ t.test('the seed decides what is drawn', async (t) => {
   t.notSame(draw(4), draw(5))
   t.ok(draw(6).every((value) => value >= 0 && value < 1))
   t.strictSame(createRandom(1).shuffled([1, 2, 3]).sort(), [1, 2, 3])
+})
+
+t.test('records keep their values in every saved form', async (t) => {
+  const save = fileSaver(t)
+  const saved = ['[1,2]', '{"id":9007199254740993}', '"ß \\",]"']
+  for (const text of [saved.join('\n'), `[\n${saved.join(',\n')},\n]`]) {
+    for (const [name, form] of Object.entries(savedForms))
+      t.strictSame(loadRecords(save(form(text))), saved, name)
+    t.throws(() => loadRecords(save(Buffer.from(text, 'latin1'))), /UTF-8/)
+  }
 })
