@@ -3,6 +3,7 @@
  */
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import { decodeText } from '../config/encoding.js'
 import { isPairError, reasonOf } from '../errors.js'
 import type { ClockPort } from '../runtime/ports-clock.js'
 import { peerOf } from '../units.js'
@@ -141,8 +142,7 @@ export class Requests {
     if (!request.headers['content-type']?.startsWith('application/json')) {
       return say(response, 415, { message: 'the body must be application/json' })
     }
-    const given = await bodyOf(request)
-    const wish = given === undefined ? 'the body must be a JSON object' : wishIn(given)
+    const wish = await readWish(request)
     if (typeof wish === 'string') return say(response, 400, { message: wish })
     say(response, 200, await this.#parts.switching.begin(wish, request.socket.remoteAddress))
   }
@@ -221,16 +221,16 @@ function say(response: ServerResponse, status: number, answer: unknown): void {
   response.writeHead(status, headers).end(`${JSON.stringify(answer)}\n`)
 }
 
-/** Undefined: it is too long, or no JSON. */
-async function bodyOf(request: IncomingMessage): Promise<unknown> {
-  let text = ''
-  for await (const piece of request.setEncoding('utf8')) {
-    text += piece
-    if (text.length > bodyBytes) return undefined
+/** The switchover request in the body, or why it is invalid. */
+async function readWish(request: IncomingMessage): Promise<ReturnType<typeof wishIn>> {
+  let bytes = Buffer.alloc(0)
+  for await (const piece of request) {
+    bytes = Buffer.concat([bytes, piece])
+    if (bytes.length > bodyBytes) return `the body is too large: at most ${bodyBytes} bytes`
   }
   try {
-    return JSON.parse(text)
+    return wishIn(JSON.parse(decodeText(bytes).text))
   } catch {
-    return undefined
+    return 'the body must be a JSON object'
   }
 }

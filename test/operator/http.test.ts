@@ -175,7 +175,7 @@ t.test('requests that make no sense are told so', async (t) => {
     ['{', /must be a JSON object/],
     ['[]', /must be a JSON object/],
     ['null', /must be a JSON object/],
-    [JSON.stringify({ reason: 'x'.repeat(5_000) }), /must be a JSON object/],
+    [JSON.stringify({ reason: 'x'.repeat(5_000) }), /4096 bytes/],
     [{ reason: 'x'.repeat(501) }, /at most 500 characters/],
     [{ deadlineMs: 0 }, /from 1 to 600000/],
     [{ isDryRun: 'yes' }, /true or false/],
