@@ -29,7 +29,7 @@ void BeatPair::dial_sentinel(Link& link, Instant now) const noexcept {
 
 void BeatPair::announce_sentinel(Link& link, Stream& stream, Instant now) noexcept {
   PacketBytes packet;
-  encode(compose(BeatKind::kAnswer, link.index(), now), config_.keys, packet);
+  encode(compose(BeatKind::kAnswer, link.index(), now), sending_keys(view_.peer_key), packet);
   link.write(stream, packet);
 }
 
