@@ -33,5 +33,6 @@ for (let lorry = 1; alarm === undefined; lorry += 1) {
   await first.receive(Buffer.from(`W-${100 + (lorry % 60)} ${7 + (lorry % 37)}`))
 }
 console.log(alarm)
+first.on('fault', ({ error }) => console.log(error.message))
 await second.close()
 await first.close()

@@ -48,6 +48,8 @@ export interface Config<State> extends Policies, UnitChoice {
   readonly inFlight: number
   readonly trap: 'off' | 'report' | 'throw'
   readonly digestEvery: number
+  readonly stateCheckMs: number
+  readonly closeTimeoutMs: number
   readonly limits: Limits
   readonly signal: AbortSignal | undefined
   /** What must match on both members, key by key; compared at the handshake. */
@@ -64,6 +66,8 @@ type NumberKey =
   | 'hangAfterMs'
   | 'inFlight'
   | 'digestEvery'
+  | 'stateCheckMs'
+  | 'closeTimeoutMs'
 
 const MiB = 1_048_576
 
@@ -94,6 +98,8 @@ export const numbersTable: Readonly<
   hangAfterMs: [undefined, 10, 600_000],
   inFlight: [64, 1, 4_096],
   digestEvery: [1_000, 0, 1_000_000_000],
+  stateCheckMs: [5_000, 0, 3_600_000],
+  closeTimeoutMs: [20_000, 0, 3_600_000],
 }
 
 /** Counts; the others are milliseconds. */
@@ -169,6 +175,8 @@ export function configOf<State>(options: MemberOptions<State>): Config<State> {
     hangAfterMs,
     inFlight: number(options, 'inFlight', 0),
     digestEvery: number(options, 'digestEvery', 0),
+    stateCheckMs: number(options, 'stateCheckMs', 0),
+    closeTimeoutMs: number(options, 'closeTimeoutMs', 0),
     trap:
       options.trap === undefined ? 'off' : oneOf('trap', options.trap, ['off', 'report', 'throw']),
     limits,
@@ -187,7 +195,7 @@ function settingsOf<State>(config: Omit<Config<State>, 'settings'>): Record<stri
     v8: process.versions.v8,
     icu: process.versions['icu'] ?? 'none',
     tz: process.versions['tz'] ?? 'none',
-    timeZone: Intl.DateTimeFormat().resolvedOptions().timeZone,
+    ...regionalSettings(),
     heartbeatMs: String(config.heartbeatMs),
     windowMs: String(config.windowMs),
     hangAfterMs: String(config.hangAfterMs),
@@ -203,6 +211,14 @@ function settingsOf<State>(config: Omit<Config<State>, 'settings'>): Record<stri
     timers: String(limits.timers),
     state: stateOf(config.app),
   }
+}
+
+function regionalSettings(): { timeZone: string; locale: string } {
+  const format = Intl.DateTimeFormat(undefined, { timeZoneName: 'longOffset' })
+  const { timeZone, locale } = format.resolvedOptions()
+  // A zone given as a POSIX rule, such as TZ=UTC0, has no name.
+  const offset = () => format.formatToParts(0).find(({ type }) => type === 'timeZoneName')?.value
+  return { timeZone: timeZone ?? (process.env['TZ'] || String(offset())), locale }
 }
 
 /** How the state is laid out: members that lay it out otherwise must not load from each other. */

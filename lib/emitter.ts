@@ -6,6 +6,7 @@
  */
 
 import type { PairEvent, PairEvents } from './events.js'
+import { printable } from './operator/printable.js'
 
 type Name = PairEvent['type']
 type Listener = (event: never) => void
@@ -13,7 +14,11 @@ type Listener = (event: never) => void
 /** Events kept for a reader of `events()` that is slow; beyond, the oldest are dropped. */
 export const eventBufferCount = 1_000
 
+/** Minimum time between two process warnings with the same code. */
+const warnEveryMs = 60_000
+
 export class Emitter {
+  readonly #warnedAt = new Map<string, number>()
   readonly #listeners = new Map<Name, Set<Listener>>()
   readonly #readers = new Set<(event: PairEvent) => void>()
   /** The member has stopped: there are no more events. */
@@ -31,6 +36,7 @@ export class Emitter {
 
   emit(event: PairEvent): void {
     this.#isOver ||= event.type === 'role' && event.role === 'stopped'
+    if (event.type === 'fault') this.#warnIfUnheard(event)
     for (const read of this.#readers) read(event)
     for (const listener of [...(this.#listeners.get(event.type) ?? [])]) {
       try {
@@ -43,6 +49,16 @@ export class Emitter {
         })
       }
     }
+  }
+
+  #warnIfUnheard({ error: { code, message }, at }: PairEvents['fault']): void {
+    if (this.#readers.size > 0 || this.#listeners.get('fault')?.size) return
+    const last = this.#warnedAt.get(code)
+    // `at` is wall time, which can be set back.
+    if (last !== undefined && Math.abs(at - last) < warnEveryMs) return
+    this.#warnedAt.set(code, at)
+    const detail = "Handle these with member.on('fault', listener)."
+    process.emitWarning(printable(message), { type: 'HotpairWarning', code, detail })
   }
 
   /** Every event from now on, until the member has stopped, `signal` aborts or the reader ends. */

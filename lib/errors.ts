@@ -14,7 +14,8 @@ export const errorCodes = {
     'the addon is missing, of another version, or an operating system call in it failed',
   ERR_HOTPAIR_ADDRESS: 'an address cannot be resolved or used on this host',
   ERR_HOTPAIR_ADDRESS_IN_USE: 'another process holds a port or the socket of this member',
-  ERR_HOTPAIR_NO_MEMORY: 'a buffer of the announced size cannot be allocated',
+  ERR_HOTPAIR_NO_MEMORY:
+    'a buffer cannot be allocated, or the heap has no room for a transfer to a 0.1.0 member',
   ERR_HOTPAIR_SHARED_MEMORY:
     'shared memory of the announced size cannot be made, or what another process handed over is none of ours; nothing was mapped',
   ERR_HOTPAIR_FOLDER:
@@ -31,6 +32,10 @@ export const errorCodes = {
   ERR_HOTPAIR_INPUT_TOO_LARGE: 'the input is larger than `limits.inputBytes`; it was not taken',
   ERR_HOTPAIR_INPUT:
     'the input is no Uint8Array, or its source or seq is out of bounds; it was not taken',
+  ERR_HOTPAIR_SEQ_REUSED:
+    'a source sent different data under a sequence number that was already accepted; the input was dropped as a duplicate',
+  ERR_HOTPAIR_SOURCES_FORGOTTEN:
+    'the oldest sources were forgotten; a late copy of one of their inputs would be processed again',
   ERR_HOTPAIR_QUEUE_FULL:
     'the bound on waiting inputs is reached; the input was not taken, send it again later',
   ERR_HOTPAIR_DEMOTED:
@@ -41,7 +46,7 @@ export const errorCodes = {
   ERR_HOTPAIR_PROCESS_ASYNC:
     '`process` returned a promise; it must be synchronous; the outputs of the frame are dropped',
   ERR_HOTPAIR_SUSPECT:
-    'the former primary hung inside a frame; as `onSuspect` has it, this member stopped before it',
+    'the former primary hung or crashed inside a frame; as `onSuspect` has it, this member stopped before it',
   ERR_HOTPAIR_NONDETERMINISM:
     '`process` called what differs between the members: a clock, chance, a timer or I/O; node_modules/hotpair/docs/DETERMINISM.md says what to use instead',
   ERR_HOTPAIR_SEND_OUTSIDE:
@@ -52,6 +57,9 @@ export const errorCodes = {
     'a timer was set with a name, delay or data out of bounds, outside of its `process` call, or above `limits.timers`; nothing was changed',
   ERR_HOTPAIR_OUTBOX_FULL: 'the outbox has reached `limits.outboxBytes`',
   ERR_HOTPAIR_STATE: 'the state cannot be cloned or restored; the former state is kept',
+  ERR_HOTPAIR_STATE_LOST: 'the pair started with empty state although an earlier history is known',
+  ERR_HOTPAIR_LAST_COPY: 'the member was closed while it held the only current copy of the state',
+  ERR_HOTPAIR_CLOCK: '`ctx.now` is far from the wall clock of the primary',
   ERR_HOTPAIR_LOAD:
     'a load broke off or was corrupt; the former state is kept and the load is asked for again',
   ERR_HOTPAIR_MIGRATE:
@@ -96,6 +104,8 @@ export const errorCodes = {
     'the answer of the arbiter to a change of the record was lost; it may have been made, or may still be',
   ERR_HOTPAIR_ARBITER_REFUSED:
     'the arbiter does not serve this member: wrong secret, pair, user or version',
+  ERR_HOTPAIR_ARBITER_UNWRITABLE:
+    'the arbiter answers reads but cannot write; a failover would wait for it',
   ERR_HOTPAIR_ARBITER_RECORD:
     'what the arbiter keeps for the pair cannot be read, belongs to another one, or is less than it kept before; nothing was changed',
   ERR_HOTPAIR_NOTIFY:

@@ -97,7 +97,7 @@ export interface TakeoverEvent {
   readonly verdict: Verdict | 'renounced'
   /** The last frame of the former reign that this member holds. */
   readonly frameNo: FrameNo
-  /** The frame inside which the former primary is known to have hung. */
+  /** The frame inside which the former primary is known to have hung or crashed. */
   readonly suspect: FrameNo | undefined
   /** Outputs that the former primary may have sent, and what is done with them (`inDoubt`). */
   readonly inDoubt: readonly {
@@ -133,7 +133,7 @@ export interface SkippedFrame {
   readonly seq: number
 }
 
-/** A takeover has left out the frame inside which the former primary hung. */
+/** A takeover has left out the frame inside which the former primary hung or crashed. */
 export interface SkippedEvent extends SkippedFrame {
   readonly type: 'skipped'
   readonly at: number

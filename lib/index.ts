@@ -56,6 +56,7 @@ export type {
   ProcessContext,
   SharedApp,
 } from './options.js'
+export type { Problem, ProblemKind } from './problems.js'
 export type {
   OrphanedEvent,
   OrphanedFrame,

@@ -71,7 +71,7 @@ class PairMember<State> implements Member<State> {
   readonly #abort = () => void this.close()
   #toldRole: Role = 'starting'
   #isPrepared = false
-  #closing: Promise<void> | undefined
+  #isClosing = false
 
   constructor(config: Config<State>) {
     this.#config = config
@@ -79,7 +79,8 @@ class PairMember<State> implements Member<State> {
     this.#switchovers = new Switchovers({
       ask: (ms) => this.#host.ask({ type: 'switchover-asked', deadline: millis(ms) }),
       cancel: () => this.#host.ask({ type: 'switchover-cancelled' }),
-      isArbiterAway: () => this.#host.right.isArbiterAway,
+      isArbiterAway: () =>
+        this.#host.right.isArbiterAway || this.#host.health.has('arbiter-unwritable'),
     })
   }
 
@@ -208,8 +209,8 @@ class PairMember<State> implements Member<State> {
   }
 
   close(): Promise<void> {
-    this.#closing ??= this.#host.close()
-    return this.#closing
+    this.#isClosing = true
+    return this.#host.close()
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -230,7 +231,7 @@ class PairMember<State> implements Member<State> {
 
   #wrongInput(data: Uint8Array, id: InputId | undefined): Error | undefined {
     const { inputBytes } = this.#config.limits
-    if (this.#closing !== undefined || this.role === 'stopped') return new ClosedError()
+    if (this.#isClosing || this.role === 'stopped') return new ClosedError()
     if (!(data instanceof Uint8Array)) {
       return new InputError('ERR_HOTPAIR_INPUT', 'an input must be a Uint8Array (a Buffer is one)')
     }

@@ -183,7 +183,7 @@ export interface MemberOptions<State> {
    */
   readonly hangAfterMs?: number
   /**
-   * What a takeover does with a frame inside which the former primary is known to have hung:
+   * What a takeover does with a frame inside which the former primary hung or crashed:
    * process it, leave it out and say so, or halt before it and wait for an operator. Default
    * `'retry'`.
    */
@@ -220,6 +220,16 @@ export interface MemberOptions<State> {
    * hundredth of the time. Default 1,000; 0: never.
    */
   readonly digestEvery?: number
+  /**
+   * Milliseconds between background checks that a changed state could still be transferred.
+   * Default 5,000, at most 3,600,000; 0: never.
+   */
+  readonly stateCheckMs?: number
+  /**
+   * Milliseconds that `close()` on a primary waits for a joining peer to receive the state.
+   * Default 20,000, 0 to 3,600,000.
+   */
+  readonly closeTimeoutMs?: number
   /**
    * For development: calls in `process` that differ between the members (clocks, chance, timers)
    * are told as `fault` once a place, or thrown back. Replaces global functions of this process
@@ -289,8 +299,8 @@ export interface Limits {
   /** The image of a load. Default 1 GiB. */
   readonly stateBytes: number
   /**
-   * Sources remembered for deduplication; beyond, the one silent for longest is forgotten. Default
-   * 10,000.
+   * Sources checked for gaps and duplicates. Beyond it, the one silent for longest moves to a
+   * compact archive, which still recognizes duplicates. Default 10,000.
    */
   readonly sources: number
   /** Channels of one history. Default 256. */

@@ -40,6 +40,7 @@ const assignments = [
   ['integration', 'process/', 'compat/', 'examples/', 'agree/commands', 'peer/read-out'],
   ['integration', 'native/hang', 'native/teardown', 'native/region-', 'native/snapshot-'],
   ['integration', 'member/rotation', 'member/strangers', 'member/lifecycle', 'member/folder'],
+  ['integration', 'member/problems'],
   // Long simulations.
   ['integration', 'sim/scenarios-arbiter', 'sim/repeatable', 'sim/handover', 'sim/mixed'],
 ]

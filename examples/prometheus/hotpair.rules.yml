@@ -52,6 +52,17 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: 'Pair {{ $labels.pair }}: member {{ $labels.member }} tells of {{ $labels.code }}'
+      - alert: HotpairProblem
+        expr: hotpair_problem == 1
+        for: 30s
+        labels: { severity: ticket }
+        annotations:
+          summary: 'Pair {{ $labels.pair }}: member {{ $labels.member }} reports {{ $labels.kind }}'
+      - alert: HotpairStateLost
+        expr: hotpair_state_lost == 1 unless hotpair_state_lost offset 10m == 1
+        labels: { severity: page }
+        annotations:
+          summary: 'Pair {{ $labels.pair }} started with empty state'
       - alert: HotpairBoundNear
         expr: hotpair_queue_used_ratio > 0.8
         for: 10s

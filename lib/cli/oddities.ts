@@ -28,7 +28,13 @@ export function odditiesOf({ members }: PairSight): readonly string[] {
   const own = [a, b]
     .filter(isSeen)
     .flatMap((sight) => oddOf(sight).map((says) => `${sight.member} ${says}`))
-  return [...unseen, ...own, ...(isSeen(a) && isSeen(b) ? differences(a, b) : [])]
+  const problems = [a, b]
+    .filter(isSeen)
+    .flatMap(({ member: asked, problems = [] }) =>
+      problems.filter(({ member }) => member === asked || !isSeen(members[member])),
+    )
+    .map(({ member, message }) => `${member} reports: ${message}`)
+  return [...unseen, ...problems, ...own, ...(isSeen(a) && isSeen(b) ? differences(a, b) : [])]
 }
 
 /** What its beats tell the other one, which go on when HTTP does not: so it is known since when. */
@@ -78,6 +84,10 @@ function sinceStart(sight: MemberSight): readonly string[] {
     const parts = [counted(beats, 'beat'), counted(connections, 'connection')]
     says.push(`has turned away ${parts.join(', ')} and ${counted(links, 'link')} since its start`)
   }
+  if (sight.stateLost) {
+    const { at, formerHistory } = sight.stateLost
+    says.push(`started with empty state on ${dayAndTime(at)}; history ${formerHistory} is lost`)
+  }
   if (skipped > 0) says.push(`has left out ${counted(skipped, 'frame')} in takeovers`)
   if (orphanedFrames > 0) {
     const report = orphaned?.path === undefined ? '' : `: see ${orphaned.path}`
@@ -102,8 +112,8 @@ function comparedText({ alike, otherwise, firstOtherwise }: Compared): string {
 /** Members that differ in these do not stand by each other; in versions they may (`migrate`). */
 function differences(a: MemberSight, b: MemberSight): readonly string[] {
   const [one, other] = [versionsOf(a), versionsOf(b)]
-  return Object.keys({ ...one, ...other })
-    .filter((key) => one[key] !== other[key])
+  return Object.keys(one)
+    .filter((key) => key in other && one[key] !== other[key])
     .map((key) => `${key} differs: ${one[key]} on a, ${other[key]} on b`)
 }
 

@@ -32,7 +32,7 @@ const rows: readonly Row[] = [
   ['outbox', ({ counts }) => `${counted(counts.unsent, 'output')}, ${size(counts.outboxBytes)}`],
   ['hears the other', ({ peer }) => heard(peer)],
   ['data link', ({ isLinked }) => (isLinked ? 'up' : 'down')],
-  ['arbiter', ({ arbiter }) => arbiterOf(arbiter)],
+  ['arbiter', arbiterOf],
   ['process', ({ unit }) => (unit.place === 'embedded' ? `${unit.pid}` : `unit ${unit.pid}`)],
 ]
 
@@ -82,9 +82,10 @@ function heard(peer: MemberSight['peer']): string {
   return peer.condition === 'alive' ? `${duration(peer.silentMs)} ago` : peer.condition
 }
 
-function arbiterOf(arbiter: MemberSight['arbiter']): string {
+function arbiterOf({ arbiter, problems }: MemberSight): string {
   if (arbiter === undefined) return 'none'
   if (!arbiter.isReachable) return 'does not answer'
+  if (problems?.some(({ kind }) => kind === 'arbiter-unwritable')) return 'cannot write'
   return arbiter.isRecordLost ? 'has lost its record' : 'answers'
 }
 

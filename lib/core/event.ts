@@ -76,8 +76,8 @@ export type Happening =
   | { readonly type: 'resume-refused'; readonly incarnation: Incarnation }
   /** A load is in place: this member follows the tail. */
   | { readonly type: 'load-installed'; readonly epoch: Epoch; readonly history: HistoryId }
-  /** A load was refused, corrupt, or broke off. */
-  | { readonly type: 'load-failed' }
+  /** A load was refused, corrupt, or broke off. `isLasting`: a retry would fail the same way. */
+  | { readonly type: 'load-failed'; readonly isLasting?: boolean }
   /** The mirror holds nearly all: pairing may begin. */
   | { readonly type: 'near'; readonly incarnation: Incarnation }
   /** The mirror has acknowledged all that was accepted or released. */

@@ -7,6 +7,7 @@ import type { PairError } from '../errors.js'
 import type { Mode, PairEvent, PairEvents, Role, SkippedFrame } from '../events.js'
 import type { Limits } from '../options.js'
 import type { CertificateStatus } from '../peer/certificates.js'
+import type { Problem } from '../problems.js'
 import type { BeatStatistics } from '../runtime/ports-beats.js'
 import type { ServerCounts } from '../server/counts.js'
 import type { Received } from '../server/intake.js'
@@ -90,6 +91,10 @@ export interface Status {
   readonly incarnation: bigint
   /** Whether the standby could take over now, as this member can tell. */
   readonly readiness: Readiness
+  /** What weakens the pair now, as found by this member or its linked peer (docs/PROBLEMS.md). */
+  readonly problems: readonly Problem[]
+  /** Set if the pair started with empty state although this member knew of an earlier history. */
+  readonly stateLost: { readonly at: number; readonly formerHistory: string } | undefined
   /** The other member, once heard. */
   readonly peer:
     | {
@@ -140,7 +145,7 @@ export interface Status {
   readonly settings: Readonly<Record<string, string>>
   /** The bounds in force. */
   readonly bounds: Limits
-  /** What this member cannot promise as it is configured. */
+  /** What this member cannot promise as it is configured, or because of one of `problems`. */
   readonly limits: readonly string[]
 }
 
@@ -209,7 +214,8 @@ export interface Member<State> {
   report(error: PairError): void
   /**
    * Ends this member: a primary lets running deliveries settle and leaves the rule to the other
-   * one. Idempotent.
+   * one. It first waits up to `closeTimeoutMs` for a joining peer to receive the state, and emits
+   * the fault `ERR_HOTPAIR_LAST_COPY` if the state ends with this member. Idempotent.
    */
   close(): Promise<void>
   [Symbol.asyncDispose](): Promise<void>

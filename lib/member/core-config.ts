@@ -8,7 +8,7 @@ import type { Config } from '../config.js'
 import type { CoreConfig } from '../core/state.js'
 import { settingsDigest } from '../unit/keys.js'
 import { type Incarnation, millis } from '../units.js'
-import { versionKeys } from '../wire/settings.js'
+import { laterKeys, versionKeys } from '../wire/settings.js'
 
 /** Beats for which a standby leaves a primary that may live the first claim. */
 const headStartBeats = 2
@@ -17,7 +17,7 @@ export function coreConfigOf<State>(config: Config<State>, incarnation: Incarnat
   const { member, startWindowMs, windowMs, heartbeatMs, arbiter } = config
   // Members of two versions may fit: their greeting on the data link finds that out.
   const settings = { ...config.settings }
-  for (const key of versionKeys) delete settings[key]
+  for (const key of [...versionKeys, ...laterKeys]) delete settings[key]
   const { onLoss, onSuspect, onStuckDeliver, reunion } = config
   return {
     ...{ onLoss, onSuspect, onStuckDeliver, reunion },

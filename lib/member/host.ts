@@ -8,8 +8,9 @@
 import { randomBytes } from 'node:crypto'
 import type { Config } from '../config.js'
 import type { Happening } from '../core/event.js'
+import { holdsLastCopy } from '../core/last-copy.js'
 import type { State as CoreState } from '../core/state.js'
-import { asPairError, type PairError } from '../errors.js'
+import { asPairError, PairError } from '../errors.js'
 import { noStatistics } from '../native/beat-statistics.js'
 import type { Heartbeat } from '../native/heartbeat.js'
 import type { Peer } from '../peer/peer.js'
@@ -21,13 +22,16 @@ import type { PeerHandlers } from '../runtime/ports-peer.js'
 import type { ServerEvents } from '../runtime/ports-server.js'
 import { Runtime } from '../runtime/runtime.js'
 import { eventsForRules } from '../runtime/server-events.js'
+import { afterTransfer } from '../runtime/shutdown.js'
 import { Server } from '../server/server.js'
 import { Unit } from '../unit/unit.js'
 import type { UnitBeats } from '../unit/unit-beats.js'
 import { epochOf, frameNo, type Incarnation, incarnationOf, millis } from '../units.js'
+import { decodePresence } from '../wire/presence.js'
 import { type BeatsOwner, killedFormer, marksIn, openBeats } from './beats.js'
 import { coreConfigOf } from './core-config.js'
 import { Finding } from './finding.js'
+import { Health } from './health.js'
 import { Loop } from './loop.js'
 import { type Memory, memoryOf } from './memory.js'
 import { PeerNames, systemResolve } from './names.js'
@@ -36,6 +40,7 @@ import { peerOf } from './peer.js'
 import { Rehearsal } from './rehearsal.js'
 import { Right } from './right.js'
 import { Secrets } from './secrets.js'
+import { StateLoss } from './state-loss.js'
 import { Strangers } from './strangers.js'
 
 /** How long a stopped member's last word is given to leave before its sockets close. */
@@ -67,9 +72,20 @@ export class Host<State> {
   readonly memory: Memory<State>
   #unit: Unit | undefined
   #isBegun = false
+  #isClosing = false
+  #expectsTakeover = false
+  readonly health: Health<State>
+  readonly stateLoss: StateLoss = new StateLoss()
 
-  constructor(config: Config<State>, tell: (event: Told) => void) {
+  constructor(config: Config<State>, emit: (event: Told) => void) {
     this.#config = config
+    this.health = new Health(config, this)
+    const tell = (event: Told) => {
+      this.health.note(event)
+      const loss = this.#stateLossAt(event)
+      emit(event)
+      if (loss) this.fault(loss)
+    }
     this.#tell = tell
     this.#closed = new Promise((resolve) => {
       this.#setClosed = resolve
@@ -132,10 +148,38 @@ export class Host<State> {
     systemClock.nextTurn(() => this.#begin())
   }
 
-  /** Ends this member in an orderly way. Idempotent by the rules. */
+  /** Ends this member in an orderly way. Idempotent. */
   close(): Promise<void> {
-    this.#runtime.post({ type: 'close-asked' })
+    if (this.#isClosing) return this.#closed
+    this.#isClosing = true
+    const isHopeless = () => this.server.feeding.isStuck || this.health.has('peer-refused')
+    const { closeTimeoutMs: timeoutMs } = this.#config
+    afterTransfer({ clock: systemClock, runtime: this.#runtime, timeoutMs, isHopeless }, () => {
+      if (holdsLastCopy(this.state)) this.#reportLastCopy()
+      else this.#expectsTakeover = this.state.role === 'primary'
+      this.#runtime.post({ type: 'close-asked' })
+    })
     return this.#closed
+  }
+
+  #reportLastCopy(): void {
+    const { whole } = this.server.counts
+    if (whole === 0) return
+    const text = `closing discards the last copy of the state (frames processed: ${whole}): no peer is in sync`
+    this.fault(new PairError('ERR_HOTPAIR_LAST_COPY', text))
+  }
+
+  /** The standby stopped or failed while this primary closed, before it could take over. */
+  #hasTakeoverFailed(): boolean {
+    const { beats, state } = this
+    if (!this.#expectsTakeover || beats === undefined || state.role !== 'stopped') return false
+    const peer = decodePresence(beats.presence)
+    return peer?.epoch === state.epoch && (peer.isBlank || beats.verdict === 'process-gone')
+  }
+
+  #stateLossAt(event: Told): PairError | undefined {
+    if (event.type !== 'role' || !['primary', 'standby'].includes(event.role)) return undefined
+    return this.stateLoss.joined(event.history, this.server.counts, systemClock.wall())
   }
 
   /** Something that its user wants of the rules. */
@@ -160,6 +204,7 @@ export class Host<State> {
     this.#unit?.look()
     this.#rehearsal.begin()
     this.strangers.open()
+    this.health.open()
     this.#names.follow(systemClock, {
       isAway: () => this.state.peer?.condition !== 'alive',
       changed: (link, host) => this.#unit?.setPeerHost(link, host),
@@ -217,6 +262,7 @@ export class Host<State> {
       trace: (from, happening, to) => {
         traceTransition(from, happening, to)
         this.right.note(to)
+        this.stateLoss.note(to)
       },
       stopped: () => void this.#end(),
       failed: (cause) => this.fault(asPairError(cause, 'ERR_HOTPAIR_INVARIANT')),
@@ -275,7 +321,8 @@ export class Host<State> {
     await new Promise<void>((resolve) => systemClock.setTimer(millis(farewellMs), resolve))
     // One that was closed at once and then held up begins only now: what it opens is closed, too.
     await new Promise<void>((resolve) => systemClock.nextTurn(resolve))
-    await this.#shut()
+    if (this.#hasTakeoverFailed()) this.#reportLastCopy()
+    await this.#shut().catch((error) => this.fault(asPairError(error, 'ERR_HOTPAIR_NATIVE')))
     this.#setClosed()
   }
 
@@ -284,6 +331,7 @@ export class Host<State> {
     await this.#rehearsal.close()
     this.#names.close()
     this.strangers.close()
+    this.health.close()
     this.server.close()
     this.#loop.close()
     await this.#peer.close()

@@ -5,6 +5,7 @@
 
 import { mayBeForced } from '../core/roles/force.js'
 import type { State } from '../core/state.js'
+import type { Problem } from '../problems.js'
 import type { MemberId } from '../units.js'
 import { peerOf } from '../units.js'
 
@@ -24,12 +25,36 @@ interface Surroundings {
   readonly isArbiterAway?: boolean
   /** It keeps less than it did. */
   readonly isRecordLost?: boolean
+  readonly problems?: readonly Problem[]
 }
 
-export function readinessOf(
+/** Whether a failover and the rejoin after it would succeed in spite of this problem. */
+export function isWarning({ kind }: Problem): boolean {
+  return ['state-altered-by-transfer', 'comparison-stopped', 'clock-offset'].includes(kind)
+}
+
+export function readinessOf(state: State, self: MemberId, around: Surroundings = {}): Readiness {
+  const { isReady, because } = ofRole(state, self, around)
+  const { problems = [] } = around
+  const standby = state.role === 'primary' ? peerOf(self) : self
+  // While the peer is refused or its transfer fails, the role alone already says no.
+  const isBlocked = problems.some(
+    ({ kind, member }) =>
+      kind === 'arbiter-unwritable' ||
+      kind === 'state-not-transferable' ||
+      (kind === 'arbiter-unreachable' && member === standby),
+  )
+  // Both members usually report the same cause.
+  const causes = problems
+    .filter(({ kind }, at) => problems.findIndex((first) => first.kind === kind) === at)
+    .map(({ member, message }) => `; member ${member} reports: ${message}`)
+  return { isReady: isReady && !isBlocked, because: because + causes.join('') }
+}
+
+function ofRole(
   state: State,
   self: MemberId,
-  { observer, isArbiterAway = false, isRecordLost = false }: Surroundings = {},
+  { observer, isArbiterAway = false, isRecordLost = false }: Surroundings,
 ): Readiness {
   const other = peerOf(self)
   if (observer !== undefined) return no(`member ${observer} observes, and never takes over`)

@@ -5,11 +5,13 @@
 
 import { openArbiter } from '../arbiter/open.js'
 import { RecordAudit } from '../arbiter/record-audit.js'
+import { WriteCheck } from '../arbiter/write-check.js'
 import type { Config } from '../config.js'
 import { keptRecord } from '../core/claims.js'
 import type { Happening } from '../core/event.js'
 import type { State } from '../core/state.js'
 import { asPairError, PairError } from '../errors.js'
+import type { Causes } from '../problems.js'
 import { Claims } from '../runtime/claims.js'
 import { systemClock } from '../runtime/clock.js'
 import type { QuestionsPort, StorePort, Told } from '../runtime/ports.js'
@@ -34,7 +36,9 @@ export class Right {
   #arbiter: ArbiterPort | undefined
   #claims: Claims | undefined
   #audit: RecordAudit | undefined
+  #writeCheck: WriteCheck | undefined
   #isReachable = false
+  #whyUnreachable: string | undefined
   /** The highest reign that the rules have known the arbiter to keep; 0: none. */
   #keptEpoch = 0
   /** Who has found that it keeps less. */
@@ -73,6 +77,13 @@ export class Right {
     return this.#lostBy.rules || this.#lostBy.audit
   }
 
+  get causes(): Causes {
+    return {
+      'arbiter-unreachable': this.#whyUnreachable,
+      'arbiter-unwritable': this.#writeCheck?.failure,
+    }
+  }
+
   get status(): Pick<Status, 'arbiter' | 'record'> {
     const { name } = this.#arbiter ?? {}
     const seen = { isReachable: this.#isReachable, isRecordLost: this.isRecordLost }
@@ -95,7 +106,8 @@ export class Right {
     this.#arbiter = await openArbiter(arbiter, owner)
     if (this.#arbiter === undefined) return
     const reach = (sight: Extract<ArbiterSight, { kind: 'reach' }>) => this.#reach(sight)
-    this.#claims = new Claims({ arbiter: this.#arbiter, clock: systemClock, post, reach })
+    const claimed = (error?: unknown) => this.#writeCheck?.claimed(error)
+    this.#claims = new Claims({ arbiter: this.#arbiter, clock: systemClock, post, reach, claimed })
   }
 
   /** The rules begin: with what is remembered, and from here on with what the arbiter keeps. */
@@ -105,6 +117,7 @@ export class Right {
     const known = () => this.#keptEpoch
     const found = (isLost: boolean) => this.#noteLoss('audit', isLost)
     this.#audit = arbiter && new RecordAudit({ arbiter, clock: systemClock, known, found })
+    this.#writeCheck = arbiter && new WriteCheck(arbiter, systemClock)
     const remembered = this.#kept?.remembered
     this.#owner.post(remembered === undefined ? { type: 'opened' } : { type: 'opened', remembered })
   }
@@ -126,6 +139,7 @@ export class Right {
   async close(): Promise<void> {
     this.#claims?.close()
     this.#audit?.close()
+    this.#writeCheck?.close()
     await this.#arbiter?.close()
     await this.#kept?.close()
   }
@@ -149,6 +163,7 @@ export class Right {
 
   #reach({ isReachable, error }: Extract<ArbiterSight, { kind: 'reach' }>): void {
     this.#isReachable = isReachable
+    this.#whyUnreachable = error?.message
     this.#owner.tell({ type: 'arbiter', isReachable, reason: error?.message })
   }
 }

@@ -4,11 +4,12 @@
 
 import type { Config } from '../config.js'
 import { monotonicMs } from '../runtime/clock.js'
+import { crashAgeMs } from '../unit/unit.js'
 import { type MemberId, peerOf } from '../units.js'
 import type { Member, Status } from './contract.js'
 import type { Host } from './host.js'
 import { limitsOf } from './limits.js'
-import { readinessOf } from './readiness.js'
+import { isWarning, readinessOf } from './readiness.js'
 
 type Seen = Pick<Member<unknown>, 'role' | 'mode' | 'epoch' | 'history'>
 
@@ -21,6 +22,8 @@ export function statusOf<State>(
   const { state, server } = host
   const { peer, link } = state
   const { beats } = host
+  const { problems } = host.health
+  const stallMs = beats?.peerVouchAgeMs ?? 0
   const isHung = peer?.hungIn !== undefined && peer.condition === 'alive'
   return {
     ...{ pair, member, role, mode, epoch, history },
@@ -30,13 +33,16 @@ export function statusOf<State>(
       observer: observerOf(config, host),
       isArbiterAway: host.right.isArbiterAway,
       isRecordLost: host.right.isRecordLost,
+      problems,
     }),
+    problems,
+    stateLost: host.stateLoss.status,
     peer: peer && {
       role: peer.presence.role,
       epoch: peer.presence.epoch,
       condition: isHung ? 'hung' : peer.condition,
       silentMs: Math.max(0, monotonicMs() - (beats?.heardAtMs ?? 0)),
-      vouchAgeMs: beats?.peerVouchAgeMs ?? 0,
+      vouchAgeMs: stallMs === crashAgeMs ? 0 : stallMs,
     },
     isLinked: link !== undefined,
     roundTripMs: beats?.roundTripMs ?? 0,
@@ -52,7 +58,7 @@ export function statusOf<State>(
     orphanedFrames: host.orphans.frameCount,
     settings: config.settings,
     bounds: config.limits,
-    limits: limitsOf(config),
+    limits: [...limitsOf(config), ...problems.filter(isWarning).map(({ message }) => message)],
   }
 }
 

@@ -43,7 +43,7 @@ const failures: Readonly<Record<Exclude<SwitchoverOutcome, 'done'>, [ErrorCode, 
 /** Each outcome that an arbiter which is away explains. */
 const arbiterAway: Readonly<Partial<Record<SwitchoverOutcome, string>>> = {
   'not-possible':
-    'the arbiter does not answer, which has to record who is to rule; nothing was begun. Once it answers this can be done; a primary that is closed gives its rule away without it',
+    'the arbiter does not answer or cannot write, and it has to record the new primary; nothing was begun. Closing the primary hands over without the arbiter',
   timeout:
     'the arbiter, which has to record who is to rule, has not answered by the deadline; this member rules on',
 }

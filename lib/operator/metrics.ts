@@ -8,7 +8,9 @@
 
 import type { ServerResponse } from 'node:http'
 import type { Registry } from 'prom-client'
-import type { TakeoverEvent } from '../events.js'
+import { errorCodes } from '../errors.js'
+import type { ResyncReason, SwitchoverOutcome, TakeoverEvent } from '../events.js'
+import { problemKinds } from '../problems.js'
 import type { ReunionOutcome } from '../reunion.js'
 import type { Chronicle, Entry } from './chronicle.js'
 import type { MemberSight } from './sight.js'
@@ -33,6 +35,21 @@ const gauges: readonly Reading[] = [
     'takeover_ready',
     'Whether the standby could take over now, as this member can tell',
     ({ readiness }) => Number(readiness.isReady),
+  ],
+  [
+    'problem',
+    'Whether this member has a problem of this kind',
+    ({ member, problems = [] }) =>
+      problemKinds.map((kind) => [
+        kind,
+        Number(problems.some((each) => each.kind === kind && each.member === member)),
+      ]),
+    'kind',
+  ],
+  [
+    'state_lost',
+    'Whether the pair started with empty state although an earlier history is known',
+    ({ stateLost }) => Number(stateLost !== undefined),
   ],
   ['epoch', 'Number of the reign that this member rules or follows', ({ epoch }) => epoch],
   ['frame_number', 'Last frame processed, in this history', ({ counts }) => counts.frameNo],
@@ -142,16 +159,37 @@ const awaited: Readonly<Record<string, Readonly<Record<string, 0>>>> = {
     TakeoverEvent['verdict'],
     0
   >,
-  switchover: { done: 0, refused: 0, timeout: 0, unknown: 0 },
-  resync: { divergence: 0, gap: 0, lag: 0, overflow: 0 },
+  switchover: {
+    done: 0,
+    refused: 0,
+    timeout: 0,
+    unknown: 0,
+    'not-possible': 0,
+    cancelled: 0,
+    'standby-lost': 0,
+    closed: 0,
+  } satisfies Record<SwitchoverOutcome, 0>,
+  resync: {
+    divergence: 0,
+    gap: 0,
+    lag: 0,
+    overflow: 0,
+    state: 0,
+    protocol: 0,
+    asked: 0,
+    dropped: 0,
+    refused: 0,
+  } satisfies Record<ResyncReason, 0>,
   reunion: { 'goes-on': 0, yields: 0, halts: 0 } satisfies Record<ReunionOutcome, 0>,
-  fault: {},
+  fault: Object.fromEntries(Object.keys(errorCodes).map((code) => [code, 0])),
 }
 
 export class Metrics {
   readonly #sight: () => MemberSight
   /** By event, then by label. */
   readonly #counts = new Map<string, Map<string, number>>()
+  /** Loaded at once: by the first scrape there may be no free descriptor. */
+  readonly #client = import('prom-client').catch(() => undefined)
   #registry: Registry | undefined
 
   constructor(chronicle: Chronicle, sight: () => MemberSight) {
@@ -182,7 +220,7 @@ export class Metrics {
   }
 
   async #open(): Promise<Registry | undefined> {
-    const client = await import('prom-client').catch(() => undefined)
+    const client = await this.#client
     if (client === undefined) return undefined
     const registry = new client.Registry()
     const { pair, member } = this.#sight()

@@ -58,6 +58,9 @@ export interface MemberSight {
   readonly verdict: Verdict | undefined
   /** Whether the standby could take over now. */
   readonly readiness: Status['readiness']
+  /** Absent from the answer of a 0.1.0 member. */
+  readonly problems?: Status['problems']
+  readonly stateLost?: Status['stateLost']
   readonly peer: Status['peer']
   readonly isLinked: boolean
   /** Of the beats, smoothed, at this moment; 0 before the first that was answered. */
@@ -142,6 +145,8 @@ export function sightOf(
     cause: change?.cause,
     verdict: change?.verdict,
     ...{ readiness, peer, isLinked, roundTripMs, links, counts },
+    problems: status.problems,
+    stateLost: status.stateLost,
     queues: queuesOf(status),
     ...{
       unit,

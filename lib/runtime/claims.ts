@@ -23,6 +23,8 @@ export interface ClaimsOptions {
   readonly post: (happening: Happening) => void
   /** It answers again, or does not; told once for each change. */
   readonly reach: (sight: Extract<ArbiterSight, { kind: 'reach' }>) => void
+  /** An attempt to write ended, with `error` if it failed. */
+  readonly claimed?: (error?: unknown) => void
 }
 
 /** What was claimed last. */
@@ -77,15 +79,18 @@ export class Claims {
 
   /** `delay`: before it is asked for the first time. */
   claim(expected: ArbiterRecord | undefined, next: ArbiterRecord, delay: Millis): void {
-    const { arbiter, post } = this.#options
+    const { arbiter, post, claimed } = this.#options
     const { claim } = next
     const asked: Asked = { isUnwanted: false, isInDoubt: false }
     this.#asked = asked
     const swap = async (signal: AbortSignal) => {
       if (asked.isUnwanted && !asked.isInDoubt) return undefined
       try {
-        return await arbiter.swap(expected, next, signal)
+        const outcome = await arbiter.swap(expected, next, signal)
+        if (outcome.isSwapped) claimed?.()
+        return outcome
       } catch (error) {
+        claimed?.(error)
         asked.isInDoubt ||= !isPairError(error) || error.code !== unreachable
         throw error
       }

@@ -74,6 +74,12 @@ export interface ArbiterPort {
   ): Promise<SwapOutcome>
 
   /**
+   * Rejects if a swap would fail now, and changes nothing. An arbiter without it is probed by
+   * swapping the record with itself.
+   */
+  probeWrite?(): Promise<unknown>
+
+  /**
    * Calls `listener` with what is seen from here on, beginning with what is found first; never
    * during this call. From the first listener on the arbiter is looked at all the time. Records may
    * be skipped, the newest comes. Returns what ends it.

@@ -65,7 +65,8 @@ export interface ServerEvents {
   resumeAsked(from: Incarnation, epoch: Epoch, history: HistoryId): void
   resumeRefused(from: Incarnation): void
   loadInstalled(epoch: Epoch, history: HistoryId): void
-  loadFailed(): void
+  /** `isLasting`: a retry would fail the same way. */
+  loadFailed(isLasting?: boolean): void
   near(mirror: Incarnation): void
   covered(mirror: Incarnation): void
   /** `addressee` was told by `from` that it is in sync. */

@@ -47,7 +47,7 @@ const usualLatenessMs = 5
 const settleMs = 2_000
 
 export class Runtime {
-  readonly #config: CoreConfig
+  readonly config: CoreConfig
   readonly #ports: RuntimePorts
   readonly #happenings: Happening[] = []
   readonly #effects: Effect[] = []
@@ -61,7 +61,7 @@ export class Runtime {
 
   /** `rules`: what decides; a test may put something else in its place. */
   constructor(config: CoreConfig, ports: RuntimePorts, rules: typeof step = step) {
-    this.#config = config
+    this.config = config
     this.#ports = ports
     this.#rules = rules
     this.#state = initialState(drawFrom({ entropy: ports.entropy() }, config))
@@ -107,8 +107,8 @@ export class Runtime {
       entropy: entropy(),
     }
     const from = this.#state
-    const { state, effects } = this.#rules(from, event, this.#config)
-    const broken = brokenInvariant(from, state, this.#config)
+    const { state, effects } = this.#rules(from, event, this.config)
+    const broken = brokenInvariant(from, state, this.config)
     if (broken !== undefined && happening.type !== 'broken') {
       failed(
         new PairError(

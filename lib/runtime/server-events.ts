@@ -17,7 +17,7 @@ export function eventsForRules(
       post({ type: 'resume-asked', incarnation, epoch, history }),
     resumeRefused: (incarnation) => post({ type: 'resume-refused', incarnation }),
     loadInstalled: (epoch, history) => post({ type: 'load-installed', epoch, history }),
-    loadFailed: () => post({ type: 'load-failed' }),
+    loadFailed: (isLasting = false) => post({ type: 'load-failed', isLasting }),
     near: (incarnation) => post({ type: 'near', incarnation }),
     covered: (incarnation) => post({ type: 'covered', incarnation }),
     toldInSync: (addressee, incarnation, epoch) => {

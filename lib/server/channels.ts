@@ -10,6 +10,7 @@
 import type { ChannelNumber } from '../runtime/ports-journal.js'
 import { Deque } from '../sync/deque.js'
 import { type HistoryId, historyId } from '../units.js'
+import type { Item } from './lane.js'
 
 export interface Channel {
   readonly index: number
@@ -22,13 +23,8 @@ export interface Channel {
   firstOfEpoch: number
   /** Outputs numbered past `produced` that are not in the outbox yet. */
   waiting: number
-  /** Frame and CRC-32C of each output in (sent, produced]. */
-  readonly pending: Deque<PendingOutput>
-}
-
-export interface PendingOutput {
-  readonly frameNo: number
-  readonly digest: number
+  /** Each output in (sent, produced]. On a standby its data is only in the outbox. */
+  readonly pending: Deque<Item>
 }
 
 /** What a load says of one channel. */
@@ -86,7 +82,7 @@ export class Channels {
   }
 
   /** Counts one more output. */
-  produce(channel: Channel, output: PendingOutput): void {
+  produce(channel: Channel, output: Item): void {
     channel.produced += 1
     if (channel.produced > channel.sent) channel.pending.push(output)
   }
@@ -135,7 +131,7 @@ export class Channels {
 
   #add({ name, produced, sent, firstOfEpoch }: ChannelEntry): Channel {
     const index = this.#list.length
-    const pending = new Deque<PendingOutput>()
+    const pending = new Deque<Item>()
     const channel = { index, name, produced, sent, firstOfEpoch, waiting: 0, pending }
     this.#list.push(channel)
     this.#byName.set(name, channel)

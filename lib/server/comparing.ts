@@ -5,7 +5,7 @@
  */
 
 import type { OutOfStep } from '../core/event.js'
-import { PairError } from '../errors.js'
+import { PairError, reasonOf } from '../errors.js'
 import type { ClockPort } from '../runtime/ports-clock.js'
 import type { ServerEvents } from '../runtime/ports-server.js'
 import type { LoggedFrame } from '../sync/frame-log.js'
@@ -17,10 +17,12 @@ import type { Replica } from './replica.js'
 /** What others may know of it. */
 export type Findings = Pick<
   Comparing<unknown>,
-  'equalAt' | 'isMixed' | 'hasOtherSpoken' | 'begunIn' | 'compared'
+  'equalAt' | 'failure' | 'isMixed' | 'hasOtherSpoken' | 'begunIn' | 'compared'
 >
 
 export class Comparing<State> {
+  /** Why the last digest could not be taken here. */
+  failure: string | undefined
   readonly #replica: Replica<State>
   readonly #clock: ClockPort
   readonly #editions: Editions
@@ -78,6 +80,7 @@ export class Comparing<State> {
 
   /** As of the last frame both are equal. */
   found(epoch: Epoch): void {
+    this.failure = undefined
     this.#equalAt = this.#replica.frameNo
     this.#replica.markEqual(epoch)
   }
@@ -86,7 +89,13 @@ export class Comparing<State> {
   state(frameNo: number, digest: bigint, epoch: Epoch): OutOfStep | undefined {
     if (this.isMixed) return undefined
     const begun = this.#clock.now()
-    const own = this.#replica.digest()
+    let own: bigint
+    try {
+      own = this.#replica.digest()
+    } catch (error) {
+      this.failure = reasonOf(error)
+      return undefined
+    }
     this.#replica.digestMs = elapsed(begun, this.#clock.now())
     if (own === digest) {
       this.found(epoch)

@@ -23,6 +23,8 @@ export interface DeliveryOptions {
   /** Asked right before each `deliver`. */
   readonly isGateOpen: () => boolean
   readonly marks?: MarksPort | undefined
+  /** Fills in the data of an output whose bytes are only in the outbox. */
+  readonly reload: (item: Item) => void
   /** `item` of `channel` is sent, and all before it: the owner counts it in `channel.sent`. */
   readonly onSent: (channel: Channel, item: Item) => void
   readonly onFault: (error: PairError, channel: string, frameNo: number) => void

@@ -10,6 +10,7 @@
  * dropped here.
  */
 
+import type { Output } from '../options.js'
 import { type HistoryId, millis } from '../units.js'
 import type { Channel } from './channels.js'
 import type { DeliveryOptions } from './delivery-options.js'
@@ -163,7 +164,7 @@ export class Delivery {
     const isReleased = items.every(({ frameNo }) => frameNo <= this.#released)
     if (lane.inquiry || reign === undefined || !isReleased) return
     if (this.#intervals.current === undefined || !isGateOpen()) return
-    const outputs = items.map((item) => outputOf(lane, item, reign))
+    const outputs = items.map((item) => this.#outputOf(lane, item, reign))
     const options = { wasReceived, clock, timeoutMs: askTimeoutMs }
     lane.inquiry = new Inquiry(outputs, options, (answers) => this.#answered(lane, items, answers))
   }
@@ -187,7 +188,7 @@ export class Delivery {
     const reign = this.#reign
     const interval = this.#intervals.current
     if (reign === undefined || interval === undefined) return false
-    const output = outputOf(lane, item, reign)
+    const output = this.#outputOf(lane, item, reign)
     item.begunIn = interval.number
     // Asked last of all: a process that is stopped behind this line sends when it is woken.
     if (!isGateOpen()) return false
@@ -202,6 +203,11 @@ export class Delivery {
       this.#refused(lane, item, error)
     }
     return true
+  }
+
+  #outputOf(lane: Lane, item: Item, reign: Reign): Output {
+    if (item.data.length < item.bytes) this.#options.reload(item)
+    return outputOf(lane, item, reign)
   }
 
   #await(running: PromiseLike<unknown>, lane: Lane, item: Item, interval: Interval): void {

@@ -11,8 +11,11 @@
  */
 
 import { types } from 'node:util'
+import { PairError } from '../errors.js'
+import type { Repairs } from './clone-repairs.js'
 import { Faithful } from './faithful.js'
 import { Hash64 } from './hash64.js'
+import { requireHeap } from './heap.js'
 import { areAlike, type Bag, hasNaN, isBag, kindOf } from './values.js'
 
 /** What a value is. The numbers are part of the digest: appended only. */
@@ -59,7 +62,7 @@ const likeBefore = -1
 
 const noBytes = new Uint8Array(0)
 
-/** The digest of `value` and all that can be reached from it. */
+/** The digest of `value` and all that can be reached from it. Throws `ERR_HOTPAIR_NO_MEMORY`. */
 export function digestOf(value: unknown): bigint {
   return new Walk().run(value)
 }
@@ -69,9 +72,24 @@ export function digestToSend(value: unknown): {
   readonly digest: bigint
   /** To be put behind "the state holds"; undefined: nothing would change. */
   readonly objection: string | undefined
+  readonly repairs: Repairs
 } {
   const faithful = new Faithful()
-  return { digest: new Walk(faithful).run(value), objection: faithful.objection }
+  return { digest: new Walk(faithful).run(value), objection: faithful.objection, repairs: faithful }
+}
+
+const purpose = 'the state digest'
+const checkHeapEvery = 16_384
+/** The most entries that V8 allows in a Map. */
+const maxObjects = 2 ** 24
+
+/** The table of `count` objects doubles at each power of two; their list grows at other times. */
+function requireRoom(count: number): void {
+  if (count === maxObjects) {
+    throw new PairError('ERR_HOTPAIR_NO_MEMORY', `too many objects for ${purpose}`)
+  }
+  const doubles = (count & (count - 1)) === 0
+  requireHeap(count * (doubles ? 72 : 16), purpose)
 }
 
 class Walk {
@@ -91,6 +109,7 @@ class Walk {
     this.#value(value)
     // Walking one may meet more.
     for (let at = 0; at < this.#met.length; at += 1) {
+      if (at > 0 && at % checkHeapEvery === 0) requireHeap(0, purpose)
       const object = this.#met[at]
       if (object !== undefined) this.#object(object)
     }
@@ -138,6 +157,7 @@ class Walk {
     let number = this.#numbers.get(object)
     if (number === undefined) {
       number = this.#met.length
+      if (number > 0 && number % checkHeapEvery === 0) requireRoom(number)
       this.#numbers.set(object, number)
       this.#met.push(object)
     }

@@ -8,10 +8,14 @@
  */
 
 import { types } from 'node:util'
+import type { Repairs } from './clone-repairs.js'
 import type { Bag } from './values.js'
 
 /** Looks at each object of a state once; says what a load would change in it. */
-export class Faithful {
+export class Faithful implements Repairs {
+  readonly dictionaries: object[] = []
+  readonly causes: [object, unknown][] = []
+
   /** Prototypes of the language itself, of any realm, and others. */
   readonly #areBuiltIn = new Map<object | null, boolean>()
   readonly #ranges = new Map<ArrayBufferLike, [from: number, to: number][]>()
@@ -23,21 +27,30 @@ export class Faithful {
     return this.#objection
   }
 
-  /** Any object but a plain one and a list of our own realm. */
-  look(object: Bag): void {
-    if (this.#objection !== undefined) return
-    this.#objection = this.#judge(object)
+  /** Any object but a plain one and a list of our own realm. Returns the objection so far. */
+  look(object: Bag, checksOverlap = true): string | undefined {
+    this.#objection ??= this.#judge(object, checksOverlap)
+    return this.#objection
   }
 
-  #judge(object: Bag): string | undefined {
+  #judge(object: Bag, checksOverlap: boolean): string | undefined {
     const prototype: object | null = Object.getPrototypeOf(object)
     if (!this.#isBuiltIn(prototype)) {
-      return `an instance of the class ${nameOf(prototype)}, of which a load gives back the data alone`
+      return `an instance of the class ${nameOf(prototype)}, which would become a plain object`
     }
+    if (prototype === null) this.dictionaries.push(object)
+    if (!checksOverlap) return undefined
     if (ArrayBuffer.isView(object)) {
       return this.#note(object.buffer, object.byteOffset, object.byteLength)
     }
     if (types.isAnyArrayBuffer(object)) return this.#note(object, 0, object.byteLength)
+    if (
+      Object.hasOwn(object, 'cause') &&
+      types.isNativeError(object) &&
+      Object.isExtensible(object)
+    ) {
+      this.causes.push([object, object.cause])
+    }
     if (types.isRegExp(object) && object.lastIndex !== 0) {
       return `the pattern ${String(object)} with a lastIndex of ${object.lastIndex}, which a load sets to 0`
     }

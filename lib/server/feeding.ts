@@ -15,7 +15,7 @@ import type { RegionPort, RegionProgress } from '../runtime/ports-region.js'
 import type { FeedingPort, ServerEvents } from '../runtime/ports-server.js'
 import { Feed } from '../sync/feed.js'
 import type { LoadBasis } from '../sync/feed-handlers.js'
-import { type Epoch, elapsed, type Incarnation } from '../units.js'
+import type { Epoch, Incarnation } from '../units.js'
 import { chunkBytes } from '../wire/limits.js'
 import { type AcknowledgeMessage, type Message, writeMessage } from '../wire/message.js'
 import { PacketWriter } from '../wire/packet.js'
@@ -27,6 +27,7 @@ import { type Editions, sayingOf } from './mixed.js'
 import { PagesOut } from './pages-out.js'
 import type { Replica } from './replica.js'
 import type { Ruling } from './ruling.js'
+import { TransferAttempts } from './transfer-attempts.js'
 import { Words } from './words.js'
 
 export interface FeedingOptions {
@@ -55,6 +56,7 @@ export class Feeding<State> implements FeedingPort {
   #resumeFrom: number | undefined
   /** Of a shared state, on their way before the load. */
   #pages: PagesOut | undefined
+  #attempts: TransferAttempts
 
   constructor(
     parts: {
@@ -70,7 +72,18 @@ export class Feeding<State> implements FeedingPort {
     this.#delivery = parts.delivery
     this.#options = options
     this.#events = events
+    this.#attempts = new TransferAttempts(options.clock)
     this.#writer = new PacketWriter(options.packetBytes)
+  }
+
+  /** Why the last transfer over this link failed, until one succeeds. */
+  get transferFailure(): string | undefined {
+    return this.#attempts.failure
+  }
+
+  /** No transfer is under way, and more than one has failed. */
+  get isStuck(): boolean {
+    return this.#attempts.failureCount > 1 && !this.#ruling.feed && !this.#pages
   }
 
   attach(link: PeerLink): void {
@@ -83,6 +96,21 @@ export class Feeding<State> implements FeedingPort {
     this.#resumeFrom = undefined
     this.endPages()
     this.#ruling.feed?.detach()
+    this.#forgetAttempts()
+  }
+
+  #forgetAttempts(): void {
+    this.#attempts = new TransferAttempts(this.#options.clock)
+    this.#ruling.throttle.reset()
+  }
+
+  /** The peer cannot use the snapshot that answered `ask`. */
+  rejected(ask: number, reason: string): void {
+    const { feed } = this.#ruling
+    if (feed?.ask !== ask || !feed.isCatchingUp || this.#delivery.isBoundByNotices) return
+    this.#attempts.failed(reason)
+    this.#ruling.dropFeed()
+    this.#ruling.schedule()
   }
 
   drained(): void {
@@ -100,8 +128,9 @@ export class Feeding<State> implements FeedingPort {
     const obstacle = this.#options.editions.obstacle
     if (obstacle) return this.#objectTo(ask, obstacle)
     if (region !== undefined) return this.#sendPages(region, link, ask)
-    const image = this.#image(epoch, ask)
     const { frameNo } = this.#replica
+    if (this.#attempts.isResting(frameNo)) return this.#refuse(ask, 'not at the moment')
+    const image = this.#image(epoch, ask)
     if (image !== undefined) this.#begin(this.#feedTo(to, { ask, epoch, frameNo }), link, image)
   }
 
@@ -113,6 +142,7 @@ export class Feeding<State> implements FeedingPort {
     const to = link.hello.incarnation
     let load: { readonly feed: Feed; readonly image: Uint8Array } | undefined
     this.send({ type: 'begin-pages', ask })
+    if (!this.#options.editions.isObserved) this.#ruling.throttle.beginPages(this.#replica.frameNo)
     this.#pages = new PagesOut(region, link, ask, {
       blocking: (run) => this.#replica.blocking(run),
       taken: () => {
@@ -129,7 +159,9 @@ export class Feeding<State> implements FeedingPort {
         if (load === undefined || load.feed !== this.#ruling.feed) return
         this.#begin(load.feed, link, sealImage(load.image, digest))
       },
+      outrun: () => this.#ruling.throttle.pagesOutrun(this.#replica.frameNo),
       failed: (reason) => {
+        this.#attempts.failed(reason)
         this.endPages()
         this.#refuse(ask, reason)
         if (load !== undefined && load.feed === this.#ruling.feed) this.#ruling.dropFeed()
@@ -148,7 +180,10 @@ export class Feeding<State> implements FeedingPort {
       },
       said: (done) => sayingOf(ledger, { ...this.#options, ...basis }, done),
       // Whoever never rules is not in sync, and nothing waits for it.
-      near: () => this.#options.editions.isObserved || this.#events.near(to),
+      near: () => {
+        this.#forgetAttempts()
+        if (!this.#options.editions.isObserved) this.#events.near(to)
+      },
       covered: () => this.#events.covered(to),
     })
     const { differences } = this.#options.editions
@@ -160,8 +195,14 @@ export class Feeding<State> implements FeedingPort {
 
   #begin(feed: Feed, link: PeerLink, image: Uint8Array): void {
     const { history } = this.#replica
-    const chunks = this.#options.snapshot.cut(image, chunkBytes)
-    feed.begin(link, { history, imageBytes: image.length }, chunks)
+    const { snapshot, editions } = this.#options
+    if (!editions.isObserved) this.#ruling.throttle.beginSnapshot(feed, this.#attempts.snapshotMs)
+    try {
+      feed.begin(link, { history, imageBytes: image.length }, snapshot.cut(image, chunkBytes))
+    } catch (error) {
+      this.#ruling.dropFeed()
+      this.#objectTo(feed.ask, asPairError(error, 'ERR_HOTPAIR_LOAD'))
+    }
   }
 
   /** How far the pages of a shared state are; undefined: none are on their way. */
@@ -173,6 +214,7 @@ export class Feeding<State> implements FeedingPort {
   endPages(): void {
     this.#pages?.cancel()
     this.#pages = undefined
+    this.#ruling.throttle.endPages()
   }
 
   /**
@@ -222,7 +264,10 @@ export class Feeding<State> implements FeedingPort {
 
   /** A mirror that loads takes the tail too slowly: its load is given up. */
   overflow(): void {
-    this.#endFeed('the tail grew over the bound before the load was in place')
+    const reason = 'the inputs behind the snapshot exceeded limits.unacknowledgedBytes'
+    this.#attempts.failed(reason)
+    this.#ruling.throttle.overflowed()
+    this.#endFeed(reason)
   }
 
   /** False when the message does not fit; undefined when it is not for a primary. */
@@ -255,12 +300,15 @@ export class Feeding<State> implements FeedingPort {
   #image(epoch: Epoch, ask: number): Uint8Array | undefined {
     try {
       const { clock } = this.#options
-      const begun = clock.now()
+      const { ledger, frameNo } = this.#replica
       // Timers count by pair time: it goes on where no frame does.
-      this.#replica.clock.stamp(begun, clock.wall())
-      const image = this.#replica.image(epoch, (channel) => this.#delivery.pending(channel))
+      this.#replica.clock.stamp(clock.now(), clock.wall())
+      const maxVersion = this.#link?.hello.protocol === 1 ? 5 : 6
+      const image = this.#attempts.measure(frameNo, () =>
+        this.#replica.image(epoch, (channel) => ledger.pending(channel), maxVersion),
+      )
       // About half of it went into the digest.
-      this.#replica.digestMs = elapsed(begun, clock.now()) / 2
+      this.#replica.digestMs = this.#attempts.snapshotMs / 2
       return image
     } catch (error) {
       this.#objectTo(ask, asPairError(error, 'ERR_HOTPAIR_STATE'))
@@ -269,6 +317,7 @@ export class Feeding<State> implements FeedingPort {
   }
 
   #objectTo(ask: number, fault: PairError): void {
+    this.#attempts.failed(fault.message)
     this.#events.fault(fault)
     this.#refuse(ask, fault.message)
   }

@@ -42,6 +42,8 @@ export interface FollowingOptions extends FollowLimits {
 }
 
 export class Following<State> implements FollowingPort {
+  /** Why the last transfer over this link failed, until one succeeds. */
+  transferFailure: string | undefined
   readonly #replica: Replica<State>
   readonly #options: FollowingOptions
   readonly #events: ServerEvents
@@ -107,6 +109,7 @@ export class Following<State> implements FollowingPort {
 
   detach(): void {
     this.#link = undefined
+    this.transferFailure = undefined
     this.#follow.detach()
   }
 
@@ -118,6 +121,7 @@ export class Following<State> implements FollowingPort {
     if (verdict?.type === 'known') {
       const frameNo = verdict.isNewest ? verdict.frameNo : undefined
       const epoch = this.#follow.epoch ?? epochOf(0)
+      this.#replica.sources.checkDuplicate(source, input.seq, input.data)
       return input.answer.resolve({ frameNo, epoch, duplicate: true })
     }
     this.#held.hold(input, source, this.#options.clock.now())
@@ -221,7 +225,7 @@ export class Following<State> implements FollowingPort {
         this.#arrivedAt ??= clock.now()
         this.#replica.clock.observe(stamp, this.#arrivedAt)
         if (kind === 'timer' || source === '') return
-        this.#replica.sources.take(source, seq, frameNo)
+        this.#replica.sources.take(source, seq, frameNo, frame.data)
         this.#held.announced(source, seq, frameNo, epoch)
       },
       givenUp: (frames) => this.#replica.sources.giveUp(frames),
@@ -249,8 +253,8 @@ export class Following<State> implements FollowingPort {
       installed: (header) => this.#installed(header),
       loadFailed: (error) => {
         this.#arriving?.failed()
-        this.#events.fault(error)
-        this.#events.loadFailed()
+        this.#follow.rejectLoad(error.message)
+        this.#report(error)
       },
       outOfStep: (reason) => this.#events.outOfStep(reason),
       schedule: (later) => {
@@ -258,6 +262,7 @@ export class Following<State> implements FollowingPort {
           this.#arrivedAt = undefined
           this.#turn.begin()
           this.#follow.turn()
+          this.#replica.sources.seal()
         }
         if (later) clock.nextTurn(turn)
         else clock.defer(turn)
@@ -277,8 +282,16 @@ export class Following<State> implements FollowingPort {
   /** The pages of a load will not arrive. */
   #loadFailed(error: PairError): void {
     this.#follow.dropLoad()
+    this.#report(error)
+  }
+
+  #report(error: PairError): void {
+    this.transferFailure = error.message
     this.#events.fault(error)
-    this.#events.loadFailed()
+    // A RangeError: the state is too large or too deep.
+    this.#events.loadFailed(
+      error.cause instanceof RangeError || error.code === 'ERR_HOTPAIR_NO_MEMORY',
+    )
   }
 
   #installed(header: LoadHeader): void {
@@ -289,6 +302,11 @@ export class Following<State> implements FollowingPort {
     for (const { source, seq, frameNo } of this.#replica.sources.list()) {
       this.#held.announced(source, seq, frameNo, header.epoch)
     }
+    for (const source of this.#held.sources()) {
+      const archived = this.#replica.sources.archive.get(source)
+      if (archived) this.#held.announced(source, archived.seq, undefined, header.epoch)
+    }
+    this.transferFailure = undefined
     this.#events.loadInstalled(header.epoch, header.history)
   }
 }

@@ -91,14 +91,19 @@ export class Held {
   /**
    * The input (source, seq) is announced as `frameNo`: its copy, and any older one, is answered.
    */
-  announced(source: string, seq: number, frameNo: number, epoch: number): void {
+  announced(source: string, seq: number, frameNo: number | undefined, epoch: number): void {
     const queue = this.#bySource.get(source)
     if (queue === undefined) return
     while (queue.first !== undefined && queue.first.seq <= seq) {
       const held = this.#shift(source, queue)
-      const isSame = held?.seq === seq
+      const isSame = held?.seq === seq && frameNo !== undefined
       held?.answer.resolve({ frameNo: isSame ? frameNo : undefined, epoch, duplicate: !isSame })
     }
+  }
+
+  /** The sources of which something is held. */
+  sources(): readonly string[] {
+    return [...this.#bySource.keys()]
   }
 
   /** The primary refused (source, seq). */

@@ -10,9 +10,12 @@ import { serialize } from 'node:v8'
 import { PairError, reasonOf } from '../errors.js'
 import type { App, PlainApp, SharedApp } from '../options.js'
 import type { RegionArrival, RegionPort } from '../runtime/ports-region.js'
+import { type Repairs, repair, withoutCauses } from './clone-repairs.js'
 import { digestOf, digestToSend } from './digest.js'
-import { type ImageMeta, packMeta, unpackMeta } from './image.js'
+import { ifHeapAllows } from './heap.js'
+import { type ImageMeta, type ImageVersion, packMeta, unpackMeta } from './image.js'
 import { readImage } from './read-image.js'
+import { StateScan } from './state-scan.js'
 import { isThenable } from './thenable.js'
 import type { TimerTable } from './timers.js'
 
@@ -41,7 +44,11 @@ export interface Holding<State> {
   /** Both members are equal at this moment, which is named by `moment` on both. */
   mark(moment: unknown): void
   /** For a load. Throws ERR_HOTPAIR_STATE when the state cannot be sent. */
-  image(meta: Omit<ImageMeta, 'digest'>, state: State | undefined): Uint8Array
+  image(
+    meta: Omit<ImageMeta, 'digest'>,
+    state: State | undefined,
+    maxVersion?: ImageVersion,
+  ): Uint8Array
   /**
    * Takes all out of an image that `check` does not refuse, with the `pages` that came beside it;
    * `fromVersion`: of the application that has made the state, where that is another one. Throws
@@ -91,13 +98,25 @@ class PlainHolding<State> implements Holding<State> {
 
   mark(): void {}
 
-  image(meta: Omit<ImageMeta, 'digest'>, state: State | undefined): Uint8Array {
-    const { digest, objection } = digestToSend([state, meta.timers])
+  image(
+    meta: Omit<ImageMeta, 'digest'>,
+    state: State | undefined,
+    maxVersion: ImageVersion = 6,
+  ): Uint8Array {
+    const walk = () => digestToSend([state, meta.timers])
+    // Without a digest, the checksums of the chunks still protect the transfer.
+    const walked = maxVersion === 5 ? walk() : ifHeapAllows(walk)
+    const { objection, repairs: found } = walked ?? scanned(state)
     if (objection !== undefined) {
       throw new PairError('ERR_HOTPAIR_STATE', `the state holds ${objection}; no load is sent`)
     }
+    const repairs = {
+      dictionaries: found.dictionaries,
+      causes: maxVersion === 5 ? [] : found.causes,
+    }
+    const packed = packMeta({ ...meta, digest: walked?.digest, repairs }, maxVersion)
     try {
-      return serialize([packMeta({ ...meta, digest }), state])
+      return withoutCauses(repairs, () => serialize([packed, state]))
     } catch (error) {
       throw new PairError(
         'ERR_HOTPAIR_STATE',
@@ -116,7 +135,11 @@ class PlainHolding<State> implements Holding<State> {
     const [packed, state] = partsOf(image)
     const meta = unpackMeta(packed)
     check(meta)
-    if (digestOf([state, meta.timers]) !== meta.digest) throw otherwise(meta)
+    if (meta.repairs) repair(meta.repairs)
+    if (meta.digest !== undefined) {
+      const digest = ifHeapAllows(() => digestOf([state, meta.timers]))
+      if (digest !== undefined && digest !== meta.digest) throw otherwise(meta)
+    }
     return { meta, state: fromVersion === undefined ? state : this.#migrate(state, fromVersion) }
   }
 
@@ -177,8 +200,8 @@ class SharedHolding<State> implements Holding<State> {
     this.#region.mark(Number(digestOf(moment) % markCount) + 1)
   }
 
-  image(meta: Omit<ImageMeta, 'digest'>): Uint8Array {
-    return serialize(packMeta({ ...meta, digest: digestOf([meta.timers]) }))
+  image(meta: Omit<ImageMeta, 'digest'>, _state: unknown, maxVersion?: ImageVersion): Uint8Array {
+    return serialize(packMeta({ ...meta, digest: digestOf([meta.timers]) }, maxVersion))
   }
 
   restore(
@@ -212,7 +235,16 @@ function initially<Value>(init: () => Value): Value {
 
 /** Why nobody could load `state`, if so. */
 function objectionTo(state: unknown): string | undefined {
-  return isThenable(state) ? 'a promise' : digestToSend(state).objection
+  return isThenable(state)
+    ? 'a promise'
+    : (ifHeapAllows(() => digestToSend(state)) ?? scanned(state)).objection
+}
+
+/** What `digestToSend` finds out besides the digest: slower, but in little memory. */
+function scanned(state: unknown): { objection: string | undefined; repairs: Repairs } {
+  const scan = new StateScan(state)
+  scan.advance(Number.POSITIVE_INFINITY)
+  return { objection: scan.refused, repairs: scan.values }
 }
 
 /** The image of a shared state, now that the digest of the region which was sent is known. */

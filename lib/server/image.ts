@@ -7,15 +7,28 @@
  * is used.
  */
 
+import { deserialize, serialize } from 'node:v8'
 import { PairError } from '../errors.js'
 import type { SkippedFrame } from '../events.js'
 import { frameNo, type HistoryId, historyId } from '../units.js'
 import type { ChannelEntry } from './channels.js'
+import type { Repairs } from './clone-repairs.js'
+import { requireHeap } from './heap.js'
 import type { ReignStart } from './reigns.js'
 import type { SourceEntry } from './sources.js'
 import type { TimerEntry, TimerTable } from './timers.js'
+import { isBag } from './values.js'
 
-const imageVersion = 5
+/**
+ * Version 6 may lack the digest, and may carry `backlog` and `repairs.causes`. It is written only
+ * when one of these is needed. A reader of version 5 ignores the other optional keys.
+ */
+export type ImageVersion = 5 | 6
+
+/** Pending outputs per batch of a backlog. Only one batch at a time is on the heap. */
+const batchLength = 4_096
+/** Heap that a pending output takes while a version 5 image is made. */
+const pendingHeapBytes = 256
 
 /** An output that the primary had produced and not sent when the load was taken. */
 export interface PendingEntry {
@@ -42,21 +55,33 @@ export interface ImageMeta {
   /** Frames that were left out. */
   readonly skipped: readonly SkippedFrame[]
   /** Of the state and the timers; compared when they have come out of the image. */
-  readonly digest: bigint
+  readonly digest: bigint | undefined
+  readonly repairs?: Repairs
+  /** The rows of the `SourceArchive`. */
+  readonly archivedSources?: Float64Array
   /** In order, per channel. */
-  readonly pending: readonly PendingEntry[]
+  readonly pending: Iterable<PendingEntry>
 }
 
 /** As it is put into an image. */
-export function packMeta(meta: ImageMeta): unknown {
-  return { version: imageVersion, ...meta }
+export function packMeta(meta: ImageMeta, maxVersion: ImageVersion = 6): unknown {
+  const backlog: Uint8Array[] = []
+  const pending: PendingEntry[] = []
+  for (const entry of meta.pending) {
+    if (pending.push(entry) % batchLength !== 0) continue
+    if (maxVersion === 6) backlog.push(serialize(pending.splice(0)))
+    else requireHeap(batchLength * pendingHeapBytes, 'the undelivered outputs')
+  }
+  const isExtended = backlog.length > 0 || meta.digest === undefined || meta.repairs?.causes.length
+  return { version: 5, ...meta, pending, ...(isExtended ? { version: 6, backlog } : {}) }
 }
 
 /** As it came out of an image. Throws ERR_HOTPAIR_LOAD. */
 export function unpackMeta(value: unknown): ImageMeta {
   const meta = record(value, 'meta')
-  if (meta['version'] !== imageVersion) {
-    throw bad(`it is of version ${String(meta['version'])}, this member reads ${imageVersion}`)
+  const isExtended = meta['version'] === 6
+  if (meta['version'] !== 5 && !isExtended) {
+    throw bad(`it is of version ${String(meta['version'])}, this member reads 5 and 6`)
   }
   return {
     history: line(meta['history'], 'history'),
@@ -70,9 +95,45 @@ export function unpackMeta(value: unknown): ImageMeta {
     series: line(meta['series'], 'series'),
     timers: unpackTimers(meta['timers']),
     skipped: list(meta['skipped'], 'skipped frames').map(unpackSkipped),
-    digest: digest(meta['digest']),
-    pending: list(meta['pending'], 'pending').map(unpackPending),
+    digest: isExtended && meta['digest'] === undefined ? undefined : digest(meta['digest']),
+    pending: behind(list(meta['backlog'] ?? [], 'backlog'), unpackBatch(meta['pending'])),
+    ...('repairs' in meta && { repairs: unpackRepairs(meta['repairs']) }),
+    ...('archivedSources' in meta && { archivedSources: unpackRows(meta['archivedSources']) }),
   }
+}
+
+/** The outputs of `backlog`, read batch by batch on each iteration, and then `rest`. */
+function behind(backlog: readonly unknown[], rest: PendingEntry[]): Iterable<PendingEntry> {
+  if (backlog.length === 0) return rest
+  const read = (batch: unknown) => unpackBatch(deserialize(bytes(batch, 'backlog')))
+  // A damaged batch must fail now, before the state is replaced.
+  for (const batch of backlog) read(batch)
+  return {
+    *[Symbol.iterator]() {
+      for (const batch of backlog) yield* read(batch)
+      yield* rest
+    },
+  }
+}
+
+function unpackBatch(value: unknown): PendingEntry[] {
+  return list(value, 'pending').map(unpackPending)
+}
+
+function unpackRepairs(value: unknown): Repairs {
+  const { dictionaries, causes } = record(value, 'repairs')
+  return {
+    dictionaries: list(dictionaries, 'dictionaries').map((each) => record(each, 'dictionary')),
+    causes: list(causes, 'causes').map((each) => {
+      const [error, cause] = list(each, 'cause')
+      return [record(error, 'error'), cause]
+    }),
+  }
+}
+
+function unpackRows(value: unknown): Float64Array {
+  if (!(value instanceof Float64Array)) throw bad('its archived sources are no Float64Array')
+  return value
 }
 
 function unpackReign(value: unknown): ReignStart {
@@ -86,6 +147,11 @@ function unpackSource(value: unknown): SourceEntry {
     source: text(entry['source'], 'source name'),
     seq: count(entry['seq'], 'seq'),
     frameNo: count(entry['frameNo'], 'frameNo'),
+    ...('checksum' in entry && {
+      checksum: count(entry['checksum'], 'checksum'),
+      firstSeq: count(entry['firstSeq'], 'seq'),
+      firstChecksum: count(entry['firstChecksum'], 'checksum'),
+    }),
   }
 }
 
@@ -145,8 +211,8 @@ function line(value: unknown, what: string): HistoryId {
 }
 
 function record(value: unknown, what: string): Readonly<Record<string, unknown>> {
-  if (typeof value !== 'object' || value === null) throw bad(`its ${what} is no object`)
-  return Object.fromEntries(Object.entries(value))
+  if (!isBag(value)) throw bad(`its ${what} is no object`)
+  return value
 }
 
 function list(value: unknown, what: string): readonly unknown[] {

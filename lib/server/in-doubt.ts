@@ -7,7 +7,6 @@ import type { InDoubtPolicy } from '../options.js'
 import type { PeerMarks } from '../runtime/ports-beats.js'
 import type { Epoch } from '../units.js'
 import type { Delivery } from './delivery.js'
-import { waitingItem } from './lane.js'
 import type { Ledger } from './ledger.js'
 
 /** Channels of which a unit keeps marks (native/heartbeat/sent_marks.hpp). */
@@ -75,14 +74,16 @@ export function queuePending(
     const lastBegun = begun?.(channel.index) ?? Number.POSITIVE_INFINITY
     const lastInDoubt = Math.min(channel.sent + inFlight, lastBegun)
     let doubtful = 0
-    for (const item of [...ledger.pending(channel)]) {
+    for (const item of [...channel.pending]) {
       const isInDoubt = item.number <= lastInDoubt && item.frameNo <= acked
       if (isInDoubt) {
         inDoubt.push({ channel: name, number: item.number, policy })
         doubtful += 1
       }
+      item.isRepeat = isInDoubt
+      item.state = 'waiting'
       if (isInDoubt && policy === 'drop') ledger.sent(channel, item.number)
-      else delivery.enqueue(waitingItem(channel, item, isInDoubt))
+      else delivery.enqueue(item)
     }
     if (policy === 'ask' && doubtful > 0) delivery.askFor(channel, doubtful)
   }

@@ -153,7 +153,7 @@ export class Intake {
    */
   drain(): readonly Input[] {
     const inputs = [...this.#committing].map(({ input }) => input)
-    inputs.push(...this.#waiting)
+    for (const input of this.#waiting) inputs.push(input)
     this.#committing.clear()
     this.#waiting.clear()
     this.#waitingBytes = 0

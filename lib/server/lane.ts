@@ -34,7 +34,7 @@ export interface Item extends OutboxRecord, SentNotice, SentItem {
   readonly owner: Channel
   /** Known once the outbox has taken it. */
   digest: number
-  /** Empty once nothing more is done with it here. */
+  /** Empty while only the outbox has the bytes, and once it is sent. */
   data: Uint8Array
   isRepeat: boolean
   state: 'waiting' | 'running' | 'failed' | 'sent'

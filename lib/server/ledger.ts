@@ -25,6 +25,8 @@ import type { Words } from './words.js'
 const batchBytes = 1_048_576
 /** Bytes asked from the outbox at once when it is read out. */
 const readBytes = 1_048_576
+/** Bytes read ahead for delivery. A backlog stays in the outbox until its turn. */
+const reloadBytes = 16_384
 
 export interface Divergence {
   readonly channel: string
@@ -202,6 +204,15 @@ export class Ledger {
         index += 1
         yield { number, frameNo, digest, data: record.data }
       }
+    }
+  }
+
+  /** Copies the data of `item`, and of some pending outputs behind it, back from the outbox. */
+  reload({ owner, number }: Item): void {
+    this.#tellSent()
+    for (const record of this.#outbox.pending(owner.index, number, reloadBytes)) {
+      const item = owner.pending.at(record.number - owner.sent - 1)
+      if (item) item.data = record.data
     }
   }
 

@@ -22,7 +22,7 @@ type Gathered = Pick<
 export function metaOf(
   replica: Gathered,
   epoch: Epoch,
-  pending: readonly PendingEntry[],
+  pending: Iterable<PendingEntry>,
 ): Omit<ImageMeta, 'digest'> {
   const { history, frameNo, formerFrames, line, clock, sources, ledger, timers, skipped } = replica
   return {
@@ -30,6 +30,7 @@ export function metaOf(
     reigns: line.reigns,
     stamp: clock.last,
     sources: sources.list(),
+    archivedSources: sources.archive.rows(),
     channels: ledger.channels.list(),
     series: ledger.channels.series,
     timers: timers.list(),

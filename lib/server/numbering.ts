@@ -123,7 +123,7 @@ export class Numbering<State> {
       const { source, seq, data } = input
       if (source !== undefined && !this.#isNext(input, source, frameNo - 1)) continue
       const stamp = this.#stamp()
-      if (source !== undefined) this.#replica.sources.take(source, seq, frameNo)
+      if (source !== undefined) this.#replica.sources.take(source, seq, frameNo, data)
       this.#intake.await(input, frameNo)
       return { frameNo, stamp, kind: 'input', source: source ?? '', seq, data }
     }
@@ -141,6 +141,7 @@ export class Numbering<State> {
         return false
       case 'known':
         this.#intake.awaitDuplicate(input, verdict.frameNo, verdict.isNewest)
+        this.#replica.sources.checkDuplicate(source, input.seq, input.data)
         return false
     }
   }

@@ -22,9 +22,14 @@ export interface PagesOutOwner {
   taken(): void
   /** The mirror holds them all, by this digest. */
   arrived(digest: bigint): void
+  /** Comes before `failed` if the region was written faster than it could be sent. */
+  outrun(): void
   /** They will not arrive. */
   failed(reason: string): void
 }
+
+/** A copy that keeps up with the writes converges in fewer rounds than this. */
+const outrunRounds = 16
 
 export class PagesOut {
   /** The question that this load answers. */
@@ -65,7 +70,10 @@ export class PagesOut {
       done: (digest) => {
         if (this.#isTaken) this.#owner.arrived(digest)
       },
-      failed: (error: PairError) => this.#owner.failed(error.message),
+      failed: (error: PairError) => {
+        if ((this.progress?.rounds ?? 0) >= outrunRounds) this.#owner.outrun()
+        this.#owner.failed(error.message)
+      },
     })
   }
 

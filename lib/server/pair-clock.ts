@@ -40,6 +40,14 @@ export class PairClock {
     return this.#last
   }
 
+  /** How far the next stamp would be ahead of the wall clock, in milliseconds. */
+  offsetFrom(now: Instant, wall: number): number {
+    if (this.#offset === undefined) return 0
+    const offset = now + this.#offset - wall
+    const slewed = Math.max(0, now - this.#lastReading) * slewPerMilli
+    return Math.sign(offset) * Math.max(0, Math.abs(offset) - slewed)
+  }
+
   /** A frame of the ruling member arrived at `now` with `stamp`: this is where to go on from. */
   observe(stamp: number, now: Instant): void {
     this.#offset = stamp - now

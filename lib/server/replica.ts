@@ -19,7 +19,7 @@ import { Application, type Applied } from './application.js'
 import type { Channel, ChannelEntry } from './channels.js'
 import type { Produced } from './frame-context.js'
 import { type Holding, holdingOf, type Pages } from './holding.js'
-import type { ImageMeta } from './image.js'
+import type { ImageMeta, ImageVersion } from './image.js'
 import { Ledger } from './ledger.js'
 import { metaOf } from './meta-of.js'
 import { PairClock } from './pair-clock.js'
@@ -85,7 +85,7 @@ export class Replica<State> {
     this.#limits = limits
     this.#loop = loop
     this.#events = events
-    this.sources = new Sources(limits.sources)
+    this.sources = new Sources(limits.sources, (error) => events.fault(error))
     this.timers = new Timers(limits.timers)
     this.ledger = new Ledger(outbox, limits.channels, journal)
     // The outputs of one frame must fit in the outbox beside those of another.
@@ -140,6 +140,7 @@ export class Replica<State> {
     this.#skipped = []
     this.#faultAt = 0
     this.sources.reset([])
+    this.sources.archive.reset()
     this.timers.reset({ settings: 0, entries: [] })
     this.ledger.reset([], history)
     if (this.#journal) beginStretch(this.#journal, this, this.#holding.isInImage ? 'image' : 'init')
@@ -158,7 +159,7 @@ export class Replica<State> {
 
   /** Outputs count anew, in `series`: what is pending becomes the first. */
   renumber(series: HistoryId): void {
-    const pending = pendingIn(this.ledger, (channel) => this.ledger.pending(channel))
+    const pending = [...pendingIn(this.ledger, (channel) => this.ledger.pending(channel))]
     this.ledger.reset([], series)
     for (const one of pending) this.ledger.add(Math.min(one.frameNo, this.#frameNo), [one])
     this.#journal?.rename(this.history, this.ledger.channels.numbers())
@@ -231,14 +232,15 @@ export class Replica<State> {
     this.#journal?.frame(left, { isSkipped: true, outputCount: 0, fault: '' })
   }
 
-  /** All of it as of the last frame, as one image. `pending`: what is not sent, from delivery. */
+  /** All of it as of the last frame, as one image. `pending`: what is not sent. */
   image(
     epoch: Epoch,
-    pending: (channel: Channel) => readonly { frameNo: number; data: Uint8Array }[],
+    pending: (channel: Channel) => Iterable<{ frameNo: number; data: Uint8Array }>,
+    maxVersion?: ImageVersion,
   ): Uint8Array {
     const entries = pendingIn(this.ledger, pending)
     return this.blocking(() => {
-      return this.#holding.image(metaOf(this, epoch, entries), this.held?.state)
+      return this.#holding.image(metaOf(this, epoch, entries), this.held?.state, maxVersion)
     })
   }
 
@@ -284,6 +286,7 @@ export class Replica<State> {
     this.#faultAt = 0
     this.clock.reset(meta.stamp, now)
     this.sources.reset(meta.sources)
+    this.sources.archive.reset(meta.archivedSources)
     this.timers.reset(meta.timers)
     this.#skipped = meta.skipped
     this.ledger.reset(meta.channels, meta.series)

@@ -8,9 +8,10 @@
  */
 
 import type { MarksPort } from '../runtime/ports-beats.js'
+import type { Timer } from '../runtime/ports-clock.js'
 import type { Feed } from '../sync/feed.js'
 import type { LoggedFrame } from '../sync/frame-log.js'
-import { type Epoch, elapsed, type Instant } from '../units.js'
+import { type Epoch, elapsed, type Instant, millis } from '../units.js'
 import type { SentNotice } from '../wire/message.js'
 import type { Alone } from './alone.js'
 import type { Channel } from './channels.js'
@@ -22,6 +23,7 @@ import { Numbering } from './numbering.js'
 import { Pace, type PaceOptions, turnMs } from './pace.js'
 import type { Replica } from './replica.js'
 import { type Held, Settling } from './settling.js'
+import { TransferThrottle } from './transfer-throttle.js'
 
 export interface RulingOptions extends PaceOptions, DigestOptions {
   readonly alone: Alone
@@ -35,20 +37,25 @@ export interface RulingOptions extends PaceOptions, DigestOptions {
 /** Who must hold a frame before it counts: nobody else (solo), or the mirror. */
 export type Release = 'all' | 'acknowledged'
 
+/** The transfer throttle opens with time and with the bytes sent; neither has an event here. */
+const throttlePollMs = millis(5)
+
 export class Ruling<State> {
   readonly settling: Settling
+  readonly throttle: TransferThrottle
   readonly #replica: Replica<State>
   readonly #intake: Intake
   readonly #delivery: Delivery
   readonly #options: RulingOptions
   readonly #numbering: Numbering<State>
-  readonly #digesting: Digesting
+  readonly digesting: Digesting
   #epoch: Epoch | undefined
   #last = 0
   #acked = 0
   #feed: Feed | undefined
   #notices: SentNotice[] = []
   #isScheduled = false
+  #throttlePoll: Timer | undefined
   readonly #pace: Pace
 
   constructor(replica: Replica<State>, intake: Intake, delivery: Delivery, options: RulingOptions) {
@@ -57,7 +64,8 @@ export class Ruling<State> {
     this.#delivery = delivery
     this.#options = options
     this.#numbering = new Numbering(replica, intake, options)
-    this.#digesting = new Digesting(replica, options)
+    this.digesting = new Digesting(replica, options)
+    this.throttle = new TransferThrottle(options)
     this.#pace = new Pace(options, replica.ledger)
     this.settling = new Settling(intake, delivery, () => this.#held())
   }
@@ -107,7 +115,7 @@ export class Ruling<State> {
 
   /** The last frame after which the mirror was told what the state is. */
   get comparedAt(): number {
-    return this.#digesting.frameNo
+    return this.digesting.frameNo
   }
 
   /** A mirror was given a load or goes on: every further frame goes to it too. */
@@ -115,7 +123,7 @@ export class Ruling<State> {
     this.#feed?.close()
     this.#feed = feed
     this.#acked = feed.acked
-    this.#digesting.begin(feed.acked)
+    this.digesting.begin(feed.acked)
     this.#notices = []
   }
 
@@ -224,14 +232,21 @@ export class Ruling<State> {
     if (isOpen) this.#takeIn()
     this.#tellProgress()
     this.#feed?.pump()
-    // Whoever loads must not throttle a primary that works alone: its load is given up instead.
+    this.#replica.sources.seal()
+    // The throttle gives up on a stalled peer, and never applies to an observer.
     if (this.#isAlone && this.#pace.isTailTooLong(this.#feed)) this.#options.onOverflow()
     this.commit()
     // The program may have closed its own member.
     if (!this.isRuling) return
     this.#numbering.arm(() => this.schedule())
     // More waits than one turn may take.
-    if (isOpen && this.#numbering.hasWork && !this.#isThrottled()) this.schedule(true)
+    if (!isOpen || !this.#numbering.hasWork) return
+    if (!this.#isThrottled()) return this.schedule(true)
+    if (!this.throttle.isActive) return
+    this.#throttlePoll ??= this.#options.clock.setTimer(throttlePollMs, () => {
+      this.#throttlePoll = undefined
+      this.schedule()
+    })
   }
 
   #apply(frames: readonly LoggedFrame[]): void {
@@ -240,7 +255,7 @@ export class Ruling<State> {
     const before = ledger.addedBytes
     for (const frame of frames) {
       this.#replica.apply(frame)
-      this.#digesting.processed(this.#feed, began)
+      this.digesting.processed(this.#feed, began)
       if (ledger.isBatchLarge) this.keep()
     }
     this.keep()
@@ -289,6 +304,7 @@ export class Ruling<State> {
 
   /** Intake waits where the bounds say so, and while the rule is being given away. */
   #isThrottled(): boolean {
+    if (this.#isAlone && this.throttle.isThrottled(this.#last)) return true
     return this.settling.isHolding || this.#pace.isThrottled(this.#feed, !this.#isAlone)
   }
 

@@ -8,6 +8,7 @@
 
 import { ClosedError, InputError, PairError } from '../errors.js'
 import type { SkippedFrame } from '../events.js'
+import type { Causes } from '../problems.js'
 import type { ClockPort } from '../runtime/ports-clock.js'
 import type { PeerLink } from '../runtime/ports-peer.js'
 import type { ServerEvents, ServerOptions, ServerPort } from '../runtime/ports-server.js'
@@ -30,6 +31,9 @@ import { type SharedStatus, sharedStatus } from './shared-status.js'
 import { Succession } from './succession.js'
 import { Waits } from './waits.js'
 
+/** Hosts with any time synchronization are far closer than this. */
+const maxClockOffsetMs = 5_000
+
 export class Server<State> implements ServerPort {
   readonly feeding: Feeding<State>
   readonly following: Following<State>
@@ -43,6 +47,10 @@ export class Server<State> implements ServerPort {
   readonly #delivery: Delivery
   readonly #ruling: Ruling<State>
   #link: PeerLink | undefined
+  /** What the peer has reported over the present link. */
+  peerCauses: Causes = {}
+  /** What this member has reported over it, as JSON. */
+  #sharedCauses = '{}'
   #isClosed = false
   #isOver = false
   readonly #waits: Waits
@@ -69,6 +77,7 @@ export class Server<State> implements ServerPort {
       askTimeoutMs: options.askReceiverTimeoutMs,
       isGateOpen: options.isGateOpen,
       marks: options.marks,
+      reload: (item) => this.#replica.ledger.reload(item),
       onSent: (channel, item) => this.#ruling.sent(channel, item),
       onFault: (error, channel, frameNo) => events.fault(error, frameNo, channel),
       onStuck: (hasDelivered) => events.stuck(hasDelivered),
@@ -132,6 +141,35 @@ export class Server<State> implements ServerPort {
     const versions = this.#editions.differences
     const compared = this.#ruling.isRuling ? undefined : this.following.comparing.compared
     return versions && { versions, compared }
+  }
+
+  /** The problems that replication has found. */
+  get causes(): Causes {
+    const { isRuling, feed, digesting } = this.#ruling
+    const transfer = (isRuling ? this.feeding : this.following).transferFailure
+    const digest = isRuling ? feed && digesting.failure : this.following.comparing.failure
+    const offset = isRuling
+      ? this.#replica.clock.offsetFrom(this.#clock.now(), this.#clock.wall())
+      : 0
+    const distance = `${Math.round(Math.abs(offset) / 1_000)} s ${offset > 0 ? 'ahead of' : 'behind'}`
+    return {
+      'transfer-failing': transfer && `the state transfer failed: ${transfer}`,
+      'comparison-stopped': digest && `state comparison has stopped: ${digest}`,
+      'clock-offset':
+        Math.abs(offset) > maxClockOffsetMs ? `ctx.now is ${distance} the wall clock` : undefined,
+    }
+  }
+
+  /** Sends all problems of this member to the peer, if they have changed. */
+  shareProblems(causes: Causes): void {
+    const json = JSON.stringify(causes)
+    if (json === this.#sharedCauses || (this.#link?.hello.protocol ?? 0) < 2) return
+    this.#sharedCauses = json
+    this.feeding.send({ type: 'problems', causes })
+  }
+
+  stateMeasured(estimatedBytes: number): void {
+    this.#ruling.digesting.stateBytes = estimatedBytes
   }
 
   get counts(): ServerCounts {
@@ -219,7 +257,7 @@ export class Server<State> implements ServerPort {
   /** Whoever is forced to go on from here leaves that frame out, and processes those behind it. */
   halt(frameNo: number): void {
     this.following.finish({ before: frameNo })
-    const text = `the former primary hung inside frame ${frameNo}; as onSuspect 'halt' has it, this member has stopped before that frame and waits for an operator, who may force it to go on without that one`
+    const text = `the former primary hung or crashed inside frame ${frameNo}; as onSuspect 'halt' has it, this member has stopped before that frame and waits for an operator, who may force it to go on without that one`
     this.#events.fault(new PairError('ERR_HOTPAIR_SUSPECT', text), frameNo)
   }
 
@@ -232,6 +270,8 @@ export class Server<State> implements ServerPort {
 
   linkDown(): void {
     this.#link = undefined
+    this.peerCauses = {}
+    this.#sharedCauses = '{}'
     this.following.detach()
     this.feeding.detach()
   }
@@ -271,7 +311,11 @@ export class Server<State> implements ServerPort {
         events.resumeRefused(from)
         return true
       case 'refuse-load':
-        if (this.following.isNewest(message.ask)) events.loadFailed()
+        if (this.isRuling) this.feeding.rejected(message.ask, message.reason)
+        else if (this.following.isNewest(message.ask)) events.loadFailed()
+        return true
+      case 'problems':
+        this.peerCauses = message.causes
         return true
       case 'in-sync':
         events.toldInSync(message.incarnation, from, message.epoch)

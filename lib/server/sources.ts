@@ -3,12 +3,14 @@
  *
  * A source is one run of a sender and counts without gaps. The next number is taken (a new source's
  * first as it comes), a known one is answered as accepted, a gap is refused. Both members make
- * the same changes in the same order, so the same source is forgotten on both when the bound is
+ * the same changes in the same order, so the same source is archived on both when the bound is
  * reached: the one whose last frame is oldest. It is the first in a ring that is kept in the order
  * of last frames, so that a new source costs the same however many there are.
  */
 
+import { PairError } from '../errors.js'
 import type { LoggedFrame } from '../sync/frame-log.js'
+import { SourceArchive } from './source-archive.js'
 
 /** What is known of one source. */
 export interface SourceEntry {
@@ -17,6 +19,10 @@ export interface SourceEntry {
   readonly seq: number
   /** The frame that took it. */
   readonly frameNo: number
+  /** Checksums of its last and first input, to notice a reused number. 0 or absent: unknown. */
+  readonly checksum?: number
+  readonly firstSeq?: number
+  readonly firstChecksum?: number
 }
 
 export type SourceVerdict =
@@ -33,10 +39,25 @@ class Entry implements SourceEntry {
   readonly source: string
   seq: number
   frameNo: number
+  checksum: number
+  readonly firstSeq: number
+  firstChecksum: number
+  /** The last input, until `seal` has computed its checksum. */
+  data: Uint8Array | undefined
   older: Entry = this
   newer: Entry = this
 
-  constructor(source: string, seq: number, frameNo: number) {
+  constructor({
+    source,
+    seq,
+    frameNo,
+    checksum = 0,
+    firstSeq = 0,
+    firstChecksum = 0,
+  }: SourceEntry) {
+    this.checksum = checksum
+    this.firstSeq = firstSeq
+    this.firstChecksum = firstChecksum
     this.source = source
     this.seq = seq
     this.frameNo = frameNo
@@ -44,15 +65,23 @@ class Entry implements SourceEntry {
 }
 
 export class Sources {
+  readonly archive: SourceArchive
+  readonly #fault: (error: PairError) => void
+  readonly #unsealed: Entry[] = []
   readonly #entries = new Map<string, Entry>()
   /** No source: where the ring begins and ends. The oldest is the next newer one. */
-  readonly #ends = new Entry('', 0, 0)
+  readonly #ends = new Entry({ source: '', seq: 0, frameNo: 0 })
   /** The first number of each source that this member has held and given up. */
   readonly #givenUp = new Map<string, number>()
   readonly #most: number
 
   /** `most`: how many sources are remembered at once. */
-  constructor(most: number) {
+  constructor(most: number, fault: (error: PairError) => void = () => {}) {
+    this.#fault = fault
+    this.archive = new SourceArchive(most, (count) => {
+      const text = `the ${count} oldest sources were forgotten, so a late copy of their inputs would be processed again; use fewer source names, or raise limits.sources`
+      fault(new PairError('ERR_HOTPAIR_SOURCES_FORGOTTEN', text))
+    })
     this.#most = most
   }
 
@@ -62,6 +91,10 @@ export class Sources {
 
   classify(source: string, seq: number): SourceVerdict {
     const entry = this.#entries.get(source)
+    if (entry === undefined && seq <= (this.archive.get(source)?.seq ?? -1)) {
+      // Its frame is not kept, but it is no later than that of the newest source.
+      return { type: 'known', frameNo: this.#ends.older.frameNo, isNewest: false }
+    }
     if (entry === undefined || seq === entry.seq + 1) return { type: 'next' }
     if (seq <= entry.seq) {
       return { type: 'known', frameNo: entry.frameNo, isNewest: seq === entry.seq }
@@ -69,14 +102,39 @@ export class Sources {
     return { type: 'gap', expected: entry.seq + 1 }
   }
 
-  /** The input (source, seq) became frame `frameNo`. */
-  take(source: string, seq: number, frameNo: number): void {
+  /** Emits a fault if a duplicate differs from the first or last input accepted under its number. */
+  checkDuplicate(source: string, seq: number, data: Uint8Array): void {
+    this.seal()
+    const entry = this.#entries.get(source)
+    const last = entry ?? this.archive.get(source)
+    const first = seq === entry?.firstSeq ? entry.firstChecksum : 0
+    const expected = seq === last?.seq ? last.checksum : first
+    if (expected === 0 || expected === checksumOf(data)) return
+    const text = `source ${JSON.stringify(source)} sent different data under seq ${seq}; its inputs up to seq ${last?.seq} are dropped as duplicates. A restarted producer needs a new source name`
+    this.#fault(new PairError('ERR_HOTPAIR_SEQ_REUSED', text))
+  }
+
+  /** Computes the outstanding checksums: one for each source of a batch, not for each input. */
+  seal(): void {
+    for (let entry = this.#unsealed.pop(); entry; entry = this.#unsealed.pop()) {
+      entry.checksum = checksumOf(entry.data)
+      entry.data = undefined
+    }
+  }
+
+  /** The input (source, seq) became frame `frameNo`. `data` must not change before `seal`. */
+  take(source: string, seq: number, frameNo: number, data?: Uint8Array): void {
     const entry = this.#entries.get(source)
     if (entry === undefined) {
-      if (this.#entries.size >= this.#most) this.#forget(this.#ends.newer)
-      this.#add(new Entry(source, seq, frameNo))
+      if (this.#entries.size >= this.#most) this.#evict(this.#ends.newer)
+      const checksum = checksumOf(data)
+      this.#add(
+        new Entry({ source, seq, frameNo, checksum, firstSeq: seq, firstChecksum: checksum }),
+      )
       return
     }
+    if (data && entry.data === undefined) this.#unsealed.push(entry)
+    entry.data = data
     entry.seq = seq
     entry.frameNo = frameNo
     if (entry === this.#ends.older) return
@@ -100,9 +158,13 @@ export class Sources {
    */
   takeBack(last: number): void {
     if (this.#givenUp.size === 0) return
+    this.seal()
     for (const [source, seq] of this.#givenUp) {
       const entry = this.#entries.get(source)
-      if (entry && entry.seq >= seq) Object.assign(entry, { seq: seq - 1, frameNo: last })
+      if (entry && entry.seq >= seq)
+        Object.assign(entry, { seq: seq - 1, frameNo: last, checksum: 0, firstChecksum: 0 })
+      const archived = entry ? undefined : this.archive.get(source)
+      if (archived && archived.seq >= seq) this.archive.set(source, { seq: seq - 1, checksum: 0 })
     }
     // Also puts those in order whose last frame is another one now.
     this.reset(this.list())
@@ -110,10 +172,15 @@ export class Sources {
 
   /** For a load: in the order of their last frames. */
   list(): SourceEntry[] {
+    this.seal()
     const list: SourceEntry[] = []
     for (let entry = this.#ends.newer; entry !== this.#ends; entry = entry.newer) {
-      const { source, seq, frameNo } = entry
-      list.push({ source, seq, frameNo })
+      const { source, seq, frameNo, checksum, firstSeq, firstChecksum } = entry
+      list.push(
+        checksum === 0
+          ? { source, seq, frameNo }
+          : { source, seq, frameNo, checksum, firstSeq, firstChecksum },
+      )
     }
     return list
   }
@@ -125,7 +192,7 @@ export class Sources {
     this.#ends.older = this.#ends
     this.#ends.newer = this.#ends
     const inOrder = [...entries].sort((one, other) => one.frameNo - other.frameNo)
-    for (const { source, seq, frameNo } of inOrder) this.#add(new Entry(source, seq, frameNo))
+    for (const entry of inOrder) this.#add(new Entry(entry))
   }
 
   #add(entry: Entry): void {
@@ -133,9 +200,11 @@ export class Sources {
     this.#join(entry)
   }
 
-  #forget(entry: Entry): void {
+  #evict(entry: Entry): void {
     this.#entries.delete(entry.source)
     leave(entry)
+    if (entry.data) this.seal()
+    this.archive.set(entry.source, entry)
   }
 
   /** `entry` has the newest frame. */
@@ -152,4 +221,19 @@ export class Sources {
 function leave({ older, newer }: Entry): void {
   older.newer = newer
   newer.older = older
+}
+
+/** Bytes at each end of an input that enter its checksum, besides the length. */
+const checksumSpan = 2_048
+
+/** FNV-1a, cut to a positive small integer; 0 without data. */
+function checksumOf(data: Uint8Array | undefined): number {
+  if (data === undefined) return 0
+  const { length } = data
+  let hash = Math.imul(0x811c_9dc5 ^ length, 0x0100_0193)
+  for (let at = 0; at < length; at += 1) {
+    if (at === checksumSpan) at = Math.max(at, length - checksumSpan)
+    hash = Math.imul(hash ^ (data[at] ?? 0), 0x0100_0193)
+  }
+  return hash >>> 2 || 1
 }

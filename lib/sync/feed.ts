@@ -50,6 +50,10 @@ export class Feed {
   /** Last progress that the mirror holds, on the present link. */
   #heldProgressNo = 0
   #isNear = false
+  #isClosed = false
+  #imageBytes = 0
+  #sentBytes = 0
+  #acknowledgedBytes = 0
   /** While pairing: the frame up to which all must be acknowledged. */
   #barrier: { readonly frameNo: number; readonly progressNo: number } | undefined
   #waitingSince: Instant | undefined
@@ -79,6 +83,21 @@ export class Feed {
   /** Bytes of frames and notices that it has not acknowledged. */
   get unacknowledgedBytes(): number {
     return this.#log.bytes + this.#notices.bytes
+  }
+
+  /** The snapshot, or the frames that piled up behind it, are still on their way. */
+  get isCatchingUp(): boolean {
+    return !this.#isNear && !this.#isClosed
+  }
+
+  /** How much of the snapshot was written, 0 to 1. */
+  get sentShare(): number {
+    return Math.min(1, this.#sentBytes / Math.max(1, this.#imageBytes))
+  }
+
+  /** Bytes of all frames acknowledged so far. */
+  get acknowledgedBytes(): number {
+    return this.#acknowledgedBytes
   }
 
   get unacknowledgedCount(): number {
@@ -114,6 +133,7 @@ export class Feed {
     this.#link = link
     this.#isWritable = true
     this.#load = chunks
+    this.#imageBytes = load.imageBytes
     writeMessage(this.#writer, {
       type: 'begin-load',
       ask: this.ask,
@@ -230,7 +250,9 @@ export class Feed {
     }
     if (message.frameNo > this.#acked) {
       this.#acked = message.frameNo
+      const { bytes } = this.#log
       this.#log.trim(message.frameNo)
+      this.#acknowledgedBytes += bytes - this.#log.bytes
     }
     // Notices that are held make room for inputs as frames do.
     if (hasMoved) this.#handlers.acknowledged(this.#acked)
@@ -244,6 +266,7 @@ export class Feed {
   }
 
   close(): void {
+    this.#isClosed = true
     this.#load?.close()
     this.#load = undefined
     this.#link = undefined
@@ -265,6 +288,7 @@ export class Feed {
   #writeChunk(load: ChunkWriter): void {
     const bytes = load.next()
     if (bytes !== undefined) {
+      this.#sentBytes += bytes.length
       writeMessage(this.#writer, { type: 'chunk', bytes })
       return this.#flush()
     }

@@ -90,6 +90,12 @@ export class Follow {
     this.#send({ type: 'ask-load', ask: this.#staging.ask(), highest })
   }
 
+  /** Tells the primary to stop sending the load that was asked for last. */
+  rejectLoad(reason: string): void {
+    if (this.#link === undefined || this.#link.hello.protocol < 2) return
+    this.#send({ type: 'refuse-load', ask: this.#staging.newest, reason })
+  }
+
   askResume(epoch: Epoch, history: HistoryId): void {
     this.#send({ type: 'ask-resume', epoch, history, frameNo: this.#held })
   }

@@ -107,8 +107,8 @@ export class Staging {
     this.#drop()
     const { ask, epoch, history, frameNo, imageBytes } = message
     if (imageBytes > this.#mostBytes) {
-      const text = `a load of ${imageBytes} bytes is above the bound of ${this.#mostBytes}`
-      throw new PairError('ERR_HOTPAIR_LOAD', text)
+      const text = `a load of ${imageBytes} bytes is above the bound of ${this.#mostBytes} (limits.stateBytes)`
+      throw new PairError('ERR_HOTPAIR_LOAD', text, { cause: new RangeError(text) })
     }
     const header: LoadHeader = { ask, epoch, history, frameNo, imageBytes }
     this.#load = { reader: this.#parts.snapshot.stage(imageBytes), header }

@@ -14,6 +14,7 @@ import type { ClockPort } from '../runtime/ports-clock.js'
 import type { PeerHello, PeerLink } from '../runtime/ports-peer.js'
 import { Runtime } from '../runtime/runtime.js'
 import { eventsForRules } from '../runtime/server-events.js'
+import { afterTransfer } from '../runtime/shutdown.js'
 import type { Received } from '../server/intake.js'
 import { Server } from '../server/server.js'
 import { AnnouncedBlocks } from '../unit/announced-blocks.js'
@@ -33,6 +34,8 @@ import { processClock } from './sim-time.js'
 
 /** How long a closed member stays, so that its last word leaves. */
 const farewellMs = 20
+/** The default of the option. */
+const closeTimeoutMs = 20_000
 
 export class SimMember<App> implements SimEndOwner {
   readonly id: MemberId
@@ -139,7 +142,9 @@ export class SimMember<App> implements SimEndOwner {
   }
 
   close(): void {
-    this.#post({ type: 'close-asked' })
+    const { clock, runtime } = this
+    const close = () => this.#post({ type: 'close-asked' })
+    afterTransfer({ clock, runtime, timeoutMs: closeTimeoutMs }, close)
   }
 
   /** kill -9. */

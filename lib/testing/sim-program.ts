@@ -4,6 +4,7 @@
 
 import type { PeerHello } from '../runtime/ports-peer.js'
 import type { ServerOptions } from '../runtime/ports-server.js'
+import { protocolVersion } from '../wire/hello.js'
 import { migrateSetting, observeSetting } from '../wire/settings.js'
 import type { SimMember } from './sim-member.js'
 import type { SimOptions } from './sim-options.js'
@@ -23,6 +24,12 @@ export function programOf<App>(options: SimOptions<App>, member: SimMember<App>)
     ...(canMigrate && migrateSetting),
     ...(options.observer === id && observeSetting),
   }
-  const hello: PeerHello = { protocol: 1, pair: 'simulated', member: id, incarnation, settings }
+  const hello: PeerHello = {
+    protocol: protocolVersion,
+    pair: 'simulated',
+    member: id,
+    incarnation,
+    settings,
+  }
   return { app, hello }
 }

@@ -8,6 +8,7 @@
  *
  *     hello    u8 1 │ 8 bytes magic │ u16 protocol │ u16 oldest │ string pair │ u8 member
  *              │ u64 incarnation │ u16 count │ count × (string key, string value)
+ *              │ from version 2 on: a second such list, of settings that version 1 lacks
  *              │ more, in a later version only
  *     refusal  u8 2 │ string code │ string message
  *     accept   u8 3                  the connection is the data link
@@ -32,10 +33,10 @@ import {
   settingValueBytes,
 } from './limits.js'
 import { PacketWriter } from './packet.js'
-import { differencesOf, quote } from './settings.js'
+import { differencesOf, laterKeys, quote } from './settings.js'
 
 /** The protocol version that this library speaks, and the oldest that it still understands. */
-export const protocolVersion = 1
+export const protocolVersion = 2
 export const oldestProtocolVersion = 1
 
 /** Types of the packets of this file. */
@@ -78,9 +79,13 @@ export function encodeHello(hello: Hello): Uint8Array {
   const writer = new PacketWriter(greetingBytes).begin(helloType).raw(magic)
   writer.u16(hello.protocol).u16(hello.oldestProtocol)
   writer.string(within(hello.pair, pairNameBytes))
-  writer.u8(members.indexOf(hello.member)).u64(hello.incarnation).u16(settings.length)
-  for (const [key, value] of settings) {
-    writer.string(within(key, settingKeyBytes)).string(within(value, settingValueBytes))
+  writer.u8(members.indexOf(hello.member)).u64(hello.incarnation)
+  for (const isLater of hello.protocol < 2 ? [false] : [false, true]) {
+    const list = settings.filter(([key]) => laterKeys.includes(key) === isLater)
+    writer.u16(list.length)
+    for (const [key, value] of list) {
+      writer.string(within(key, settingKeyBytes)).string(within(value, settingValueBytes))
+    }
   }
   return writer.end().take()
 }
@@ -99,7 +104,10 @@ export function decodeHello(body: Uint8Array): Hello | undefined {
   const pair = reader.string(pairNameBytes)
   const member = members[reader.u8()]
   const incarnation = reader.u64()
-  const settings = decodeSettings(reader)
+  const first = decodeSettings(reader)
+  const later = protocol < 2 ? {} : decodeSettings(reader)
+  const known = Object.entries(later ?? {}).filter(([key]) => laterKeys.includes(key))
+  const settings = first && later && { ...first, ...Object.fromEntries(known) }
   const isWhole = protocol > protocolVersion ? reader.isSound : reader.isComplete
   if (!isWhole || settings === undefined || member === undefined || incarnation === 0n) {
     return undefined

@@ -7,6 +7,7 @@
  * order of the interfaces below; docs/PROTOCOL.md has the table. Pure: values to bytes.
  */
 
+import { type Causes, problemKinds } from '../problems.js'
 import type { Epoch, HistoryId, Incarnation } from '../units.js'
 import { type MixedMessage, writeMixed } from './mixed.js'
 import type { PacketWriter } from './packet.js'
@@ -32,6 +33,7 @@ export const messageType = {
   beginPages: 31,
   said: 32,
   numbers: 33,
+  problems: 34,
 } as const
 
 /** Longest code or sentence in a refusal, in bytes. */
@@ -122,7 +124,7 @@ export type Message =
   | { readonly type: 'begin-pages'; readonly ask: number }
   | BeginLoadMessage
   | ChunkMessage
-  /** No load in answer to `ask`, or no tail to it any more. */
+  /** No load in answer to `ask`, or no tail to it any more. To a primary: it was rejected. */
   | { readonly type: 'refuse-load'; readonly ask: number; readonly reason: string }
   | { readonly type: 'in-sync'; readonly epoch: Epoch; readonly incarnation: Incarnation }
   /** The standby holds all up to `frameNo` of this reign and would go on from there. */
@@ -157,6 +159,8 @@ export type Message =
       /** The number that the source must send next; 0 when that is not the reason. */
       readonly expected: number
     }
+  /** All current problems of the sender. Protocol version 2. */
+  | { readonly type: 'problems'; readonly causes: Causes }
   | HandOverMessage
   | MixedMessage
 
@@ -203,10 +207,7 @@ export function writeMessage(to: PacketWriter, message: Message): void {
       to.begin(messageType.chunk).raw(message.bytes).end()
       return
     case 'refuse-load':
-      to.begin(messageType.refuseLoad)
-        .u48(message.ask)
-        .string(message.reason.slice(0, reasonBytes / 4))
-        .end()
+      to.begin(messageType.refuseLoad).u48(message.ask).string(shortened(message.reason)).end()
       return
     case 'in-sync':
       to.begin(messageType.inSync).u48(message.epoch).u64(message.incarnation).end()
@@ -238,6 +239,8 @@ export function writeMessage(to: PacketWriter, message: Message): void {
       to.begin(messageType.refuseForward).string(message.source).u48(message.seq)
       to.string(message.code).u48(message.expected).end()
       return
+    case 'problems':
+      return writeProblems(to, message.causes)
     case 'said':
     case 'numbers':
       to.begin(messageType[message.type])
@@ -264,4 +267,15 @@ function writeProgress(to: PacketWriter, message: ProgressMessage): void {
     to.u16(channel).u48(number).u32(bytes).u32(digest)
   }
   to.end()
+}
+
+function writeProblems(to: PacketWriter, causes: Causes): void {
+  const present = problemKinds.filter((kind) => causes[kind] !== undefined)
+  to.begin(messageType.problems).u8(present.length)
+  for (const kind of present) to.string(kind).string(shortened(String(causes[kind])))
+  to.end()
+}
+
+function shortened(reason: string): string {
+  return reason.slice(0, reasonBytes / 4)
 }

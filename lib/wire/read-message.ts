@@ -86,9 +86,19 @@ function readFields(type: number, from: BodyReader): Message | undefined {
       return readSaid(from)
     case messageType.numbers:
       return readNumbers(from)
+    case messageType.problems:
+      return readProblems(from)
     default:
       return undefined
   }
+}
+
+function readProblems(from: BodyReader): Message {
+  const entries = Array.from({ length: from.u8() }, () => [
+    from.string(reasonBytes),
+    from.string(reasonBytes),
+  ])
+  return { type: 'problems', causes: Object.fromEntries(entries) }
 }
 
 function readFrame(from: BodyReader): Message | undefined {

@@ -21,6 +21,9 @@ export function certificateSetting(isRequired: boolean): Hello['settings'] {
  * same frame. The first is the application's.
  */
 export const versionKeys = ['appVersion', 'node', 'v8', 'icu', 'tz'] as const
+/** Settings added in protocol version 2. They are compared only if both members send them. */
+export const laterKeys: readonly string[] = ['locale']
+
 /** The setting of a member whose application takes part in that. */
 const migrateKey = 'migrate'
 /** That of a member which never rules. */
@@ -54,6 +57,7 @@ export function differencesOf(one: Hello, other: Hello): string[] {
 // What may differ: certificates while a pair goes over to them, versions while it is upgraded.
 function isFree(key: string, a: Hello, b: Hello): boolean {
   if (versionKeys.some((each) => each === key)) return canMigrate(a) || canMigrate(b)
+  if (laterKeys.includes(key)) return [a, b].some(({ settings }) => !Object.hasOwn(settings, key))
   if (key === migrateKey || key === observeKey) return true
   return key === certificateKey && [a, b].some(({ settings }) => settings[key] === 'offered')
 }

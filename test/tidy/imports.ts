@@ -3,7 +3,7 @@
  *
  * The table is the architecture: an arrow that is not in it is a design decision and belongs into
  * docs/ARCHITECTURE.md before it is written here. Every folder may import itself, `units`, `errors`
- * `events` and `reunion`; types of `options` are free for all but the rules in core/.
+ * `events`, `problems` and `reunion`; types of `options` are free for all but core/.
  */
 import { dirname, join } from 'node:path/posix'
 import { isNative, lineAt, type Offence, type Rule, type Source } from './source.js'
@@ -131,15 +131,16 @@ const table: Readonly<Record<string, Allowed>> = {
   'config.ts': { values: ['config', 'server/held', 'state/shared-state'], types: ['options'] },
   // Files that options name are read before anything is opened, and certificates are looked into.
   config: { packages: /^node:(crypto|fs|net|path|tls|url)$/ },
-  'emitter.ts': {},
+  'emitter.ts': { values: ['operator/printable'] },
   'receiver.ts': { values: ['receiver'] },
   receiver: {},
   'units.ts': {},
   'reunion.ts': {},
+  'problems.ts': {},
   'errors.ts': {},
   'events.ts': {},
 }
-const forEverybody = ['units', 'errors', 'events', 'reunion']
+const forEverybody = ['units', 'errors', 'events', 'problems', 'reunion']
 
 interface Import {
   readonly line: number

@@ -17,6 +17,8 @@ export const keys: Readonly<Record<keyof MemberSight, true>> = {
   cause: true,
   verdict: true,
   readiness: true,
+  problems: true,
+  stateLost: true,
   peer: true,
   isLinked: true,
   roundTripMs: true,

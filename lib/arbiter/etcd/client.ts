@@ -98,6 +98,16 @@ export class EtcdClient implements ArbiterPort {
     return { isSwapped: false, found: this.#recordOf(answer) }
   }
 
+  /**
+   * etcd checks permissions and quota for both branches of a transaction. This comparison never
+   * holds, so the probe adds no revision to an etcd that nobody compacts.
+   */
+  probeWrite(): Promise<unknown> {
+    const noRecord = Uint8Array.of(0)
+    const body = swapOf(this.#key, noRecord, noRecord)
+    return this.#ask({ path: '/v3/kv/txn', body, read: readSwap, isRepeatable: true }, undefined)
+  }
+
   watch(listener: (sight: ArbiterSight) => void): () => void {
     if (this.#isClosed) return () => {}
     const end = this.#watchers.add(listener)

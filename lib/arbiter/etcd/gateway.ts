@@ -38,7 +38,7 @@ export class LostQuestion extends Error {
 export interface GatewayAnswer {
   /** Of HTTP. */
   readonly status: number
-  /** Undefined: it was no JSON. */
+  /** Parsed JSON, or else the text. */
   readonly body: unknown
 }
 
@@ -132,6 +132,6 @@ function parsed(bytes: Buffer): unknown {
   try {
     return JSON.parse(bytes.toString())
   } catch {
-    return undefined
+    return bytes.toString()
   }
 }

@@ -103,7 +103,10 @@ function isWithoutUsers(body: unknown): boolean {
 function refusalOf(status: number, body: unknown): Found {
   const code = fieldOf(body, 'code', 'grpc_code')
   const message = fieldOf(body, 'message', 'error')
-  const why = typeof message === 'string' ? message : `HTTP status ${status}`
+  // The gateway itself, or a proxy, explains its refusal in plain text.
+  const text = typeof body === 'string' ? body.replace(/\s+/g, ' ').trim().slice(0, 200) : ''
+  const why = typeof message === 'string' ? message : `HTTP status ${status}${text && `: ${text}`}`
+  if (text && [400, 401, 403].includes(status)) return { kind: 'refused', why }
   if (status === 404) {
     const what = 'there is no /v3 there: etcd is older than 3.4, or its JSON gateway is off'
     return { kind: 'refused', why: what }

@@ -199,7 +199,8 @@ export class WitnessClient implements ArbiterPort, ChannelReceiver {
     if (answer.type === 'record' && answer.number === 0) return this.#see(answer.record)
     const question = this.#questions.answered(answer)
     if (question === undefined) return this.#lose('it answered what was not asked')
-    this.#note(answer)
+    // A witness that fails a write is still reachable; the caller gets the error.
+    if (answer.type !== 'failed' || question.next === undefined) this.#note(answer)
     if (answer.type === 'record') this.#see(answer.record)
     if (answer.type !== 'swapped') return
     // The witness tells the others; this one knows by its answer, unless it waits no more for it.

@@ -20,6 +20,9 @@ const nothing = new Uint8Array(0)
 export type Swapped = Uint8Array | undefined
 
 export class Keeper {
+  /** Called when a write fails, and not again until one has succeeded. */
+  onUnwritable: (message: string) => void = () => {}
+  #isUnwritable = false
   readonly #pair: string
   readonly #file: KeptFile
   readonly #changed: (record: Uint8Array) => void
@@ -108,7 +111,10 @@ export class Keeper {
     const kept = Uint8Array.from(next)
     try {
       await this.#file.save(encodeKept('witness', this.#pair, kept))
+      this.#isUnwritable = false
     } catch (cause) {
+      if (!this.#isUnwritable) this.onUnwritable(reasonOf(cause))
+      this.#isUnwritable = true
       if (cause instanceof SaveError && cause.isOldKept) {
         const message = `the record was not changed, it cannot be written: ${reasonOf(cause)}`
         throw new PairError('ERR_HOTPAIR_ARBITER_UNREACHABLE', message, { cause })
@@ -117,7 +123,9 @@ export class Keeper {
       const message = `the record may have been changed, writing it has failed: ${reasonOf(cause)}`
       throw new PairError('ERR_HOTPAIR_ARBITER_UNKNOWN', message, { cause })
     }
+    // Members probe the disk by swapping the record with itself.
+    const isProbe = areSameBytes(this.#kept ?? nothing, kept)
     this.#kept = kept
-    this.#changed(kept)
+    if (!isProbe) this.#changed(kept)
   }
 }

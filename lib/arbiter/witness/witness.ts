@@ -53,6 +53,7 @@ export type WitnessEvent =
       readonly isConnected: boolean
     }
   | ({ readonly type: 'refused'; readonly address: string } & Reason)
+  | { readonly type: 'unwritable'; readonly pair: string; readonly message: string }
   /** The file of a pair is not understood: it is not served. */
   | ({ readonly type: 'unreadable'; readonly pair: string } & Reason)
 
@@ -80,6 +81,7 @@ export class Witness implements SessionHost {
     const keys = new PairKeys()
     for (const { name, secrets } of pairs) {
       const keeper = new Keeper(files, folder, name, (record) => this.#changed(name, record))
+      keeper.onUnwritable = (message) => this.#tell({ type: 'unwritable', pair: name, message })
       this.#pairs.set(name, { keeper, sessions: new Set() })
       keys.add(name, secrets)
     }

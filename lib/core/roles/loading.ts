@@ -51,6 +51,7 @@ export function onLoading(
       // Whoever loads may lag: it is not in sync before it has caught up.
       return event.reason === 'lag' ? stay(state) : askLater(state)
     case 'load-failed':
+      return askLater(state, event.isLasting)
     case 'resume-refused':
       return askLater(state)
     case 'timer':
@@ -87,14 +88,12 @@ export function onLoading(
   }
 }
 
-/**
- * Back-off of asking again: 20 ms doubling to 2 s. A load fails for reasons that last (a state that
- * cannot be cloned, a bound), and each try costs the primary a walk over its whole state.
- */
-function askLater(state: LoadingState): Transition<State> {
+/** Backs off exponentially: each attempt costs the primary a walk over its whole state. */
+function askLater(state: LoadingState, isLasting = false): Transition<State> {
   // It speaks of what was given up: nothing has been asked for since.
   if (state.isHeldOff) return stay(state)
-  const delay = millis(Math.min(2_000, 20 * 2 ** Math.min(state.failures, 10)))
+  const [first, max] = isLasting ? [4_000, 30_000] : [20, 2_000]
+  const delay = millis(Math.min(max, first * 2 ** Math.min(state.failures, 10)))
   // What was in place is given up; a load that was only asked for says nothing of it.
   const standsIn = state.phase === 'asking' ? state.standsIn : undefined
   return go(

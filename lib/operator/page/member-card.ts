@@ -56,13 +56,16 @@ export class MemberCard {
   #showFigures(sight: MemberSight): void {
     const { counts, arbiter, peer, record, unit } = sight
     this.#seenAt = wall()
-    this.#say('more', originOf(sight))
+    const lost = sight.stateLost ? '; started with empty state, the earlier state is lost' : ''
+    this.#say('more', originOf(sight) + lost)
     this.#say('frame', count(counts.frameNo))
     this.#say('unacknowledged', count(counts.unacknowledged))
     this.#say('lag', counts.lag === 0 ? '0' : `${count(counts.lag)}, ${duration(counts.lagMs)}`)
     this.#say('pending', count(counts.pending))
     this.#say('heard', peer === undefined ? 'not yet' : conditionOf(peer))
-    const answers = arbiter?.isRecordLost ? 'has lost its record' : 'answers'
+    const isUnwritable = sight.problems?.some(({ kind }) => kind === 'arbiter-unwritable')
+    const writes = isUnwritable ? 'cannot write' : 'answers'
+    const answers = arbiter?.isRecordLost ? 'has lost its record' : writes
     const reached = arbiter?.isReachable ? answers : 'does not answer'
     this.#say('arbiter', arbiter === undefined ? 'none' : `${arbiter.name} ${reached}`)
     this.#say('reign', sight.epoch === 0 ? 'none' : String(sight.epoch))

@@ -1,0 +1,77 @@
+/**
+ * Finds an arbiter that answers reads but cannot write, such as one with a full disk. A healthy
+ * pair writes nothing, so without a probe this would first show during a failover.
+ */
+
+import { reasonOf } from '../errors.js'
+import type { ArbiterPort } from '../runtime/ports-arbiter.js'
+import type { ClockPort, Timer } from '../runtime/ports-clock.js'
+import { type Millis, millis } from '../units.js'
+
+const intervalMs = millis(5_000)
+const confirmMs = millis(250)
+const retryMs = millis(1_000)
+
+export class WriteCheck {
+  /** Why the arbiter cannot write; undefined while it can, or does not answer at all. */
+  failure: string | undefined
+  readonly #arbiter: ArbiterPort
+  readonly #clock: ClockPort
+  /** Undefined during a probe. */
+  #timer: Timer | undefined
+  #failures = 0
+  #claimError: unknown
+  #isClosed = false
+
+  constructor(arbiter: ArbiterPort, clock: ClockPort) {
+    this.#arbiter = arbiter
+    this.#clock = clock
+    this.#schedule(confirmMs)
+  }
+
+  /** A real write ended, with `error` if it failed. */
+  claimed(error?: unknown): void {
+    const isFirstFailure = error !== undefined && this.#claimError === undefined
+    this.#claimError = error
+    if (error === undefined) this.failure = undefined
+    if (isFirstFailure && this.#timer) this.#schedule(confirmMs)
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#timer?.clear()
+  }
+
+  #schedule(delay: Millis): void {
+    this.#timer?.clear()
+    if (!this.#isClosed) this.#timer = this.#clock.setTimer(delay, () => void this.#check())
+  }
+
+  async #check(): Promise<void> {
+    this.#timer = undefined
+    const error = await this.#probe().catch(() => undefined)
+    this.#failures = error === undefined ? 0 : this.#failures + 1
+    // A single failure may be an arbiter that restarted between the read and the write.
+    if (this.#failures === 1) return this.#schedule(confirmMs)
+    this.failure =
+      error === undefined ? undefined : `the arbiter cannot write: ${explanationOf(error)}`
+    this.#schedule(error === undefined ? intervalMs : retryMs)
+  }
+
+  /** Resolves with the error of a write that changes nothing. Rejects if the read fails. */
+  async #probe(): Promise<unknown> {
+    const arbiter = this.#arbiter
+    const record = await arbiter.read()
+    const writing = arbiter.probeWrite?.() ?? (record && arbiter.swap(record, record))
+    if (writing === undefined) return this.#claimError
+    return writing.then(
+      () => undefined,
+      (error: unknown) => error,
+    )
+  }
+}
+
+/** In the arbiter's own words, where it gave any. */
+function explanationOf(error: unknown): string {
+  return error instanceof Error && typeof error.cause === 'string' ? error.cause : reasonOf(error)
+}

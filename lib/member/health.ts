@@ -1,0 +1,107 @@
+/** Collects the problems of a member, shares them with its peer, and emits a fault for new ones. */
+
+import type { Config } from '../config.js'
+import { type ErrorCode, PairError } from '../errors.js'
+import { type Causes, listProblems, type Problem, type ProblemKind } from '../problems.js'
+import { systemClock } from '../runtime/clock.js'
+import type { Told } from '../runtime/ports.js'
+import type { Timer } from '../runtime/ports-clock.js'
+import type { Server } from '../server/server.js'
+import { millis, peerOf } from '../units.js'
+import { StateCheck } from './state-check.js'
+
+export interface HealthOwner<State> {
+  readonly server: Server<State>
+  readonly right: { readonly causes: Causes }
+  announceBlock(atMostMs: number): () => void
+  fault(error: PairError): void
+}
+
+const publishEveryMs = millis(250)
+
+/** The other kinds have events of their own, or are no error. */
+const faultCodes: { readonly [Kind in ProblemKind]?: ErrorCode } = {
+  'arbiter-unwritable': 'ERR_HOTPAIR_ARBITER_UNWRITABLE',
+  'state-not-transferable': 'ERR_HOTPAIR_STATE',
+  'state-altered-by-transfer': 'ERR_HOTPAIR_STATE',
+  'clock-offset': 'ERR_HOTPAIR_CLOCK',
+}
+
+/** Handshake failures of a peer that belongs to this pair. */
+const mismatches: readonly ErrorCode[] = [
+  'ERR_HOTPAIR_PEER_SETTINGS',
+  'ERR_HOTPAIR_PEER_VERSION',
+  'ERR_HOTPAIR_PEER_CERTIFICATE',
+]
+
+export class Health<State> {
+  readonly #config: Config<State>
+  readonly #owner: HealthOwner<State>
+  #stateCheck: StateCheck | undefined
+  #timer: Timer | undefined
+  #published: Causes = {}
+  #refusal: string | undefined
+  #isLinked = false
+
+  constructor(config: Config<State>, owner: HealthOwner<State>) {
+    this.#config = config
+    this.#owner = owner
+  }
+
+  /** Of this member, then of its peer. */
+  get problems(): readonly Problem[] {
+    const { member } = this.#config
+    const { peerCauses } = this.#owner.server
+    return [...listProblems(member, this.#causes), ...listProblems(peerOf(member), peerCauses)]
+  }
+
+  get #causes(): Causes {
+    const { server, right } = this.#owner
+    const refusal = { 'peer-refused': this.#refusal }
+    return { ...server.causes, ...right.causes, ...this.#stateCheck?.causes, ...refusal }
+  }
+
+  has(kind: ProblemKind): boolean {
+    return this.problems.some((problem) => problem.kind === kind)
+  }
+
+  open(): void {
+    const { app, stateCheckMs, limits } = this.#config
+    const { server } = this.#owner
+    this.#publish()
+    if (app.state !== undefined || stateCheckMs === 0) return
+    this.#stateCheck = new StateCheck({
+      clock: systemClock,
+      intervalMs: stateCheckMs,
+      maxBytes: limits.stateBytes,
+      current: () => (server.isRuling ? server.held : undefined),
+      announceBlock: (ms) => this.#owner.announceBlock(ms),
+      measured: (bytes) => server.stateMeasured(bytes),
+    })
+  }
+
+  /** Called with every event of the member. */
+  note(event: Told): void {
+    if (event.type === 'link') this.#isLinked = event.up
+    if (this.#isLinked) this.#refusal = undefined
+    else if (event.type === 'refused' && mismatches.includes(event.code)) {
+      this.#refusal = `the last handshake failed: ${event.message}`
+    }
+  }
+
+  close(): void {
+    this.#timer?.clear()
+    this.#stateCheck?.close()
+  }
+
+  #publish(): void {
+    this.#timer = systemClock.setTimer(publishEveryMs, () => this.#publish())
+    const before = this.#published
+    this.#published = this.#causes
+    this.#owner.server.shareProblems(this.#published)
+    for (const { kind, message } of listProblems(this.#config.member, this.#published)) {
+      const code = faultCodes[kind]
+      if (code && before[kind] === undefined) this.#owner.fault(new PairError(code, message))
+    }
+  }
+}

@@ -1,0 +1,119 @@
+/**
+ * Checks in the background that the primary's state could still be transferred. Both members of a
+ * healthy pair build the state themselves, so nothing else would notice before one of them restarts.
+ */
+
+import { serialize } from 'node:v8'
+import { reasonOf } from '../errors.js'
+import type { Causes } from '../problems.js'
+import type { ClockPort, Timer } from '../runtime/ports-clock.js'
+import { StateScan } from '../server/state-scan.js'
+import { millis } from '../units.js'
+
+export interface StateCheckOptions {
+  readonly clock: ClockPort
+  readonly intervalMs: number
+  readonly maxBytes: number
+  /** Undefined unless this member is the primary. */
+  readonly current: () => { readonly state: unknown; readonly frameNo: number } | undefined
+  readonly announceBlock: (atMostMs: number) => () => void
+  readonly measured: (estimatedBytes: number) => void
+}
+
+/** The scan runs for `sliceMs`, then leaves the event loop alone for `gapMs`. */
+const sliceMs = 0.25
+const gapMs = 1
+const valuesPerStep = 128
+/** Listing the keys of one huge object cannot be sliced. Such pauses get 2 % of the time. */
+const restFactor = 50
+const maxRestMs = 10_000
+/** Measuring a state that is known to be too large gets 0.1 % of the time. */
+const remeasureFactor = 1_000
+const maxBlockMs = 30_000
+
+export class StateCheck {
+  causes: Causes = {}
+  readonly #options: StateCheckOptions
+  #timer: Timer | undefined
+  #scan: StateScan | undefined
+  #scannedFrameNo: number | undefined
+  #longestSliceMs = 0
+  /** By how many bytes the estimate was too high when the size was last measured. */
+  #overestimate = 0
+  #isTooLarge = false
+  #remeasureAt = 0
+
+  constructor(options: StateCheckOptions) {
+    this.#options = options
+    this.#schedule(options.intervalMs)
+  }
+
+  close(): void {
+    this.#timer?.clear()
+  }
+
+  #schedule(ms: number): void {
+    this.#timer = this.#options.clock.setTimer(millis(ms), () => this.#run())
+  }
+
+  #run(): void {
+    const { current, intervalMs, announceBlock } = this.#options
+    const held = current()
+    if (held === undefined) {
+      this.causes = {}
+      this.#scan = undefined
+      this.#scannedFrameNo = undefined
+    } else if (this.#scan || held.frameNo !== this.#scannedFrameNo) {
+      if (this.#scan === undefined) this.#scannedFrameNo = held.frameNo
+      const endBlock = announceBlock(maxBlockMs)
+      try {
+        this.#slice(held.state)
+      } catch (error) {
+        this.#scan = undefined
+        this.causes = { 'state-not-transferable': notTransferable(reasonOf(error)) }
+      }
+      endBlock()
+    }
+    if (this.#scan) return this.#schedule(gapMs)
+    this.#schedule(Math.max(intervalMs, Math.min(maxRestMs, restFactor * this.#longestSliceMs)))
+    this.#longestSliceMs = 0
+  }
+
+  #slice(state: unknown): void {
+    const { clock, measured } = this.#options
+    const begun = clock.now()
+    const scan = this.#scan ?? new StateScan(state)
+    let isDone = false
+    do isDone = scan.advance(valuesPerStep)
+    while (!isDone && clock.now() - begun < sliceMs)
+    this.#longestSliceMs = Math.max(this.#longestSliceMs, clock.now() - begun)
+    this.#scan = isDone ? undefined : scan
+    if (!isDone) return
+    const { refused, altered, bytes } = scan
+    if (refused === undefined) measured(bytes)
+    const why = refused ? `it holds ${refused}` : this.#oversize(state, bytes)
+    this.causes = {
+      'state-not-transferable': why && notTransferable(why),
+      'state-altered-by-transfer':
+        altered && `the state holds ${altered}, which a transfer does not preserve`,
+    }
+  }
+
+  /** The estimate can be far too high, so a real serialization confirms it. */
+  #oversize(state: unknown, estimate: number): string | undefined {
+    const { clock, maxBytes } = this.#options
+    const begun = clock.now()
+    if (estimate <= maxBytes) this.#overestimate = Math.min(0, this.#overestimate)
+    const exceeds = () => estimate - this.#overestimate > maxBytes
+    if (exceeds() && (!this.#isTooLarge || begun >= this.#remeasureAt)) {
+      this.#overestimate = estimate - serialize(state).length
+      this.#remeasureAt = begun + remeasureFactor * (clock.now() - begun)
+    } else if (exceeds()) this.#scannedFrameNo = undefined
+    this.#isTooLarge = exceeds()
+    return this.#isTooLarge ? `it is larger than limits.stateBytes = ${maxBytes}` : undefined
+  }
+}
+
+function notTransferable(why: string): string {
+  return `the state cannot be transferred to a restarted member: ${why}`
+}

@@ -1,0 +1,37 @@
+/**
+ * Notices that the pair has started again from `init()` although this member knew of an earlier
+ * history: from its folder, from the arbiter or from heartbeats. Only one of the members may know,
+ * so a standby checks too.
+ */
+
+import { keptRecord } from '../core/claims.js'
+import type { State } from '../core/state.js'
+import { PairError } from '../errors.js'
+import type { ServerCounts } from '../server/counts.js'
+import type { Status } from './contract.js'
+
+export class StateLoss {
+  status: Status['stateLost']
+  /** Histories seen while this member was empty; undefined once it has had a state. */
+  #known: Set<string> | undefined = new Set()
+
+  note(state: State): void {
+    if (this.#known === undefined) return
+    for (const source of [state.record, keptRecord(state), state.peer?.presence]) {
+      if (source?.history !== undefined) this.#known.add(source.history)
+    }
+  }
+
+  /** The member has become primary or standby of `history`. Returns the fault to emit, if any. */
+  joined(history: string | undefined, counts: ServerCounts, at: number): PairError | undefined {
+    const formerHistory = [...(this.#known ?? [])].findLast((each) => each !== history)
+    this.#known = undefined
+    const isBuiltOnEarlierState = counts.whole > counts.frameNo + counts.lag
+    if (formerHistory === undefined || isBuiltOnEarlierState) return undefined
+    this.status = { at, formerHistory }
+    return new PairError(
+      'ERR_HOTPAIR_STATE_LOST',
+      `the pair started with empty state; the state of the earlier history ${formerHistory} is lost`,
+    )
+  }
+}
