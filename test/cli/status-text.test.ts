@@ -141,3 +141,11 @@ t.test('colour repeats the word, and is asked for', async (t) => {
   t.ok(text.startsWith('\x1b[1m\x1b[32mOK\x1b[39m\x1b[22m  line-4'))
   t.match(text, /\nunusual:\n {2}control-b has no name$/)
 })
+
+t.test('each problem is shown once, even if its member cannot be asked', async (t) => {
+  const problems = [{ kind: 'clock-offset', member: 'a', message: 'ctx.now is behind' }]
+  for (const a of [{ problems }, { unseen: 'no answer' }]) {
+    t.equal(show(a, { problems }).split('a reports: ctx.now is behind').length, 2)
+  }
+  t.match(show({ stateLost: { at: night, formerHistory: 'abc' } }), /empty state.*abc/)
+})

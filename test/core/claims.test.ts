@@ -368,7 +368,9 @@ t.test('a blank member begins when all that the record names are gone', (t) => {
   const goer = { ...asA, onLoss: 'go' } as const
   t.equal(asked(decide(starting({ kept: held }), due, goer).effects), undefined, 'whatever onLoss')
   const dead = peer(presence({ role: 'primary', isBlank: false }), { condition: 'process-gone' })
-  t.ok(begins(starting({ kept: held, peer: dead })))
+  t.equal(begins(starting({ kept: held, peer: dead })), undefined, 'refusals are no proof')
+  const closed = { ...dead, presence: presence({ role: 'stopped' }) }
+  t.ok(begins(starting({ kept: held, peer: closed })), 'it announced its stop')
   t.end()
 })
 

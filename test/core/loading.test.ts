@@ -176,6 +176,8 @@ function asksLater(name: string, event: Happening, failures: number, delay: numb
 asksLater('a load that failed is asked for again after 20 ms', { type: 'load-failed' }, 0, 20)
 asksLater('the wait doubles', { type: 'load-failed' }, 3, 160)
 asksLater('the wait ends growing at 2 s', { type: 'load-failed' }, 1_000, 2_000)
+asksLater('a lasting failure waits 4 s', { type: 'load-failed', isLasting: true }, 0, 4_000)
+asksLater('and at most 30 s', { type: 'load-failed', isLasting: true }, 9, 30_000)
 asksLater('a gap in the tail is a failed load', { type: 'out-of-step', reason: 'gap' }, 0, 20)
 asksLater('a refused resumption is one too', { type: 'resume-refused', incarnation: other }, 0, 20)
 

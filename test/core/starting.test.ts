@@ -266,14 +266,27 @@ const ofB = {
   primary: 'b',
   inSync: [{ member: 'b', incarnation: other }],
 } as const
-const gone = peer(rulingPresence(), { condition: 'process-gone' })
+const refusing = peer(rulingPresence(), { condition: 'process-gone' })
+for (const record of [ofB, undefined]) {
+  rule(`refusals alone let no empty member begin, ${record ? 'with' : 'without'} a record`, {
+    from: starting({ record, peer: refusing }),
+    event: { type: 'timer', name: 'start' },
+    as: a,
+    to: starting({ record, peer: refusing, phase: 'waiting' }),
+    effects: [{ type: 'clear-timer', name: 'start' }],
+  })
+}
+const gone = peer(leaving, { condition: 'process-gone' })
 firstUp(
   'it begins when every holder of the recorded history is gone',
   starting({ record: ofB, peer: gone }),
 )
 firstUp(
   'it begins when a newer incarnation of the holder has come, which is gone too',
-  starting({ record: { ...ofB, inSync: [{ member: 'b', incarnation: newborn }] }, peer: gone }),
+  starting({
+    record: { ...ofB, inSync: [{ member: 'b', incarnation: newborn }] },
+    peer: { ...gone, presence: presence() },
+  }),
 )
 firstUp(
   'its own former incarnation counts as gone',

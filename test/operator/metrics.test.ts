@@ -63,6 +63,11 @@ const provoked: readonly (readonly [changes: Changes, line: string])[] = [
   [{ record: { path: '', isFailing: true } }, 'record_failing 1'],
   [{ counts: { suppressed: 9 } }, 'outputs_suppressed_total 9'],
   [{ counts: { repeated: 2 } }, 'outputs_repeated_total 2'],
+  [
+    { problems: [{ kind: 'clock-offset', member: 'a', message: '' }] },
+    'problem{kind="clock-offset"} 1',
+  ],
+  [{ stateLost: { at: 1, formerHistory: '' } }, 'state_lost 1'],
   [{ orphanedFrames: 11 }, 'orphaned_frames_total 11'],
   [{ refused: { beats: 5, connections: 0, links: 0 } }, 'refused_total{what="beats"} 5'],
 ]
@@ -115,6 +120,11 @@ async function played(t: Test) {
 t.test('each metric follows what it is named for', async (t) => {
   const { events, read } = await played(t)
   const before = await read()
+  t.match(
+    before,
+    'hotpair_faults_total{code="ERR_HOTPAIR_DELIVER"} 0',
+    'the first fault is an increase',
+  )
   const seen = new Set<string>()
   const check = (line: string, text: string) => {
     const full = `hotpair_${line}`
@@ -191,6 +201,8 @@ const alarms: Readonly<Record<string, readonly [series: keyof typeof healthy, va
     'hotpair_faults_total{code="ERR_HOTPAIR_DELIVER",pair="x",member="a"}',
     '0x100 1x20',
   ],
+  HotpairProblem: ['hotpair_problem{kind="clock-offset",pair="x",member="a"}', '1+0x120'],
+  HotpairStateLost: ['hotpair_state_lost{pair="x",member="a"}', '_x100 1x20'],
   HotpairBoundNear: ['hotpair_queue_used_ratio{queue="outbox",pair="x",member="a"}', '0.9+0x120'],
   HotpairArbiterGone: ['hotpair_arbiter_reachable{pair="x",member="a"}', '0+0x120'],
   HotpairRecordFailing: ['hotpair_record_failing{pair="x",member="a"}', '1+0x120'],

@@ -4,6 +4,7 @@
  */
 
 import { type ChildProcess, spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import t, { type Test } from 'tap'
 import { freePorts } from '../../examples/demo/ports.js'
@@ -129,11 +130,14 @@ t.test(
     const b = start(t, 'b', port)
     await until(() => isLoading(b), 'b loads')
     a.child.kill('SIGKILL')
-    await until(() => isStandby(b) || outputsOf(b).length > 3, 'b rules, over what it has')
+    // An empty member waits for its peer, so the supervisor has to restart that one.
+    await once(a.child, 'exit')
+    const restarted = start(t, 'a', port)
+    const all = () => [...outputsOf(b), ...outputsOf(restarted)]
+    await until(() => all().length > 3, 'one member is primary')
     // In sync it goes on; else a new history begins at 1: never from half a state.
-    const outputs = outputsOf(b)
     t.ok(
-      outputs.every(({ isRight }) => isRight),
+      all().every(({ isRight }) => isRight),
       'every sum is right',
     )
   },

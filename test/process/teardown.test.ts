@@ -129,6 +129,7 @@ t.test('a listener that throws is an uncaught error, and the member goes on', as
     'heard primary',
     'uncaught at primary',
     'accepted',
+    'ERR_HOTPAIR_LAST_COPY',
     'heard stopped',
     'uncaught at stopped',
   ])

@@ -45,6 +45,9 @@ export class Bench {
       wasReceived: (output) => this.wasReceived(output),
       askTimeoutMs: 500,
       isGateOpen: () => this.isGateOpen,
+      reload: () => {
+        throw new Error('every output of this bench has its data')
+      },
       onSent: (channel, { number }) => {
         this.sent.push(`${channel.name} ${number}`)
         this.channels.markSent(channel, number)

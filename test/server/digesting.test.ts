@@ -96,17 +96,24 @@ t.test('a frame that failed is looked at next, when time allows', (t) => {
   t.end()
 })
 
-t.test('what would block for long is not begun, until a load says that it takes less', (t) => {
-  const { state, replica, process } = primary(10)
-  replica.digestMs = 75
+t.test('a slow digest is reported, and retried at growing intervals', async (t) => {
+  const { state, digesting, process } = primary(10)
   state.costMs = 120
-  t.strictSame(process(100), [10], '75 ms were expected')
-  t.strictSame(process(50_000), [], '120 ms were found')
-  replica.digestMs = 150
-  t.strictSame(process(20_000), [])
-  replica.digestMs = 20
-  t.strictSame(process(1).length, 1)
-  t.end()
+  t.strictSame(process(70_000), [10, 10_010, 30_010])
+  t.match(digesting.failure, '120 ms')
+  state.costMs = 0
+  t.strictSame(process(20), [70_010, 70_020])
+  t.equal(digesting.failure, undefined)
+})
+
+t.test('what would block for long is not begun until the state is small again', async (t) => {
+  const { replica, digesting, process } = primary(10)
+  replica.digestMs = 1_000
+  digesting.stateBytes = 50_000_000
+  t.strictSame(process(50_000), [])
+  t.match(digesting.failure, '1000 ms')
+  digesting.stateBytes = 1_000
+  t.strictSame(process(1), [50_001])
 })
 
 t.test('a short ackTimeout makes the bound shorter', (t) => {

@@ -3,7 +3,7 @@
  * that is wrong.
  */
 
-import { serialize } from 'node:v8'
+import { deserialize, serialize } from 'node:v8'
 import t from 'tap'
 import type { App } from '#lib/options.js'
 import type { RegionPort } from '#lib/runtime/ports-region.js'
@@ -42,7 +42,7 @@ t.test('an image brings a plain state and its meta back', (t) => {
   const image = plain(0).image(meta, { total: 1 })
   const restored = plain(0).restore(image, fine, undefined)
   t.strictSame(restored.state, { total: 1 })
-  const { digest, ...rest } = restored.meta
+  const { digest, repairs: _, ...rest } = restored.meta
   t.strictSame(rest, meta)
   t.equal(digest, plain(0).digest({ total: 1 }, meta.timers))
   t.not(digest, plain(0).digest({ total: 1 }, timers), 'timers count')
@@ -219,4 +219,33 @@ t.test('a number that is none has one digest, however it came about', (t) => {
   })
   t.equal(digests[0], digests[1])
   t.end()
+})
+
+t.test('null prototypes and causes survive, and the sender keeps its own', async (t) => {
+  const words = Object.create(null)
+  const state = { words, last: new Error('x', { cause: words }) }
+  const image = plain(0).image(meta, state)
+  const { words: copy, last } = plain(0).restore(image, fine, undefined).state
+  t.equal(Object.getPrototypeOf(copy), null)
+  t.equal(last.cause, copy)
+  t.equal(state.last.cause, words)
+  t.notOk('cause' in deserialize(image)[1].last, 'V8 writes no cause, whose format has changed')
+})
+
+t.test('a backlog travels in batches, but not to a 0.1.0 member', async (t) => {
+  const pending = Array.from({ length: 5_000 }, (_, frameNo) => ({
+    channel: 'c',
+    frameNo,
+    data: Uint8Array.of(frameNo),
+  }))
+  const text = (entries) => [...entries].map(({ frameNo, data }) => `${frameNo}:${data}`).join()
+  for (const [version, unbatched] of [
+    [5, 5_000],
+    [6, 904],
+  ]) {
+    const image = plain(0).image({ ...meta, pending }, {}, version)
+    const [packed] = deserialize(image)
+    t.strictSame([packed.version, packed.pending.length], [version, unbatched])
+    t.ok(text(plain(0).restore(image, fine, undefined).meta.pending) === text(pending))
+  }
 })

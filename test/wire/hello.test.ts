@@ -111,8 +111,18 @@ t.test('a hello with a fault in one field is none', async (t) => {
 })
 
 t.test('a later version may append, and is still understood', async (t) => {
-  const later = helloOf({ protocol: 2 })
+  const later = helloOf({ protocol: 3 })
   t.strictSame(decodeHello(Buffer.concat([bodyOf(encodeHello(later)), Uint8Array.of(0)])), later)
+})
+
+t.test('locales must match, unless a member is too old to send one', async (t) => {
+  const sent = (changes) => decodeHello(bodyOf(encodeHello(helloOf(changes))))
+  const a = sent({ protocol: 2, settings: { locale: 'sv-SE' } })
+  const b = { member: 'b', settings: { locale: 'en-US' } }
+  t.equal(misfitOf(a, sent({ ...b, protocol: 2 }))?.code, 'ERR_HOTPAIR_PEER_SETTINGS')
+  t.equal(misfitOf(a, sent({ ...b, protocol: 1 })), undefined)
+  const body = bodyOf(encodeHello(helloOf({ protocol: 2 })))
+  t.equal(decodeHello(body.fill(255, body.length - 2)), undefined, 'too many later settings')
 })
 
 t.test('a setting that stands twice makes it none', async (t) => {

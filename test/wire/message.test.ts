@@ -6,6 +6,7 @@
 import { deepStrictEqual } from 'node:assert/strict'
 import fc from 'fast-check'
 import t from 'tap'
+import { problemKinds } from '#lib/problems.js'
 import { epochOf, historyId, incarnationOf } from '#lib/units.js'
 import { chunkBytes, packetLimit } from '#lib/wire/limits.js'
 import { frameKinds, type Message, messageType, writeMessage } from '#lib/wire/message.js'
@@ -37,6 +38,13 @@ function only<T extends Message['type']>(type: T): fc.Arbitrary<T> {
 }
 
 const message: fc.Arbitrary<Message> = fc.oneof(
+  fc.record(
+    {
+      type: only('problems'),
+      causes: fc.dictionary(fc.constantFrom(...problemKinds), name, plainObject),
+    },
+    plainObject,
+  ),
   fc.record(
     {
       type: only('frame'),

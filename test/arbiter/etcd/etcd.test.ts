@@ -254,3 +254,30 @@ t.test('what answers and is no etcd is no arbiter', async (t) => {
   answer = 'x'.repeat(100_000)
   await t.rejects(client.read(), { message: /does not end/ })
 })
+
+t.test('the write probe adds no revision, and finds a full etcd', { skip }, async (t) => {
+  const server = await etcd()
+  const client = clientOf(t, [server.url], 'probed')
+  const header = async () => (await server.ask('/v3/kv/range', { key: 'AA==' })).header
+  const { revision, member_id: memberID } = await header()
+  await client.probeWrite()
+  t.equal((await header()).revision, revision)
+  const alarm = (action) =>
+    server.ask('/v3/maintenance/alarm', { action, memberID, alarm: 'NOSPACE' })
+  await alarm('ACTIVATE')
+  await t.rejects(client.probeWrite(), { message: /space exceeded/ })
+  await alarm('DEACTIVATE')
+  await t.resolves(client.probeWrite())
+})
+
+t.test('a refusal in plain text keeps its explanation', async (t) => {
+  const gateway = createServer((_, response) =>
+    response.writeHead(400).end('CommonName is ignored\n'),
+  )
+  await new Promise((resolve) => gateway.listen(0, '127.0.0.1', resolve))
+  t.teardown(() => gateway.close())
+  await t.rejects(clientOf(t, [urlOf(gateway.address().port)], 'any').read(), {
+    code: 'ERR_HOTPAIR_ARBITER_REFUSED',
+    message: /CommonName is ignored$/,
+  })
+})

@@ -41,6 +41,7 @@ async function listenerThrows(): Promise<void> {
   await member.until('primary')
   await member.receive(Buffer.from('x'))
   say('accepted')
+  member.on('fault', ({ error }) => say(error.code))
   await member.close()
 }
 

@@ -82,6 +82,9 @@ async function live(): Promise<void> {
   const both = () => ready(a, b)
   if (stage === 'load') return whenLoading(b, both)
   await Promise.all([a.until('paired'), b.until('standby')])
+  // Until then close() would wait for the standby.
+  while (a.status().peer?.role !== 'standby') await new Promise(setImmediate)
+  for (const member of [a, b]) member.on('fault', () => {})
   if (stage === 'takeover') b.on('takeover', both)
   if (stage === 'takeover' || stage === 'close') void a.close()
   if (stage === 'close') void b.close()

@@ -1,0 +1,52 @@
+/** The detector tells a rejecting firewall from a dead process. A TCP relay plays both. */
+
+import { once } from 'node:events'
+import { connect, createServer } from 'node:net'
+import t from 'tap'
+import { openHeartbeat } from '#lib/native/heartbeat.js'
+import { freePorts } from '../../examples/demo/ports.js'
+import { eventually, heartbeatOptions, rulingIn } from './beat-options.js'
+
+/** Two heartbeats whose only path is the relay; every other probe is refused. */
+async function relayed(t) {
+  const port = await freePorts(4, [])
+  const sockets = []
+  const relay = createServer((near) => {
+    const far = connect(port, '127.0.0.1')
+    near.pipe(far).pipe(near)
+    for (const socket of [near, far]) sockets.push(socket.on('error', () => {}))
+  }).listen(port + 2, '127.0.0.1')
+  await once(relay, 'listening')
+  const both = ['a', 'b'].map((id, at) =>
+    openHeartbeat(heartbeatOptions(id, port + at, port + 2), () => {}),
+  )
+  t.teardown(() => {
+    for (const each of both) each.close()
+    for (const socket of sockets) socket.destroy()
+  })
+  for (const each of both) each.announce(rulingIn(1, 'standby'))
+  // Well past the second in which an idle connection that proved nothing would be closed.
+  await eventually('heartbeats', () => both[0].statistics().links[0].tcp.heard > 60)
+  relay.close()
+  const verdicts = async () => {
+    await eventually('verdicts', () => both.every((each) => each.view().verdict !== 'none'))
+    return both.map((each) => each.view().verdict)
+  }
+  return { sockets, verdicts }
+}
+
+t.test('resets that only answer packets mean unreachable', async (t) => {
+  const { sockets, verdicts } = await relayed(t)
+  for (const socket of sockets)
+    socket
+      .unpipe()
+      .once('data', () => socket.resetAndDestroy())
+      .resume()
+  t.strictSame(await verdicts(), ['unreachable', 'unreachable'])
+})
+
+t.test('the end of every connection means process-gone', async (t) => {
+  const { sockets, verdicts } = await relayed(t)
+  for (const socket of sockets) socket.destroy()
+  t.strictSame(await verdicts(), ['process-gone', 'process-gone'])
+})
