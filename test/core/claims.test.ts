@@ -371,6 +371,10 @@ t.test('a blank member begins when all that the record names are gone', (t) => {
   t.equal(begins(starting({ kept: held, peer: dead })), undefined, 'refusals are no proof')
   const closed = { ...dead, presence: presence({ role: 'stopped' }) }
   t.ok(begins(starting({ kept: held, peer: closed })), 'it announced its stop')
+  for (const condition of ['process-gone', 'unreachable']) {
+    const lost = peer(presence(), { incarnation: newborn, condition })
+    t.equal(begins(starting({ kept: held, peer: lost })), undefined, 'the holder may be newer')
+  }
   t.end()
 })
 

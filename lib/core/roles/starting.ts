@@ -191,7 +191,9 @@ export function mayBegin(
     // Whoever asks has not begun yet, or has given up what it held.
     if (holder.member === config.self) return true
     if (peer === undefined) return false
-    return peer.incarnation !== holder.incarnation || isGone
+    if (peer.incarnation === holder.incarnation) return isGone
+    // The arbiter may name an incarnation that started after the peer was last heard.
+    return peer.condition === 'alive' || state.role !== 'starting' || !config.hasArbiter
   })
 }
 
