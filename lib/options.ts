@@ -300,7 +300,7 @@ export interface Limits {
   readonly stateBytes: number
   /**
    * Sources checked for gaps and duplicates. Beyond it, the one silent for longest moves to a
-   * compact archive, which still recognizes duplicates. Default 10,000.
+   * compact archive, which still recognizes both. Default 10,000.
    */
   readonly sources: number
   /** Channels of one history. Default 256. */

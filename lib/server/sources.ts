@@ -91,15 +91,12 @@ export class Sources {
 
   classify(source: string, seq: number): SourceVerdict {
     const entry = this.#entries.get(source)
-    if (entry === undefined && seq <= (this.archive.get(source)?.seq ?? -1)) {
-      // Its frame is not kept, but it is no later than that of the newest source.
-      return { type: 'known', frameNo: this.#ends.older.frameNo, isNewest: false }
-    }
-    if (entry === undefined || seq === entry.seq + 1) return { type: 'next' }
-    if (seq <= entry.seq) {
-      return { type: 'known', frameNo: entry.frameNo, isNewest: seq === entry.seq }
-    }
-    return { type: 'gap', expected: entry.seq + 1 }
+    const last = entry ?? this.archive.get(source)
+    if (last === undefined || seq === last.seq + 1) return { type: 'next' }
+    if (seq > last.seq) return { type: 'gap', expected: last.seq + 1 }
+    // An archived source's frame is not kept, but it is no later than that of the newest source.
+    const { frameNo } = entry ?? this.#ends.older
+    return { type: 'known', frameNo, isNewest: seq === entry?.seq }
   }
 
   /** Emits a fault if a duplicate differs from the first or last input accepted under its number. */

@@ -23,6 +23,14 @@ t.test('sources are forgotten only far beyond the limit, and never silently', as
   t.strictSame([known(sources, 5), known(copy.sources, 5), copy.faults], [35_904, 35_904, []])
 })
 
+t.test('an archived source cannot skip a number, which would then be dropped', async (t) => {
+  const { sources } = table(1)
+  sources.take('a', 5, 1)
+  sources.take('b', 1, 2)
+  t.strictSame(sources.classify('a', 7), { type: 'gap', expected: 6 })
+  t.strictSame(sources.classify('a', 6), { type: 'next' })
+})
+
 t.test('an archived input that was never processed can be sent again', async (t) => {
   const { sources } = table(1)
   sources.take('a', 1, 1)
