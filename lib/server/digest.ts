@@ -16,7 +16,7 @@ import type { Repairs } from './clone-repairs.js'
 import { Faithful } from './faithful.js'
 import { Hash64 } from './hash64.js'
 import { requireHeap } from './heap.js'
-import { areAlike, type Bag, hasNaN, isBag, kindOf } from './values.js'
+import { areAlike, type Bag, extraKeysOf, hasNaN, isBag, kindOf } from './values.js'
 
 /** What a value is. The numbers are part of the digest: appended only. */
 const tag = {
@@ -97,7 +97,10 @@ class Walk {
   /** By object: its number, counted from 0 in the order of `#met`. Half of the walk's cost. */
   readonly #numbers = new Map<Bag, number>()
   readonly #met: Bag[] = []
+  #walked = 0
   readonly #faithful: Faithful | undefined
+  /** Named properties of arrays: a transfer carries them, but they are not part of the digest. */
+  readonly #extras: unknown[] = []
   /** Names of the object before: rows of one kind come together, and say theirs once. */
   #names: readonly string[] = []
 
@@ -106,14 +109,20 @@ class Walk {
   }
 
   run(value: unknown): bigint {
+    this.#walk(value)
+    const digest = this.#hash.digest()
+    while (this.#extras.length > 0) this.#walk(this.#extras.pop())
+    return digest
+  }
+
+  #walk(value: unknown): void {
     this.#value(value)
     // Walking one may meet more.
-    for (let at = 0; at < this.#met.length; at += 1) {
-      if (at > 0 && at % checkHeapEvery === 0) requireHeap(0, purpose)
-      const object = this.#met[at]
+    while (this.#walked < this.#met.length) {
+      const object = this.#met[this.#walked++]
+      if (this.#walked % checkHeapEvery === 0) requireHeap(0, purpose)
       if (object !== undefined) this.#object(object)
     }
-    return this.#hash.digest()
   }
 
   #value(value: unknown): void {
@@ -167,6 +176,7 @@ class Walk {
 
   #object(object: Bag): void {
     const prototype = Object.getPrototypeOf(object)
+    this.#faithful?.noteLock(object)
     if (prototype === Object.prototype) return this.#properties(tag.plain, object)
     if (prototype !== Array.prototype) this.#faithful?.look(object)
     if (Array.isArray(object)) return this.#list(object)
@@ -219,6 +229,7 @@ class Walk {
   #list(list: readonly unknown[]): void {
     const hash = this.#hash
     const { length } = list
+    if (this.#faithful) for (const key of extraKeysOf(list)) this.#noteExtra(list, key)
     hash.word(tag.list)
     hash.word(length | 0)
     let holes = 0
@@ -233,6 +244,10 @@ class Walk {
       }
     }
     this.#endHoles(holes)
+  }
+
+  #noteExtra(list: readonly unknown[], key: PropertyKey): void {
+    if (typeof key === 'string') this.#extras.push(Reflect.get(list, key))
   }
 
   /** From index `from` on, behind a run of `before` holes, by the indexes that exist. */

@@ -8,13 +8,14 @@
  */
 
 import { types } from 'node:util'
-import type { Repairs } from './clone-repairs.js'
+import type { Locked, Repairs } from './clone-repairs.js'
 import type { Bag } from './values.js'
 
 /** Looks at each object of a state once; says what a load would change in it. */
 export class Faithful implements Repairs {
   readonly dictionaries: object[] = []
   readonly causes: [object, unknown][] = []
+  readonly locked: Locked = { frozen: [], sealed: [], closed: [] }
 
   /** Prototypes of the language itself, of any realm, and others. */
   readonly #areBuiltIn = new Map<object | null, boolean>()
@@ -31,6 +32,16 @@ export class Faithful implements Repairs {
   look(object: Bag, checksOverlap = true): string | undefined {
     this.#objection ??= this.#judge(object, checksOverlap)
     return this.#objection
+  }
+
+  /** Called with every object. */
+  noteLock(object: Bag): void {
+    if (Object.isExtensible(object)) return
+    const { frozen, sealed, closed } = this.locked
+    // Freezing or sealing a typed array can throw.
+    if (ArrayBuffer.isView(object) || !Object.isSealed(object)) closed.push(object)
+    else if (Object.isFrozen(object)) frozen.push(object)
+    else sealed.push(object)
   }
 
   #judge(object: Bag, checksOverlap: boolean): string | undefined {

@@ -113,6 +113,7 @@ class PlainHolding<State> implements Holding<State> {
     const repairs = {
       dictionaries: found.dictionaries,
       causes: maxVersion === 5 ? [] : found.causes,
+      locked: found.locked,
     }
     const packed = packMeta({ ...meta, digest: walked?.digest, repairs }, maxVersion)
     try {

@@ -121,9 +121,12 @@ function unpackBatch(value: unknown): PendingEntry[] {
 }
 
 function unpackRepairs(value: unknown): Repairs {
-  const { dictionaries, causes } = record(value, 'repairs')
+  const { dictionaries, causes, locked } = record(value, 'repairs')
+  const { frozen, sealed, closed } = record(locked, 'locked objects')
+  const objects = (from: unknown) => list(from, 'repairs').map((each) => record(each, 'repair'))
   return {
-    dictionaries: list(dictionaries, 'dictionaries').map((each) => record(each, 'dictionary')),
+    dictionaries: objects(dictionaries),
+    locked: { frozen: objects(frozen), sealed: objects(sealed), closed: objects(closed) },
     causes: list(causes, 'causes').map((each) => {
       const [error, cause] = list(each, 'cause')
       return [record(error, 'error'), cause]

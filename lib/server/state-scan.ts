@@ -10,7 +10,7 @@ import { types } from 'node:util'
 import { deserialize, serialize } from 'node:v8'
 import { reasonOf } from '../errors.js'
 import { Faithful } from './faithful.js'
-import { type Bag, isBag } from './values.js'
+import { type Bag, extraKeysOf, isBag } from './values.js'
 
 const markEvery = 256
 /** Typed arrays that are checked for overlap; each takes about 200 bytes of heap. */
@@ -22,7 +22,7 @@ const errorKeys: readonly PropertyKey[] = ['stack', 'message', 'cause']
 
 interface Level {
   readonly object: Bag
-  readonly children: Iterator<readonly [key: unknown, value: unknown]>
+  readonly children: IterableIterator<readonly [key: unknown, value: unknown]>
   /** Of the child being visited. */
   key: unknown
 }
@@ -78,6 +78,7 @@ export class StateScan {
     if (typeof value === 'function' || typeof value === 'symbol') this.#refuse(`a ${typeof value}`)
     if (!isBag(value) || this.#isVisited(value)) return
     if (types.isProxy(value)) return this.#refuse('a Proxy')
+    this.values.noteLock(value)
     const children = this.#childrenOf(value)
     if (children === undefined) return
     this.#path.push({ object: value, children, key: undefined })
@@ -102,13 +103,18 @@ export class StateScan {
     if (prototype === Object.prototype) return this.#properties(object)
     if (ArrayBuffer.isView(object) || types.isArrayBuffer(object)) return this.#binary(object)
     if (prototype !== Array.prototype) this.#refuse(this.values.look(object))
-    if (this.refused !== undefined || types.isDate(object)) return undefined
-    if (Array.isArray(object)) return elementsOf(object)
-    if (types.isMap(object) || types.isSet(object)) return entriesOf(object)
+    if (this.refused !== undefined) return undefined
+    if (Array.isArray(object)) return this.#array(object)
     if (types.isNativeError(object)) return this.#error(object)
     if (prototype === null || Object.getPrototypeOf(prototype) === null) {
-      return this.#properties(object, Object.keys(prototype ?? {})[0])
+      const [inherited] = Object.keys(prototype ?? {})
+      if (inherited !== undefined) this.#alter('an inherited property', inherited, this.#path)
+      return this.#properties(object)
     }
+    const [symbol] = Object.getOwnPropertySymbols(object)
+    if (symbol !== undefined) this.#alter('a property with a symbol key', symbol, this.#path)
+    if (types.isDate(object)) return undefined
+    if (types.isMap(object) || types.isSet(object)) return entriesOf(object)
     const error = cloneError(object)
     if (error) this.#refuse(`a value that cannot be serialized: ${error}`)
     return undefined
@@ -121,17 +127,29 @@ export class StateScan {
     // Visited twice, it would overlap itself.
     if (checksOverlap) this.#seen.add(object)
     this.#refuse(this.values.look(object, checksOverlap))
+    const [extra] = types.isTypedArray(object) ? extraKeysOf(object) : Reflect.ownKeys(object)
+    if (extra !== undefined) this.#alter('a property on binary data', extra, this.#path)
   }
 
-  *#properties(object: Bag, inherited?: string): Level['children'] {
-    if (inherited !== undefined) this.#alter('an inherited property', inherited)
-    for (const key of Reflect.ownKeys(object)) {
+  *#array(list: readonly unknown[]): Level['children'] {
+    yield* elementsOf(list)
+    const extras = extraKeysOf(list)
+    if (extras.length > 0) yield* this.#properties(list, extras)
+  }
+
+  *#properties(
+    object: object,
+    keys: readonly PropertyKey[] = Reflect.ownKeys(object),
+  ): Level['children'] {
+    const isFrozen = Object.isFrozen(object)
+    for (const key of keys) {
       const property = Object.getOwnPropertyDescriptor(object, key)
       if (property === undefined) continue
       if (typeof key === 'symbol') this.#alter('a property with a symbol key', key)
       else if (!property.enumerable) this.#alter('a non-enumerable property', key)
       else if (!('value' in property)) this.#alter('a getter or setter', key)
       else {
+        if (!property.writable && !isFrozen) this.#alter('a read-only property', key)
         this.bytes += sizeOf(key)
         yield [key, property.value]
       }
@@ -148,9 +166,9 @@ export class StateScan {
     if (what !== undefined) this.refused ??= `${what} (at ${pathOf(this.#path)})`
   }
 
-  #alter(what: string, key: PropertyKey): void {
-    if (this.altered !== undefined) return
-    this.altered = `${what} (at ${pathOf([...this.#path.slice(0, -1), { key }])})`
+  /** `owner`: the path of the object with `key`; by default, the one whose children are visited. */
+  #alter(what: string, key: PropertyKey, owner?: readonly Level[]): void {
+    this.altered ??= `${what} (at ${pathOf([...(owner ?? this.#path.slice(0, -1)), { key }])})`
   }
 }
 

@@ -3,7 +3,7 @@
  * load would change.
  */
 
-import { types } from 'node:util'
+import { inspect, types } from 'node:util'
 
 /** Any object, by its properties. */
 export type Bag = Readonly<Record<PropertyKey, unknown>>
@@ -13,6 +13,27 @@ export function areAlike(names: readonly string[], others: readonly string[]): b
   if (names.length !== others.length) return false
   for (let at = 0; at < names.length; at += 1) if (names[at] !== others[at]) return false
   return true
+}
+
+const maxListedLength = 32
+const withoutElements = { maxArrayLength: 0, depth: 0, customInspect: false, breakLength: 1e9 }
+
+/**
+ * The named and symbol keys of an array or typed array. Listing keys takes time and heap for each
+ * element, so `inspect`, which can skip elements, first rules out the usual case.
+ */
+export function extraKeysOf(list: ArrayLike<unknown>): readonly PropertyKey[] {
+  if (list.length > maxListedLength && inspect(list, withoutElements).endsWith(' items ]'))
+    return []
+  const keys: PropertyKey[] = Object.keys(list)
+  // Indexes come first.
+  const lastIndex = keys.findLastIndex((key) => isIndex(key, list.length))
+  return keys.slice(lastIndex + 1).concat(Object.getOwnPropertySymbols(list))
+}
+
+function isIndex(key: PropertyKey, length: number): boolean {
+  const index = Number(key) >>> 0
+  return index < length && String(index) === key
 }
 
 /** A plain loop: `some` calls back for each element, which costs ten times as much. */

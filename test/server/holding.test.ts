@@ -232,6 +232,29 @@ t.test('null prototypes and causes survive, and the sender keeps its own', async
   t.notOk('cause' in deserialize(image)[1].last, 'V8 writes no cause, whose format has changed')
 })
 
+t.test('frozen, sealed and non-extensible objects stay so', async (t) => {
+  const state = [Object.freeze, Object.seal, Object.preventExtensions, (value) => value].flatMap(
+    (lock) => [{ id: 1 }, [1], { __proto__: null, id: 1 }].map((value) => lock(value)),
+  )
+  state.push(Object.preventExtensions(new Uint8Array(2)))
+  const locksOf = (value) => [
+    Object.isFrozen(value),
+    Object.isSealed(value),
+    Object.isExtensible(value),
+    Object.getPrototypeOf(value) === null,
+  ]
+  const copy = plain(0).restore(plain(0).image(meta, state), fine, undefined).state
+  t.strictSame(copy.map(locksOf), state.map(locksOf))
+})
+
+t.test('named properties of arrays are checked and repaired like any other value', async (t) => {
+  const image = plain(0).image(meta, 'abc'.match(/(?<middle>b)/))
+  const { groups } = plain(0).restore(image, fine, undefined).state
+  t.strictSame([groups.middle, Object.getPrototypeOf(groups)], ['b', null])
+  const list = Object.assign(Array(100).fill(0), { total: new (class Decimal {})() })
+  t.throws(() => plain(0).image(meta, list), { code: 'ERR_HOTPAIR_STATE' })
+})
+
 t.test('a backlog travels in batches, but not to a 0.1.0 member', async (t) => {
   const pending = Array.from({ length: 5_000 }, (_, frameNo) => ({
     channel: 'c',

@@ -31,6 +31,10 @@ t.test('values that fail a transfer are found with their path', async (t) => {
   t.match(scan(new Map([[new Decimal(), 1]])).refused, 'Decimal')
   t.match(scan(new Set([new Error('', { cause: new Decimal() })])).refused, '.cause')
   t.match(scan(Object.assign([], { 4e9: new Decimal() })).refused, '4000000000')
+  for (const length of [1, 100]) {
+    const list = Object.assign(Array(length).fill(0), { total: new Decimal() })
+    t.match(scan({ list }).refused, '(at state.list.total)')
+  }
   t.match(scan([bytes, bytes.subarray(4)]).refused, 'two views')
   t.match(scan(chain(100_000)).refused, 'too deeply')
 })
@@ -49,6 +53,11 @@ t.test('values that a transfer alters are found, and getters are not called', as
     [Object.defineProperty({}, 'hidden', { value: 1 }), '.hidden'],
     [Object.create({ __proto__: null, shared: 1 }), '.shared'],
     [new AggregateError([]), '.errors'],
+    [Object.defineProperty({}, 'id', { value: 1, enumerable: true }), '.id'],
+    [Object.assign(Buffer.alloc(4), { tag: 1 }), '.tag'],
+    [Object.assign(new Float64Array(100), { tag: 1 }), '.tag'],
+    [Object.assign(Array(100).fill(0), { [Symbol('id')]: 1 }), '[Symbol(id)]'],
+    [Object.assign(new Map(), { [Symbol('id')]: 1 }), '[Symbol(id)]'],
   ]) {
     const { refused, altered } = scan({ book })
     t.equal(refused, undefined)
@@ -70,6 +79,9 @@ t.test('plain data passes, with cycles and heavy sharing', async (t) => {
     Object(1),
     Object.create(null),
     new TypeError('x'),
+    Object.freeze({ id: 1 }),
+    'abc'.match(/(?<middle>b)/),
+    new DataView(new ArrayBuffer(1)),
     chain(1_100),
   ]
   const { refused, altered } = scan({ diamonds, clique, plain })
