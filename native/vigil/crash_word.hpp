@@ -25,7 +25,7 @@
 namespace hotpair::vigil {
 
 // Called in the signal handler, before the words are written, if the process itself caused the
-// fatal signal.
+// fatal signal. Also called by exit(), with the signal 0.
 struct CrashHook {
   void (*call)(const void* context, int signal) noexcept;
   const void* context;

@@ -10,6 +10,7 @@
 
 #include <array>
 #include <atomic>
+#include <cstdlib>
 #include <mutex>
 #include <utility>
 
@@ -81,6 +82,11 @@ void call_hooks(int signal) noexcept {
   }
 }
 
+void on_exit_call() noexcept {
+  // relaxed: written before this function was registered.
+  if (installer.load(std::memory_order_relaxed) == ::getpid()) call_hooks(0);
+}
+
 void tell(int signal, const siginfo_t& info) noexcept {
   // relaxed: written before the handler was installed.
   if (installer.load(std::memory_order_relaxed) != ::getpid()) return;
@@ -143,7 +149,8 @@ bool is_ours(const struct sigaction& action) noexcept {
 
 Result<void> install_handlers() noexcept {
   // relaxed: the handler that reads it is installed below, or finds no places before.
-  installer.store(::getpid(), std::memory_order_relaxed);
+  const bool is_first = installer.exchange(::getpid(), std::memory_order_relaxed) == 0;
+  if (is_first) static_cast<void>(std::atexit(&on_exit_call));
   for (std::size_t i = 0; i < kSignals.size(); ++i) {
     struct sigaction present{};
     CHECK(::sigaction(kSignals[i], nullptr, &present) == 0);

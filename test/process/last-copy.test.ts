@@ -50,7 +50,7 @@ async function pairOf(t, changes = {}) {
 }
 
 for (const [unit, inputs, signals] of [
-  ['embedded', ['heap', 'exit', 'segv', 'trap'], ['SIGKILL', 'SIGABRT']],
+  ['embedded', ['heap', 'exit', 'nativeExit', 'segv', 'trap'], ['SIGKILL', 'SIGABRT']],
   ['process', ['abort'], ['SIGKILL']],
 ]) {
   t.test(`unit '${unit}': a frame is skipped only if it crashed the process`, async (t) => {

@@ -7,6 +7,8 @@ const actions = {
   count() {},
   abort: () => process.abort(),
   exit: () => process.exit(3),
+  /** The C library's `exit`, as an addon would call it. */
+  nativeExit: () => process.reallyExit(3),
   segv: () => process.kill(process.pid, 'SIGSEGV'),
   trap: () => process.kill(process.pid, 'SIGTRAP'),
   heap() {
