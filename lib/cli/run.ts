@@ -3,6 +3,7 @@
  * the other one rules before this process ends.
  */
 
+import { setTimeout as sleep } from 'node:timers/promises'
 import { appModule } from '../config/app-module.js'
 import { ConfigError, type PairError, reasonOf } from '../errors.js'
 import { type Member, openMember } from '../member.js'
@@ -37,6 +38,11 @@ example:
 
 exit codes: 0 it was ended, 1 the member cannot be opened, or has stopped by itself, 2 the call, the
 file or the module is wrong`
+
+const handOverPollMs = 250
+
+/** Printed even with `--quiet`. */
+const stateLossCodes: readonly string[] = ['ERR_HOTPAIR_LAST_COPY', 'ERR_HOTPAIR_STATE_LOST']
 
 /** Called once, when the member is open; `signal` aborts when it is about to be closed. */
 type Feed = (
@@ -102,6 +108,7 @@ class Program {
     this.#member.on('fault', ({ error }) => {
       last = error
       if (error.code === 'ERR_HOTPAIR_PROCESS_THREW' && !isQuiet) this.#showPlace(error)
+      if (isQuiet && stateLossCodes.includes(error.code)) printWarning(error.message)
     })
     this.#member.on('role', ({ role, cause }) => {
       if (role !== 'stopped' || this.#ending.signal.aborted) return
@@ -116,7 +123,25 @@ class Program {
     } catch (error) {
       if (this.#ending.signal.aborted) return
       printError(reasonOf(error))
+      await this.#untilStateIsSafe()
       await this.#end(1)
+    }
+  }
+
+  /**
+   * A failed `feed` must not cost the state. Both members' feeds may fail together, as when their
+   * broker stops, so a primary hands over first and only a member that follows a primary exits.
+   */
+  async #untilStateIsSafe(): Promise<void> {
+    const member = this.#member
+    const isSafe = () =>
+      ['standby', 'loading', 'stopped'].includes(member.role) || member.status().counts.whole === 0
+    if (isSafe()) return
+    printWarning('this member exits once its peer has taken over the state; SIGTERM ends it now')
+    while (!isSafe() && !this.#ending.signal.aborted) {
+      // A switchover that fails is an event of its own, and is tried again.
+      if (member.status().readiness.isReady) await member.switchover().catch(() => {})
+      await sleep(handOverPollMs)
     }
   }
 

@@ -134,6 +134,52 @@ t.test('of what the application throws its author sees the line', async (t) => {
   })
 })
 
+t.test('a failing feed ends the last copy only after the peer has the state', async (t) => {
+  const { folder, files } = await begin(t)
+  const module = join(folder, 'failing.mjs')
+  const source = `export const app = { init: () => [], process: (state) => void state.push(1), deliver() {} }
+export async function feed(member) {
+  await member.until('primary')
+  if (member.read((state) => state.length) > 0) return console.log('state kept')
+  await member.receive(Buffer.from('tick'))
+  throw new Error('the broker is away')
+}`
+  writeFileSync(module, source)
+  const a = start(t, ['run', module, '--config', files[0], '--quiet'])
+  await eventually(() => a.err.includes('the broker is away'), 'the feed has failed')
+  const b = start(t, ['run', module, '--config', files[1], '--quiet'])
+  t.match(await soon(a.ended, 'a has handed over'), { code: 1, err: /exits once its peer/ })
+  await eventually(() => b.out.includes('state kept'), 'b has the state')
+  b.child.kill('SIGTERM')
+  t.match(await soon(b.ended, 'b has ended'), { code: 0, err: /last copy/ }, 'even with --quiet')
+})
+
+t.test('feeds that fail on both members at once leave one running', async (t) => {
+  const { folder, files } = await begin(t)
+  const module = join(folder, 'failing.mjs')
+  const source = `import { once } from 'node:events'
+export const app = { init: () => ({}), process() {}, deliver() {} }
+export async function feed(member) {
+  const lost = once(process, 'SIGUSR2')
+  await member.until('paired')
+  await member.receive(Buffer.from('tick'), { source: 's', seq: 1 })
+  process.on('SIGHUP', () => console.log('holds', member.role, member.status().counts.whole))
+  console.log('fed')
+  await lost
+  throw new Error('the broker is away')
+}`
+  writeFileSync(module, source)
+  const both = files.map((file) => start(t, ['run', module, '--config', file, '--quiet']))
+  await eventually(() => both.every(({ out }) => out.includes('fed')), 'both are fed')
+  for (const { child } of both) child.kill('SIGUSR2')
+  const survivor = await Promise.race(both.map(({ ended }, at) => ended.then(() => both[1 - at])))
+  await eventually(() => {
+    survivor.child.kill('SIGHUP')
+    return survivor.out.includes('holds primary 1')
+  }, 'one member is left with the state')
+  t.match(survivor.err, /exits once its peer/)
+})
+
 t.test('a program that is not there is refused beforehand', async (t) => {
   const { files, module } = await begin(t)
   const notify = '"notify": { "command": ["/nowhere/on-role"] },'
