@@ -16,7 +16,7 @@ import type { Repairs } from './clone-repairs.js'
 import { Faithful } from './faithful.js'
 import { Hash64 } from './hash64.js'
 import { requireHeap } from './heap.js'
-import { areAlike, type Bag, extraKeysOf, hasNaN, isBag, kindOf } from './values.js'
+import { areAlike, type Bag, hasNaN, isBag, kindOf, namedKeysOf } from './values.js'
 
 /** What a value is. The numbers are part of the digest: appended only. */
 const tag = {
@@ -229,7 +229,8 @@ class Walk {
   #list(list: readonly unknown[]): void {
     const hash = this.#hash
     const { length } = list
-    if (this.#faithful) for (const key of extraKeysOf(list)) this.#noteExtra(list, key)
+    if (this.#faithful)
+      for (const key of namedKeysOf(list)) this.#extras.push(Reflect.get(list, key))
     hash.word(tag.list)
     hash.word(length | 0)
     let holes = 0
@@ -244,10 +245,6 @@ class Walk {
       }
     }
     this.#endHoles(holes)
-  }
-
-  #noteExtra(list: readonly unknown[], key: PropertyKey): void {
-    if (typeof key === 'string') this.#extras.push(Reflect.get(list, key))
   }
 
   /** From index `from` on, behind a run of `before` holes, by the indexes that exist. */

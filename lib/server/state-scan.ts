@@ -10,7 +10,7 @@ import { types } from 'node:util'
 import { deserialize, serialize } from 'node:v8'
 import { reasonOf } from '../errors.js'
 import { Faithful } from './faithful.js'
-import { type Bag, extraKeysOf, isBag } from './values.js'
+import { type Bag, isBag, namedKeysOf } from './values.js'
 
 const markEvery = 256
 /** Typed arrays that are checked for overlap; each takes about 200 bytes of heap. */
@@ -100,6 +100,9 @@ export class StateScan {
 
   #childrenOf(object: Bag): Level['children'] | undefined {
     const prototype = Object.getPrototypeOf(object)
+    // These two have the prototypes of plain objects, but cannot be serialized.
+    if (types.isArgumentsObject(object)) this.#refuse('an arguments object')
+    if (prototype === null && types.isModuleNamespaceObject(object)) this.#refuse('a module')
     if (prototype === Object.prototype) return this.#properties(object)
     if (ArrayBuffer.isView(object) || types.isArrayBuffer(object)) return this.#binary(object)
     if (prototype !== Array.prototype) this.#refuse(this.values.look(object))
@@ -194,6 +197,10 @@ function* entriesOf(from: ReadonlyMap<unknown, unknown> | ReadonlySet<unknown>):
     left -= 1
     if (left === 0) return
   }
+}
+
+function extraKeysOf(list: ArrayLike<unknown>): readonly PropertyKey[] {
+  return [...namedKeysOf(list), ...Object.getOwnPropertySymbols(list)]
 }
 
 function sizeOf(value: unknown): number {

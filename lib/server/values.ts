@@ -19,19 +19,18 @@ const maxListedLength = 32
 const withoutElements = { maxArrayLength: 0, depth: 0, customInspect: false, breakLength: 1e9 }
 
 /**
- * The named and symbol keys of an array or typed array. Listing keys takes time and heap for each
- * element, so `inspect`, which can skip elements, first rules out the usual case.
+ * The string keys of an array or typed array that are not indexes. Listing keys takes time and heap
+ * for each element, so `inspect`, which can skip elements, first rules them out in a long one.
  */
-export function extraKeysOf(list: ArrayLike<unknown>): readonly PropertyKey[] {
-  if (list.length > maxListedLength && inspect(list, withoutElements).endsWith(' items ]'))
-    return []
-  const keys: PropertyKey[] = Object.keys(list)
+export function namedKeysOf(list: ArrayLike<unknown>): readonly string[] {
+  const { length } = list
+  if (length > maxListedLength && inspect(list, withoutElements).endsWith(' items ]')) return []
+  const keys = Object.keys(list)
   // Indexes come first.
-  const lastIndex = keys.findLastIndex((key) => isIndex(key, list.length))
-  return keys.slice(lastIndex + 1).concat(Object.getOwnPropertySymbols(list))
+  return keys.slice(keys.findLastIndex((key) => isIndex(key, length)) + 1)
 }
 
-function isIndex(key: PropertyKey, length: number): boolean {
+function isIndex(key: string, length: number): boolean {
   const index = Number(key) >>> 0
   return index < length && String(index) === key
 }

@@ -23,6 +23,8 @@ t.test('values that fail a transfer are found with their path', async (t) => {
     new Proxy({}, {}),
     new URL('x:y'),
     new SharedArrayBuffer(1),
+    await import('node:os'),
+    Function('return arguments')(),
   ]
   for (const value of values) {
     const state = { orders: new Map([['a b', [1, { total: value }]]]) }
