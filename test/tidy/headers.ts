@@ -11,10 +11,10 @@ import { dirname, join } from 'node:path'
 import type { Offence, Rule, Source } from './source.js'
 import { root } from './tree.js'
 
-const packages = ['node-api-headers/include', 'node-addon-api'].flatMap((name) => [
-  '-isystem',
-  join(root, 'node_modules', name),
-])
+const packages = [
+  join(process.execPath, '../../include/node'),
+  join(root, 'node_modules/node-addon-api'),
+].flatMap((folder) => ['-isystem', folder])
 const flags = ['-std=c++20', '-fsyntax-only', '-fno-exceptions', '-fno-rtti', '-w', '-x', 'c++']
 const defines = ['-DNAPI_VERSION=8', '-DNAPI_DISABLE_CPP_EXCEPTIONS']
 
