@@ -36,8 +36,8 @@ SIGTERM and SIGINT end it in order: a primary gives the rule to the other member
 example:
   hotpair run counter.mjs --config a.jsonc
 
-exit codes: 0 it was ended, 1 the member cannot be opened, or has stopped by itself, 2 the call, the
-file or the module is wrong`
+exit codes: 0 it was ended, 1 the member cannot be opened, or has stopped by itself, or feed
+threw, 2 the call, the file or the module is wrong`
 
 const handOverPollMs = 250
 

@@ -34,7 +34,7 @@ export class Faithful implements Repairs {
     return this.#objection
   }
 
-  /** Called with every object. */
+  /** Takes heap for each locked object, so only a walk that checks for room may call it. */
   noteLock(object: Bag): void {
     if (Object.isExtensible(object)) return
     const { frozen, sealed, closed } = this.locked

@@ -78,7 +78,6 @@ export class StateScan {
     if (typeof value === 'function' || typeof value === 'symbol') this.#refuse(`a ${typeof value}`)
     if (!isBag(value) || this.#isVisited(value)) return
     if (types.isProxy(value)) return this.#refuse('a Proxy')
-    this.values.noteLock(value)
     const children = this.#childrenOf(value)
     if (children === undefined) return
     this.#path.push({ object: value, children, key: undefined })

@@ -90,6 +90,11 @@ t.test('plain data passes, with cycles and heavy sharing', async (t) => {
   t.strictSame([refused, altered], [undefined, undefined])
 })
 
+t.test('frozen objects are not collected: the scan must fit in a nearly full heap', async (t) => {
+  const { values } = scan(Array.from({ length: 100 }, (_, id) => Object.freeze({ id })))
+  t.equal(values.locked.frozen.length, 0)
+})
+
 t.test('a state that grows faster than it is scanned', async (t) => {
   const state = { list: [0], map: new Map([[0, 1]]), last: new Decimal() }
   const running = new StateScan(state)
