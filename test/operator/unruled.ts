@@ -63,7 +63,8 @@ export async function openFenced(t: Test): Promise<ServedPair> {
     }
     return { ...app, process }
   }
-  const pair = await openPair(t, appOf)
+  // By default close() would wait until b is in sync again, and b would take over.
+  const pair = await openPair(t, appOf, { closeTimeoutMs: 0 })
   const { first, second } = pair
   const rests = nextEvent(second, 'resync', ({ waitMs }) => waitMs > 0)
   let isResting = false
@@ -74,6 +75,7 @@ export async function openFenced(t: Test): Promise<ServedPair> {
     await soon(first.until('paired'), 'both are in sync')
     await soon(first.receive(Buffer.from('x')), 'an input is taken')
   }
+  await eventually(() => first.mode === 'solo', 'a knows that b is out of sync')
   await first.close()
   await eventually(() => second.role === 'fenced', 'b holds what it has')
   return servePair(t, pair)
