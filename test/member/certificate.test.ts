@@ -106,8 +106,8 @@ t.test('one that ends takes nothing away but the next link, until it is renewed'
   t.same(outputs.map(textOf), ['1', '2'])
 })
 
-t.test('the lines of docs/OPERATING.md make certificates for a pair, and renew them', async (t) => {
-  const text = readFileSync(new URL('../../../docs/OPERATING.md', import.meta.url), 'utf8')
+t.test('the lines of docs/SECURITY.md make certificates for a pair, and renew them', async (t) => {
+  const text = readFileSync(new URL('../../../docs/SECURITY.md', import.meta.url), 'utf8')
   const [, section = ''] = text.split('\n## Certificates\n')
   const [, lines = ''] = /```sh\n(.*?)```/s.exec(section) ?? []
   const folder = mkdtempSync(join(tmpdir(), 'hp-operating-'))
