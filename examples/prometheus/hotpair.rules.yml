@@ -1,5 +1,5 @@
-# Alerts for pairs, by what `/metrics` of both members says (docs/METRICS.md). What to do about
-# each: docs/OPERATING.md. `severity` is for your routing: page somebody, open a ticket, or note it.
+# Alerts on the `/metrics` of both members (docs/METRICS.md). docs/OPERATING.md lists the action for
+# each alert. Use the `severity` label, `page` or `ticket`, for routing.
 groups:
   - name: hotpair
     rules:
@@ -8,25 +8,25 @@ groups:
         for: 5s
         labels: { severity: page }
         annotations:
-          summary: 'Pair {{ $labels.pair }}: no member is primary, nothing is sent'
+          summary: 'Pair {{ $labels.pair }}: no member is primary, so no outputs are sent'
       - alert: HotpairTwoRule
         expr: sum by (pair) (hotpair_role{role="primary"}) > 1
         for: 10s
         labels: { severity: page }
         annotations:
-          summary: 'Pair {{ $labels.pair }}: both members rule; the network between them is cut'
+          summary: 'Pair {{ $labels.pair }}: split brain, both members are primary'
       - alert: HotpairMemberUnseen
         expr: up{job="hotpair"} == 0
         for: 30s
         labels: { severity: page }
         annotations:
-          summary: 'Member at {{ $labels.instance }} does not answer; the other one stands alone'
+          summary: 'Member at {{ $labels.instance }} cannot be scraped'
       - alert: HotpairNoStandby
         expr: min by (pair) (hotpair_takeover_ready) == 0
         for: 1m
         labels: { severity: page }
         annotations:
-          summary: 'Pair {{ $labels.pair }} would not survive the death of its primary'
+          summary: 'Pair {{ $labels.pair }} has no standby that can take over'
       - alert: HotpairTakeover
         expr: increase(hotpair_takeovers_total[10m]) > 0
         labels: { severity: ticket }
@@ -36,22 +36,22 @@ groups:
         expr: increase(hotpair_reunions_total[10m]) > 0
         labels: { severity: page }
         annotations:
-          summary: 'Pair {{ $labels.pair }}: both had ruled apart; member {{ $labels.member }} {{ $labels.outcome }}'
+          summary: 'Pair {{ $labels.pair }}: split brain ended on member {{ $labels.member }} ({{ $labels.outcome }})'
       - alert: HotpairFramesLost
         expr: increase(hotpair_orphaned_frames_total[10m]) > 0
         labels: { severity: page }
         annotations:
-          summary: 'Pair {{ $labels.pair }}: member {{ $labels.member }} gave up frames that only it had; see its orphan report'
+          summary: 'Pair {{ $labels.pair }}: member {{ $labels.member }} discarded unreplicated frames; see its orphan report'
       - alert: HotpairLosesStep
         expr: increase(hotpair_resyncs_total[15m]) > 2
         labels: { severity: ticket }
         annotations:
-          summary: 'Pair {{ $labels.pair }}: the standby loads again and again ({{ $labels.reason }})'
+          summary: 'Pair {{ $labels.pair }}: the standby keeps resynchronizing ({{ $labels.reason }})'
       - alert: HotpairFault
         expr: increase(hotpair_faults_total[10m]) > 0
         labels: { severity: ticket }
         annotations:
-          summary: 'Pair {{ $labels.pair }}: member {{ $labels.member }} tells of {{ $labels.code }}'
+          summary: 'Pair {{ $labels.pair }}: member {{ $labels.member }} reported {{ $labels.code }}'
       - alert: HotpairProblem
         expr: hotpair_problem == 1
         for: 30s
@@ -68,13 +68,13 @@ groups:
         for: 10s
         labels: { severity: ticket }
         annotations:
-          summary: 'Pair {{ $labels.pair }}: {{ $labels.queue }} of member {{ $labels.member }} is nearly full'
+          summary: 'Pair {{ $labels.pair }}: the {{ $labels.queue }} queue of member {{ $labels.member }} is nearly full'
       - alert: HotpairArbiterGone
         expr: hotpair_arbiter_reachable == 0
         for: 1m
         labels: { severity: ticket }
         annotations:
-          summary: 'Pair {{ $labels.pair }}: member {{ $labels.member }} does not reach the arbiter; a takeover may not get the right to rule'
+          summary: 'Pair {{ $labels.pair }}: member {{ $labels.member }} cannot reach the arbiter, so a failover may be blocked'
       - alert: HotpairRecordFailing
         expr: hotpair_record_failing == 1
         for: 10s
@@ -85,4 +85,4 @@ groups:
         expr: hotpair_certificate_expiry_timestamp_seconds - time() < 7 * 86400
         labels: { severity: ticket }
         annotations:
-          summary: 'Pair {{ $labels.pair }}: the certificate of member {{ $labels.member }} ends within a week'
+          summary: 'Pair {{ $labels.pair }}: the certificate of member {{ $labels.member }} expires within a week'
