@@ -23,8 +23,8 @@ async function runAll(options: Options, signal: AbortSignal): Promise<number> {
   const found: Record<string, Findings & { readonly tookSeconds: number }> = {}
   const failures: Record<string, string> = {}
   const { processor, processors, system, node, load } = facts
-  const words = `${processor}, ${processors} processors, ${system}, Node ${node}, load ${load}`
-  print(`${words}${options.isQuick ? '; quick: no figure means anything' : ''}`)
+  const words = `${processor}, ${processors} CPUs, ${system}, Node ${node}, load average ${load}`
+  print(`${words}${options.isQuick ? '; quick run: the figures are not meaningful' : ''}`)
   for (const benchmark of benchmarks) {
     const { name, what } = benchmark
     if (!options.names.includes(name)) continue
@@ -38,7 +38,7 @@ async function runAll(options: Options, signal: AbortSignal): Promise<number> {
     } catch (error) {
       if (signal.aborted) throw error
       failures[name] = error instanceof Error ? error.message : String(error)
-      print(`broke off: ${error instanceof Error ? error.stack : error}`)
+      print(`failed: ${error instanceof Error ? error.stack : error}`)
     }
   }
   if (options.write !== undefined) {
@@ -68,7 +68,7 @@ async function main(): Promise<number> {
     return await runAll(options, interrupt.signal)
   } catch (error) {
     if (!interrupt.signal.aborted) throw error
-    process.stderr.write('interrupted; every process of the run is ended\n')
+    process.stderr.write('interrupted; all benchmark processes were stopped\n')
     return 130
   }
 }

@@ -14,14 +14,14 @@ export interface Options extends Scale {
 
 export const usage = `Usage: npm run bench -- NAME... [options]
 
-  --n N          values a case (default: each benchmark's own; p99 only from 200 on)
-  --seconds S    length of a benchmark that lasts for a time
-  --json         the last line is one JSON object
-  --quick        only as much as shows that each runs: no figure of it means anything
-  --write FILE   replaces the tables of the benchmarks in FILE by those of this run
-  --help         this text
+  --n N          samples per case (the default depends on the benchmark; p99 needs 200)
+  --seconds S    duration of a timed benchmark
+  --json         print the results as one JSON object on the last line
+  --quick        only check that each benchmark runs; the figures are not meaningful
+  --write FILE   replace the benchmark tables in FILE with the results of this run
+  --help         show this help
 
-NAME is all, or of:`
+NAME is all, or any of:`
 
 /** Reads the arguments; undefined: show help. Throws an Error naming option, value and bound. */
 export function parseOptions(

@@ -21,7 +21,7 @@ const quickSeconds = 4
 const mostPeerSeconds = 60
 
 const settings = { heartbeatMs: 10, windowMs: 30 }
-const what = 'window 30 ms, both processors busy, 200 ms blocks, garbage'
+const what = 'window 30 ms, both CPUs busy, 200 ms blocks, GC pressure'
 const blockMs = 200
 const betweenMs = 800
 
@@ -44,7 +44,7 @@ async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
     const rows = [
       countRow('hotpair: takeovers', takeovers, seconds),
       countRow('hotpair: verdicts', sumOf(verdicts.values()), seconds),
-      countRow('hand-rolled pair: takeovers', peer, peerSeconds),
+      countRow('hand-written pair: takeovers', peer, peerSeconds),
     ]
     const words = [...verdicts].map(([name, count]) => `${name} ${count}`)
     return {
@@ -59,7 +59,7 @@ async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
       ],
       skipped: [],
       notes: [
-        'n is the seconds that it lasted; the hand-rolled pair is put together again after each.',
+        'n is the duration in seconds; the hand-written pair is restarted after each takeover.',
         ...(words.length > 0 ? [`Verdicts: ${words.join(', ')}.`] : []),
       ],
     }
@@ -138,6 +138,6 @@ function countRow(subject: string, count: number, seconds: number): Row {
 
 export const falseAlarms: Benchmark = {
   name: 'false-alarms',
-  what: 'takeovers that nobody asked for, on a busy machine, at a window of 30 ms',
+  what: 'false takeovers on a busy machine with a 30 ms window',
   run,
 }

@@ -45,8 +45,8 @@ async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
       aims: [...even.aims, ...cost.aims],
       skipped: [],
       notes: [
-        `Evenness at an interval of ${intervalMs} ms, cost at ${busyMicros / 1000} ms.`,
-        'A value of cost is the mean over one run of a second or more.',
+        `Jitter is for an interval of ${intervalMs} ms, CPU time at ${busyMicros / 1000} ms.`,
+        'Each CPU time is the mean of one run of at least a second.',
       ],
     }
   } finally {
@@ -84,12 +84,12 @@ async function evenness(bare: Program, count: number, signal: AbortSignal): Prom
     isOver = true
     await blocking
     const rowOf = (what: string, values: number[]): Row => {
-      const subject = 'hotpair: off the interval'
+      const subject = 'hotpair: jitter'
       return { subject, case: what, unit: 'µs', ...summarize(values) }
     }
     const rows = [rowOf('loop idle', idle), rowOf('loop blocked 200 ms at a time', blocked)]
     const figure = summarize(blocked).p50 / summarize(idle).p50
-    const what = 'off the interval, blocked / idle, p50'
+    const what = 'jitter, blocked / idle, p50'
     return { rows, aims: [{ what, figure, aim: '≤ 1.5', isMet: figure <= 1.5 }] }
   } finally {
     await child.end()
@@ -113,13 +113,13 @@ async function costs(bare: Program, count: number, signal: AbortSignal): Promise
     ours.push(await pairCost(count))
   }
   const rowOf = (subject: string, values: number[]): Row => {
-    const what = 'processor time a beat, TCP and UDP'
+    const what = 'CPU time per heartbeat, TCP and UDP'
     return { subject, case: what, unit: 'µs', ...summarize(values) }
   }
   const figure = median(ours) / median(theirs)
-  const what = 'processor time of the beat thread / bare packets'
+  const what = 'CPU time, heartbeat thread / minimal C++'
   return {
-    rows: [rowOf('hotpair', ours), rowOf('bare C++', theirs)],
+    rows: [rowOf('hotpair', ours), rowOf('minimal C++', theirs)],
     aims: [{ what, figure, aim: '≤ 1.5', isMet: figure <= 1.5 }],
   }
 }
@@ -168,11 +168,11 @@ function threadNanos(pid: number): number {
     if (!threadName.test(readFileSync(`${folder}/comm`, 'utf8'))) continue
     return Number(readFileSync(`${folder}/schedstat`, 'utf8').split(' ')[0])
   }
-  throw new Error(`process ${pid} has no beat thread`)
+  throw new Error(`process ${pid} has no heartbeat thread`)
 }
 
 export const beats: Benchmark = {
   name: 'beats',
-  what: 'how evenly beats leave while the event loop is blocked, and what one costs',
+  what: 'heartbeat jitter with a blocked event loop, and CPU time per heartbeat',
   run,
 }

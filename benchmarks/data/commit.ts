@@ -70,6 +70,6 @@ async function measure(scale: Scale, open: Subjects, signal: AbortSignal): Promi
 
 export const commit: Benchmark = {
   name: 'commit',
-  what: 'one input after the other, until both members hold it',
+  what: 'latency of one input until both members have it',
   run,
 }

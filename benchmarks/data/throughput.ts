@@ -20,7 +20,7 @@ const framesABlock = 200_000
 const warmBlocks = 2
 const usualBlocks = 10
 
-const subjects = ['hotpair', 'a promise a message', 'the same, a write each', 'raw TCP'] as const
+const subjects = ['hotpair', 'one promise per message', 'one write per message', 'raw TCP'] as const
 type Subject = (typeof subjects)[number]
 
 async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
@@ -37,8 +37,8 @@ async function measure(scale: Scale, open: Subjects, signal: AbortSignal): Promi
   const plain = await open.plain()
   const asks: Record<Subject, (block: Block) => Promise<number>> = {
     hotpair: (block) => pair.ask('stream', block),
-    'a promise a message': (block) => plain.ask('stream', block),
-    'the same, a write each': (block) => plain.ask('streamSingly', block),
+    'one promise per message': (block) => plain.ask('stream', block),
+    'one write per message': (block) => plain.ask('streamSingly', block),
     'raw TCP': (block) => plain.ask('streamEchoes', block),
   }
   const blocks = countOf(scale, usualBlocks, 1)
@@ -51,17 +51,17 @@ async function measure(scale: Scale, open: Subjects, signal: AbortSignal): Promi
       if (block >= 0) rates.get(subject)?.push(rate)
     }
   }
-  const peers = rates.get('a promise a message') ?? []
+  const peers = rates.get('one promise per message') ?? []
   const ours = rates.get('hotpair') ?? []
   const ratio = median(ours.map((rate, block) => (100 * rate) / (peers[block] ?? rate)))
-  const labelled = `256 B, ${depth.toLocaleString('en-US')} under way`
+  const labelled = `256 B, ${depth.toLocaleString('en-US')} in flight`
   return {
     rows: subjects.map((subject) => {
       return { subject, case: labelled, unit: '/s', ...summarize(rates.get(subject) ?? []) }
     }),
     aims: [
       {
-        what: 'hotpair / a promise a message, %, median of paired blocks',
+        what: 'hotpair / one promise per message, %, median of paired blocks',
         figure: ratio,
         aim: '≥ 100',
         isMet: ratio >= 100,
@@ -70,13 +70,13 @@ async function measure(scale: Scale, open: Subjects, signal: AbortSignal): Promi
     skipped: [],
     notes: [
       `n counts blocks of ${count.toLocaleString('en-US')} messages; inFlight is ${depth}.`,
-      'Only hotpair processes, makes, delivers and notices an output for each message.',
+      'Only hotpair also processes each message and delivers and confirms an output.',
     ],
   }
 }
 
 export const throughput: Benchmark = {
   name: 'throughput',
-  what: 'replicated frames a second under the output rule',
+  what: 'replicated frames per second, with one output each',
   run,
 }

@@ -33,10 +33,10 @@ const warmTrips = 500
 
 /** What the C++ program can do, in words. */
 const trips = {
-  channel: 'hotpair: message and answer, 64 B',
+  channel: 'hotpair: socket message, 64 B',
   raw: 'send() and recv() in C, 64 B',
-  wake: 'hotpair: word and answer, readers sleep',
-  look: 'hotpair: word and answer, readers look',
+  wake: 'hotpair: shared memory, sleeping',
+  look: 'hotpair: shared memory, spinning',
 } as const
 
 async function roundTrips(count: number, signal: AbortSignal): Promise<Row[]> {
@@ -110,7 +110,7 @@ async function joins(count: number, signal: AbortSignal): Promise<Row> {
       took.push((performance.now() - began) * 1_000)
       beats.close()
     }
-    return { subject: 'hotpair', case: 'join a unit', unit: 'µs', ...summarize(took) }
+    return { subject: 'hotpair', case: 'attach to a unit', unit: 'µs', ...summarize(took) }
   } finally {
     await unit.end()
     rmSync(folder, { recursive: true, force: true })
@@ -128,12 +128,12 @@ async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
     rows: [joined, ...rows],
     aims: [],
     skipped: [],
-    notes: ['No aim: nothing that is asked for each frame or output goes this way.'],
+    notes: ['There is no target: no frame or output needs a round trip to the unit.'],
   }
 }
 
 export const ipc: Benchmark = {
   name: 'ipc',
-  what: 'what server and unit pay for being two processes',
+  what: 'communication cost between a server and its unit process',
   run,
 }

@@ -28,7 +28,7 @@ const leastRate = 70
 const mostHoldMs = 2
 
 const caseOf = (percent: number) =>
-  percent === 0 ? 'at rest' : `${percent} % of the pages written a second`
+  percent === 0 ? 'no writes' : `${percent} % of pages written per second`
 
 interface Measured {
   readonly percent: number
@@ -89,7 +89,7 @@ function aimsOf(name: string, loads: readonly Measured[]): Aim[] {
       isMet: rate >= leastRate,
     },
     {
-      what: `${name}: hold ${holds.p99 === undefined ? 'max' : 'p99'}, ms`,
+      what: `${name}: pause ${holds.p99 === undefined ? 'max' : 'p99'}, ms`,
       figure: hold,
       aim: `< ${mostHoldMs}`,
       isMet: hold < mostHoldMs,
@@ -124,32 +124,32 @@ function findings(
     return [
       row('hotpair', name, times),
       row('raw TCP in C', name, raws),
-      row('hotpair: hold of the writer', name, holds),
+      row('hotpair: writer paused', name, holds),
     ]
   })
   const installs = loads.map(({ loaded }) => loaded.installMs)
   return {
     rows: [
       ...rows,
-      row('hotpair: put in place', 'all cases', installs),
-      row('raw TCP in C', 'into memory that is not there yet', fresh),
+      row('hotpair: install', 'all cases', installs),
+      row('raw TCP in C', 'into untouched memory', fresh),
       row('memcpy in C', 'within a process', copied),
-      row('v8.serialize and deserialize', 'plain objects, by their rate', plain.times),
+      row('v8.serialize and deserialize', 'plain objects, extrapolated', plain.times),
     ],
     aims: cases.flatMap(({ name, of }) => aimsOf(name, of)),
     skipped: [],
     notes: [
-      `Written pages are found by ${tracking}.`,
-      'A staging is allocated and touched when the member opens, so no load meets a cold one; ' +
-        'what that would cost is the row of memory that is not there yet.',
-      'v8.serialize and deserialize block the event loop for all of it; ' +
-        `${plain.megabytes} MB of small objects were cloned, the time is that of as many bytes.`,
+      `Written pages are tracked by ${tracking}.`,
+      'The staging area is allocated and pre-faulted when the member opens; ' +
+        'the row for untouched memory shows the cost that this avoids.',
+      'v8.serialize and deserialize block the event loop throughout; ' +
+        `${plain.megabytes} MB of small objects were cloned and the time was scaled up.`,
     ],
   }
 }
 
 export const load: Benchmark = {
   name: 'load',
-  what: 'moving 1 GiB of shared state while it is written, and how long the writer is held',
+  what: 'transfer of 1 GiB of shared state under writes, and the pause of the writer',
   run,
 }

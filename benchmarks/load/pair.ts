@@ -63,7 +63,7 @@ export class RegionPair {
       this.sender.ask<bigint>('digest'),
       this.receiver.ask<bigint>('digest'),
     ])
-    if (one !== other) throw new Error('after a load the two regions differ')
+    if (one !== other) throw new Error('the two regions differ after the state transfer')
   }
 
   async end(): Promise<void> {

@@ -16,7 +16,7 @@ const quickMiB = 64
 /** One page of so many changes. */
 const changedEach = 100
 
-const names = { full: 'all of it', cutOff: 'cut off', startedAgain: 'started again' } as const
+const names = { full: 'full transfer', cutOff: 'reconnected', startedAgain: 'restarted' } as const
 type Kind = keyof typeof names
 type Round = Readonly<Record<Kind, Loaded>>
 /** Percent of a full load, of time and of bytes. */
@@ -51,7 +51,7 @@ async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
   const aims = (['cutOff', 'startedAgain'] as const).flatMap((kind) =>
     (['ms', 'bytes'] as const).map((of) => {
       const figure = median(rounds.map((round) => (100 * round[kind][of]) / round.full[of]))
-      const what = `${names[kind]}: ${of === 'ms' ? 'time' : 'bytes'}, % of a full load`
+      const what = `${names[kind]}: ${of === 'ms' ? 'time' : 'bytes'}, % of a full transfer`
       return { what, figure, aim: `≤ ${most[kind]}`, isMet: figure <= most[kind] }
     }),
   )
@@ -68,12 +68,12 @@ async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
     ],
     aims,
     skipped: [],
-    notes: [`Written pages are found by ${pair.tracking}.`],
+    notes: [`Written pages are tracked by ${pair.tracking}.`],
   }
 }
 
 export const reload: Benchmark = {
   name: 'reload',
-  what: 'a standby that comes back with most of the shared state',
+  what: 'incremental transfer to a standby that has most of the shared state',
   run,
 }

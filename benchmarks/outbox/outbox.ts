@@ -19,7 +19,7 @@ const warmBlocks = 5
 const usualBlocks = 200
 const slots = 1_024
 
-const subjects = ['hotpair', 'JavaScript, the same', 'JavaScript, unchecked'] as const
+const subjects = ['hotpair', 'JavaScript, checked', 'JavaScript, unchecked'] as const
 type Subject = (typeof subjects)[number]
 
 interface Box {
@@ -67,13 +67,13 @@ function measure(bytes: number, blocks: number): Record<Subject, number[]> {
   const native = openOutbox(16 * 1024 * 1024)
   const boxes: Record<Subject, Box> = {
     hotpair: native,
-    'JavaScript, the same': new CheckedRing(slots, bytes),
+    'JavaScript, checked': new CheckedRing(slots, bytes),
     'JavaScript, unchecked': new UncheckedRing(slots, bytes),
   }
   const batches = new Map(subjects.map((subject) => [subject, new Batches(bytes)]))
   const took: Record<Subject, number[]> = {
     hotpair: [],
-    'JavaScript, the same': [],
+    'JavaScript, checked': [],
     'JavaScript, unchecked': [],
   }
   for (let index = -warmBlocks; index < blocks; index++) {
@@ -84,7 +84,7 @@ function measure(bytes: number, blocks: number): Record<Subject, number[]> {
   }
   const divergence = native.divergence()
   native.close()
-  if (divergence !== undefined) throw new Error('the outbox found a difference where there is none')
+  if (divergence !== undefined) throw new Error('the outbox reported a false divergence')
   return took
 }
 
@@ -103,21 +103,21 @@ async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
       }),
     ),
     aims: results.flatMap(({ bytes, took }) => {
-      const faster = ratio(took['JavaScript, the same'], took.hotpair)
+      const faster = ratio(took['JavaScript, checked'], took.hotpair)
       const slower = ratio(took.hotpair, took['JavaScript, unchecked'])
       const what = `${bytes} B:`
       return [
-        { what: `${what} the same in JS / ours`, figure: faster, aim: '≥ 5', isMet: faster >= 5 },
-        { what: `${what} ours / unchecked JS`, figure: slower, aim: '≤ 2', isMet: slower <= 2 },
+        { what: `${what} checked JS / hotpair`, figure: faster, aim: '≥ 5', isMet: faster >= 5 },
+        { what: `${what} hotpair / unchecked JS`, figure: slower, aim: '≤ 2', isMet: slower <= 2 },
       ]
     }),
     skipped: [],
-    notes: [`A value is the mean over ${batchesABlock} batches of ${batchCount} outputs.`],
+    notes: [`Each value is the mean of ${batchesABlock} batches of ${batchCount} outputs.`],
   }
 }
 
 export const outbox: Benchmark = {
   name: 'outbox',
-  what: 'what one output costs a standby, from produced to known as sent',
+  what: 'cost of one output on the standby, from production to confirmation',
   run,
 }

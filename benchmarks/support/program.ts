@@ -51,7 +51,7 @@ export class Program {
       child.once('close', (code, signal) => {
         this.#running.delete(child)
         if (code === 0) resolve(text.match(/^\d+$/gm)?.map(Number) ?? [])
-        else reject(new Error(`the program beside it ended: ${signal ?? `code ${code}`}`))
+        else reject(new Error(`the helper program exited: ${signal ?? `code ${code}`}`))
       })
     })
   }

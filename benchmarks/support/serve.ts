@@ -32,7 +32,7 @@ export function serve(handlers: Readonly<Record<string, Handler>>): void {
   process.on('message', async ({ id, name, argument }: Order) => {
     try {
       const handler = handlers[name]
-      if (handler === undefined) throw new Error(`this process knows no order '${name}'`)
+      if (handler === undefined) throw new Error(`unknown command '${name}'`)
       send({ type: 'answer', id, value: await handler(argument as never) })
     } catch (error) {
       const message = error instanceof Error ? (error.stack ?? error.message) : String(error)

@@ -40,7 +40,7 @@ const headOf = (unit: Unit) => [
   `subject (${unit})`,
   'n',
   unit === '/s' ? 'median' : 'p50',
-  ...(unit === '/s' ? ['least', 'most'] : ['p99', 'max']),
+  ...(unit === '/s' ? ['min', 'max'] : ['p99', 'max']),
 ]
 
 function lineOf({ unit, ...row }: Row): string[] {
@@ -59,7 +59,7 @@ export function findingsText({ rows, aims, skipped, notes }: Findings): string {
     const lines = aims.map(({ what, figure: value, aim, isMet }) => {
       return [what, figure(value), aim, isMet ? 'met' : 'missed']
     })
-    parts.push(table(['figure', 'value', 'aim', ''], lines))
+    parts.push(table(['metric', 'value', 'target', ''], lines))
   }
   const sentences = [
     ...skipped.map(({ subject, reason }) => `Skipped: ${subject}; ${reason}.`),

@@ -74,14 +74,14 @@ async function measure(
   const named = silence.p99 === undefined ? 'max' : 'p99'
   return {
     rows: [
-      rowOf('hotpair: longest silence', silences),
+      rowOf('hotpair: longest output gap', silences),
       rowOf('without a switchover', usual),
       rowOf('hotpair: call to first output', took),
     ],
-    aims: [{ what: `silence ${named}, ms`, figure, aim: '< 2', isMet: figure < 2 }],
+    aims: [{ what: `output gap ${named}, ms`, figure, aim: '< 2', isMet: figure < 2 }],
     skipped: [],
     notes: [
-      'Without a switchover: the same stretch of the stream before each.',
+      'Without a switchover: the longest gap in an equal interval before each switchover.',
       ...(rolledBack > 0 ? [`${rolledBack} were rolled back at their deadline.`] : []),
     ],
   }
@@ -89,6 +89,6 @@ async function measure(
 
 export const switchover: Benchmark = {
   name: 'switchover',
-  what: 'silence at the receiver when the members change places as planned',
+  what: 'output gap at the receiver during a switchover',
   run,
 }

@@ -7,7 +7,7 @@ import { type Summary, summarize } from '../support/statistics.js'
 import type { Blow } from './strike.js'
 
 export const withUnit = 'hotpair, unit process'
-export const withBareUnits = 'bare chain, unit process'
+export const withBareUnits = 'minimal pair, unit process'
 
 const hangAfterMs = 500
 
@@ -59,7 +59,7 @@ function unitAims(figures: ReadonlyMap<Measured, Summary>): Aim[] {
     if (part.subject !== withUnit || chain === undefined) return []
     const of = (key: 'p50' | 'max') => {
       const figure = summary[key] / chain[key]
-      const what = `${part.case}, unit process: takeover / bare chain with units, ${key}`
+      const what = `${part.case}, unit process: takeover / minimal pair with units, ${key}`
       return { what, figure, aim: '≤ 1.5', isMet: figure <= 1.5 }
     }
     return [of('p50'), of('max')]

@@ -50,7 +50,7 @@ export class BareUnitPair {
     const [one, other] = this.#sides
     const newest = (one?.report.epoch ?? 0) > (other?.report.epoch ?? 0) ? one : other
     const primary = newest?.report.isPrimary ? newest : one
-    if (primary === undefined) throw new Error('nobody rules')
+    if (primary === undefined) throw new Error('there is no primary')
     return primary
   }
 
@@ -65,7 +65,7 @@ export class BareUnitPair {
     const dead = this.primary
     await dead.child.end()
     const heir = this.#sides.find((side) => side !== dead)
-    if (heir === undefined) throw new Error('there is no heir')
+    if (heir === undefined) throw new Error('there is no standby')
     await this.#until(() => heir.report.isPrimary)
     Object.assign(dead, await this.#start(dead.name, heir.report.epoch, false))
     await this.#untilPaired()
@@ -98,7 +98,7 @@ export class BareUnitPair {
 
   #until(isSo: () => boolean): Promise<void> {
     return new Promise((resolve, reject) => {
-      const fail = () => reject(new Error('the bare chain did not come about'))
+      const fail = () => reject(new Error('the minimal pair did not start'))
       const guard = setTimeout(fail, patienceMs)
       this.#look = () => {
         if (!isSo()) return

@@ -50,7 +50,7 @@ export class HandRolledPair {
   }
 
   get primary(): Side {
-    if (this.#primary === undefined) throw new Error('nobody rules')
+    if (this.#primary === undefined) throw new Error('there is no primary')
     return this.#primary
   }
 

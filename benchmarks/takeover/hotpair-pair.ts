@@ -71,7 +71,7 @@ export class HotpairPair {
     try {
       for (const name of ['a', 'b'] as const) {
         pair.#sides.push(await pair.#start(name))
-        if (name === 'a') await pair.#until(() => pair.#ruling.length > 0, 'somebody rules')
+        if (name === 'a') await pair.#until(() => pair.#ruling.length > 0, 'a member is primary')
       }
       await pair.untilPaired()
     } catch (error) {
@@ -87,7 +87,7 @@ export class HotpairPair {
 
   get primary(): Side {
     const [primary] = this.#ruling
-    if (primary === undefined) throw new Error('nobody rules')
+    if (primary === undefined) throw new Error('there is no primary')
     return primary
   }
 
@@ -110,7 +110,7 @@ export class HotpairPair {
   /** Resolves when `side` rules and the other one knows that it does not. */
   async untilRuledBy(side: Side): Promise<void> {
     const isSo = () => this.#ruling.length === 1 && this.#ruling[0]?.name === side.name
-    await this.#until(isSo, `member ${side.name} rules alone`)
+    await this.#until(isSo, `member ${side.name} is a solo primary`)
   }
 
   /** The primary alone on one processor, all else on the other. */
@@ -196,7 +196,9 @@ export class HotpairPair {
         settle()
         const words = this.#sides.map(({ name, report }) => `${name}: ${JSON.stringify(report)}`)
         const heard = this.#world.newest.epoch
-        reject(new Error(`not within ${patienceMs} ms: ${what}; ${words}; heard epoch ${heard}`))
+        reject(
+          new Error(`not within ${patienceMs} ms: ${what}; ${words}; last epoch received ${heard}`),
+        )
       }, patienceMs)
       this.#watchers.add(check)
       check()

@@ -76,20 +76,20 @@ class Stage {
     this.#lay()
     for (const [index, space] of this.#spaces.entries()) this.#sides.push(this.#side(space, index))
     for (const side of this.#sides) this.#start(side)
-    await this.#until(() => this.#ruling !== undefined, 'one of them rules')
+    await this.#until(() => this.#ruling !== undefined, 'a member is primary')
     const took: number[] = []
     while (took.length < count) {
       signal.throwIfAborted()
       await sleep(settleMs)
       const victim = this.#ruling
       const other = this.#sides.find((side) => side !== victim)
-      if (victim === undefined || other === undefined) throw new Error('nobody rules')
+      if (victim === undefined || other === undefined) throw new Error('there is no primary')
       const began = monotonicMs()
       this.#kill(victim)
-      await this.#until(() => isRuling(other), 'the other one rules')
+      await this.#until(() => isRuling(other), 'the peer is primary')
       took.push(this.#changedAt - began)
       this.#start(victim)
-      await this.#until(() => victim.state === 'BACKUP', 'the one that was killed is back')
+      await this.#until(() => victim.state === 'BACKUP', 'the killed member has restarted')
     }
     return took
   }

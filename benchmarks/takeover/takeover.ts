@@ -87,7 +87,7 @@ function caseOf(fault: Fault, { heartbeatMs, windowMs, ballastMiB }: Settings): 
 
 function handRolled(fault: 'kill' | 'stop', settings: Settings, usual: number): Part {
   return {
-    subject: 'hand-rolled pair',
+    subject: 'hand-written pair',
     case: caseOf(fault, settings),
     usual,
     isQuick: fault === 'kill',
@@ -105,7 +105,7 @@ function handRolled(fault: 'kill' | 'stop', settings: Settings, usual: number): 
 
 function bareChain(settings: Settings, usual: number): Part {
   return {
-    subject: 'bare chain',
+    subject: 'minimal pair',
     case: caseOf('kill', settings),
     usual,
     isQuick: settings.ballastMiB === undefined,
@@ -217,15 +217,15 @@ async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
     skipped: [...skipped, ...other.skipped],
     notes: [
       ...notes,
-      ...(isPinned ? [] : ['taskset is not there: nothing was pinned.']),
-      'The floor is the moment at which the connection of the killed process ended at the sink.',
+      ...(isPinned ? [] : ['taskset is not installed, so no process was pinned.']),
+      'The baseline is the time until the sink sees the connection of the killed process close.',
     ],
   }
 }
 
 function oddities(part: Part, { failures, unasked }: Outcome): string {
-  const what = `${nameOf(part)}: ${unasked} takeovers that no fault asked for`
-  return `${what}, ${failures} faults after which nobody took over.`
+  const what = `${nameOf(part)}: ${unasked} takeovers without a fault`
+  return `${what}, ${failures} faults without a takeover.`
 }
 
 function nameOf(part: Part): string {
@@ -237,11 +237,11 @@ function rowsOf(part: Part, blows: readonly Blow[]): Row[] {
   const own: Row = { subject, case: what, unit: 'ms', ...summaryOf(blows) }
   const closed = ends(blows)
   if (!subject.startsWith('hotpair') || closed.length === 0) return [own]
-  return [own, { subject: 'floor: socket closed', case: what, unit: 'ms', ...summarize(closed) }]
+  return [own, { subject: 'baseline: socket closed', case: what, unit: 'ms', ...summarize(closed) }]
 }
 
 export const takeover: Benchmark = {
   name: 'takeover',
-  what: 'from a fault of the primary to the first output of the new epoch at the sink',
+  what: 'time from a primary fault to the first output of the new epoch',
   run,
 }
