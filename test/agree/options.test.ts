@@ -37,7 +37,7 @@ function fieldsOf(name: string): string[] {
 }
 
 const options = rowsBelow('| option | default | bounds | meaning |')
-const limits = rowsBelow('| limit | default | least | greatest | at the bound |')
+const limits = rowsBelow('| limit | default | min | max | at the limit |')
 
 t.test('the tables are read', async (t) => {
   t.ok(options.length > 20 && options.every((row) => row.length === 4))
