@@ -12,17 +12,22 @@ export {
   NativeError,
   PairError,
   PeerError,
-} from './errors.js'
+} from './api/errors.js'
 export type {
   FaultEvent,
   LinkEvent,
   Mode,
   ModeEvent,
+  OrphanedEvent,
+  OrphanedFrame,
+  OrphanedOutput,
   PairEvent,
   PairEvents,
   RefusedEvent,
   ResyncEvent,
   ResyncReason,
+  ReunionEvent,
+  ReunionOutcome,
   Role,
   RoleCause,
   RoleEvent,
@@ -33,7 +38,20 @@ export type {
   TakeoverEvent,
   Verdict,
   VerdictEvent,
-} from './events.js'
+  Weighed,
+} from './api/events.js'
+export type {
+  App,
+  Frame,
+  InDoubtPolicy,
+  Limits,
+  MemberOptions,
+  Output,
+  PlainApp,
+  ProcessContext,
+  SharedApp,
+} from './api/options.js'
+export type { Problem, ProblemKind } from './api/problems.js'
 export {
   type ForceOptions,
   type InputId,
@@ -46,26 +64,6 @@ export {
   type SwitchoverResult,
 } from './member.js'
 export type {
-  App,
-  Frame,
-  InDoubtPolicy,
-  Limits,
-  MemberOptions,
-  Output,
-  PlainApp,
-  ProcessContext,
-  SharedApp,
-} from './options.js'
-export type { Problem, ProblemKind } from './problems.js'
-export type {
-  OrphanedEvent,
-  OrphanedFrame,
-  OrphanedOutput,
-  ReunionEvent,
-  ReunionOutcome,
-  Weighed,
-} from './reunion.js'
-export type {
   BeatStatistics,
   Histogram,
   LinkStatistics,
@@ -77,4 +75,4 @@ export type { Compared, MixedStatus } from './server/mixed.js'
 export type { SharedStatus } from './server/shared-status.js'
 export type { BytesField, Field, ListField, NumberKind, Schema } from './state/schema.js'
 export { type SharedState, type StateOf, sharedState } from './state/shared-state.js'
-export type { MemberId } from './units.js'
+export type { MemberId } from './util/branded.js'

@@ -4,12 +4,8 @@
  */
 
 import type { Writable } from 'node:stream'
-import { within } from './config/check.js'
-import { type Config, configOf } from './config.js'
-import type { State as CoreState } from './core/state.js'
-import { Emitter } from './emitter.js'
-import { ClosedError, InputError, PairError, reasonOf } from './errors.js'
-import type { Mode, PairEvent, PairEvents, Role } from './events.js'
+import { ClosedError, InputError, PairError, reasonOf } from './api/errors.js'
+import type { Mode, PairEvent, PairEvents, Role } from './api/events.js'
 import type {
   ForceOptions,
   InputId,
@@ -18,19 +14,23 @@ import type {
   Status,
   SwitchoverOptions,
   SwitchoverResult,
-} from './member/contract.js'
+} from './api/member.js'
+import type { MemberOptions } from './api/options.js'
+import { within } from './config/check.js'
+import { type Config, configOf } from './config/index.js'
+import type { State as CoreState } from './core/state.js'
+import { Emitter } from './emitter.js'
 import { force } from './member/force.js'
 import { Host } from './member/host.js'
 import { intakeOf, wasTransferred } from './member/intake.js'
 import { statusOf } from './member/status.js'
 import { Switchovers } from './member/switchover.js'
-import type { MemberOptions } from './options.js'
 import { systemClock } from './runtime/clock.js'
 import type { Told } from './runtime/ports.js'
 import type { BeatStatistics } from './runtime/ports-beats.js'
 import type { Received } from './server/intake.js'
-import { isThenable } from './server/thenable.js'
-import { millis } from './units.js'
+import { millis } from './util/branded.js'
+import { isThenable } from './util/thenable.js'
 import { sourceNameBytes } from './wire/limits.js'
 import { maxU48 } from './wire/packet.js'
 
@@ -43,7 +43,7 @@ export type {
   Status,
   SwitchoverOptions,
   SwitchoverResult,
-} from './member/contract.js'
+} from './api/member.js'
 
 /**
  * Opens one member of a pair. Resolves when its ports are open; the role comes by events.

@@ -3,7 +3,7 @@
  */
 
 import t from 'tap'
-import { asPairError, PairError, reasonOf } from '#lib/errors.js'
+import { asPairError, PairError, reasonOf } from '#lib/api/errors.js'
 
 t.test('what has a text is told by it', async (t) => {
   t.equal(reasonOf(new Error('out of range')), 'out of range')

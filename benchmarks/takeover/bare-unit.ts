@@ -7,10 +7,10 @@
 
 import { randomBytes } from 'node:crypto'
 import { connect, type Socket } from 'node:net'
-import { configOf } from '#lib/config.js'
+import { configOf } from '#lib/config/index.js'
 import { openBeats } from '#lib/member/beats.js'
 import type { BeatsPort } from '#lib/runtime/ports-beats.js'
-import { epochOf, incarnationOf, type MemberId } from '#lib/units.js'
+import { epochOf, incarnationOf, type MemberId } from '#lib/util/branded.js'
 import { encodePresence } from '#lib/wire/presence.js'
 import { serve, tell } from '../support/serve.js'
 import { holdBallast } from './harm.js'

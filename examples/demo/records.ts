@@ -5,10 +5,10 @@
  * records are the 200,000 flights of the npm package vega-datasets.
  */
 
+import { reasonOf } from '#lib/api/errors.js'
 import { decodeText, encodingProblem } from '#lib/config/encoding.js'
 import { readBounded } from '#lib/config/files.js'
-import { reasonOf } from '#lib/errors.js'
-import { printable } from '#lib/operator/printable.js'
+import { printable } from '#lib/util/printable.js'
 
 /** What `receive` takes at most by default; a larger record would be refused there. */
 const maxBytes = 1024 * 1024

@@ -3,7 +3,7 @@
  * conclude stands with `ArbiterPort`.
  */
 
-import { ClosedError, PairError, reasonOf } from '../errors.js'
+import { ClosedError, PairError, reasonOf } from '../api/errors.js'
 
 /** Surely not done. */
 export function unreachable(name: string, cause: unknown): PairError {

@@ -5,7 +5,7 @@
 import type { ArbiterChoice } from '../config/arbiter.js'
 import type { ArbiterPort } from '../runtime/ports-arbiter.js'
 import type { ClockPort } from '../runtime/ports-clock.js'
-import { type MemberId, millis } from '../units.js'
+import { type MemberId, millis } from '../util/branded.js'
 import { WitnessClient } from './witness/client.js'
 
 /** Whose arbiter it is. */

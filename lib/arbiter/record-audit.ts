@@ -9,7 +9,7 @@
 
 import type { ArbiterPort, ArbiterSight } from '../runtime/ports-arbiter.js'
 import type { ClockPort, Timer } from '../runtime/ports-clock.js'
-import { millis } from '../units.js'
+import { millis } from '../util/branded.js'
 
 /** After a read that has failed. People wait for it, no takeover does. */
 const againMs = millis(1_000)

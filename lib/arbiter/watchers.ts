@@ -3,7 +3,7 @@
  * of theirs, nothing after their end.
  */
 
-import type { PairError } from '../errors.js'
+import type { PairError } from '../api/errors.js'
 import type { ArbiterSight } from '../runtime/ports-arbiter.js'
 import type { ClockPort } from '../runtime/ports-clock.js'
 import { type ArbiterRecord, areSameRecords } from '../wire/record.js'

@@ -3,10 +3,10 @@
  * pair writes nothing, so without a probe this would first show during a failover.
  */
 
-import { reasonOf } from '../errors.js'
+import { reasonOf } from '../api/errors.js'
 import type { ArbiterPort } from '../runtime/ports-arbiter.js'
 import type { ClockPort, Timer } from '../runtime/ports-clock.js'
-import { type Millis, millis } from '../units.js'
+import { type Millis, millis } from '../util/branded.js'
 
 const intervalMs = millis(5_000)
 const confirmMs = millis(250)

@@ -4,7 +4,7 @@
  * A token never stands on the command line, where everybody on the machine can read it.
  */
 
-import { ConfigError } from '../errors.js'
+import { ConfigError } from '../api/errors.js'
 import { OperatorClient } from '../operator/client.js'
 import {
   defaultListen,

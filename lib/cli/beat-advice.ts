@@ -5,7 +5,7 @@
  * Worse numbers never lead to tighter settings, and what is named here every member accepts.
  */
 
-import { numbersTable } from '../config.js'
+import { numbersTable } from '../config/index.js'
 
 export interface BeatSettings {
   readonly heartbeatMs: number

@@ -2,7 +2,7 @@
  * Why a member has the role that it has, in words that fit behind 'since …:'.
  */
 
-import type { RoleCause, Verdict } from '../events.js'
+import type { RoleCause, Verdict } from '../api/events.js'
 
 const causes: Readonly<Record<RoleCause, string>> = {
   opened: 'it was opened',

@@ -3,7 +3,7 @@
  * before anything is started.
  */
 
-import { ConfigError } from '../errors.js'
+import { ConfigError } from '../api/errors.js'
 import { flagsIn, helpFlag } from './flags.js'
 import { type MemberSettings, memberSettings } from './member-settings.js'
 import { print } from './output.js'

@@ -5,7 +5,7 @@
 
 import type { HostSight } from '../operator/host.js'
 import type { UnseenSight } from '../operator/sight.js'
-import type { MemberId } from '../units.js'
+import type { MemberId } from '../util/branded.js'
 import {
   adviceOf,
   type BeatSettings,

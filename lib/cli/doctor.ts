@@ -3,12 +3,12 @@
  * settings they bear.
  */
 
-import { reasonOf } from '../errors.js'
+import { reasonOf } from '../api/errors.js'
 import type { OperatorClient } from '../operator/client.js'
-import { printable, printableData } from '../operator/printable.js'
 import { isSeen, type PairSight, type UnseenSight } from '../operator/sight.js'
 import { systemClock } from '../runtime/clock.js'
-import { type MemberId, peerOf } from '../units.js'
+import { type MemberId, peerOf } from '../util/branded.js'
+import { printable, printableData } from '../util/printable.js'
 import { askFlags, askUsage, clientsOf } from './asked.js'
 import type { BeatSettings } from './beat-advice.js'
 import { diagnosisOf, type Examined } from './diagnosis.js'

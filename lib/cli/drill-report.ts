@@ -3,7 +3,7 @@
  * and at worst. Pure.
  */
 
-import type { MemberId } from '../units.js'
+import type { MemberId } from '../util/branded.js'
 import type { DrillStep } from './drill-rounds.js'
 import { counted, duration } from './quantities.js'
 

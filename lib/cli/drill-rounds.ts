@@ -3,10 +3,10 @@
  * wished, and never while the standby could not take over.
  */
 
-import { reasonOf } from '../errors.js'
+import { reasonOf } from '../api/errors.js'
 import { type OperatorClient, OperatorError, type SwitchoverAnswer } from '../operator/client.js'
 import { systemClock } from '../runtime/clock.js'
-import { elapsed, type MemberId, millis, peerOf } from '../units.js'
+import { elapsed, type MemberId, millis, peerOf } from '../util/branded.js'
 
 /** From one switchover to the next both members have this long to be in sync again. */
 const patienceMs = 10_000

@@ -3,8 +3,8 @@
  */
 
 import type { OperatorClient } from '../operator/client.js'
-import { printable, printableData } from '../operator/printable.js'
 import { isSeen, type PairSight } from '../operator/sight.js'
+import { printable, printableData } from '../util/printable.js'
 import { askFlags, askUsage, clientsOf } from './asked.js'
 import { type DrillReport, drillText, timesOf } from './drill-report.js'
 import { type Drilled, drill } from './drill-rounds.js'

@@ -4,7 +4,7 @@
  */
 
 import type { Entry } from '../operator/chronicle.js'
-import { printable } from '../operator/printable.js'
+import { printable } from '../util/printable.js'
 import { causeInWords } from './causes.js'
 import { counted, dayAndTime, duration } from './quantities.js'
 

@@ -4,7 +4,7 @@
  */
 
 import { type ParseArgsConfig, parseArgs } from 'node:util'
-import { ConfigError, reasonOf } from '../errors.js'
+import { ConfigError, reasonOf } from '../api/errors.js'
 import { nearest } from './nearest.js'
 
 /** What every command takes. */

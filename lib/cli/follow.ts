@@ -6,7 +6,7 @@
 import type { Entry } from '../operator/chronicle.js'
 import type { OperatorClient } from '../operator/client.js'
 import { systemClock } from '../runtime/clock.js'
-import { millis } from '../units.js'
+import { millis } from '../util/branded.js'
 import { needsToken, whyNot } from './look.js'
 import { counted } from './quantities.js'
 

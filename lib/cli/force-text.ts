@@ -3,7 +3,7 @@
  */
 
 import { isSeen, type MemberSight, type PairSight, type UnseenSight } from '../operator/sight.js'
-import { type MemberId, peerOf } from '../units.js'
+import { type MemberId, peerOf } from '../util/branded.js'
 import { inColumns } from './columns.js'
 import { answerOf } from './outlook.js'
 import { count, counted } from './quantities.js'

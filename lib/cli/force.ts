@@ -4,12 +4,12 @@
  */
 
 import { createInterface } from 'node:readline'
-import type { Role } from '../events.js'
+import type { Role } from '../api/events.js'
 import type { OperatorClient } from '../operator/client.js'
 import { keepsHistory, needsNoWord, refuseBeside } from '../operator/forcing.js'
-import { printableData } from '../operator/printable.js'
 import { isSeen, type PairSight } from '../operator/sight.js'
-import { type MemberId, peerOf } from '../units.js'
+import { type MemberId, peerOf } from '../util/branded.js'
+import { printableData } from '../util/printable.js'
 import { forceText } from './force-text.js'
 import { lookAt } from './look.js'
 

@@ -4,7 +4,7 @@
  */
 
 import { type Address, isLoopback } from '../config/addresses.js'
-import type { MemberId } from '../units.js'
+import type { MemberId } from '../util/branded.js'
 
 export interface Beginning {
   readonly pair: string

@@ -3,13 +3,13 @@
  * is put together.
  */
 
-import { reasonOf } from '../errors.js'
+import { reasonOf } from '../api/errors.js'
 import { type OperatorClient, OperatorError } from '../operator/client.js'
 import { outlookOf } from '../operator/outlook.js'
-import { printable } from '../operator/printable.js'
 import { isSeen, type MemberSight, type PairSight, type UnseenSight } from '../operator/sight.js'
 import { systemClock } from '../runtime/clock.js'
-import { type MemberId, millis } from '../units.js'
+import { type MemberId, millis } from '../util/branded.js'
+import { printable } from '../util/printable.js'
 
 export interface Look {
   /** Undefined: nobody has answered. */

@@ -3,13 +3,13 @@
  * down, the secret or the file that it is in, and the operator's side.
  */
 
+import type { App, MemberOptions } from '../api/options.js'
 import type { Addresses } from '../config/addresses.js'
 import { partsOf, wrong } from '../config/check.js'
+import { type Config, configOf } from '../config/index.js'
 import { NormalizedSecret } from '../config/secret.js'
-import { type Config, configOf } from '../config.js'
 import { type NotifyOptions, ordersOf } from '../operator/notify.js'
 import { type OperatorSettings, operatorSettings } from '../operator/options.js'
-import type { App, MemberOptions } from '../options.js'
 import { operatorOf } from './operator-section.js'
 import { secretsOf, warnIfDubious } from './secrets.js'
 import { readSettings, type Warn } from './settings-file.js'

@@ -4,7 +4,7 @@
  */
 
 import { isSeen, type MemberSight, type PairSight } from '../operator/sight.js'
-import { peerOf } from '../units.js'
+import { peerOf } from '../util/branded.js'
 import { counted, dayAndTime, duration } from './quantities.js'
 
 type Compared = NonNullable<NonNullable<MemberSight['mixed']>['compared']>

@@ -4,7 +4,7 @@
  */
 
 import type { MemberSight, PairSight } from '../operator/sight.js'
-import { type MemberId, peerOf } from '../units.js'
+import { type MemberId, peerOf } from '../util/branded.js'
 import { causeInWords } from './causes.js'
 import { rulersOf } from './look.js'
 import { dayAndTime, duration } from './quantities.js'

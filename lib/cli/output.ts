@@ -1,6 +1,6 @@
 /** Prints the lines of a command with control characters escaped. */
 
-import { printable, printableBlock } from '../operator/printable.js'
+import { printable, printableBlock } from '../util/printable.js'
 
 export function print(...lines: readonly string[]): void {
   console.log(lines.map(printable).join('\n'))

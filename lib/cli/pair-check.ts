@@ -4,7 +4,7 @@
  */
 
 import { type Address, isLoopback } from '../config/addresses.js'
-import type { Config } from '../config.js'
+import type { Config } from '../config/index.js'
 import type { MemberSettings } from './member-settings.js'
 
 type Both = readonly [MemberSettings, MemberSettings]

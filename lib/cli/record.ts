@@ -2,10 +2,10 @@
  * `hotpair record`: asks the arbiter of a pair once, as a member does, and shows what it keeps.
  */
 
+import { ConfigError, isPairError, reasonOf } from '../api/errors.js'
 import { openArbiter } from '../arbiter/open.js'
 import { type ArbiterChoice, arbiterOf } from '../config/arbiter.js'
 import { refuseUnknown, text } from '../config/check.js'
-import { ConfigError, isPairError, reasonOf } from '../errors.js'
 import { systemClock } from '../runtime/clock.js'
 import { flagsIn, helpFlag, jsonAnyway } from './flags.js'
 import { checkMemberSettings } from './member-settings.js'

@@ -2,8 +2,8 @@
  * How a command refuses to begin: one sentence, how it is called, exit code 2.
  */
 
-import { ConfigError } from '../errors.js'
-import { printableBlock } from '../operator/printable.js'
+import { ConfigError } from '../api/errors.js'
+import { printableBlock } from '../util/printable.js'
 
 export function refuse(why: string, usage: string): never {
   console.error(`hotpair: ${printableBlock(why)}\n\n${usage}`)

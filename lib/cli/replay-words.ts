@@ -3,7 +3,6 @@
  * differs, and whatever points at the line of code.
  */
 
-import { printable } from '../operator/printable.js'
 import type {
   ComparedJournals,
   ReplayReport,
@@ -14,6 +13,7 @@ import type {
   ShownOutcome,
   ShownOutput,
 } from '../replay/report.js'
+import { printable } from '../util/printable.js'
 
 const alike = {
   'outputs and state': 'Two runs have made what the journal says, in outputs and in state.',

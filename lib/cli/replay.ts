@@ -4,10 +4,10 @@
  */
 
 import { inspect } from 'node:util'
-import { ConfigError, isPairError } from '../errors.js'
-import { printable } from '../operator/printable.js'
+import { ConfigError, isPairError } from '../api/errors.js'
 import { replayJournals } from '../replay/replay.js'
-import { type Millis, millis } from '../units.js'
+import { type Millis, millis } from '../util/branded.js'
+import { printable } from '../util/printable.js'
 import { flagsIn, helpFlag, wholeNumber } from './flags.js'
 import { printError } from './output.js'
 import { callOrRefuse } from './refuse.js'

@@ -4,13 +4,13 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
+import { ConfigError, type PairError, reasonOf } from '../api/errors.js'
 import { appModule } from '../config/app-module.js'
-import { ConfigError, type PairError, reasonOf } from '../errors.js'
 import { type Member, openMember } from '../member.js'
 import { Chronicle } from '../operator/chronicle.js'
 import { type Notifier, notifyRoles } from '../operator/notify.js'
-import { printableBlock } from '../operator/printable.js'
 import { type Operator, serveWith } from '../operator/serve.js'
+import { printableBlock } from '../util/printable.js'
 import { causeInWords } from './causes.js'
 import { eventText } from './event-text.js'
 import { flagsIn, helpFlag } from './flags.js'

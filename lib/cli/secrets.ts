@@ -3,10 +3,10 @@
  * of every message, which may end up in a log.
  */
 
+import { ConfigError } from '../api/errors.js'
 import { decodeText, encodingProblem } from '../config/encoding.js'
 import { fileOf, maxFileBytes } from '../config/files.js'
 import { leastLength } from '../config/secret.js'
-import { ConfigError } from '../errors.js'
 import { refuseUnsaid } from '../operator/options.js'
 import type { Warn } from './settings-file.js'
 

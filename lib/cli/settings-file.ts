@@ -1,9 +1,9 @@
 /** Reads a settings file: one JSON object, with comments and trailing commas allowed. */
 
 import { getNodeValue, parseTree, printParseErrorCode, visit } from 'jsonc-parser'
+import { ConfigError } from '../api/errors.js'
 import { decodeText, encodingProblem } from '../config/encoding.js'
 import { fileOf, maxFileBytes } from '../config/files.js'
-import { ConfigError } from '../errors.js'
 import { printWarning } from './output.js'
 
 /**

@@ -3,9 +3,9 @@
  */
 
 import type { OperatorClient } from '../operator/client.js'
-import { printable, printableData } from '../operator/printable.js'
 import { systemClock } from '../runtime/clock.js'
-import { millis } from '../units.js'
+import { millis } from '../util/branded.js'
+import { printable, printableData } from '../util/printable.js'
 import { askFlags, askUsage, clientsOf } from './asked.js'
 import { flagsIn, helpFlag } from './flags.js'
 import { type Look, lookAt, nobodyAnswers, unanswered } from './look.js'

@@ -2,11 +2,11 @@
  * `hotpair switchover`: has the other member rule, or says why that cannot be and what to wait for.
  */
 
+import { ConfigError, isPairError } from '../api/errors.js'
 import { oneOf, text } from '../config/check.js'
-import { ConfigError, isPairError } from '../errors.js'
 import type { OperatorClient } from '../operator/client.js'
 import type { PairSight } from '../operator/sight.js'
-import { type MemberId, peerOf } from '../units.js'
+import { type MemberId, peerOf } from '../util/branded.js'
 import { askFlags, askUsage, clientsOf } from './asked.js'
 import { flagsIn, helpFlag, wholeNumber } from './flags.js'
 import { confirmForce, hasTerminal, rulesAlready, showForce } from './force.js'

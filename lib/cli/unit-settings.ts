@@ -6,9 +6,9 @@
  * with its bound and where it stands; an unknown one is refused, as in the options of a member.
  */
 
+import { ConfigError } from '../api/errors.js'
 import { oneOf, refuseUnknown, text, within, wrong } from '../config/check.js'
 import { socketPath } from '../config/unit.js'
-import { ConfigError } from '../errors.js'
 import { unitSocketPath } from '../unit/unit-process.js'
 import { flagsIn, helpFlag, jsonAnyway } from './flags.js'
 import { readSettings } from './settings-file.js'

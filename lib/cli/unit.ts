@@ -7,11 +7,11 @@
  * stays, or a service manager would start that in vain for as long as the server lives.
  */
 
-import { ConfigError, isPairError, reasonOf } from '../errors.js'
+import { ConfigError, isPairError, reasonOf } from '../api/errors.js'
 import { openUnit, type UnitHandle, type UnitReport } from '../native/unit.js'
 import { systemClock } from '../runtime/clock.js'
 import type { Timer } from '../runtime/ports-clock.js'
-import { millis } from '../units.js'
+import { millis } from '../util/branded.js'
 import { print, printError } from './output.js'
 import { endPassingUnits, fileAt } from './passing-unit.js'
 import { callOrRefuse, refuse } from './refuse.js'

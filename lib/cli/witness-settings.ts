@@ -4,10 +4,10 @@
  */
 
 import { isAbsolute } from 'node:path'
+import { ConfigError } from '../api/errors.js'
 import type { WitnessPair } from '../arbiter/witness/witness.js'
 import { type Address, addressOf, isLoopback } from '../config/addresses.js'
 import { refuseUnknown, text, wrong, wrongKind } from '../config/check.js'
-import { ConfigError } from '../errors.js'
 import { flagsIn, helpFlag, jsonAnyway } from './flags.js'
 import { secretKeys, secretsOf } from './secrets.js'
 import { readSettings, type Warn } from './settings-file.js'

@@ -5,9 +5,9 @@
  * harms nothing: what it has acknowledged is on the disk.
  */
 
+import { reasonOf } from '../api/errors.js'
 import { type HeldFolder, holdFolder } from '../arbiter/witness/folder.js'
 import { Witness, type WitnessEvent } from '../arbiter/witness/witness.js'
-import { reasonOf } from '../errors.js'
 import { systemClock } from '../runtime/clock.js'
 import { systemFiles } from '../store/kept-file.js'
 import { print, printError } from './output.js'

@@ -6,7 +6,7 @@
  */
 
 import { isIP } from 'node:net'
-import type { MemberId } from '../units.js'
+import type { MemberId } from '../util/branded.js'
 import { refuseUnknown, wrong } from './check.js'
 
 /** One address of one link. Data uses `port + 1`. */

@@ -5,8 +5,8 @@
 
 import { resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { ConfigError, reasonOf } from '../errors.js'
-import type { App } from '../options.js'
+import { ConfigError, reasonOf } from '../api/errors.js'
+import type { App } from '../api/options.js'
 import { text } from './check.js'
 
 export interface AppModule {

@@ -4,7 +4,7 @@
  * It must be written out, `'none'` too. What is wrong is named by its key, as in all options.
  */
 
-import { ConfigError } from '../errors.js'
+import { ConfigError } from '../api/errors.js'
 import { type Address, addressOf, isLoopback, isPortAsHost } from './addresses.js'
 import { partsOf, refuseUnknown, text, within, wrong } from './check.js'
 import { fileOf, maxFileBytes, pathOf } from './files.js'

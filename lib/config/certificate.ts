@@ -5,8 +5,8 @@
  * have changed (`peer/certificates.ts`).
  */
 
-import { ConfigError } from '../errors.js'
-import type { MemberId } from '../units.js'
+import { ConfigError } from '../api/errors.js'
+import type { MemberId } from '../util/branded.js'
 import type { Addresses } from './addresses.js'
 import { partsOf, text, wrong } from './check.js'
 import { type CredentialFiles, type Credentials, credentialsOf } from './credentials.js'

@@ -3,7 +3,7 @@
  * bound and the value.
  */
 
-import { ConfigError } from '../errors.js'
+import { ConfigError } from '../api/errors.js'
 
 /** Characters of a wrong value that are shown: a name fits, a document does not. */
 const mostShown = 100

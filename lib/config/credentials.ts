@@ -11,7 +11,7 @@
 import type { X509Certificate } from 'node:crypto'
 import { isIP } from 'node:net'
 import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls'
-import { ConfigError, reasonOf } from '../errors.js'
+import { ConfigError, reasonOf } from '../api/errors.js'
 import { type Span, spanOfCrl } from './crl.js'
 import {
   blocksIn,

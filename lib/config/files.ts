@@ -4,7 +4,7 @@
  */
 
 import { closeSync, createReadStream, openSync, readSync } from 'node:fs'
-import { ConfigError, reasonOf } from '../errors.js'
+import { ConfigError, reasonOf } from '../api/errors.js'
 import { text } from './check.js'
 
 const MiB = 1_048_576

@@ -5,7 +5,7 @@
  * wrong on purpose.
  */
 
-import { ConfigError } from '../errors.js'
+import { ConfigError } from '../api/errors.js'
 
 /** Throws ConfigError in such a process. */
 export function refuseInReplay(): void {

@@ -4,7 +4,7 @@
  */
 
 import { createPrivateKey, X509Certificate } from 'node:crypto'
-import { ConfigError, reasonOf } from '../errors.js'
+import { ConfigError, reasonOf } from '../api/errors.js'
 import { decodeText } from './encoding.js'
 
 /** A file and the option that names it. */

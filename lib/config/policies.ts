@@ -3,7 +3,7 @@
  * has a default that loses nothing.
  */
 
-import type { InDoubtPolicy, MemberOptions } from '../options.js'
+import type { InDoubtPolicy, MemberOptions } from '../api/options.js'
 import { oneOf, wrong } from './check.js'
 
 export interface Policies {

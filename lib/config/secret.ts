@@ -4,7 +4,7 @@
  * A value never stands in a message: it may end up in a log.
  */
 
-import { ConfigError } from '../errors.js'
+import { ConfigError } from '../api/errors.js'
 import { type Address, isLoopback } from './addresses.js'
 
 export const leastLength = 16

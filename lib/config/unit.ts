@@ -3,7 +3,7 @@
  */
 
 import { isAbsolute } from 'node:path'
-import type { MemberOptions } from '../options.js'
+import type { MemberOptions } from '../api/options.js'
 import { oneOf, text, wrong } from './check.js'
 
 export interface UnitChoice {

@@ -7,7 +7,7 @@
  * where another one is found, the claim is refused and the question is decided anew.
  */
 
-import { type Epoch, epochOf, type Millis, millis } from '../units.js'
+import { type Epoch, epochOf, type Millis, millis } from '../util/branded.js'
 import type { Transition } from './effect.js'
 import type { Moment } from './event.js'
 import type {

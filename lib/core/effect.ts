@@ -6,9 +6,17 @@
  * compare whole lists.
  */
 
-import type { Mode, ResyncReason, Role, RoleCause, SwitchoverOutcome, Verdict } from '../events.js'
-import type { ReunionOutcome, Weight } from '../reunion.js'
-import type { Epoch, HistoryId, Incarnation, MemberId, Millis } from '../units.js'
+import type {
+  Mode,
+  ResyncReason,
+  ReunionOutcome,
+  Role,
+  RoleCause,
+  SwitchoverOutcome,
+  Verdict,
+  Weight,
+} from '../api/events.js'
+import type { Epoch, HistoryId, Incarnation, MemberId, Millis } from '../util/branded.js'
 import type { TimerName } from './event.js'
 import type { ArbiterRecord, PairRecord, Presence } from './state.js'
 

@@ -6,8 +6,8 @@
  * incarnation is recognised by one rule at the top of `step`.
  */
 
-import type { Weight } from '../reunion.js'
-import type { Epoch, HistoryId, Incarnation, Instant, Millis } from '../units.js'
+import type { Weight } from '../api/events.js'
+import type { Epoch, HistoryId, Incarnation, Instant, Millis } from '../util/branded.js'
 import type { ArbiterRecord, Presence, Remembered } from './state.js'
 
 /** What every event has. */

@@ -3,7 +3,7 @@
  * say it.
  */
 
-import { type Epoch, epochOf } from '../units.js'
+import { type Epoch, epochOf } from '../util/branded.js'
 import { claimedReign } from './claims.js'
 import type { Event } from './event.js'
 import type { CoreConfig, Presence, StandbyState, State } from './state.js'

@@ -7,8 +7,8 @@
  * raise an alarm. The count begins anew when the pair was whole for ten windows.
  */
 
-import type { ResyncReason } from '../events.js'
-import { type MemberId, type Millis, millis } from '../units.js'
+import type { ResyncReason } from '../api/events.js'
+import { type MemberId, type Millis, millis } from '../util/branded.js'
 import type { Effect } from './effect.js'
 import type { Moment } from './event.js'
 import type { CoreConfig, LostStep, Presence } from './state.js'

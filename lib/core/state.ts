@@ -7,9 +7,8 @@
  * state.
  */
 
-import type { Mode, ResyncReason, Role, Verdict } from '../events.js'
-import type { Weight } from '../reunion.js'
-import type { Epoch, HistoryId, Incarnation, Instant, MemberId, Millis } from '../units.js'
+import type { Mode, ResyncReason, Role, Verdict, Weight } from '../api/events.js'
+import type { Epoch, HistoryId, Incarnation, Instant, MemberId, Millis } from '../util/branded.js'
 
 /** What each beat of a member says of it. The numbers of section "for show" travel beside it. */
 export interface Presence {

@@ -6,7 +6,7 @@
  * the other member is brought up to date, and words of a former incarnation are dropped.
  */
 
-import { type Epoch, epochOf, type Incarnation, peerOf } from '../units.js'
+import { type Epoch, epochOf, type Incarnation, peerOf } from '../util/branded.js'
 import { claimedReign, isForLoss } from './claims.js'
 import type { Effect, Transition } from './effect.js'
 import type { ArbiterEvent, Event } from './event.js'

@@ -3,7 +3,7 @@
  * share.
  */
 
-import type { RoleCause, Verdict } from '../events.js'
+import type { RoleCause, Verdict } from '../api/events.js'
 import {
   type Epoch,
   epochOf,
@@ -11,7 +11,7 @@ import {
   historyId,
   type Incarnation,
   nextEpoch,
-} from '../units.js'
+} from '../util/branded.js'
 import type { Effect, Transition } from './effect.js'
 import type { Moment } from './event.js'
 import { observersDraw, presenceOf } from './presence.js'

@@ -2,8 +2,8 @@
  * The beats of a member: what they are opened with, and where they are sent from.
  */
 
-import type { Config } from '../config.js'
-import { isPairError, NativeError } from '../errors.js'
+import { isPairError, NativeError } from '../api/errors.js'
+import type { Config } from '../config/index.js'
 import { type Heartbeat, type HeartbeatOptions, openHeartbeat } from '../native/heartbeat.js'
 import { systemClock } from '../runtime/clock.js'
 import type { MarksPort } from '../runtime/ports-beats.js'
@@ -11,7 +11,7 @@ import type { BeatsStart } from '../unit/beats-places.js'
 import { beatKeys, pairDigest } from '../unit/keys.js'
 import { UnitBeats } from '../unit/unit-beats.js'
 import { unitSocketPath } from '../unit/unit-process.js'
-import { type Incarnation, millis } from '../units.js'
+import { type Incarnation, millis } from '../util/branded.js'
 import { familyOf, type Hosts } from './names.js'
 import { endUnit, ensureUnit, startUnit } from './start-unit.js'
 

@@ -4,10 +4,10 @@
  * Pure; decides nothing.
  */
 
-import type { Config } from '../config.js'
+import type { Config } from '../config/index.js'
 import type { CoreConfig } from '../core/state.js'
 import { settingsDigest } from '../unit/keys.js'
-import { type Incarnation, millis } from '../units.js'
+import { type Incarnation, millis } from '../util/branded.js'
 import { laterKeys, versionKeys } from '../wire/settings.js'
 
 /** Beats for which a standby leaves a primary that may live the first claim. */

@@ -6,7 +6,7 @@
 import type { Told } from '../runtime/ports.js'
 import type { ClockPort } from '../runtime/ports-clock.js'
 import type { TakeoverReport } from '../runtime/ports-server.js'
-import { elapsed, frameNo, type Instant } from '../units.js'
+import { elapsed, frameNo, type Instant } from '../util/branded.js'
 
 interface Found {
   readonly at: Instant

@@ -4,10 +4,10 @@
  * (`core/roles/force.ts`).
  */
 
+import { PairError } from '../api/errors.js'
+import type { ForceOptions } from '../api/member.js'
 import { isWaiting, mayBeForced } from '../core/roles/force.js'
 import type { State } from '../core/state.js'
-import { PairError } from '../errors.js'
-import type { ForceOptions } from './contract.js'
 import type { Host } from './host.js'
 
 export interface Forced {

@@ -1,13 +1,13 @@
 /** Collects the problems of a member, shares them with its peer, and emits a fault for new ones. */
 
-import type { Config } from '../config.js'
-import { type ErrorCode, PairError } from '../errors.js'
-import { type Causes, listProblems, type Problem, type ProblemKind } from '../problems.js'
+import { type ErrorCode, PairError } from '../api/errors.js'
+import { type Causes, listProblems, type Problem, type ProblemKind } from '../api/problems.js'
+import type { Config } from '../config/index.js'
 import { systemClock } from '../runtime/clock.js'
 import type { Told } from '../runtime/ports.js'
 import type { Timer } from '../runtime/ports-clock.js'
 import type { Server } from '../server/server.js'
-import { millis, peerOf } from '../units.js'
+import { millis, peerOf } from '../util/branded.js'
 import { StateCheck } from './state-check.js'
 
 export interface HealthOwner<State> {

@@ -6,8 +6,8 @@
  */
 
 import { Writable } from 'node:stream'
+import type { InputId } from '../api/member.js'
 import type { Received } from '../server/intake.js'
-import type { InputId } from './contract.js'
 
 /** Unanswered inputs that a stream has at most, unless told otherwise. */
 const usualWindow = 256

@@ -4,7 +4,7 @@
  * Shown in its status for as long as it runs, because nobody reads a log of the start.
  */
 
-import type { Config } from '../config.js'
+import type { Config } from '../config/index.js'
 
 const limitOfNone =
   "arbiter 'none': two members that cannot hear each other, though both live, may both rule"

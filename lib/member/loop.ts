@@ -5,7 +5,7 @@
  * in process.
  */
 
-import type { PairError } from '../errors.js'
+import type { PairError } from '../api/errors.js'
 import { systemClock } from '../runtime/clock.js'
 import type { BeatsPort } from '../runtime/ports-beats.js'
 import type { LoopPort } from '../runtime/ports-server.js'

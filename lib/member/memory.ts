@@ -3,8 +3,8 @@
  * the journal.
  */
 
-import type { Config } from '../config.js'
-import type { PairError } from '../errors.js'
+import type { PairError } from '../api/errors.js'
+import type { Config } from '../config/index.js'
 import { loadBinding } from '../native/load.js'
 import { openOutbox } from '../native/outbox.js'
 import { type KeyedRegion, openRegion } from '../native/region.js'
@@ -15,7 +15,7 @@ import { outboxRoom } from '../server/pace.js'
 import { Journal } from '../store/journal.js'
 import { systemDisk } from '../store/journal-disk.js'
 import { regionKey } from '../unit/keys.js'
-import type { Incarnation } from '../units.js'
+import type { Incarnation } from '../util/branded.js'
 
 export interface Memory<State> extends Pick<ServerOptions<State>, 'outbox' | 'snapshot'> {
   readonly region: KeyedRegion | undefined

@@ -6,10 +6,10 @@
 import { lookup } from 'node:dns/promises'
 import { isIP } from 'node:net'
 import { networkInterfaces } from 'node:os'
+import { NativeError, reasonOf } from '../api/errors.js'
 import { type Address, isLoopback } from '../config/addresses.js'
-import { NativeError, reasonOf } from '../errors.js'
 import type { ClockPort, Timer } from '../runtime/ports-clock.js'
-import { millis } from '../units.js'
+import { millis } from '../util/branded.js'
 
 /** 0: whichever there is. */
 export type Family = 0 | 4 | 6

@@ -3,9 +3,9 @@
  * report first, then the event that names it.
  */
 
-import type { Config } from '../config.js'
-import { PairError, reasonOf } from '../errors.js'
-import type { Orphans } from '../reunion.js'
+import { PairError, reasonOf } from '../api/errors.js'
+import type { Orphans } from '../api/events.js'
+import type { Config } from '../config/index.js'
 import { systemClock } from '../runtime/clock.js'
 import type { Told } from '../runtime/ports.js'
 import { type OrphanReportsOptions, writeOrphanReport } from '../store/orphan-reports.js'

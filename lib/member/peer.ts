@@ -2,13 +2,13 @@
  * The data link of a member: what it is made with. Data ports lie one above control ports.
  */
 
+import type { PairError } from '../api/errors.js'
 import type { Address } from '../config/addresses.js'
-import type { Config } from '../config.js'
-import type { PairError } from '../errors.js'
+import type { Config } from '../config/index.js'
 import { Certificates } from '../peer/certificates.js'
 import { Peer } from '../peer/peer.js'
 import { systemClock } from '../runtime/clock.js'
-import { type Incarnation, peerOf as otherOf } from '../units.js'
+import { type Incarnation, peerOf as otherOf } from '../util/branded.js'
 import { packetLimit } from '../wire/limits.js'
 import { migrateSetting, observeSetting } from '../wire/settings.js'
 

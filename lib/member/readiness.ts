@@ -3,11 +3,11 @@
  * and why: one sentence for whoever has to decide at night. Pure.
  */
 
+import type { Problem } from '../api/problems.js'
 import { mayBeForced } from '../core/roles/force.js'
 import type { State } from '../core/state.js'
-import type { Problem } from '../problems.js'
-import type { MemberId } from '../units.js'
-import { peerOf } from '../units.js'
+import type { MemberId } from '../util/branded.js'
+import { peerOf } from '../util/branded.js'
 
 /** Whether the standby could take over now. */
 export interface Readiness {

@@ -14,7 +14,7 @@ import { referenceSnapshot } from '../testing/reference-snapshot.js'
 import type { SimOptions } from '../testing/sim-options.js'
 import { SimPair } from '../testing/sim-pair.js'
 import { VirtualClock } from '../testing/virtual-clock.js'
-import { elapsed, type Instant, millis, peerOf } from '../units.js'
+import { elapsed, type Instant, millis, peerOf } from '../util/branded.js'
 
 /** From one rehearsal to the next: compiled code that is not used lives for some collections. */
 const everyMs = 30_000

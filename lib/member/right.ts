@@ -3,15 +3,16 @@
  * folder, and the arbiter. Both are optional, and neither is waited for while the pair is whole.
  */
 
+import { asPairError, PairError } from '../api/errors.js'
+import type { Status } from '../api/member.js'
+import type { Causes } from '../api/problems.js'
 import { openArbiter } from '../arbiter/open.js'
 import { RecordAudit } from '../arbiter/record-audit.js'
 import { WriteCheck } from '../arbiter/write-check.js'
-import type { Config } from '../config.js'
+import type { Config } from '../config/index.js'
 import { keptRecord } from '../core/claims.js'
 import type { Happening } from '../core/event.js'
 import type { State } from '../core/state.js'
-import { asPairError, PairError } from '../errors.js'
-import type { Causes } from '../problems.js'
 import { Claims } from '../runtime/claims.js'
 import { systemClock } from '../runtime/clock.js'
 import type { QuestionsPort, StorePort, Told } from '../runtime/ports.js'
@@ -19,7 +20,6 @@ import type { ArbiterPort, ArbiterSight } from '../runtime/ports-arbiter.js'
 import { systemFiles } from '../store/kept-file.js'
 import { ownFolder } from '../store/own-folder.js'
 import { RecordStore } from '../store/record-store.js'
-import type { Status } from './contract.js'
 
 export interface RightOwner {
   readonly post: (happening: Happening) => void

@@ -7,11 +7,11 @@
  * stands is the only one of which both know that the other uses it, so that is the one.
  */
 
+import type { SecretsInUse, Status } from '../api/member.js'
 import type { HeartbeatView } from '../native/heartbeat.js'
 import type { KeyedRegion } from '../native/region.js'
 import type { Peer } from '../peer/peer.js'
 import { regionKey } from '../unit/keys.js'
-import type { SecretsInUse, Status } from './contract.js'
 
 export interface SecretsSeen {
   readonly peer: Pick<Peer, 'secretInUse' | 'certificate'>

@@ -8,8 +8,8 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createConnection, Socket } from 'node:net'
 import { fileURLToPath } from 'node:url'
+import { reasonOf } from '../api/errors.js'
 import { environmentForOthers } from '../config/environment.js'
-import { reasonOf } from '../errors.js'
 
 /** How long a unit stays whose server has died, unless another one comes. */
 const lingerMs = 10_000

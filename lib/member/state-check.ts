@@ -4,11 +4,11 @@
  */
 
 import { serialize } from 'node:v8'
-import { reasonOf } from '../errors.js'
-import type { Causes } from '../problems.js'
+import { reasonOf } from '../api/errors.js'
+import type { Causes } from '../api/problems.js'
 import type { ClockPort, Timer } from '../runtime/ports-clock.js'
 import { StateScan } from '../server/state-scan.js'
-import { millis } from '../units.js'
+import { millis } from '../util/branded.js'
 
 export interface StateCheckOptions {
   readonly clock: ClockPort

@@ -4,11 +4,11 @@
  * so a standby checks too.
  */
 
+import { PairError } from '../api/errors.js'
+import type { Status } from '../api/member.js'
 import { keptRecord } from '../core/claims.js'
 import type { State } from '../core/state.js'
-import { PairError } from '../errors.js'
 import type { ServerCounts } from '../server/counts.js'
-import type { Status } from './contract.js'
 
 export class StateLoss {
   status: Status['stateLost']

@@ -2,11 +2,11 @@
  * A member as it sees itself at one moment, put together from what its parts know.
  */
 
-import type { Config } from '../config.js'
+import type { Member, Status } from '../api/member.js'
+import type { Config } from '../config/index.js'
 import { monotonicMs } from '../runtime/clock.js'
 import { crashAgeMs } from '../unit/unit.js'
-import { type MemberId, peerOf } from '../units.js'
-import type { Member, Status } from './contract.js'
+import { type MemberId, peerOf } from '../util/branded.js'
 import type { Host } from './host.js'
 import { limitsOf } from './limits.js'
 import { isWarning, readinessOf } from './readiness.js'

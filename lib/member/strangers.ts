@@ -6,12 +6,12 @@
  * first is told at the next look. It turns nobody away: that was done where they came.
  */
 
+import type { RefusedCounts } from '../api/member.js'
 import type { HeartbeatView } from '../native/heartbeat.js'
 import type { Peer } from '../peer/peer.js'
 import type { Told } from '../runtime/ports.js'
 import type { ClockPort, Timer } from '../runtime/ports-clock.js'
-import { type Instant, instant, millis } from '../units.js'
-import type { RefusedCounts } from './contract.js'
+import { type Instant, instant, millis } from '../util/branded.js'
 
 /** Between two looks, and between two tellings at least. */
 const lookMs = millis(1_000)

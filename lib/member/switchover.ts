@@ -6,10 +6,10 @@
  * aborts takes it back as long as nothing has been handed over; after that it only ends the wait.
  */
 
+import { ClosedError, type ErrorCode, PairError } from '../api/errors.js'
+import type { SwitchoverEvent, SwitchoverOutcome } from '../api/events.js'
+import type { SwitchoverOptions, SwitchoverResult } from '../api/member.js'
 import { within } from '../config/check.js'
-import { ClosedError, type ErrorCode, PairError } from '../errors.js'
-import type { SwitchoverEvent, SwitchoverOutcome } from '../events.js'
-import type { SwitchoverOptions, SwitchoverResult } from './contract.js'
 
 const usualDeadlineMs = 5_000
 const longestDeadlineMs = 600_000

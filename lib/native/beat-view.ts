@@ -5,7 +5,7 @@
  * in C++. Whether the bytes are whole is seen to by `heartbeat.ts`.
  */
 
-import { NativeError } from '../errors.js'
+import { NativeError } from '../api/errors.js'
 import type { BeatView } from '../runtime/ports-beats.js'
 import type { Binding } from './binding.js'
 import type { BoardFacts } from './binding-heartbeat.js'

@@ -6,7 +6,7 @@
  * that this library passed a wrong argument: it goes on as it is.
  */
 
-import { isPairError, NativeError, reasonOf } from '../errors.js'
+import { isPairError, NativeError, reasonOf } from '../api/errors.js'
 
 /**
  * Calls into the addon. With `what`, the beginning of a sentence that says what was tried, the

@@ -9,7 +9,7 @@
 import { systemClock } from '../runtime/clock.js'
 import type { BeatStatistics, BeatsPort, PeerMarks } from '../runtime/ports-beats.js'
 import type { Timer } from '../runtime/ports-clock.js'
-import { millis } from '../units.js'
+import { millis } from '../util/branded.js'
 import { between, noStatistics, readStatistics } from './beat-statistics.js'
 import { type HeartbeatView, viewOf } from './beat-view.js'
 import type { Binding } from './binding.js'

@@ -11,7 +11,7 @@
 import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { NativeError } from '../errors.js'
+import { NativeError } from '../api/errors.js'
 import { type Binding, bindingAbi } from './binding.js'
 
 const rebuildAdvice = 'compile it with `npx hotpair rebuild`'

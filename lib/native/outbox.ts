@@ -7,7 +7,7 @@
  * which could be taken by half.
  */
 
-import { NativeError } from '../errors.js'
+import { NativeError } from '../api/errors.js'
 import type { OutboxPort, OutboxRecord, OutboxSent, OutboxStatus } from '../runtime/ports-outbox.js'
 import type { Binding, OutboxHandle } from './binding.js'
 import { native } from './failure.js'

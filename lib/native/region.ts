@@ -8,7 +8,7 @@
  * load that was cancelled since means nothing. Nothing is decided here.
  */
 
-import { PairError, reasonOf } from '../errors.js'
+import { PairError, reasonOf } from '../api/errors.js'
 import type {
   RegionArrival,
   RegionBasis,

@@ -5,7 +5,7 @@
  * other; here are only the buffer that a chunk is written into and the names of the verdicts.
  */
 
-import { NativeError } from '../errors.js'
+import { NativeError } from '../api/errors.js'
 import type {
   ChunkReader,
   ChunkVerdict,

@@ -7,9 +7,9 @@
  * wrong token) is written down between the events of the pair.
  */
 
-import type { PairEvent, PairEvents, RoleEvent, TakeoverEvent } from '../events.js'
+import type { PairEvent, PairEvents, RoleEvent, TakeoverEvent } from '../api/events.js'
 import type { Member } from '../member.js'
-import type { MemberId } from '../units.js'
+import type { MemberId } from '../util/branded.js'
 
 /** Entries that are kept. */
 export const mostEntries = 1_000

@@ -3,9 +3,9 @@
  * other one. Every failure says which address, and what was wrong there.
  */
 
-import { type ErrorCode, errorCodes, PairError } from '../errors.js'
+import { type ErrorCode, errorCodes, PairError } from '../api/errors.js'
 import { systemClock, timeoutSignal } from '../runtime/clock.js'
-import { type MemberId, millis } from '../units.js'
+import { type MemberId, millis } from '../util/branded.js'
 import type { Entry } from './chronicle.js'
 import { type EntryStream, entryStream } from './entry-stream.js'
 import type { HostSight } from './host.js'

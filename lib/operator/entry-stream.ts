@@ -3,7 +3,7 @@
  */
 
 import type { ClockPort, Timer } from '../runtime/ports-clock.js'
-import { type Millis, millis } from '../units.js'
+import { type Millis, millis } from '../util/branded.js'
 import type { Entry } from './chronicle.js'
 
 /** A member sends something every 15 seconds: after twice that, and a little, it is not there. */

@@ -9,7 +9,7 @@
 
 import type { ServerResponse } from 'node:http'
 import type { ClockPort, Timer } from '../runtime/ports-clock.js'
-import { type Millis, millis } from '../units.js'
+import { type Millis, millis } from '../util/branded.js'
 import type { Chronicle } from './chronicle.js'
 
 /**

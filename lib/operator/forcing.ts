@@ -7,11 +7,11 @@
  * where this way stands, so whoever can be asked here is asked too, and its word counts as much.
  */
 
-import { PairError, reasonOf } from '../errors.js'
-import type { Role } from '../events.js'
+import { PairError, reasonOf } from '../api/errors.js'
+import type { Role } from '../api/events.js'
 import type { Member } from '../member.js'
 import type { ClockPort } from '../runtime/ports-clock.js'
-import { elapsed, type MemberId, millis, peerOf } from '../units.js'
+import { elapsed, type MemberId, millis, peerOf } from '../util/branded.js'
 import type { Chronicle } from './chronicle.js'
 import {
   type OperatorClient,

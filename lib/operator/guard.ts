@@ -10,7 +10,7 @@
 import { createHash, timingSafeEqual } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
 import type { ClockPort } from '../runtime/ports-clock.js'
-import type { Instant } from '../units.js'
+import type { Instant } from '../util/branded.js'
 import { isLoopback } from './options.js'
 
 /** Wrong tokens in a row from one address, until it is not looked at any more. */

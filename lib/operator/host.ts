@@ -5,7 +5,7 @@
 
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import type { ClockPort } from '../runtime/ports-clock.js'
-import { elapsed, type MemberId, type Millis } from '../units.js'
+import { elapsed, type MemberId, type Millis } from '../util/branded.js'
 import type { Served } from './sight.js'
 import {
   memoryLimit,

@@ -5,7 +5,7 @@
 
 import type { Member } from '../member.js'
 import type { ClockPort, Timer } from '../runtime/ports-clock.js'
-import { type Millis, millis } from '../units.js'
+import { type Millis, millis } from '../util/branded.js'
 import type { LinkSight } from './sight.js'
 
 type Statistics = ReturnType<Member<unknown>['beatStatistics']>

@@ -8,10 +8,10 @@
  * called at once, so it must not wait for its disk.
  */
 
-import type { PairEvent, PairEvents } from '../events.js'
+import type { PairEvent, PairEvents } from '../api/events.js'
 import type { Member } from '../member.js'
+import { printable } from '../util/printable.js'
 import type { Chronicle, OperatorAct } from './chronicle.js'
-import { printable } from './printable.js'
 
 /** What is needed of a logger: pino, and whatever is called like it. */
 export interface Logger {

@@ -8,10 +8,14 @@
 
 import type { ServerResponse } from 'node:http'
 import type { Registry } from 'prom-client'
-import { errorCodes } from '../errors.js'
-import type { ResyncReason, SwitchoverOutcome, TakeoverEvent } from '../events.js'
-import { problemKinds } from '../problems.js'
-import type { ReunionOutcome } from '../reunion.js'
+import { errorCodes } from '../api/errors.js'
+import type {
+  ResyncReason,
+  ReunionOutcome,
+  SwitchoverOutcome,
+  TakeoverEvent,
+} from '../api/events.js'
+import { problemKinds } from '../api/problems.js'
 import type { Chronicle, Entry } from './chronicle.js'
 import type { MemberSight } from './sight.js'
 

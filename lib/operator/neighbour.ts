@@ -6,9 +6,9 @@
  * is the moment at which the rest matters most.
  */
 
-import { reasonOf } from '../errors.js'
+import { reasonOf } from '../api/errors.js'
 import type { ClockPort, Timer } from '../runtime/ports-clock.js'
-import { type Instant, type Millis, millis } from '../units.js'
+import { type Instant, type Millis, millis } from '../util/branded.js'
 import type { Entry } from './chronicle.js'
 import { type OperatorClient, OperatorError } from './client.js'
 import type { HostSight } from './host.js'

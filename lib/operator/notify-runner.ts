@@ -12,10 +12,10 @@
  */
 
 import { type ChildProcess, spawn } from 'node:child_process'
-import { reasonOf } from '../errors.js'
-import type { Role, RoleCause } from '../events.js'
+import { reasonOf } from '../api/errors.js'
+import type { Role, RoleCause } from '../api/events.js'
 import { systemClock } from '../runtime/clock.js'
-import { type MemberId, millis } from '../units.js'
+import { type MemberId, millis } from '../util/branded.js'
 import { LastTurn, ownTurn } from './notify-turn.js'
 
 /** What the program is told. */

@@ -13,7 +13,7 @@ import { rename } from 'node:fs'
 import { createConnection, createServer, type Server, type Socket } from 'node:net'
 import { dirname, join } from 'node:path'
 import { folderOfUser, ownFolder } from '../store/own-folder.js'
-import type { MemberId } from '../units.js'
+import type { MemberId } from '../util/branded.js'
 import type { Change } from './notify-runner.js'
 
 /** Where the runs of `command` for this member take turns. */

@@ -3,9 +3,9 @@
  * checked before anything is opened.
  */
 
+import { ConfigError } from '../api/errors.js'
 import { isPortAsHost } from '../config/addresses.js'
 import { hiddenText, refuseUnknown, text, wrong } from '../config/check.js'
-import { ConfigError } from '../errors.js'
 import type { Logger } from './log.js'
 
 export interface OperatorOptions {

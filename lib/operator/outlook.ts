@@ -6,7 +6,7 @@
  * has let go of.
  */
 
-import { type MemberId, peerOf } from '../units.js'
+import { type MemberId, peerOf } from '../util/branded.js'
 import type { MemberSight, PairSight } from './sight.js'
 
 export interface Outlook {

@@ -8,7 +8,7 @@
  */
 
 import type { ClockPort, Timer } from '../runtime/ports-clock.js'
-import { type Instant, type Millis, millis } from '../units.js'
+import { type Instant, type Millis, millis } from '../util/branded.js'
 import type { Chronicle } from './chronicle.js'
 
 /** From one entry to the next at least. */

@@ -3,10 +3,10 @@
  */
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import { isPairError, reasonOf } from '../api/errors.js'
 import { decodeText } from '../config/encoding.js'
-import { isPairError, reasonOf } from '../errors.js'
 import type { ClockPort } from '../runtime/ports-clock.js'
-import { peerOf } from '../units.js'
+import { peerOf } from '../util/branded.js'
 import type { Chronicle } from './chronicle.js'
 import { streamEvents } from './event-stream.js'
 import type { Guard, Refusal } from './guard.js'

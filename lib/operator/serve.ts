@@ -7,7 +7,7 @@
  */
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
-import { ClosedError, NativeError } from '../errors.js'
+import { ClosedError, NativeError } from '../api/errors.js'
 import type { Member } from '../member.js'
 import { systemClock } from '../runtime/clock.js'
 import type { ClockPort } from '../runtime/ports-clock.js'

@@ -5,9 +5,9 @@
  * Times are milliseconds; `at` and `since` by the wall clock of the member that speaks.
  */
 
-import type { Mode, PairEvents, Role, RoleCause, TakeoverEvent, Verdict } from '../events.js'
+import type { Mode, PairEvents, Role, RoleCause, TakeoverEvent, Verdict } from '../api/events.js'
 import type { Member, Status } from '../member.js'
-import type { MemberId } from '../units.js'
+import type { MemberId } from '../util/branded.js'
 import type { Chronicle } from './chronicle.js'
 import type { Outlook } from './outlook.js'
 import { packageVersion } from './version.js'

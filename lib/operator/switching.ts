@@ -3,10 +3,10 @@
  * whichever member is asked, the one that rules does it.
  */
 
-import { PairError, reasonOf } from '../errors.js'
+import { PairError, reasonOf } from '../api/errors.js'
 import type { Member } from '../member.js'
 import type { ClockPort } from '../runtime/ports-clock.js'
-import { type Instant, type MemberId, peerOf } from '../units.js'
+import { type Instant, type MemberId, peerOf } from '../util/branded.js'
 import type { Chronicle } from './chronicle.js'
 import type { OperatorClient, SwitchoverAnswer, SwitchoverWish } from './client.js'
 import { forceHere, forceThere, needsNoWord } from './forcing.js'

@@ -8,7 +8,7 @@
 
 import { lookup } from 'node:dns/promises'
 import { isIP, isIPv6 } from 'node:net'
-import { NativeError, reasonOf } from '../errors.js'
+import { NativeError, reasonOf } from '../api/errors.js'
 
 /** Where a member listens for data, or is dialled. */
 export interface DataAddress {

@@ -6,7 +6,7 @@
  * Pure: randomness is handed in.
  */
 
-import { type Millis, millis } from '../units.js'
+import { type Millis, millis } from '../util/branded.js'
 
 // Twice the time of a loopback handshake: half of it would find the same listener still not bound.
 const firstMs = 5

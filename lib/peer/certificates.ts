@@ -9,12 +9,12 @@
  */
 
 import { stat } from 'node:fs/promises'
+import { PairError, reasonOf } from '../api/errors.js'
 import { type CertificateChoice, type CertificatePaths, filesOf } from '../config/certificate.js'
 import { type Credentials, credentialsOf, type Term } from '../config/credentials.js'
 import { fileOfAsync, maxFileBytes } from '../config/files.js'
-import { PairError, reasonOf } from '../errors.js'
 import type { ClockPort, Timer } from '../runtime/ports-clock.js'
-import { elapsed, type Instant, type MemberId, millis } from '../units.js'
+import { elapsed, type Instant, type MemberId, millis } from '../util/branded.js'
 import type { Expected } from './judge.js'
 
 /**

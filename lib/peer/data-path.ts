@@ -9,7 +9,7 @@
  */
 
 import type { ClockPort, Timer } from '../runtime/ports-clock.js'
-import { type Millis, millis } from '../units.js'
+import { type Millis, millis } from '../util/branded.js'
 
 /** Beats that prove a path alive: a window has at least three intervals. */
 const enough = 3

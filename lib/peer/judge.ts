@@ -10,7 +10,7 @@
 import type { X509Certificate } from 'node:crypto'
 import type { TLSSocket } from 'node:tls'
 import { isForOneOf, namesIn, quoted, spanOf } from '../config/credentials.js'
-import type { MemberId } from '../units.js'
+import type { MemberId } from '../util/branded.js'
 import type { Misfit } from '../wire/hello.js'
 
 /** Who is expected at the other end. */

@@ -7,10 +7,10 @@
  * or what follows when it is down.
  */
 
-import { isPairError, reasonOf } from '../errors.js'
+import { isPairError, reasonOf } from '../api/errors.js'
 import type { ClockPort, Timer } from '../runtime/ports-clock.js'
 import type { PeerHello, PeerLink, SideWish } from '../runtime/ports-peer.js'
-import { type Instant, millis } from '../units.js'
+import { type Instant, millis } from '../util/branded.js'
 import { firstLinkType } from '../wire/limits.js'
 import type { PacketFault } from '../wire/packet.js'
 import type { DataAddress } from './address.js'

@@ -4,7 +4,7 @@
  */
 
 import { createServer, type Server, type Socket } from 'node:net'
-import { ClosedError, NativeError } from '../errors.js'
+import { ClosedError, NativeError } from '../api/errors.js'
 import { type DataAddress, formatAddress, type Resolver, unresolvable } from './address.js'
 import type { GreetingContext } from './greeting.js'
 import { WaitingRoom, type WaitingRoomOwner } from './waiting-room.js'

@@ -7,10 +7,10 @@
  * else.
  */
 
-import { ClosedError } from '../errors.js'
+import { ClosedError } from '../api/errors.js'
 import type { ClockPort } from '../runtime/ports-clock.js'
 import type { PeerCounters, PeerHandlers, PeerPort } from '../runtime/ports-peer.js'
-import { elapsed, type Incarnation, type MemberId } from '../units.js'
+import { elapsed, type Incarnation, type MemberId } from '../util/branded.js'
 import {
   commonProtocol,
   encodeHello,

@@ -11,7 +11,7 @@
 
 import type { Socket } from 'node:net'
 import type { Timer } from '../runtime/ports-clock.js'
-import { elapsed, type Instant, millis } from '../units.js'
+import { elapsed, type Instant, millis } from '../util/branded.js'
 import { Greeting, type GreetingContext, type GreetingOutcome } from './greeting.js'
 
 // The other member needs one place, and one for a load; a few more for probes and for members that

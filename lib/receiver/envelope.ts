@@ -23,7 +23,7 @@
  *   check   CRC-32C of bytes 0 to 55 and of both names; `digest` is that of the data
  */
 
-import { PairError } from '../errors.js'
+import { PairError } from '../api/errors.js'
 
 /** An output as it travels. An `Output` of the library is one. */
 export interface Envelope {

@@ -11,7 +11,7 @@
  * late half of a stream that the higher epoch goes on from.
  */
 
-import { PairError } from '../errors.js'
+import { PairError } from '../api/errors.js'
 import { checkEnvelope, type Envelope, isWhole } from './envelope.js'
 
 /** What to do with an envelope. */

@@ -7,7 +7,7 @@
  * where the inputs differ the two have parted: nothing is compared until one of them has loaded.
  */
 
-import type { HistoryId } from '../units.js'
+import type { HistoryId } from '../util/branded.js'
 import type { JournalFrame } from '../wire/journal.js'
 import type { JournalFile } from './journal-file.js'
 import { areSameOutputs, type FrameStep } from './steps.js'

@@ -5,8 +5,8 @@
  */
 
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs'
-import { PairError, reasonOf } from '../errors.js'
-import type { HistoryId } from '../units.js'
+import { PairError, reasonOf } from '../api/errors.js'
+import type { HistoryId } from '../util/branded.js'
 import { type JournalEntry, type JournalHead, journalStart } from '../wire/journal.js'
 import { entriesOf, refusalOf } from '../wire/read-journal.js'
 import { type Step, stepsOf } from './steps.js'

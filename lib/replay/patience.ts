@@ -9,7 +9,7 @@
 import type { Duplex } from 'node:stream'
 import { systemClock } from '../runtime/clock.js'
 import type { Timer } from '../runtime/ports-clock.js'
-import type { Millis } from '../units.js'
+import type { Millis } from '../util/branded.js'
 import type { Glimpse } from './whereabouts.js'
 
 /** Told the frame in which the run is stuck; 0: it is in none. */

@@ -6,15 +6,15 @@
  * Nothing is delivered, and no clock is read.
  */
 
-import type { PairError } from '../errors.js'
-import type { App } from '../options.js'
+import type { PairError } from '../api/errors.js'
+import type { App } from '../api/options.js'
 import type { ChannelNumber } from '../runtime/ports-journal.js'
-import { Hash64 } from '../server/hash64.js'
 import { holdingOf } from '../server/holding.js'
 import { ownTimer } from '../server/mixed.js'
 import { Replica, type ReplicaLimits } from '../server/replica.js'
 import type { TimerTable } from '../server/timers.js'
-import { epochOf, type HistoryId, instant } from '../units.js'
+import { epochOf, type HistoryId, instant } from '../util/branded.js'
+import { Hash64 } from '../util/hash64.js'
 import { memoryFor, sink } from './sink.js'
 import {
   areSameOutputs,

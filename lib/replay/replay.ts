@@ -3,8 +3,8 @@
  * after the other is gone through with the application, until two runs differ.
  */
 
-import { PairError } from '../errors.js'
-import { type Millis, millis } from '../units.js'
+import { PairError } from '../api/errors.js'
+import { type Millis, millis } from '../util/branded.js'
 import { compareJournals } from './compare-journals.js'
 import { JournalFile, type Survey } from './journal-file.js'
 import {

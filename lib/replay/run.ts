@@ -8,8 +8,8 @@
 
 import { serialize } from 'node:v8'
 import { Worker } from 'node:worker_threads'
+import { PairError, reasonOf } from '../api/errors.js'
 import { type AppModule, appModule } from '../config/app-module.js'
-import { PairError, reasonOf } from '../errors.js'
 import { shiftDate } from '../runtime/shifted-date.js'
 import { setTrap, type TrapUser } from '../runtime/trap.js'
 import { JournalFile } from './journal-file.js'

@@ -5,8 +5,8 @@
 import { type ChildProcess, fork } from 'node:child_process'
 import { Duplex } from 'node:stream'
 import { fileURLToPath } from 'node:url'
-import { PairError } from '../errors.js'
-import type { Millis } from '../units.js'
+import { PairError } from '../api/errors.js'
+import type { Millis } from '../util/branded.js'
 import {
   type Account,
   type Answer,

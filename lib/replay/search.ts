@@ -9,7 +9,7 @@
  * ended now and then, and another process goes on from its state, as a member does that loads.
  */
 
-import type { Millis } from '../units.js'
+import type { Millis } from '../util/branded.js'
 import type { Account, Call, Stand } from './messages.js'
 import type { Departure, Load } from './player.js'
 import { Runner } from './runner.js'

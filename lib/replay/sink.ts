@@ -6,8 +6,8 @@
  */
 
 import type { OutboxPort } from '../runtime/ports-outbox.js'
-import { Hash64 } from '../server/hash64.js'
 import type { StateMemory } from '../server/holding.js'
+import { Hash64 } from '../util/hash64.js'
 import { crc32c } from '../wire/crc32c.js'
 
 /** Takes every output, says its digest, and forgets it. */

@@ -8,7 +8,7 @@
  */
 
 import type { ChannelNumber } from '../runtime/ports-journal.js'
-import type { HistoryId } from '../units.js'
+import type { HistoryId } from '../util/branded.js'
 import type {
   Beginning,
   JournalBegin,

@@ -6,10 +6,10 @@
  * one record at most one is done. One that never left may be withdrawn. Decides nothing.
  */
 
+import { asPairError, isPairError } from '../api/errors.js'
 import type { Happening } from '../core/event.js'
 import type { ArbiterRecord } from '../core/state.js'
-import { asPairError, isPairError } from '../errors.js'
-import { type Millis, millis } from '../units.js'
+import { type Millis, millis } from '../util/branded.js'
 import type { ArbiterPort, ArbiterSight } from './ports-arbiter.js'
 import type { ClockPort, Timer } from './ports-clock.js'
 

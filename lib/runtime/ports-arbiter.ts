@@ -7,9 +7,9 @@
  * Must stay types only.
  */
 
+import type { PairError } from '../api/errors.js'
 import type { ArbiterRecord } from '../core/state.js'
-import type { PairError } from '../errors.js'
-import type { Instant } from '../units.js'
+import type { Instant } from '../util/branded.js'
 
 export type { ArbiterRecord } from '../core/state.js'
 

@@ -6,7 +6,7 @@
  * library may call a timer or read a clock. Must stay types only.
  */
 
-import type { Instant, Millis } from '../units.js'
+import type { Instant, Millis } from '../util/branded.js'
 
 /** A timer that has been set. */
 export interface Timer {

@@ -6,7 +6,7 @@
  * that comes after the journal has ended does nothing. Must stay types only.
  */
 
-import type { HistoryId } from '../units.js'
+import type { HistoryId } from '../util/branded.js'
 import type { Beginning, FrameOutcome, JournalFrame, JournalOutput } from '../wire/journal.js'
 
 /** An output that has got its number and its digest. */

@@ -7,8 +7,8 @@
  * not known here. Must stay types only.
  */
 
-import type { ErrorCode } from '../errors.js'
-import type { Incarnation, MemberId } from '../units.js'
+import type { ErrorCode } from '../api/errors.js'
+import type { Incarnation, MemberId } from '../util/branded.js'
 import type { SideStream } from './ports-region.js'
 
 /** What the other member has said about itself, already found to fit. */

@@ -7,7 +7,7 @@
  * Must stay types only.
  */
 
-import type { PairError } from '../errors.js'
+import type { PairError } from '../api/errors.js'
 
 /** What the owner of a side stream hears, on the event loop and never within a call of it. */
 export interface SideHandlers {

@@ -2,13 +2,12 @@
  * The seam between the server of a member and what hosts it: options in, events out. Types only.
  */
 
+import type { PairError } from '../api/errors.js'
+import type { Orphans, SkippedFrame, TakeoverEvent, Verdict, Weight } from '../api/events.js'
+import type { App, InDoubtPolicy, Limits } from '../api/options.js'
 import type { Beginning, Suspect } from '../core/effect.js'
 import type { OutOfStep } from '../core/event.js'
-import type { PairError } from '../errors.js'
-import type { SkippedFrame, TakeoverEvent, Verdict } from '../events.js'
-import type { App, InDoubtPolicy, Limits } from '../options.js'
-import type { Orphans, Weight } from '../reunion.js'
-import type { Epoch, HistoryId, Incarnation, Instant } from '../units.js'
+import type { Epoch, HistoryId, Incarnation, Instant } from '../util/branded.js'
 import type { MarksPort } from './ports-beats.js'
 import type { ClockPort } from './ports-clock.js'
 import type { JournalPort } from './ports-journal.js'

@@ -4,10 +4,10 @@
  * Each has a real implementation in its own room and a fake in `lib/testing`. Types only.
  */
 
+import type { PairEvent } from '../api/events.js'
 import type { Happening } from '../core/event.js'
 import type { ArbiterRecord, PairRecord, Presence, State } from '../core/state.js'
-import type { PairEvent } from '../events.js'
-import type { Epoch, Millis } from '../units.js'
+import type { Epoch, Millis } from '../util/branded.js'
 import type { ClockPort } from './ports-clock.js'
 import type { ServerPort } from './ports-server.js'
 

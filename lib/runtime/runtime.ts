@@ -12,6 +12,7 @@
  * then is decided first, so no decision is made against it (docs/PROTOCOL.md#8).
  */
 
+import { PairError } from '../api/errors.js'
 import { type BarrierEffect, type Effect, type InstantEffect, isBarrier } from '../core/effect.js'
 import type { Event, Happening, TimerName } from '../core/event.js'
 import { brokenInvariant } from '../core/invariants.js'
@@ -19,8 +20,7 @@ import { renounceable } from '../core/presence.js'
 import type { CoreConfig, State } from '../core/state.js'
 import { initialState, step } from '../core/step.js'
 import { drawFrom } from '../core/transition.js'
-import { PairError } from '../errors.js'
-import { after, elapsed, instant, type Millis, millis } from '../units.js'
+import { after, elapsed, instant, type Millis, millis } from '../util/branded.js'
 import type { RuntimePorts } from './ports.js'
 import type { Timer } from './ports-clock.js'
 import type { TakeoverTimes } from './ports-server.js'

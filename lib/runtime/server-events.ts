@@ -3,7 +3,7 @@
  */
 
 import type { Happening } from '../core/event.js'
-import type { Incarnation } from '../units.js'
+import type { Incarnation } from '../util/branded.js'
 import type { ServerEvents } from './ports-server.js'
 
 /** Reports of the server that are for the rules; faults and takeovers are the host's to tell. */

@@ -2,7 +2,7 @@
 
 import { isPeerJoining } from '../core/last-copy.js'
 import type { CoreConfig, State } from '../core/state.js'
-import { millis } from '../units.js'
+import { millis } from '../util/branded.js'
 import type { ClockPort } from './ports-clock.js'
 
 const pollMs = millis(10)

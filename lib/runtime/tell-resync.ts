@@ -3,10 +3,10 @@
  * on as a fault too, because then the pair spends its time on loads instead of being whole.
  */
 
+import { PairError } from '../api/errors.js'
+import type { ResyncReason } from '../api/events.js'
 import type { Effect } from '../core/effect.js'
 import { resyncsToAlarm } from '../core/resync.js'
-import { PairError } from '../errors.js'
-import type { ResyncReason } from '../events.js'
 import type { RuntimePorts } from './ports.js'
 
 const reasons: Readonly<Record<ResyncReason, string>> = {

@@ -3,9 +3,9 @@
  * because a person has to decide.
  */
 
+import { PairError } from '../api/errors.js'
+import type { Weighed, Weight } from '../api/events.js'
 import type { Effect } from '../core/effect.js'
-import { PairError } from '../errors.js'
-import type { Weighed, Weight } from '../reunion.js'
 import type { RuntimePorts } from './ports.js'
 
 export function tellReunion(

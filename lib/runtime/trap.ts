@@ -12,7 +12,7 @@
 import crypto from 'node:crypto'
 import { syncBuiltinESMExports } from 'node:module'
 import timers from 'node:timers'
-import { PairError } from '../errors.js'
+import { PairError } from '../api/errors.js'
 
 /** A trapped function: where it is found, as it is written, and what to do instead. */
 interface Trapped {

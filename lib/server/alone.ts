@@ -7,9 +7,9 @@
  * loads meanwhile is fed from the same copy.
  */
 
-import { Arena } from '../sync/arena.js'
-import { Deque } from '../sync/deque.js'
 import type { LoggedFrame } from '../sync/frame-log.js'
+import { Arena } from '../util/arena.js'
+import { Deque } from '../util/deque.js'
 import type { Item } from './lane.js'
 
 /** What a frame or an output takes here beside its bytes, objects of the engine included. */

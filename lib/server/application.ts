@@ -7,13 +7,13 @@
  * own.
  */
 
-import { type ErrorCode, PairError, reasonOf } from '../errors.js'
-import type { App, Frame } from '../options.js'
-import { Arena } from '../sync/arena.js'
+import { type ErrorCode, PairError, reasonOf } from '../api/errors.js'
+import type { App, Frame } from '../api/options.js'
 import type { LoggedFrame } from '../sync/frame-log.js'
-import type { HistoryId } from '../units.js'
+import { Arena } from '../util/arena.js'
+import type { HistoryId } from '../util/branded.js'
+import { isThenable } from '../util/thenable.js'
 import { type ContextParts, FrameContext, type Produced } from './frame-context.js'
-import { isThenable } from './thenable.js'
 
 export interface Applied {
   readonly outputs: readonly Produced[]

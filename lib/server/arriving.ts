@@ -6,7 +6,7 @@
  * what came of loads that broke off. A basis that was of no use is not tried twice.
  */
 
-import { PairError } from '../errors.js'
+import { PairError } from '../api/errors.js'
 import type { RegionBasis, RegionPort } from '../runtime/ports-region.js'
 import { PagesIn } from '../sync/pages-in.js'
 import type { Replica } from './replica.js'

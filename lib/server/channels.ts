@@ -8,8 +8,8 @@
  */
 
 import type { ChannelNumber } from '../runtime/ports-journal.js'
-import { Deque } from '../sync/deque.js'
-import { type HistoryId, historyId } from '../units.js'
+import { type HistoryId, historyId } from '../util/branded.js'
+import { Deque } from '../util/deque.js'
 import type { Item } from './lane.js'
 
 export interface Channel {

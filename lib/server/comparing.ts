@@ -4,13 +4,13 @@
  * then `Hearing` makes of the reports what can be made of them.
  */
 
+import { PairError, reasonOf } from '../api/errors.js'
 import type { OutOfStep } from '../core/event.js'
-import { PairError, reasonOf } from '../errors.js'
 import type { ClockPort } from '../runtime/ports-clock.js'
 import type { ServerEvents } from '../runtime/ports-server.js'
 import type { LoggedFrame } from '../sync/frame-log.js'
 import type { Report } from '../sync/reports.js'
-import { type Epoch, elapsed } from '../units.js'
+import { type Epoch, elapsed } from '../util/branded.js'
 import { type Compared, type Editions, Hearing, ownTimer } from './mixed.js'
 import type { Replica } from './replica.js'
 

@@ -2,8 +2,8 @@
  * What delivery needs of its owner: whom it calls, what it reports, and its bounds. Types only.
  */
 
-import type { PairError } from '../errors.js'
-import type { App } from '../options.js'
+import type { PairError } from '../api/errors.js'
+import type { App } from '../api/options.js'
 import type { MarksPort } from '../runtime/ports-beats.js'
 import type { ClockPort } from '../runtime/ports-clock.js'
 import type { Channel } from './channels.js'

@@ -10,8 +10,9 @@
  * dropped here.
  */
 
-import type { Output } from '../options.js'
-import { type HistoryId, millis } from '../units.js'
+import type { Output } from '../api/options.js'
+import { type HistoryId, millis } from '../util/branded.js'
+import { isThenable } from '../util/thenable.js'
 import type { Channel } from './channels.js'
 import type { DeliveryOptions } from './delivery-options.js'
 import { type Answers, Inquiry } from './inquiry.js'
@@ -27,7 +28,6 @@ import {
   type Reign,
   shiftSent,
 } from './lane.js'
-import { isThenable } from './thenable.js'
 
 /** First and longest pause before a failed delivery is tried again. */
 const firstRetryMs = 10

@@ -11,10 +11,10 @@
  */
 
 import { types } from 'node:util'
-import { PairError } from '../errors.js'
+import { PairError } from '../api/errors.js'
+import { Hash64 } from '../util/hash64.js'
 import type { Repairs } from './clone-repairs.js'
 import { Faithful } from './faithful.js'
-import { Hash64 } from './hash64.js'
 import { requireHeap } from './heap.js'
 import { areAlike, type Bag, hasNaN, isBag, kindOf, namedKeysOf } from './values.js'
 

@@ -10,10 +10,10 @@
  * taken as soon as time allows, without waiting for the count. Who never has a mirror pays nothing.
  */
 
-import { reasonOf } from '../errors.js'
+import { reasonOf } from '../api/errors.js'
 import type { ClockPort } from '../runtime/ports-clock.js'
 import type { Feed } from '../sync/feed.js'
-import { elapsed, type Instant, instant } from '../units.js'
+import { elapsed, type Instant, instant } from '../util/branded.js'
 import type { Replica } from './replica.js'
 
 /**

@@ -7,7 +7,7 @@
  * half sent.
  */
 
-import { asPairError, type PairError } from '../errors.js'
+import { asPairError, type PairError } from '../api/errors.js'
 import type { ClockPort } from '../runtime/ports-clock.js'
 import type { SnapshotPort } from '../runtime/ports-outbox.js'
 import type { PeerLink } from '../runtime/ports-peer.js'
@@ -15,7 +15,7 @@ import type { RegionPort, RegionProgress } from '../runtime/ports-region.js'
 import type { FeedingPort, ServerEvents } from '../runtime/ports-server.js'
 import { Feed } from '../sync/feed.js'
 import type { LoadBasis } from '../sync/feed-handlers.js'
-import type { Epoch, Incarnation } from '../units.js'
+import type { Epoch, Incarnation } from '../util/branded.js'
 import { chunkBytes } from '../wire/limits.js'
 import { type AcknowledgeMessage, type Message, writeMessage } from '../wire/message.js'
 import { PacketWriter } from '../wire/packet.js'

@@ -7,7 +7,7 @@
  * full outbox) is reported; what follows from it is decided by the rules.
  */
 
-import type { PairError } from '../errors.js'
+import type { PairError } from '../api/errors.js'
 import type { ClockPort } from '../runtime/ports-clock.js'
 import type { SnapshotPort } from '../runtime/ports-outbox.js'
 import type { PeerLink } from '../runtime/ports-peer.js'
@@ -16,7 +16,14 @@ import type { FollowingPort, ServerEvents } from '../runtime/ports-server.js'
 import { Follow } from '../sync/follow.js'
 import type { FollowHandlers, FollowLimits } from '../sync/follow-handlers.js'
 import type { LoadHeader } from '../sync/staging.js'
-import { type Epoch, elapsed, epochOf, type HistoryId, type Instant, instant } from '../units.js'
+import {
+  type Epoch,
+  elapsed,
+  epochOf,
+  type HistoryId,
+  type Instant,
+  instant,
+} from '../util/branded.js'
 import type { Message } from '../wire/message.js'
 import type { Alone } from './alone.js'
 import { Arriving } from './arriving.js'

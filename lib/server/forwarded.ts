@@ -2,7 +2,7 @@
  * Inputs that only the other member was given, and has forwarded to this primary.
  */
 
-import { InputError } from '../errors.js'
+import { InputError } from '../api/errors.js'
 import type { Message } from '../wire/message.js'
 import type { Ruling } from './ruling.js'
 

@@ -7,10 +7,10 @@
  * program's face, and it may catch it.
  */
 
-import { PairError } from '../errors.js'
-import type { Frame, ProcessContext } from '../options.js'
-import type { Arena } from '../sync/arena.js'
-import type { HistoryId } from '../units.js'
+import { PairError } from '../api/errors.js'
+import type { Frame, ProcessContext } from '../api/options.js'
+import type { Arena } from '../util/arena.js'
+import type { HistoryId } from '../util/branded.js'
 import { FrameRandom } from './random.js'
 import { longestDelayMs, type Timers, timerDataBytes, timerNameLength } from './timers.js'
 

@@ -6,9 +6,9 @@
  * very next frame on. What it had not numbered yet goes to the new one.
  */
 
-import { InputError } from '../errors.js'
+import { InputError } from '../api/errors.js'
 import type { HandingPort, ServerEvents } from '../runtime/ports-server.js'
-import type { Epoch, Incarnation } from '../units.js'
+import type { Epoch, Incarnation } from '../util/branded.js'
 import type { HandOverMessage } from '../wire/message.js'
 import type { NumbersMessage } from '../wire/mixed.js'
 import type { Feeding } from './feeding.js'

@@ -4,7 +4,7 @@
  */
 
 import { getHeapStatistics } from 'node:v8'
-import { PairError } from '../errors.js'
+import { PairError } from '../api/errors.js'
 
 const MiB = 1_048_576
 /** Above this share of its limit, V8 gives up after a few ineffective collections. */

@@ -9,9 +9,9 @@
  * sender need not give them to this member. Whether there is a gap is for who rules to say.
  */
 
-import { type ErrorCode, errorCodes, InputError } from '../errors.js'
-import { Deque } from '../sync/deque.js'
-import type { Instant } from '../units.js'
+import { type ErrorCode, errorCodes, InputError } from '../api/errors.js'
+import type { Instant } from '../util/branded.js'
+import { Deque } from '../util/deque.js'
 import { type Answer, type Input, queueFull, type Received } from './intake.js'
 
 interface HeldInput extends Input {

@@ -7,16 +7,16 @@
  */
 
 import { serialize } from 'node:v8'
-import { PairError, reasonOf } from '../errors.js'
-import type { App, PlainApp, SharedApp } from '../options.js'
+import { PairError, reasonOf } from '../api/errors.js'
+import type { App, PlainApp, SharedApp } from '../api/options.js'
 import type { RegionArrival, RegionPort } from '../runtime/ports-region.js'
+import { isThenable } from '../util/thenable.js'
 import { type Repairs, repair, withoutCauses } from './clone-repairs.js'
 import { digestOf, digestToSend } from './digest.js'
 import { ifHeapAllows } from './heap.js'
 import { type ImageMeta, type ImageVersion, packMeta, unpackMeta } from './image.js'
 import { readImage } from './read-image.js'
 import { StateScan } from './state-scan.js'
-import { isThenable } from './thenable.js'
 import type { TimerTable } from './timers.js'
 
 /** Marks are numbers of 48 bits but 0: what two moments have in common by chance is found out. */

@@ -8,9 +8,9 @@
  */
 
 import { deserialize, serialize } from 'node:v8'
-import { PairError } from '../errors.js'
-import type { SkippedFrame } from '../events.js'
-import { frameNo, type HistoryId, historyId } from '../units.js'
+import { PairError } from '../api/errors.js'
+import type { SkippedFrame } from '../api/events.js'
+import { frameNo, type HistoryId, historyId } from '../util/branded.js'
 import type { ChannelEntry } from './channels.js'
 import type { Repairs } from './clone-repairs.js'
 import { requireHeap } from './heap.js'

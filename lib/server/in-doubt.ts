@@ -3,9 +3,9 @@
  * channel, and which of it that one may have begun.
  */
 
-import type { InDoubtPolicy } from '../options.js'
+import type { InDoubtPolicy } from '../api/options.js'
 import type { PeerMarks } from '../runtime/ports-beats.js'
-import type { Epoch } from '../units.js'
+import type { Epoch } from '../util/branded.js'
 import type { Delivery } from './delivery.js'
 import type { Ledger } from './ledger.js'
 

@@ -6,10 +6,10 @@
  * sent again under the same number. Nothing is told after `end`.
  */
 
-import { reasonOf } from '../errors.js'
-import type { App, Output } from '../options.js'
+import { reasonOf } from '../api/errors.js'
+import type { App, Output } from '../api/options.js'
 import type { ClockPort, Timer } from '../runtime/ports-clock.js'
-import { millis } from '../units.js'
+import { millis } from '../util/branded.js'
 
 export interface InquiryOptions {
   readonly wasReceived: NonNullable<App<never>['wasReceived']>

@@ -7,8 +7,8 @@
  * is a frame.
  */
 
-import { InputError } from '../errors.js'
-import { Deque } from '../sync/deque.js'
+import { InputError } from '../api/errors.js'
+import { Deque } from '../util/deque.js'
 
 /** What `receive()` resolves with. */
 export interface Received {

@@ -9,9 +9,9 @@
  */
 
 import { setMaxListeners } from 'node:events'
-import { PairError } from '../errors.js'
+import { PairError } from '../api/errors.js'
 import type { ClockPort, Timer } from '../runtime/ports-clock.js'
-import { millis } from '../units.js'
+import { millis } from '../util/branded.js'
 
 /** Intervals in the time that a delivery may take. */
 const perTimeout = 4

@@ -4,13 +4,13 @@
  */
 
 import { markAsUntransferable } from 'node:worker_threads'
-import { PairError, reasonOf } from '../errors.js'
-import type { Output } from '../options.js'
+import { PairError, reasonOf } from '../api/errors.js'
+import type { Output } from '../api/options.js'
 import type { LaneMarks } from '../runtime/ports-beats.js'
 import type { Timer } from '../runtime/ports-clock.js'
 import type { OutboxRecord } from '../runtime/ports-outbox.js'
-import { Deque } from '../sync/deque.js'
-import { elapsed, type Instant } from '../units.js'
+import { elapsed, type Instant } from '../util/branded.js'
+import { Deque } from '../util/deque.js'
 import type { SentNotice } from '../wire/message.js'
 import type { Channel } from './channels.js'
 import type { Inquiry } from './inquiry.js'

@@ -7,10 +7,10 @@
  * makes it vanish, or a takeover sends it. A notice that does not match is divergence.
  */
 
-import { PairError } from '../errors.js'
+import { PairError } from '../api/errors.js'
 import type { JournalPort } from '../runtime/ports-journal.js'
 import type { OutboxPort } from '../runtime/ports-outbox.js'
-import type { HistoryId } from '../units.js'
+import type { HistoryId } from '../util/branded.js'
 import type { SentNotice } from '../wire/message.js'
 import { type Channel, type ChannelEntry, Channels } from './channels.js'
 import { Entering } from './entering.js'

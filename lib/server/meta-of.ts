@@ -2,7 +2,7 @@
  * All that an image has beside the state, gathered from the replica as of its last frame.
  */
 
-import type { Epoch } from '../units.js'
+import type { Epoch } from '../util/branded.js'
 import type { ImageMeta, PendingEntry } from './image.js'
 import type { Replica } from './replica.js'
 

@@ -7,10 +7,11 @@
  * whoever wants to know what the other version would say.
  */
 
-import { PairError } from '../errors.js'
+import { PairError } from '../api/errors.js'
 import type { PeerHello, PeerLink } from '../runtime/ports-peer.js'
 import type { LoggedFrame } from '../sync/frame-log.js'
-import { type Epoch, type HistoryId, historyId } from '../units.js'
+import { type Epoch, type HistoryId, historyId } from '../util/branded.js'
+import { Hash64 } from '../util/hash64.js'
 import {
   anyFrame,
   type ChannelSaid,
@@ -20,7 +21,6 @@ import {
   type SaidMessage,
 } from '../wire/mixed.js'
 import { canMigrate, isObserver, versionKeys } from '../wire/settings.js'
-import { Hash64 } from './hash64.js'
 import type { Ledger } from './ledger.js'
 import type { Timers } from './timers.js'
 import { Words } from './words.js'

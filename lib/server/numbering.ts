@@ -8,10 +8,10 @@
  * at its place in the order.
  */
 
-import { InputError } from '../errors.js'
+import { InputError } from '../api/errors.js'
 import type { ClockPort, Timer } from '../runtime/ports-clock.js'
 import type { LoggedFrame } from '../sync/frame-log.js'
-import { type Instant, instant, millis } from '../units.js'
+import { type Instant, instant, millis } from '../util/branded.js'
 import type { Alone } from './alone.js'
 import type { Input, Intake } from './intake.js'
 import type { Replica } from './replica.js'

@@ -6,7 +6,7 @@
  * has ended with work in it, it is told in full as far as it is still there, and counted beyond.
  */
 
-import type { Orphans } from '../reunion.js'
+import type { Orphans } from '../api/events.js'
 import type { LoggedFrame } from '../sync/frame-log.js'
 import type { Alone } from './alone.js'
 import { commonFrames } from './reigns.js'

@@ -9,7 +9,7 @@
 
 import type { ClockPort } from '../runtime/ports-clock.js'
 import type { Feed } from '../sync/feed.js'
-import { elapsed, type Instant, type Millis } from '../units.js'
+import { elapsed, type Instant, type Millis } from '../util/branded.js'
 import type { Ledger } from './ledger.js'
 
 /** Inputs numbered before the event loop gets a turn, at most. */

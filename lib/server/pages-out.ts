@@ -6,7 +6,7 @@
  * the pages is taken at it too (`taken`). What is broken off here leaves nothing behind.
  */
 
-import type { PairError } from '../errors.js'
+import type { PairError } from '../api/errors.js'
 import type { PeerLink } from '../runtime/ports-peer.js'
 import type {
   RegionPort,

@@ -7,7 +7,7 @@
  * It reads no clock: both readings are arguments.
  */
 
-import type { Instant } from '../units.js'
+import type { Instant } from '../util/branded.js'
 
 /**
  * 500 ppm, what adjtime(3) does: 5 s of difference are gone after some three hours, unnoticed by

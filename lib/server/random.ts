@@ -7,7 +7,7 @@
  * JavaScript engine. It is not for secrets: whoever knows the history id can compute it.
  */
 
-import type { HistoryId } from '../units.js'
+import type { HistoryId } from '../util/branded.js'
 
 /**
  * Rounds that mix the seed before the first number is drawn; the author's recommendation for a

@@ -6,15 +6,15 @@
  * as one.
  */
 
-import { PairError } from '../errors.js'
-import type { SkippedFrame } from '../events.js'
-import type { App } from '../options.js'
+import { PairError } from '../api/errors.js'
+import type { SkippedFrame } from '../api/events.js'
+import type { App } from '../api/options.js'
 import type { JournalPort } from '../runtime/ports-journal.js'
 import type { OutboxPort } from '../runtime/ports-outbox.js'
 import type { LoopPort, ServerEvents } from '../runtime/ports-server.js'
-import { Arena } from '../sync/arena.js'
 import type { LoggedFrame } from '../sync/frame-log.js'
-import { type Epoch, frameNo, type HistoryId, type Instant } from '../units.js'
+import { Arena } from '../util/arena.js'
+import { type Epoch, frameNo, type HistoryId, type Instant } from '../util/branded.js'
 import { Application, type Applied } from './application.js'
 import type { Channel, ChannelEntry } from './channels.js'
 import type { Produced } from './frame-context.js'

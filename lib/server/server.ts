@@ -6,13 +6,13 @@
  * roles: every method of the ports is the effect of that name.
  */
 
-import { ClosedError, InputError, PairError } from '../errors.js'
-import type { SkippedFrame } from '../events.js'
-import type { Causes } from '../problems.js'
+import { ClosedError, InputError, PairError } from '../api/errors.js'
+import type { SkippedFrame } from '../api/events.js'
+import type { Causes } from '../api/problems.js'
 import type { ClockPort } from '../runtime/ports-clock.js'
 import type { PeerLink } from '../runtime/ports-peer.js'
 import type { ServerEvents, ServerOptions, ServerPort } from '../runtime/ports-server.js'
-import { type Epoch, type Incarnation, millis } from '../units.js'
+import { type Epoch, type Incarnation, millis } from '../util/branded.js'
 import { packetLimit } from '../wire/limits.js'
 import type { Message } from '../wire/message.js'
 import { readMessage } from '../wire/read-message.js'

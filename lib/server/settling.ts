@@ -8,7 +8,7 @@
  */
 
 import type { ClockPort } from '../runtime/ports-clock.js'
-import type { Millis } from '../units.js'
+import type { Millis } from '../util/branded.js'
 import type { Delivery } from './delivery.js'
 import type { Intake } from './intake.js'
 

@@ -6,7 +6,7 @@
  * the oldest dropped, so nothing is ever rehashed.
  */
 
-import { Hash64 } from './hash64.js'
+import { Hash64 } from '../util/hash64.js'
 
 export interface ArchivedSource {
   readonly seq: number

@@ -8,7 +8,7 @@
  * of last frames, so that a new source costs the same however many there are.
  */
 
-import { PairError } from '../errors.js'
+import { PairError } from '../api/errors.js'
 import type { LoggedFrame } from '../sync/frame-log.js'
 import { SourceArchive } from './source-archive.js'
 

@@ -8,7 +8,7 @@
 
 import { types } from 'node:util'
 import { deserialize, serialize } from 'node:v8'
-import { reasonOf } from '../errors.js'
+import { reasonOf } from '../api/errors.js'
 import { Faithful } from './faithful.js'
 import { type Bag, isBag, namedKeysOf } from './values.js'
 

@@ -7,7 +7,7 @@
  */
 
 import type { JournalPort } from '../runtime/ports-journal.js'
-import { epochOf } from '../units.js'
+import { epochOf } from '../util/branded.js'
 import type { Beginning } from '../wire/journal.js'
 import type { Holding, Restored } from './holding.js'
 import type { Replica } from './replica.js'

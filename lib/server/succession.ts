@@ -3,11 +3,11 @@
  * sent is lined up, and what may have been sent is listed (docs/PROTOCOL.md#7).
  */
 
+import type { Verdict } from '../api/events.js'
 import type { Suspect } from '../core/effect.js'
-import type { Verdict } from '../events.js'
 import type { ClockPort } from '../runtime/ports-clock.js'
 import type { ServerEvents, ServerOptions, TakeoverTimes } from '../runtime/ports-server.js'
-import { type Epoch, elapsed, type HistoryId } from '../units.js'
+import { type Epoch, elapsed, type HistoryId } from '../util/branded.js'
 import type { Delivery } from './delivery.js'
 import type { Following } from './following.js'
 import { LastWords, queuePending } from './in-doubt.js'

@@ -7,7 +7,7 @@
  * both alike (docs/PROTOCOL.md#15). No clock is read here.
  */
 
-import { Heap } from '../sync/heap.js'
+import { Heap } from '../util/heap.js'
 
 /** One timer that is set. */
 export interface TimerEntry {

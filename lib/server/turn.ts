@@ -6,7 +6,7 @@
  */
 
 import type { ClockPort } from '../runtime/ports-clock.js'
-import { elapsed, type Instant, instant } from '../units.js'
+import { elapsed, type Instant, instant } from '../util/branded.js'
 import { turnMs } from './pace.js'
 
 /** Frames from one look at the clock to the next, while as many take less than a quarter turn. */

@@ -4,7 +4,7 @@
  */
 
 import type { ClockPort, Timer } from '../runtime/ports-clock.js'
-import { millis } from '../units.js'
+import { millis } from '../util/branded.js'
 
 export interface WaitsOptions {
   readonly clock: ClockPort

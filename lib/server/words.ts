@@ -4,7 +4,7 @@
  * a pair keeps them.
  */
 
-import { Deque } from '../sync/deque.js'
+import { Deque } from '../util/deque.js'
 import { type FrameWords, mostFramesSaid } from '../wire/mixed.js'
 import type { Item } from './lane.js'
 

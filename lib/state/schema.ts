@@ -7,7 +7,7 @@
  * the handshake. Pure.
  */
 
-import { ConfigError } from '../errors.js'
+import { ConfigError } from '../api/errors.js'
 
 /** Raised when equal schemas would be laid out otherwise than before. */
 const layoutVersion = 1

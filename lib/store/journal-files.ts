@@ -8,7 +8,7 @@
  */
 
 import { join } from 'node:path'
-import { reasonOf } from '../errors.js'
+import { reasonOf } from '../api/errors.js'
 import { blockHeader, entryBytes, journalStart, writeEntry } from '../wire/journal.js'
 import { PacketWriter } from '../wire/packet.js'
 import type { JournalDisk, JournalOut } from './journal-disk.js'

@@ -7,7 +7,7 @@
  */
 
 import type { PairRecord } from '../core/state.js'
-import { type Epoch, epochOf, type MemberId } from '../units.js'
+import { type Epoch, epochOf, type MemberId } from '../util/branded.js'
 import { decodeKept, encodeKept } from '../wire/kept.js'
 import { decodeRecord, encodeRecord } from '../wire/record.js'
 

@@ -12,7 +12,7 @@
 
 import { open, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
-import { reasonOf } from '../errors.js'
+import { reasonOf } from '../api/errors.js'
 import { createFile } from './own-folder.js'
 
 /** A file that is being written. */

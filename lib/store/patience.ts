@@ -4,7 +4,7 @@
  */
 
 import type { ClockPort, Timer } from '../runtime/ports-clock.js'
-import { type Millis, millis } from '../units.js'
+import { type Millis, millis } from '../util/branded.js'
 
 export const patience: Millis = millis(1_000)
 

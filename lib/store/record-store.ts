@@ -10,11 +10,11 @@
  * a restart knows what one without a folder would know, or a former record.
  */
 
+import { PairError, reasonOf } from '../api/errors.js'
 import type { PairRecord, Remembered } from '../core/state.js'
-import { PairError, reasonOf } from '../errors.js'
 import type { StorePort } from '../runtime/ports.js'
 import type { ClockPort, Timer } from '../runtime/ports-clock.js'
-import { type Epoch, epochOf, type MemberId, millis } from '../units.js'
+import { type Epoch, epochOf, type MemberId, millis } from '../util/branded.js'
 import { fileNameOf } from './file-name.js'
 import { fileOf, type Kept, keptIn } from './kept-bytes.js'
 import { type Files, KeptFile } from './kept-file.js'

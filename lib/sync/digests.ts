@@ -5,7 +5,7 @@
  * Bounded: what is beyond the bound is not compared, which is a comparison fewer and nothing worse.
  */
 
-import { Deque } from './deque.js'
+import { Deque } from '../util/deque.js'
 
 /** At one digest in a thousand frames a mirror would have to lag by a million of them. */
 const mostAwaited = 1_024

@@ -3,7 +3,7 @@
  * the owner, and by the rules behind it.
  */
 
-import type { Epoch } from '../units.js'
+import type { Epoch } from '../util/branded.js'
 import type { SaidMessage } from '../wire/mixed.js'
 
 /** What the feed tells its owner. */

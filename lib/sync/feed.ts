@@ -10,7 +10,7 @@
 
 import type { ChunkWriter } from '../runtime/ports-outbox.js'
 import type { PeerLink } from '../runtime/ports-peer.js'
-import type { Epoch, Incarnation, Instant } from '../units.js'
+import type { Epoch, Incarnation, Instant } from '../util/branded.js'
 import type { AcknowledgeMessage, BeginLoadMessage, SentNotice } from '../wire/message.js'
 import { writeFrame, writeMessage } from '../wire/message.js'
 import { PacketWriter } from '../wire/packet.js'

@@ -3,9 +3,9 @@
  * Types only.
  */
 
+import type { PairError } from '../api/errors.js'
 import type { OutOfStep } from '../core/event.js'
-import type { PairError } from '../errors.js'
-import type { Epoch } from '../units.js'
+import type { Epoch } from '../util/branded.js'
 import type { LoggedFrame } from './frame-log.js'
 import type { Report } from './reports.js'
 import type { LoadHeader } from './staging.js'

@@ -9,9 +9,10 @@
  * roles; what does not fit is reported as `outOfStep`.
  */
 
-import { PairError } from '../errors.js'
+import { PairError } from '../api/errors.js'
 import type { PeerLink } from '../runtime/ports-peer.js'
-import type { Epoch, HistoryId } from '../units.js'
+import { Arena } from '../util/arena.js'
+import type { Epoch, HistoryId } from '../util/branded.js'
 import {
   type FrameMessage,
   type Message,
@@ -20,7 +21,6 @@ import {
 } from '../wire/message.js'
 import { PacketWriter } from '../wire/packet.js'
 import { Acknowledging } from './acknowledging.js'
-import { Arena } from './arena.js'
 import { Digests } from './digests.js'
 import type { FollowHandlers, FollowLimits } from './follow-handlers.js'
 import { FrameLog, type LoggedFrame } from './frame-log.js'

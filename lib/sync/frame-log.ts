@@ -3,9 +3,9 @@
  * acknowledged, and what a standby keeps until it may be processed.
  */
 
+import { Deque } from '../util/deque.js'
 import { frameOverheadBytes } from '../wire/limits.js'
 import type { FrameKind } from '../wire/message.js'
-import { Deque } from './deque.js'
 
 /** One frame: a numbered input, or a timer of the program that was due. */
 export interface LoggedFrame {

@@ -7,8 +7,8 @@
  * what it knows.
  */
 
+import { Deque } from '../util/deque.js'
 import type { SentNotice } from '../wire/message.js'
-import { Deque } from './deque.js'
 
 /** Notices in one packet: 64 KiB of them, well below the longest packet. */
 const noticesAPacket = 4_096

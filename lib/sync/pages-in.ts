@@ -6,7 +6,7 @@
  * kept where the next load may need them.
  */
 
-import type { PairError } from '../errors.js'
+import type { PairError } from '../api/errors.js'
 import type { PeerLink } from '../runtime/ports-peer.js'
 import type {
   RegionArrival,

@@ -2,9 +2,9 @@
  * What the primary has reported of its outputs: it waits until the frames before it are processed.
  */
 
+import { Deque } from '../util/deque.js'
 import type { ProgressMessage, SentNotice } from '../wire/message.js'
 import type { SaidMessage } from '../wire/mixed.js'
-import { Deque } from './deque.js'
 
 /** Of the frames up to `done`. */
 export interface Report {

@@ -6,10 +6,10 @@
  * has ended. Nothing is installed here, and what is given up leaves nothing behind.
  */
 
-import { asPairError, PairError } from '../errors.js'
+import { asPairError, PairError } from '../api/errors.js'
 import type { ChunkReader, SnapshotPort } from '../runtime/ports-outbox.js'
 import type { PeerLink } from '../runtime/ports-peer.js'
-import type { Epoch, HistoryId } from '../units.js'
+import type { Epoch, HistoryId } from '../util/branded.js'
 import type { BeginLoadMessage, Message } from '../wire/message.js'
 import type { PagesIn } from './pages-in.js'
 

@@ -5,8 +5,8 @@
  * It shares no code with the pair, so what it has seen can be held against the pair.
  */
 
-import type { Output } from '../options.js'
-import type { MemberId } from '../units.js'
+import type { Output } from '../api/options.js'
+import type { MemberId } from '../util/branded.js'
 
 /** Inputs of one sender that one member may have unanswered. */
 const mostUnanswered = 256

@@ -6,8 +6,8 @@
  * whoever simulates that does it around a client.
  */
 
+import { ClosedError } from '../api/errors.js'
 import type { ArbiterRecord } from '../core/state.js'
-import { ClosedError } from '../errors.js'
 import type { ArbiterPort, ArbiterSight, SwapOutcome } from '../runtime/ports-arbiter.js'
 import type { ClockPort } from '../runtime/ports-clock.js'
 import { areSameBytes, decodeRecord, encodeRecord } from '../wire/record.js'

@@ -2,7 +2,7 @@
  * A reference region on its way in: pages beside the region in use, until all is there and right.
  */
 
-import type { PairError } from '../errors.js'
+import type { PairError } from '../api/errors.js'
 import type {
   RegionBasis,
   RegionHandlers,

@@ -7,7 +7,7 @@
  * batch. Slow on purpose.
  */
 
-import { ClosedError } from '../errors.js'
+import { ClosedError } from '../api/errors.js'
 import type { OutboxPort, OutboxRecord, OutboxSent, OutboxStatus } from '../runtime/ports-outbox.js'
 import { crc32c } from '../wire/crc32c.js'
 

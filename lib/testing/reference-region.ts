@@ -7,7 +7,7 @@
  * kind.
  */
 
-import { ClosedError, PairError } from '../errors.js'
+import { ClosedError, PairError } from '../api/errors.js'
 import type { ClockPort } from '../runtime/ports-clock.js'
 import type {
   RegionArrival,
@@ -17,7 +17,7 @@ import type {
   RegionSending,
   SideStream,
 } from '../runtime/ports-region.js'
-import { Hash64 } from '../server/hash64.js'
+import { Hash64 } from '../util/hash64.js'
 import { ReferenceArrival } from './reference-arrival.js'
 import { ReferenceSending } from './reference-sending.js'
 

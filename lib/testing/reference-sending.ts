@@ -3,9 +3,9 @@
  * written meanwhile that the writer may be held for it.
  */
 
-import type { PairError } from '../errors.js'
+import type { PairError } from '../api/errors.js'
 import type { RegionHandlers, RegionProgress, SideStream } from '../runtime/ports-region.js'
-import { millis } from '../units.js'
+import { millis } from '../util/branded.js'
 import { PacketDecoder } from '../wire/packet.js'
 import { broken, digestOfBytes, pageBytes, type ReferenceRegion } from './reference-region.js'
 import {

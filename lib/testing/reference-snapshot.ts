@@ -6,7 +6,7 @@
  * other. One flag per byte says what is there, so it is for images of tests only.
  */
 
-import { ClosedError, NativeError } from '../errors.js'
+import { ClosedError, NativeError } from '../api/errors.js'
 import type {
   ChunkReader,
   ChunkVerdict,

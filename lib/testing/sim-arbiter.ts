@@ -8,9 +8,16 @@
  * does not.
  */
 
-import { PairError } from '../errors.js'
+import { PairError } from '../api/errors.js'
 import type { ArbiterPort, ArbiterSight } from '../runtime/ports-arbiter.js'
-import { elapsed, type Instant, instant, type MemberId, type Millis, millis } from '../units.js'
+import {
+  elapsed,
+  type Instant,
+  instant,
+  type MemberId,
+  type Millis,
+  millis,
+} from '../util/branded.js'
 import { type ArbiterRecord, areSameRecords } from '../wire/record.js'
 import { ReferenceArbiter } from './reference-arbiter.js'
 import type { VirtualClock } from './virtual-clock.js'

@@ -6,7 +6,7 @@
  */
 
 import type { PeerMarks } from '../runtime/ports-beats.js'
-import type { Incarnation } from '../units.js'
+import type { Incarnation } from '../util/branded.js'
 import type { SimTime } from './sim-time.js'
 
 /** One beat on its way. */

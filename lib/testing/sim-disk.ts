@@ -8,7 +8,7 @@
 
 import type { ClockPort } from '../runtime/ports-clock.js'
 import type { FileOut, Files } from '../store/kept-file.js'
-import type { Millis } from '../units.js'
+import type { Millis } from '../util/branded.js'
 
 interface Content {
   cached: Uint8Array

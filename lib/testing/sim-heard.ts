@@ -8,7 +8,7 @@
 
 import type { HeartbeatView } from '../native/heartbeat.js'
 import type { BeatView, PeerMarks } from '../runtime/ports-beats.js'
-import type { Incarnation } from '../units.js'
+import type { Incarnation } from '../util/branded.js'
 import type { SimBeat } from './sim-beat.js'
 
 export interface SimHeardOptions {

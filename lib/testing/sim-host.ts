@@ -5,8 +5,8 @@
  * It outlives the processes that run on it. Nothing here decides anything.
  */
 
-import { NativeError } from '../errors.js'
-import { type Incarnation, millis } from '../units.js'
+import { NativeError } from '../api/errors.js'
+import { type Incarnation, millis } from '../util/branded.js'
 import type { SimBeat, SimBeatsOptions } from './sim-beat.js'
 import { SimBeats } from './sim-beats.js'
 import type { SimTime } from './sim-time.js'

@@ -9,7 +9,7 @@
  */
 
 import type { PeerHello, PeerLink, SideWish } from '../runtime/ports-peer.js'
-import { type MemberId, type Millis, millis } from '../units.js'
+import { type MemberId, type Millis, millis } from '../util/branded.js'
 import { SimSides } from './sim-side.js'
 import type { VirtualClock } from './virtual-clock.js'
 

@@ -4,10 +4,10 @@
  * through `act`: it waits while the process is stopped and never happens after its death.
  */
 
+import { asPairError } from '../api/errors.js'
 import type { Happening } from '../core/event.js'
 import type { State } from '../core/state.js'
 import { step } from '../core/step.js'
-import { asPairError } from '../errors.js'
 import type { RuntimePorts, Told } from '../runtime/ports.js'
 import type { BeatsPort } from '../runtime/ports-beats.js'
 import type { ClockPort } from '../runtime/ports-clock.js'
@@ -19,7 +19,7 @@ import type { Received } from '../server/intake.js'
 import { Server } from '../server/server.js'
 import { AnnouncedBlocks } from '../unit/announced-blocks.js'
 import { Unit } from '../unit/unit.js'
-import { type Incarnation, type MemberId, millis } from '../units.js'
+import { type Incarnation, type MemberId, millis } from '../util/branded.js'
 import { packetLimit } from '../wire/limits.js'
 import { PacketDecoder } from '../wire/packet.js'
 import type { SimEndOwner } from './sim-link.js'

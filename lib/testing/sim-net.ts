@@ -6,7 +6,7 @@
  * a cut is a fault of its own: whoever asks for one says so. Knows nothing of what it carries.
  */
 
-import { type MemberId, type Millis, millis } from '../units.js'
+import { type MemberId, type Millis, millis } from '../util/branded.js'
 import type { VirtualClock } from './virtual-clock.js'
 
 export interface SimNetOptions {

@@ -3,14 +3,14 @@
  * ones, and whom it tells. Types only.
  */
 
-import type { PairError } from '../errors.js'
-import type { App as Application, Limits } from '../options.js'
-import type { Orphans } from '../reunion.js'
+import type { PairError } from '../api/errors.js'
+import type { Orphans } from '../api/events.js'
+import type { App as Application, Limits } from '../api/options.js'
 import type { Told } from '../runtime/ports.js'
 import type { ArbiterPort } from '../runtime/ports-arbiter.js'
 import type { SnapshotPort } from '../runtime/ports-outbox.js'
 import type { ServerOptions, TakeoverReport } from '../runtime/ports-server.js'
-import type { MemberId, Millis } from '../units.js'
+import type { MemberId, Millis } from '../util/branded.js'
 import type { SimBeat } from './sim-beat.js'
 import type { SimDisk } from './sim-disk.js'
 import type { SimUnitOptions } from './sim-host.js'

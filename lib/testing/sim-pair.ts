@@ -7,7 +7,7 @@
  * here: kill, stop and wake, break the connection. A run is a function of the options' `random`.
  */
 
-import { type Incarnation, incarnationOf, type MemberId, millis, peerOf } from '../units.js'
+import { type Incarnation, incarnationOf, type MemberId, millis, peerOf } from '../util/branded.js'
 import type { SimDisk } from './sim-disk.js'
 import { type HostBeats, SimHost } from './sim-host.js'
 import { SimLink } from './sim-link.js'

@@ -6,7 +6,7 @@
  * nothing.
  */
 
-import { millis } from '../units.js'
+import { millis } from '../util/branded.js'
 import type { VirtualClock } from './virtual-clock.js'
 
 export class SimProcess {

@@ -3,13 +3,13 @@
  * `UnitBeats` over simulated places. What happens to the server's process is told here.
  */
 
-import { NativeError } from '../errors.js'
+import { NativeError } from '../api/errors.js'
 import type { Heartbeat } from '../native/heartbeat.js'
 import type { BeatsPort, MarksPort } from '../runtime/ports-beats.js'
 import type { ClockPort } from '../runtime/ports-clock.js'
 import type { BeatsPlaces, BeatsStart } from '../unit/beats-places.js'
 import { UnitBeats, type UnitBeatsOptions } from '../unit/unit-beats.js'
-import { type Incarnation, incarnationOf, millis } from '../units.js'
+import { type Incarnation, incarnationOf, millis } from '../util/branded.js'
 import type { SimBeats } from './sim-beats.js'
 import type { SimHost } from './sim-host.js'
 import type { SimUnit } from './sim-unit.js'

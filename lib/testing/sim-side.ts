@@ -8,7 +8,7 @@
 
 import type { PeerHello, PeerLink, SideWish } from '../runtime/ports-peer.js'
 import type { SideHandlers, SideStream } from '../runtime/ports-region.js'
-import { type MemberId, type Millis, millis } from '../units.js'
+import { type MemberId, type Millis, millis } from '../util/branded.js'
 import type { SimEndOwner } from './sim-link.js'
 import type { VirtualClock } from './virtual-clock.js'
 

@@ -6,7 +6,7 @@
  */
 
 import type { ClockPort, Timer } from '../runtime/ports-clock.js'
-import { type Instant, instant, type Millis, millis } from '../units.js'
+import { type Instant, instant, type Millis, millis } from '../util/branded.js'
 import type { VirtualClock } from './virtual-clock.js'
 
 /** How the clocks of one host differ from virtual time. */

@@ -7,8 +7,8 @@
  * Like `native/unit/unit_host.hpp`; the beats themselves are those of `SimBeats`.
  */
 
-import { NativeError } from '../errors.js'
-import { type Incarnation, millis } from '../units.js'
+import { NativeError } from '../api/errors.js'
+import { type Incarnation, millis } from '../util/branded.js'
 import type { SimBeats } from './sim-beats.js'
 import type { SimHost, SimUnitOptions } from './sim-host.js'
 

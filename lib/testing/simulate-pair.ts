@@ -8,11 +8,11 @@
  */
 
 import { AssertionError } from 'node:assert'
-import type { PairError } from '../errors.js'
-import type { App, Output } from '../options.js'
+import type { PairError } from '../api/errors.js'
+import type { App, Output } from '../api/options.js'
 import type { Told } from '../runtime/ports.js'
 import { digestOf } from '../server/digest.js'
-import { type MemberId, type Millis, millis, peerOf } from '../units.js'
+import { type MemberId, type Millis, millis, peerOf } from '../util/branded.js'
 import { type Delivered, Receivers, Sender } from './outside.js'
 import type { SimMember } from './sim-member.js'
 import { SimPair } from './sim-pair.js'

@@ -2,8 +2,8 @@
  * What a user's test says of its simulated pair. Types only.
  */
 
-import type { InDoubtPolicy, Limits, PlainApp, SharedApp } from '../options.js'
-import type { MemberId } from '../units.js'
+import type { InDoubtPolicy, Limits, PlainApp, SharedApp } from '../api/options.js'
+import type { MemberId } from '../util/branded.js'
 
 /** What is used of an application: all of it may be handed in. */
 export type SimulatedApp<State> =

@@ -3,10 +3,10 @@
  * takes them. A fast pair on a quiet network; faults are what the test does to it.
  */
 
+import type { PlainApp, SharedApp } from '../api/options.js'
 import { wrong } from '../config/check.js'
-import { limitsOf } from '../config.js'
-import type { PlainApp, SharedApp } from '../options.js'
-import { millis } from '../units.js'
+import { limitsOf } from '../config/index.js'
+import { millis } from '../util/branded.js'
 import { referenceSnapshot } from './reference-snapshot.js'
 import type { SimOptions } from './sim-options.js'
 import type { SimulatedApp, SimulatedPairOptions } from './simulated-options.js'

@@ -7,8 +7,8 @@
  */
 
 import type { ClockPort, Timer } from '../runtime/ports-clock.js'
-import { Heap } from '../sync/heap.js'
-import { type Instant, instant, type Millis } from '../units.js'
+import { type Instant, instant, type Millis } from '../util/branded.js'
+import { Heap } from '../util/heap.js'
 
 class Entry implements Timer {
   readonly at: number

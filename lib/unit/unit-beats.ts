@@ -7,12 +7,12 @@
  * takes over again. The rules see one `BeatsPort` all the time.
  */
 
-import { NativeError, reasonOf } from '../errors.js'
+import { NativeError, reasonOf } from '../api/errors.js'
 import { between, noStatistics, together } from '../native/beat-statistics.js'
 import type { Heartbeat, HeartbeatView } from '../native/heartbeat.js'
 import type { BeatStatistics, BeatsPort, MarksPort, PeerMarks } from '../runtime/ports-beats.js'
 import type { ClockPort, Timer } from '../runtime/ports-clock.js'
-import { millis } from '../units.js'
+import { millis } from '../util/branded.js'
 import { type BeatsPlaces, type Carried, startAfter, stillKnown } from './beats-places.js'
 import { type Pulse, UnitWatch } from './unit-watch.js'
 

@@ -8,7 +8,7 @@
 import { createHash } from 'node:crypto'
 import { join } from 'node:path'
 import { folderOfUser } from '../store/own-folder.js'
-import type { MemberId } from '../units.js'
+import type { MemberId } from '../util/branded.js'
 
 /** The socket of a member's unit. Its name is a digest, because a path has at most 107 bytes. */
 export function unitSocketPath(pair: string, member: MemberId): string {

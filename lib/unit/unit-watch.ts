@@ -7,7 +7,7 @@
  */
 
 import type { ClockPort, Timer } from '../runtime/ports-clock.js'
-import { type Millis, millis } from '../units.js'
+import { type Millis, millis } from '../util/branded.js'
 
 /** The least time between two looks: four of them and a beat thread that only waits its turn. */
 const leastLookMs = 1_000

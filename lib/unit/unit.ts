@@ -12,7 +12,7 @@ import type { Presence } from '../core/state.js'
 import type { Told, UnitPort } from '../runtime/ports.js'
 import type { BeatsPort, BeatView, PeerMarks } from '../runtime/ports-beats.js'
 import type { ClockPort, Timer } from '../runtime/ports-clock.js'
-import { type Epoch, epochOf, incarnationOf, millis } from '../units.js'
+import { type Epoch, epochOf, incarnationOf, millis } from '../util/branded.js'
 import { decodePresence, encodePresence } from '../wire/presence.js'
 
 /** As `peerVouchAgeMs`: the peer crashed inside `peerInFrame` (`kCrashAgeMs` in the addon). */

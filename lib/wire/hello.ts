@@ -21,8 +21,8 @@
  * else, so that two versions can always tell each other that they do not fit.
  */
 
-import { type ErrorCode, errorCodes } from '../errors.js'
-import { type Incarnation, incarnationOf, type MemberId } from '../units.js'
+import { type ErrorCode, errorCodes } from '../api/errors.js'
+import { type Incarnation, incarnationOf, type MemberId } from '../util/branded.js'
 import { BodyReader } from './body.js'
 import {
   greetingBytes,

@@ -10,7 +10,7 @@
  * produced them. Fields stand in the order of the interfaces below. Pure: values to bytes.
  */
 
-import type { HistoryId, Incarnation, MemberId } from '../units.js'
+import type { HistoryId, Incarnation, MemberId } from '../util/branded.js'
 import { type FrameKind, frameKinds, type SentNotice } from './message.js'
 import type { PacketWriter } from './packet.js'
 import { historyToBytes } from './presence.js'

@@ -7,8 +7,8 @@
  * order of the interfaces below; docs/PROTOCOL.md has the table. Pure: values to bytes.
  */
 
-import { type Causes, problemKinds } from '../problems.js'
-import type { Epoch, HistoryId, Incarnation } from '../units.js'
+import { type Causes, problemKinds } from '../api/problems.js'
+import type { Epoch, HistoryId, Incarnation } from '../util/branded.js'
 import { type MixedMessage, writeMixed } from './mixed.js'
 import type { PacketWriter } from './packet.js'
 import { historyToBytes } from './presence.js'

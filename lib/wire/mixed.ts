@@ -6,7 +6,7 @@
  * bytes and back.
  */
 
-import { type Epoch, epochOf, type HistoryId } from '../units.js'
+import { type Epoch, epochOf, type HistoryId } from '../util/branded.js'
 import type { BodyReader } from './body.js'
 import type { PacketWriter } from './packet.js'
 import { historyFromBytes, historyToBytes } from './presence.js'

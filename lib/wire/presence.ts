@@ -14,10 +14,16 @@
  * can use it.
  */
 
+import type { Mode, ResyncReason, Role, Weight } from '../api/events.js'
 import type { LostStep, Presence } from '../core/state.js'
-import type { Mode, ResyncReason, Role } from '../events.js'
-import type { Weight } from '../reunion.js'
-import { type Epoch, epochOf, type HistoryId, historyId, incarnationOf, millis } from '../units.js'
+import {
+  type Epoch,
+  epochOf,
+  type HistoryId,
+  historyId,
+  incarnationOf,
+  millis,
+} from '../util/branded.js'
 
 /** Size of the blob; the addon's `facts.presenceBytes` is compared with it by a test. */
 export const presenceBytes = 128

@@ -6,7 +6,7 @@
  * behind one that is not is nothing. Whoever reads files hands in what it has of them. Pure.
  */
 
-import { type HistoryId, incarnationOf } from '../units.js'
+import { type HistoryId, incarnationOf } from '../util/branded.js'
 import { BodyReader } from './body.js'
 import { crc32c } from './crc32c.js'
 import {

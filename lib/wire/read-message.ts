@@ -6,7 +6,7 @@
  * memory. Pure.
  */
 
-import { epochOf, type HistoryId, incarnationOf } from '../units.js'
+import { epochOf, type HistoryId, incarnationOf } from '../util/branded.js'
 import { BodyReader } from './body.js'
 import { sourceNameBytes } from './limits.js'
 import { frameKinds, type Message, messageType, reasonBytes, type SentNotice } from './message.js'

@@ -24,7 +24,7 @@ import {
   historyId,
   incarnationOf,
   type MemberId,
-} from '../units.js'
+} from '../util/branded.js'
 import { crc32c } from './crc32c.js'
 
 export type { ArbiterRecord } from '../core/state.js'

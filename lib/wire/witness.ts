@@ -16,8 +16,8 @@
  * Reading is total. Pure: no I/O, no time.
  */
 
-import { type ErrorCode, errorCodes } from '../errors.js'
-import type { MemberId } from '../units.js'
+import { type ErrorCode, errorCodes } from '../api/errors.js'
+import type { MemberId } from '../util/branded.js'
 import { BodyReader } from './body.js'
 import { pairNameBytes } from './limits.js'
 import { PacketWriter } from './packet.js'

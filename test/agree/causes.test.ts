@@ -6,11 +6,11 @@ import { undocumented } from './documents.js'
 
 const read = (path: string) => readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8')
 
-/** The members of a union of texts in lib/events.ts. */
+/** The members of a union of texts in lib/api/events.ts. */
 function unionOf(name: string): readonly string[] {
   const [, union = ''] =
     new RegExp(`^export type ${name} =\\n((?: {2}\\| '[\\w-]+'\\n)+)`, 'm').exec(
-      read('lib/events.ts'),
+      read('lib/api/events.ts'),
     ) ?? []
   return [...union.matchAll(/'([\w-]+)'/g)].map(([, word = '']) => word)
 }

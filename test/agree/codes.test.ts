@@ -1,11 +1,11 @@
 /**
  * The error codes of the addon and of the library are one list: what native/base/error_code.def
- * lists is what the addon exports, in order, and each of it has its meaning in lib/errors.ts.
+ * lists is what the addon exports, in order, and each of it has its meaning in lib/api/errors.ts.
  */
 
 import { readFileSync } from 'node:fs'
 import t from 'tap'
-import { errorCodes } from '#lib/errors.js'
+import { errorCodes } from '#lib/api/errors.js'
 import { loadBinding } from '#lib/native/load.js'
 import { undocumented } from './documents.js'
 

@@ -5,8 +5,8 @@
 
 import { readFileSync } from 'node:fs'
 import t from 'tap'
-import { configOf, limitsTable, numbersTable } from '#lib/config.js'
-import type { MemberOptions } from '#lib/options.js'
+import type { MemberOptions } from '#lib/api/options.js'
+import { configOf, limitsTable, numbersTable } from '#lib/config/index.js'
 
 const root = new URL('../../../', import.meta.url)
 const read = (path: string) => readFileSync(new URL(path, root), 'utf8')
@@ -28,11 +28,12 @@ function rowsBelow(head: string): string[][] {
 const bare = (cell: string | undefined) => (cell ?? '').replaceAll('`', '')
 const numberOf = (text: string | undefined) => Number((text ?? '').replaceAll(',', ''))
 
-/** The fields of an interface in lib/options.ts. */
+/** The fields of an interface in lib/api/options.ts. */
 function fieldsOf(name: string): string[] {
   const [, body = ''] =
-    read('lib/options.ts').match(new RegExp(`^export interface ${name}\\b.*?{\\n(.*?)^}`, 'ms')) ??
-    []
+    read('lib/api/options.ts').match(
+      new RegExp(`^export interface ${name}\\b.*?{\\n(.*?)^}`, 'ms'),
+    ) ?? []
   return [...body.matchAll(/^ {2}readonly (\w+)\??:/gm)].map(([, field = '']) => field)
 }
 

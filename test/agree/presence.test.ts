@@ -6,7 +6,7 @@
 import t from 'tap'
 import type { Presence } from '#lib/core/state.js'
 import { loadBinding } from '#lib/native/load.js'
-import { epochOf } from '#lib/units.js'
+import { epochOf } from '#lib/util/branded.js'
 import { encodePresence, presenceBytes } from '#lib/wire/presence.js'
 
 const { presence: layout, presenceBytes: carried } = loadBinding().facts

@@ -3,7 +3,7 @@
  */
 
 import fc from 'fast-check'
-import { epochOf, historyId, incarnationOf, type MemberId } from '#lib/units.js'
+import { epochOf, historyId, incarnationOf, type MemberId } from '#lib/util/branded.js'
 import { type ArbiterRecord, mostHolders } from '#lib/wire/record.js'
 
 let claims = 0n

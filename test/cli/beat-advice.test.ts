@@ -6,7 +6,7 @@
 import fc from 'fast-check'
 import t from 'tap'
 import { adviceOf, type Evidence, leastHangMs, leastWindowMs } from '#lib/cli/beat-advice.js'
-import { configOf } from '#lib/config.js'
+import { configOf } from '#lib/config/index.js'
 
 const still: Evidence = {
   holdUpMs: 0.4,

@@ -4,7 +4,7 @@
 
 import { outlookOf } from '#lib/operator/outlook.js'
 import type { MemberSight, PairSight, UnseenSight } from '#lib/operator/sight.js'
-import { epochOf, frameNo } from '#lib/units.js'
+import { epochOf, frameNo } from '#lib/util/branded.js'
 
 /** A Sunday at a quarter past three. */
 export const night: number = Date.UTC(2026, 11, 20, 3, 15)

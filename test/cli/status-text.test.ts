@@ -5,7 +5,7 @@
 import t from 'tap'
 import { answerOf } from '#lib/cli/outlook.js'
 import { statusText } from '#lib/cli/status-text.js'
-import { historyId } from '#lib/units.js'
+import { historyId } from '#lib/util/branded.js'
 import { night, pairOf } from './sights.js'
 
 process.env['TZ'] = 'UTC'

@@ -3,8 +3,8 @@
  */
 
 import t from 'tap'
+import type { ConfigError } from '#lib/api/errors.js'
 import { arbiterOf } from '#lib/config/arbiter.js'
-import type { ConfigError } from '#lib/errors.js'
 
 const pem = 'never-read.pem'
 

@@ -4,7 +4,7 @@
  */
 
 import t from 'tap'
-import { limitsOf } from '#lib/config.js'
+import { limitsOf } from '#lib/config/index.js'
 
 const MiB = 1_048_576
 

@@ -14,7 +14,7 @@ import type {
   Presence,
   State,
 } from '#lib/core/state.js'
-import { epochOf, historyId, instant, millis } from '#lib/units.js'
+import { epochOf, historyId, instant, millis } from '#lib/util/branded.js'
 import {
   a,
   b,

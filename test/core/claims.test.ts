@@ -15,7 +15,7 @@ import type {
   PairRecord,
   State,
 } from '#lib/core/state.js'
-import { epochOf, historyId, instant, millis } from '#lib/units.js'
+import { epochOf, historyId, instant, millis } from '#lib/util/branded.js'
 import {
   a,
   b,

@@ -6,7 +6,7 @@ import t from 'tap'
 import type { Effect } from '#lib/core/effect.js'
 import type { Happening } from '#lib/core/event.js'
 import type { FencedState, Presence, PrimaryState } from '#lib/core/state.js'
-import { epochOf, historyId, millis } from '#lib/units.js'
+import { epochOf, historyId, millis } from '#lib/util/branded.js'
 import {
   a,
   announce,

@@ -8,7 +8,7 @@ import type { Effect } from '#lib/core/effect.js'
 import type { Happening } from '#lib/core/event.js'
 import { mayBeForced } from '#lib/core/roles/force.js'
 import type { ArbiterRecord, CoreConfig, PairRecord, State } from '#lib/core/state.js'
-import { epochOf, historyId, millis } from '#lib/units.js'
+import { epochOf, historyId, millis } from '#lib/util/branded.js'
 import {
   a,
   b,

@@ -4,7 +4,7 @@
 
 import type { Effect } from '#lib/core/effect.js'
 import type { Happening } from '#lib/core/event.js'
-import { epochOf, type Incarnation } from '#lib/units.js'
+import { epochOf, type Incarnation } from '#lib/util/branded.js'
 import { type Packet, push, type Side, sideOf, type World } from './world.js'
 import { rule } from './world-rules.js'
 

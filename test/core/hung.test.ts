@@ -7,7 +7,7 @@ import t from 'tap'
 import type { Effect } from '#lib/core/effect.js'
 import { presenceOf, renounceable } from '#lib/core/presence.js'
 import type { FencedState, LoadingState, PrimaryState, StandbyState } from '#lib/core/state.js'
-import { epochOf, incarnationOf, millis } from '#lib/units.js'
+import { epochOf, incarnationOf, millis } from '#lib/util/branded.js'
 import {
   a,
   announce,

@@ -6,7 +6,7 @@
 import t from 'tap'
 import { brokenInvariant } from '#lib/core/invariants.js'
 import type { State } from '#lib/core/state.js'
-import { epochOf, historyId, instant } from '#lib/units.js'
+import { epochOf, historyId, instant } from '#lib/util/branded.js'
 import {
   a,
   b,

@@ -16,7 +16,7 @@ import { brokenInvariant } from '#lib/core/invariants.js'
 import { renounceable } from '#lib/core/presence.js'
 import type { CoreConfig, State } from '#lib/core/state.js'
 import { initialState, step } from '#lib/core/step.js'
-import { epochOf, type Incarnation, incarnationOf, instant, millis } from '#lib/units.js'
+import { epochOf, type Incarnation, incarnationOf, instant, millis } from '#lib/util/branded.js'
 import { endRule, handedOver, handOver, mayMissHandover, succeed } from './handing.js'
 import {
   type Action,

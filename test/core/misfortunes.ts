@@ -3,7 +3,7 @@
  * step; and what the other one finds of it. Verdicts are true.
  */
 
-import { millis } from '#lib/units.js'
+import { millis } from '#lib/util/branded.js'
 import type { Laws } from './laws.js'
 import { other, sideOf, type World } from './world.js'
 import { beatOf, hasNews, isEnded } from './world-rules.js'

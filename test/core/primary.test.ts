@@ -3,11 +3,11 @@
  */
 
 import t from 'tap'
+import type { RoleCause } from '#lib/api/events.js'
 import type { Effect } from '#lib/core/effect.js'
 import type { Happening } from '#lib/core/event.js'
 import type { PrimaryState, State } from '#lib/core/state.js'
-import type { RoleCause } from '#lib/events.js'
-import { epochOf, historyId, millis } from '#lib/units.js'
+import { epochOf, historyId, millis } from '#lib/util/branded.js'
 import {
   a,
   announce,

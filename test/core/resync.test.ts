@@ -8,7 +8,7 @@ import type { Effect } from '#lib/core/effect.js'
 import type { Happening } from '#lib/core/event.js'
 import { loseStep } from '#lib/core/resync.js'
 import type { LoadingState, LostStep, StandbyState } from '#lib/core/state.js'
-import { epochOf, instant, millis } from '#lib/units.js'
+import { epochOf, instant, millis } from '#lib/util/branded.js'
 import {
   a,
   announce,

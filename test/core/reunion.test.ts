@@ -4,12 +4,12 @@
  */
 
 import t from 'tap'
+import type { Weight } from '#lib/api/events.js'
 import type { Effect } from '#lib/core/effect.js'
 import type { Happening } from '#lib/core/event.js'
 import { presenceOf } from '#lib/core/presence.js'
 import type { CoreConfig, FencedState, Presence, State } from '#lib/core/state.js'
-import type { Weight } from '#lib/reunion.js'
-import { epochOf, historyId } from '#lib/units.js'
+import { epochOf, historyId } from '#lib/util/branded.js'
 import {
   a,
   announce,

@@ -2,11 +2,11 @@
  * The rules of a member in sync: when it may take over, and when it must not believe that it may.
  */
 
+import type { ResyncReason, RoleCause, Verdict } from '#lib/api/events.js'
 import type { Effect, Suspect } from '#lib/core/effect.js'
 import type { Happening } from '#lib/core/event.js'
 import type { LoadingState, PrimaryState, StandbyState } from '#lib/core/state.js'
-import type { ResyncReason, RoleCause, Verdict } from '#lib/events.js'
-import { epochOf, millis } from '#lib/units.js'
+import { epochOf, millis } from '#lib/util/branded.js'
 import {
   announce,
   b,

@@ -3,10 +3,10 @@
  * history.
  */
 
+import type { RoleCause } from '#lib/api/events.js'
 import type { Effect } from '#lib/core/effect.js'
 import type { PrimaryState, StartingState, State } from '#lib/core/state.js'
-import type { RoleCause } from '#lib/events.js'
-import { epochOf, type HistoryId, historyId, incarnationOf, millis } from '#lib/units.js'
+import { epochOf, type HistoryId, historyId, incarnationOf, millis } from '#lib/util/branded.js'
 import {
   a,
   announce,

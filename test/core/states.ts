@@ -6,6 +6,7 @@
  */
 
 import t from 'tap'
+import type { RoleCause, Verdict } from '#lib/api/events.js'
 import type { Effect } from '#lib/core/effect.js'
 import type { Event, Happening } from '#lib/core/event.js'
 import { brokenInvariant } from '#lib/core/invariants.js'
@@ -24,7 +25,6 @@ import type {
   StoppedState,
 } from '#lib/core/state.js'
 import { step } from '#lib/core/step.js'
-import type { RoleCause, Verdict } from '#lib/events.js'
 import {
   type Epoch,
   epochOf,
@@ -35,7 +35,7 @@ import {
   instant,
   type MemberId,
   millis,
-} from '#lib/units.js'
+} from '#lib/util/branded.js'
 
 export const self: Incarnation = incarnationOf(10n)
 export const other: Incarnation = incarnationOf(20n)

@@ -9,7 +9,7 @@ import { presenceOf } from '#lib/core/presence.js'
 import type { State } from '#lib/core/state.js'
 import { initialState, step } from '#lib/core/step.js'
 import { assertNever, drawFrom, loadFrom, newHistory } from '#lib/core/transition.js'
-import { epochOf, historyId, instant } from '#lib/units.js'
+import { epochOf, historyId, instant } from '#lib/util/branded.js'
 import {
   a,
   announce,

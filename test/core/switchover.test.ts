@@ -4,11 +4,11 @@
  */
 
 import t from 'tap'
+import type { SwitchoverOutcome } from '#lib/api/events.js'
 import type { Effect } from '#lib/core/effect.js'
 import type { Happening } from '#lib/core/event.js'
 import type { CoreConfig, PairRecord, PrimaryState, StandbyState, State } from '#lib/core/state.js'
-import type { SwitchoverOutcome } from '#lib/events.js'
-import { type Epoch, epochOf, instant, millis } from '#lib/units.js'
+import { type Epoch, epochOf, instant, millis } from '#lib/util/branded.js'
 import {
   a,
   announce,

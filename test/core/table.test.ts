@@ -5,12 +5,19 @@
 
 import fc from 'fast-check'
 import t from 'tap'
+import type { Role } from '#lib/api/events.js'
 import type { Event, Happening, OutOfStep, TimerName } from '#lib/core/event.js'
 import { brokenInvariant } from '#lib/core/invariants.js'
 import type { PeerView, Presence, State } from '#lib/core/state.js'
 import { initialState, step } from '#lib/core/step.js'
-import type { Role } from '#lib/events.js'
-import { type Epoch, epochOf, historyId, incarnationOf, instant, millis } from '#lib/units.js'
+import {
+  type Epoch,
+  epochOf,
+  historyId,
+  incarnationOf,
+  instant,
+  millis,
+} from '#lib/util/branded.js'
 import {
   type a,
   b,

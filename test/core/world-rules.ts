@@ -4,7 +4,7 @@
  */
 
 import { renounceable } from '#lib/core/presence.js'
-import { epochOf } from '#lib/units.js'
+import { epochOf } from '#lib/util/branded.js'
 import { type Beat, Broken, numberOf, other, type Side, sideOf, type World } from './world.js'
 
 export function brokenStandby(world: World, side: Side, twin: Side): string | undefined {

@@ -9,7 +9,7 @@
 
 import type { Presence, State } from '#lib/core/state.js'
 import { initialState } from '#lib/core/step.js'
-import { type HistoryId, type Incarnation, incarnationOf } from '#lib/units.js'
+import { type HistoryId, type Incarnation, incarnationOf } from '#lib/util/branded.js'
 
 /** How often what may happen at all. */
 export interface Bounds {

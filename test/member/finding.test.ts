@@ -5,7 +5,7 @@
 
 import t from 'tap'
 import { Finding } from '#lib/member/finding.js'
-import { epochOf, instant } from '#lib/units.js'
+import { epochOf, instant } from '#lib/util/branded.js'
 
 function begin() {
   const clock = { at: 0, now: () => instant(clock.at) }

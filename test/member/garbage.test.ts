@@ -7,7 +7,7 @@ import { createSocket } from 'node:dgram'
 import { connect, type Socket } from 'node:net'
 import type { Member } from 'hotpair'
 import t, { type Test } from 'tap'
-import { incarnationOf } from '#lib/units.js'
+import { incarnationOf } from '#lib/util/branded.js'
 import { encodeHello } from '#lib/wire/hello.js'
 import {
   type Count,

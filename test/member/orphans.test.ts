@@ -7,12 +7,12 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import type { PairError } from '#lib/errors.js'
+import type { PairError } from '#lib/api/errors.js'
+import type { OrphanedFrame, Orphans } from '#lib/api/events.js'
 import { OrphanTeller } from '#lib/member/orphans.js'
-import type { OrphanedFrame, Orphans } from '#lib/reunion.js'
 import type { Told } from '#lib/runtime/ports.js'
 import type { Files } from '#lib/store/kept-file.js'
-import { historyId } from '#lib/units.js'
+import { historyId } from '#lib/util/branded.js'
 
 const input = { stamp: 7, kind: 'input', source: 's', data: Buffer.from('x'), outputs: [] } as const
 const frames: readonly OrphanedFrame[] = [

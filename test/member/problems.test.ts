@@ -2,9 +2,9 @@
 
 import { mkdirSync, rmSync } from 'node:fs'
 import t from 'tap'
-import { configOf } from '#lib/config.js'
+import { PairError } from '#lib/api/errors.js'
+import { configOf } from '#lib/config/index.js'
 import { Emitter } from '#lib/emitter.js'
-import { PairError } from '#lib/errors.js'
 import { folderOf, openWitness, secret } from '../arbiter/witness/world.js'
 import {
   collect,

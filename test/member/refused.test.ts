@@ -6,7 +6,7 @@
 import { connect } from 'node:net'
 import type { Member, MemberOptions, RefusedEvent } from 'hotpair'
 import t, { type Test } from 'tap'
-import { incarnationOf } from '#lib/units.js'
+import { incarnationOf } from '#lib/util/branded.js'
 import { encodeHello } from '#lib/wire/hello.js'
 import {
   type Changes,

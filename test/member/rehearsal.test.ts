@@ -7,7 +7,7 @@ import t from 'tap'
 import { Rehearsal } from '#lib/member/rehearsal.js'
 import { systemClock } from '#lib/runtime/clock.js'
 import type { ClockPort } from '#lib/runtime/ports-clock.js'
-import { instant } from '#lib/units.js'
+import { instant } from '#lib/util/branded.js'
 
 /** Real turns of the event loop; timers wait until they are fired here. */
 function stage(isWanted = () => true) {

@@ -9,7 +9,7 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import t from 'tap'
-import { isPairError } from '#lib/errors.js'
+import { isPairError } from '#lib/api/errors.js'
 import { between, readStatistics } from '#lib/native/beat-statistics.js'
 import { viewOf } from '#lib/native/beat-view.js'
 import { loadBinding } from '#lib/native/load.js'

@@ -6,7 +6,7 @@
 import { randomBytes } from 'node:crypto'
 import { setTimeout as wait } from 'node:timers/promises'
 import type { HeartbeatOptions } from '#lib/native/heartbeat.js'
-import { epochOf } from '#lib/units.js'
+import { epochOf } from '#lib/util/branded.js'
 import { encodePresence } from '#lib/wire/presence.js'
 
 /**

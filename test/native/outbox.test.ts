@@ -7,7 +7,7 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import t from 'tap'
-import { isPairError } from '#lib/errors.js'
+import { isPairError } from '#lib/api/errors.js'
 import { loadBinding } from '#lib/native/load.js'
 import { openOutbox } from '#lib/native/outbox.js'
 import type { OutboxPort, OutboxRecord } from '#lib/runtime/ports-outbox.js'

@@ -7,7 +7,7 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import t, { type Test } from 'tap'
-import type { PairError } from '#lib/errors.js'
+import type { PairError } from '#lib/api/errors.js'
 import { openRegion, type RegionSettings } from '#lib/native/region.js'
 import type { RegionBasis, RegionPort } from '#lib/runtime/ports-region.js'
 import { bySocket, connectedSockets, sideStreams, type Way } from './side-streams.js'

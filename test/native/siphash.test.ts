@@ -9,7 +9,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
-import { isPairError } from '#lib/errors.js'
+import { isPairError } from '#lib/api/errors.js'
 import { bindingAbi } from '#lib/native/binding.js'
 import { checkBinding, loadBinding, loadFrom } from '#lib/native/load.js'
 

@@ -8,7 +8,7 @@ import { createServer, get, type IncomingMessage, type ServerResponse } from 'no
 import t, { type Test } from 'tap'
 import { Chronicle, mostEntries } from '#lib/operator/chronicle.js'
 import { streamEvents } from '#lib/operator/event-stream.js'
-import { millis } from '#lib/units.js'
+import { millis } from '#lib/util/branded.js'
 import { eventually, soon } from '../member/support.js'
 import { HandClock } from '../peer/hand-clock.js'
 

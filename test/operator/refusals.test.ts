@@ -5,7 +5,7 @@
 import t from 'tap'
 import type { OperatorAct } from '#lib/operator/chronicle.js'
 import { Refusals } from '#lib/operator/refusals.js'
-import { millis } from '#lib/units.js'
+import { millis } from '#lib/util/branded.js'
 import { HandClock } from '../peer/hand-clock.js'
 
 const minute = millis(60_000)

@@ -7,7 +7,7 @@ import t from 'tap'
 import { Chronicle } from '#lib/operator/chronicle.js'
 import { Switching } from '#lib/operator/switching.js'
 import { systemClock } from '#lib/runtime/clock.js'
-import { instant } from '#lib/units.js'
+import { instant } from '#lib/util/branded.js'
 import { echo, openPair, soon } from '../member/support.js'
 
 t.test('a late answer makes the silence no longer', async (t) => {

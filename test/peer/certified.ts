@@ -14,7 +14,7 @@ import { Certificates } from '#lib/peer/certificates.js'
 import type { PeerOptions } from '#lib/peer/peer.js'
 import { type Secured, Security, secureAsDialer, secureAsListener } from '#lib/peer/secure.js'
 import { systemClock } from '#lib/runtime/clock.js'
-import type { MemberId } from '#lib/units.js'
+import type { MemberId } from '#lib/util/branded.js'
 import { secret } from './party.js'
 
 const address = { host: '127.0.0.1', port: 7_400 }

@@ -4,7 +4,7 @@
 
 import t from 'tap'
 import { DataPath } from '#lib/peer/data-path.js'
-import { millis } from '#lib/units.js'
+import { millis } from '#lib/util/branded.js'
 import { HandClock } from './hand-clock.js'
 
 /** A path that is followed, with the beats that came on each since in every window. */

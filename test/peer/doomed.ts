@@ -11,7 +11,7 @@ import { writeFileSync } from 'node:fs'
 import { Peer } from '#lib/peer/peer.js'
 import { systemClock } from '#lib/runtime/clock.js'
 import type { PeerLink } from '#lib/runtime/ports-peer.js'
-import { incarnationOf } from '#lib/units.js'
+import { incarnationOf } from '#lib/util/branded.js'
 import { packetOf } from './party.js'
 
 const [port = '', secret = '', file = '', count = '', size = ''] = process.argv.slice(2)

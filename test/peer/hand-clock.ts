@@ -5,7 +5,7 @@
 
 import { systemClock } from '#lib/runtime/clock.js'
 import type { ClockPort } from '#lib/runtime/ports-clock.js'
-import { after, type Instant, instant, type Millis } from '#lib/units.js'
+import { after, type Instant, instant, type Millis } from '#lib/util/branded.js'
 
 interface Waiting {
   readonly delay: Millis

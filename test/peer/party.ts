@@ -11,7 +11,7 @@ import { Peer, type PeerOptions } from '#lib/peer/peer.js'
 import { systemClock } from '#lib/runtime/clock.js'
 import type { ClockPort } from '#lib/runtime/ports-clock.js'
 import type { PeerHandlers, PeerLink, PeerRefusal } from '#lib/runtime/ports-peer.js'
-import { incarnationOf, millis } from '#lib/units.js'
+import { incarnationOf, millis } from '#lib/util/branded.js'
 import { PacketWriter } from '#lib/wire/packet.js'
 
 export const secret = 'sixteen letters and more'

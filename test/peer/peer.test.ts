@@ -3,11 +3,11 @@
  */
 
 import t from 'tap'
-import { PairError } from '#lib/errors.js'
+import { PairError } from '#lib/api/errors.js'
 import { Link } from '#lib/peer/link.js'
 import { systemClock } from '#lib/runtime/clock.js'
 import type { ClockPort } from '#lib/runtime/ports-clock.js'
-import { incarnationOf, instant } from '#lib/units.js'
+import { incarnationOf, instant } from '#lib/util/branded.js'
 import { freePort } from '../free-port.js'
 import { anyPort, dialling, openPair, Party, packetOf, secret } from './party.js'
 

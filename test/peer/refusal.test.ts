@@ -7,7 +7,7 @@ import { createServer } from 'node:net'
 import { connect as connectTls, createServer as createTlsServer } from 'node:tls'
 import t, { type Test } from 'tap'
 import type { PeerOptions } from '#lib/peer/peer.js'
-import { incarnationOf } from '#lib/units.js'
+import { incarnationOf } from '#lib/util/branded.js'
 import { encodeHello, encodeRefusal, type Hello } from '#lib/wire/hello.js'
 import {
   dialAgain,

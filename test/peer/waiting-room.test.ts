@@ -6,7 +6,7 @@
 import { Socket } from 'node:net'
 import t from 'tap'
 import { WaitingRoom } from '#lib/peer/waiting-room.js'
-import { incarnationOf, millis } from '#lib/units.js'
+import { incarnationOf, millis } from '#lib/util/branded.js'
 import type { Hello } from '#lib/wire/hello.js'
 import { HandClock } from './hand-clock.js'
 

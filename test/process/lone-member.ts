@@ -6,8 +6,8 @@
  * with a member that works, with one that is stuck, and with a fault that nobody survives.
  */
 
-import { checksum } from '#lib/receiver.js'
-import { historyId } from '#lib/units.js'
+import { checksum } from '#lib/receiver/index.js'
+import { historyId } from '#lib/util/branded.js'
 import { openIntake } from '../../examples/demo/intake.js'
 import type { MemberSettings, Order, Report } from '../../examples/demo/messages.js'
 import { SinkLink } from '../../examples/demo/sink-link.js'

@@ -10,7 +10,7 @@ import { PeerNames } from '#lib/member/names.js'
 import { startUnit } from '#lib/member/start-unit.js'
 import { lookAtHost } from '#lib/operator/host.js'
 import { systemClock } from '#lib/runtime/clock.js'
-import { millis } from '#lib/units.js'
+import { millis } from '#lib/util/branded.js'
 import { freePorts } from '../../examples/demo/ports.js'
 import { codeOf, echo, nextEvent, open, optionsOf, portsOfPair } from '../member/support.js'
 

@@ -9,8 +9,8 @@
  */
 
 import { connect, createServer, type Socket } from 'node:net'
-import { checksum } from '#lib/receiver.js'
-import { historyId } from '#lib/units.js'
+import { checksum } from '#lib/receiver/index.js'
+import { historyId } from '#lib/util/branded.js'
 import { openIntake } from '../../examples/demo/intake.js'
 import { onLines } from '../../examples/demo/lines.js'
 import type { MemberSettings, Order, Report } from '../../examples/demo/messages.js'

@@ -13,7 +13,7 @@ import {
   type Envelope,
   encodeEnvelope,
   envelopeBytes,
-} from '#lib/receiver.js'
+} from '#lib/receiver/index.js'
 
 const encode = (text: string) => new TextEncoder().encode(text)
 

@@ -11,7 +11,7 @@ import {
   type Envelope,
   type Receiver,
   type Verdict,
-} from '#lib/receiver.js'
+} from '#lib/receiver/index.js'
 
 const history = 'a'.repeat(32)
 const later = 'b'.repeat(32)

@@ -7,10 +7,10 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import type { PlainApp } from '#lib/options.js'
+import type { PlainApp } from '#lib/api/options.js'
 import { type Comparison, compareJournals } from '#lib/replay/compare-journals.js'
 import { JournalFile } from '#lib/replay/journal-file.js'
-import { epochOf, instant } from '#lib/units.js'
+import { epochOf, instant } from '#lib/util/branded.js'
 import { history, type Journaled, journaled, otherHistory } from './journaled.js'
 
 type State = string[]

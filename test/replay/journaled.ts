@@ -2,8 +2,8 @@
  * A replica that writes a journal in memory, and what can be read of that journal.
  */
 
-import type { PairError } from '#lib/errors.js'
-import type { App } from '#lib/options.js'
+import type { PairError } from '#lib/api/errors.js'
+import type { App } from '#lib/api/options.js'
 import { Player } from '#lib/replay/player.js'
 import { type Step, stepsOf } from '#lib/replay/steps.js'
 import type { ClockPort } from '#lib/runtime/ports-clock.js'
@@ -12,7 +12,7 @@ import { Journal } from '#lib/store/journal.js'
 import type { LoggedFrame } from '#lib/sync/frame-log.js'
 import { openReferenceOutbox } from '#lib/testing/reference-outbox.js'
 import { VirtualClock } from '#lib/testing/virtual-clock.js'
-import { type HistoryId, historyId, incarnationOf } from '#lib/units.js'
+import { type HistoryId, historyId, incarnationOf } from '#lib/util/branded.js'
 import { crc32c } from '#lib/wire/crc32c.js'
 import type { JournalEntry } from '#lib/wire/journal.js'
 import { entriesOf } from '#lib/wire/read-journal.js'

@@ -7,11 +7,11 @@
 import { deepStrictEqual } from 'node:assert/strict'
 import fc from 'fast-check'
 import t from 'tap'
-import type { App, PlainApp } from '#lib/options.js'
+import type { App, PlainApp } from '#lib/api/options.js'
 import { Player } from '#lib/replay/player.js'
 import type { Step } from '#lib/replay/steps.js'
 import { sharedState } from '#lib/state/shared-state.js'
-import { epochOf, historyId, instant } from '#lib/units.js'
+import { epochOf, historyId, instant } from '#lib/util/branded.js'
 import { frameOf, history, journaled, limits, otherHistory, played, stepsIn } from './journaled.js'
 
 interface State {

@@ -7,10 +7,10 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
-import type { PlainApp } from '#lib/options.js'
+import type { PlainApp } from '#lib/api/options.js'
 import { Player } from '#lib/replay/player.js'
 import { replayJournals } from '#lib/replay/replay.js'
-import { epochOf, instant } from '#lib/units.js'
+import { epochOf, instant } from '#lib/util/branded.js'
 import { frameOf, history, journaled, limits, played, stepsIn } from './journaled.js'
 
 const home = mkdtempSync(join(tmpdir(), 'hp-upgrade-'))

@@ -5,7 +5,7 @@
 
 import t from 'tap'
 import { systemClock as clock } from '#lib/runtime/clock.js'
-import { elapsed, millis } from '#lib/units.js'
+import { elapsed, millis } from '#lib/util/branded.js'
 
 t.test('the monotonic clock does not go back, the wall clock is that of the day', async (t) => {
   const first = clock.now()

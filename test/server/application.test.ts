@@ -3,13 +3,13 @@
  */
 
 import t from 'tap'
-import type { App, Frame, ProcessContext } from '#lib/options.js'
+import type { App, Frame, ProcessContext } from '#lib/api/options.js'
 import { Application } from '#lib/server/application.js'
 import { channelNameLength } from '#lib/server/frame-context.js'
 import { Timers } from '#lib/server/timers.js'
-import { Arena } from '#lib/sync/arena.js'
 import type { LoggedFrame } from '#lib/sync/frame-log.js'
-import { historyId } from '#lib/units.js'
+import { Arena } from '#lib/util/arena.js'
+import { historyId } from '#lib/util/branded.js'
 
 const history = historyId('0123456789abcdef0123456789abcdef')
 const frame: LoggedFrame = {

@@ -2,13 +2,13 @@
  * A delivery by a clock of virtual time, whose receiver is the test.
  */
 
-import type { PairError } from '#lib/errors.js'
-import type { App, Output } from '#lib/options.js'
+import type { PairError } from '#lib/api/errors.js'
+import type { App, Output } from '#lib/api/options.js'
 import { Channels } from '#lib/server/channels.js'
 import { Delivery } from '#lib/server/delivery.js'
 import { waitingItem } from '#lib/server/lane.js'
 import { VirtualClock } from '#lib/testing/virtual-clock.js'
-import { historyId } from '#lib/units.js'
+import { historyId } from '#lib/util/branded.js'
 
 export const history = historyId('0123456789abcdef0123456789abcdef')
 

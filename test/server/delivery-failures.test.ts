@@ -5,7 +5,7 @@
 import { MessageChannel } from 'node:worker_threads'
 import t from 'tap'
 import { waitingItem } from '#lib/server/lane.js'
-import { millis } from '#lib/units.js'
+import { millis } from '#lib/util/branded.js'
 import { Bench } from './delivery-bench.js'
 
 t.test('a failure holds its channel alone, and is tried again with growing pauses', async (t) => {

@@ -5,8 +5,8 @@
 import { serialize } from 'node:v8'
 import t, { type Test } from 'tap'
 import { digestOf, digestToSend } from '#lib/server/digest.js'
-import { Hash64 } from '#lib/server/hash64.js'
 import { readImage } from '#lib/server/read-image.js'
+import { Hash64 } from '#lib/util/hash64.js'
 import { change, generator, grown, type State } from './any-state.js'
 
 const loaded = <T>(value: T): T => readImage(serialize(value)) as T

@@ -5,7 +5,7 @@
 
 import t from 'tap'
 import { Digesting } from '#lib/server/digesting.js'
-import { type Epoch, epochOf, instant } from '#lib/units.js'
+import { type Epoch, epochOf, instant } from '#lib/util/branded.js'
 
 /** A primary whose digests take `costMs`, and the frames after which they were told. */
 function primary(digestEvery: number, ackTimeoutMs = 500) {

@@ -4,8 +4,8 @@
  */
 
 import t from 'tap'
-import type { PairError } from '#lib/errors.js'
-import type { App } from '#lib/options.js'
+import type { PairError } from '#lib/api/errors.js'
+import type { App } from '#lib/api/options.js'
 import { eventsForRules } from '#lib/runtime/server-events.js'
 import { Alone } from '#lib/server/alone.js'
 import { Following } from '#lib/server/following.js'
@@ -14,7 +14,7 @@ import { Replica } from '#lib/server/replica.js'
 import { openReferenceOutbox } from '#lib/testing/reference-outbox.js'
 import { referenceSnapshot } from '#lib/testing/reference-snapshot.js'
 import { VirtualClock } from '#lib/testing/virtual-clock.js'
-import { epochOf, historyId, incarnationOf } from '#lib/units.js'
+import { epochOf, historyId, incarnationOf } from '#lib/util/branded.js'
 import { crc32c } from '#lib/wire/crc32c.js'
 
 const epoch = epochOf(101)

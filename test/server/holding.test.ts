@@ -5,12 +5,12 @@
 
 import { deserialize, serialize } from 'node:v8'
 import t from 'tap'
-import type { App } from '#lib/options.js'
+import type { App } from '#lib/api/options.js'
 import type { RegionPort } from '#lib/runtime/ports-region.js'
 import { holdingOf, type Pages, sealImage } from '#lib/server/holding.js'
 import type { ImageMeta } from '#lib/server/image.js'
 import { type StateOf, sharedState } from '#lib/state/shared-state.js'
-import { historyId } from '#lib/units.js'
+import { historyId } from '#lib/util/branded.js'
 
 const history = historyId('0123456789abcdef0123456789abcdef')
 const meta: Omit<ImageMeta, 'digest'> = {

@@ -6,7 +6,7 @@
 import { deserialize, serialize } from 'node:v8'
 import t from 'tap'
 import { type ImageMeta, packMeta, unpackMeta } from '#lib/server/image.js'
-import { frameNo, historyId } from '#lib/units.js'
+import { frameNo, historyId } from '#lib/util/branded.js'
 
 const meta: ImageMeta = {
   history: historyId('0123456789abcdef0123456789abcdef'),

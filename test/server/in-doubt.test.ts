@@ -4,7 +4,7 @@
  */
 
 import t from 'tap'
-import type { InDoubtPolicy } from '#lib/options.js'
+import type { InDoubtPolicy } from '#lib/api/options.js'
 import type { PeerMarks } from '#lib/runtime/ports-beats.js'
 import { Delivery } from '#lib/server/delivery.js'
 import { LastWords, queuePending } from '#lib/server/in-doubt.js'
@@ -12,7 +12,7 @@ import { marksOf } from '#lib/server/lane.js'
 import { Ledger } from '#lib/server/ledger.js'
 import { openReferenceOutbox } from '#lib/testing/reference-outbox.js'
 import { VirtualClock } from '#lib/testing/virtual-clock.js'
-import { epochOf, historyId } from '#lib/units.js'
+import { epochOf, historyId } from '#lib/util/branded.js'
 
 /**
  * A standby with five outputs of each of two channels, two of x noticed as sent, frames up to 8

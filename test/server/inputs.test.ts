@@ -5,7 +5,7 @@
 import t from 'tap'
 import { Held, refusal } from '#lib/server/held.js'
 import { type Input, Intake, type Received } from '#lib/server/intake.js'
-import { instant } from '#lib/units.js'
+import { instant } from '#lib/util/branded.js'
 
 /** An input whose answer is written down. */
 class Asked implements Input {

@@ -4,11 +4,11 @@
  */
 
 import t from 'tap'
-import type { App } from '#lib/options.js'
+import type { App } from '#lib/api/options.js'
 import { Replica } from '#lib/server/replica.js'
 import type { LoggedFrame } from '#lib/sync/frame-log.js'
 import { openReferenceOutbox } from '#lib/testing/reference-outbox.js'
-import { epochOf, historyId, instant } from '#lib/units.js'
+import { epochOf, historyId, instant } from '#lib/util/branded.js'
 
 const first = historyId('1'.padStart(32, '0'))
 const second = historyId('2'.padStart(32, '0'))

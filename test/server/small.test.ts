@@ -10,10 +10,10 @@ import { Pace, turnMs } from '#lib/server/pace.js'
 import { PairClock } from '#lib/server/pair-clock.js'
 import { FrameRandom } from '#lib/server/random.js'
 import { Sources } from '#lib/server/sources.js'
-import { Deque } from '#lib/sync/deque.js'
 import { FrameLog } from '#lib/sync/frame-log.js'
 import { VirtualClock } from '#lib/testing/virtual-clock.js'
-import { historyId, instant, millis } from '#lib/units.js'
+import { historyId, instant, millis } from '#lib/util/branded.js'
+import { Deque } from '#lib/util/deque.js'
 
 const history = historyId('0123456789abcdef0123456789abcdef')
 

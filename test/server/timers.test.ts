@@ -4,12 +4,12 @@
  */
 
 import t from 'tap'
-import type { App, ProcessContext } from '#lib/options.js'
+import type { App, ProcessContext } from '#lib/api/options.js'
 import { Application } from '#lib/server/application.js'
 import { longestDelayMs, type TimerEntry, Timers } from '#lib/server/timers.js'
-import { Arena } from '#lib/sync/arena.js'
 import type { LoggedFrame } from '#lib/sync/frame-log.js'
-import { historyId } from '#lib/units.js'
+import { Arena } from '#lib/util/arena.js'
+import { historyId } from '#lib/util/branded.js'
 
 const nothing = new Uint8Array(0)
 

@@ -6,7 +6,7 @@
 
 import t from 'tap'
 import type { Told } from '#lib/runtime/ports.js'
-import { peerOf } from '#lib/units.js'
+import { peerOf } from '#lib/util/branded.js'
 import { Play, windowMs } from './play.js'
 
 interface State {

@@ -8,7 +8,7 @@
  */
 
 import t, { type Test } from 'tap'
-import { type MemberId, peerOf } from '#lib/units.js'
+import { type MemberId, peerOf } from '#lib/util/branded.js'
 import { calm, type Plan, plainOrders } from './plan.js'
 import { Stage, windowMs } from './stage.js'
 

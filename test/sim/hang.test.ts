@@ -5,7 +5,7 @@
  */
 
 import t from 'tap'
-import type { MemberId } from '#lib/units.js'
+import type { MemberId } from '#lib/util/branded.js'
 import { calm, type Plan, plainOrders } from './plan.js'
 import { hangAfterMs, Stage, windowMs } from './stage.js'
 import { idOf, logOf } from './world.js'

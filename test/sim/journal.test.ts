@@ -5,8 +5,8 @@
  */
 
 import t from 'tap'
-import type { PlainApp } from '#lib/options.js'
-import type { MemberId } from '#lib/units.js'
+import type { PlainApp } from '#lib/api/options.js'
+import type { MemberId } from '#lib/util/branded.js'
 import { type MemoryJournal, memoryJournal, played, stepsIn } from '../replay/journaled.js'
 import { limits, Play, windowMs } from './play.js'
 

@@ -4,7 +4,7 @@
  */
 
 import t, { type Test } from 'tap'
-import type { MemberId } from '#lib/units.js'
+import type { MemberId } from '#lib/util/branded.js'
 import { calm, type Plan, plainOrders } from './plan.js'
 import { Stage, windowMs } from './stage.js'
 import { encode } from './world.js'

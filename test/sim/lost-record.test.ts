@@ -7,7 +7,7 @@
 import t from 'tap'
 import { SimArbiter } from '#lib/testing/sim-arbiter.js'
 import { SimDisk } from '#lib/testing/sim-disk.js'
-import { type MemberId, millis, peerOf } from '#lib/units.js'
+import { type MemberId, millis, peerOf } from '#lib/util/branded.js'
 import { Play, windowMs } from './play.js'
 
 interface State {

@@ -5,7 +5,7 @@
 
 import t from 'tap'
 import { type Program, type SimulatedPair, simulatePair } from '#lib/testing/index.js'
-import type { MemberId } from '#lib/units.js'
+import type { MemberId } from '#lib/util/branded.js'
 import { generator } from './world.js'
 
 interface One {

@@ -6,7 +6,7 @@
  * failing seed is replayed by the command that the test prints.
  */
 
-import type { InDoubtPolicy } from '#lib/options.js'
+import type { InDoubtPolicy } from '#lib/api/options.js'
 import type { Order } from './world.js'
 
 export interface Plan {

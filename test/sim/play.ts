@@ -3,8 +3,8 @@
  * and a look at what each has made of them. What happens to the pair is the test's to say.
  */
 
-import type { App, Limits } from '#lib/options.js'
-import type { Orphans } from '#lib/reunion.js'
+import type { Orphans } from '#lib/api/events.js'
+import type { App, Limits } from '#lib/api/options.js'
 import type { Told } from '#lib/runtime/ports.js'
 import { referenceSnapshot } from '#lib/testing/reference-snapshot.js'
 import type { SimArbiter } from '#lib/testing/sim-arbiter.js'
@@ -13,7 +13,7 @@ import type { SimOptions } from '#lib/testing/sim-options.js'
 import { SimPair } from '#lib/testing/sim-pair.js'
 import type { SimWraps } from '#lib/testing/sim-wraps.js'
 import { VirtualClock } from '#lib/testing/virtual-clock.js'
-import { type MemberId, millis } from '#lib/units.js'
+import { type MemberId, millis } from '#lib/util/branded.js'
 import { generator } from './world.js'
 
 export const windowMs = 100

@@ -6,11 +6,11 @@
 
 import fc from 'fast-check'
 import t from 'tap'
-import type { PairError } from '#lib/errors.js'
+import type { PairError } from '#lib/api/errors.js'
 import type { RegionBasis, SideHandlers, SideStream } from '#lib/runtime/ports-region.js'
 import { openReferenceRegion, pageBytes } from '#lib/testing/reference-region.js'
 import { VirtualClock } from '#lib/testing/virtual-clock.js'
-import { millis } from '#lib/units.js'
+import { millis } from '#lib/util/branded.js'
 
 const pages = 40
 

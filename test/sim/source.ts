@@ -6,7 +6,7 @@
  * names, and sends the first number of its run alone. A door that is deaf gets nothing.
  */
 
-import { InputError } from '#lib/errors.js'
+import { InputError } from '#lib/api/errors.js'
 import type { SimMember } from '#lib/testing/sim-member.js'
 import { encode, idOf, type Order, type State } from './world.js'
 

@@ -6,7 +6,7 @@
  * be whole again and to deliver all, and then `check`. Nothing here does any harm.
  */
 
-import type { SwitchoverOutcome } from '#lib/events.js'
+import type { SwitchoverOutcome } from '#lib/api/events.js'
 import type { Told } from '#lib/runtime/ports.js'
 import type { SnapshotPort } from '#lib/runtime/ports-outbox.js'
 import type { TakeoverReport } from '#lib/runtime/ports-server.js'
@@ -14,7 +14,7 @@ import { referenceSnapshot } from '#lib/testing/reference-snapshot.js'
 import type { SimMember } from '#lib/testing/sim-member.js'
 import { SimPair } from '#lib/testing/sim-pair.js'
 import { VirtualClock } from '#lib/testing/virtual-clock.js'
-import { type MemberId, millis, peerOf } from '#lib/units.js'
+import { type MemberId, millis, peerOf } from '#lib/util/branded.js'
 import { chunkBytes } from '#lib/wire/limits.js'
 import type { Plan } from './plan.js'
 import { Source } from './source.js'

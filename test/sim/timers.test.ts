@@ -4,8 +4,8 @@
  */
 
 import t, { type Test } from 'tap'
-import type { App } from '#lib/options.js'
-import { type MemberId, peerOf } from '#lib/units.js'
+import type { App } from '#lib/api/options.js'
+import { type MemberId, peerOf } from '#lib/util/branded.js'
 import { Play, windowMs } from './play.js'
 
 interface State {

@@ -6,11 +6,11 @@
  * channel must have sent. Nothing here looks into the code under test.
  */
 
-import type { App, Output } from '#lib/options.js'
-import { createReceiver } from '#lib/receiver.js'
+import type { App, Output } from '#lib/api/options.js'
+import { createReceiver } from '#lib/receiver/index.js'
 import type { SimMember } from '#lib/testing/sim-member.js'
 import type { VirtualClock } from '#lib/testing/virtual-clock.js'
-import { millis } from '#lib/units.js'
+import { millis } from '#lib/util/branded.js'
 
 /** 0 ≤ number < 1, a function of `seed`. */
 export function generator(seed: number): () => number {

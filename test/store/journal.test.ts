@@ -5,7 +5,7 @@
 
 import { basename } from 'node:path'
 import t from 'tap'
-import type { PlainApp } from '#lib/options.js'
+import type { PlainApp } from '#lib/api/options.js'
 import type { JournalEntry } from '#lib/wire/journal.js'
 import { entriesIn, history, journaled, otherHistory } from '../replay/journaled.js'
 

@@ -8,10 +8,10 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync
 import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
 import t, { type Test } from 'tap'
-import type { Orphans } from '#lib/reunion.js'
+import type { Orphans } from '#lib/api/events.js'
 import { systemFiles } from '#lib/store/kept-file.js'
 import { mostReports, writeOrphanReport } from '#lib/store/orphan-reports.js'
-import { historyId } from '#lib/units.js'
+import { historyId } from '#lib/util/branded.js'
 
 const at = 1_700_000_000_000
 const input = { kind: 'input', source: 'press/1', seq: 5, stamp: at - 9 } as const

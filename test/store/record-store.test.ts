@@ -4,13 +4,13 @@
  */
 
 import t from 'tap'
+import type { PairError } from '#lib/api/errors.js'
 import type { PairRecord } from '#lib/core/state.js'
-import type { PairError } from '#lib/errors.js'
 import { fileOf, keptIn } from '#lib/store/kept-bytes.js'
 import type { Files } from '#lib/store/kept-file.js'
 import { RecordStore } from '#lib/store/record-store.js'
 import { VirtualClock } from '#lib/testing/virtual-clock.js'
-import { epochOf, historyId, incarnationOf, type MemberId } from '#lib/units.js'
+import { epochOf, historyId, incarnationOf, type MemberId } from '#lib/util/branded.js'
 import { ModelDisk } from './model-disk.js'
 
 const a1 = { member: 'a', incarnation: incarnationOf(1n) } as const

@@ -3,7 +3,7 @@
  */
 
 import t from 'tap'
-import { Arena } from '#lib/sync/arena.js'
+import { Arena } from '#lib/util/arena.js'
 
 t.test('a copy is its own, and no later copy changes it', (t) => {
   const arena = new Arena()

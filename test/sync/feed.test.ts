@@ -6,7 +6,7 @@
 import t from 'tap'
 import type { PeerLink } from '#lib/runtime/ports-peer.js'
 import { Feed } from '#lib/sync/feed.js'
-import { epochOf, historyId, incarnationOf, instant } from '#lib/units.js'
+import { epochOf, historyId, incarnationOf, instant } from '#lib/util/branded.js'
 import { packetLimit } from '#lib/wire/limits.js'
 import type { Message, SentNotice } from '#lib/wire/message.js'
 import { PacketDecoder } from '#lib/wire/packet.js'

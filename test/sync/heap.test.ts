@@ -4,7 +4,7 @@
 
 import fc from 'fast-check'
 import t from 'tap'
-import { Heap } from '#lib/sync/heap.js'
+import { Heap } from '#lib/util/heap.js'
 
 type Deed = { readonly push: number } | 'shift' | 'drop odd ones' | 'clear'
 

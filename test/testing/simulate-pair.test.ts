@@ -6,11 +6,11 @@
 import { spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
-import { ConfigError } from '#lib/errors.js'
-import type { Output } from '#lib/options.js'
+import { ConfigError } from '#lib/api/errors.js'
+import type { Output } from '#lib/api/options.js'
 import { type SimulatedApp, simulatePair } from '#lib/testing/index.js'
 import { Receivers } from '#lib/testing/outside.js'
-import { historyId } from '#lib/units.js'
+import { historyId } from '#lib/util/branded.js'
 
 interface Sum {
   total: number

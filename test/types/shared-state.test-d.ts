@@ -4,7 +4,7 @@
  *
  * Compiling this file is the test. Nothing here is run.
  */
-import type { App } from '#lib/options.js'
+import type { App } from '#lib/api/options.js'
 import { sharedState } from '#lib/state/shared-state.js'
 
 /** As `openMember` takes it. */

@@ -5,12 +5,13 @@
  * Compiling this file is the test: `@ts-expect-error` is itself an error where the line below it is
  * accepted. Nothing here is run.
  */
+
+import { type ErrorCode, errorCodes, InputError, PairError } from '#lib/api/errors.js'
+import type { PairEvent, PairEvents } from '#lib/api/events.js'
+import type { MemberOptions, Output } from '#lib/api/options.js'
 import type { State } from '#lib/core/state.js'
 import { assertNever } from '#lib/core/transition.js'
-import { type ErrorCode, errorCodes, InputError, PairError } from '#lib/errors.js'
-import type { PairEvent, PairEvents } from '#lib/events.js'
-import type { MemberOptions, Output } from '#lib/options.js'
-import { nextEpoch } from '#lib/units.js'
+import { nextEpoch } from '#lib/util/branded.js'
 
 /** All roles named: nothing is left over. */
 export function mayRule(state: State): boolean {

@@ -24,7 +24,7 @@ import {
   type OutputNo,
   outputNo,
   peerOf,
-} from '#lib/units.js'
+} from '#lib/util/branded.js'
 
 const start: Instant = instant(5)
 const pause: Millis = millis(10)

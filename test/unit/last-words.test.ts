@@ -7,7 +7,7 @@ import type { Happening } from '#lib/core/event.js'
 import type { BeatsPort, BeatView, PeerMarks } from '#lib/runtime/ports-beats.js'
 import { VirtualClock } from '#lib/testing/virtual-clock.js'
 import { Unit } from '#lib/unit/unit.js'
-import { epochOf, millis } from '#lib/units.js'
+import { epochOf, millis } from '#lib/util/branded.js'
 import { encodePresence } from '#lib/wire/presence.js'
 
 const marks: PeerMarks = { incarnation: 7n, epoch: 1001, lanes: [{ begun: 4, sent: 3 }] }

@@ -12,7 +12,7 @@ import type { ClockPort } from '#lib/runtime/ports-clock.js'
 import { VirtualClock } from '#lib/testing/virtual-clock.js'
 import type { BeatsStart } from '#lib/unit/beats-places.js'
 import { UnitBeats } from '#lib/unit/unit-beats.js'
-import { instant } from '#lib/units.js'
+import { instant } from '#lib/util/branded.js'
 
 const facts = loadBinding().facts.sentMarks
 

@@ -5,7 +5,7 @@
 
 import fc from 'fast-check'
 import t from 'tap'
-import { incarnationOf } from '#lib/units.js'
+import { incarnationOf } from '#lib/util/branded.js'
 import {
   commonProtocol,
   decodeHello,

@@ -6,9 +6,9 @@
 import { deepStrictEqual, strictEqual } from 'node:assert/strict'
 import fc from 'fast-check'
 import t from 'tap'
+import type { Mode, ResyncReason, Role } from '#lib/api/events.js'
 import type { Presence } from '#lib/core/state.js'
-import type { Mode, ResyncReason, Role } from '#lib/events.js'
-import { epochOf, historyId, incarnationOf, millis } from '#lib/units.js'
+import { epochOf, historyId, incarnationOf, millis } from '#lib/util/branded.js'
 import {
   decodePresence,
   encodePresence,

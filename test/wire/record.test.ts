@@ -6,7 +6,7 @@
 import { deepStrictEqual, strictEqual } from 'node:assert/strict'
 import fc from 'fast-check'
 import t from 'tap'
-import { epochOf, historyId, incarnationOf } from '#lib/units.js'
+import { epochOf, historyId, incarnationOf } from '#lib/util/branded.js'
 import { crc32c } from '#lib/wire/crc32c.js'
 import {
   type ArbiterRecord,

@@ -8,7 +8,7 @@
  * etcd's watch: that one does not say when it is cut off, so the reads would be needed beside it.
  */
 
-import { asPairError, type PairError } from '../../errors.js'
+import { asPairError, type PairError } from '../../api/errors.js'
 import type {
   ArbiterPort,
   ArbiterRecord,
@@ -16,7 +16,7 @@ import type {
   SwapOutcome,
 } from '../../runtime/ports-arbiter.js'
 import type { ClockPort, Timer } from '../../runtime/ports-clock.js'
-import { type Millis, millis } from '../../units.js'
+import { type Millis, millis } from '../../util/branded.js'
 import { decodeRecord, encodeRecord } from '../../wire/record.js'
 import { closed, refused, unknown, unreachable, unreadable } from '../failures.js'
 import { Watchers } from '../watchers.js'

@@ -8,9 +8,9 @@
 
 import { Agent as PlainAgent, request as plainRequest } from 'node:http'
 import { Agent as SecureAgent, request as secureRequest } from 'node:https'
-import { reasonOf } from '../../errors.js'
+import { reasonOf } from '../../api/errors.js'
 import type { ClockPort } from '../../runtime/ports-clock.js'
-import type { Millis } from '../../units.js'
+import type { Millis } from '../../util/branded.js'
 
 /** Longest answer that is read: a record is below a kilobyte, a refusal is a sentence. */
 const mostAnswerBytes = 65_536

@@ -8,7 +8,7 @@
  */
 
 import type { ClockPort } from '../../runtime/ports-clock.js'
-import type { Instant } from '../../units.js'
+import type { Instant } from '../../util/branded.js'
 
 // Two members behind one address that dial anew after 5, 10, 20 … ms: eight within half a second.
 const burst = 40

@@ -9,7 +9,7 @@
  * is cut off is noticed though nobody asks for anything.
  */
 
-import type { PairError } from '../../errors.js'
+import type { PairError } from '../../api/errors.js'
 import { type DataAddress, Resolver } from '../../peer/address.js'
 import { Backoff } from '../../peer/backoff.js'
 import { Channel, type ChannelReceiver } from '../../peer/channel.js'
@@ -20,7 +20,7 @@ import type {
   SwapOutcome,
 } from '../../runtime/ports-arbiter.js'
 import type { ClockPort, Timer } from '../../runtime/ports-clock.js'
-import { type MemberId, type Millis, millis } from '../../units.js'
+import { type MemberId, type Millis, millis } from '../../util/branded.js'
 import { decodeRecord, encodeRecord } from '../../wire/record.js'
 import { decodeAnswer, type WitnessAnswer } from '../../wire/witness.js'
 import { closed, unreachable, unreadable } from '../failures.js'

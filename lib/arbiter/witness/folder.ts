@@ -12,7 +12,7 @@ import { randomBytes } from 'node:crypto'
 import { chmod, link, rename, rm } from 'node:fs/promises'
 import { connect, createServer, type Server } from 'node:net'
 import { join } from 'node:path'
-import { NativeError, reasonOf } from '../../errors.js'
+import { NativeError, reasonOf } from '../../api/errors.js'
 import { ownFolder } from '../../store/own-folder.js'
 
 /** A folder that is held. */

@@ -8,7 +8,7 @@
  * never overwritten: it is an operator's to judge.
  */
 
-import { PairError, reasonOf } from '../../errors.js'
+import { PairError, reasonOf } from '../../api/errors.js'
 import { fileNameOf } from '../../store/file-name.js'
 import { type Files, KeptFile, SaveError } from '../../store/kept-file.js'
 import { decodeKept, encodeKept } from '../../wire/kept.js'

@@ -5,10 +5,10 @@
  * caller. Whether it had been sent decides what a swap's end means: sent, it may have been done.
  */
 
-import { PairError } from '../../errors.js'
+import { PairError } from '../../api/errors.js'
 import type { Channel } from '../../peer/channel.js'
 import type { ClockPort, Timer } from '../../runtime/ports-clock.js'
-import type { Millis } from '../../units.js'
+import type { Millis } from '../../util/branded.js'
 import {
   encodeWitness,
   type Reason,

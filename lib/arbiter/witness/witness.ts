@@ -8,7 +8,7 @@
  */
 
 import { createServer, type Server, type Socket } from 'node:net'
-import { NativeError } from '../../errors.js'
+import { NativeError } from '../../api/errors.js'
 import { type DataAddress, formatAddress } from '../../peer/address.js'
 import type { ClockPort } from '../../runtime/ports-clock.js'
 import type { Files } from '../../store/kept-file.js'

@@ -3,7 +3,7 @@
  * its end is decided anew (docs/PROTOCOL.md#21).
  */
 
-import { epochOf, type Incarnation } from '../../units.js'
+import { epochOf, type Incarnation } from '../../util/branded.js'
 import {
   isForReign,
   isOutranked,

@@ -10,7 +10,7 @@
  * keeps.
  */
 
-import { epochOf, nextEpoch } from '../../units.js'
+import { epochOf, nextEpoch } from '../../util/branded.js'
 import { claim, isSuperseded } from '../claims.js'
 import type { Transition } from '../effect.js'
 import type { Event } from '../event.js'

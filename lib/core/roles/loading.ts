@@ -3,7 +3,7 @@
  * word on the data stream, after pairing, makes it a standby (docs/PROTOCOL.md#4).
  */
 
-import { epochOf, millis } from '../../units.js'
+import { epochOf, millis } from '../../util/branded.js'
 import type { Effect, Transition } from '../effect.js'
 import type { Event, RoleEvent } from '../event.js'
 import { steadyDelay } from '../resync.js'

@@ -3,7 +3,7 @@
  * (docs/PROTOCOL.md#17). Asked by every role that may be given one, or may have missed it.
  */
 
-import { type Epoch, nextEpoch, peerOf } from '../../units.js'
+import { type Epoch, nextEpoch, peerOf } from '../../util/branded.js'
 import type { CoreConfig, PeerView } from '../state.js'
 
 /** Whether `epoch` is one that this member would rule. */

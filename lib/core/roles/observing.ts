@@ -3,7 +3,7 @@
  * when a standby in its place would take over, by the same conditions (see `standby.ts`).
  */
 
-import type { Verdict } from '../../events.js'
+import type { Verdict } from '../../api/events.js'
 import type { Transition } from '../effect.js'
 import type { CoreConfig, LoadingState } from '../state.js'
 import { go, isFresh, stay } from '../transition.js'

@@ -3,7 +3,7 @@
  * pairs when all is (docs/PROTOCOL.md#4).
  */
 
-import { type Incarnation, peerOf } from '../../units.js'
+import { type Incarnation, peerOf } from '../../util/branded.js'
 import { claim, mayClaim, readFirst } from '../claims.js'
 import type { Effect, Transition } from '../effect.js'
 import type { Event } from '../event.js'

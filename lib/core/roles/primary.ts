@@ -6,8 +6,8 @@
  * reign (docs/PROTOCOL.md#6).
  */
 
-import type { RoleCause } from '../../events.js'
-import type { Epoch, Incarnation } from '../../units.js'
+import type { RoleCause } from '../../api/events.js'
+import type { Epoch, Incarnation } from '../../util/branded.js'
 import { claim, isSuperseded, mayClaim, readFirst } from '../claims.js'
 import type { Effect, Transition } from '../effect.js'
 import type { Event, RoleEvent } from '../event.js'

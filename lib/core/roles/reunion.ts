@@ -8,8 +8,8 @@
  * so in a reign above both, and the other one loads from it.
  */
 
-import type { ReunionOutcome, Weight } from '../../reunion.js'
-import type { Epoch } from '../../units.js'
+import type { ReunionOutcome, Weight } from '../../api/events.js'
+import type { Epoch } from '../../util/branded.js'
 import type { Effect, Transition } from '../effect.js'
 import type { CoreConfig, FencedState, PeerView, PrimaryState, State } from '../state.js'
 import { chain, fence, go, loadFrom, rulingPeer, standDown, stay } from '../transition.js'

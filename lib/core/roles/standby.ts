@@ -7,8 +7,8 @@
  * A11).
  */
 
-import type { ResyncReason, RoleCause, Verdict } from '../../events.js'
-import { millis } from '../../units.js'
+import type { ResyncReason, RoleCause, Verdict } from '../../api/events.js'
+import { millis } from '../../util/branded.js'
 import { claim, isSuperseded, mayClaim, noDelay, readFirst } from '../claims.js'
 import type { Effect, Transition } from '../effect.js'
 import type { Event, RoleEvent } from '../event.js'

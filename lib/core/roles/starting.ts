@@ -6,7 +6,7 @@
  * start window: first up is primary (docs/PROTOCOL.md#2).
  */
 
-import { epochOf, nextEpoch } from '../../units.js'
+import { epochOf, nextEpoch } from '../../util/branded.js'
 import { claim, keptRecord, readFirst } from '../claims.js'
 import type { Effect, Transition } from '../effect.js'
 import type { Event, RoleEvent } from '../event.js'

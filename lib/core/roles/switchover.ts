@@ -8,7 +8,7 @@
  * primary of a reign that it will not rule must renounce that reign.
  */
 
-import type { SwitchoverOutcome } from '../../events.js'
+import type { SwitchoverOutcome } from '../../api/events.js'
 import {
   type Epoch,
   elapsed,
@@ -17,7 +17,7 @@ import {
   type Instant,
   nextEpoch,
   peerOf,
-} from '../../units.js'
+} from '../../util/branded.js'
 import { claim, mayClaim } from '../claims.js'
 import type { Effect, Transition } from '../effect.js'
 import type { Event } from '../event.js'

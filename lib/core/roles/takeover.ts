@@ -2,8 +2,8 @@
  * The takeover: a standby becomes primary, by whatever right (docs/PROTOCOL.md#7).
  */
 
-import type { Verdict } from '../../events.js'
-import type { Epoch } from '../../units.js'
+import type { Verdict } from '../../api/events.js'
+import type { Epoch } from '../../util/branded.js'
 import type { Suspect, Transition } from '../effect.js'
 import type { CoreConfig, FencedState, StandbyState, State } from '../state.js'
 import { announce, common, go, hungFrame, nextReign, soloReign, tellRole } from '../transition.js'

@@ -2,7 +2,7 @@
  * The list of what happened: a line each, and for a takeover where its time went.
  */
 
-import type { TakeoverEvent } from '#lib/events.js'
+import type { TakeoverEvent } from '#lib/api/events.js'
 import { exactTime } from './clock.js'
 import { make } from './dom.js'
 import type { Happening } from './happenings.js'

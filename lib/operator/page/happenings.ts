@@ -3,7 +3,7 @@
  * so the page asks for events only when there are some that it has not read.
  */
 
-import type { PairEvent } from '#lib/events.js'
+import type { PairEvent } from '#lib/api/events.js'
 import type { OperatorAct } from '#lib/operator/chronicle.js'
 import type { PairSight } from '#lib/operator/sight.js'
 import type { Contact } from './contact.js'

@@ -2,7 +2,7 @@
  * Each event as a sentence, whose subject is the member that tells it. Pure.
  */
 
-import type { RoleCause, RoleEvent, SwitchoverOutcome } from '#lib/events.js'
+import type { RoleCause, RoleEvent, SwitchoverOutcome } from '#lib/api/events.js'
 import type { Told } from './happenings.js'
 import { count, duration, many, plain } from './words.js'
 

@@ -11,7 +11,7 @@ import { join } from 'node:path'
 import type { Test } from 'tap'
 import { EtcdClient, type EtcdOptions } from '#lib/arbiter/etcd/client.js'
 import { systemClock } from '#lib/runtime/clock.js'
-import { millis } from '#lib/units.js'
+import { millis } from '#lib/util/branded.js'
 import { freePort } from '../../free-port.js'
 
 const found = spawnSync('etcd', ['--version'], { encoding: 'utf8' })

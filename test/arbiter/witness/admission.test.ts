@@ -4,7 +4,7 @@
 
 import t from 'tap'
 import { Admission } from '#lib/arbiter/witness/admission.js'
-import { millis } from '#lib/units.js'
+import { millis } from '#lib/util/branded.js'
 import { HandClock } from '../../peer/hand-clock.js'
 
 function admitted(admission: Admission, address: string, knocks: number): number {

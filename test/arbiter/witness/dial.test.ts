@@ -11,7 +11,7 @@ import { Dial, type Dialled } from '#lib/arbiter/witness/dial.js'
 import { Resolver } from '#lib/peer/address.js'
 import { Channel } from '#lib/peer/channel.js'
 import { systemClock } from '#lib/runtime/clock.js'
-import { millis } from '#lib/units.js'
+import { millis } from '#lib/util/branded.js'
 import { openWitness } from './world.js'
 
 class Several extends Resolver {

@@ -4,7 +4,7 @@
  * Knows the limits and the counts, and what one turn may add beside them.
  */
 
-import type { Limits } from '#lib/options.js'
+import type { Limits } from '#lib/api/options.js'
 import type { SimMember } from '#lib/testing/sim-member.js'
 import type { State } from '../swarm/app.js'
 import type { Findings } from './violation.js'

@@ -5,9 +5,9 @@
  * Knows when each `deliver` was called and when it resolved, and in whose process.
  */
 
-import type { Output } from '#lib/options.js'
+import type { Output } from '#lib/api/options.js'
 import type { TakeoverReport } from '#lib/runtime/ports-server.js'
-import type { MemberId } from '#lib/units.js'
+import type { MemberId } from '#lib/util/branded.js'
 import { divergingChannel } from '../swarm/app.js'
 import type { Findings } from './violation.js'
 

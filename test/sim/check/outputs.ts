@@ -5,7 +5,7 @@
  * Knows the envelopes, how each `deliver` ended, and what takeovers listed as in doubt.
  */
 
-import type { Output } from '#lib/options.js'
+import type { Output } from '#lib/api/options.js'
 import type { TakeoverReport } from '#lib/runtime/ports-server.js'
 import { channelName, countsOf, divergingChannel, oracle } from '../swarm/app.js'
 import type { Inputs } from '../swarm/order.js'

@@ -11,7 +11,7 @@ import type { SimBeat } from '#lib/testing/sim-beat.js'
 import type { SimBeats } from '#lib/testing/sim-beats.js'
 import type { SimPair } from '#lib/testing/sim-pair.js'
 import type { VirtualClock } from '#lib/testing/virtual-clock.js'
-import { type MemberId, millis } from '#lib/units.js'
+import { type MemberId, millis } from '#lib/util/branded.js'
 import type { Findings } from './violation.js'
 
 export interface ReplayOptions {

@@ -7,7 +7,7 @@
  */
 
 import type { VirtualClock } from '#lib/testing/virtual-clock.js'
-import { type MemberId, millis } from '#lib/units.js'
+import { type MemberId, millis } from '#lib/util/branded.js'
 import type { Findings } from './violation.js'
 
 export class RoleCheck {

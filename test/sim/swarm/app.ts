@@ -6,7 +6,7 @@
  * channel must have sent. Nothing here looks into the code under test.
  */
 
-import type { App } from '#lib/options.js'
+import type { App } from '#lib/api/options.js'
 import type { SimMember } from '#lib/testing/sim-member.js'
 import type { Promised } from '../check/violation.js'
 import { decode, type Inputs, idOf, isTimer, type Order, timerOf } from './order.js'

@@ -7,7 +7,7 @@
  */
 
 import type { State } from '#lib/core/state.js'
-import { type Incarnation, type MemberId, millis, peerOf } from '#lib/units.js'
+import { type Incarnation, type MemberId, millis, peerOf } from '#lib/util/branded.js'
 import { channelName } from './app.js'
 import type { Deed, Step, Who } from './script.js'
 import { printStep } from './step-line.js'

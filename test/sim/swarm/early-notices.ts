@@ -3,7 +3,7 @@
  * the progress messages of a primary on their way into the data connection.
  */
 
-import type { Output } from '#lib/options.js'
+import type { Output } from '#lib/api/options.js'
 import type { PeerLink } from '#lib/runtime/ports-peer.js'
 import { crc32c } from '#lib/wire/crc32c.js'
 import { type Message, type SentNotice, writeMessage } from '#lib/wire/message.js'

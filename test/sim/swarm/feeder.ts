@@ -6,7 +6,7 @@
  */
 
 import type { SimPair } from '#lib/testing/sim-pair.js'
-import { type MemberId, millis } from '#lib/units.js'
+import { type MemberId, millis } from '#lib/util/branded.js'
 import type { InputCheck } from '../check/inputs.js'
 import type { State } from './app.js'
 import type { Inputs } from './order.js'

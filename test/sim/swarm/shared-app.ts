@@ -7,13 +7,13 @@
  * plain one does, so that the oracle and every checker serve both.
  */
 
-import type { PairError } from '#lib/errors.js'
-import type { App } from '#lib/options.js'
+import type { PairError } from '#lib/api/errors.js'
+import type { App } from '#lib/api/options.js'
 import { SharedState, sharedState } from '#lib/state/shared-state.js'
 import type { SimMember } from '#lib/testing/sim-member.js'
 import type { SimPair } from '#lib/testing/sim-pair.js'
 import type { VirtualClock } from '#lib/testing/virtual-clock.js'
-import { millis } from '#lib/units.js'
+import { millis } from '#lib/util/branded.js'
 import { type AppParts, makeApp, type State } from './app.js'
 
 /** More than a seed has inputs and timers. */

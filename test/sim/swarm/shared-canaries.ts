@@ -5,7 +5,7 @@
 import type { RegionPort } from '#lib/runtime/ports-region.js'
 import type { ReferenceRegion } from '#lib/testing/reference-region.js'
 import { pageBytes } from '#lib/testing/reference-region.js'
-import { millis } from '#lib/units.js'
+import { millis } from '#lib/util/branded.js'
 import type { Wraps } from './trial.js'
 
 /** `region` with some of what it does replaced; what is missing is its own. */

@@ -5,11 +5,11 @@
  * sender had written when it died may still arrive, or not: its kernel decides.
  */
 
-import type { Output } from '#lib/options.js'
-import { createReceiver } from '#lib/receiver.js'
+import type { Output } from '#lib/api/options.js'
+import { createReceiver } from '#lib/receiver/index.js'
 import type { SimMember } from '#lib/testing/sim-member.js'
 import type { VirtualClock } from '#lib/testing/virtual-clock.js'
-import { millis } from '#lib/units.js'
+import { millis } from '#lib/util/branded.js'
 import type { DoubtCheck } from '../check/doubts.js'
 import type { OutputCheck } from '../check/outputs.js'
 import type { Findings } from '../check/violation.js'

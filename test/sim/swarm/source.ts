@@ -9,7 +9,7 @@
  * from outside; nothing here knows about faults.
  */
 
-import { InputError } from '#lib/errors.js'
+import { InputError } from '#lib/api/errors.js'
 import type { SimMember } from '#lib/testing/sim-member.js'
 import type { InputCheck } from '../check/inputs.js'
 import type { State } from './app.js'

@@ -6,7 +6,7 @@
  * nothing about what should happen but by the checkers.
  */
 
-import type { App, Limits } from '#lib/options.js'
+import type { App, Limits } from '#lib/api/options.js'
 import type { Told } from '#lib/runtime/ports.js'
 import type { TakeoverReport } from '#lib/runtime/ports-server.js'
 import { SimArbiter } from '#lib/testing/sim-arbiter.js'
@@ -16,7 +16,7 @@ import type { SimOptions } from '#lib/testing/sim-options.js'
 import { SimPair } from '#lib/testing/sim-pair.js'
 import type { SimWraps } from '#lib/testing/sim-wraps.js'
 import { VirtualClock } from '#lib/testing/virtual-clock.js'
-import { type MemberId, millis, peerOf } from '#lib/units.js'
+import { type MemberId, millis, peerOf } from '#lib/util/branded.js'
 import { BoundCheck } from '../check/bounds.js'
 import { DoubtCheck } from '../check/doubts.js'
 import { InputCheck, type Line } from '../check/inputs.js'

@@ -4,11 +4,11 @@
  * One table (`limitsTable`) has every number once; the types, the checks and docs/API.md follow it.
  */
 
-import type { ArbiterOption } from './config/arbiter.js'
-import type { CertificateOption } from './config/certificate.js'
-import type { JournalOption } from './config/journal.js'
-import type { SharedState } from './state/shared-state.js'
-import type { HistoryId, MemberId } from './units.js'
+import type { ArbiterOption } from '../config/arbiter.js'
+import type { CertificateOption } from '../config/certificate.js'
+import type { JournalOption } from '../config/journal.js'
+import type { SharedState } from '../state/shared-state.js'
+import type { HistoryId, MemberId } from '../util/branded.js'
 
 /** One output on its way to the outside. Its identity is (pair, history, channel, number). */
 export interface Output {

@@ -1,6 +1,6 @@
 /** Lasting conditions that weaken a pair, as status shows them. docs/PROBLEMS.md has remedies. */
 
-import type { MemberId } from './units.js'
+import type { MemberId } from '../util/branded.js'
 
 export const problemKinds = [
   'arbiter-unreachable',

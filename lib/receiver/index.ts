@@ -21,11 +21,11 @@ export {
   type Envelope,
   encodeEnvelope,
   envelopeBytes,
-} from './receiver/envelope.js'
+} from './envelope.js'
 export {
   createReceiver,
   type Position,
   type Receiver,
   type ReceiverOptions,
   type Verdict,
-} from './receiver/take.js'
+} from './take.js'

@@ -6,21 +6,21 @@
  * is silently ignored is found out on the day it matters.
  */
 
-import { type Addresses, addressesOf } from './config/addresses.js'
-import { type ArbiterChoice, arbiterOf, nameOfArbiter } from './config/arbiter.js'
-import { type CertificateChoice, certificateOf } from './config/certificate.js'
-import { oneOf, refuseUnknown, text, within, wrong } from './config/check.js'
-import { folderOf } from './config/folder.js'
-import { refuseInReplay } from './config/in-replay.js'
-import { type JournalChoice, journalOf } from './config/journal.js'
-import { type Policies, policiesOf, policyNames } from './config/policies.js'
-import { NormalizedSecret, secretsOf } from './config/secret.js'
-import { type UnitChoice, unitNames, unitOf } from './config/unit.js'
-import { ConfigError } from './errors.js'
-import type { App, Limits, MemberOptions } from './options.js'
-import { heldOverheadBytes } from './server/held.js'
-import { SharedState } from './state/shared-state.js'
-import type { MemberId } from './units.js'
+import { ConfigError } from '../api/errors.js'
+import type { App, Limits, MemberOptions } from '../api/options.js'
+import { heldOverheadBytes } from '../server/held.js'
+import { SharedState } from '../state/shared-state.js'
+import type { MemberId } from '../util/branded.js'
+import { type Addresses, addressesOf } from './addresses.js'
+import { type ArbiterChoice, arbiterOf, nameOfArbiter } from './arbiter.js'
+import { type CertificateChoice, certificateOf } from './certificate.js'
+import { oneOf, refuseUnknown, text, within, wrong } from './check.js'
+import { folderOf } from './folder.js'
+import { refuseInReplay } from './in-replay.js'
+import { type JournalChoice, journalOf } from './journal.js'
+import { type Policies, policiesOf, policyNames } from './policies.js'
+import { NormalizedSecret, secretsOf } from './secret.js'
+import { type UnitChoice, unitNames, unitOf } from './unit.js'
 
 /** Options with every default filled in. */
 export interface Config<State> extends Policies, UnitChoice {

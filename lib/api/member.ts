@@ -3,18 +3,18 @@
  */
 
 import type { Writable } from 'node:stream'
-import type { PairError } from '../errors.js'
-import type { Mode, PairEvent, PairEvents, Role, SkippedFrame } from '../events.js'
-import type { Limits } from '../options.js'
+import type { Readiness } from '../member/readiness.js'
 import type { CertificateStatus } from '../peer/certificates.js'
-import type { Problem } from '../problems.js'
 import type { BeatStatistics } from '../runtime/ports-beats.js'
 import type { ServerCounts } from '../server/counts.js'
 import type { Received } from '../server/intake.js'
 import type { MixedStatus } from '../server/mixed.js'
 import type { SharedStatus } from '../server/shared-status.js'
-import type { MemberId } from '../units.js'
-import type { Readiness } from './readiness.js'
+import type { MemberId } from '../util/branded.js'
+import type { PairError } from './errors.js'
+import type { Mode, PairEvent, PairEvents, Role, SkippedFrame } from './events.js'
+import type { Limits } from './options.js'
+import type { Problem } from './problems.js'
 
 /** Identity of an input: one run of a sender, which counts without gaps. */
 export interface InputId {
