@@ -68,7 +68,7 @@ export type {
   Histogram,
   LinkStatistics,
   PathStatistics,
-} from './runtime/ports-beats.js'
+} from './ports/heartbeat.js'
 export type { ServerCounts } from './server/counts.js'
 export type { Received } from './server/intake.js'
 export type { Compared, MixedStatus } from './server/mixed.js'

@@ -4,7 +4,7 @@
  */
 
 import { openRegion } from '#lib/native/region.js'
-import type { RegionBasis, RegionPort, SideStream } from '#lib/runtime/ports-region.js'
+import type { RegionBasis, RegionPort, SideStream } from '#lib/ports/region.js'
 import { serve } from '../support/serve.js'
 import { dial, listen } from './side.js'
 

@@ -2,7 +2,7 @@
  * Two processes with a region each, and one load at a time from one to the other.
  */
 
-import type { RegionBasis } from '#lib/runtime/ports-region.js'
+import type { RegionBasis } from '#lib/ports/region.js'
 import { Child } from '../support/child.js'
 import { twoProcessors } from '../support/machine.js'
 import type { Received, Sent } from './member.js'

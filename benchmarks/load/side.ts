@@ -4,7 +4,7 @@
 
 import { once } from 'node:events'
 import { connect, createServer, type Socket } from 'node:net'
-import type { SideStream } from '#lib/runtime/ports-region.js'
+import type { SideStream } from '#lib/ports/region.js'
 
 /** Waits for one connection; `port` is where. */
 export async function listen(): Promise<{ port: number; accepted: Promise<SideStream> }> {

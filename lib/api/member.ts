@@ -5,7 +5,7 @@
 import type { Writable } from 'node:stream'
 import type { Readiness } from '../member/readiness.js'
 import type { CertificateStatus } from '../peer/certificates.js'
-import type { BeatStatistics } from '../runtime/ports-beats.js'
+import type { BeatStatistics } from '../ports/heartbeat.js'
 import type { ServerCounts } from '../server/counts.js'
 import type { Received } from '../server/intake.js'
 import type { MixedStatus } from '../server/mixed.js'

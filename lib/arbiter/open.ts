@@ -3,8 +3,8 @@
  */
 
 import type { ArbiterChoice } from '../config/arbiter.js'
-import type { ArbiterPort } from '../runtime/ports-arbiter.js'
-import type { ClockPort } from '../runtime/ports-clock.js'
+import type { ArbiterPort } from '../ports/arbiter.js'
+import type { ClockPort } from '../ports/clock.js'
 import { type MemberId, millis } from '../util/branded.js'
 import { WitnessClient } from './witness/client.js'
 

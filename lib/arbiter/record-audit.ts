@@ -7,8 +7,8 @@
  * question, and a read answers it. Only tells: no right rests on it.
  */
 
-import type { ArbiterPort, ArbiterSight } from '../runtime/ports-arbiter.js'
-import type { ClockPort, Timer } from '../runtime/ports-clock.js'
+import type { ArbiterPort, ArbiterSight } from '../ports/arbiter.js'
+import type { ClockPort, Timer } from '../ports/clock.js'
 import { millis } from '../util/branded.js'
 
 /** After a read that has failed. People wait for it, no takeover does. */

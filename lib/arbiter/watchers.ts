@@ -4,8 +4,8 @@
  */
 
 import type { PairError } from '../api/errors.js'
-import type { ArbiterSight } from '../runtime/ports-arbiter.js'
-import type { ClockPort } from '../runtime/ports-clock.js'
+import type { ArbiterSight } from '../ports/arbiter.js'
+import type { ClockPort } from '../ports/clock.js'
 import { type ArbiterRecord, areSameRecords } from '../wire/record.js'
 
 type Listener = (sight: ArbiterSight) => void

@@ -4,8 +4,8 @@
  */
 
 import { reasonOf } from '../api/errors.js'
-import type { ArbiterPort } from '../runtime/ports-arbiter.js'
-import type { ClockPort, Timer } from '../runtime/ports-clock.js'
+import type { ArbiterPort } from '../ports/arbiter.js'
+import type { ClockPort, Timer } from '../ports/clock.js'
 import { type Millis, millis } from '../util/branded.js'
 
 const intervalMs = millis(5_000)

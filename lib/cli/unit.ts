@@ -9,8 +9,8 @@
 
 import { ConfigError, isPairError, reasonOf } from '../api/errors.js'
 import { openUnit, type UnitHandle, type UnitReport } from '../native/unit.js'
+import type { Timer } from '../ports/clock.js'
 import { systemClock } from '../runtime/clock.js'
-import type { Timer } from '../runtime/ports-clock.js'
 import { millis } from '../util/branded.js'
 import { print, printError } from './output.js'
 import { endPassingUnits, fileAt } from './passing-unit.js'

@@ -3,9 +3,9 @@
  * The unit finds it and the server takes over; only here both are known.
  */
 
-import type { Told } from '../runtime/ports.js'
-import type { ClockPort } from '../runtime/ports-clock.js'
-import type { TakeoverReport } from '../runtime/ports-server.js'
+import type { ClockPort } from '../ports/clock.js'
+import type { Told } from '../ports/runtime.js'
+import type { TakeoverReport } from '../ports/server.js'
 import { elapsed, frameNo, type Instant } from '../util/branded.js'
 
 interface Found {

@@ -6,10 +6,10 @@
  */
 
 import type { PairError } from '../api/errors.js'
+import type { BeatsPort } from '../ports/heartbeat.js'
+import type { LoopPort } from '../ports/server.js'
 import { systemClock } from '../runtime/clock.js'
-import type { BeatsPort } from '../runtime/ports-beats.js'
-import type { LoopPort } from '../runtime/ports-server.js'
-import { setTrap, type TrapUser } from '../runtime/trap.js'
+import { setTrap, type TrapUser } from '../runtime/determinism-guard.js'
 import { AnnouncedBlocks } from '../unit/announced-blocks.js'
 
 /** Who is told what the trap has caught. */

@@ -8,7 +8,7 @@ import { isIP } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import { NativeError, reasonOf } from '../api/errors.js'
 import { type Address, isLoopback } from '../config/addresses.js'
-import type { ClockPort, Timer } from '../runtime/ports-clock.js'
+import type { ClockPort, Timer } from '../ports/clock.js'
 import { millis } from '../util/branded.js'
 
 /** 0: whichever there is. */

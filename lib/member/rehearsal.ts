@@ -9,7 +9,7 @@
  * touches nothing of the member.
  */
 
-import type { ClockPort, Timer } from '../runtime/ports-clock.js'
+import type { ClockPort, Timer } from '../ports/clock.js'
 import { referenceSnapshot } from '../testing/reference-snapshot.js'
 import type { SimOptions } from '../testing/sim-options.js'
 import { SimPair } from '../testing/sim-pair.js'

@@ -9,8 +9,8 @@
 import type { RefusedCounts } from '../api/member.js'
 import type { HeartbeatView } from '../native/heartbeat.js'
 import type { Peer } from '../peer/peer.js'
-import type { Told } from '../runtime/ports.js'
-import type { ClockPort, Timer } from '../runtime/ports-clock.js'
+import type { ClockPort, Timer } from '../ports/clock.js'
+import type { Told } from '../ports/runtime.js'
 import { type Instant, instant, millis } from '../util/branded.js'
 
 /** Between two looks, and between two tellings at least. */

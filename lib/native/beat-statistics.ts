@@ -10,7 +10,7 @@ import type {
   Histogram,
   LinkStatistics,
   PathStatistics,
-} from '../runtime/ports-beats.js'
+} from '../ports/heartbeat.js'
 import type { Facts } from './binding.js'
 
 type Buckets = Histogram['buckets']

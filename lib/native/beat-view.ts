@@ -6,7 +6,7 @@
  */
 
 import { NativeError } from '../api/errors.js'
-import type { BeatView } from '../runtime/ports-beats.js'
+import type { BeatView } from '../ports/heartbeat.js'
 import type { Binding } from './binding.js'
 import type { BoardFacts } from './binding-heartbeat.js'
 

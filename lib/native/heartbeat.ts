@@ -6,9 +6,9 @@
  * What it shows is a finding about the other process, never a decision about roles.
  */
 
+import type { Timer } from '../ports/clock.js'
+import type { BeatStatistics, BeatsPort, PeerMarks } from '../ports/heartbeat.js'
 import { systemClock } from '../runtime/clock.js'
-import type { BeatStatistics, BeatsPort, PeerMarks } from '../runtime/ports-beats.js'
-import type { Timer } from '../runtime/ports-clock.js'
 import { millis } from '../util/branded.js'
 import { between, noStatistics, readStatistics } from './beat-statistics.js'
 import { type HeartbeatView, viewOf } from './beat-view.js'

@@ -8,7 +8,7 @@
  */
 
 import { NativeError } from '../api/errors.js'
-import type { OutboxPort, OutboxRecord, OutboxSent, OutboxStatus } from '../runtime/ports-outbox.js'
+import type { OutboxPort, OutboxRecord, OutboxSent, OutboxStatus } from '../ports/outbox.js'
 import type { Binding, OutboxHandle } from './binding.js'
 import { native } from './failure.js'
 import { loadBinding } from './load.js'

@@ -17,7 +17,7 @@ import type {
   RegionProgress,
   RegionSending,
   SideStream,
-} from '../runtime/ports-region.js'
+} from '../ports/region.js'
 import type { Binding } from './binding.js'
 import type { RegionHandle } from './binding-region.js'
 import { native } from './failure.js'

@@ -5,7 +5,7 @@
  * killed finds the old number or the new one.
  */
 
-import type { LaneMarks, MarksPort, PeerMarks } from '../runtime/ports-beats.js'
+import type { LaneMarks, MarksPort, PeerMarks } from '../ports/heartbeat.js'
 import type { SentMarksFacts } from './binding-heartbeat.js'
 
 export class SentMarks implements MarksPort {

@@ -7,7 +7,7 @@
 
 import { closeSync } from 'node:fs'
 import { Socket } from 'node:net'
-import type { SideStream } from '../runtime/ports-region.js'
+import type { SideStream } from '../ports/region.js'
 import type { Binding } from './binding.js'
 
 export class SidePipe {

@@ -6,12 +6,7 @@
  */
 
 import { NativeError } from '../api/errors.js'
-import type {
-  ChunkReader,
-  ChunkVerdict,
-  ChunkWriter,
-  SnapshotPort,
-} from '../runtime/ports-outbox.js'
+import type { ChunkReader, ChunkVerdict, ChunkWriter, SnapshotPort } from '../ports/outbox.js'
 import { native } from './failure.js'
 import { loadBinding } from './load.js'
 

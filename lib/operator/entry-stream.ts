@@ -2,7 +2,7 @@
  * Reads events as a member streams them (server-sent events), for as long as the connection lives.
  */
 
-import type { ClockPort, Timer } from '../runtime/ports-clock.js'
+import type { ClockPort, Timer } from '../ports/clock.js'
 import { type Millis, millis } from '../util/branded.js'
 import type { Entry } from './chronicle.js'
 

@@ -8,7 +8,7 @@
  */
 
 import type { ServerResponse } from 'node:http'
-import type { ClockPort, Timer } from '../runtime/ports-clock.js'
+import type { ClockPort, Timer } from '../ports/clock.js'
 import { type Millis, millis } from '../util/branded.js'
 import type { Chronicle } from './chronicle.js'
 

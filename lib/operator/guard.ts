@@ -9,7 +9,7 @@
 
 import { createHash, timingSafeEqual } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
-import type { ClockPort } from '../runtime/ports-clock.js'
+import type { ClockPort } from '../ports/clock.js'
 import type { Instant } from '../util/branded.js'
 import { isLoopback } from './options.js'
 

@@ -4,7 +4,7 @@
  */
 
 import type { ServerResponse } from 'node:http'
-import type { ClockPort } from '../runtime/ports-clock.js'
+import type { ClockPort } from '../ports/clock.js'
 import { type Millis, millis } from '../util/branded.js'
 import { lookAtHost } from './host.js'
 import type { Neighbour } from './neighbour.js'

@@ -4,7 +4,7 @@
  */
 
 import { monitorEventLoopDelay } from 'node:perf_hooks'
-import type { ClockPort } from '../runtime/ports-clock.js'
+import type { ClockPort } from '../ports/clock.js'
 import { elapsed, type MemberId, type Millis } from '../util/branded.js'
 import type { Served } from './sight.js'
 import {

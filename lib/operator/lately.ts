@@ -4,7 +4,7 @@
  */
 
 import type { Member } from '../member.js'
-import type { ClockPort, Timer } from '../runtime/ports-clock.js'
+import type { ClockPort, Timer } from '../ports/clock.js'
 import { type Millis, millis } from '../util/branded.js'
 import type { LinkSight } from './sight.js'
 

@@ -7,7 +7,7 @@
  */
 
 import { reasonOf } from '../api/errors.js'
-import type { ClockPort, Timer } from '../runtime/ports-clock.js'
+import type { ClockPort, Timer } from '../ports/clock.js'
 import { type Instant, type Millis, millis } from '../util/branded.js'
 import type { Entry } from './chronicle.js'
 import { type OperatorClient, OperatorError } from './client.js'

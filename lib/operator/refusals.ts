@@ -7,7 +7,7 @@
  * program with a wrong token asks for weeks if nobody looks, and a thousand entries are kept.
  */
 
-import type { ClockPort, Timer } from '../runtime/ports-clock.js'
+import type { ClockPort, Timer } from '../ports/clock.js'
 import { type Instant, type Millis, millis } from '../util/branded.js'
 import type { Chronicle } from './chronicle.js'
 

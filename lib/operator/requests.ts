@@ -5,7 +5,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { isPairError, reasonOf } from '../api/errors.js'
 import { decodeText } from '../config/encoding.js'
-import type { ClockPort } from '../runtime/ports-clock.js'
+import type { ClockPort } from '../ports/clock.js'
 import { peerOf } from '../util/branded.js'
 import type { Chronicle } from './chronicle.js'
 import { streamEvents } from './event-stream.js'

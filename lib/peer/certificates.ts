@@ -13,7 +13,7 @@ import { PairError, reasonOf } from '../api/errors.js'
 import { type CertificateChoice, type CertificatePaths, filesOf } from '../config/certificate.js'
 import { type Credentials, credentialsOf, type Term } from '../config/credentials.js'
 import { fileOfAsync, maxFileBytes } from '../config/files.js'
-import type { ClockPort, Timer } from '../runtime/ports-clock.js'
+import type { ClockPort, Timer } from '../ports/clock.js'
 import { elapsed, type Instant, type MemberId, millis } from '../util/branded.js'
 import type { Expected } from './judge.js'
 

@@ -9,7 +9,7 @@
  */
 
 import type { Socket } from 'node:net'
-import type { ClockPort, Timer } from '../runtime/ports-clock.js'
+import type { ClockPort, Timer } from '../ports/clock.js'
 import { millis } from '../util/branded.js'
 import { PacketDecoder, type PacketFault } from '../wire/packet.js'
 import { type DataAddress, formatAddress } from './address.js'

@@ -8,7 +8,7 @@
  * the verdict.
  */
 
-import type { ClockPort, Timer } from '../runtime/ports-clock.js'
+import type { ClockPort, Timer } from '../ports/clock.js'
 import { type Millis, millis } from '../util/branded.js'
 
 /** Beats that prove a path alive: a window has at least three intervals. */

@@ -7,7 +7,7 @@
  */
 
 import { connect, type Socket } from 'node:net'
-import type { ClockPort, Timer } from '../runtime/ports-clock.js'
+import type { ClockPort, Timer } from '../ports/clock.js'
 import { millis } from '../util/branded.js'
 import { type DataAddress, formatAddress, type Resolver, unresolvable } from './address.js'
 import { Backoff } from './backoff.js'

@@ -8,8 +8,8 @@
  */
 
 import { isPairError, reasonOf } from '../api/errors.js'
-import type { ClockPort, Timer } from '../runtime/ports-clock.js'
-import type { PeerHello, PeerLink, SideWish } from '../runtime/ports-peer.js'
+import type { ClockPort, Timer } from '../ports/clock.js'
+import type { PeerHello, PeerLink, SideWish } from '../ports/peer.js'
 import { type Instant, millis } from '../util/branded.js'
 import { firstLinkType } from '../wire/limits.js'
 import type { PacketFault } from '../wire/packet.js'

@@ -8,8 +8,8 @@
  */
 
 import { ClosedError } from '../api/errors.js'
-import type { ClockPort } from '../runtime/ports-clock.js'
-import type { PeerCounters, PeerHandlers, PeerPort } from '../runtime/ports-peer.js'
+import type { ClockPort } from '../ports/clock.js'
+import type { PeerCounters, PeerHandlers, PeerPort } from '../ports/peer.js'
 import { elapsed, type Incarnation, type MemberId } from '../util/branded.js'
 import {
   commonProtocol,

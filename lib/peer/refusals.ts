@@ -6,7 +6,7 @@
  * ones for ever, so only so many are remembered; beyond that they are counted and not told.
  */
 
-import type { PeerRefusal } from '../runtime/ports-peer.js'
+import type { PeerRefusal } from '../ports/peer.js'
 import type { GreetingOutcome } from './greeting.js'
 
 // A pair has one peer; more than a handful of different refusals between two links is noise or an

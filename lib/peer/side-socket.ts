@@ -9,7 +9,7 @@
 
 import type { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
-import type { SideHandlers, SideStream } from '../runtime/ports-region.js'
+import type { SideHandlers, SideStream } from '../ports/region.js'
 
 /** Bytes that may wait to be written: what a line of 10 Gbit/s takes in some milliseconds. */
 const highWaterBytes = 4_194_304

@@ -9,8 +9,8 @@
  */
 
 import { connect, type Socket } from 'node:net'
-import type { Timer } from '../runtime/ports-clock.js'
-import type { SideWish } from '../runtime/ports-peer.js'
+import type { Timer } from '../ports/clock.js'
+import type { SideWish } from '../ports/peer.js'
 import { type Incarnation, millis } from '../util/branded.js'
 import { encodeReady, isReady } from '../wire/hello.js'
 import type { Channel } from './channel.js'

@@ -10,7 +10,7 @@
  */
 
 import type { Socket } from 'node:net'
-import type { Timer } from '../runtime/ports-clock.js'
+import type { Timer } from '../ports/clock.js'
 import { elapsed, type Instant, millis } from '../util/branded.js'
 import { Greeting, type GreetingContext, type GreetingOutcome } from './greeting.js'
 

@@ -7,8 +7,8 @@
  */
 
 import type { Duplex } from 'node:stream'
+import type { Timer } from '../ports/clock.js'
 import { systemClock } from '../runtime/clock.js'
-import type { Timer } from '../runtime/ports-clock.js'
 import type { Millis } from '../util/branded.js'
 import type { Glimpse } from './whereabouts.js'
 

@@ -8,7 +8,7 @@
 
 import type { PairError } from '../api/errors.js'
 import type { App } from '../api/options.js'
-import type { ChannelNumber } from '../runtime/ports-journal.js'
+import type { ChannelNumber } from '../ports/journal.js'
 import { holdingOf } from '../server/holding.js'
 import { ownTimer } from '../server/mixed.js'
 import { Replica, type ReplicaLimits } from '../server/replica.js'

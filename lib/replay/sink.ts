@@ -5,7 +5,7 @@
  * In plain TypeScript, so that a journal can be replayed where the addon has no binary.
  */
 
-import type { OutboxPort } from '../runtime/ports-outbox.js'
+import type { OutboxPort } from '../ports/outbox.js'
 import type { StateMemory } from '../server/holding.js'
 import { Hash64 } from '../util/hash64.js'
 import { crc32c } from '../wire/crc32c.js'

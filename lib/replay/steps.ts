@@ -7,7 +7,7 @@
  * ended, or before another state took the place of this one, is not known.
  */
 
-import type { ChannelNumber } from '../runtime/ports-journal.js'
+import type { ChannelNumber } from '../ports/journal.js'
 import type { HistoryId } from '../util/branded.js'
 import type {
   Beginning,

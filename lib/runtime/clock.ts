@@ -5,8 +5,8 @@
  * Timers keep the process alive while they are set: whoever sets one clears it when it closes.
  */
 
+import type { ClockPort, Timer } from '../ports/clock.js'
 import { type Instant, instant, type Millis } from '../util/branded.js'
-import type { ClockPort, Timer } from './ports-clock.js'
 
 // Longest delay that the platform's timers keep; beyond, they fire at once. About 24.8 days.
 const longestDelayMs = 2 ** 31 - 1

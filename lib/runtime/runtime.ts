@@ -20,13 +20,11 @@ import { renounceable } from '../core/presence.js'
 import type { CoreConfig, State } from '../core/state.js'
 import { initialState, step } from '../core/step.js'
 import { drawFrom } from '../core/transition.js'
+import type { Timer } from '../ports/clock.js'
+import type { RuntimePorts } from '../ports/runtime.js'
+import type { TakeoverTimes } from '../ports/server.js'
 import { after, elapsed, instant, type Millis, millis } from '../util/branded.js'
-import type { RuntimePorts } from './ports.js'
-import type { Timer } from './ports-clock.js'
-import type { TakeoverTimes } from './ports-server.js'
-import { serve } from './serve.js'
-import { tellResync } from './tell-resync.js'
-import { tellReunion } from './tell-reunion.js'
+import { serve, tellResync, tellReunion } from './effects.js'
 
 /**
  * Longest that the read-out of a lost primary's connection may take: what has arrived is read

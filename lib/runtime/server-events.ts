@@ -3,8 +3,8 @@
  */
 
 import type { Happening } from '../core/event.js'
+import type { ServerEvents } from '../ports/server.js'
 import type { Incarnation } from '../util/branded.js'
-import type { ServerEvents } from './ports-server.js'
 
 /** Reports of the server that are for the rules; faults and takeovers are the host's to tell. */
 export function eventsForRules(

@@ -2,8 +2,8 @@
 
 import { isPeerJoining } from '../core/last-copy.js'
 import type { CoreConfig, State } from '../core/state.js'
+import type { ClockPort } from '../ports/clock.js'
 import { millis } from '../util/branded.js'
-import type { ClockPort } from './ports-clock.js'
 
 const pollMs = millis(10)
 

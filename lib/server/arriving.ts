@@ -7,7 +7,7 @@
  */
 
 import { PairError } from '../api/errors.js'
-import type { RegionBasis, RegionPort } from '../runtime/ports-region.js'
+import type { RegionBasis, RegionPort } from '../ports/region.js'
 import { PagesIn } from '../sync/pages-in.js'
 import type { Replica } from './replica.js'
 

@@ -7,7 +7,7 @@
  * reported what is yet to be processed here.
  */
 
-import type { ChannelNumber } from '../runtime/ports-journal.js'
+import type { ChannelNumber } from '../ports/journal.js'
 import { type HistoryId, historyId } from '../util/branded.js'
 import { Deque } from '../util/deque.js'
 import type { Item } from './lane.js'

@@ -6,8 +6,8 @@
 
 import { PairError, reasonOf } from '../api/errors.js'
 import type { OutOfStep } from '../core/event.js'
-import type { ClockPort } from '../runtime/ports-clock.js'
-import type { ServerEvents } from '../runtime/ports-server.js'
+import type { ClockPort } from '../ports/clock.js'
+import type { ServerEvents } from '../ports/server.js'
 import type { LoggedFrame } from '../sync/frame-log.js'
 import type { Report } from '../sync/reports.js'
 import { type Epoch, elapsed } from '../util/branded.js'

@@ -4,8 +4,8 @@
 
 import type { PairError } from '../api/errors.js'
 import type { App } from '../api/options.js'
-import type { MarksPort } from '../runtime/ports-beats.js'
-import type { ClockPort } from '../runtime/ports-clock.js'
+import type { ClockPort } from '../ports/clock.js'
+import type { MarksPort } from '../ports/heartbeat.js'
 import type { Channel } from './channels.js'
 import type { InquiryOptions } from './inquiry.js'
 import type { Item } from './lane.js'

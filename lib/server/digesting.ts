@@ -11,7 +11,7 @@
  */
 
 import { reasonOf } from '../api/errors.js'
-import type { ClockPort } from '../runtime/ports-clock.js'
+import type { ClockPort } from '../ports/clock.js'
 import type { Feed } from '../sync/feed.js'
 import { elapsed, type Instant, instant } from '../util/branded.js'
 import type { Replica } from './replica.js'

@@ -8,11 +8,11 @@
  */
 
 import { asPairError, type PairError } from '../api/errors.js'
-import type { ClockPort } from '../runtime/ports-clock.js'
-import type { SnapshotPort } from '../runtime/ports-outbox.js'
-import type { PeerLink } from '../runtime/ports-peer.js'
-import type { RegionPort, RegionProgress } from '../runtime/ports-region.js'
-import type { FeedingPort, ServerEvents } from '../runtime/ports-server.js'
+import type { ClockPort } from '../ports/clock.js'
+import type { SnapshotPort } from '../ports/outbox.js'
+import type { PeerLink } from '../ports/peer.js'
+import type { RegionPort, RegionProgress } from '../ports/region.js'
+import type { FeedingPort, ServerEvents } from '../ports/server.js'
 import { Feed } from '../sync/feed.js'
 import type { LoadBasis } from '../sync/feed-handlers.js'
 import type { Epoch, Incarnation } from '../util/branded.js'

@@ -8,11 +8,11 @@
  */
 
 import type { PairError } from '../api/errors.js'
-import type { ClockPort } from '../runtime/ports-clock.js'
-import type { SnapshotPort } from '../runtime/ports-outbox.js'
-import type { PeerLink } from '../runtime/ports-peer.js'
-import type { RegionPort, RegionProgress } from '../runtime/ports-region.js'
-import type { FollowingPort, ServerEvents } from '../runtime/ports-server.js'
+import type { ClockPort } from '../ports/clock.js'
+import type { SnapshotPort } from '../ports/outbox.js'
+import type { PeerLink } from '../ports/peer.js'
+import type { RegionPort, RegionProgress } from '../ports/region.js'
+import type { FollowingPort, ServerEvents } from '../ports/server.js'
 import { Follow } from '../sync/follow.js'
 import type { FollowHandlers, FollowLimits } from '../sync/follow-handlers.js'
 import type { LoadHeader } from '../sync/staging.js'

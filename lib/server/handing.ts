@@ -7,7 +7,7 @@
  */
 
 import { InputError } from '../api/errors.js'
-import type { HandingPort, ServerEvents } from '../runtime/ports-server.js'
+import type { HandingPort, ServerEvents } from '../ports/server.js'
 import type { Epoch, Incarnation } from '../util/branded.js'
 import type { HandOverMessage } from '../wire/message.js'
 import type { NumbersMessage } from '../wire/mixed.js'

@@ -9,7 +9,7 @@
 import { serialize } from 'node:v8'
 import { PairError, reasonOf } from '../api/errors.js'
 import type { App, PlainApp, SharedApp } from '../api/options.js'
-import type { RegionArrival, RegionPort } from '../runtime/ports-region.js'
+import type { RegionArrival, RegionPort } from '../ports/region.js'
 import { isThenable } from '../util/thenable.js'
 import { type Repairs, repair, withoutCauses } from './clone-repairs.js'
 import { digestOf, digestToSend } from './digest.js'

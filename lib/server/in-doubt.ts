@@ -4,7 +4,7 @@
  */
 
 import type { InDoubtPolicy } from '../api/options.js'
-import type { PeerMarks } from '../runtime/ports-beats.js'
+import type { PeerMarks } from '../ports/heartbeat.js'
 import type { Epoch } from '../util/branded.js'
 import type { Delivery } from './delivery.js'
 import type { Ledger } from './ledger.js'

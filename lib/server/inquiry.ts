@@ -8,7 +8,7 @@
 
 import { reasonOf } from '../api/errors.js'
 import type { App, Output } from '../api/options.js'
-import type { ClockPort, Timer } from '../runtime/ports-clock.js'
+import type { ClockPort, Timer } from '../ports/clock.js'
 import { millis } from '../util/branded.js'
 
 export interface InquiryOptions {

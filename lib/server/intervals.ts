@@ -10,7 +10,7 @@
 
 import { setMaxListeners } from 'node:events'
 import { PairError } from '../api/errors.js'
-import type { ClockPort, Timer } from '../runtime/ports-clock.js'
+import type { ClockPort, Timer } from '../ports/clock.js'
 import { millis } from '../util/branded.js'
 
 /** Intervals in the time that a delivery may take. */

@@ -8,8 +8,8 @@
  */
 
 import { PairError } from '../api/errors.js'
-import type { JournalPort } from '../runtime/ports-journal.js'
-import type { OutboxPort } from '../runtime/ports-outbox.js'
+import type { JournalPort } from '../ports/journal.js'
+import type { OutboxPort } from '../ports/outbox.js'
 import type { HistoryId } from '../util/branded.js'
 import type { SentNotice } from '../wire/message.js'
 import { type Channel, type ChannelEntry, Channels } from './channels.js'

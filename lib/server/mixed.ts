@@ -8,7 +8,7 @@
  */
 
 import { PairError } from '../api/errors.js'
-import type { PeerHello, PeerLink } from '../runtime/ports-peer.js'
+import type { PeerHello, PeerLink } from '../ports/peer.js'
 import type { LoggedFrame } from '../sync/frame-log.js'
 import { type Epoch, type HistoryId, historyId } from '../util/branded.js'
 import { Hash64 } from '../util/hash64.js'

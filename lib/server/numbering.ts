@@ -9,7 +9,7 @@
  */
 
 import { InputError } from '../api/errors.js'
-import type { ClockPort, Timer } from '../runtime/ports-clock.js'
+import type { ClockPort, Timer } from '../ports/clock.js'
 import type { LoggedFrame } from '../sync/frame-log.js'
 import { type Instant, instant, millis } from '../util/branded.js'
 import type { Alone } from './alone.js'

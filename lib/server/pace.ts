@@ -7,7 +7,7 @@
  * than a turn.
  */
 
-import type { ClockPort } from '../runtime/ports-clock.js'
+import type { ClockPort } from '../ports/clock.js'
 import type { Feed } from '../sync/feed.js'
 import { elapsed, type Instant, type Millis } from '../util/branded.js'
 import type { Ledger } from './ledger.js'

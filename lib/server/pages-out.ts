@@ -7,13 +7,8 @@
  */
 
 import type { PairError } from '../api/errors.js'
-import type { PeerLink } from '../runtime/ports-peer.js'
-import type {
-  RegionPort,
-  RegionProgress,
-  RegionSending,
-  SideStream,
-} from '../runtime/ports-region.js'
+import type { PeerLink } from '../ports/peer.js'
+import type { RegionPort, RegionProgress, RegionSending, SideStream } from '../ports/region.js'
 
 export interface PagesOutOwner {
   /** Runs what may hold the event loop for as long as a comparison of the whole region takes. */

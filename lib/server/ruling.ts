@@ -7,8 +7,8 @@
  * unacknowledged, the acknowledged ones otherwise (docs/PROTOCOL.md#5).
  */
 
-import type { MarksPort } from '../runtime/ports-beats.js'
-import type { Timer } from '../runtime/ports-clock.js'
+import type { Timer } from '../ports/clock.js'
+import type { MarksPort } from '../ports/heartbeat.js'
 import type { Feed } from '../sync/feed.js'
 import type { LoggedFrame } from '../sync/frame-log.js'
 import { type Epoch, elapsed, type Instant, millis } from '../util/branded.js'

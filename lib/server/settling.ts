@@ -7,7 +7,7 @@
  * hold every frame.
  */
 
-import type { ClockPort } from '../runtime/ports-clock.js'
+import type { ClockPort } from '../ports/clock.js'
 import type { Millis } from '../util/branded.js'
 import type { Delivery } from './delivery.js'
 import type { Intake } from './intake.js'

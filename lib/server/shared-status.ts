@@ -2,7 +2,7 @@
  * What a server says about its shared state, for people. Types and one function.
  */
 
-import type { RegionPort, RegionProgress } from '../runtime/ports-region.js'
+import type { RegionPort, RegionProgress } from '../ports/region.js'
 
 /** The region of a shared state, at one moment. */
 export interface SharedStatus {

@@ -6,7 +6,7 @@
  * only: so what it has made is written down where that can be done, and not made anew.
  */
 
-import type { JournalPort } from '../runtime/ports-journal.js'
+import type { JournalPort } from '../ports/journal.js'
 import { epochOf } from '../util/branded.js'
 import type { Beginning } from '../wire/journal.js'
 import type { Holding, Restored } from './holding.js'

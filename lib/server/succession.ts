@@ -5,8 +5,8 @@
 
 import type { Verdict } from '../api/events.js'
 import type { Suspect } from '../core/effect.js'
-import type { ClockPort } from '../runtime/ports-clock.js'
-import type { ServerEvents, ServerOptions, TakeoverTimes } from '../runtime/ports-server.js'
+import type { ClockPort } from '../ports/clock.js'
+import type { ServerEvents, ServerOptions, TakeoverTimes } from '../ports/server.js'
 import { type Epoch, elapsed, type HistoryId } from '../util/branded.js'
 import type { Delivery } from './delivery.js'
 import type { Following } from './following.js'

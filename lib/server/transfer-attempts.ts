@@ -3,7 +3,7 @@
  * snapshot is worth its pause.
  */
 
-import type { ClockPort } from '../runtime/ports-clock.js'
+import type { ClockPort } from '../ports/clock.js'
 
 /** After the second snapshot, further ones take at most a twentieth of the primary's time. */
 const restFactor = 19

@@ -9,7 +9,7 @@
  * cuts the frame rate of the next to a quarter.
  */
 
-import type { ClockPort } from '../runtime/ports-clock.js'
+import type { ClockPort } from '../ports/clock.js'
 import type { Feed } from '../sync/feed.js'
 
 export interface ThrottleOptions {

@@ -5,7 +5,7 @@
  * many; a program that becomes slow has processed at most that many before it is noticed.
  */
 
-import type { ClockPort } from '../runtime/ports-clock.js'
+import type { ClockPort } from '../ports/clock.js'
 import { elapsed, type Instant, instant } from '../util/branded.js'
 import { turnMs } from './pace.js'
 

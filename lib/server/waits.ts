@@ -3,7 +3,7 @@
  * forwarded, and a mirror that is silent for too long is reported.
  */
 
-import type { ClockPort, Timer } from '../runtime/ports-clock.js'
+import type { ClockPort, Timer } from '../ports/clock.js'
 import { millis } from '../util/branded.js'
 
 export interface WaitsOptions {

@@ -10,8 +10,8 @@
 
 import { join } from 'node:path'
 import { PairError, reasonOf } from '../api/errors.js'
-import type { ClockPort, Timer } from '../runtime/ports-clock.js'
-import type { ChannelNumber, JournalPort, NumberedOutput } from '../runtime/ports-journal.js'
+import type { ClockPort, Timer } from '../ports/clock.js'
+import type { ChannelNumber, JournalPort, NumberedOutput } from '../ports/journal.js'
 import { type HistoryId, type Millis, millis } from '../util/branded.js'
 import {
   type Beginning,

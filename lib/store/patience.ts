@@ -3,7 +3,7 @@
  * answers no call, and none can be called off.
  */
 
-import type { ClockPort, Timer } from '../runtime/ports-clock.js'
+import type { ClockPort, Timer } from '../ports/clock.js'
 import { type Millis, millis } from '../util/branded.js'
 
 export const patience: Millis = millis(1_000)

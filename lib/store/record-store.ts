@@ -12,8 +12,8 @@
 
 import { PairError, reasonOf } from '../api/errors.js'
 import type { PairRecord, Remembered } from '../core/state.js'
-import type { StorePort } from '../runtime/ports.js'
-import type { ClockPort, Timer } from '../runtime/ports-clock.js'
+import type { ClockPort, Timer } from '../ports/clock.js'
+import type { StorePort } from '../ports/runtime.js'
 import { type Epoch, epochOf, type MemberId, millis } from '../util/branded.js'
 import { fileNameOf } from './file-name.js'
 import { fileOf, type Kept, keptIn } from './kept-bytes.js'

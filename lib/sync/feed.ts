@@ -8,8 +8,8 @@
  * when it is near and when it covers all that was accepted or released.
  */
 
-import type { ChunkWriter } from '../runtime/ports-outbox.js'
-import type { PeerLink } from '../runtime/ports-peer.js'
+import type { ChunkWriter } from '../ports/outbox.js'
+import type { PeerLink } from '../ports/peer.js'
 import type { Epoch, Incarnation, Instant } from '../util/branded.js'
 import type { AcknowledgeMessage, BeginLoadMessage, SentNotice } from '../wire/message.js'
 import { writeFrame, writeMessage } from '../wire/message.js'

@@ -10,7 +10,7 @@
  */
 
 import { PairError } from '../api/errors.js'
-import type { PeerLink } from '../runtime/ports-peer.js'
+import type { PeerLink } from '../ports/peer.js'
 import { Arena } from '../util/arena.js'
 import type { Epoch, HistoryId } from '../util/branded.js'
 import {

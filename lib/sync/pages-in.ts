@@ -7,14 +7,14 @@
  */
 
 import type { PairError } from '../api/errors.js'
-import type { PeerLink } from '../runtime/ports-peer.js'
+import type { PeerLink } from '../ports/peer.js'
 import type {
   RegionArrival,
   RegionBasis,
   RegionPort,
   RegionProgress,
   SideStream,
-} from '../runtime/ports-region.js'
+} from '../ports/region.js'
 
 export interface PagesInOwner {
   /** What this member holds already. */

@@ -7,8 +7,8 @@
  */
 
 import { asPairError, PairError } from '../api/errors.js'
-import type { ChunkReader, SnapshotPort } from '../runtime/ports-outbox.js'
-import type { PeerLink } from '../runtime/ports-peer.js'
+import type { ChunkReader, SnapshotPort } from '../ports/outbox.js'
+import type { PeerLink } from '../ports/peer.js'
 import type { Epoch, HistoryId } from '../util/branded.js'
 import type { BeginLoadMessage, Message } from '../wire/message.js'
 import type { PagesIn } from './pages-in.js'

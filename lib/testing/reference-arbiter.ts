@@ -8,8 +8,8 @@
 
 import { ClosedError } from '../api/errors.js'
 import type { ArbiterRecord } from '../core/state.js'
-import type { ArbiterPort, ArbiterSight, SwapOutcome } from '../runtime/ports-arbiter.js'
-import type { ClockPort } from '../runtime/ports-clock.js'
+import type { ArbiterPort, ArbiterSight, SwapOutcome } from '../ports/arbiter.js'
+import type { ClockPort } from '../ports/clock.js'
 import { areSameBytes, decodeRecord, encodeRecord } from '../wire/record.js'
 
 /** The third party. */

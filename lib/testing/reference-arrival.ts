@@ -3,12 +3,7 @@
  */
 
 import type { PairError } from '../api/errors.js'
-import type {
-  RegionBasis,
-  RegionHandlers,
-  RegionProgress,
-  SideStream,
-} from '../runtime/ports-region.js'
+import type { RegionBasis, RegionHandlers, RegionProgress, SideStream } from '../ports/region.js'
 import { PacketDecoder } from '../wire/packet.js'
 import { broken, digestOfBytes, pageBytes, type ReferenceRegion } from './reference-region.js'
 import { mostPacketBytes, readRegionMessage, writeRegionMessage } from './reference-wire.js'

@@ -8,7 +8,7 @@
  */
 
 import { ClosedError } from '../api/errors.js'
-import type { OutboxPort, OutboxRecord, OutboxSent, OutboxStatus } from '../runtime/ports-outbox.js'
+import type { OutboxPort, OutboxRecord, OutboxSent, OutboxStatus } from '../ports/outbox.js'
 import { crc32c } from '../wire/crc32c.js'
 
 const blockBytes = 4096

@@ -8,7 +8,7 @@
  */
 
 import { ClosedError, PairError } from '../api/errors.js'
-import type { ClockPort } from '../runtime/ports-clock.js'
+import type { ClockPort } from '../ports/clock.js'
 import type {
   RegionArrival,
   RegionBasis,
@@ -16,7 +16,7 @@ import type {
   RegionPort,
   RegionSending,
   SideStream,
-} from '../runtime/ports-region.js'
+} from '../ports/region.js'
 import { Hash64 } from '../util/hash64.js'
 import { ReferenceArrival } from './reference-arrival.js'
 import { ReferenceSending } from './reference-sending.js'

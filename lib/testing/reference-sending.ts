@@ -4,7 +4,7 @@
  */
 
 import type { PairError } from '../api/errors.js'
-import type { RegionHandlers, RegionProgress, SideStream } from '../runtime/ports-region.js'
+import type { RegionHandlers, RegionProgress, SideStream } from '../ports/region.js'
 import { millis } from '../util/branded.js'
 import { PacketDecoder } from '../wire/packet.js'
 import { broken, digestOfBytes, pageBytes, type ReferenceRegion } from './reference-region.js'

@@ -7,12 +7,7 @@
  */
 
 import { ClosedError, NativeError } from '../api/errors.js'
-import type {
-  ChunkReader,
-  ChunkVerdict,
-  ChunkWriter,
-  SnapshotPort,
-} from '../runtime/ports-outbox.js'
+import type { ChunkReader, ChunkVerdict, ChunkWriter, SnapshotPort } from '../ports/outbox.js'
 import { crc32c } from '../wire/crc32c.js'
 
 const headerBytes = 16

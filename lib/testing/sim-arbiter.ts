@@ -9,7 +9,7 @@
  */
 
 import { PairError } from '../api/errors.js'
-import type { ArbiterPort, ArbiterSight } from '../runtime/ports-arbiter.js'
+import type { ArbiterPort, ArbiterSight } from '../ports/arbiter.js'
 import {
   elapsed,
   type Instant,

@@ -5,7 +5,7 @@
  * Apart, because the thread, its host and the network that carries it need it. Types only.
  */
 
-import type { PeerMarks } from '../runtime/ports-beats.js'
+import type { PeerMarks } from '../ports/heartbeat.js'
 import type { Incarnation } from '../util/branded.js'
 import type { SimTime } from './sim-time.js'
 

@@ -11,7 +11,7 @@
 import { noStatistics } from '../native/beat-statistics.js'
 import type { Heartbeat, HeartbeatView } from '../native/heartbeat.js'
 import type { SentMarks } from '../native/sent-marks.js'
-import type { BeatStatistics, PeerMarks } from '../runtime/ports-beats.js'
+import type { BeatStatistics, PeerMarks } from '../ports/heartbeat.js'
 import { crashAgeMs } from '../unit/unit.js'
 import { type Incarnation, millis } from '../util/branded.js'
 import type { SimBeat, SimBeatsOptions } from './sim-beat.js'

@@ -6,7 +6,7 @@
  * what was synced.
  */
 
-import type { ClockPort } from '../runtime/ports-clock.js'
+import type { ClockPort } from '../ports/clock.js'
 import type { FileOut, Files } from '../store/kept-file.js'
 import type { Millis } from '../util/branded.js'
 

@@ -7,7 +7,7 @@
  */
 
 import type { HeartbeatView } from '../native/heartbeat.js'
-import type { BeatView, PeerMarks } from '../runtime/ports-beats.js'
+import type { BeatView, PeerMarks } from '../ports/heartbeat.js'
 import type { Incarnation } from '../util/branded.js'
 import type { SimBeat } from './sim-beat.js'
 

@@ -8,7 +8,7 @@
  * process stands still: that waits in the socket.
  */
 
-import type { PeerHello, PeerLink, SideWish } from '../runtime/ports-peer.js'
+import type { PeerHello, PeerLink, SideWish } from '../ports/peer.js'
 import { type MemberId, type Millis, millis } from '../util/branded.js'
 import { SimSides } from './sim-side.js'
 import type { VirtualClock } from './virtual-clock.js'

@@ -5,7 +5,7 @@
 
 import type { SentMarksFacts } from '../native/binding-heartbeat.js'
 import { SentMarks } from '../native/sent-marks.js'
-import type { PeerMarks } from '../runtime/ports-beats.js'
+import type { PeerMarks } from '../ports/heartbeat.js'
 import type { Incarnation } from '../util/branded.js'
 
 /** As in sent_marks.hpp. */

@@ -3,10 +3,10 @@
  */
 
 import type { CoreConfig } from '../core/state.js'
-import type { UnitPort } from '../runtime/ports.js'
-import type { BeatsPort } from '../runtime/ports-beats.js'
-import type { RegionPort } from '../runtime/ports-region.js'
-import type { ServerOptions } from '../runtime/ports-server.js'
+import type { BeatsPort } from '../ports/heartbeat.js'
+import type { RegionPort } from '../ports/region.js'
+import type { UnitPort } from '../ports/runtime.js'
+import type { ServerOptions } from '../ports/server.js'
 import { outboxRoom } from '../server/pace.js'
 import type { AnnouncedBlocks } from '../unit/announced-blocks.js'
 import { type Incarnation, type MemberId, millis } from '../util/branded.js'

@@ -2,8 +2,8 @@
  * What one simulated member runs: the application, its version, and what the other one is told.
  */
 
-import type { PeerHello } from '../runtime/ports-peer.js'
-import type { ServerOptions } from '../runtime/ports-server.js'
+import type { PeerHello } from '../ports/peer.js'
+import type { ServerOptions } from '../ports/server.js'
 import { protocolVersion } from '../wire/hello.js'
 import { migrateSetting, observeSetting } from '../wire/settings.js'
 import type { SimMember } from './sim-member.js'

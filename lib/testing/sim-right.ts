@@ -7,8 +7,8 @@
 
 import type { Happening } from '../core/event.js'
 import type { Remembered } from '../core/state.js'
-import { Claims } from '../runtime/claims.js'
-import type { StorePort } from '../runtime/ports.js'
+import type { StorePort } from '../ports/runtime.js'
+import { Claims } from '../runtime/arbiter-claims.js'
 import { RecordStore } from '../store/record-store.js'
 import { millis } from '../util/branded.js'
 import type { SimDisk } from './sim-disk.js'

@@ -5,8 +5,8 @@
 
 import { NativeError } from '../api/errors.js'
 import type { Heartbeat } from '../native/heartbeat.js'
-import type { BeatsPort, MarksPort } from '../runtime/ports-beats.js'
-import type { ClockPort } from '../runtime/ports-clock.js'
+import type { ClockPort } from '../ports/clock.js'
+import type { BeatsPort, MarksPort } from '../ports/heartbeat.js'
 import type { BeatsPlaces, BeatsStart } from '../unit/beats-places.js'
 import { UnitBeats, type UnitBeatsOptions } from '../unit/unit-beats.js'
 import { type Incarnation, incarnationOf, millis } from '../util/branded.js'

@@ -6,8 +6,8 @@
  * stands still.
  */
 
-import type { PeerHello, PeerLink, SideWish } from '../runtime/ports-peer.js'
-import type { SideHandlers, SideStream } from '../runtime/ports-region.js'
+import type { PeerHello, PeerLink, SideWish } from '../ports/peer.js'
+import type { SideHandlers, SideStream } from '../ports/region.js'
 import { type MemberId, type Millis, millis } from '../util/branded.js'
 import type { SimEndOwner } from './sim-link.js'
 import type { VirtualClock } from './virtual-clock.js'

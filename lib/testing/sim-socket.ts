@@ -6,7 +6,7 @@
  * rest of that turn runs on. Nothing of it may leave before the loop goes on.
  */
 
-import type { PeerHello, PeerLink, SideWish } from '../runtime/ports-peer.js'
+import type { PeerHello, PeerLink, SideWish } from '../ports/peer.js'
 import type { SimProcess } from './sim-process.js'
 
 export class SimSocket implements PeerLink {

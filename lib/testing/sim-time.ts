@@ -5,7 +5,7 @@
  * Rates are what crystals show and a little more; the rules must hold for any two hosts.
  */
 
-import type { ClockPort, Timer } from '../runtime/ports-clock.js'
+import type { ClockPort, Timer } from '../ports/clock.js'
 import { type Instant, instant, type Millis, millis } from '../util/branded.js'
 import type { VirtualClock } from './virtual-clock.js'
 

@@ -10,7 +10,7 @@
 import { AssertionError } from 'node:assert'
 import type { PairError } from '../api/errors.js'
 import type { App, Output } from '../api/options.js'
-import type { Told } from '../runtime/ports.js'
+import type { Told } from '../ports/runtime.js'
 import { digestOf } from '../server/digest.js'
 import { type MemberId, type Millis, millis, peerOf } from '../util/branded.js'
 import { type Delivered, Receivers, Sender } from './outside.js'

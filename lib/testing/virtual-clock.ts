@@ -6,7 +6,7 @@
  * the code under test settle.
  */
 
-import type { ClockPort, Timer } from '../runtime/ports-clock.js'
+import type { ClockPort, Timer } from '../ports/clock.js'
 import { type Instant, instant, type Millis } from '../util/branded.js'
 import { Heap } from '../util/heap.js'
 

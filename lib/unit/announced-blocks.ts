@@ -6,7 +6,7 @@
  * lie inside each other, and each ends by itself.
  */
 
-import type { ClockPort } from '../runtime/ports-clock.js'
+import type { ClockPort } from '../ports/clock.js'
 
 export class AnnouncedBlocks {
   readonly #clock: ClockPort

@@ -6,7 +6,7 @@
  * hear of neither, and stay a primary that can say nothing.
  */
 
-import type { ClockPort, Timer } from '../runtime/ports-clock.js'
+import type { ClockPort, Timer } from '../ports/clock.js'
 import { type Millis, millis } from '../util/branded.js'
 
 /** The least time between two looks: four of them and a beat thread that only waits its turn. */

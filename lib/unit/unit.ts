@@ -9,9 +9,9 @@
 
 import type { Happening } from '../core/event.js'
 import type { Presence } from '../core/state.js'
-import type { Told, UnitPort } from '../runtime/ports.js'
-import type { BeatsPort, BeatView, PeerMarks } from '../runtime/ports-beats.js'
-import type { ClockPort, Timer } from '../runtime/ports-clock.js'
+import type { ClockPort, Timer } from '../ports/clock.js'
+import type { BeatsPort, BeatView, PeerMarks } from '../ports/heartbeat.js'
+import type { Told, UnitPort } from '../ports/runtime.js'
 import { type Epoch, epochOf, incarnationOf, millis } from '../util/branded.js'
 import { decodePresence, encodePresence } from '../wire/presence.js'
 

@@ -6,7 +6,7 @@
  */
 
 import t, { type Test } from 'tap'
-import type { ArbiterPort, ArbiterRecord, ArbiterSight } from '#lib/runtime/ports-arbiter.js'
+import type { ArbiterPort, ArbiterRecord, ArbiterSight } from '#lib/ports/arbiter.js'
 import { incarnationOf } from '#lib/util/branded.js'
 import { areSameRecords, mostHolders } from '#lib/wire/record.js'
 import { recordOf } from './records.js'

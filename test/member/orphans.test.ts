@@ -10,7 +10,7 @@ import t, { type Test } from 'tap'
 import type { PairError } from '#lib/api/errors.js'
 import type { OrphanedFrame, Orphans } from '#lib/api/events.js'
 import { OrphanTeller } from '#lib/member/orphans.js'
-import type { Told } from '#lib/runtime/ports.js'
+import type { Told } from '#lib/ports/runtime.js'
 import type { Files } from '#lib/store/kept-file.js'
 import { historyId } from '#lib/util/branded.js'
 

@@ -5,8 +5,8 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'
 import { Rehearsal } from '#lib/member/rehearsal.js'
+import type { ClockPort } from '#lib/ports/clock.js'
 import { systemClock } from '#lib/runtime/clock.js'
-import type { ClockPort } from '#lib/runtime/ports-clock.js'
 import { instant } from '#lib/util/branded.js'
 
 /** Real turns of the event loop; timers wait until they are fired here. */

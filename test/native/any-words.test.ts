@@ -14,7 +14,7 @@ import { between, readStatistics } from '#lib/native/beat-statistics.js'
 import { viewOf } from '#lib/native/beat-view.js'
 import { loadBinding } from '#lib/native/load.js'
 import { readPeerMarks } from '#lib/native/sent-marks.js'
-import type { BeatStatistics, Histogram } from '#lib/runtime/ports-beats.js'
+import type { BeatStatistics, Histogram } from '#lib/ports/heartbeat.js'
 import { effort, fuzzSeconds } from '../wire/changes.js'
 
 const binding = loadBinding()

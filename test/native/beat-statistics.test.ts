@@ -7,7 +7,7 @@ import t from 'tap'
 import { between, noStatistics, together, upperBoundMs } from '#lib/native/beat-statistics.js'
 import { type Heartbeat, openHeartbeat } from '#lib/native/heartbeat.js'
 import { loadBinding } from '#lib/native/load.js'
-import type { BeatStatistics, Histogram, PathStatistics } from '#lib/runtime/ports-beats.js'
+import type { BeatStatistics, Histogram, PathStatistics } from '#lib/ports/heartbeat.js'
 import { freePort } from '../free-port.js'
 import { eventually, heartbeatOptions } from './beat-options.js'
 

@@ -10,7 +10,7 @@ import t from 'tap'
 import { isPairError } from '#lib/api/errors.js'
 import { loadBinding } from '#lib/native/load.js'
 import { openOutbox } from '#lib/native/outbox.js'
-import type { OutboxPort, OutboxRecord } from '#lib/runtime/ports-outbox.js'
+import type { OutboxPort, OutboxRecord } from '#lib/ports/outbox.js'
 import { openReferenceOutbox } from '#lib/testing/reference-outbox.js'
 import { crc32c } from '#lib/wire/crc32c.js'
 

@@ -9,7 +9,7 @@ import { randomBytes } from 'node:crypto'
 import t, { type Test } from 'tap'
 import type { PairError } from '#lib/api/errors.js'
 import { openRegion, type RegionSettings } from '#lib/native/region.js'
-import type { RegionBasis, RegionPort } from '#lib/runtime/ports-region.js'
+import type { RegionBasis, RegionPort } from '#lib/ports/region.js'
 import { bySocket, connectedSockets, sideStreams, type Way } from './side-streams.js'
 
 const key = new Uint8Array(16).fill(3)

@@ -6,7 +6,7 @@
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import type { Test } from 'tap'
-import type { SideStream } from '#lib/runtime/ports-region.js'
+import type { SideStream } from '#lib/ports/region.js'
 
 /** Two connected sockets on which nothing has been read, until the test is over. */
 export async function connectedSockets(t: Test): Promise<[Socket, Socket]> {

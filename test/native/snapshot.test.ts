@@ -9,7 +9,7 @@ import fc from 'fast-check'
 import t from 'tap'
 import { loadBinding } from '#lib/native/load.js'
 import { nativeSnapshot } from '#lib/native/snapshot.js'
-import type { ChunkReader, SnapshotPort } from '#lib/runtime/ports-outbox.js'
+import type { ChunkReader, SnapshotPort } from '#lib/ports/outbox.js'
 import { referenceSnapshot } from '#lib/testing/reference-snapshot.js'
 
 const ports: [string, SnapshotPort][] = [

@@ -9,8 +9,8 @@
 
 import { writeFileSync } from 'node:fs'
 import { Peer } from '#lib/peer/peer.js'
+import type { PeerLink } from '#lib/ports/peer.js'
 import { systemClock } from '#lib/runtime/clock.js'
-import type { PeerLink } from '#lib/runtime/ports-peer.js'
 import { incarnationOf } from '#lib/util/branded.js'
 import { packetOf } from './party.js'
 

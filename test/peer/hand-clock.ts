@@ -3,8 +3,8 @@
  * the real one.
  */
 
+import type { ClockPort } from '#lib/ports/clock.js'
 import { systemClock } from '#lib/runtime/clock.js'
-import type { ClockPort } from '#lib/runtime/ports-clock.js'
 import { after, type Instant, instant, type Millis } from '#lib/util/branded.js'
 
 interface Waiting {

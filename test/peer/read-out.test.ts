@@ -12,7 +12,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import t, { type Test } from 'tap'
-import type { PeerLink } from '#lib/runtime/ports-peer.js'
+import type { PeerLink } from '#lib/ports/peer.js'
 import { openPair, Party, packetOf, secret } from './party.js'
 
 const doomed = fileURLToPath(new URL('doomed.js', import.meta.url))

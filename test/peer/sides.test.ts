@@ -4,8 +4,8 @@
 
 import { readSync, writeSync } from 'node:fs'
 import t, { type Test } from 'tap'
-import type { SideWish } from '#lib/runtime/ports-peer.js'
-import type { SideStream } from '#lib/runtime/ports-region.js'
+import type { SideWish } from '#lib/ports/peer.js'
+import type { SideStream } from '#lib/ports/region.js'
 import { incarnationOf, millis } from '#lib/util/branded.js'
 import { encodeAccept, encodeHello, encodeSide, type Hello } from '#lib/wire/hello.js'
 import { Authority } from './authority.js'

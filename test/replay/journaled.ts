@@ -4,9 +4,9 @@
 
 import type { PairError } from '#lib/api/errors.js'
 import type { App } from '#lib/api/options.js'
+import type { ClockPort } from '#lib/ports/clock.js'
 import { Player } from '#lib/replay/player.js'
 import { type Step, stepsOf } from '#lib/replay/steps.js'
-import type { ClockPort } from '#lib/runtime/ports-clock.js'
 import { Replica } from '#lib/server/replica.js'
 import { Journal } from '#lib/store/journal.js'
 import type { LoggedFrame } from '#lib/sync/frame-log.js'

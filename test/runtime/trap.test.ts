@@ -7,7 +7,7 @@ import crypto, { randomUUID } from 'node:crypto'
 import { setTimeout as startTimer } from 'node:timers'
 import t from 'tap'
 import type { PairError } from '#lib/api/errors.js'
-import { setTrap, type TrapOptions, type TrapUser } from '#lib/runtime/trap.js'
+import { setTrap, type TrapOptions, type TrapUser } from '#lib/runtime/determinism-guard.js'
 
 const untouched = { Date, random: Math.random, setTimeout, uuid: randomUUID }
 const originalNow = Object.getOwnPropertyDescriptor(performance, 'now')

@@ -6,7 +6,7 @@
 import { deserialize, serialize } from 'node:v8'
 import t from 'tap'
 import type { App } from '#lib/api/options.js'
-import type { RegionPort } from '#lib/runtime/ports-region.js'
+import type { RegionPort } from '#lib/ports/region.js'
 import { holdingOf, type Pages, sealImage } from '#lib/server/holding.js'
 import type { ImageMeta } from '#lib/server/image.js'
 import { type StateOf, sharedState } from '#lib/state/shared-state.js'

@@ -5,7 +5,7 @@
 
 import t from 'tap'
 import type { InDoubtPolicy } from '#lib/api/options.js'
-import type { PeerMarks } from '#lib/runtime/ports-beats.js'
+import type { PeerMarks } from '#lib/ports/heartbeat.js'
 import { Delivery } from '#lib/server/delivery.js'
 import { LastWords, queuePending } from '#lib/server/in-doubt.js'
 import { marksOf } from '#lib/server/lane.js'

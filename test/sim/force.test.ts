@@ -5,7 +5,7 @@
  */
 
 import t from 'tap'
-import type { Told } from '#lib/runtime/ports.js'
+import type { Told } from '#lib/ports/runtime.js'
 import { peerOf } from '#lib/util/branded.js'
 import { Play, windowMs } from './play.js'
 

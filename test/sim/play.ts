@@ -5,7 +5,7 @@
 
 import type { Orphans } from '#lib/api/events.js'
 import type { App, Limits } from '#lib/api/options.js'
-import type { Told } from '#lib/runtime/ports.js'
+import type { Told } from '#lib/ports/runtime.js'
 import { referenceSnapshot } from '#lib/testing/reference-snapshot.js'
 import type { SimArbiter } from '#lib/testing/sim-arbiter.js'
 import type { SimMember } from '#lib/testing/sim-member.js'

@@ -7,7 +7,7 @@
 import fc from 'fast-check'
 import t from 'tap'
 import type { PairError } from '#lib/api/errors.js'
-import type { RegionBasis, SideHandlers, SideStream } from '#lib/runtime/ports-region.js'
+import type { RegionBasis, SideHandlers, SideStream } from '#lib/ports/region.js'
 import { openReferenceRegion, pageBytes } from '#lib/testing/reference-region.js'
 import { VirtualClock } from '#lib/testing/virtual-clock.js'
 import { millis } from '#lib/util/branded.js'

@@ -7,9 +7,9 @@
  */
 
 import type { SwitchoverOutcome } from '#lib/api/events.js'
-import type { Told } from '#lib/runtime/ports.js'
-import type { SnapshotPort } from '#lib/runtime/ports-outbox.js'
-import type { TakeoverReport } from '#lib/runtime/ports-server.js'
+import type { SnapshotPort } from '#lib/ports/outbox.js'
+import type { Told } from '#lib/ports/runtime.js'
+import type { TakeoverReport } from '#lib/ports/server.js'
 import { referenceSnapshot } from '#lib/testing/reference-snapshot.js'
 import type { SimMember } from '#lib/testing/sim-member.js'
 import { SimPair } from '#lib/testing/sim-pair.js'

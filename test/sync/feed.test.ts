@@ -4,7 +4,7 @@
  */
 
 import t from 'tap'
-import type { PeerLink } from '#lib/runtime/ports-peer.js'
+import type { PeerLink } from '#lib/ports/peer.js'
 import { Feed } from '#lib/sync/feed.js'
 import { epochOf, historyId, incarnationOf, instant } from '#lib/util/branded.js'
 import { packetLimit } from '#lib/wire/limits.js'

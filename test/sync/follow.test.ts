@@ -4,8 +4,8 @@
  */
 
 import t from 'tap'
-import type { ChunkWriter } from '#lib/runtime/ports-outbox.js'
-import type { PeerLink } from '#lib/runtime/ports-peer.js'
+import type { ChunkWriter } from '#lib/ports/outbox.js'
+import type { PeerLink } from '#lib/ports/peer.js'
 import { Digests } from '#lib/sync/digests.js'
 import { Follow } from '#lib/sync/follow.js'
 import { referenceSnapshot } from '#lib/testing/reference-snapshot.js'

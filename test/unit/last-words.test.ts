@@ -4,7 +4,7 @@
 
 import t from 'tap'
 import type { Happening } from '#lib/core/event.js'
-import type { BeatsPort, BeatView, PeerMarks } from '#lib/runtime/ports-beats.js'
+import type { BeatsPort, BeatView, PeerMarks } from '#lib/ports/heartbeat.js'
 import { VirtualClock } from '#lib/testing/virtual-clock.js'
 import { Unit } from '#lib/unit/unit.js'
 import { epochOf, millis } from '#lib/util/branded.js'

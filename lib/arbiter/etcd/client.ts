@@ -9,13 +9,8 @@
  */
 
 import { asPairError, type PairError } from '../../api/errors.js'
-import type {
-  ArbiterPort,
-  ArbiterRecord,
-  ArbiterSight,
-  SwapOutcome,
-} from '../../runtime/ports-arbiter.js'
-import type { ClockPort, Timer } from '../../runtime/ports-clock.js'
+import type { ArbiterPort, ArbiterRecord, ArbiterSight, SwapOutcome } from '../../ports/arbiter.js'
+import type { ClockPort, Timer } from '../../ports/clock.js'
 import { type Millis, millis } from '../../util/branded.js'
 import { decodeRecord, encodeRecord } from '../../wire/record.js'
 import { closed, refused, unknown, unreachable, unreadable } from '../failures.js'

@@ -9,7 +9,7 @@
 import { Agent as PlainAgent, request as plainRequest } from 'node:http'
 import { Agent as SecureAgent, request as secureRequest } from 'node:https'
 import { reasonOf } from '../../api/errors.js'
-import type { ClockPort } from '../../runtime/ports-clock.js'
+import type { ClockPort } from '../../ports/clock.js'
 import type { Millis } from '../../util/branded.js'
 
 /** Longest answer that is read: a record is below a kilobyte, a refusal is a sentence. */

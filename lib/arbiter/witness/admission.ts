@@ -7,7 +7,7 @@
  * forgotten, which costs a stranger with many addresses nothing and a member nothing either.
  */
 
-import type { ClockPort } from '../../runtime/ports-clock.js'
+import type { ClockPort } from '../../ports/clock.js'
 import type { Instant } from '../../util/branded.js'
 
 // Two members behind one address that dial anew after 5, 10, 20 … ms: eight within half a second.

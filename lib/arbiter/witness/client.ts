@@ -13,13 +13,8 @@ import type { PairError } from '../../api/errors.js'
 import { type DataAddress, Resolver } from '../../peer/address.js'
 import { Backoff } from '../../peer/backoff.js'
 import { Channel, type ChannelReceiver } from '../../peer/channel.js'
-import type {
-  ArbiterPort,
-  ArbiterRecord,
-  ArbiterSight,
-  SwapOutcome,
-} from '../../runtime/ports-arbiter.js'
-import type { ClockPort, Timer } from '../../runtime/ports-clock.js'
+import type { ArbiterPort, ArbiterRecord, ArbiterSight, SwapOutcome } from '../../ports/arbiter.js'
+import type { ClockPort, Timer } from '../../ports/clock.js'
 import { type MemberId, type Millis, millis } from '../../util/branded.js'
 import { decodeRecord, encodeRecord } from '../../wire/record.js'
 import { decodeAnswer, type WitnessAnswer } from '../../wire/witness.js'

@@ -8,7 +8,7 @@ import { connect, type Socket } from 'node:net'
 import type { PairError } from '../../api/errors.js'
 import { type DataAddress, formatAddress, type Resolver } from '../../peer/address.js'
 import { Channel, type ChannelReceiver } from '../../peer/channel.js'
-import type { ClockPort, Timer } from '../../runtime/ports-clock.js'
+import type { ClockPort, Timer } from '../../ports/clock.js'
 import { type MemberId, type Millis, millis } from '../../util/branded.js'
 import {
   decodeAnswer,

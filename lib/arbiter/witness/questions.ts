@@ -7,7 +7,7 @@
 
 import { PairError } from '../../api/errors.js'
 import type { Channel } from '../../peer/channel.js'
-import type { ClockPort, Timer } from '../../runtime/ports-clock.js'
+import type { ClockPort, Timer } from '../../ports/clock.js'
 import type { Millis } from '../../util/branded.js'
 import {
   encodeWitness,

@@ -9,7 +9,7 @@
 import type { Socket } from 'node:net'
 import { asPairError } from '../../api/errors.js'
 import { Channel, type ChannelReceiver } from '../../peer/channel.js'
-import type { ClockPort, Timer } from '../../runtime/ports-clock.js'
+import type { ClockPort, Timer } from '../../ports/clock.js'
 import { millis } from '../../util/branded.js'
 import { decodeRecord } from '../../wire/record.js'
 import {

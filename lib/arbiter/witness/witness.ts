@@ -10,7 +10,7 @@
 import { createServer, type Server, type Socket } from 'node:net'
 import { NativeError } from '../../api/errors.js'
 import { type DataAddress, formatAddress } from '../../peer/address.js'
-import type { ClockPort } from '../../runtime/ports-clock.js'
+import type { ClockPort } from '../../ports/clock.js'
 import type { Files } from '../../store/kept-file.js'
 import { type ArbiterRecord, decodeRecord } from '../../wire/record.js'
 import type { Reason } from '../../wire/witness.js'

@@ -6,7 +6,7 @@
  */
 
 import type { Output } from '#lib/api/options.js'
-import type { TakeoverReport } from '#lib/runtime/ports-server.js'
+import type { TakeoverReport } from '#lib/ports/server.js'
 import type { MemberId } from '#lib/util/branded.js'
 import { divergingChannel } from '../swarm/app.js'
 import type { Findings } from './violation.js'

@@ -6,7 +6,7 @@
  */
 
 import type { Output } from '#lib/api/options.js'
-import type { TakeoverReport } from '#lib/runtime/ports-server.js'
+import type { TakeoverReport } from '#lib/ports/server.js'
 import { channelName, countsOf, divergingChannel, oracle } from '../swarm/app.js'
 import type { Inputs } from '../swarm/order.js'
 import type { Line } from './inputs.js'

@@ -5,7 +5,7 @@
 
 import type { ArbiterRecord } from '#lib/core/state.js'
 import type { step } from '#lib/core/step.js'
-import type { ArbiterPort } from '#lib/runtime/ports-arbiter.js'
+import type { ArbiterPort } from '#lib/ports/arbiter.js'
 import { over } from './over.js'
 import type { Wraps } from './trial.js'
 

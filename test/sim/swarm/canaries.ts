@@ -9,7 +9,7 @@
 import { createHash } from 'node:crypto'
 import { serialize } from 'node:v8'
 import type { step } from '#lib/core/step.js'
-import type { ServerPort } from '#lib/runtime/ports-server.js'
+import type { ServerPort } from '#lib/ports/server.js'
 import { refusal } from '#lib/server/held.js'
 import type { SimBeat } from '#lib/testing/sim-beat.js'
 import type { SimMember } from '#lib/testing/sim-member.js'

@@ -4,7 +4,7 @@
  */
 
 import type { Output } from '#lib/api/options.js'
-import type { PeerLink } from '#lib/runtime/ports-peer.js'
+import type { PeerLink } from '#lib/ports/peer.js'
 import { crc32c } from '#lib/wire/crc32c.js'
 import { type Message, type SentNotice, writeMessage } from '#lib/wire/message.js'
 import { PacketDecoder, PacketWriter } from '#lib/wire/packet.js'

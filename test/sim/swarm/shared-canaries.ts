@@ -2,7 +2,7 @@
  * Known bugs in the load of a shared state, to be put in one at a time.
  */
 
-import type { RegionPort } from '#lib/runtime/ports-region.js'
+import type { RegionPort } from '#lib/ports/region.js'
 import type { ReferenceRegion } from '#lib/testing/reference-region.js'
 import { pageBytes } from '#lib/testing/reference-region.js'
 import { millis } from '#lib/util/branded.js'

@@ -3,7 +3,7 @@
  * cannot be read.
  */
 
-import type { SnapshotPort } from '#lib/runtime/ports-outbox.js'
+import type { SnapshotPort } from '#lib/ports/outbox.js'
 import { cutEvenly, referenceSnapshot } from '#lib/testing/reference-snapshot.js'
 import { chunkBytes } from '#lib/wire/limits.js'
 import type { Settings } from './settings.js'

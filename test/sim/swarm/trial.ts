@@ -7,8 +7,8 @@
  */
 
 import type { App, Limits } from '#lib/api/options.js'
-import type { Told } from '#lib/runtime/ports.js'
-import type { TakeoverReport } from '#lib/runtime/ports-server.js'
+import type { Told } from '#lib/ports/runtime.js'
+import type { TakeoverReport } from '#lib/ports/server.js'
 import { SimArbiter } from '#lib/testing/sim-arbiter.js'
 import { SimDisk } from '#lib/testing/sim-disk.js'
 import type { SimMember } from '#lib/testing/sim-member.js'

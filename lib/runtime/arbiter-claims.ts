@@ -9,9 +9,9 @@
 import { asPairError, isPairError } from '../api/errors.js'
 import type { Happening } from '../core/event.js'
 import type { ArbiterRecord } from '../core/state.js'
+import type { ArbiterPort, ArbiterSight } from '../ports/arbiter.js'
+import type { ClockPort, Timer } from '../ports/clock.js'
 import { type Millis, millis } from '../util/branded.js'
-import type { ArbiterPort, ArbiterSight } from './ports-arbiter.js'
-import type { ClockPort, Timer } from './ports-clock.js'
 
 /** First and longest pause before an arbiter that did not answer is asked again. */
 const firstPauseMs = 20

@@ -8,11 +8,11 @@ import type { App, InDoubtPolicy, Limits } from '../api/options.js'
 import type { Beginning, Suspect } from '../core/effect.js'
 import type { OutOfStep } from '../core/event.js'
 import type { Epoch, HistoryId, Incarnation, Instant } from '../util/branded.js'
-import type { MarksPort } from './ports-beats.js'
-import type { ClockPort } from './ports-clock.js'
-import type { JournalPort } from './ports-journal.js'
-import type { OutboxPort, SnapshotPort } from './ports-outbox.js'
-import type { RegionPort } from './ports-region.js'
+import type { ClockPort } from './clock.js'
+import type { MarksPort } from './heartbeat.js'
+import type { JournalPort } from './journal.js'
+import type { OutboxPort, SnapshotPort } from './outbox.js'
+import type { RegionPort } from './region.js'
 
 /** What the beat thread is told of this event loop. */
 export interface LoopPort {

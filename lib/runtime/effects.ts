@@ -2,10 +2,14 @@
  * The effects that are the server's to carry out, each by the method of its name.
  */
 
-import type { InstantEffect } from '../core/effect.js'
+import { PairError } from '../api/errors.js'
+import type { ResyncReason, Weighed, Weight } from '../api/events.js'
+import type { Effect, InstantEffect } from '../core/effect.js'
+import { resyncsToAlarm } from '../core/resync.js'
 import type { State } from '../core/state.js'
 import { assertNever } from '../core/transition.js'
-import type { ServerPort, TakeoverTimes } from './ports-server.js'
+import type { RuntimePorts } from '../ports/runtime.js'
+import type { ServerPort, TakeoverTimes } from '../ports/server.js'
 
 /** Effects that are the runtime's or the unit's. */
 type NotServed =
@@ -118,4 +122,54 @@ function feed(feeding: ServerPort['feeding'], effect: FeedEffect): void {
     default:
       return assertNever(effect)
   }
+}
+
+/* MERGED tell-resync.ts:
+ * A member that lost step, in the user's words: each time as an event, from the third time in a row
+ * on as a fault too, because then the pair spends its time on loads instead of being whole.
+ */
+
+const reasons: Readonly<Record<ResyncReason, string>> = {
+  gap: 'frames were missing in the stream',
+  divergence: 'an output differed between the members: look for a clock, randomness or I/O',
+  overflow:
+    'its outbox was full: raise limits.outboxBytes, or look why the primary sends so slowly',
+  lag: 'it held more unprocessed frames than limits.lagFrames: it is too slow',
+  state: 'its state could not be taken over',
+  protocol: 'the protocol was broken',
+  asked:
+    'it acknowledged nothing within ackTimeoutMs: it is too slow, or its event loop stood still',
+  dropped: 'the primary fed it no more',
+  refused: 'the primary would not let it go on after the link had broken',
+}
+
+export function tellResync(
+  { member, reason, inARow, wait }: Extract<Effect, { type: 'tell-resync' }>,
+  tell: RuntimePorts['tell'],
+): void {
+  tell({ type: 'resync', member, reason, inARow, waitMs: wait })
+  if (inARow < resyncsToAlarm) return
+  const text = `member ${member} has lost step ${inARow} times in a row and waits ${Math.ceil(wait)} ms before it loads again; this time ${reasons[reason]}`
+  const error = new PairError('ERR_HOTPAIR_RESYNC', text)
+  tell({ type: 'fault', error, frameNo: undefined, channel: undefined })
+}
+
+/* MERGED tell-reunion.ts:
+ * Two members that ruled apart have met, in the user's words; where nobody goes on, as a fault too,
+ * because a person has to decide.
+ */
+
+export function tellReunion(
+  { outcome, epoch, own, other }: Extract<Effect, { type: 'tell-reunion' }>,
+  tell: RuntimePorts['tell'],
+): void {
+  tell({ type: 'reunion', outcome, epoch, own: weighed(own), other: weighed(other) })
+  if (outcome !== 'halts') return
+  const text = `both members ruled apart and have accepted inputs (${own?.alone} here, ${other?.alone} on the other one); as reunion 'halt' has it, nobody rules until an operator calls force() on the member whose state is to stay`
+  const error = new PairError('ERR_HOTPAIR_REUNION', text)
+  tell({ type: 'fault', error, frameNo: undefined, channel: undefined })
+}
+
+function weighed(weight: Weight | undefined): Weighed | undefined {
+  return weight && { alone: weight.alone, whole: weight.whole }
 }

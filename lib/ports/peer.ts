@@ -9,7 +9,7 @@
 
 import type { ErrorCode } from '../api/errors.js'
 import type { Incarnation, MemberId } from '../util/branded.js'
-import type { SideStream } from './ports-region.js'
+import type { SideStream } from './region.js'
 
 /** What the other member has said about itself, already found to fit. */
 export interface PeerHello {

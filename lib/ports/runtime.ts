@@ -8,8 +8,8 @@ import type { PairEvent } from '../api/events.js'
 import type { Happening } from '../core/event.js'
 import type { ArbiterRecord, PairRecord, Presence, State } from '../core/state.js'
 import type { Epoch, Millis } from '../util/branded.js'
-import type { ClockPort } from './ports-clock.js'
-import type { ServerPort } from './ports-server.js'
+import type { ClockPort } from './clock.js'
+import type { ServerPort } from './server.js'
 
 /** The system unit: beats, verdicts, the gate. It reports by events of the rules. */
 export interface UnitPort {
