@@ -69,10 +69,9 @@ export type {
   LinkStatistics,
   PathStatistics,
 } from './ports/heartbeat.js'
-export type { ServerCounts } from './server/counts.js'
-export type { Received } from './server/intake.js'
-export type { Compared, MixedStatus } from './server/mixed.js'
-export type { SharedStatus } from './server/shared-status.js'
+export type { Received } from './server/input/queue.js'
+export type { Compared, MixedStatus } from './server/mixed-version.js'
+export type { ServerCounts, SharedStatus } from './server/server.js'
 export type { BytesField, Field, ListField, NumberKind, Schema } from './state/schema.js'
 export { type SharedState, type StateOf, sharedState } from './state/shared-state.js'
 export type { MemberId } from './util/branded.js'

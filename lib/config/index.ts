@@ -8,7 +8,7 @@
 
 import { ConfigError } from '../api/errors.js'
 import type { App, Limits, MemberOptions } from '../api/options.js'
-import { heldOverheadBytes } from '../server/held.js'
+import { heldOverheadBytes } from '../server/input/standby-buffer.js'
 import { SharedState } from '../state/shared-state.js'
 import type { MemberId } from '../util/branded.js'
 import { type Addresses, addressesOf } from './addresses.js'

@@ -7,7 +7,7 @@
 
 import { Writable } from 'node:stream'
 import type { InputId } from '../api/member.js'
-import type { Received } from '../server/intake.js'
+import type { Received } from '../server/input/queue.js'
 
 /** Unanswered inputs that a stream has at most, unless told otherwise. */
 const usualWindow = 256

@@ -8,7 +8,7 @@ import { PairError } from '../api/errors.js'
 import type { Status } from '../api/member.js'
 import { keptRecord } from '../core/claims.js'
 import type { State } from '../core/state.js'
-import type { ServerCounts } from '../server/counts.js'
+import type { ServerCounts } from '../server/server.js'
 
 export class StateLoss {
   status: Status['stateLost']

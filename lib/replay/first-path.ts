@@ -7,7 +7,7 @@
  */
 
 import { inspect, types } from 'node:util'
-import { type Bag, isBag, kindOf } from '../server/values.js'
+import { type Bag, isBag, kindOf } from '../server/replica/digest.js'
 
 /** A value as a person would look for it, in each state. */
 export interface PathDifference {

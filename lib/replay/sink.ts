@@ -6,7 +6,7 @@
  */
 
 import type { OutboxPort } from '../ports/outbox.js'
-import type { StateMemory } from '../server/holding.js'
+import type { StateMemory } from '../server/replica/state-store.js'
 import { Hash64 } from '../util/hash64.js'
 import { crc32c } from '../wire/crc32c.js'
 

@@ -9,27 +9,25 @@
 import { ClosedError, InputError, PairError } from '../api/errors.js'
 import type { SkippedFrame } from '../api/events.js'
 import type { Causes } from '../api/problems.js'
-import type { ClockPort } from '../ports/clock.js'
+import type { ClockPort, Timer } from '../ports/clock.js'
 import type { PeerLink } from '../ports/peer.js'
+import type { RegionPort, RegionProgress } from '../ports/region.js'
 import type { ServerEvents, ServerOptions, ServerPort } from '../ports/server.js'
 import { type Epoch, type Incarnation, millis } from '../util/branded.js'
 import { packetLimit } from '../wire/limits.js'
 import type { Message } from '../wire/message.js'
 import { readMessage } from '../wire/read-message.js'
-import { Alone } from './alone.js'
-import { countsOf, type ServerCounts } from './counts.js'
-import { Delivery } from './delivery.js'
-import { Feeding } from './feeding.js'
-import { Following } from './following.js'
-import { Handing } from './handing.js'
-import { holdingOf } from './holding.js'
-import { type Input, Intake } from './intake.js'
-import { Editions, type MixedStatus } from './mixed.js'
-import { Replica } from './replica.js'
-import { Ruling } from './ruling.js'
-import { type SharedStatus, sharedStatus } from './shared-status.js'
-import { Succession } from './succession.js'
-import { Waits } from './waits.js'
+import { type Input, Intake } from './input/queue.js'
+import { Editions, type MixedStatus } from './mixed-version.js'
+import { Delivery } from './output/delivery.js'
+import { Ruling } from './primary.js'
+import { Replica } from './replica/replica.js'
+import { Alone } from './replica/solo-log.js'
+import { holdingOf } from './replica/state-store.js'
+import { Feeding } from './replicator.js'
+import { Following } from './standby.js'
+import { Handing } from './switchover.js'
+import { Succession } from './takeover.js'
 
 /** Hosts with any time synchronization are far closer than this. */
 const maxClockOffsetMs = 5_000
@@ -341,4 +339,157 @@ export class Server<State> implements ServerPort {
 
 function refuse(inputs: readonly Input[], error: Error): void {
   for (const { answer } of inputs) answer.reject(error)
+}
+
+/* MERGED waits.ts:
+ * Looks after what waits, four times in the shorter of two times: inputs that are held too long are
+ * forwarded, and a mirror that is silent for too long is reported.
+ */
+
+export interface WaitsOptions {
+  readonly clock: ClockPort
+  readonly windowMs: number
+  readonly ackTimeoutMs: number
+  readonly forwardOverdue: () => void
+  /** Since when the mirror has acknowledged nothing though something waits. */
+  readonly waitingSince: () => number | undefined
+  readonly ackTimeout: () => void
+}
+
+export class Waits {
+  readonly #options: WaitsOptions
+  #timer: Timer | undefined
+
+  constructor(options: WaitsOptions) {
+    this.#options = options
+    this.#watch()
+  }
+
+  end(): void {
+    this.#timer?.clear()
+  }
+
+  #watch(): void {
+    const { clock, windowMs, ackTimeoutMs } = this.#options
+    const period = Math.min(windowMs, ackTimeoutMs) / 4
+    const due = clock.now() + period
+    this.#timer = clock.setTimer(millis(period), () => {
+      this.#options.forwardOverdue()
+      const now = clock.now()
+      const waiting = this.#options.waitingSince()
+      const isOverdue = waiting !== undefined && now - waiting > ackTimeoutMs
+      // Who slept has acknowledgements lying in its buffers: they are read before anybody is
+      // blamed.
+      if (isOverdue && now - due < period) this.#options.ackTimeout()
+      this.#watch()
+    })
+  }
+}
+
+/* MERGED counts.ts:
+ * What a server counts, for people.
+ */
+
+/** Numbers of one server, for people. */
+export interface ServerCounts {
+  /** Last frame processed. */
+  readonly frameNo: number
+  /** All that it holds since `init()`: frames of former histories too, and those of the lag. */
+  readonly whole: number
+  /** Last frame that both hold, or that a primary alone has accepted. */
+  readonly committed: number
+  /** Frames that the mirror has not acknowledged. */
+  readonly unacknowledged: number
+  /** Milliseconds since the mirror has last acknowledged anything, while something waits for it. */
+  readonly unacknowledgedMs: number
+  /** Frames held here and not processed. */
+  readonly lag: number
+  /** Pair time from the first to the last of them, in milliseconds. */
+  readonly lagMs: number
+  /** Last frame after which the states of both were compared, by a load or by digests. */
+  readonly comparedAt: number
+  /** Inputs waiting to be numbered. */
+  readonly waiting: number
+  /** Bytes of them. */
+  readonly waitingBytes: number
+  /** Bytes of frames that the mirror has not acknowledged. */
+  readonly unacknowledgedBytes: number
+  /** Bytes of inputs held because this member does not rule. */
+  readonly heldBytes: number
+  readonly outboxBytes: number
+  /** Outputs in line for delivery or on their way. */
+  readonly pending: number
+  /** Of these begun and not confirmed: they would be in doubt if this member died now. */
+  readonly begun: number
+  /** Outputs produced and not known as sent, by either member. */
+  readonly unsent: number
+  /** Outputs produced here that the other member has sent, since this member was opened. */
+  readonly suppressed: number
+  /** Outputs begun again that may have been sent before, since this member was opened. */
+  readonly repeated: number
+}
+
+export interface Counted<State> {
+  readonly replica: Replica<State>
+  readonly intake: Intake
+  readonly delivery: Delivery
+  readonly ruling: Ruling<State>
+  readonly following: Following<State>
+  /** On the clock of `waitingSince`. */
+  readonly now: number
+  /** The outbox is closed, and must not be asked. */
+  readonly isOver: boolean
+}
+
+export function countsOf<State>(parts: Counted<State>): ServerCounts {
+  const { replica, intake, delivery, ruling, following, now, isOver } = parts
+  const { feed, isRuling } = ruling
+  const { ledger } = replica
+  return {
+    frameNo: replica.frameNo,
+    whole: replica.line.frames + following.waiting.length,
+    committed: isRuling ? ruling.committed : following.acked,
+    unacknowledged: feed?.unacknowledgedCount ?? 0,
+    unacknowledgedMs: now - (feed?.waitingSince ?? now),
+    lag: following.waiting.length,
+    lagMs: following.waiting.spanMs,
+    comparedAt: isRuling ? ruling.comparedAt : following.comparing.equalAt,
+    waiting: intake.waitingCount,
+    waitingBytes: intake.waitingBytes,
+    unacknowledgedBytes: feed?.unacknowledgedBytes ?? 0,
+    heldBytes: following.heldBytes,
+    outboxBytes: isOver ? 0 : ledger.bytes,
+    pending: delivery.count('pending'),
+    begun: delivery.count('begun'),
+    unsent: ledger.channels.pendingCount,
+    suppressed: ledger.suppressedCount,
+    repeated: delivery.repeatCount,
+  }
+}
+
+/* MERGED shared-status.ts:
+ * What a server says about its shared state, for people. Types and one function.
+ */
+
+/** The region of a shared state, at one moment. */
+export interface SharedStatus {
+  /** Of the state; its staging is as large, and where pages are compared a shadow too. */
+  readonly bytes: number
+  /** How pages that were written are found: by the system, or by comparison with a shadow. */
+  readonly way: 'write-protection' | 'shadow'
+  /** Why it is not write protection. */
+  readonly refusal: string | undefined
+  /** The load under way, out of this member or into it. */
+  readonly load: ({ readonly direction: 'out' | 'in' } & RegionProgress) | undefined
+}
+
+export function sharedStatus(
+  region: RegionPort,
+  out: RegionProgress | undefined,
+  into: RegionProgress | undefined,
+): SharedStatus {
+  const { way, refusal } = region
+  const coming = into && ({ direction: 'in', ...into } as const)
+  const load = out ? ({ direction: 'out', ...out } as const) : coming
+  return { bytes: region.buffer.byteLength, way, refusal, load }
 }

@@ -5,7 +5,7 @@
 
 import t from 'tap'
 import { intakeOf } from '#lib/member/intake.js'
-import type { Received } from '#lib/server/intake.js'
+import type { Received } from '#lib/server/input/queue.js'
 
 interface Asked {
   readonly data: Uint8Array

@@ -6,7 +6,7 @@ import t from 'tap'
 import type { SentMarksFacts } from '#lib/native/binding-heartbeat.js'
 import { loadBinding } from '#lib/native/load.js'
 import { readPeerMarks, SentMarks } from '#lib/native/sent-marks.js'
-import { mostLanes } from '#lib/server/in-doubt.js'
+import { mostLanes } from '#lib/server/takeover.js'
 
 const facts: SentMarksFacts = loadBinding().facts.sentMarks
 const bytes = facts.lane + facts.laneBytes * facts.mostLanes

@@ -6,7 +6,7 @@
 import { deserialize, serialize } from 'node:v8'
 import t from 'tap'
 import { firstPath } from '#lib/replay/first-path.js'
-import { digestOf } from '#lib/server/digest.js'
+import { digestOf } from '#lib/server/replica/digest.js'
 import { change, generator, grown, type State } from '../server/any-state.js'
 
 function pathOf(one: unknown, other: unknown): string | undefined {

@@ -4,10 +4,9 @@
 
 import t from 'tap'
 import type { App, Frame, ProcessContext } from '#lib/api/options.js'
-import { Application } from '#lib/server/application.js'
-import { channelNameLength } from '#lib/server/frame-context.js'
-import { Timers } from '#lib/server/timers.js'
-import type { LoggedFrame } from '#lib/sync/frame-log.js'
+import { Application, channelNameLength } from '#lib/server/replica/application.js'
+import type { LoggedFrame } from '#lib/server/replica/frame-log.js'
+import { Timers } from '#lib/server/replica/timers.js'
 import { Arena } from '#lib/util/arena.js'
 import { historyId } from '#lib/util/branded.js'
 

@@ -4,9 +4,9 @@
 
 import type { PairError } from '#lib/api/errors.js'
 import type { App, Output } from '#lib/api/options.js'
-import { Channels } from '#lib/server/channels.js'
-import { Delivery } from '#lib/server/delivery.js'
-import { waitingItem } from '#lib/server/lane.js'
+import { waitingItem } from '#lib/server/output/channel-queue.js'
+import { Channels } from '#lib/server/output/channels.js'
+import { Delivery } from '#lib/server/output/delivery.js'
 import { VirtualClock } from '#lib/testing/virtual-clock.js'
 import { historyId } from '#lib/util/branded.js'
 

@@ -4,7 +4,7 @@
 
 import { MessageChannel } from 'node:worker_threads'
 import t from 'tap'
-import { waitingItem } from '#lib/server/lane.js'
+import { waitingItem } from '#lib/server/output/channel-queue.js'
 import { millis } from '#lib/util/branded.js'
 import { Bench } from './delivery-bench.js'
 

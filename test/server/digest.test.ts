@@ -4,8 +4,8 @@
 
 import { serialize } from 'node:v8'
 import t, { type Test } from 'tap'
-import { digestOf, digestToSend } from '#lib/server/digest.js'
-import { readImage } from '#lib/server/read-image.js'
+import { digestOf, digestToSend } from '#lib/server/replica/digest.js'
+import { readImage } from '#lib/server/replica/snapshot.js'
 import { Hash64 } from '#lib/util/hash64.js'
 import { change, generator, grown, type State } from './any-state.js'
 

@@ -4,7 +4,7 @@
  */
 
 import t from 'tap'
-import { Digesting } from '#lib/server/digesting.js'
+import { Digesting } from '#lib/server/primary.js'
 import { type Epoch, epochOf, instant } from '#lib/util/branded.js'
 
 /** A primary whose digests take `costMs`, and the frames after which they were told. */

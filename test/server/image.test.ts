@@ -5,7 +5,7 @@
 
 import { deserialize, serialize } from 'node:v8'
 import t from 'tap'
-import { type ImageMeta, packMeta, unpackMeta } from '#lib/server/image.js'
+import { type ImageMeta, packMeta, unpackMeta } from '#lib/server/replica/snapshot.js'
 import { frameNo, historyId } from '#lib/util/branded.js'
 
 const meta: ImageMeta = {

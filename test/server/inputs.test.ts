@@ -3,8 +3,8 @@
  */
 
 import t from 'tap'
-import { Held, refusal } from '#lib/server/held.js'
-import { type Input, Intake, type Received } from '#lib/server/intake.js'
+import { type Input, Intake, type Received } from '#lib/server/input/queue.js'
+import { Held, refusal } from '#lib/server/input/standby-buffer.js'
 import { instant } from '#lib/util/branded.js'
 
 /** An input whose answer is written down. */

@@ -4,7 +4,7 @@
 
 import { serialize } from 'node:v8'
 import t from 'tap'
-import { readImage } from '#lib/server/read-image.js'
+import { readImage } from '#lib/server/replica/snapshot.js'
 
 const views: readonly ArrayBufferView[] = [
   Int8Array.of(-1),

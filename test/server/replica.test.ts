@@ -5,8 +5,8 @@
 
 import t from 'tap'
 import type { App } from '#lib/api/options.js'
-import { Replica } from '#lib/server/replica.js'
-import type { LoggedFrame } from '#lib/sync/frame-log.js'
+import type { LoggedFrame } from '#lib/server/replica/frame-log.js'
+import { Replica } from '#lib/server/replica/replica.js'
 import { openReferenceOutbox } from '#lib/testing/reference-outbox.js'
 import { epochOf, historyId, instant } from '#lib/util/branded.js'
 

@@ -1,7 +1,7 @@
 /** Deduplication beyond `limits.sources`, and sequence numbers that are used again. */
 
 import t from 'tap'
-import { Sources } from '#lib/server/sources.js'
+import { Sources } from '#lib/server/replica/dedup.js'
 
 function table(size) {
   const faults = []

@@ -1,7 +1,7 @@
 /** The scan finds what a transfer refuses or alters, and ends on every shape of state. */
 
 import t from 'tap'
-import { StateScan } from '#lib/server/state-scan.js'
+import { StateScan } from '#lib/server/replica/state-scan.js'
 
 function scan(state, limit = 1_000_000) {
   const result = new StateScan(state)

@@ -5,9 +5,9 @@
 
 import t from 'tap'
 import type { App, ProcessContext } from '#lib/api/options.js'
-import { Application } from '#lib/server/application.js'
-import { longestDelayMs, type TimerEntry, Timers } from '#lib/server/timers.js'
-import type { LoggedFrame } from '#lib/sync/frame-log.js'
+import { Application } from '#lib/server/replica/application.js'
+import type { LoggedFrame } from '#lib/server/replica/frame-log.js'
+import { longestDelayMs, type TimerEntry, Timers } from '#lib/server/replica/timers.js'
 import { Arena } from '#lib/util/arena.js'
 import { historyId } from '#lib/util/branded.js'
 

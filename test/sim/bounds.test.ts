@@ -5,7 +5,7 @@
  */
 
 import t from 'tap'
-import { outboxRoom } from '#lib/server/pace.js'
+import { outboxRoom } from '#lib/server/input/flow-control.js'
 import { calm, type Plan, plainOrders } from './plan.js'
 import { Stage, windowMs } from './stage.js'
 import { channelName, type Order } from './world.js'

@@ -5,7 +5,7 @@
 
 import t from 'tap'
 import type { PeerLink } from '#lib/ports/peer.js'
-import { Feed } from '#lib/sync/feed.js'
+import { Feed } from '#lib/server/replication/outbound.js'
 import { epochOf, historyId, incarnationOf, instant } from '#lib/util/branded.js'
 import { packetLimit } from '#lib/wire/limits.js'
 import type { Message, SentNotice } from '#lib/wire/message.js'
