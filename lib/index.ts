@@ -62,7 +62,7 @@ export {
   type Status,
   type SwitchoverOptions,
   type SwitchoverResult,
-} from './member.js'
+} from './member/member.js'
 export type {
   BeatStatistics,
   Histogram,

@@ -8,7 +8,7 @@
 import { randomBytes } from 'node:crypto'
 import { connect, type Socket } from 'node:net'
 import { configOf } from '#lib/config/index.js'
-import { openBeats } from '#lib/member/beats.js'
+import { openBeats } from '#lib/member/heartbeat.js'
 import type { BeatsPort } from '#lib/ports/heartbeat.js'
 import { epochOf, incarnationOf, type MemberId } from '#lib/util/branded.js'
 import { encodePresence } from '#lib/wire/presence.js'

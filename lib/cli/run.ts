@@ -6,7 +6,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ConfigError, type PairError, reasonOf } from '../api/errors.js'
 import { appModule } from '../config/app-module.js'
-import { type Member, openMember } from '../member.js'
+import { type Member, openMember } from '../member/member.js'
 import { Chronicle } from '../operator/chronicle.js'
 import { type Notifier, notifyRoles } from '../operator/notify.js'
 import { type Operator, serveWith } from '../operator/serve.js'

@@ -7,41 +7,60 @@
 
 import { randomBytes } from 'node:crypto'
 import { asPairError, PairError } from '../api/errors.js'
+import type { Address } from '../config/addresses.js'
 import type { Config } from '../config/index.js'
 import type { Happening } from '../core/event.js'
 import { holdsLastCopy } from '../core/last-copy.js'
-import type { State as CoreState } from '../core/state.js'
+import type { CoreConfig, State as CoreState } from '../core/state.js'
 import { noStatistics } from '../native/beat-statistics.js'
 import type { Heartbeat } from '../native/heartbeat.js'
-import type { Peer } from '../peer/peer.js'
+import { loadBinding } from '../native/load.js'
+import { openOutbox } from '../native/outbox.js'
+import { type KeyedRegion, openRegion } from '../native/region.js'
+import { nativeSnapshot } from '../native/snapshot.js'
+import { Certificates } from '../peer/certificates.js'
+import { Peer } from '../peer/peer.js'
+import type { ClockPort } from '../ports/clock.js'
 import type { BeatStatistics, BeatsPort, BeatView } from '../ports/heartbeat.js'
 import type { PeerHandlers } from '../ports/peer.js'
 import type { Told } from '../ports/runtime.js'
-import type { ServerEvents } from '../ports/server.js'
-import { systemClock } from '../runtime/clock.js'
+import type { LoopPort, ServerEvents, ServerOptions, TakeoverReport } from '../ports/server.js'
+import { systemClock, wallText } from '../runtime/clock.js'
+import { setTrap, type TrapUser } from '../runtime/determinism-guard.js'
 import { traceTransition } from '../runtime/diagnostics.js'
 import { Runtime } from '../runtime/runtime.js'
 import { eventsForRules } from '../runtime/server-events.js'
 import { afterTransfer } from '../runtime/shutdown.js'
+import { outboxRoom } from '../server/input/flow-control.js'
 import { Server } from '../server/server.js'
+import { Journal } from '../store/journal.js'
+import { systemDisk } from '../store/journal-disk.js'
+import { AnnouncedBlocks } from '../unit/announced-blocks.js'
+import { regionKey, settingsDigest } from '../unit/keys.js'
 import { Unit } from '../unit/unit.js'
 import type { UnitBeats } from '../unit/unit-beats.js'
-import { epochOf, frameNo, type Incarnation, incarnationOf, millis } from '../util/branded.js'
+import {
+  elapsed,
+  epochOf,
+  frameNo,
+  type Incarnation,
+  type Instant,
+  incarnationOf,
+  millis,
+  peerOf as otherOf,
+} from '../util/branded.js'
+import { packetLimit } from '../wire/limits.js'
 import { decodePresence } from '../wire/presence.js'
-import { type BeatsOwner, killedFormer, marksIn, openBeats } from './beats.js'
-import { coreConfigOf } from './core-config.js'
-import { Finding } from './finding.js'
+import { laterKeys, migrateSetting, observeSetting, versionKeys } from '../wire/settings.js'
+import { Right } from './arbitration.js'
+import { PeerNames, systemResolve } from './dns.js'
 import { Health } from './health.js'
-import { Loop } from './loop.js'
-import { type Memory, memoryOf } from './memory.js'
-import { PeerNames, systemResolve } from './names.js'
+import { type BeatsOwner, killedFormer, marksIn, openBeats } from './heartbeat.js'
 import { OrphanTeller } from './orphans.js'
-import { peerOf } from './peer.js'
-import { Rehearsal } from './rehearsal.js'
-import { Right } from './right.js'
+import { Strangers } from './rejections.js'
 import { Secrets } from './secrets.js'
 import { StateLoss } from './state-loss.js'
-import { Strangers } from './strangers.js'
+import { Rehearsal } from './warmup.js'
 
 /** How long a stopped member's last word is given to leave before its sockets close. */
 const farewellMs = 20
@@ -338,5 +357,206 @@ export class Host<State> {
     this.server.release()
     this.#unit?.close()
     await Promise.all([this.right.close(), this.orphans.close(), this.memory.journal?.close()])
+  }
+}
+
+/* MERGED core-config.ts:
+ * What the rules need to know of a member's settings, which have been checked already.
+ *
+ * Pure; decides nothing.
+ */
+
+/** Beats for which a standby leaves a primary that may live the first claim. */
+const headStartBeats = 2
+
+export function coreConfigOf<State>(config: Config<State>, incarnation: Incarnation): CoreConfig {
+  const { member, startWindowMs, windowMs, heartbeatMs, arbiter } = config
+  // Members of two versions may fit: their greeting on the data link finds that out.
+  const settings = { ...config.settings }
+  for (const key of [...versionKeys, ...laterKeys]) delete settings[key]
+  const { onLoss, onSuspect, onStuckDeliver, reunion } = config
+  return {
+    ...{ onLoss, onSuspect, onStuckDeliver, reunion },
+    self: member,
+    isObserver: config.observe,
+    incarnation,
+    settings: settingsDigest(settings),
+    startWindow: millis(startWindowMs),
+    window: millis(windowMs),
+    hasArbiter: arbiter.kind !== 'none',
+    headStart: millis(headStartBeats * heartbeatMs),
+  }
+}
+
+/* MERGED memory.ts:
+ * What one member keeps its replica in: outbox, staging of loads, the region of a shared state, and
+ * the journal.
+ */
+
+export interface Memory<State> extends Pick<ServerOptions<State>, 'outbox' | 'snapshot'> {
+  readonly region: KeyedRegion | undefined
+  readonly journal: Journal | undefined
+}
+
+/** Whose memory it is. */
+export interface MemoryOwner {
+  readonly incarnation: Incarnation
+  fault(error: PairError): void
+}
+
+/** @throws NativeError `ERR_HOTPAIR_SHARED_MEMORY` when the region cannot be had. */
+export function memoryOf<State>(config: Config<State>, owner: MemoryOwner): Memory<State> {
+  const { app, limits, pair, secrets } = config
+  const { state } = app
+  // The one that may fail comes first, so that nothing is left behind.
+  const region = state && openRegion({ bytes: state.bytes, key: regionKey(pair, secrets[0]) })
+  const journal = journalOf(config, owner)
+  const outbox = openOutbox(outboxRoom(limits.outboxBytes))
+  return { region, journal, outbox, snapshot: nativeSnapshot }
+}
+
+function journalOf<State>(config: Config<State>, owner: MemoryOwner): Journal | undefined {
+  const { pair, member, settings, journal } = config
+  if (journal === undefined) return undefined
+  const binding = loadBinding()
+  return new Journal({
+    ...journal,
+    disk: systemDisk,
+    clock: systemClock,
+    head: { pair, member, incarnation: owner.incarnation, settings },
+    timeText: wallText,
+    crc32c: (data) => binding.crc32c(data),
+    failed: (error) => owner.fault(error),
+  })
+}
+
+/* MERGED peer.ts:
+ * The data link of a member: what it is made with. Data ports lie one above control ports.
+ */
+
+/** `heard`: beats so far on each link. `fault`: of the own certificate. */
+export function peerOf<State>(
+  config: Config<State>,
+  incarnation: Incarnation,
+  heard: () => readonly number[],
+  fault: (error: PairError) => void,
+): Peer {
+  const { pair, member, app, settings, secrets, certificate, addresses, limits, windowMs } = config
+  const data = ({ host, port }: Address): Address => ({ host, port: port + 1 })
+  return new Peer({
+    pair,
+    self: member,
+    incarnation,
+    settings: {
+      ...settings,
+      ...(app.state === undefined && app.migrate && migrateSetting),
+      ...(config.observe && observeSetting),
+    },
+    secrets,
+    certificates:
+      certificate &&
+      new Certificates(certificate, { other: otherOf(member), clock: systemClock, tell: fault }),
+    listen: addresses.self.map(data),
+    dial: addresses.peer.map(data),
+    maxPacketBytes: packetLimit(limits.inputBytes),
+    clock: systemClock,
+    paths: { windowMs, heard },
+    random: Math.random,
+  })
+}
+
+/* MERGED loop.ts:
+ * What the server tells of the event loop: which frame is in process, and that it will be blocked.
+ *
+ * The beat thread shows both to the other member; the development trap looks only while a frame is
+ * in process.
+ */
+
+/** Who is told what the trap has caught. */
+export interface LoopOwner {
+  fault(error: PairError, frameNo: number): void
+}
+
+export class Loop implements LoopPort {
+  readonly #mode: 'off' | 'report' | 'throw'
+  readonly #beats: () => BeatsPort | undefined
+  readonly #owner: LoopOwner
+  readonly #blocks: AnnouncedBlocks
+  #trap: TrapUser | undefined
+
+  constructor(
+    mode: 'off' | 'report' | 'throw',
+    beats: () => BeatsPort | undefined,
+    owner: LoopOwner,
+  ) {
+    this.#mode = mode
+    this.#beats = beats
+    this.#owner = owner
+    this.#blocks = new AnnouncedBlocks(systemClock, (ms) => beats()?.announceBlock(ms))
+  }
+
+  /** From here on until `close` the trap is set, if there is to be one. */
+  open(): void {
+    const mode = this.#mode
+    if (mode === 'off') return
+    this.#trap = setTrap({ mode, report: (error, frameNo) => this.#owner.fault(error, frameNo) })
+  }
+
+  markFrame(frameNo: number): void {
+    this.#beats()?.markFrame(frameNo)
+    this.#trap?.markFrame(frameNo)
+  }
+
+  announceBlock(atMostMs: number): () => void {
+    return this.#blocks.announce(atMostMs)
+  }
+
+  close(): void {
+    this.#trap?.close()
+  }
+}
+
+/* MERGED finding.ts:
+ * What a takeover rests on: how long the other member had been silent, and when it was found lost.
+ * The unit finds it and the server takes over; only here both are known.
+ */
+
+interface Found {
+  readonly at: Instant
+  readonly silenceMs: number
+}
+
+export class Finding {
+  readonly #clock: Pick<ClockPort, 'now'>
+  /** Undefined while the other one is alive, as far as it is known. */
+  #found: Found | undefined
+
+  constructor(clock: Pick<ClockPort, 'now'>) {
+    this.#clock = clock
+  }
+
+  /** Hears what the unit tells. */
+  note(event: Told): void {
+    if (event.type !== 'verdict') return
+    const { verdict, silenceMs } = event
+    this.#found = verdict === 'alive' ? undefined : { at: this.#clock.now(), silenceMs }
+  }
+
+  /** The event of a takeover that has just been done. */
+  takeover({ suspect, phases, ...report }: TakeoverReport): Told {
+    // One that gave its rule up was not found lost, and nothing was waited for.
+    const found = report.verdict === 'renounced' ? undefined : this.#found
+    const foundMs = found === undefined ? 0 : elapsed(found.at, this.#clock.now())
+    return {
+      type: 'takeover',
+      ...report,
+      frameNo: frameNo(report.frameNo),
+      suspect: suspect === undefined ? undefined : frameNo(suspect),
+      phases: {
+        detectMs: found?.silenceMs ?? 0,
+        confirmMs: Math.max(0, foundMs - report.tookMs),
+        ...phases,
+      },
+    }
   }
 }

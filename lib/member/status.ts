@@ -8,7 +8,6 @@ import { monotonicMs } from '../runtime/clock.js'
 import { crashAgeMs } from '../unit/unit.js'
 import { type MemberId, peerOf } from '../util/branded.js'
 import type { Host } from './host.js'
-import { limitsOf } from './limits.js'
 import { isWarning, readinessOf } from './readiness.js'
 
 type Seen = Pick<Member<unknown>, 'role' | 'mode' | 'epoch' | 'history'>
@@ -68,4 +67,43 @@ function observerOf<State>(
 ): MemberId | undefined {
   if (observe) return member
   return server.isObserved ? peerOf(member) : undefined
+}
+
+/* MERGED limits.ts:
+ * What a member cannot promise as it is configured, in sentences.
+ *
+ * Shown in its status for as long as it runs, because nobody reads a log of the start.
+ */
+
+const limitOfNone =
+  "arbiter 'none': two members that cannot hear each other, though both live, may both rule"
+const limitOfMemory =
+  'the record is kept in memory: a blank member may begin a history while the other lives unheard'
+const limitOfTwoSecrets =
+  'two secrets are accepted: who holds the old one can still speak for a member'
+
+const limitOfObserver = 'observe: this member follows and never takes over'
+
+const limitOfOffer =
+  'certificate.isRequired is false: who holds the secret is let in without a certificate'
+
+export function limitsOf({
+  arbiter,
+  certificate,
+  folder,
+  observe,
+  secrets,
+}: Pick<
+  Config<unknown>,
+  'arbiter' | 'certificate' | 'folder' | 'observe' | 'secrets'
+>): readonly string[] {
+  const isAlone = arbiter.kind === 'none'
+  return [
+    ...(observe ? [limitOfObserver] : []),
+    ...(isAlone ? [limitOfNone] : []),
+    // An arbiter keeps the record for both.
+    ...(isAlone && folder === undefined ? [limitOfMemory] : []),
+    ...(secrets.length < 2 ? [] : [limitOfTwoSecrets]),
+    ...(certificate === undefined || certificate.isRequired ? [] : [limitOfOffer]),
+  ]
 }

@@ -3,7 +3,7 @@
  * little of now.
  */
 
-import type { Member } from '../member.js'
+import type { Member } from '../member/member.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { type Millis, millis } from '../util/branded.js'
 import type { LinkSight } from './sight.js'

@@ -9,7 +9,7 @@
  */
 
 import type { PairEvent, PairEvents } from '../api/events.js'
-import type { Member } from '../member.js'
+import type { Member } from '../member/member.js'
 import { printable } from '../util/printable.js'
 import type { Chronicle, OperatorAct } from './chronicle.js'
 

@@ -18,7 +18,7 @@ import { PairError, reasonOf } from '../api/errors.js'
 import type { RoleEvent } from '../api/events.js'
 import { refuseUnknown, text, within, wrong } from '../config/check.js'
 import { environmentForOthers } from '../config/environment.js'
-import type { Member } from '../member.js'
+import type { Member } from '../member/member.js'
 import type { Change, FromRunner, Orders, ToRunner } from './notify-runner.js'
 import { turnPath } from './notify-turn.js'
 

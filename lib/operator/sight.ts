@@ -6,7 +6,7 @@
  */
 
 import type { Mode, PairEvents, Role, RoleCause, TakeoverEvent, Verdict } from '../api/events.js'
-import type { Member, Status } from '../member.js'
+import type { Member, Status } from '../member/member.js'
 import type { MemberId } from '../util/branded.js'
 import type { Chronicle } from './chronicle.js'
 import type { Outlook } from './outlook.js'

@@ -4,7 +4,7 @@
  */
 
 import t from 'tap'
-import { Finding } from '#lib/member/finding.js'
+import { Finding } from '#lib/member/host.js'
 import { epochOf, instant } from '#lib/util/branded.js'
 
 function begin() {

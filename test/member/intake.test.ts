@@ -4,7 +4,7 @@
  */
 
 import t from 'tap'
-import { intakeOf } from '#lib/member/intake.js'
+import { intakeOf } from '#lib/member/member.js'
 import type { Received } from '#lib/server/input/queue.js'
 
 interface Asked {

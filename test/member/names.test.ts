@@ -5,7 +5,7 @@
 import { getEventListeners } from 'node:events'
 import { networkInterfaces } from 'node:os'
 import t from 'tap'
-import { PeerNames, resolveOwn } from '#lib/member/names.js'
+import { PeerNames, resolveOwn } from '#lib/member/dns.js'
 import { VirtualClock } from '#lib/testing/virtual-clock.js'
 
 t.test('a name that resolves later, or anew, is followed while the other is away', async (t) => {

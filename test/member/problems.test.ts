@@ -4,7 +4,7 @@ import { mkdirSync, rmSync } from 'node:fs'
 import t from 'tap'
 import { PairError } from '#lib/api/errors.js'
 import { configOf } from '#lib/config/index.js'
-import { Emitter } from '#lib/emitter.js'
+import { Emitter } from '#lib/member/emitter.js'
 import { folderOf, openWitness, secret } from '../arbiter/witness/world.js'
 import {
   collect,

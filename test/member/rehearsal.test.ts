@@ -4,7 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'
-import { Rehearsal } from '#lib/member/rehearsal.js'
+import { Rehearsal } from '#lib/member/warmup.js'
 import type { ClockPort } from '#lib/ports/clock.js'
 import { systemClock } from '#lib/runtime/clock.js'
 import { instant } from '#lib/util/branded.js'

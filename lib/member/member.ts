@@ -3,9 +3,9 @@
  * behind it are joined in `member/host.ts`.
  */
 
-import type { Writable } from 'node:stream'
-import { ClosedError, InputError, PairError, reasonOf } from './api/errors.js'
-import type { Mode, PairEvent, PairEvents, Role } from './api/events.js'
+import { Writable } from 'node:stream'
+import { ClosedError, InputError, PairError, reasonOf } from '../api/errors.js'
+import type { Mode, PairEvent, PairEvents, Role } from '../api/events.js'
 import type {
   ForceOptions,
   InputId,
@@ -14,25 +14,24 @@ import type {
   Status,
   SwitchoverOptions,
   SwitchoverResult,
-} from './api/member.js'
-import type { MemberOptions } from './api/options.js'
-import { within } from './config/check.js'
-import { type Config, configOf } from './config/index.js'
-import type { State as CoreState } from './core/state.js'
+} from '../api/member.js'
+import type { MemberOptions } from '../api/options.js'
+import { within } from '../config/check.js'
+import { type Config, configOf } from '../config/index.js'
+import type { State as CoreState } from '../core/state.js'
+import type { BeatStatistics } from '../ports/heartbeat.js'
+import type { Told } from '../ports/runtime.js'
+import { systemClock } from '../runtime/clock.js'
+import type { Received } from '../server/input/queue.js'
+import { millis } from '../util/branded.js'
+import { isThenable } from '../util/thenable.js'
+import { sourceNameBytes } from '../wire/limits.js'
+import { maxU48 } from '../wire/packet.js'
 import { Emitter } from './emitter.js'
-import { force } from './member/force.js'
-import { Host } from './member/host.js'
-import { intakeOf, wasTransferred } from './member/intake.js'
-import { statusOf } from './member/status.js'
-import { Switchovers } from './member/switchover.js'
-import type { BeatStatistics } from './ports/heartbeat.js'
-import type { Told } from './ports/runtime.js'
-import { systemClock } from './runtime/clock.js'
-import type { Received } from './server/input/queue.js'
-import { millis } from './util/branded.js'
-import { isThenable } from './util/thenable.js'
-import { sourceNameBytes } from './wire/limits.js'
-import { maxU48 } from './wire/packet.js'
+import { force } from './force.js'
+import { Host } from './host.js'
+import { statusOf } from './status.js'
+import { Switchovers } from './switchover.js'
 
 export type {
   ForceOptions,
@@ -43,7 +42,7 @@ export type {
   Status,
   SwitchoverOptions,
   SwitchoverResult,
-} from './api/member.js'
+} from '../api/member.js'
 
 /**
  * Opens one member of a pair. Resolves when its ports are open; the role comes by events.
@@ -289,4 +288,69 @@ function isSourceName(source: unknown): boolean {
   // Half of a surrogate pair would be another name on the other member. Few names have any.
   if (/[\ud800-\udfff]/.test(source) && /\p{Surrogate}/u.test(source)) return false
   return Buffer.byteLength(source) <= sourceNameBytes
+}
+
+/* MERGED intake.ts:
+ * Inputs as a stream: a Writable of `{ data, source, seq }` over `receive`, with a bounded window.
+ *
+ * A write counts as done when it is handed over, as long as fewer than the window are unanswered;
+ * then it waits for an answer. The first refusal ends the stream with its error.
+ */
+
+/** Unanswered inputs that a stream has at most, unless told otherwise. */
+const usualWindow = 256
+
+/** An input as it is written to the stream. */
+interface Written extends Partial<InputId> {
+  readonly data: Uint8Array
+}
+
+export function intakeOf(
+  receive: (data: Uint8Array, id?: InputId) => Promise<Received>,
+  highWaterMark: number = usualWindow,
+): Writable {
+  let unanswered = 0
+  let goOn: (() => void) | undefined
+  let whenAnswered: (() => void) | undefined
+  const answered = () => {
+    unanswered -= 1
+    // Going on may write the next input at once, which then waits in the same place.
+    const next = goOn
+    goOn = undefined
+    next?.()
+    if (unanswered === 0) whenAnswered?.()
+  }
+  return new Writable({
+    objectMode: true,
+    // What waits behind the window waits with its writer.
+    highWaterMark: 1,
+    write({ data, source, seq }: Written, _encoding, done) {
+      const isNamed = source !== undefined || seq !== undefined
+      // Half an identity is no `InputId`; it is for `receive` to refuse, not to be dropped here.
+      const id = isNamed ? ({ source, seq } as InputId) : undefined
+      unanswered += 1
+      receive(data, id).then(answered, (error) => this.destroy(error))
+      if (unanswered < highWaterMark) done()
+      else goOn = done
+    },
+    // The stream has finished when every input of it is accepted.
+    final(done) {
+      if (unanswered === 0) done()
+      else whenAnswered = done
+    },
+  })
+}
+
+/**
+ * Whether the buffer of `data` is another thread's by now, or a reader's. It has no bytes then, but
+ * differs from an empty input in that nothing can be copied from it: that throws.
+ */
+export function wasTransferred({ length, buffer }: Uint8Array): boolean {
+  if (length > 0) return false
+  try {
+    buffer.slice(0, 0)
+    return false
+  } catch {
+    return true
+  }
 }

@@ -5,8 +5,8 @@
  * where the process sees it as any uncaught error, after the pair has done its work.
  */
 
-import type { PairEvent, PairEvents } from './api/events.js'
-import { printable } from './util/printable.js'
+import type { PairEvent, PairEvents } from '../api/events.js'
+import { printable } from '../util/printable.js'
 
 type Name = PairEvent['type']
 type Listener = (event: never) => void
