@@ -10,10 +10,10 @@
  */
 
 import type { ClockPort, Timer } from '../ports/clock.js'
-import { referenceSnapshot } from '../testing/reference-snapshot.js'
-import type { SimOptions } from '../testing/sim-options.js'
-import { SimPair } from '../testing/sim-pair.js'
-import { VirtualClock } from '../testing/virtual-clock.js'
+import { VirtualClock } from '../sim/clock.js'
+import type { SimOptions } from '../sim/options.js'
+import { SimPair } from '../sim/pair.js'
+import { referenceSnapshot } from '../sim/snapshot.js'
 import { elapsed, type Instant, millis, peerOf } from '../util/branded.js'
 
 /** From one rehearsal to the next: compiled code that is not used lives for some collections. */

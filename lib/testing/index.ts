@@ -4,6 +4,6 @@
  * The public list of names, and nothing else. The guide is docs/TESTING-YOUR-APP.md.
  */
 
-export type { Delivered } from './outside.js'
+export type { Delivered } from './clients.js'
+export type { Program, SimulatedApp, SimulatedPairOptions } from './simulate-pair.js'
 export { SimulatedPair, type SimulatedRole, simulatePair } from './simulate-pair.js'
-export type { Program, SimulatedApp, SimulatedPairOptions } from './simulated-options.js'

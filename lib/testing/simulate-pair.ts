@@ -9,16 +9,18 @@
 
 import { AssertionError } from 'node:assert'
 import type { PairError } from '../api/errors.js'
-import type { App, Output } from '../api/options.js'
+import type { App, InDoubtPolicy, Limits, Output, PlainApp, SharedApp } from '../api/options.js'
+import { wrong } from '../config/check.js'
+import { limitsOf } from '../config/index.js'
 import type { Told } from '../ports/runtime.js'
 import { digestOf } from '../server/replica/digest.js'
+import { VirtualClock } from '../sim/clock.js'
+import type { SimMember } from '../sim/member.js'
+import type { SimOptions } from '../sim/options.js'
+import { SimPair } from '../sim/pair.js'
+import { referenceSnapshot } from '../sim/snapshot.js'
 import { type MemberId, type Millis, millis, peerOf } from '../util/branded.js'
-import { type Delivered, Receivers, Sender } from './outside.js'
-import type { SimMember } from './sim-member.js'
-import { SimPair } from './sim-pair.js'
-import type { Program, SimulatedPairOptions } from './simulated-options.js'
-import { programOf, settingsOf } from './simulated-settings.js'
-import { VirtualClock } from './virtual-clock.js'
+import { type Delivered, Receivers, Sender } from './clients.js'
 
 /** `down`: there is no such process. */
 export type SimulatedRole = SimMember<unknown>['role'] | 'down'
@@ -283,5 +285,132 @@ export class SimulatedPair<State> {
         return this.#receivers.has(output)
       },
     }
+  }
+}
+
+/* MERGED simulated-options.ts:
+ * What a user's test says of its simulated pair. Types only.
+ */
+
+/** What is used of an application: all of it may be handed in. */
+export type SimulatedApp<State> =
+  | Pick<PlainApp<State>, 'state' | 'init' | 'process' | 'migrate'>
+  | Pick<SharedApp<State>, 'state' | 'init' | 'process'>
+
+export interface SimulatedPairOptions<State> {
+  /**
+   * Makes the application at each start of a member, as a new process does. Or one for all starts
+   * of both: then what it keeps outside of the state is shared, and outlives its process.
+   */
+  readonly app: SimulatedApp<State> | ((member: MemberId) => SimulatedApp<State>)
+  /** Of that application. Default `''`. */
+  readonly appVersion?: string
+  /** Another one is another run: delays and identities. A whole number; default 1. */
+  readonly seed?: number
+  /** One way from member to member, on average, in ms. Default 0.2. */
+  readonly latencyMs?: number
+  /** As in `openMember`; the defaults are those for a fast pair: 20, 100, 500 and 10,000 ms. */
+  readonly heartbeatMs?: number
+  readonly windowMs?: number
+  readonly hangAfterMs?: number
+  readonly deliverTimeoutMs?: number
+  /** As in `openMember`, with the same defaults. */
+  readonly inFlight?: number
+  readonly onLoss?: 'wait' | 'go'
+  readonly onSuspect?: 'retry' | 'skip' | 'halt'
+  readonly onStuckDeliver?: 'retry' | 'switch'
+  readonly reunion?: 'more-work' | 'halt'
+  readonly inDoubt?: Readonly<Record<string, InDoubtPolicy>>
+  readonly limits?: Partial<Limits>
+}
+
+/** A version of an application. */
+export interface Program<State> {
+  readonly app: SimulatedPairOptions<State>['app']
+  readonly appVersion: string
+}
+
+/* MERGED simulated-settings.ts:
+ * What a simulated pair of a user's test is like: the options with their defaults, as the simulator
+ * takes them. A fast pair on a quiet network; faults are what the test does to it.
+ */
+
+/** Takes the application, the clock and whom to tell from elsewhere. */
+type Settings<State> = Omit<SimOptions<State>, 'app' | 'clock' | 'onFault' | 'onEvent'>
+
+/** From the end of a process, seen from the other side, to the verdict: what a kernel takes. */
+const detectMs = 0.5
+
+export function settingsOf<State>(options: SimulatedPairOptions<State>): Settings<State> {
+  const { seed = 1, latencyMs = 0.2, heartbeatMs = 20 } = options
+  const { windowMs = 5 * heartbeatMs } = options
+  const { hangAfterMs = Math.max(500, windowMs), deliverTimeoutMs = 10_000 } = options
+  if (!Number.isSafeInteger(seed)) throw wrong('seed', 'must be a whole number', seed)
+  const isTooShort = !(heartbeatMs >= 1 && windowMs >= 3 * heartbeatMs)
+  if (isTooShort) throw wrong('windowMs', 'must be at least 3 × heartbeatMs', windowMs)
+  const isFar = !(latencyMs > 0 && latencyMs * 4 <= windowMs)
+  if (isFar)
+    throw wrong('latencyMs', 'must be above 0 and at most a quarter of windowMs', latencyMs)
+  const random = generator(seed)
+  const delay = () => millis(latencyMs * (0.5 + random()))
+  const drift = { rate: 1, wallOffsetMs: 0 }
+  return {
+    random,
+    limits: limitsOf(options.limits),
+    snapshot: referenceSnapshot,
+    heartbeatMs,
+    windowMs,
+    hangAfterMs,
+    ackTimeoutMs: Math.max(500, windowMs),
+    deliverTimeoutMs,
+    inFlight: options.inFlight ?? 64,
+    onLoss: options.onLoss ?? 'wait',
+    onSuspect: options.onSuspect ?? 'retry',
+    onStuckDeliver: options.onStuckDeliver ?? 'retry',
+    reunion: options.reunion ?? 'more-work',
+    inDoubt: options.inDoubt ?? {},
+    linkDelay: delay,
+    beatDelay: delay,
+    beatLoss: 0,
+    beatDuplicates: 0,
+    mostBeatsLostInRow: 0,
+    drift: { a: drift, b: drift },
+    pieceMs: 0,
+    highWaterPieces: 64,
+    detectMs,
+  }
+}
+
+/** What is used of the application, apart from the rest of it. */
+export function programOf<State>(
+  app: SimulatedApp<State>,
+):
+  | Pick<PlainApp<State>, 'init' | 'process' | 'migrate'>
+  | Pick<SharedApp<State>, 'state' | 'init' | 'process'> {
+  // As from JavaScript, where an arrow function that returns nothing is quickly written.
+  const isMade = typeof app?.init === 'function' || app?.state !== undefined
+  if (!isMade || typeof app.process !== 'function') {
+    throw wrong('app', 'must be, or return, an object with init (or state) and process', app)
+  }
+  const { state, init } = app
+  const process: SimulatedApp<State>['process'] = (...given) => app.process(...given)
+  if (state === undefined) {
+    const { migrate } = app
+    return {
+      ...{ init: () => app.init(), process },
+      ...(migrate && { migrate: (state, from) => migrate.call(app, state, from) }),
+    }
+  }
+  return { state, process, ...(init && { init: (made: State) => init.call(app, made) }) }
+}
+
+/** The same numbers for the same seed, 0 ≤ number < 1 (mulberry32). */
+function generator(seed: number): () => number {
+  let state = Math.imul(seed, 0x9e37_79b1)
+  return () => {
+    state = (state + 0x6d2b_79f5) | 0
+    let mixed = Math.imul(state ^ (state >>> 15), 1 | state)
+    mixed = (mixed + Math.imul(mixed ^ (mixed >>> 7), 61 | mixed)) ^ mixed
+    return ((mixed ^ (mixed >>> 14)) >>> 0) / 2 ** 32
   }
 }

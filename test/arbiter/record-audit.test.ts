@@ -5,7 +5,7 @@
 import t from 'tap'
 import { RecordAudit } from '#lib/arbiter/record-audit.js'
 import type { ArbiterRecord, ArbiterSight } from '#lib/ports/arbiter.js'
-import { VirtualClock } from '#lib/testing/virtual-clock.js'
+import { VirtualClock } from '#lib/sim/clock.js'
 import { epochOf } from '#lib/util/branded.js'
 import { recordOf } from '../core/states.js'
 

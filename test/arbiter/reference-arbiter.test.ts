@@ -4,7 +4,7 @@
 
 import t from 'tap'
 import { systemClock } from '#lib/runtime/clock.js'
-import { ReferenceArbiter } from '#lib/testing/reference-arbiter.js'
+import { ReferenceArbiter } from '../sim/arbiter.js'
 import { arbiterContract } from './contract.js'
 import { recordOf } from './records.js'
 

@@ -6,7 +6,7 @@ import { getEventListeners } from 'node:events'
 import { networkInterfaces } from 'node:os'
 import t from 'tap'
 import { PeerNames, resolveOwn } from '#lib/member/dns.js'
-import { VirtualClock } from '#lib/testing/virtual-clock.js'
+import { VirtualClock } from '#lib/sim/clock.js'
 
 t.test('a name that resolves later, or anew, is followed while the other is away', async (t) => {
   const clock = new VirtualClock()

@@ -11,7 +11,7 @@ import { isPairError } from '#lib/api/errors.js'
 import { loadBinding } from '#lib/native/load.js'
 import { openOutbox } from '#lib/native/outbox.js'
 import type { OutboxPort, OutboxRecord } from '#lib/ports/outbox.js'
-import { openReferenceOutbox } from '#lib/testing/reference-outbox.js'
+import { openReferenceOutbox } from '#lib/sim/outbox.js'
 import { crc32c } from '#lib/wire/crc32c.js'
 
 const limitBytes = 3 * 4096

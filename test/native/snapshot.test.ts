@@ -10,7 +10,7 @@ import t from 'tap'
 import { loadBinding } from '#lib/native/load.js'
 import { nativeSnapshot } from '#lib/native/snapshot.js'
 import type { ChunkReader, SnapshotPort } from '#lib/ports/outbox.js'
-import { referenceSnapshot } from '#lib/testing/reference-snapshot.js'
+import { referenceSnapshot } from '#lib/sim/snapshot.js'
 
 const ports: [string, SnapshotPort][] = [
   ['addon', nativeSnapshot],

@@ -7,7 +7,7 @@ import type { App, Output } from '#lib/api/options.js'
 import { waitingItem } from '#lib/server/output/channel-queue.js'
 import { Channels } from '#lib/server/output/channels.js'
 import { Delivery } from '#lib/server/output/delivery.js'
-import { VirtualClock } from '#lib/testing/virtual-clock.js'
+import { VirtualClock } from '#lib/sim/clock.js'
 import { historyId } from '#lib/util/branded.js'
 
 export const history = historyId('0123456789abcdef0123456789abcdef')

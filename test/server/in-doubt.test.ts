@@ -10,8 +10,8 @@ import { marksOf } from '#lib/server/output/channel-queue.js'
 import { Delivery } from '#lib/server/output/delivery.js'
 import { Ledger } from '#lib/server/output/ledger.js'
 import { LastWords, queuePending } from '#lib/server/takeover.js'
-import { openReferenceOutbox } from '#lib/testing/reference-outbox.js'
-import { VirtualClock } from '#lib/testing/virtual-clock.js'
+import { VirtualClock } from '#lib/sim/clock.js'
+import { openReferenceOutbox } from '#lib/sim/outbox.js'
 import { epochOf, historyId } from '#lib/util/branded.js'
 
 /**

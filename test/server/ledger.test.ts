@@ -6,7 +6,7 @@
 import t from 'tap'
 import type { OutboxPort } from '#lib/ports/outbox.js'
 import { Ledger } from '#lib/server/output/ledger.js'
-import { openReferenceOutbox } from '#lib/testing/reference-outbox.js'
+import { openReferenceOutbox } from '#lib/sim/outbox.js'
 import { crc32c } from '#lib/wire/crc32c.js'
 import type { SentNotice } from '#lib/wire/message.js'
 

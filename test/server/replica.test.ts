@@ -7,7 +7,7 @@ import t from 'tap'
 import type { App } from '#lib/api/options.js'
 import type { LoggedFrame } from '#lib/server/replica/frame-log.js'
 import { Replica } from '#lib/server/replica/replica.js'
-import { openReferenceOutbox } from '#lib/testing/reference-outbox.js'
+import { openReferenceOutbox } from '#lib/sim/outbox.js'
 import { epochOf, historyId, instant } from '#lib/util/branded.js'
 
 const first = historyId('1'.padStart(32, '0'))

@@ -11,7 +11,7 @@ import { FrameRandom } from '#lib/server/replica/application.js'
 import { Sources } from '#lib/server/replica/dedup.js'
 import { FrameLog } from '#lib/server/replica/frame-log.js'
 import { PairClock } from '#lib/server/replica/pair-clock.js'
-import { VirtualClock } from '#lib/testing/virtual-clock.js'
+import { VirtualClock } from '#lib/sim/clock.js'
 import { historyId, instant, millis } from '#lib/util/branded.js'
 import { Deque } from '#lib/util/deque.js'
 

@@ -6,8 +6,8 @@
 import t from 'tap'
 import type { App } from '#lib/api/options.js'
 import { Replica } from '#lib/server/replica/replica.js'
-import { openReferenceOutbox } from '#lib/testing/reference-outbox.js'
-import type { SimMember } from '#lib/testing/sim-member.js'
+import type { SimMember } from '#lib/sim/member.js'
+import { openReferenceOutbox } from '#lib/sim/outbox.js'
 import { historyId, instant } from '#lib/util/branded.js'
 import { Play } from './play.js'
 

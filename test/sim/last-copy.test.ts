@@ -2,10 +2,10 @@
 
 import t from 'tap'
 import { sharedState } from '#lib/index.js'
-import { referenceSnapshot } from '#lib/testing/reference-snapshot.js'
-import { SimPair } from '#lib/testing/sim-pair.js'
-import { settingsOf } from '#lib/testing/simulated-settings.js'
-import { VirtualClock } from '#lib/testing/virtual-clock.js'
+import { VirtualClock } from '#lib/sim/clock.js'
+import { SimPair } from '#lib/sim/pair.js'
+import { referenceSnapshot } from '#lib/sim/snapshot.js'
+import { settingsOf } from '#lib/testing/simulate-pair.js'
 
 const counter = { init: () => ({ count: 0 }), process: (state) => void state.count++, deliver() {} }
 const large = { init: () => ({ count: 0, table: new Uint8Array(200_000) }) }

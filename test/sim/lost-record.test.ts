@@ -5,9 +5,9 @@
  */
 
 import t from 'tap'
-import { SimArbiter } from '#lib/testing/sim-arbiter.js'
-import { SimDisk } from '#lib/testing/sim-disk.js'
+import { SimDisk } from '#lib/sim/disk.js'
 import { type MemberId, millis, peerOf } from '#lib/util/branded.js'
+import { SimArbiter } from './arbiter.js'
 import { Play, windowMs } from './play.js'
 
 interface State {

@@ -5,10 +5,10 @@
 
 import t from 'tap'
 import type { App } from '#lib/api/options.js'
-import { SimArbiter } from '#lib/testing/sim-arbiter.js'
-import { SimDisk } from '#lib/testing/sim-disk.js'
-import type { SimUnitOptions } from '#lib/testing/sim-host.js'
+import { SimDisk } from '#lib/sim/disk.js'
+import type { SimUnitOptions } from '#lib/sim/host.js'
 import { type MemberId, millis } from '#lib/util/branded.js'
+import { SimArbiter } from './arbiter.js'
 import { Play, type PlayOptions, windowMs } from './play.js'
 
 type Options = Partial<PlayOptions<number[]>>

@@ -9,7 +9,7 @@
 import t, { type Test } from 'tap'
 import type { Orphans } from '#lib/api/events.js'
 import type { Told } from '#lib/ports/runtime.js'
-import type { SimMember } from '#lib/testing/sim-member.js'
+import type { SimMember } from '#lib/sim/member.js'
 import { type MemberId, peerOf } from '#lib/util/branded.js'
 import { Play, type PlayOptions, windowMs } from './play.js'
 

@@ -8,8 +8,8 @@ import fc from 'fast-check'
 import t from 'tap'
 import type { PairError } from '#lib/api/errors.js'
 import type { RegionBasis, SideHandlers, SideStream } from '#lib/ports/region.js'
-import { openReferenceRegion, pageBytes } from '#lib/testing/reference-region.js'
-import { VirtualClock } from '#lib/testing/virtual-clock.js'
+import { VirtualClock } from '#lib/sim/clock.js'
+import { openReferenceRegion, pageBytes } from '#lib/sim/region.js'
 import { millis } from '#lib/util/branded.js'
 
 const pages = 40

@@ -7,7 +7,7 @@
  */
 
 import { InputError } from '#lib/api/errors.js'
-import type { SimMember } from '#lib/testing/sim-member.js'
+import type { SimMember } from '#lib/sim/member.js'
 import { encode, idOf, type Order, type State } from './world.js'
 
 /** Inputs that may be under way past the last one accepted. */

@@ -8,8 +8,8 @@
 
 import type { App, Output } from '#lib/api/options.js'
 import { createReceiver } from '#lib/receiver/index.js'
-import type { SimMember } from '#lib/testing/sim-member.js'
-import type { VirtualClock } from '#lib/testing/virtual-clock.js'
+import type { VirtualClock } from '#lib/sim/clock.js'
+import type { SimMember } from '#lib/sim/member.js'
 import { millis } from '#lib/util/branded.js'
 
 /** 0 ≤ number < 1, a function of `seed`. */

@@ -6,10 +6,10 @@
 import t from 'tap'
 import type { PairError } from '#lib/api/errors.js'
 import type { PairRecord } from '#lib/core/state.js'
+import { VirtualClock } from '#lib/sim/clock.js'
 import { fileOf, keptIn } from '#lib/store/kept-bytes.js'
 import type { Files } from '#lib/store/kept-file.js'
 import { RecordStore } from '#lib/store/record-store.js'
-import { VirtualClock } from '#lib/testing/virtual-clock.js'
 import { epochOf, historyId, incarnationOf, type MemberId } from '#lib/util/branded.js'
 import { ModelDisk } from './model-disk.js'
 

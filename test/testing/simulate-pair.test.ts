@@ -8,8 +8,8 @@ import { fileURLToPath } from 'node:url'
 import t from 'tap'
 import { ConfigError } from '#lib/api/errors.js'
 import type { Output } from '#lib/api/options.js'
+import { Receivers } from '#lib/testing/clients.js'
 import { type SimulatedApp, simulatePair } from '#lib/testing/index.js'
-import { Receivers } from '#lib/testing/outside.js'
 import { historyId } from '#lib/util/branded.js'
 
 interface Sum {

@@ -3,7 +3,7 @@
  */
 
 import t from 'tap'
-import { VirtualClock } from '#lib/testing/virtual-clock.js'
+import { VirtualClock } from '#lib/sim/clock.js'
 import { AnnouncedBlocks } from '#lib/unit/announced-blocks.js'
 
 t.test('the last end counts, and each block ends by itself', async (t) => {

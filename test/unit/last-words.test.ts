@@ -5,7 +5,7 @@
 import t from 'tap'
 import type { Happening } from '#lib/core/event.js'
 import type { BeatsPort, BeatView, PeerMarks } from '#lib/ports/heartbeat.js'
-import { VirtualClock } from '#lib/testing/virtual-clock.js'
+import { VirtualClock } from '#lib/sim/clock.js'
 import { Unit } from '#lib/unit/unit.js'
 import { epochOf, millis } from '#lib/util/branded.js'
 import { encodePresence } from '#lib/wire/presence.js'

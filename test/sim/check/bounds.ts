@@ -5,7 +5,7 @@
  */
 
 import type { Limits } from '#lib/api/options.js'
-import type { SimMember } from '#lib/testing/sim-member.js'
+import type { SimMember } from '#lib/sim/member.js'
 import type { State } from '../swarm/app.js'
 import type { Findings } from './violation.js'
 

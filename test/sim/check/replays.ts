@@ -7,10 +7,10 @@
  */
 
 import { isDeepStrictEqual } from 'node:util'
-import type { SimBeat } from '#lib/testing/sim-beat.js'
-import type { SimBeats } from '#lib/testing/sim-beats.js'
-import type { SimPair } from '#lib/testing/sim-pair.js'
-import type { VirtualClock } from '#lib/testing/virtual-clock.js'
+import type { VirtualClock } from '#lib/sim/clock.js'
+import type { SimBeat } from '#lib/sim/detector.js'
+import type { SimBeats } from '#lib/sim/heartbeat.js'
+import type { SimPair } from '#lib/sim/pair.js'
 import { type MemberId, millis } from '#lib/util/branded.js'
 import type { Findings } from './violation.js'
 

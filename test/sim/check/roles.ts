@@ -6,7 +6,7 @@
  * Knows when faults were put in, how long they last, and what members say of themselves.
  */
 
-import type { VirtualClock } from '#lib/testing/virtual-clock.js'
+import type { VirtualClock } from '#lib/sim/clock.js'
 import { type MemberId, millis } from '#lib/util/branded.js'
 import type { Findings } from './violation.js'
 

@@ -7,7 +7,7 @@
  */
 
 import type { App } from '#lib/api/options.js'
-import type { SimMember } from '#lib/testing/sim-member.js'
+import type { SimMember } from '#lib/sim/member.js'
 import type { Promised } from '../check/violation.js'
 import { decode, type Inputs, idOf, isTimer, type Order, timerOf } from './order.js'
 import type { Sink } from './sink.js'

@@ -5,7 +5,7 @@
  * at all. A deaf door is given nothing.
  */
 
-import type { SimPair } from '#lib/testing/sim-pair.js'
+import type { SimPair } from '#lib/sim/pair.js'
 import { type MemberId, millis } from '#lib/util/branded.js'
 import type { InputCheck } from '../check/inputs.js'
 import type { State } from './app.js'

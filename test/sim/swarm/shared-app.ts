@@ -9,10 +9,10 @@
 
 import type { PairError } from '#lib/api/errors.js'
 import type { App } from '#lib/api/options.js'
+import type { VirtualClock } from '#lib/sim/clock.js'
+import type { SimMember } from '#lib/sim/member.js'
+import type { SimPair } from '#lib/sim/pair.js'
 import { SharedState, sharedState } from '#lib/state/shared-state.js'
-import type { SimMember } from '#lib/testing/sim-member.js'
-import type { SimPair } from '#lib/testing/sim-pair.js'
-import type { VirtualClock } from '#lib/testing/virtual-clock.js'
 import { millis } from '#lib/util/branded.js'
 import { type AppParts, makeApp, type State } from './app.js'
 

@@ -3,8 +3,8 @@
  */
 
 import type { RegionPort } from '#lib/ports/region.js'
-import type { ReferenceRegion } from '#lib/testing/reference-region.js'
-import { pageBytes } from '#lib/testing/reference-region.js'
+import type { ReferenceRegion } from '#lib/sim/region.js'
+import { pageBytes } from '#lib/sim/region.js'
 import { millis } from '#lib/util/branded.js'
 import type { Wraps } from './trial.js'
 

@@ -4,7 +4,7 @@
  */
 
 import type { SnapshotPort } from '#lib/ports/outbox.js'
-import { cutEvenly, referenceSnapshot } from '#lib/testing/reference-snapshot.js'
+import { cutEvenly, referenceSnapshot } from '#lib/sim/snapshot.js'
 import { chunkBytes } from '#lib/wire/limits.js'
 import type { Settings } from './settings.js'
 

@@ -10,7 +10,7 @@
  */
 
 import { InputError } from '#lib/api/errors.js'
-import type { SimMember } from '#lib/testing/sim-member.js'
+import type { SimMember } from '#lib/sim/member.js'
 import type { InputCheck } from '../check/inputs.js'
 import type { State } from './app.js'
 import { type Inputs, idOf } from './order.js'

@@ -8,13 +8,12 @@
  */
 
 import { type Incarnation, incarnationOf, type MemberId, millis, peerOf } from '../util/branded.js'
-import type { SimDisk } from './sim-disk.js'
-import { type HostBeats, SimHost } from './sim-host.js'
-import { SimLink } from './sim-link.js'
-import { SimMember } from './sim-member.js'
-import { SimNet } from './sim-net.js'
-import type { SimOptions } from './sim-options.js'
-import { SimTime } from './sim-time.js'
+import { SimTime } from './clock.js'
+import type { SimDisk } from './disk.js'
+import { type HostBeats, SimHost } from './host.js'
+import { SimMember } from './member.js'
+import { SimLink, SimNet } from './network.js'
+import type { SimOptions } from './options.js'
 
 /** An incarnation that has ended. */
 interface Dead {

@@ -1,4 +1,90 @@
 /**
+ * The network between two simulated members as beats see it: delay, loss, duplication, reordering,
+ * and cuts of either direction.
+ *
+ * Losses in a row are bounded, because a run in which every beat of a window is lost is a cut, and
+ * a cut is a fault of its own: whoever asks for one says so. Knows nothing of what it carries.
+ */
+
+import type { PeerHello, PeerLink, SideWish } from '../ports/peer.js'
+import type { SideHandlers, SideStream } from '../ports/region.js'
+import { type MemberId, type Millis, millis } from '../util/branded.js'
+import type { VirtualClock } from './clock.js'
+
+export interface SimNetOptions {
+  readonly clock: VirtualClock
+  /** 0 ≤ number < 1. */
+  readonly random: () => number
+  /** One way, drawn for each beat: a later one may overtake. */
+  readonly delay: () => Millis
+  /** Share of beats that are lost, of those that come twice. */
+  readonly loss: number
+  readonly duplicates: number
+  /** Beats of one direction that may be lost one after the other. */
+  readonly mostLostInRow: number
+}
+
+export class SimNet {
+  readonly #options: SimNetOptions
+  readonly #cut = new Set<MemberId>()
+  /** When the last beats that belong together arrive. */
+  readonly #notBefore: Record<MemberId, number> = { a: 0, b: 0 }
+  readonly #lostInRow: Record<MemberId, number> = { a: 0, b: 0 }
+
+  constructor(options: SimNetOptions) {
+    this.#options = options
+  }
+
+  /** Whether anything gets through from `from`. */
+  isCutFrom(from: MemberId): boolean {
+    return this.#cut.has(from)
+  }
+
+  get isWhole(): boolean {
+    return this.#cut.size === 0
+  }
+
+  cutFrom(from: MemberId): void {
+    this.#cut.add(from)
+  }
+
+  heal(from: MemberId): void {
+    this.#cut.delete(from)
+  }
+
+  /**
+   * Beats of `from` are on their way, one right behind the other; each of `arrivals` is called when
+   * that one gets there, perhaps twice. They take equally long, and each may be lost. What is sent
+   * later does not overtake several that belong together: one of the paths keeps the order.
+   */
+  carry(from: MemberId, ...arrivals: readonly (() => void)[]): void {
+    const { random, duplicates } = this.#options
+    if (this.#cut.has(from)) return
+    const left = arrivals.filter(() => !this.#isLost(from))
+    if (left.length === 0) return
+    this.#send(from, left)
+    if (duplicates > 0 && random() < duplicates) this.#send(from, left)
+  }
+
+  #isLost(from: MemberId): boolean {
+    const { random, loss, mostLostInRow } = this.#options
+    const isLost = loss > 0 && random() < loss && this.#lostInRow[from] < mostLostInRow
+    this.#lostInRow[from] = isLost ? this.#lostInRow[from] + 1 : 0
+    return isLost
+  }
+
+  #send(from: MemberId, arrivals: readonly (() => void)[]): void {
+    const { clock, delay } = this.#options
+    const now = clock.now()
+    const takes = millis(Math.max(delay(), this.#notBefore[from] - now))
+    if (arrivals.length > 1) this.#notBefore[from] = now + takes
+    clock.setQuietTimer(takes, () => {
+      if (!this.#cut.has(from)) for (const arrive of arrivals) arrive()
+    })
+  }
+}
+
+/* MERGED sim-link.ts:
  * One connection between two simulated members, as a kernel behaves: bytes in order, late, and
  * back-pressure.
  *
@@ -7,11 +93,6 @@
  * by itself, at its own time, that the connection is gone. Never tells an end anything while its
  * process stands still: that waits in the socket.
  */
-
-import type { PeerHello, PeerLink, SideWish } from '../ports/peer.js'
-import { type MemberId, type Millis, millis } from '../util/branded.js'
-import { SimSides } from './sim-side.js'
-import type { VirtualClock } from './virtual-clock.js'
 
 /** What an end of a connection calls. */
 export interface SimEndOwner {
@@ -276,5 +357,167 @@ class End implements PeerLink {
     if (!this.#isFull || this.#pieces > 0 || this.#state !== 'up') return
     this.#isFull = false
     this.owner.drained(this)
+  }
+}
+
+/* MERGED sim-side.ts:
+ * Side connections between two simulated members: each is a connection as the link is, wished for
+ * by both ends, and shares the fate of the network.
+ *
+ * One that is broken alone is a fault of its own. Never tells an end anything while its process
+ * stands still.
+ */
+
+/** The connection itself. */
+export interface SimCarrier {
+  readonly isOver: boolean
+  cut(): void
+  endOf(owner: SimEndOwner): void
+  holdBack(from: MemberId): void
+  letThrough(from: MemberId): void
+}
+
+export interface SimSidesOptions {
+  readonly clock: VirtualClock
+  readonly delay: () => Millis
+  readonly connect: (one: SimEndOwner, other: SimEndOwner) => SimCarrier
+}
+
+/** How long a wish waits for the other end's. */
+const wishMs = millis(5_000)
+
+interface Wanted {
+  readonly owner: SimEndOwner
+  readonly wish: SideWish
+}
+
+/** The side connections of one link. */
+export class SimSides {
+  readonly #options: SimSidesOptions
+  readonly #wanted: [Wanted | undefined, Wanted | undefined] = [undefined, undefined]
+  #open: { readonly carrier: SimCarrier; readonly ends: readonly SimSideEnd[] } | undefined
+
+  constructor(options: SimSidesOptions) {
+    this.#options = options
+  }
+
+  wish(index: 0 | 1, owner: SimEndOwner, wish: SideWish): () => void {
+    const wanted: Wanted = { owner, wish }
+    this.#wanted[index] = wanted
+    const { clock, delay } = this.#options
+    const fail = () => this.#fail(index, wanted)
+    clock.setTimer(wishMs, () => owner.act(fail))
+    // Three trips: to dial, to be greeted.
+    clock.setTimer(millis(3 * delay()), () => this.#meet())
+    return () => {
+      if (this.#wanted[index] === wanted) this.#wanted[index] = undefined
+    }
+  }
+
+  /** The side connection breaks, by itself or with all. */
+  cut(): void {
+    this.#open?.carrier.cut()
+  }
+
+  endOf(owner: SimEndOwner): void {
+    const end = this.#open?.ends.find((one) => one.owner === owner)
+    if (end) this.#open?.carrier.endOf(end)
+  }
+
+  holdBack(from: MemberId): void {
+    this.#open?.carrier.holdBack(from)
+  }
+
+  letThrough(from: MemberId): void {
+    this.#open?.carrier.letThrough(from)
+  }
+
+  #meet(): void {
+    const [one, other] = this.#wanted
+    if (one === undefined || other === undefined || one.wish.ask !== other.wish.ask) return
+    this.#wanted[0] = undefined
+    this.#wanted[1] = undefined
+    const ends = [new SimSideEnd(one), new SimSideEnd(other)] as const
+    this.#open = { carrier: this.#options.connect(...ends), ends }
+  }
+
+  #fail(index: 0 | 1, wanted: Wanted): void {
+    if (this.#wanted[index] !== wanted) return
+    this.#wanted[index] = undefined
+    wanted.wish.failed('the side connection of the load did not come up in time')
+  }
+}
+
+class SimSideEnd implements SimEndOwner, SideStream {
+  readonly descriptor = undefined
+  readonly owner: SimEndOwner
+  readonly #wish: SideWish
+  #link: PeerLink | undefined
+  #handlers: SideHandlers | undefined
+  #isPaused = false
+  #isClosed = false
+  readonly #waiting: Uint8Array[] = []
+
+  constructor({ owner, wish }: Wanted) {
+    this.owner = owner
+    this.#wish = wish
+  }
+
+  get hello(): PeerHello {
+    return this.owner.hello
+  }
+
+  act(run: () => void): void {
+    this.owner.act(run)
+  }
+
+  linkUp(link: PeerLink): void {
+    this.#link = link
+    this.#wish.opened(this)
+  }
+
+  arrive(_link: PeerLink, bytes: Uint8Array): boolean {
+    this.#waiting.push(bytes)
+    this.#deliver()
+    return true
+  }
+
+  drained(): void {
+    if (!this.#isClosed) this.#handlers?.drained()
+  }
+
+  linkDown(_link: PeerLink, reason: string): void {
+    if (!this.#isClosed) this.#handlers?.ended(reason)
+  }
+
+  open(handlers: SideHandlers): void {
+    this.#handlers = handlers
+    this.act(() => this.#deliver())
+  }
+
+  write(bytes: Uint8Array): boolean {
+    return this.#link?.write(bytes) ?? true
+  }
+
+  pause(): void {
+    this.#isPaused = true
+  }
+
+  resume(): void {
+    this.#isPaused = false
+    this.act(() => this.#deliver())
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#link?.close('the side connection was closed')
+  }
+
+  #deliver(): void {
+    while (!this.#isPaused && !this.#isClosed && this.#handlers !== undefined) {
+      const bytes = this.#waiting.shift()
+      if (bytes === undefined) return
+      this.#handlers.data(bytes)
+    }
   }
 }

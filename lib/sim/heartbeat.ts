@@ -9,16 +9,13 @@
  */
 
 import { noStatistics } from '../native/beat-statistics.js'
+import type { SentMarksFacts } from '../native/binding-heartbeat.js'
 import type { Heartbeat, HeartbeatView } from '../native/heartbeat.js'
-import type { SentMarks } from '../native/sent-marks.js'
+import { SentMarks } from '../native/sent-marks.js'
 import type { BeatStatistics, PeerMarks } from '../ports/heartbeat.js'
 import { crashAgeMs } from '../unit/unit.js'
 import { type Incarnation, millis } from '../util/branded.js'
-import type { SimBeat, SimBeatsOptions } from './sim-beat.js'
-import { SimGate } from './sim-gate.js'
-import { SimHeard } from './sim-heard.js'
-import { readMarks, simMarks } from './sim-marks.js'
-import { SimVouch } from './sim-vouch.js'
+import { type SimBeat, type SimBeatsOptions, SimHeard, SimVouch } from './detector.js'
 
 export class SimBeats implements Heartbeat {
   readonly marks: SentMarks = simMarks()
@@ -311,4 +308,82 @@ export class SimBeats implements Heartbeat {
       ...this.#crash,
     }
   }
+}
+
+/* MERGED sim-gate.ts:
+ * The gate of one simulated member: the word "may send until", which its beat thread renews and
+ * anybody may shut; the plain counterpart of native/heartbeat/gate.cpp. It says when it ends by
+ * itself, whoever has died meanwhile.
+ */
+
+export class SimGate {
+  readonly #now: () => number
+  readonly #spanMs: number
+  /** Up to then it is open; 0: shut. */
+  #until = 0
+  #lastBeat: number
+  /** Times that it had expired when it was to be renewed. */
+  lapses = 0
+
+  /** `openedAt`: the first beat, as far as the gate is concerned. */
+  constructor(now: () => number, spanMs: number, openedAt: number) {
+    this.#now = now
+    this.#spanMs = spanMs
+    this.#lastBeat = openedAt
+  }
+
+  get isOpen(): boolean {
+    return this.#now() < this.#until
+  }
+
+  open(): void {
+    this.#until = this.#lastBeat + this.#spanMs
+  }
+
+  shut(): void {
+    this.#until = 0
+  }
+
+  renew(): void {
+    const now = this.#now()
+    if (this.#until > 0 && now >= this.#until) {
+      this.#until = 0
+      this.lapses += 1
+    }
+    this.#lastBeat = now
+    if (this.#until > 0) this.#until = now + this.#spanMs
+  }
+}
+
+/* MERGED sim-marks.ts:
+ * The marks of what was begun and sent, as a simulated unit reads them when its server is dead: the
+ * plain counterpart of native/heartbeat/sent_marks.cpp.
+ */
+
+/** As in sent_marks.hpp. */
+const layout: SentMarksFacts = {
+  epoch: 0,
+  lanes: 8,
+  lane: 16,
+  laneBytes: 16,
+  begun: 0,
+  sent: 8,
+  mostLanes: 256,
+}
+
+export function simMarks(): SentMarks {
+  return new SentMarks(new ArrayBuffer(layout.lane + layout.laneBytes * layout.mostLanes), layout)
+}
+
+/** Undefined when they speak of no reign. */
+export function readMarks(marks: SentMarks, incarnation: Incarnation): PeerMarks | undefined {
+  const [epoch = 0, count = 0, ...words] = marks.copy()
+  if (epoch === 0) return undefined
+  const lanes = Array.from({ length: count }, (_, lane) => ({
+    begun: words[2 * lane] ?? 0,
+    sent: words[2 * lane + 1] ?? 0,
+  }))
+  // As the native reader: rubbish in one place, and all of it is believed no more.
+  if (lanes.some(({ begun, sent }) => sent > begun)) return undefined
+  return { incarnation, epoch, lanes }
 }

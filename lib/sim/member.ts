@@ -6,31 +6,38 @@
 
 import { asPairError } from '../api/errors.js'
 import type { Happening } from '../core/event.js'
-import type { State } from '../core/state.js'
+import type { CoreConfig, Remembered, State } from '../core/state.js'
 import { step } from '../core/step.js'
 import type { ClockPort } from '../ports/clock.js'
 import type { BeatsPort } from '../ports/heartbeat.js'
 import type { PeerHello, PeerLink } from '../ports/peer.js'
-import type { RuntimePorts, Told } from '../ports/runtime.js'
+import type { RegionPort } from '../ports/region.js'
+import type { RuntimePorts, StorePort, Told, UnitPort } from '../ports/runtime.js'
+import type { ServerOptions } from '../ports/server.js'
+import { Claims } from '../runtime/arbiter-claims.js'
 import { Runtime } from '../runtime/runtime.js'
 import { eventsForRules } from '../runtime/server-events.js'
 import { afterTransfer } from '../runtime/shutdown.js'
+import { outboxRoom } from '../server/input/flow-control.js'
 import type { Received } from '../server/input/queue.js'
 import { Server } from '../server/server.js'
+import { RecordStore } from '../store/record-store.js'
 import { AnnouncedBlocks } from '../unit/announced-blocks.js'
 import { Unit } from '../unit/unit.js'
 import { type Incarnation, type MemberId, millis } from '../util/branded.js'
+import { protocolVersion } from '../wire/hello.js'
 import { packetLimit } from '../wire/limits.js'
 import { PacketDecoder } from '../wire/packet.js'
-import type { SimEndOwner } from './sim-link.js'
-import type { SimPair } from './sim-pair.js'
-import { coreConfigOf, loopOf, serverOptionsOf, unitPortOf } from './sim-parts.js'
-import { SimProcess } from './sim-process.js'
-import { type Program, programOf } from './sim-program.js'
-import { SimRight } from './sim-right.js'
-import { type SimSeat, takeSeat } from './sim-seat.js'
-import { SimSocket } from './sim-socket.js'
-import { processClock } from './sim-time.js'
+import { migrateSetting, observeSetting } from '../wire/settings.js'
+import { processClock } from './clock.js'
+import type { SimDisk } from './disk.js'
+import { type SimSeat, takeSeat } from './host.js'
+import type { SimEndOwner } from './network.js'
+import type { SimOptions } from './options.js'
+import { openReferenceOutbox } from './outbox.js'
+import type { SimPair } from './pair.js'
+import { SimProcess, SimSocket } from './process.js'
+import { openReferenceRegion } from './region.js'
 
 /** How long a closed member stays, so that its last word leaves. */
 const farewellMs = 20
@@ -301,5 +308,185 @@ export class SimMember<App> implements SimEndOwner {
     }
     const config = coreConfigOf(this.#pair.options, this)
     return new Runtime(config, ports, wraps?.step?.(step) ?? step)
+  }
+}
+
+/* MERGED sim-parts.ts:
+ * What the shipped parts of a simulated member are opened with: the rules and the server.
+ */
+
+/** Frames from one digest to the next: many digests in a short run. */
+const usualDigestEvery = 50
+
+/** What differs from member to member. */
+type Own<App> = Pick<
+  ServerOptions<App>,
+  'app' | 'settings' | 'clock' | 'marks' | 'loop' | 'isGateOpen'
+>
+
+export function serverOptionsOf<App>(options: SimOptions<App>, own: Own<App>): ServerOptions<App> {
+  const { limits, windowMs, ackTimeoutMs, inFlight, snapshot, deliverTimeoutMs, inDoubt } = options
+  return {
+    ...own,
+    pair: 'simulated',
+    limits,
+    inFlight,
+    deliverTimeoutMs,
+    askReceiverTimeoutMs: deliverTimeoutMs,
+    inDoubt,
+    windowMs,
+    ackTimeoutMs,
+    digestEvery: options.digestEvery ?? usualDigestEvery,
+    digestOf: options.wraps?.digestOf,
+    outbox: openReferenceOutbox(outboxRoom(limits.outboxBytes)),
+    snapshot,
+    region: regionOf(options, own),
+    journal: options.wraps?.journal?.(),
+  }
+}
+
+/** What the server tells the beat thread of the event loop. */
+export function loopOf(beats: BeatsPort, blocks: AnnouncedBlocks): ServerOptions<unknown>['loop'] {
+  return {
+    markFrame: (no) => beats.markFrame(no),
+    announceBlock: (atMostMs) => blocks.announce(atMostMs),
+  }
+}
+
+/** Where a shared state of the application lies. */
+function regionOf<App>(
+  { wraps }: SimOptions<App>,
+  { app, clock }: Own<App>,
+): RegionPort | undefined {
+  if (app.state === undefined) return undefined
+  const region = openReferenceRegion(app.state.bytes, clock)
+  return wraps?.region?.(region) ?? region
+}
+
+export function coreConfigOf<App>(
+  options: SimOptions<App>,
+  { id, incarnation }: { readonly id: MemberId; readonly incarnation: Incarnation },
+): CoreConfig {
+  const { windowMs, heartbeatMs, arbiter, onLoss, onSuspect, onStuckDeliver, reunion } = options
+  return {
+    self: id,
+    isObserver: options.observer === id,
+    incarnation,
+    settings: 1n,
+    startWindow: millis(2 * windowMs),
+    window: millis(windowMs),
+    hasArbiter: arbiter !== undefined,
+    headStart: millis(2 * heartbeatMs),
+    onLoss,
+    onSuspect,
+    onStuckDeliver,
+    reunion,
+  }
+}
+
+/** The unit as the runtime has it, which is there before it. */
+export function unitPortOf(unit: () => UnitPort): UnitPort {
+  return {
+    announce: (presence) => unit().announce(presence),
+    openGate: () => unit().openGate(),
+    closeGate: () => unit().closeGate(),
+    arm: (epoch) => unit().arm(epoch),
+    disarm: () => unit().disarm(),
+    watch: (isAwaiting) => unit().watch(isAwaiting),
+  }
+}
+
+/* MERGED sim-program.ts:
+ * What one simulated member runs: the application, its version, and what the other one is told.
+ */
+
+export interface Program<App> extends Pick<ServerOptions<App>, 'app'> {
+  readonly hello: PeerHello
+}
+
+/** Called before the process takes a port: it may throw, and the next start needs that port. */
+export function programOf<App>(options: SimOptions<App>, member: SimMember<App>): Program<App> {
+  const { id, incarnation } = member
+  const app = options.app(member)
+  const appVersion = options.appVersion?.(id) ?? ''
+  const canMigrate = app.state === undefined && app.migrate !== undefined
+  const settings = {
+    appVersion,
+    ...(canMigrate && migrateSetting),
+    ...(options.observer === id && observeSetting),
+  }
+  const hello: PeerHello = {
+    protocol: protocolVersion,
+    pair: 'simulated',
+    member: id,
+    incarnation,
+    settings,
+  }
+  return { app, hello }
+}
+
+/* MERGED sim-right.ts:
+ * What the right of a simulated member rests on beside the other one, as `lib/member/right.ts`: its
+ * record on the disk of its host, and the arbiter.
+ *
+ * What either says reaches the process like anything else: when its loop runs.
+ */
+
+/** What a service manager takes to start a process again. */
+const restart = millis(100)
+
+export class SimRight<App> {
+  readonly claims: Claims | undefined
+  /** What the runtime has the store do. */
+  readonly store: StorePort
+  readonly #member: SimMember<App>
+  readonly #disk: SimDisk | undefined
+  readonly #post: (happening: Happening) => void
+  #kept: RecordStore | undefined
+
+  constructor(member: SimMember<App>, pair: SimPair<App>, post: (happening: Happening) => void) {
+    const { wraps, arbiter: reached } = pair.options
+    this.#member = member
+    this.#disk = pair.diskOf(member.id)
+    this.#post = post
+    const own: StorePort = {
+      save: (record) => this.#kept?.save(record),
+      note: (record, highest) => this.#kept?.note(record, highest),
+    }
+    this.store = wraps?.store?.(own) ?? own
+    const arbiter = reached?.(member.id)
+    this.claims =
+      arbiter &&
+      new Claims({
+        arbiter: wraps?.arbiter?.(arbiter) ?? arbiter,
+        clock: member.clock,
+        post: (happening) => member.act(() => post(happening)),
+        reach: () => {},
+      })
+  }
+
+  /** The rules begin when what was kept is known, at once where there is no disk; then `begun`. */
+  open(begun: () => void): void {
+    if (this.#disk === undefined) return this.#begin(undefined, begun)
+    const { id, clock } = this.#member
+    const place = { files: this.#disk.filesOf(clock), clock, folder: '/kept', pair: 'simulated' }
+    const failed = (error: unknown) => this.#member.fault(error)
+    RecordStore.open({ ...place, member: id, failed }).then(
+      (kept) => {
+        this.#kept = kept
+        this.#member.act(() => this.#begin(kept.remembered, begun))
+      },
+      // The process ends, and is started again: nobody has heard of this incarnation yet.
+      (error) => {
+        failed(error)
+        clock.setTimer(restart, () => this.open(begun))
+      },
+    )
+  }
+
+  #begin(remembered: Remembered | undefined, begun: () => void): void {
+    this.claims?.open()
+    this.#post(remembered === undefined ? { type: 'opened' } : { type: 'opened', remembered })
+    begun()
   }
 }
