@@ -6,7 +6,7 @@
  * alone where that is let through, because TCP brings late what was lost.
  */
 
-import type { HostSight, PathSight } from '../operator/host.js'
+import type { HostSight, PathSight } from '../operator/host-stats.js'
 import type { Evidence } from './beat-advice.js'
 import { duration, percent } from './quantities.js'
 

@@ -3,8 +3,8 @@
  * on its hosts: from what both have measured. Pure.
  */
 
-import type { HostSight } from '../operator/host.js'
-import type { UnseenSight } from '../operator/sight.js'
+import type { HostSight } from '../operator/host-stats.js'
+import type { UnseenSight } from '../operator/status.js'
 import type { MemberId } from '../util/branded.js'
 import {
   adviceOf,

@@ -3,7 +3,7 @@
  * then the evidence. Pure.
  */
 
-import type { Spans } from '../operator/host.js'
+import type { Spans } from '../operator/host-stats.js'
 import type { BeatSettings } from './beat-advice.js'
 import { inColumns } from './columns.js'
 import { type Diagnosis, type Examined, isExamined } from './diagnosis.js'

@@ -5,7 +5,7 @@
 
 import { reasonOf } from '../api/errors.js'
 import type { OperatorClient } from '../operator/client.js'
-import { isSeen, type PairSight, type UnseenSight } from '../operator/sight.js'
+import { isSeen, type PairSight, type UnseenSight } from '../operator/status.js'
 import { systemClock } from '../runtime/clock.js'
 import { type MemberId, peerOf } from '../util/branded.js'
 import { printable, printableData } from '../util/printable.js'

@@ -3,7 +3,7 @@
  */
 
 import type { OperatorClient } from '../operator/client.js'
-import { isSeen, type PairSight } from '../operator/sight.js'
+import { isSeen, type PairSight } from '../operator/status.js'
 import { printable, printableData } from '../util/printable.js'
 import { askFlags, askUsage, clientsOf } from './asked.js'
 import { type DrillReport, drillText, timesOf } from './drill-report.js'

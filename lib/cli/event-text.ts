@@ -3,7 +3,7 @@
  * about it. Pure.
  */
 
-import type { Entry } from '../operator/chronicle.js'
+import type { Entry } from '../operator/event-log.js'
 import { printable } from '../util/printable.js'
 import { causeInWords } from './causes.js'
 import { counted, dayAndTime, duration } from './quantities.js'

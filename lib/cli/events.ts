@@ -2,8 +2,8 @@
  * `hotpair events`: what has happened, a line each, and what happens.
  */
 
-import type { Entry } from '../operator/chronicle.js'
 import type { OperatorClient } from '../operator/client.js'
+import type { Entry } from '../operator/event-log.js'
 import { askFlags, askUsage, clientsOf } from './asked.js'
 import { eventText } from './event-text.js'
 import { flagsIn, helpFlag, wholeNumber } from './flags.js'

@@ -3,8 +3,8 @@
  * connections, and through new starts of the member, whose events then count anew.
  */
 
-import type { Entry } from '../operator/chronicle.js'
 import type { OperatorClient } from '../operator/client.js'
+import type { Entry } from '../operator/event-log.js'
 import { systemClock } from '../runtime/clock.js'
 import { millis } from '../util/branded.js'
 import { needsToken, whyNot } from './look.js'

@@ -2,7 +2,7 @@
  * What somebody must see who is about to force a member: what both are, and what may be lost. Pure.
  */
 
-import { isSeen, type MemberSight, type PairSight, type UnseenSight } from '../operator/sight.js'
+import { isSeen, type MemberSight, type PairSight, type UnseenSight } from '../operator/status.js'
 import { type MemberId, peerOf } from '../util/branded.js'
 import { inColumns } from './columns.js'
 import { answerOf } from './outlook.js'

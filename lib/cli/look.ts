@@ -5,8 +5,13 @@
 
 import { reasonOf } from '../api/errors.js'
 import { type OperatorClient, OperatorError } from '../operator/client.js'
-import { outlookOf } from '../operator/outlook.js'
-import { isSeen, type MemberSight, type PairSight, type UnseenSight } from '../operator/sight.js'
+import {
+  isSeen,
+  type MemberSight,
+  outlookOf,
+  type PairSight,
+  type UnseenSight,
+} from '../operator/status.js'
 import { systemClock } from '../runtime/clock.js'
 import { type MemberId, millis } from '../util/branded.js'
 import { printable } from '../util/printable.js'

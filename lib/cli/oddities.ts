@@ -3,7 +3,7 @@
  * sentence each. Where nothing is, there is none. Pure.
  */
 
-import { isSeen, type MemberSight, type PairSight } from '../operator/sight.js'
+import { isSeen, type MemberSight, type PairSight } from '../operator/status.js'
 import { peerOf } from '../util/branded.js'
 import { counted, dayAndTime, duration } from './quantities.js'
 

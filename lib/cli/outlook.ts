@@ -3,7 +3,7 @@
  * Pure.
  */
 
-import type { MemberSight, PairSight } from '../operator/sight.js'
+import type { MemberSight, PairSight } from '../operator/status.js'
 import { type MemberId, peerOf } from '../util/branded.js'
 import { causeInWords } from './causes.js'
 import { rulersOf } from './look.js'

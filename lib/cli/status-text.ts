@@ -4,7 +4,7 @@
  */
 
 import { styleText } from 'node:util'
-import { isSeen, type MemberSight, type PairSight, type UnseenSight } from '../operator/sight.js'
+import { isSeen, type MemberSight, type PairSight, type UnseenSight } from '../operator/status.js'
 import { inColumns } from './columns.js'
 import { odditiesOf } from './oddities.js'
 import { type Answer, answerOf } from './outlook.js'

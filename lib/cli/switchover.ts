@@ -5,7 +5,7 @@
 import { ConfigError, isPairError } from '../api/errors.js'
 import { oneOf, text } from '../config/check.js'
 import type { OperatorClient } from '../operator/client.js'
-import type { PairSight } from '../operator/sight.js'
+import type { PairSight } from '../operator/status.js'
 import { type MemberId, peerOf } from '../util/branded.js'
 import { askFlags, askUsage, clientsOf } from './asked.js'
 import { flagsIn, helpFlag, wholeNumber } from './flags.js'

@@ -3,20 +3,20 @@
  * nothing else.
  */
 
-export type { Entry, OperatorAct } from './chronicle.js'
+export type { EntryStream } from './client.js'
 export {
   OperatorClient,
   OperatorError,
   type SwitchoverAnswer,
   type SwitchoverWish,
 } from './client.js'
-export type { EntryStream } from './entry-stream.js'
-export type { HostSight, PathSight, Spans } from './host.js'
+export type { Entry, OperatorAct } from './event-log.js'
+export type { HostSight, PathSight, Spans } from './host-stats.js'
+export { type Operator, serveOperator } from './http/server.js'
 export { type Logger, logTo } from './log.js'
-export { type Notifier, type NotifyOptions, notifyRoles } from './notify.js'
+export { type Notifier, type NotifyOptions, notifyRoles } from './notify/index.js'
 export type { OperatorOptions } from './options.js'
-export type { Outlook } from './outlook.js'
-export { type Operator, serveOperator } from './serve.js'
+export type { Outlook } from './status.js'
 export {
   isSeen,
   type LinkSight,
@@ -24,4 +24,4 @@ export {
   type PairSight,
   type QueueSight,
   type UnseenSight,
-} from './sight.js'
+} from './status.js'

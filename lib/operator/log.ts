@@ -11,7 +11,7 @@
 import type { PairEvent, PairEvents } from '../api/events.js'
 import type { Member } from '../member/member.js'
 import { printable } from '../util/printable.js'
-import type { Chronicle, OperatorAct } from './chronicle.js'
+import type { Chronicle, OperatorAct } from './event-log.js'
 
 /** What is needed of a logger: pino, and whatever is called like it. */
 export interface Logger {

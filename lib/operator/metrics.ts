@@ -16,8 +16,8 @@ import type {
   TakeoverEvent,
 } from '../api/events.js'
 import { problemKinds } from '../api/problems.js'
-import type { Chronicle, Entry } from './chronicle.js'
-import type { MemberSight } from './sight.js'
+import type { Chronicle, Entry } from './event-log.js'
+import type { MemberSight } from './status.js'
 
 type Client = typeof import('prom-client')
 /** One metric that is read: its name, what it means, its value or values, and what these are by. */

@@ -4,7 +4,7 @@
 
 import t from 'tap'
 import { eventText } from '#lib/cli/event-text.js'
-import type { Entry } from '#lib/operator/chronicle.js'
+import type { Entry } from '#lib/operator/event-log.js'
 import { night } from './sights.js'
 
 process.env['TZ'] = 'UTC'

@@ -5,8 +5,8 @@
 
 import t from 'tap'
 import { type Followed, follow } from '#lib/cli/follow.js'
-import type { Entry } from '#lib/operator/chronicle.js'
-import type { EntryStream } from '#lib/operator/entry-stream.js'
+import type { EntryStream } from '#lib/operator/client.js'
+import type { Entry } from '#lib/operator/event-log.js'
 import { eventually } from '../member/support.js'
 import { night, primary } from './sights.js'
 

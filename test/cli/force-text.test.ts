@@ -4,7 +4,7 @@
 
 import t from 'tap'
 import { forceText } from '#lib/cli/force-text.js'
-import type { MemberSight } from '#lib/operator/sight.js'
+import type { MemberSight } from '#lib/operator/status.js'
 import { pairOf, primary } from './sights.js'
 
 function fenced(whole: number): Partial<MemberSight> {

@@ -2,8 +2,8 @@
  * Sights of a pair that is well, as both members tell it over HTTP, and with changes.
  */
 
-import { outlookOf } from '#lib/operator/outlook.js'
-import type { MemberSight, PairSight, UnseenSight } from '#lib/operator/sight.js'
+import type { MemberSight, PairSight, UnseenSight } from '#lib/operator/status.js'
+import { outlookOf } from '#lib/operator/status.js'
 import { epochOf, frameNo } from '#lib/util/branded.js'
 
 /** A Sunday at a quarter past three. */

@@ -4,8 +4,8 @@
  */
 
 import t from 'tap'
-import { outlookOf } from '#lib/operator/outlook.js'
 import { inWords } from '#lib/operator/page/outlook.js'
+import { outlookOf } from '#lib/operator/status.js'
 
 type Members = Parameters<typeof outlookOf>[0]
 type Sight = Members['a']

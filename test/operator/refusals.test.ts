@@ -3,8 +3,8 @@
  */
 
 import t from 'tap'
-import type { OperatorAct } from '#lib/operator/chronicle.js'
-import { Refusals } from '#lib/operator/refusals.js'
+import type { OperatorAct } from '#lib/operator/event-log.js'
+import { Refusals } from '#lib/operator/http/auth.js'
 import { millis } from '#lib/util/branded.js'
 import { HandClock } from '../peer/hand-clock.js'
 

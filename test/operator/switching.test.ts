@@ -4,8 +4,8 @@
  */
 
 import t from 'tap'
-import { Chronicle } from '#lib/operator/chronicle.js'
-import { Switching } from '#lib/operator/switching.js'
+import { Chronicle } from '#lib/operator/event-log.js'
+import { Switching } from '#lib/operator/http/switchover.js'
 import { systemClock } from '#lib/runtime/clock.js'
 import { instant } from '#lib/util/branded.js'
 import { echo, openPair, soon } from '../member/support.js'

@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import t from 'tap'
-import { memoryLimit } from '#lib/operator/system.js'
+import { memoryLimit } from '#lib/operator/host-stats.js'
 
 t.test('the lowest limit of a cgroup and its ancestors applies', async (t) => {
   const root = mkdtempSync(join(tmpdir(), 'hp-cgroup-'))

@@ -2,7 +2,7 @@
  * The two charts of the page: how the beats fare, and how far the standby is behind.
  */
 
-import type { PairSight } from '#lib/operator/sight.js'
+import type { PairSight } from '#lib/operator/status.js'
 import { Chart } from './chart.js'
 import { wall } from './clock.js'
 import { part } from './dom.js'

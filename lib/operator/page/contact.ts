@@ -6,7 +6,7 @@
  * to a host, is not blocked by a few open tabs.
  */
 
-import type { PairSight } from '#lib/operator/sight.js'
+import type { PairSight } from '#lib/operator/status.js'
 
 /** An answer takes milliseconds. One that takes longer is no help at such a moment. */
 const answerMs = 1_000

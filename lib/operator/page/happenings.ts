@@ -4,8 +4,8 @@
  */
 
 import type { PairEvent } from '#lib/api/events.js'
-import type { OperatorAct } from '#lib/operator/chronicle.js'
-import type { PairSight } from '#lib/operator/sight.js'
+import type { OperatorAct } from '#lib/operator/event-log.js'
+import type { PairSight } from '#lib/operator/status.js'
 import type { Contact } from './contact.js'
 
 type MemberId = PairSight['asked']

@@ -3,7 +3,7 @@
  * page never changes, whoever rules.
  */
 
-import type { LinkSight, MemberSight, PairSight, QueueSight } from '#lib/operator/sight.js'
+import type { LinkSight, MemberSight, PairSight, QueueSight } from '#lib/operator/status.js'
 import { timeOfDay, wall } from './clock.js'
 import { copyOf, fill, make, part, say, shape } from './dom.js'
 import { causeWords } from './sentences.js'

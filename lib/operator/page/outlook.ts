@@ -3,7 +3,7 @@
  * Pure.
  */
 
-import type { PairSight } from '#lib/operator/sight.js'
+import type { PairSight } from '#lib/operator/status.js'
 
 export interface Outlook {
   readonly answer: 'yes' | 'no'

@@ -2,7 +2,7 @@
  * The page as a whole: what each status changes in it, and what it says when nobody answers.
  */
 
-import type { PairSight } from '#lib/operator/sight.js'
+import type { PairSight } from '#lib/operator/status.js'
 import { Charts } from './charts.js'
 import { timeOfDay, wall } from './clock.js'
 import type { Contact } from './contact.js'

@@ -3,7 +3,7 @@
  * that change all the time are never said by themselves.
  */
 
-import type { PairSight } from '#lib/operator/sight.js'
+import type { PairSight } from '#lib/operator/status.js'
 import { part, say } from './dom.js'
 import type { Outlook } from './outlook.js'
 

@@ -12,11 +12,11 @@
  */
 
 import { type ChildProcess, spawn } from 'node:child_process'
-import { reasonOf } from '../api/errors.js'
-import type { Role, RoleCause } from '../api/events.js'
-import { systemClock } from '../runtime/clock.js'
-import { type MemberId, millis } from '../util/branded.js'
-import { LastTurn, ownTurn } from './notify-turn.js'
+import { reasonOf } from '../../api/errors.js'
+import type { Role, RoleCause } from '../../api/events.js'
+import { systemClock } from '../../runtime/clock.js'
+import { type MemberId, millis } from '../../util/branded.js'
+import { LastTurn, ownTurn } from './lock.js'
 
 /** What the program is told. */
 export interface Change {

@@ -7,19 +7,19 @@
  * where this way stands, so whoever can be asked here is asked too, and its word counts as much.
  */
 
-import { PairError, reasonOf } from '../api/errors.js'
-import type { Role } from '../api/events.js'
-import type { Member } from '../member/member.js'
-import type { ClockPort } from '../ports/clock.js'
-import { elapsed, type MemberId, millis, peerOf } from '../util/branded.js'
-import type { Chronicle } from './chronicle.js'
+import { PairError, reasonOf } from '../../api/errors.js'
+import type { Role } from '../../api/events.js'
+import type { Member } from '../../member/member.js'
+import type { ClockPort } from '../../ports/clock.js'
+import { elapsed, type MemberId, millis, peerOf } from '../../util/branded.js'
 import {
   type OperatorClient,
   OperatorError,
   type SwitchoverAnswer,
   type SwitchoverWish,
-} from './client.js'
-import type { MemberSight } from './sight.js'
+} from '../client.js'
+import type { Chronicle } from '../event-log.js'
+import type { MemberSight } from '../status.js'
 
 export interface ForcingParts {
   readonly member: Pick<Member<unknown>, 'status' | 'force'>

@@ -7,9 +7,9 @@
 
 import type { Mode, PairEvents, Role, RoleCause, TakeoverEvent, Verdict } from '../api/events.js'
 import type { Member, Status } from '../member/member.js'
-import type { MemberId } from '../util/branded.js'
-import type { Chronicle } from './chronicle.js'
-import type { Outlook } from './outlook.js'
+import type { ClockPort, Timer } from '../ports/clock.js'
+import { type MemberId, type Millis, millis, peerOf } from '../util/branded.js'
+import type { Chronicle } from './event-log.js'
 import { packageVersion } from './version.js'
 
 /** What is needed of a member here, whatever its state is. */
@@ -185,4 +185,96 @@ function queuesOf({ counts, bounds }: Status): readonly QueueSight[] {
     { name: 'lag', used: counts.lag, most: bounds.lagFrames },
     { name: 'outbox', used: counts.outboxBytes, most: bounds.outboxBytes },
   ]
+}
+
+/* MERGED outlook.ts:
+ * The one question that decides a night: if the primary died now, would the pair go on? Answered
+ * here from what both members say, or the one that can be asked, for whoever shows it. Pure.
+ *
+ * Where both are seen both must say yes: the standby knows what it holds, and the primary what it
+ * has let go of.
+ */
+
+export interface Outlook {
+  /**
+   * ok: a takeover would succeed now. at-risk: somebody rules, and nobody could take over. down:
+   * nobody rules. split: both do.
+   */
+  readonly state: 'ok' | 'at-risk' | 'down' | 'split'
+  /** Who rules; undefined where nobody does, or both. */
+  readonly ruler: MemberId | undefined
+  /** What it rests on, or what is missing. */
+  readonly because: string
+}
+
+export function outlookOf({ a, b }: PairSight['members']): Outlook {
+  const seen = [a, b].filter((sight) => 'role' in sight)
+  const [ruler, second] = seen.filter(({ role }) => role === 'primary')
+  if (ruler === undefined) return withoutRuler(seen)
+  if (second !== undefined) {
+    const because = 'they do not hear each other, or meet just now; then one of them yields'
+    return { state: 'split', ruler: undefined, because }
+  }
+  const other = seen.find((sight) => sight !== ruler)
+  const doubter = [ruler, other].find((sight) => sight && !sight.readiness.isReady)
+  return answer(ruler.member, doubter ?? ruler)
+}
+
+/** A standby may hear a primary that cannot be asked itself. */
+function withoutRuler(seen: readonly MemberSight[]): Outlook {
+  const standby = seen.find(({ peer }) => peer?.role === 'primary' && peer.condition === 'alive')
+  if (standby !== undefined) return answer(peerOf(standby.member), standby)
+  const because = seen.map(({ readiness }) => readiness.because).join('; ')
+  return { state: 'down', ruler: undefined, because }
+}
+
+function answer(ruler: MemberId, { readiness }: MemberSight): Outlook {
+  return { state: readiness.isReady ? 'ok' : 'at-risk', ruler, because: readiness.because }
+}
+
+/* MERGED lately.ts:
+ * How the beats fared in about the last minute: the member counts since it was opened, which says
+ * little of now.
+ */
+
+type Statistics = ReturnType<Member<unknown>['beatStatistics']>
+
+/** A look every ten seconds, of which six are kept. */
+const lookMs: Millis = millis(10_000)
+const mostLooks = 6
+
+export class Lately {
+  readonly #member: Pick<Member<unknown>, 'beatStatistics'>
+  readonly #clock: ClockPort
+  #looks: Statistics[] = []
+  #timer: Timer | undefined
+
+  constructor(member: Pick<Member<unknown>, 'beatStatistics'>, clock: ClockPort) {
+    this.#member = member
+    this.#clock = clock
+    this.#look()
+  }
+
+  get links(): readonly LinkSight[] {
+    const { links } = this.#member.beatStatistics(this.#looks[0])
+    return links.map(({ udp, tcp, roundTrip }) => {
+      // Each beat goes both ways: what has come by either was heard.
+      const [better] = [udp, tcp].sort((one, other) => one.lost - other.lost)
+      const { sent, heard, lost, late, jitter } = better ?? udp
+      return { sent, heard, lost, late, roundTripMs: spanOf(roundTrip), jitterMs: spanOf(jitter) }
+    })
+  }
+
+  close(): void {
+    this.#timer?.clear()
+  }
+
+  #look(): void {
+    this.#looks = [...this.#looks, this.#member.beatStatistics()].slice(-mostLooks)
+    this.#timer = this.#clock.setTimer(lookMs, () => this.#look())
+  }
+}
+
+function spanOf({ p50Ms, p99Ms, maxMs }: Statistics['links'][number]['roundTrip']) {
+  return { p50: p50Ms, p99: p99Ms, max: maxMs }
 }

@@ -2,23 +2,26 @@
  * From a request to its answer: who may ask, what there is, and how it is said.
  */
 
+import { readFile } from 'node:fs/promises'
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { isPairError, reasonOf } from '../api/errors.js'
-import { decodeText } from '../config/encoding.js'
-import type { ClockPort } from '../ports/clock.js'
-import { peerOf } from '../util/branded.js'
-import type { Chronicle } from './chronicle.js'
-import { streamEvents } from './event-stream.js'
-import type { Guard, Refusal } from './guard.js'
-import { answerHost, lookMsIn } from './host-answer.js'
-import type { Lately } from './lately.js'
-import { Metrics } from './metrics.js'
-import type { Neighbour } from './neighbour.js'
-import { outlookOf } from './outlook.js'
-import { pageFile } from './page-files.js'
-import type { Refusals } from './refusals.js'
-import { type MemberSight, type PairSight, type Served, sightOf } from './sight.js'
-import { type Switching, wishIn } from './switching.js'
+import { isPairError, reasonOf } from '../../api/errors.js'
+import { decodeText } from '../../config/encoding.js'
+import type { ClockPort, Timer } from '../../ports/clock.js'
+import { type Millis, millis, peerOf } from '../../util/branded.js'
+import type { Chronicle } from '../event-log.js'
+import { lookAtHost } from '../host-stats.js'
+import { Metrics } from '../metrics.js'
+import {
+  type Lately,
+  type MemberSight,
+  outlookOf,
+  type PairSight,
+  type Served,
+  sightOf,
+} from '../status.js'
+import type { Guard, Refusal, Refusals } from './auth.js'
+import type { Neighbour } from './peer-status.js'
+import { type Switching, wishIn } from './switchover.js'
 
 export interface RequestParts {
   readonly member: Served
@@ -232,5 +235,158 @@ async function readWish(request: IncomingMessage): Promise<ReturnType<typeof wis
     return wishIn(JSON.parse(decodeText(bytes).text))
   } catch {
     return 'the body must be a JSON object'
+  }
+}
+
+/* MERGED host-answer.ts:
+ * Answers `GET /host?seconds=N`: when so much time has passed, with what this member or, by
+ * `of=peer`, the other one has measured meanwhile.
+ */
+
+/** A day: what happens every night is in it. */
+export const longestLookMs = 86_400_000
+/**
+ * Spaces, which JSON allows before a value, go out so often: neither side, nor a proxy between
+ * them, takes the connection for dead.
+ */
+const restMs: Millis = millis(15_000)
+
+interface Parts {
+  readonly member: Served
+  readonly neighbour: Pick<Neighbour, 'host'>
+  readonly clock: ClockPort
+}
+
+/** How long to measure, as the query says; undefined: it makes no sense. */
+export function lookMsIn(search: URLSearchParams): Millis | undefined {
+  const ms = 1_000 * Number(search.get('seconds') ?? 10)
+  return ms > 0 && ms <= longestLookMs ? millis(ms) : undefined
+}
+
+/** Rejects while nothing is sent yet if the other one cannot be asked. */
+export async function answerHost(
+  response: ServerResponse,
+  { member, neighbour, clock }: Parts,
+  forMs: Millis,
+  isOfPeer: boolean,
+): Promise<void> {
+  const ended = new AbortController()
+  response.once('close', () => ended.abort())
+  const rest = () => {
+    if (!response.headersSent) response.writeHead(200, headers)
+    response.write(' ')
+    timer = clock.setTimer(restMs, rest)
+  }
+  let timer = clock.setTimer(restMs, rest)
+  try {
+    const sight = isOfPeer
+      ? await neighbour.host(forMs, ended.signal)
+      : await lookAtHost(member, clock, forMs, ended.signal)
+    if (!response.headersSent) response.writeHead(200, headers)
+    response.end(`${JSON.stringify(sight)}\n`)
+  } catch (error) {
+    // Too late for a refusal: whoever asks sees the connection end.
+    if (response.headersSent) response.destroy()
+    throw error
+  } finally {
+    timer.clear()
+  }
+}
+
+const headers = { 'content-type': 'application/json', 'cache-control': 'no-store' }
+
+/* MERGED event-stream.ts:
+ * Events as they come, for as long as somebody listens (server-sent events): the number of each is
+ * its id, so that a listener that was cut off goes on where it was.
+ *
+ * A listener is written to as fast as it reads. What it has not come to stays in the chronicle and
+ * nowhere else, so it costs the same however much there is to tell, and however slow it is. What
+ * the chronicle drops meanwhile it misses, and sees that by the numbers.
+ */
+
+/**
+ * Something is sent at least this often, so that both sides notice a broken connection. Who takes
+ * nothing from one time to the next has lost touch, and may ask again.
+ */
+
+export function streamEvents(
+  response: ServerResponse,
+  chronicle: Chronicle,
+  after: number,
+  clock: ClockPort,
+): void {
+  response.writeHead(200, { 'content-type': 'text/event-stream', 'cache-control': 'no-store' })
+  // Numbers begin anew with each start of a member: a higher one is from an earlier start.
+  let told = Math.min(after, chronicle.last)
+  let isStuck = false
+  let timer: Timer
+  const tell = () => {
+    for (const entry of chronicle.after(told)) {
+      if (response.writableNeedDrain) return
+      response.write(`id: ${entry.no}\ndata: ${JSON.stringify(entry)}\n\n`)
+      told = entry.no
+    }
+  }
+  const rest = () => {
+    if (isStuck) return void response.destroy()
+    isStuck = response.writableNeedDrain
+    if (!isStuck) response.write(': still here\n\n')
+    timer = clock.setTimer(restMs, rest)
+  }
+  tell()
+  rest()
+  const end = chronicle.follow(tell)
+  response.on('drain', () => {
+    isStuck = false
+    tell()
+  })
+  response.once('close', () => {
+    end()
+    timer.clear()
+  })
+}
+
+/* MERGED page-files.ts:
+ * The files of the page, which lie in the package as they are served: nothing is built for it.
+ */
+
+interface PageFile {
+  readonly headers: Readonly<Record<string, string>>
+  readonly bytes: Buffer
+}
+
+const types: Readonly<Record<string, string>> = {
+  html: 'text/html; charset=utf-8',
+  css: 'text/css; charset=utf-8',
+  js: 'text/javascript; charset=utf-8',
+  svg: 'image/svg+xml',
+  txt: 'text/plain; charset=utf-8',
+}
+
+/** Only its own scripts run. It speaks to the two members alone, so a token can go nowhere else. */
+const policy = [
+  "default-src 'none'",
+  "script-src 'self'",
+  "style-src 'self'",
+  "img-src 'self'",
+  "base-uri 'none'",
+  "form-action 'none'",
+  "frame-ancestors 'none'",
+].join('; ')
+
+/** The file at `path`; undefined: there is none. `peer`: where the other member is asked. */
+export async function pageFile(path: string, peer?: URL): Promise<PageFile | undefined> {
+  const name = path === '/' ? 'index.html' : /^\/page\/([a-z0-9-]+\.[a-z]+)$/.exec(path)?.[1]
+  const type = types[name?.split('.')[1] ?? '']
+  if (name === undefined || type === undefined) return undefined
+  const headers = {
+    'content-type': type,
+    'content-security-policy': `${policy}; connect-src 'self' ${peer?.origin ?? ''}`,
+    'referrer-policy': 'no-referrer',
+  }
+  try {
+    return { headers, bytes: await readFile(new URL(`../page/${name}`, import.meta.url)) }
+  } catch {
+    return undefined
   }
 }

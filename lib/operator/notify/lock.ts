@@ -12,9 +12,9 @@ import { createHash } from 'node:crypto'
 import { rename } from 'node:fs'
 import { createConnection, createServer, type Server, type Socket } from 'node:net'
 import { dirname, join } from 'node:path'
-import { folderOfUser, ownFolder } from '../store/own-folder.js'
-import type { MemberId } from '../util/branded.js'
-import type { Change } from './notify-runner.js'
+import { folderOfUser, ownFolder } from '../../store/own-folder.js'
+import type { MemberId } from '../../util/branded.js'
+import type { Change } from './runner.js'
 
 /** Where the runs of `command` for this member take turns. */
 export function turnPath(pair: string, member: MemberId, command: readonly string[]): string {

@@ -14,13 +14,13 @@ import { type ChildProcess, fork } from 'node:child_process'
 import { accessSync, constants } from 'node:fs'
 import { isAbsolute } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { PairError, reasonOf } from '../api/errors.js'
-import type { RoleEvent } from '../api/events.js'
-import { refuseUnknown, text, within, wrong } from '../config/check.js'
-import { environmentForOthers } from '../config/environment.js'
-import type { Member } from '../member/member.js'
-import type { Change, FromRunner, Orders, ToRunner } from './notify-runner.js'
-import { turnPath } from './notify-turn.js'
+import { PairError, reasonOf } from '../../api/errors.js'
+import type { RoleEvent } from '../../api/events.js'
+import { refuseUnknown, text, within, wrong } from '../../config/check.js'
+import { environmentForOthers } from '../../config/environment.js'
+import type { Member } from '../../member/member.js'
+import { turnPath } from './lock.js'
+import type { Change, FromRunner, Orders, ToRunner } from './runner.js'
 
 export interface NotifyOptions {
   /**
@@ -182,7 +182,7 @@ class RoleNotifier implements Notifier {
 
 /** Apart from this process: neither keeps the other one alive. */
 function startRunner(orders: Orders, turn: string): ChildProcess {
-  const program = fileURLToPath(new URL('./notify-runner.js', import.meta.url))
+  const program = fileURLToPath(new URL('./runner.js', import.meta.url))
   const runner = fork(program, [JSON.stringify(orders), turn], {
     detached: true,
     stdio: ['ignore', 'ignore', 'ignore', 'ipc'],

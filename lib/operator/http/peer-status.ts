@@ -6,13 +6,13 @@
  * is the moment at which the rest matters most.
  */
 
-import { reasonOf } from '../api/errors.js'
-import type { ClockPort, Timer } from '../ports/clock.js'
-import { type Instant, type Millis, millis } from '../util/branded.js'
-import type { Entry } from './chronicle.js'
-import { type OperatorClient, OperatorError } from './client.js'
-import type { HostSight } from './host.js'
-import type { MemberSight, UnseenSight } from './sight.js'
+import { reasonOf } from '../../api/errors.js'
+import type { ClockPort, Timer } from '../../ports/clock.js'
+import { type Instant, type Millis, millis } from '../../util/branded.js'
+import { type OperatorClient, OperatorError } from '../client.js'
+import type { Entry } from '../event-log.js'
+import type { HostSight } from '../host-stats.js'
+import type { MemberSight, UnseenSight } from '../status.js'
 
 /** An answer that is younger is given again. */
 const freshMs = 200

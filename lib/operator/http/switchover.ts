@@ -3,13 +3,13 @@
  * whichever member is asked, the one that rules does it.
  */
 
-import { PairError, reasonOf } from '../api/errors.js'
-import type { Member } from '../member/member.js'
-import type { ClockPort } from '../ports/clock.js'
-import { type Instant, type MemberId, peerOf } from '../util/branded.js'
-import type { Chronicle } from './chronicle.js'
-import type { OperatorClient, SwitchoverAnswer, SwitchoverWish } from './client.js'
-import { forceHere, forceThere, needsNoWord } from './forcing.js'
+import { PairError, reasonOf } from '../../api/errors.js'
+import type { Member } from '../../member/member.js'
+import type { ClockPort } from '../../ports/clock.js'
+import { type Instant, type MemberId, peerOf } from '../../util/branded.js'
+import type { OperatorClient, SwitchoverAnswer, SwitchoverWish } from '../client.js'
+import type { Chronicle } from '../event-log.js'
+import { forceHere, forceThere, needsNoWord } from './force.js'
 
 /** As `member.switchover()` has it. */
 const usualDeadlineMs = 5_000
