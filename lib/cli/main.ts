@@ -6,8 +6,7 @@
  * call is wrong and nothing was begun, 3 no member answers.
  */
 
-import { nearest } from './nearest.js'
-import { refuse } from './refuse.js'
+import { nearest, refuse } from './args.js'
 
 type Command = (args: readonly string[]) => Promise<void> | void
 
@@ -17,49 +16,55 @@ type Command = (args: readonly string[]) => Promise<void> | void
  */
 const commands: Readonly<Record<string, readonly [load: () => Promise<Command>, does: string]>> = {
   status: [
-    async () => (await import('./status.js')).statusCommand,
+    async () => (await import('./commands/status.js')).statusCommand,
     'shows both members: who rules, and whether the other one could',
   ],
   events: [
-    async () => (await import('./events.js')).eventsCommand,
+    async () => (await import('./commands/events.js')).eventsCommand,
     'shows what has happened, and what happens',
   ],
   switchover: [
-    async () => (await import('./switchover.js')).switchoverCommand,
+    async () => (await import('./commands/switchover.js')).switchoverCommand,
     'has the other member rule',
   ],
   drill: [
-    async () => (await import('./drill.js')).drillCommand,
+    async () => (await import('./commands/drill.js')).drillCommand,
     'rehearses: the rule goes to the other member and back',
   ],
   doctor: [
-    async () => (await import('./doctor.js')).doctorCommand,
+    async () => (await import('./commands/doctor.js')).doctorCommand,
     'measures both hosts, and says which beat settings they bear',
   ],
-  init: [async () => (await import('./init.js')).initCommand, 'writes the settings of a new pair'],
+  init: [
+    async () => (await import('./commands/init.js')).initCommand,
+    'writes the settings of a new pair',
+  ],
   check: [
-    async () => (await import('./check.js')).checkCommand,
+    async () => (await import('./commands/check.js')).checkCommand,
     'finds what is wrong in the settings of a pair',
   ],
-  run: [async () => (await import('./run.js')).runCommand, 'runs a member with your application'],
+  run: [
+    async () => (await import('./commands/run.js')).runCommand,
+    'runs a member with your application',
+  ],
   record: [
-    async () => (await import('./record.js')).recordCommand,
+    async () => (await import('./commands/record.js')).recordCommand,
     'shows what the arbiter keeps for a pair',
   ],
   replay: [
-    async () => (await import('./replay.js')).replayCommand,
+    async () => (await import('./commands/replay.js')).replayCommand,
     "goes through a member's journal, and finds what is not deterministic",
   ],
   unit: [
-    async () => (await import('./unit.js')).unitCommand,
+    async () => (await import('./commands/unit.js')).unitCommand,
     'runs the unit of a member as a process of its own',
   ],
   witness: [
-    async () => (await import('./witness.js')).witnessCommand,
+    async () => (await import('./commands/witness.js')).witnessCommand,
     'keeps the records of pairs, as their arbiter',
   ],
   rebuild: [
-    async () => (await import('./rebuild.js')).rebuildCommand,
+    async () => (await import('./commands/rebuild.js')).rebuildCommand,
     'compiles the native addon for this machine',
   ],
 }

@@ -5,7 +5,12 @@
 
 import fc from 'fast-check'
 import t from 'tap'
-import { adviceOf, type Evidence, leastHangMs, leastWindowMs } from '#lib/cli/beat-advice.js'
+import {
+  adviceOf,
+  type Evidence,
+  leastHangMs,
+  leastWindowMs,
+} from '#lib/cli/commands/doctor-analysis.js'
 import { configOf } from '#lib/config/index.js'
 
 const still: Evidence = {

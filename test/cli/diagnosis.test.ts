@@ -5,8 +5,13 @@
 
 import fc from 'fast-check'
 import t from 'tap'
-import { type Diagnosis, diagnosisOf, type Examined, type Hosts } from '#lib/cli/diagnosis.js'
-import { doctorText } from '#lib/cli/doctor-text.js'
+import { doctorText } from '#lib/cli/commands/doctor.js'
+import {
+  type Diagnosis,
+  diagnosisOf,
+  type Examined,
+  type Hosts,
+} from '#lib/cli/commands/doctor-analysis.js'
 import { deafLink, hostsOf, linkOf, spans } from './hosts.js'
 
 const usual = { heartbeatMs: 100, windowMs: 500, hangAfterMs: 500 }

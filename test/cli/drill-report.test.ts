@@ -3,8 +3,8 @@
  */
 
 import t from 'tap'
-import { type DrillReport, drillText, spreadOf, timesOf } from '#lib/cli/drill-report.js'
-import type { DrillStep } from '#lib/cli/drill-rounds.js'
+import type { DrillStep } from '#lib/cli/commands/drill.js'
+import { type DrillReport, drillText, spreadOf, timesOf } from '#lib/cli/commands/drill.js'
 
 const steps = Array.from(
   { length: 200 },

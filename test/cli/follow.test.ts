@@ -4,7 +4,7 @@
  */
 
 import t from 'tap'
-import { type Followed, follow } from '#lib/cli/follow.js'
+import { type Followed, follow } from '#lib/cli/commands/events.js'
 import type { EntryStream } from '#lib/operator/client.js'
 import type { Entry } from '#lib/operator/event-log.js'
 import { eventually } from '../member/support.js'

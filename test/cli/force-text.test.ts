@@ -3,7 +3,7 @@
  */
 
 import t from 'tap'
-import { forceText } from '#lib/cli/force-text.js'
+import { forceText } from '#lib/cli/commands/switchover.js'
 import type { MemberSight } from '#lib/operator/status.js'
 import { pairOf, primary } from './sights.js'
 

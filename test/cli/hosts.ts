@@ -2,7 +2,7 @@
  * What two quiet hosts on one switch measure in ten minutes, with changes.
  */
 
-import type { Examined, Hosts } from '#lib/cli/diagnosis.js'
+import type { Examined, Hosts } from '#lib/cli/commands/doctor-analysis.js'
 import type { Spans } from '#lib/operator/host-stats.js'
 import { night } from './sights.js'
 

@@ -3,7 +3,7 @@
  */
 
 import t from 'tap'
-import { nearest } from '#lib/cli/nearest.js'
+import { nearest } from '#lib/cli/args.js'
 
 const names = ['status', 'events', 'switchover', 'drill', 'run', 'record', 'replay']
 

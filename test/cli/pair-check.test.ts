@@ -8,9 +8,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parse } from 'jsonc-parser'
 import t from 'tap'
-import { settingsText } from '#lib/cli/init-files.js'
-import { memberSettings } from '#lib/cli/member-settings.js'
-import { misfits } from '#lib/cli/pair-check.js'
+import { misfits } from '#lib/cli/commands/check.js'
+import { settingsText } from '#lib/cli/commands/init.js'
+import { memberSettings } from '#lib/cli/member-config.js'
 
 const folder = mkdtempSync(join(tmpdir(), 'hp-check-'))
 t.teardown(() => rmSync(folder, { recursive: true }))

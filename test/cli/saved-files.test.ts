@@ -1,10 +1,10 @@
 /** Settings, secrets, tokens and addresses as people save and type them. */
 
 import t from 'tap'
-import { clientsOf } from '#lib/cli/asked.js'
-import { checkCommand } from '#lib/cli/check.js'
-import { memberSettings } from '#lib/cli/member-settings.js'
-import { readSettings } from '#lib/cli/settings-file.js'
+import { checkCommand } from '#lib/cli/commands/check.js'
+import { readSettings } from '#lib/cli/config-file.js'
+import { memberSettings } from '#lib/cli/member-config.js'
+import { clientsOf } from '#lib/cli/query.js'
 import { fileSaver, savedForms } from '../saved-files.js'
 
 const save = fileSaver(t)

@@ -3,7 +3,7 @@
  */
 
 import t from 'tap'
-import { serviceManager } from '#lib/cli/service-manager.js'
+import { serviceManager } from '#lib/cli/commands/unit.js'
 
 t.test('nobody, unless a socket is named', async (t) => {
   t.same(serviceManager({}, 7), { notifySocket: '', watchdogMicros: 0 })

@@ -3,8 +3,8 @@
  */
 
 import t from 'tap'
-import { answerOf } from '#lib/cli/outlook.js'
-import { statusText } from '#lib/cli/status-text.js'
+import { statusText } from '#lib/cli/commands/status.js'
+import { answerOf } from '#lib/cli/query.js'
 import { historyId } from '#lib/util/branded.js'
 import { night, pairOf } from './sights.js'
 

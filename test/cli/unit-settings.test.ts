@@ -7,7 +7,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
-import { unitSettings } from '#lib/cli/unit-settings.js'
+import { unitSettings } from '#lib/cli/commands/unit.js'
 import { unitSocketPath } from '#lib/unit/unit-process.js'
 
 const folder = mkdtempSync(join(tmpdir(), 'hp-settings-'))

@@ -7,7 +7,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
-import { witnessSettings } from '#lib/cli/witness-settings.js'
+import { witnessSettings } from '#lib/cli/commands/witness.js'
 
 const folder = mkdtempSync(join(tmpdir(), 'hp-settings-'))
 t.teardown(() => rmSync(folder, { recursive: true }))

@@ -10,9 +10,9 @@ import { join } from 'node:path'
 import fc from 'fast-check'
 import t, { type Test } from 'tap'
 import { ConfigError } from '#lib/api/errors.js'
-import { memberSettings } from '#lib/cli/member-settings.js'
-import { unitSettings } from '#lib/cli/unit-settings.js'
-import { witnessSettings } from '#lib/cli/witness-settings.js'
+import { unitSettings } from '#lib/cli/commands/unit.js'
+import { witnessSettings } from '#lib/cli/commands/witness.js'
+import { memberSettings } from '#lib/cli/member-config.js'
 import { change, changed, effort, fuzzSeconds } from '../wire/changes.js'
 
 const folder = mkdtempSync(join(tmpdir(), 'hp-any-settings-'))

@@ -4,7 +4,7 @@
  */
 
 import t, { type Test } from 'tap'
-import { wordsOf } from '#lib/cli/replay-words.js'
+import { wordsOf } from '#lib/cli/commands/replay.js'
 import type { ReplayReport } from '#lib/replay/report.js'
 import { seenIn, seldom, till } from './programs/tills.js'
 import { hotpair, journalOf, moduleOf } from './replaying.js'

@@ -10,9 +10,7 @@ import { type Config, configOf } from '../config/index.js'
 import { NormalizedSecret } from '../config/secret.js'
 import { type NotifyOptions, ordersOf } from '../operator/notify/index.js'
 import { type OperatorSettings, operatorSettings } from '../operator/options.js'
-import { operatorOf } from './operator-section.js'
-import { secretsOf, warnIfDubious } from './secrets.js'
-import { readSettings, type Warn } from './settings-file.js'
+import { operatorOf, readSettings, secretsOf, type Warn, warnIfDubious } from './config-file.js'
 
 export interface MemberSettings {
   /** All but the application. */

@@ -5,11 +5,10 @@ import { cpSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from '
 import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
-import { reasonOf } from '../api/errors.js'
-import { checkBinding, packageRoot } from '../native/load.js'
-import { flagsIn, helpFlag } from './flags.js'
-import { print, printError } from './output.js'
-import { callOrRefuse } from './refuse.js'
+import { reasonOf } from '../../api/errors.js'
+import { checkBinding, packageRoot } from '../../native/load.js'
+import { callOrRefuse, flagsIn, helpFlag } from '../args.js'
+import { print, printError } from '../output.js'
 
 const usage = `usage: hotpair rebuild [--json]
 

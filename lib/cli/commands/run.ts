@@ -4,19 +4,18 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { ConfigError, type PairError, reasonOf } from '../api/errors.js'
-import { appModule } from '../config/app-module.js'
-import { type Member, openMember } from '../member/member.js'
-import { Chronicle } from '../operator/event-log.js'
-import { type Operator, serveWith } from '../operator/http/server.js'
-import { type Notifier, notifyRoles } from '../operator/notify/index.js'
-import { printableBlock } from '../util/printable.js'
-import { causeInWords } from './causes.js'
-import { eventText } from './event-text.js'
-import { flagsIn, helpFlag } from './flags.js'
-import { type MemberSettings, memberSettings } from './member-settings.js'
-import { print, printError, printWarning } from './output.js'
-import { callOrRefuse, refuse } from './refuse.js'
+import { ConfigError, type PairError, reasonOf } from '../../api/errors.js'
+import { appModule } from '../../config/app-module.js'
+import { type Member, openMember } from '../../member/member.js'
+import { Chronicle } from '../../operator/event-log.js'
+import { type Operator, serveWith } from '../../operator/http/server.js'
+import { type Notifier, notifyRoles } from '../../operator/notify/index.js'
+import { printableBlock } from '../../util/printable.js'
+import { callOrRefuse, flagsIn, helpFlag, refuse } from '../args.js'
+import { causeInWords } from '../causes.js'
+import { eventText } from '../event-text.js'
+import { type MemberSettings, memberSettings } from '../member-config.js'
+import { print, printError, printWarning } from '../output.js'
 
 const usage = `usage: hotpair run MODULE --config FILE [--quiet] [--json]
 

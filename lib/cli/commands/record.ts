@@ -2,17 +2,15 @@
  * `hotpair record`: asks the arbiter of a pair once, as a member does, and shows what it keeps.
  */
 
-import { ConfigError, isPairError, reasonOf } from '../api/errors.js'
-import { openArbiter } from '../arbiter/open.js'
-import { type ArbiterChoice, arbiterOf } from '../config/arbiter.js'
-import { refuseUnknown, text } from '../config/check.js'
-import { systemClock } from '../runtime/clock.js'
-import { flagsIn, helpFlag, jsonAnyway } from './flags.js'
-import { checkMemberSettings } from './member-settings.js'
-import { print, printError } from './output.js'
-import { callOrRefuse, refuse } from './refuse.js'
-import { secretKeys, secretsOf } from './secrets.js'
-import { readSettings, type Warn } from './settings-file.js'
+import { ConfigError, isPairError, reasonOf } from '../../api/errors.js'
+import { openArbiter } from '../../arbiter/open.js'
+import { type ArbiterChoice, arbiterOf } from '../../config/arbiter.js'
+import { refuseUnknown, text } from '../../config/check.js'
+import { systemClock } from '../../runtime/clock.js'
+import { callOrRefuse, flagsIn, helpFlag, jsonAnyway, refuse } from '../args.js'
+import { readSettings, secretKeys, secretsOf, type Warn } from '../config-file.js'
+import { checkMemberSettings } from '../member-config.js'
+import { print, printError } from '../output.js'
 import { bigintsAsText } from './witness.js'
 
 const usage = `usage: hotpair record --config FILE [--json]

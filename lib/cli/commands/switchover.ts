@@ -2,18 +2,34 @@
  * `hotpair switchover`: has the other member rule, or says why that cannot be and what to wait for.
  */
 
-import { ConfigError, isPairError } from '../api/errors.js'
-import { oneOf, text } from '../config/check.js'
-import type { OperatorClient } from '../operator/client.js'
-import type { PairSight } from '../operator/status.js'
-import { type MemberId, peerOf } from '../util/branded.js'
-import { askFlags, askUsage, clientsOf } from './asked.js'
-import { flagsIn, helpFlag, wholeNumber } from './flags.js'
-import { confirmForce, hasTerminal, rulesAlready, showForce } from './force.js'
-import { lookAt, nobodyAnswers, rulersOf, unanswered, whyNot } from './look.js'
-import { answerOf } from './outlook.js'
-import { print, printError } from './output.js'
-import { callOrRefuse } from './refuse.js'
+import { createInterface } from 'node:readline'
+import { ConfigError, isPairError } from '../../api/errors.js'
+import type { Role } from '../../api/events.js'
+import { oneOf, text } from '../../config/check.js'
+import type { OperatorClient } from '../../operator/client.js'
+import { keepsHistory, needsNoWord, refuseBeside } from '../../operator/http/force.js'
+import {
+  isSeen,
+  type MemberSight,
+  type PairSight,
+  type UnseenSight,
+} from '../../operator/status.js'
+import { type MemberId, peerOf } from '../../util/branded.js'
+import { printableData } from '../../util/printable.js'
+import { callOrRefuse, flagsIn, helpFlag, wholeNumber } from '../args.js'
+import { inColumns, print, printError } from '../output.js'
+import { count, counted } from '../quantities.js'
+import {
+  answerOf,
+  askFlags,
+  askUsage,
+  clientsOf,
+  lookAt,
+  nobodyAnswers,
+  rulersOf,
+  unanswered,
+  whyNot,
+} from '../query.js'
 
 const usage = `usage: hotpair switchover [URL [URL]] [--to MEMBER] [--reason TEXT] [--deadline MS]
                           [--dry-run] [--json] [--token-file FILE]
@@ -151,4 +167,110 @@ function callOf(args: readonly string[]): Call | 'help' {
   const clients = clientsOf(values, positionals, process.env)
   const forced = isForced ? to : undefined
   return { clients, to, deadlineMs, reason, isDryRun, forced, isSure, isJson }
+}
+
+/* MERGED force.ts:
+ * Before a member is forced: nobody may be seen to rule, and whoever asks for it must see what may
+ * be lost, and say once more whom they mean.
+ */
+
+/** Whether there is somebody who can be asked: who reads what stands there, and can answer. */
+export function hasTerminal(): boolean {
+  return process.stdin.isTTY === true && process.stderr.isTTY === true
+}
+
+/** Whether `to` rules and needs nobody's word for it: it will only say so. */
+export function rulesAlready({ members }: PairSight, to: MemberId): boolean {
+  const own = members[to]
+  return isSeen(own) && needsNoWord(own)
+}
+
+/** Shows on standard error what would be done to `pair`. Rejects where it cannot be. */
+export async function showForce(
+  client: OperatorClient,
+  pair: PairSight,
+  { to, limitMs }: { readonly to: MemberId; readonly limitMs: number },
+): Promise<void> {
+  // Refused by the member itself, which knows best why, before anybody is asked anything.
+  await client.switchover({ to, force: true, isDryRun: true }, limitMs)
+  refuseIfRuled(pair, to)
+  console.error(`${forceText(printableData(pair), to)}\n`)
+}
+
+/** Rejects when it is not wished after all, or when somebody has begun to rule meanwhile. */
+export async function confirmForce(
+  clients: readonly OperatorClient[],
+  shown: PairSight,
+  to: MemberId,
+): Promise<void> {
+  const deed = keepsHistory(roleOf(shown, to)) ? 'write the record anew' : 'begin a new history'
+  const answer = await answerTo(`Type ${to} to have member ${to} ${deed}: `)
+  if (answer !== to) throw new Error(`nothing was begun: the answer was not ${to}`)
+  const { pair } = await lookAt(clients)
+  if (pair !== undefined) refuseIfRuled(pair, to)
+}
+
+/** The members ask each other too, but may not know where. One that rules says so by itself. */
+function refuseIfRuled(pair: PairSight, to: MemberId): void {
+  const other = pair.members[peerOf(to)]
+  if (isSeen(other) && !rulesAlready(pair, to)) refuseBeside(other, roleOf(pair, to))
+}
+
+function roleOf({ members }: PairSight, id: MemberId): Role | undefined {
+  const sight = members[id]
+  return isSeen(sight) ? sight.role : undefined
+}
+
+/** One line of the terminal; empty when it was ended. */
+async function answerTo(question: string): Promise<string> {
+  process.stderr.write(question)
+  const lines = createInterface({ input: process.stdin })
+  try {
+    for await (const line of lines) return line.trim()
+    return ''
+  } finally {
+    // Else the terminal keeps this process alive.
+    lines.close()
+  }
+}
+
+/* MERGED force-text.ts:
+ * What somebody must see who is about to force a member: what both are, and what may be lost. Pure.
+ */
+
+type Sight = MemberSight | UnseenSight
+
+/** Without a line end at the end. */
+export function forceText(pair: PairSight, to: MemberId): string {
+  const { a, b } = pair.members
+  const cell = (sight: Sight, of: (sight: MemberSight) => string) =>
+    isSeen(sight) ? of(sight) : '?'
+  const holds = ({ counts }: MemberSight) => counted(counts.whole, 'frame')
+  return [
+    `${pair.pair}: ${answerOf(pair).answer}`,
+    '',
+    ...inColumns([
+      ['', 'a', 'b'],
+      ['role', cell(a, ({ role }) => role), cell(b, ({ role }) => role)],
+      ['holds', cell(a, holds), cell(b, holds)],
+    ]),
+    '',
+    warningOf(pair.members, to),
+  ].join('\n')
+}
+
+function warningOf(members: PairSight['members'], to: MemberId): string {
+  const other = peerOf(to)
+  const [own, theirs] = [members[to], members[other]]
+  if (!isSeen(theirs)) {
+    const first = `WARNING: ${other} is not seen (${theirs.unseen}).`
+    const then = 'If it rules, both will; what only it holds is lost. Make sure that it is down.'
+    return `${first}\n${then}`
+  }
+  const held = theirs.counts.whole
+  if (held === 0) return `${other} holds nothing that could be lost.`
+  if (isSeen(own) && held <= own.counts.whole) return `What only ${other} holds will be lost.`
+  const than = isSeen(own) ? `, ${to} ${count(own.counts.whole)}` : ''
+  const first = `WARNING: ${other} holds more: ${counted(held, 'frame')}${than}.`
+  return `${first}\nWhat only ${other} holds will be lost. Should it not be --to ${other}?`
 }

@@ -1,0 +1,215 @@
+/** Reads a settings file: one JSON object, with comments and trailing commas allowed. */
+
+import { getNodeValue, parseTree, printParseErrorCode, visit } from 'jsonc-parser'
+import { ConfigError } from '../api/errors.js'
+import { partsOf } from '../config/check.js'
+import { decodeText, encodingProblem } from '../config/encoding.js'
+import { fileOf, maxFileBytes } from '../config/files.js'
+import { leastLength } from '../config/secret.js'
+import { type OperatorOptions, refuseUnsaid } from '../operator/options.js'
+import { printWarning } from './output.js'
+
+/**
+ * Reports a value that works but is probably a mistake. It is not an error, because a running pair
+ * may depend on it; `hotpair check` fails on it.
+ */
+export type Warn = (message: string) => void
+
+type Given = Readonly<Record<string, unknown>>
+
+/** The parser is recursive. Valid settings nest four levels deep. */
+const maxDepth = 32
+const syntax = { allowTrailingComma: true }
+
+/**
+ * What `check` makes of the object in the file at `path`.
+ *
+ * @throws ConfigError that names the file.
+ */
+export function readSettings<Settings>(
+  path: string,
+  check: (given: Given, warn: Warn) => Settings,
+  warn: Warn = printWarning,
+): Settings {
+  const given = parseFile(path, warn)
+  try {
+    return check(given, (message) => warn(`in ${path}: ${message}`))
+  } catch (error) {
+    if (!(error instanceof ConfigError)) throw error
+    throw new ConfigError(error.key, `in ${path}: ${error.message}`)
+  }
+}
+
+function parseFile(path: string, warn: Warn): Given {
+  const { text: saved, isValid } = decodeText(fileOf('--config', path, maxFileBytes.text))
+  const text = saved.trimEnd()
+  const fail = (problem: string): never => {
+    throw new ConfigError('--config', `the file ${path} ${problem}`)
+  }
+  if (text === '') fail('is empty')
+  validate(text, (problem) => fail(isValid ? problem : `${problem}; it ${encodingProblem}`))
+  const tree = parseTree(text, [], syntax)
+  if (tree?.type !== 'object') return fail('must hold one JSON object')
+  // The parser's objects have no prototype; their clones are ordinary objects.
+  const given: Given = structuredClone(getNodeValue(tree))
+  // Undecodable bytes in a comment change nothing.
+  if (!isValid && JSON.stringify(given).includes('\ufffd'))
+    warn(`the file ${path} ${encodingProblem}`)
+  return given
+}
+
+/** Fails at the first syntax error or duplicate key, both of which the parser would pass over. */
+function validate(text: string, fail: (problem: string) => never): void {
+  const open: Set<string>[] = []
+  const enter = (): void => {
+    if (open.push(new Set()) > maxDepth) fail(`is nested more than ${maxDepth} levels deep`)
+  }
+  const leave = (): void => void open.pop()
+  visit(
+    text,
+    {
+      onObjectBegin: enter,
+      onArrayBegin: enter,
+      onObjectEnd: leave,
+      onArrayEnd: leave,
+      onObjectProperty(key, _offset, _length, line) {
+        if (open.at(-1)?.has(key))
+          fail(`has ${JSON.stringify(key)} twice, again in line ${line + 1}: remove one`)
+        open.at(-1)?.add(key)
+      },
+      onError(code, offset, length, line, column) {
+        const cause = syntaxCause(printParseErrorCode(code), text.slice(offset, offset + length))
+        fail(`is no JSON: ${cause} at column ${column + 1}, in line ${line + 1}`)
+      },
+    },
+    syntax,
+  )
+}
+
+/** Quotes only known words: any other `token` may be a secret. */
+function syntaxCause(errorName: string, token: string): string {
+  if (errorName !== 'InvalidSymbol') return errorName.replace(/\B[A-Z]/g, ' $&').toLowerCase()
+  if (token.startsWith('#')) return 'a comment must begin with //'
+  if (token.startsWith('```')) return 'remove the Markdown code fence'
+  if (/^(NaN|Infinity|True|False|None|undefined)$/.test(token))
+    return `${token} is not a JSON value`
+  const invisible = /[\p{C}\p{Z}]/u.exec(token)?.[0].codePointAt(0)
+  if (invisible === undefined) return 'keys and text need straight double quotes'
+  return `invisible character U+${invisible.toString(16).toUpperCase().padStart(4, '0')}`
+}
+
+/* MERGED secrets.ts:
+ * Secrets in the file of a command: written there, or in a file of their own. Their values stay out
+ * of every message, which may end up in a log.
+ */
+
+/** The keys of `secretsOf`. */
+export const secretKeys = ['secret', 'secretFile'] as const
+
+/**
+ * What stands under `secret` (one, or the one in use and the next one while it is being changed),
+ * or in the file that `secretFile` names; none where neither is given. `prefix` is put before the
+ * keys in messages.
+ *
+ * @throws ConfigError
+ */
+export function secretsOf(
+  prefix: string,
+  { secret, secretFile }: { readonly secret?: unknown; readonly secretFile?: unknown },
+  warn: Warn,
+): readonly string[] {
+  const key = `${prefix}secret`
+  if (secret !== undefined && secretFile !== undefined)
+    throw new ConfigError(key, `${key} stands beside ${prefix}secretFile: give one of them`)
+  if (secretFile !== undefined) return secretsInFile(`${prefix}secretFile`, secretFile, warn)
+  if (secret === undefined) return []
+  const list: readonly unknown[] = Array.isArray(secret) ? secret : [secret]
+  if (list.length < 1 || list.length > 2)
+    throw new ConfigError(key, `${key} must be one secret, or two while it is being changed`)
+  for (const each of list) warnIfDubious(key, each, warn)
+  return list.map((each) => secretOf(key, each))
+}
+
+function secretOf(key: string, given: unknown): string {
+  if (typeof given !== 'string') throw new ConfigError(key, `${key} must be a string`)
+  if (given.length >= leastLength) return given
+  const must = `must have at least ${leastLength} characters, not ${given.length}`
+  throw new ConfigError(key, `${key} ${must}`)
+}
+
+/** The secret in a file, followed by its raw form if that differs: see `NormalizedSecret`. */
+function secretsInFile(key: string, path: unknown, warn: Warn): readonly string[] {
+  const bytes = fileOf(key, path, maxFileBytes.text)
+  const raw = secretOf(key, bytes.toString().replace(/\r?\n$/, ''))
+  const { text, isValid } = decodeText(bytes)
+  const secret = text
+    .trim()
+    .split(/[\r\n]+/)
+    .map((line) => line.trim())
+    .join('\n')
+  const subject = `${key}: the file ${path}`
+  if (!isValid) {
+    warn(`${subject} ${encodingProblem}, or random bytes as base64; undecodable bytes do not count`)
+    return [raw]
+  }
+  if (secret.length < leastLength) {
+    warn(`${subject} must have at least ${leastLength} characters, not ${secret.length}`)
+    return [raw]
+  }
+  warnIfDubious(subject, secret, warn)
+  return secret === raw ? [secret] : [secret, raw]
+}
+
+/** The operator token in the file that `key` names. Throws ConfigError. */
+export function tokenInFile(key: string, path: unknown): string {
+  const { text, isValid } = decodeText(fileOf(key, path, maxFileBytes.text))
+  if (!isValid) throw new ConfigError(key, `${key}: the file ${path} ${encodingProblem}`)
+  const token = secretOf(key, text.trim())
+  refuseUnsaid(`${key}: the token in ${path}`, token)
+  return token
+}
+
+/** Variables of shells, Windows and template engines, and `<fill this in>`. */
+const placeholder =
+  /\$\{\w+(:?[-?=][^{}]*)?\}|^(\$\{.+\}|\$\(.+\)|\$([A-Z_][A-Z\d_]*|[a-z]+_\w+|env:\w+)|%\w+%|\{\{.+\}\}|<[\w %=.-]+>)$/
+
+const mistakes: readonly (readonly [pattern: RegExp, problem: string])[] = [
+  [placeholder, 'looks like an unfilled placeholder; hotpair does not expand variables'],
+  [
+    /^(export )?[A-Z_]*(SECRET|TOKEN|PASSWORD)\w*=./,
+    'has the form NAME=value; give only the value',
+  ],
+  [/^["'“‘].*["'”’]$/, 'is in quotation marks, which count as part of the value'],
+  [/^\s|\s$/, 'begins or ends with white space, which counts as part of the value'],
+  [/\n/, 'has several lines, which together count as one value'],
+  [/(?! )[\p{Cc}\p{Cf}\p{Z}\ufffd]/u, 'contains invisible or undecodable characters'],
+]
+
+/** What `openssl rand -base64 64` prints. */
+const wrappedBase64 = /^([A-Za-z\d+/]{60,76}\n)+[A-Za-z\d+/=]+$/
+
+/** Warns of a secret, token or password that is probably not what its owner meant. */
+export function warnIfDubious(subject: string, value: unknown, warn: Warn): void {
+  if (typeof value !== 'string' || wrappedBase64.test(value)) return
+  const [, problem] = mistakes.find(([pattern]) => pattern.test(value)) ?? []
+  if (problem !== undefined) warn(`${subject} ${problem}`)
+}
+
+/* MERGED operator-section.ts: The `operator` section of a member's settings, for the member and for commands that query it. */
+
+const operatorKeys = ['listen', 'token', 'tokenFile', 'peer'] as const
+
+/** With `override` as the token, the token file is not read. */
+export function operatorOf(given: unknown, override?: string): OperatorOptions | undefined {
+  if (given === undefined) return undefined
+  const { tokenFile, ...rest } = partsOf<Record<(typeof operatorKeys)[number], unknown>>(
+    'operator',
+    given,
+    operatorKeys,
+  )
+  const token =
+    override ??
+    (tokenFile === undefined ? rest.token : tokenInFile('operator.tokenFile', tokenFile))
+  // Checked by `operatorSettings`, as what a program hands over.
+  return { ...rest, ...(token !== undefined && { token }) } as OperatorOptions
+}
