@@ -17,7 +17,7 @@ import type { ArbiterPort, ArbiterSight } from '../ports/arbiter.js'
 import type { QuestionsPort, StorePort, Told } from '../ports/runtime.js'
 import { Claims } from '../runtime/arbiter-claims.js'
 import { systemClock } from '../runtime/clock.js'
-import { systemFiles } from '../store/kept-file.js'
+import { systemFiles } from '../store/atomic-file.js'
 import { ownFolder } from '../store/own-folder.js'
 import { RecordStore } from '../store/record-store.js'
 

@@ -10,7 +10,7 @@ import type { Told } from '../ports/runtime.js'
 import { systemClock } from '../runtime/clock.js'
 import { type OrphanReportsOptions, writeOrphanReport } from '../store/orphan-reports.js'
 import { folderOfUser } from '../store/own-folder.js'
-import { isDoneInTime, patience } from '../store/patience.js'
+import { isDoneInTime, patience } from '../store/timeout.js'
 
 export interface OrphansOwner {
   readonly tell: (event: Told) => void

@@ -18,8 +18,7 @@ import type {
   RegionSending,
   SideStream,
 } from '../ports/region.js'
-import type { Binding } from './binding.js'
-import type { RegionHandle } from './binding-region.js'
+import type { Binding, RegionHandle } from './binding.js'
 import { native } from './failure.js'
 import { loadBinding } from './load.js'
 import { SidePipe } from './side-pipe.js'

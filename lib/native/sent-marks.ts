@@ -6,7 +6,7 @@
  */
 
 import type { LaneMarks, MarksPort, PeerMarks } from '../ports/heartbeat.js'
-import type { SentMarksFacts } from './binding-heartbeat.js'
+import type { SentMarksFacts } from './binding.js'
 
 export class SentMarks implements MarksPort {
   readonly #words: Float64Array

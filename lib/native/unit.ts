@@ -3,11 +3,11 @@
  * server, and outlives it.
  */
 
-import type { ServiceManager, UnitHandle, UnitReport } from './binding-unit.js'
+import type { ServiceManager, UnitHandle, UnitReport } from './binding.js'
 import { native } from './failure.js'
 import { loadBinding } from './load.js'
 
-export type { ServiceManager, UnitHandle, UnitReport } from './binding-unit.js'
+export type { ServiceManager, UnitHandle, UnitReport } from './binding.js'
 
 /**
  * Listens at `path` for the server of one member at a time, and tells `manager` how it fares, from

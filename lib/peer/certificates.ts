@@ -15,7 +15,7 @@ import { type Credentials, credentialsOf, type Term } from '../config/credential
 import { fileOfAsync, maxFileBytes } from '../config/files.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { elapsed, type Instant, type MemberId, millis } from '../util/branded.js'
-import type { Expected } from './judge.js'
+import type { Expected } from './verify-certificate.js'
 
 /**
  * Between two looks: as long as a member that was refused waits before it dials again. Each costs

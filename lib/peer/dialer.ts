@@ -12,7 +12,7 @@ import { millis } from '../util/branded.js'
 import { type DataAddress, formatAddress, type Resolver, unresolvable } from './address.js'
 import { Backoff } from './backoff.js'
 import { DataPath, type Paths } from './data-path.js'
-import { Greeting, type GreetingContext, type GreetingOutcome } from './greeting.js'
+import { Greeting, type GreetingContext, type GreetingOutcome } from './handshake.js'
 
 // A round trip around the earth takes 0.3 s; a lost SYN is repeated by the kernel after 1 s, and by
 // then another address or a fresh attempt does better.

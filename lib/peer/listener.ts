@@ -6,8 +6,8 @@
 import { createServer, type Server, type Socket } from 'node:net'
 import { ClosedError, NativeError } from '../api/errors.js'
 import { type DataAddress, formatAddress, type Resolver, unresolvable } from './address.js'
-import type { GreetingContext } from './greeting.js'
-import { WaitingRoom, type WaitingRoomOwner } from './waiting-room.js'
+import { WaitingRoom, type WaitingRoomOwner } from './admission.js'
+import type { GreetingContext } from './handshake.js'
 
 /** What a listener tells. */
 export interface ListenerOwner extends WaitingRoomOwner {

@@ -24,12 +24,12 @@ import type { CertificateStatus, Certificates } from './certificates.js'
 import type { Channel } from './channel.js'
 import type { Paths } from './data-path.js'
 import { Dialer } from './dialer.js'
-import type { GreetingContext, GreetingOutcome } from './greeting.js'
+import type { GreetingContext, GreetingOutcome } from './handshake.js'
 import { Link, type LinkLimits, type LinkOwner } from './link.js'
 import { Listener } from './listener.js'
-import { Refusals } from './refusals.js'
-import { Security } from './secure.js'
-import { Sides } from './sides.js'
+import { Refusals } from './rejections.js'
+import { Sides } from './side-connections.js'
+import { Security } from './tls.js'
 
 /** What the data connection needs to know. */
 export interface PeerOptions {

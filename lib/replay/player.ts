@@ -9,13 +9,14 @@
 import type { PairError } from '../api/errors.js'
 import type { App } from '../api/options.js'
 import type { ChannelNumber } from '../ports/journal.js'
+import type { OutboxPort } from '../ports/outbox.js'
 import { ownTimer } from '../server/mixed-version.js'
 import { Replica, type ReplicaLimits } from '../server/replica/replica.js'
-import { holdingOf } from '../server/replica/state-store.js'
+import { holdingOf, type StateMemory } from '../server/replica/state-store.js'
 import type { TimerTable } from '../server/replica/timers.js'
 import { epochOf, type HistoryId, instant } from '../util/branded.js'
 import { Hash64 } from '../util/hash64.js'
-import { memoryFor, sink } from './sink.js'
+import { crc32c } from '../wire/crc32c.js'
 import {
   areSameOutputs,
   type BeginStep,
@@ -224,5 +225,43 @@ export class Player<State> {
 
   #depart(where: Departure['in']): void {
     this.departure = { at: this.at, in: where, since: this.#comparedAt }
+  }
+}
+
+/* MERGED sink.ts:
+ * What a replayed replica has in place of memory of its own: an outbox that keeps nothing, and the
+ * bytes of a shared state.
+ *
+ * In plain TypeScript, so that a journal can be replayed where the addon has no binary.
+ */
+
+/** Takes every output, says its digest, and forgets it. */
+export const sink: OutboxPort = {
+  limitBytes: Number.POSITIVE_INFINITY,
+  bytes: 0,
+  produce: (records) => ({
+    status: 'ok',
+    digests: Uint32Array.from(records, ({ data }) => crc32c(data)),
+  }),
+  peerSent: () => ({ status: 'ok' }),
+  sent: () => {},
+  divergence: () => undefined,
+  pending: () => [],
+  reset: () => {},
+  clear: () => {},
+  close: () => {},
+}
+
+/** Memory of `bytes` for a shared state, all zeros. */
+export function memoryFor(bytes: number): StateMemory {
+  const buffer = new ArrayBuffer(bytes)
+  return {
+    buffer,
+    digest() {
+      const hash = new Hash64()
+      hash.bytes(new Uint8Array(buffer))
+      return hash.digest()
+    },
+    mark: () => {},
   }
 }

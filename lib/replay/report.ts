@@ -6,10 +6,10 @@
 import { deserialize } from 'node:v8'
 import { wallText } from '../runtime/clock.js'
 import type { RecordedDifference } from './compare-journals.js'
-import { firstPath, type PathDifference } from './first-path.js'
 import type { JournalFile, Survey } from './journal-file.js'
 import type { Account } from './messages.js'
 import { type Difference, type Finding, haveOneForm } from './search.js'
+import { firstPath, type PathDifference } from './state-diff.js'
 import type { FrameStep, RecordedOutput } from './steps.js'
 
 /** Bytes of an input or an output that are shown. */

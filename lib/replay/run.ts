@@ -14,10 +14,10 @@ import { setTrap, shiftDate, type TrapUser } from '../runtime/determinism-guard.
 import { JournalFile } from './journal-file.js'
 import type { Account, Answer, Call, Opening, Question, Stand } from './messages.js'
 import { Player } from './player.js'
-import { Whereabouts } from './whereabouts.js'
+import { Whereabouts } from './progress.js'
 
 const whereabouts = new Whereabouts()
-const lookout = new URL('./lookout.js', import.meta.url)
+const lookout = new URL('./watchdog.js', import.meta.url)
 new Worker(lookout, { workerData: whereabouts.memory }).unref()
 
 class Run {

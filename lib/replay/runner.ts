@@ -15,8 +15,8 @@ import {
   type Question,
   type Stand,
 } from './messages.js'
-import { Patience } from './patience.js'
 import type { Load } from './player.js'
+import { Patience } from './timeout.js'
 
 /** In what the process of a run differs from that of another. */
 export interface Surroundings {

@@ -18,7 +18,7 @@ import {
   mostChannelsNamed,
   type NumbersMessage,
   type SaidMessage,
-} from '../wire/mixed.js'
+} from '../wire/mixed-version.js'
 import { canMigrate, isObserver, versionKeys } from '../wire/settings.js'
 import { Words } from './output/frame-digests.js'
 import type { Ledger } from './output/ledger.js'

@@ -7,7 +7,7 @@
  */
 
 import type { ClockPort } from '../ports/clock.js'
-import type { FileOut, Files } from '../store/kept-file.js'
+import type { FileOut, Files } from '../store/atomic-file.js'
 import type { Millis } from '../util/branded.js'
 
 interface Content {

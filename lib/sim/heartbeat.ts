@@ -8,9 +8,9 @@
  * is read when the stall was noted, as `BeatLoop::run` does. The words and the gate outlive it.
  */
 
-import { noStatistics } from '../native/beat-statistics.js'
-import type { SentMarksFacts } from '../native/binding-heartbeat.js'
+import type { SentMarksFacts } from '../native/binding.js'
 import type { Heartbeat, HeartbeatView } from '../native/heartbeat.js'
+import { noStatistics } from '../native/heartbeat-statistics.js'
 import { SentMarks } from '../native/sent-marks.js'
 import type { BeatStatistics, PeerMarks } from '../ports/heartbeat.js'
 import { crashAgeMs } from '../unit/unit.js'

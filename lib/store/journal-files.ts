@@ -7,11 +7,12 @@
  * whole up to where it ends, and never has a gap. What a block means is not known here.
  */
 
+import { open, readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { reasonOf } from '../api/errors.js'
 import { blockHeader, entryBytes, journalStart, writeEntry } from '../wire/journal.js'
 import { PacketWriter } from '../wire/packet.js'
-import type { JournalDisk, JournalOut } from './journal-disk.js'
+import { ownFolder } from './own-folder.js'
 
 /** What the name of a journal ends with. */
 export const suffix = '.journal'
@@ -149,4 +150,50 @@ export class JournalFiles {
       await disk.remove(join(folder, name))
     }
   }
+}
+
+/* MERGED journal-disk.ts:
+ * What journals need of a file system, and that of this host. Each call is one step that may fail.
+ */
+
+/** A journal that is being written. Calls must not overlap. */
+export interface JournalOut {
+  /** Behind all that is there. What was written of it when it rejects is anybody's guess. */
+  append(parts: readonly Uint8Array[]): Promise<void>
+  /** Takes away all behind the first `length` bytes. */
+  truncate(length: number): Promise<void>
+  close(): Promise<void>
+}
+
+export interface JournalDisk {
+  /** Makes `folder` where it is missing; rejects where `ownFolder` does. */
+  own(folder: string): Promise<void>
+  /** The names in a folder. */
+  list(folder: string): Promise<readonly string[]>
+  /** Makes a new file that only this user may read; rejects where there is one. */
+  create(path: string): Promise<JournalOut>
+  remove(path: string): Promise<void>
+}
+
+/** The file system of this host. */
+export const systemDisk: JournalDisk = {
+  own: ownFolder,
+  list: readdir,
+  // An operator may have taken it away meanwhile.
+  remove: (path) => rm(path, { force: true }),
+  async create(path) {
+    // Appended to: whoever writes here too, for whatever reason, puts nothing of ours asunder.
+    const file = await open(path, 'ax', 0o600)
+    return {
+      async append(parts) {
+        const length = parts.reduce((sum, part) => sum + part.length, 0)
+        const { bytesWritten } = await file.writev(parts)
+        // A disk that is nearly full takes a part and says so at the next try.
+        if (bytesWritten < length)
+          await file.appendFile(Buffer.concat(parts).subarray(bytesWritten))
+      },
+      truncate: (length) => file.truncate(length),
+      close: () => file.close(),
+    }
+  },
 }

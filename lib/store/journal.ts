@@ -23,12 +23,10 @@ import {
   writeEntry,
   writeJournalFrame,
 } from '../wire/journal.js'
-import { PacketWriter } from '../wire/packet.js'
+import { PacketWriter, slabBytes } from '../wire/packet.js'
 import { nameOfPair } from './file-name.js'
-import type { JournalDisk } from './journal-disk.js'
-import { JournalFiles, suffix } from './journal-files.js'
-import { isDoneInTime } from './patience.js'
-import { Slabs } from './slabs.js'
+import { type JournalDisk, JournalFiles, suffix } from './journal-files.js'
+import { isDoneInTime } from './timeout.js'
 
 /** Longest that an entry waits in memory: it is lost with a killed process. */
 const linger: Millis = millis(20)
@@ -214,5 +212,52 @@ export class Journal implements JournalPort {
     this.#lingering?.clear()
     const text = `the journal ${this.#path ?? 'of this member'} has ended: ${reason}. The pair goes on; a new one is begun when this member is opened again.`
     this.#options.failed(new PairError('ERR_HOTPAIR_JOURNAL', text))
+  }
+}
+
+/* MERGED slabs.ts:
+ * Memory that is written over again when the disk has what stood in it.
+ *
+ * New memory for each block would cost more than what is put into it: the system hands it out page
+ * by page, at the first touch. A slab is free when the writer has gone on to the next one and every
+ * block of it is written. Larger ones, which single entries may need, are not kept.
+ */
+
+/** Slabs that lie ready: what a disk takes in one turn of a busy pair. */
+const mostFree = 64
+
+export class Slabs {
+  readonly #free: Buffer[] = []
+  /** Blocks of each slab that are not written yet. */
+  readonly #blocks = new Map<ArrayBufferLike, number>()
+  /** The one that is being filled. */
+  #present: Buffer | undefined
+
+  /** The next one to fill; the one before has come to its end. */
+  next(): Buffer {
+    const before = this.#present
+    this.#present = this.#free.pop() ?? Buffer.allocUnsafeSlow(slabBytes)
+    if (before !== undefined && !this.#blocks.has(before.buffer)) this.#keep(before)
+    return this.#present
+  }
+
+  /** `block` waits for the disk. */
+  taken(block: Uint8Array): void {
+    this.#blocks.set(block.buffer, (this.#blocks.get(block.buffer) ?? 0) + 1)
+  }
+
+  /** Nobody reads `block` any more. */
+  written({ buffer }: Uint8Array): void {
+    const left = (this.#blocks.get(buffer) ?? 1) - 1
+    if (left > 0) {
+      this.#blocks.set(buffer, left)
+      return
+    }
+    this.#blocks.delete(buffer)
+    if (buffer !== this.#present?.buffer) this.#keep(Buffer.from(buffer))
+  }
+
+  #keep(slab: Buffer): void {
+    if (slab.length === slabBytes && this.#free.length < mostFree) this.#free.push(slab)
   }
 }

@@ -12,8 +12,8 @@ import { type FileHandle, readdir, unlink } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { OrphanedFrame, Orphans } from '../api/events.js'
 import type { MemberId } from '../util/branded.js'
+import { type Files, systemFiles } from './atomic-file.js'
 import { nameOfPair } from './file-name.js'
-import { type Files, systemFiles } from './kept-file.js'
 import { createFile, ownFolder } from './own-folder.js'
 
 export interface OrphanReportsOptions {

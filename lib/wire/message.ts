@@ -9,7 +9,7 @@
 
 import { type Causes, problemKinds } from '../api/problems.js'
 import type { Epoch, HistoryId, Incarnation } from '../util/branded.js'
-import { type MixedMessage, writeMixed } from './mixed.js'
+import { type MixedMessage, writeMixed } from './mixed-version.js'
 import type { PacketWriter } from './packet.js'
 import { historyToBytes } from './presence.js'
 

@@ -10,7 +10,7 @@ import { epochOf, type HistoryId, incarnationOf } from '../util/branded.js'
 import { BodyReader } from './body.js'
 import { sourceNameBytes } from './limits.js'
 import { frameKinds, type Message, messageType, reasonBytes, type SentNotice } from './message.js'
-import { readNumbers, readSaid } from './mixed.js'
+import { readNumbers, readSaid } from './mixed-version.js'
 import { historyFromBytes } from './presence.js'
 
 const historyBytes = 16

@@ -9,12 +9,12 @@ import { mkdtempSync, readFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
+import type { HeartbeatOptions } from '#lib/native/binding.js'
 import { bindingAbi } from '#lib/native/binding.js'
-import type { HeartbeatOptions } from '#lib/native/binding-heartbeat.js'
 import { loadBinding } from '#lib/native/load.js'
 import { freePort } from '../free-port.js'
 
-const contract = ['binding.ts', 'binding-heartbeat.ts', 'binding-region.ts', 'binding-unit.ts']
+const contract = ['binding.ts']
   .map((name) => readFileSync(new URL(`../../../lib/native/${name}`, import.meta.url), 'utf8'))
   .join('')
 const binding = loadBinding()

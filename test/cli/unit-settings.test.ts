@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
 import { unitSettings } from '#lib/cli/commands/unit.js'
-import { unitSocketPath } from '#lib/unit/unit-process.js'
+import { unitSocketPath } from '#lib/unit/socket-path.js'
 
 const folder = mkdtempSync(join(tmpdir(), 'hp-settings-'))
 t.teardown(() => rmSync(folder, { recursive: true }))

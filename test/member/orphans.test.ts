@@ -11,7 +11,7 @@ import type { PairError } from '#lib/api/errors.js'
 import type { OrphanedFrame, Orphans } from '#lib/api/events.js'
 import { OrphanTeller } from '#lib/member/orphans.js'
 import type { Told } from '#lib/ports/runtime.js'
-import type { Files } from '#lib/store/kept-file.js'
+import type { Files } from '#lib/store/atomic-file.js'
 import { historyId } from '#lib/util/branded.js'
 
 const input = { stamp: 7, kind: 'input', source: 's', data: Buffer.from('x'), outputs: [] } as const

@@ -4,8 +4,8 @@
  */
 
 import t from 'tap'
-import { between, noStatistics, together, upperBoundMs } from '#lib/native/beat-statistics.js'
 import { type Heartbeat, openHeartbeat } from '#lib/native/heartbeat.js'
+import { between, noStatistics, together, upperBoundMs } from '#lib/native/heartbeat-statistics.js'
 import { loadBinding } from '#lib/native/load.js'
 import type { BeatStatistics, Histogram, PathStatistics } from '#lib/ports/heartbeat.js'
 import { freePort } from '../free-port.js'

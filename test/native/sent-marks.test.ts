@@ -3,7 +3,7 @@
  */
 
 import t from 'tap'
-import type { SentMarksFacts } from '#lib/native/binding-heartbeat.js'
+import type { SentMarksFacts } from '#lib/native/binding.js'
 import { loadBinding } from '#lib/native/load.js'
 import { readPeerMarks, SentMarks } from '#lib/native/sent-marks.js'
 import { mostLanes } from '#lib/server/takeover.js'

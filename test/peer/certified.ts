@@ -12,7 +12,7 @@ import {
 } from '#lib/config/certificate.js'
 import { Certificates } from '#lib/peer/certificates.js'
 import type { PeerOptions } from '#lib/peer/peer.js'
-import { type Secured, Security, secureAsDialer, secureAsListener } from '#lib/peer/secure.js'
+import { type Secured, Security, secureAsDialer, secureAsListener } from '#lib/peer/tls.js'
 import { systemClock } from '#lib/runtime/clock.js'
 import type { MemberId } from '#lib/util/branded.js'
 import { secret } from './party.js'

@@ -5,7 +5,7 @@
 
 import { Socket } from 'node:net'
 import t from 'tap'
-import { WaitingRoom } from '#lib/peer/waiting-room.js'
+import { WaitingRoom } from '#lib/peer/admission.js'
 import { incarnationOf, millis } from '#lib/util/branded.js'
 import type { Hello } from '#lib/wire/hello.js'
 import { HandClock } from './hand-clock.js'

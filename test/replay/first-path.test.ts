@@ -5,7 +5,7 @@
 
 import { deserialize, serialize } from 'node:v8'
 import t from 'tap'
-import { firstPath } from '#lib/replay/first-path.js'
+import { firstPath } from '#lib/replay/state-diff.js'
 import { digestOf } from '#lib/server/replica/digest.js'
 import { change, generator, grown, type State } from '../server/any-state.js'
 

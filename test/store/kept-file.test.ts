@@ -7,7 +7,7 @@ import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
-import { KeptFile, SaveError, systemFiles } from '#lib/store/kept-file.js'
+import { KeptFile, SaveError, systemFiles } from '#lib/store/atomic-file.js'
 import { ModelDisk } from './model-disk.js'
 
 const bytesOf = (text: string) => new TextEncoder().encode(text)

@@ -3,7 +3,7 @@
  */
 
 import { basename } from 'node:path'
-import type { JournalDisk, JournalOut } from '#lib/store/journal-disk.js'
+import type { JournalDisk, JournalOut } from '#lib/store/journal-files.js'
 
 export class MemoryDisk implements JournalDisk {
   readonly #files = new Map<string, Buffer[]>()

@@ -6,7 +6,7 @@
  * (whole, cut or not at all) and names each for themselves, in any combination. `choose` decides.
  */
 
-import type { FileOut, Files } from '#lib/store/kept-file.js'
+import type { FileOut, Files } from '#lib/store/atomic-file.js'
 
 /** Thrown by the step at which the process ends; nothing that it does later has an effect. */
 export class Killed extends Error {}

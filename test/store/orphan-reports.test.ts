@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
 import t, { type Test } from 'tap'
 import type { Orphans } from '#lib/api/events.js'
-import { systemFiles } from '#lib/store/kept-file.js'
+import { systemFiles } from '#lib/store/atomic-file.js'
 import { mostReports, writeOrphanReport } from '#lib/store/orphan-reports.js'
 import { historyId } from '#lib/util/branded.js'
 

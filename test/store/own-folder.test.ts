@@ -4,7 +4,7 @@ import { chmodSync, chownSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
-import { systemFiles } from '#lib/store/kept-file.js'
+import { systemFiles } from '#lib/store/atomic-file.js'
 import { folderOfUser, ownFolder } from '#lib/store/own-folder.js'
 
 const home = mkdtempSync(join(tmpdir(), 'hp-folder-'))

@@ -3,7 +3,7 @@
  */
 
 import t from 'tap'
-import { Slabs } from '#lib/store/slabs.js'
+import { Slabs } from '#lib/store/journal.js'
 import { PacketWriter, slabBytes } from '#lib/wire/packet.js'
 
 t.test('what waits for the disk is never written over, and what does not is', async (t) => {

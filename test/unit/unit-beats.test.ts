@@ -3,15 +3,15 @@
  */
 
 import t from 'tap'
-import { noStatistics } from '#lib/native/beat-statistics.js'
 import type { Heartbeat, HeartbeatView } from '#lib/native/heartbeat.js'
+import { noStatistics } from '#lib/native/heartbeat-statistics.js'
 import { loadBinding } from '#lib/native/load.js'
 import { SentMarks } from '#lib/native/sent-marks.js'
 import type { ClockPort } from '#lib/ports/clock.js'
 import type { BeatStatistics, LinkStatistics, PeerMarks } from '#lib/ports/heartbeat.js'
 import { VirtualClock } from '#lib/sim/clock.js'
-import type { BeatsStart } from '#lib/unit/beats-places.js'
-import { UnitBeats } from '#lib/unit/unit-beats.js'
+import type { BeatsStart } from '#lib/unit/remote-heartbeat.js'
+import { UnitBeats } from '#lib/unit/remote-heartbeat.js'
 import { instant } from '#lib/util/branded.js'
 
 const facts = loadBinding().facts.sentMarks

@@ -7,7 +7,7 @@ import { deepStrictEqual } from 'node:assert/strict'
 import fc from 'fast-check'
 import t from 'tap'
 import { crc32c } from '#lib/wire/crc32c.js'
-import { decodeKept, encodeKept } from '#lib/wire/kept.js'
+import { decodeKept, encodeKept } from '#lib/wire/record-file.js'
 
 const settings = { seed: 20_261_123, numRuns: 500 }
 const by = fc.constantFrom('witness' as const, 'member' as const)

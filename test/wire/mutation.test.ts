@@ -13,7 +13,7 @@ import { isPairError } from '#lib/api/errors.js'
 import { readRange, readSwap, readToken } from '#lib/arbiter/etcd/messages.js'
 import { checksum, decodeEnvelope, encodeEnvelope } from '#lib/receiver/index.js'
 import { readImage } from '#lib/server/replica/snapshot.js'
-import { fileOf, keptIn } from '#lib/store/kept-bytes.js'
+import { fileOf, keptIn } from '#lib/store/record-store.js'
 import { epochOf, historyId, incarnationOf } from '#lib/util/branded.js'
 import { crc32c } from '#lib/wire/crc32c.js'
 import {
@@ -25,13 +25,13 @@ import {
   encodeSide,
 } from '#lib/wire/hello.js'
 import { blockHeader, type JournalEntry, journalStart, writeEntry } from '#lib/wire/journal.js'
-import { decodeKept, encodeKept } from '#lib/wire/kept.js'
 import { type Message, writeMessage } from '#lib/wire/message.js'
 import { PacketDecoder, PacketWriter, packetHeaderBytes } from '#lib/wire/packet.js'
 import { decodePresence, encodePresence } from '#lib/wire/presence.js'
 import { entriesOf } from '#lib/wire/read-journal.js'
 import { readMessage } from '#lib/wire/read-message.js'
 import { decodeRecord, encodeRecord } from '#lib/wire/record.js'
+import { decodeKept, encodeKept } from '#lib/wire/record-file.js'
 import { decodeAnswer, decodeQuestion, encodeWitness } from '#lib/wire/witness.js'
 import { change, changed, effort, fuzzSeconds } from './changes.js'
 

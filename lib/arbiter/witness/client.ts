@@ -21,8 +21,8 @@ import { decodeAnswer, type WitnessAnswer } from '../../wire/witness.js'
 import { closed, unreachable, unreadable } from '../failures.js'
 import { Watchers } from '../watchers.js'
 import { Dial, nameOf } from './dial.js'
-import { keyOf, type NamedKey } from './names.js'
-import { failed, Questions } from './questions.js'
+import { failed, Questions } from './requests.js'
+import { keyOf, type NamedKey } from './tls.js'
 
 /** The witness of one pair, from one member's side. */
 export interface WitnessOptions {

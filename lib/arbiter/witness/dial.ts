@@ -18,8 +18,8 @@ import {
   witnessProtocol,
 } from '../../wire/witness.js'
 import { refused, unreachable } from '../failures.js'
-import type { NamedKey } from './names.js'
-import { secureAsMember } from './secure.js'
+import type { NamedKey } from './tls.js'
+import { secureAsMember } from './tls.js'
 
 /** What is needed to reach the witness of one pair. */
 export interface DialOptions {

@@ -21,8 +21,8 @@ import {
   witnessPacketBytes,
   witnessProtocol,
 } from '../../wire/witness.js'
-import type { Keeper } from './keeper.js'
-import { type PairKeys, secureAsWitness } from './secure.js'
+import type { Keeper } from './record-keeper.js'
+import { type PairKeys, secureAsWitness } from './tls.js'
 
 // As long as the greeting of the data link: four trips and a millisecond of work.
 const deadlineMs = millis(1_000)

@@ -11,13 +11,13 @@ import { createServer, type Server, type Socket } from 'node:net'
 import { NativeError } from '../../api/errors.js'
 import { type DataAddress, formatAddress } from '../../peer/address.js'
 import type { ClockPort } from '../../ports/clock.js'
-import type { Files } from '../../store/kept-file.js'
+import type { Files } from '../../store/atomic-file.js'
 import { type ArbiterRecord, decodeRecord } from '../../wire/record.js'
 import type { Reason } from '../../wire/witness.js'
 import { Admission } from './admission.js'
-import { Keeper } from './keeper.js'
-import { PairKeys } from './secure.js'
+import { Keeper } from './record-keeper.js'
 import { Session, type SessionHost } from './session.js'
+import { PairKeys } from './tls.js'
 
 /** Not yet let in. As at the data port: the ninth puts the oldest out. */
 const mostWaiting = 8

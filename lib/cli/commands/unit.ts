@@ -19,7 +19,7 @@ import {
 } from '../../native/unit.js'
 import type { Timer } from '../../ports/clock.js'
 import { systemClock } from '../../runtime/clock.js'
-import { unitSocketPath } from '../../unit/unit-process.js'
+import { unitSocketPath } from '../../unit/socket-path.js'
 import { millis } from '../../util/branded.js'
 import { callOrRefuse, flagsIn, helpFlag, jsonAnyway, refuse } from '../args.js'
 import { readSettings } from '../config-file.js'

@@ -12,7 +12,7 @@ import { Witness, type WitnessEvent, type WitnessPair } from '../../arbiter/witn
 import { type Address, addressOf, isLoopback } from '../../config/addresses.js'
 import { refuseUnknown, text, wrong, wrongKind } from '../../config/check.js'
 import { systemClock } from '../../runtime/clock.js'
-import { systemFiles } from '../../store/kept-file.js'
+import { systemFiles } from '../../store/atomic-file.js'
 import { callOrRefuse, flagsIn, helpFlag, jsonAnyway } from '../args.js'
 import { readSettings, secretKeys, secretsOf, type Warn } from '../config-file.js'
 import { print, printError } from '../output.js'

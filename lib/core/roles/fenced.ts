@@ -22,8 +22,8 @@ import {
   stay,
   tellRole,
 } from '../transition.js'
-import { namedReign } from './named.js'
-import { goOn as goOnAlone, isMeeting, onRivalHeard, onWeighed } from './reunion.js'
+import { namedReign } from './granted-epoch.js'
+import { goOn as goOnAlone, isMeeting, onRivalHeard, onWeighed } from './split-brain.js'
 import { mayBegin } from './starting.js'
 import { refuseSwitchover, renounceNamed } from './switchover.js'
 import { takeBack } from './takeover.js'

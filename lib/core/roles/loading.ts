@@ -21,8 +21,8 @@ import {
   stay,
   tellRole,
 } from '../transition.js'
-import { namedReign } from './named.js'
-import { hasComeRound, wouldTakeOver } from './observing.js'
+import { namedReign } from './granted-epoch.js'
+import { hasComeRound, wouldTakeOver } from './observer.js'
 import { startAgain } from './starting.js'
 import { refuseSwitchover, renounceNamed } from './switchover.js'
 

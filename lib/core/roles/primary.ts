@@ -29,9 +29,9 @@ import {
   standDown,
   stay,
 } from '../transition.js'
-import { namedReign } from './named.js'
+import { namedReign } from './granted-epoch.js'
 import { dropMirror, feed, onCovered, tellPaired } from './pairing.js'
-import { meet, rivalOf } from './reunion.js'
+import { meet, rivalOf } from './split-brain.js'
 import { beginSwitchover, giveSwitchoverUp, onDrained } from './switchover.js'
 
 export function onPrimary(

@@ -30,7 +30,7 @@ import {
   stay,
   tellRole,
 } from '../transition.js'
-import { isNamedFor, namedReign } from './named.js'
+import { isNamedFor, namedReign } from './granted-epoch.js'
 import { askForHandover, mayTake, refuse, refuseSwitchover, take } from './switchover.js'
 import { takeOver, wouldHalt } from './takeover.js'
 

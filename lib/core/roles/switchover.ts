@@ -40,7 +40,7 @@ import {
   stay,
   tellRole,
 } from '../transition.js'
-import { isNamedFor } from './named.js'
+import { isNamedFor } from './granted-epoch.js'
 
 /** Whether the rule may be given away: the other one is there, in sync, and takes part. */
 function isClear(state: PrimaryState): boolean {

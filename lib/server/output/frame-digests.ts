@@ -5,7 +5,7 @@
  */
 
 import { Deque } from '../../util/deque.js'
-import { type FrameWords, mostFramesSaid } from '../../wire/mixed.js'
+import { type FrameWords, mostFramesSaid } from '../../wire/mixed-version.js'
 import type { Item } from './channel-queue.js'
 
 /** Odd constant of the golden ratio: it spreads a word over the upper bits. */

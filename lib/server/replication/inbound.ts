@@ -22,7 +22,7 @@ import {
   type SentNotice,
   writeMessage,
 } from '../../wire/message.js'
-import type { SaidMessage } from '../../wire/mixed.js'
+import type { SaidMessage } from '../../wire/mixed-version.js'
 import { PacketWriter } from '../../wire/packet.js'
 import { FrameLog, type LoggedFrame } from '../replica/frame-log.js'
 import { type LoadHeader, type LoadParts, Staging } from './snapshot-install.js'

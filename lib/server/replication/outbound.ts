@@ -19,7 +19,7 @@ import {
   writeFrame,
   writeMessage,
 } from '../../wire/message.js'
-import type { SaidMessage } from '../../wire/mixed.js'
+import type { SaidMessage } from '../../wire/mixed-version.js'
 import { PacketWriter } from '../../wire/packet.js'
 import { FrameLog, type LoggedFrame } from '../replica/frame-log.js'
 

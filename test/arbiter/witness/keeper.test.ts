@@ -4,10 +4,10 @@
  */
 
 import t from 'tap'
-import { Keeper } from '#lib/arbiter/witness/keeper.js'
+import { Keeper } from '#lib/arbiter/witness/record-keeper.js'
 import { fileNameOf } from '#lib/store/file-name.js'
-import { encodeKept } from '#lib/wire/kept.js'
 import { encodeRecord } from '#lib/wire/record.js'
+import { encodeKept } from '#lib/wire/record-file.js'
 import { ModelDisk } from '../../store/model-disk.js'
 import { recordOf } from '../records.js'
 

@@ -9,7 +9,7 @@ import type { Test } from 'tap'
 import { WitnessClient } from '#lib/arbiter/witness/client.js'
 import { Witness, type WitnessEvent, type WitnessPair } from '#lib/arbiter/witness/witness.js'
 import { systemClock } from '#lib/runtime/clock.js'
-import { systemFiles } from '#lib/store/kept-file.js'
+import { systemFiles } from '#lib/store/atomic-file.js'
 import { millis } from '#lib/util/branded.js'
 
 export const secret = 'correct horse battery staple'

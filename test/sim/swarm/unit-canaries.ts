@@ -4,7 +4,7 @@
  */
 
 import type { Heartbeat } from '#lib/native/heartbeat.js'
-import type { BeatsPlaces, BeatsStart } from '#lib/unit/beats-places.js'
+import type { BeatsPlaces, BeatsStart } from '#lib/unit/remote-heartbeat.js'
 import { over } from './over.js'
 import type { Wraps } from './trial.js'
 

@@ -10,7 +10,7 @@ import type { Duplex } from 'node:stream'
 import type { Timer } from '../ports/clock.js'
 import { systemClock } from '../runtime/clock.js'
 import type { Millis } from '../util/branded.js'
-import type { Glimpse } from './whereabouts.js'
+import type { Glimpse } from './progress.js'
 
 /** Told the frame in which the run is stuck; 0: it is in none. */
 type Stuck = (frameNo: number) => void

@@ -29,7 +29,7 @@ import {
   proofBytes,
 } from '../wire/hello.js'
 import { greetingBytes } from '../wire/limits.js'
-import { type Expected, misfitOfCertificate } from './judge.js'
+import { type Expected, misfitOfCertificate } from './verify-certificate.js'
 
 /** Which end of the connection this is. */
 export type Side = 'dialer' | 'listener'

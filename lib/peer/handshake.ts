@@ -33,10 +33,10 @@ import {
 import { greetingBytes } from '../wire/limits.js'
 import type { PacketFault } from '../wire/packet.js'
 import { mustShow } from '../wire/settings.js'
+import { Certification, type Side } from './certificate-exchange.js'
 import type { Certificates } from './certificates.js'
-import { Certification, type Side } from './certification.js'
 import { Channel, type ChannelReceiver } from './channel.js'
-import { type Secured, type Security, secureAsDialer, secureAsListener } from './secure.js'
+import { type Secured, type Security, secureAsDialer, secureAsListener } from './tls.js'
 
 // A handshake takes four one-way trips and about a millisecond of work: a second is ample across a
 // continent, and a silent connector holds its place no longer.

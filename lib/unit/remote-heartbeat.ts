@@ -8,13 +8,11 @@
  */
 
 import { NativeError, reasonOf } from '../api/errors.js'
-import { between, noStatistics, together } from '../native/beat-statistics.js'
 import type { Heartbeat, HeartbeatView } from '../native/heartbeat.js'
+import { between, noStatistics, together } from '../native/heartbeat-statistics.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import type { BeatStatistics, BeatsPort, MarksPort, PeerMarks } from '../ports/heartbeat.js'
-import { millis } from '../util/branded.js'
-import { type BeatsPlaces, type Carried, startAfter, stillKnown } from './beats-places.js'
-import { type Pulse, UnitWatch } from './unit-watch.js'
+import { type Millis, millis } from '../util/branded.js'
 
 export interface UnitBeatsOptions {
   readonly clock: ClockPort
@@ -301,5 +299,141 @@ export class UnitBeats implements BeatsPort {
     // It has expired while nobody beat: as after any stall the rules must know.
     else if (this.#wantsOpen) this.#lapses += 1
     if (this.#renounced === 0n) next.arm(this.#armed)
+  }
+}
+
+/* MERGED beats-places.ts:
+ * Where the beats of a member may be sent from, and what goes along from one place to the next.
+ *
+ * A place begins without having heard anything. Were the other member unknown to it as well, its
+ * death in that moment would never be missed; so it is told whom to listen for, and until it has
+ * heard somebody the rules are shown what was known before.
+ */
+
+/** What the beats at a place begin with. */
+export interface BeatsStart {
+  /** No packet that was sent before has a higher number. */
+  readonly firstSeq: bigint
+  /** The other's incarnation, if it was heard at the former place and not found lost; else 0n. */
+  readonly known: bigint
+}
+
+/** Opens the beats. */
+export interface BeatsPlaces {
+  here(start: BeatsStart): Heartbeat
+  atUnit(start: BeatsStart): Heartbeat
+  /** Starts a unit, which listens a little later. Calls `ended` if it cannot start, or exits. */
+  startUnit(ended: (why: string) => void): void
+  /** Ends the unit `pid`, which is there and stands still, by SIGKILL. */
+  endUnit(pid: number): void
+}
+
+/** What goes along from one place to the next. */
+export interface Carried {
+  readonly start: BeatsStart
+  /** The gate was open to the last. */
+  readonly isOpen: boolean
+  readonly marks: Float64Array
+}
+
+/** More packets than may have left since their number was read. */
+const seqMargin = 1n << 32n
+
+/** How the place goes on that comes after one which has shown `view` last. */
+export function startAfter({ ownSeq, peerIncarnation, verdict }: HeartbeatView): BeatsStart {
+  const isLost = verdict === 'process-gone' || verdict === 'unreachable'
+  return { firstSeq: ownSeq + seqMargin, known: isLost ? 0n : peerIncarnation }
+}
+
+/**
+ * What a place shows, with what the place before had shown `last` of the other member as long as
+ * nothing was heard here; what is found here counts at once.
+ */
+export function stillKnown(view: HeartbeatView, last: HeartbeatView): HeartbeatView {
+  if (view.heardAtMs > 0 || last.heardAtMs === 0) return view
+  const found = view.verdict === 'none' ? last : view
+  return {
+    ...view,
+    suspicion: last.suspicion,
+    verdict: found.verdict,
+    verdictAtMs: found.verdictAtMs,
+    peerIncarnation: last.peerIncarnation,
+    answeredSeq: last.answeredSeq,
+    heardAtMs: last.heardAtMs,
+    presence: last.presence,
+    peerCounters: last.peerCounters,
+    peerVouchAgeMs: last.peerVouchAgeMs,
+    isPeerBusy: last.isPeerBusy,
+    peerInFrame: last.peerInFrame,
+  }
+}
+
+/* MERGED unit-watch.ts:
+ * Sees whether the unit of a living server still sends beats.
+ *
+ * One that is stopped by a signal, frozen or stuck keeps its connection and its ports, so nothing
+ * else tells of it. Its gate has shut by itself and the other member rules, but this server would
+ * hear of neither, and stay a primary that can say nothing.
+ */
+
+/** The least time between two looks: four of them and a beat thread that only waits its turn. */
+const leastLookMs = 1_000
+/** Beats that are due between two looks. */
+const beatsALook = 3
+/**
+ * Looks in a row that find no new beat. After one alone the whole host may have stood still, and
+ * this process be the first to wake.
+ */
+const quietLooks = 2
+
+export interface Pulse {
+  readonly pid: number
+  /** Grows with every beat. */
+  readonly seq: bigint
+}
+
+export class UnitWatch {
+  readonly #clock: ClockPort
+  readonly #everyMs: Millis
+  readonly #feel: () => Pulse | undefined
+  readonly #still: (pid: number, forMs: number) => void
+  #timer: Timer | undefined
+  #last: Pulse | undefined
+  #quiet = 0
+
+  /** `feel`: of the unit that should beat now, if there is one. `still`: it does not. */
+  constructor(
+    clock: ClockPort,
+    heartbeatMs: number,
+    feel: () => Pulse | undefined,
+    still: (pid: number, forMs: number) => void,
+  ) {
+    this.#clock = clock
+    this.#everyMs = millis(Math.max(leastLookMs, beatsALook * heartbeatMs))
+    this.#feel = feel
+    this.#still = still
+    this.#wait()
+  }
+
+  close(): void {
+    this.#timer?.clear()
+  }
+
+  #wait(): void {
+    this.#timer = this.#clock.setTimer(this.#everyMs, () => {
+      this.#look()
+      this.#wait()
+    })
+  }
+
+  #look(): void {
+    const last = this.#last
+    const pulse = this.#feel()
+    this.#last = pulse
+    const isQuiet = pulse !== undefined && pulse.pid === last?.pid && pulse.seq === last.seq
+    this.#quiet = isQuiet ? this.#quiet + 1 : 0
+    if (!isQuiet || this.#quiet < quietLooks) return
+    this.#quiet = 0
+    this.#still(pulse.pid, quietLooks * this.#everyMs)
   }
 }

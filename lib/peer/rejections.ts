@@ -7,7 +7,7 @@
  */
 
 import type { PeerRefusal } from '../ports/peer.js'
-import type { GreetingOutcome } from './greeting.js'
+import type { GreetingOutcome } from './handshake.js'
 
 // A pair has one peer; more than a handful of different refusals between two links is noise or an
 // attack.

@@ -9,7 +9,7 @@
 import { Socket } from 'node:net'
 import { workerData } from 'node:worker_threads'
 import { lookoutFd } from './messages.js'
-import { Whereabouts } from './whereabouts.js'
+import { Whereabouts } from './progress.js'
 
 const whereabouts = new Whereabouts(workerData)
 const parent = new Socket({ fd: lookoutFd })

@@ -12,7 +12,7 @@
 import type { Socket } from 'node:net'
 import type { Timer } from '../ports/clock.js'
 import { elapsed, type Instant, millis } from '../util/branded.js'
-import { Greeting, type GreetingContext, type GreetingOutcome } from './greeting.js'
+import { Greeting, type GreetingContext, type GreetingOutcome } from './handshake.js'
 
 // The other member needs one place, and one for a load; a few more for probes and for members that
 // were given a wrong port.

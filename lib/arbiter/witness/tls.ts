@@ -6,11 +6,11 @@
  * learns that its secret is wrong and not only that nothing fits.
  */
 
-import { randomBytes } from 'node:crypto'
+import { hkdfSync, randomBytes } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { connect, createSecureContext, type TLSSocket, TLSSocket as Tls } from 'node:tls'
-import { alone, type SecureOutcome, settleSecure, wrongSecretAlerts } from '../../peer/secure.js'
-import { areOfOnePair, keyOf, type NamedKey } from './names.js'
+import { alone, type SecureOutcome, settleSecure, wrongSecretAlerts } from '../../peer/tls.js'
+import { digestOfName } from '../../store/file-name.js'
 
 const secureContext = createSecureContext(alone)
 
@@ -70,4 +70,34 @@ export function secureAsMember(
     checkServerIdentity: () => new Error('a certificate was shown in place of the key of the pair'),
   })
   settleSecure(socket, 'secureConnect', (code) => wrongSecretAlerts.test(code), done)
+}
+
+/* MERGED names.ts:
+ * What a pair is called in a handshake that others can read along, and the key that goes with it.
+ *
+ * Nothing here may tell the pair's name or its secret to whoever only listens.
+ */
+
+// Not the data link's: a key for one use tells nothing about the key for another.
+const use = 'hotpair witness 1'
+
+/** A pre-shared key and the name under which it is offered. */
+export interface NamedKey {
+  readonly identity: string
+  readonly key: Buffer
+}
+
+/**
+ * The key of a pair with `secret`. Its name says which pair, without saying the pair's name, and
+ * which of two secrets, so that a witness can know both while they are being changed.
+ */
+export function keyOf(secret: string, pair: string): NamedKey {
+  const key = Buffer.from(hkdfSync('sha256', secret, pair, use, 32))
+  const which = Buffer.from(hkdfSync('sha256', secret, pair, `${use} name`, 8)).toString('hex')
+  return { key, identity: `${use} ${digestOfName(pair)} ${which}` }
+}
+
+/** Whether two identities are of one pair. */
+export function areOfOnePair(one: string, other: string): boolean {
+  return one.slice(0, use.length + 17) === other.slice(0, use.length + 17)
 }

@@ -9,10 +9,10 @@
  */
 
 import { PairError, reasonOf } from '../../api/errors.js'
+import { type Files, KeptFile, SaveError } from '../../store/atomic-file.js'
 import { fileNameOf } from '../../store/file-name.js'
-import { type Files, KeptFile, SaveError } from '../../store/kept-file.js'
-import { decodeKept, encodeKept } from '../../wire/kept.js'
 import { areSameBytes, decodeRecord } from '../../wire/record.js'
+import { decodeKept, encodeKept } from '../../wire/record-file.js'
 
 const nothing = new Uint8Array(0)
 
