@@ -20,13 +20,13 @@ import {
   type PairSight,
   type UnseenSight,
 } from '../operator/status.js'
+import { causeInWords } from '../operator/text/events.js'
+import { dayAndTime, duration } from '../operator/text/format.js'
 import { systemClock } from '../runtime/clock.js'
 import { type MemberId, millis, peerOf } from '../util/branded.js'
 import { printable } from '../util/printable.js'
-import { causeInWords } from './causes.js'
 import { written } from './commands/init.js'
 import { operatorOf, readSettings, tokenInFile } from './config-file.js'
-import { dayAndTime, duration } from './quantities.js'
 
 /** The options of every command that asks a member. */
 export const askFlags = {

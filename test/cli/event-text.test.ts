@@ -3,8 +3,8 @@
  */
 
 import t from 'tap'
-import { eventText } from '#lib/cli/event-text.js'
 import type { Entry } from '#lib/operator/event-log.js'
+import { eventText } from '#lib/operator/text/events.js'
 import { night } from './sights.js'
 
 process.env['TZ'] = 'UTC'

@@ -6,8 +6,8 @@
 import { numbersTable } from '../../config/index.js'
 import type { HostSight, PathSight } from '../../operator/host-stats.js'
 import type { UnseenSight } from '../../operator/status.js'
+import { duration, percent, size } from '../../operator/text/format.js'
 import type { MemberId } from '../../util/branded.js'
-import { duration, percent, size } from '../quantities.js'
 
 /** A host as it was measured, and how far its clock is ahead of that of whoever asked. */
 export type Examined = HostSight & { readonly aheadMs: number }

@@ -7,12 +7,12 @@ import { reasonOf } from '../../api/errors.js'
 import type { OperatorClient } from '../../operator/client.js'
 import type { Spans } from '../../operator/host-stats.js'
 import { isSeen, type PairSight, type UnseenSight } from '../../operator/status.js'
+import { count, duration, percent, size } from '../../operator/text/format.js'
 import { systemClock } from '../../runtime/clock.js'
 import { type MemberId, peerOf } from '../../util/branded.js'
 import { printable, printableData } from '../../util/printable.js'
 import { callOrRefuse, flagsIn, helpFlag, wholeNumber } from '../args.js'
 import { inColumns } from '../output.js'
-import { count, duration, percent, size } from '../quantities.js'
 import {
   askFlags,
   askUsage,

@@ -5,11 +5,11 @@
 import { reasonOf } from '../../api/errors.js'
 import { type OperatorClient, OperatorError, type SwitchoverAnswer } from '../../operator/client.js'
 import { isSeen, type PairSight } from '../../operator/status.js'
+import { counted, duration } from '../../operator/text/format.js'
 import { systemClock } from '../../runtime/clock.js'
 import { elapsed, type MemberId, millis, peerOf } from '../../util/branded.js'
 import { printable, printableData } from '../../util/printable.js'
 import { callOrRefuse, flagsIn, helpFlag, wholeNumber } from '../args.js'
-import { counted, duration } from '../quantities.js'
 import {
   answerOf,
   askFlags,

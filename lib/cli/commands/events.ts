@@ -4,12 +4,12 @@
 
 import type { OperatorClient } from '../../operator/client.js'
 import type { Entry } from '../../operator/event-log.js'
+import { eventText } from '../../operator/text/events.js'
+import { counted } from '../../operator/text/format.js'
 import { systemClock } from '../../runtime/clock.js'
 import { millis } from '../../util/branded.js'
 import { callOrRefuse, flagsIn, helpFlag, wholeNumber } from '../args.js'
-import { eventText } from '../event-text.js'
 import { endWithReader, print, printError } from '../output.js'
-import { counted } from '../quantities.js'
 import {
   askFlags,
   askUsage,

@@ -10,12 +10,12 @@ import {
   type PairSight,
   type UnseenSight,
 } from '../../operator/status.js'
+import { count, counted, dayAndTime, duration, size } from '../../operator/text/format.js'
 import { systemClock } from '../../runtime/clock.js'
 import { millis, peerOf } from '../../util/branded.js'
 import { printable, printableData } from '../../util/printable.js'
 import { callOrRefuse, flagsIn, helpFlag } from '../args.js'
 import { endWithReader, inColumns } from '../output.js'
-import { count, counted, dayAndTime, duration, size } from '../quantities.js'
 import {
   type Answer,
   answerOf,

@@ -14,11 +14,11 @@ import {
   type PairSight,
   type UnseenSight,
 } from '../../operator/status.js'
+import { count, counted } from '../../operator/text/format.js'
 import { type MemberId, peerOf } from '../../util/branded.js'
 import { printableData } from '../../util/printable.js'
 import { callOrRefuse, flagsIn, helpFlag, wholeNumber } from '../args.js'
 import { inColumns, print, printError } from '../output.js'
-import { count, counted } from '../quantities.js'
 import {
   answerOf,
   askFlags,
