@@ -9,7 +9,7 @@ import { randomBytes } from 'node:crypto'
 import { connect, type Socket } from 'node:net'
 import { configOf } from '#lib/config/index.js'
 import { openBeats } from '#lib/member/heartbeat.js'
-import type { BeatsPort } from '#lib/ports/heartbeat.js'
+import type { HeartbeatPort } from '#lib/ports/heartbeat.js'
 import { epochOf, incarnationOf, type MemberId } from '#lib/util/branded.js'
 import { encodePresence } from '#lib/wire/presence.js'
 import { serve, tell } from '../support/serve.js'
@@ -38,7 +38,7 @@ export interface BareUnitReport {
 }
 
 const host = '127.0.0.1'
-let beats: (BeatsPort & { readonly unitPid: number }) | undefined
+let beats: (HeartbeatPort & { readonly unitPid: number }) | undefined
 let world: Socket
 let epoch = 0
 let isPrimary = false

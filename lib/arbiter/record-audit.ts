@@ -7,7 +7,7 @@
  * question, and a read answers it. Only tells: no right rests on it.
  */
 
-import type { ArbiterPort, ArbiterSight } from '../ports/arbiter.js'
+import type { ArbiterNotice, ArbiterPort } from '../ports/arbiter.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { millis } from '../util/branded.js'
 
@@ -41,7 +41,7 @@ export class RecordAudit {
     this.#forget()
   }
 
-  #see(sight: ArbiterSight): void {
+  #see(sight: ArbiterNotice): void {
     const { known, found } = this.#options
     this.#forget()
     if (sight.kind === 'reach') {

@@ -4,18 +4,18 @@
  */
 
 import type { PairError } from '../api/errors.js'
-import type { ArbiterSight } from '../ports/arbiter.js'
+import type { ArbiterNotice } from '../ports/arbiter.js'
 import type { ClockPort } from '../ports/clock.js'
 import { type ArbiterRecord, areSameRecords } from '../wire/record.js'
 
-type Listener = (sight: ArbiterSight) => void
+type Listener = (sight: ArbiterNotice) => void
 
 /** The watchers of one client. */
 export class Watchers {
   readonly #clock: ClockPort
   readonly #listeners = new Map<symbol, Listener>()
   // What is known; undefined: nothing yet.
-  #reach: (ArbiterSight & { readonly kind: 'reach' }) | undefined
+  #reach: (ArbiterNotice & { readonly kind: 'reach' }) | undefined
   #record: { readonly is: ArbiterRecord | undefined } | undefined
 
   constructor(clock: ClockPort) {
@@ -58,7 +58,7 @@ export class Watchers {
     this.#listeners.clear()
   }
 
-  #tell(id: symbol, sight: ArbiterSight): void {
+  #tell(id: symbol, sight: ArbiterNotice): void {
     this.#clock.defer(() => this.#listeners.get(id)?.(sight))
   }
 }

@@ -5,7 +5,7 @@ import { ConfigError } from '../api/errors.js'
 import { partsOf } from '../config/check.js'
 import { decodeText, encodingProblem } from '../config/encoding.js'
 import { fileOf, maxFileBytes } from '../config/files.js'
-import { leastLength } from '../config/secret.js'
+import { minSecretLength } from '../config/secret.js'
 import { type OperatorOptions, refuseUnsaid } from '../operator/options.js'
 import { printWarning } from './output.js'
 
@@ -132,8 +132,8 @@ export function secretsOf(
 
 function secretOf(key: string, given: unknown): string {
   if (typeof given !== 'string') throw new ConfigError(key, `${key} must be a string`)
-  if (given.length >= leastLength) return given
-  const must = `must have at least ${leastLength} characters, not ${given.length}`
+  if (given.length >= minSecretLength) return given
+  const must = `must have at least ${minSecretLength} characters, not ${given.length}`
   throw new ConfigError(key, `${key} ${must}`)
 }
 
@@ -152,8 +152,8 @@ function secretsInFile(key: string, path: unknown, warn: Warn): readonly string[
     warn(`${subject} ${encodingProblem}, or random bytes as base64; undecodable bytes do not count`)
     return [raw]
   }
-  if (secret.length < leastLength) {
-    warn(`${subject} must have at least ${leastLength} characters, not ${secret.length}`)
+  if (secret.length < minSecretLength) {
+    warn(`${subject} must have at least ${minSecretLength} characters, not ${secret.length}`)
     return [raw]
   }
   warnIfDubious(subject, secret, warn)

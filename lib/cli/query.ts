@@ -15,12 +15,12 @@ import {
 } from '../operator/options.js'
 import {
   isSeen,
-  type MemberSight,
-  outlookOf,
-  type PairSight,
-  type UnseenSight,
+  type MemberStatus,
+  type PairStatus,
+  pairHealthOf,
+  type UnreachableStatus,
 } from '../operator/status.js'
-import { causeInWords } from '../operator/text/events.js'
+import { describeCause } from '../operator/text/events.js'
 import { dayAndTime, duration } from '../operator/text/format.js'
 import { systemClock } from '../runtime/clock.js'
 import { type MemberId, millis, peerOf } from '../util/branded.js'
@@ -127,7 +127,7 @@ function urlOf(key: string, given: string): URL {
 
 export interface Look {
   /** Undefined: nobody has answered. */
-  readonly pair: PairSight | undefined
+  readonly pair: PairStatus | undefined
   /** Who has not answered, and what was wrong there. */
   readonly failures: readonly string[]
   /** One of them wants a token, or another one: it is not to be asked again. */
@@ -151,14 +151,14 @@ export function nobodyAnswers(failures: readonly string[]): string {
 /** Asks all at once. */
 export async function lookAt(clients: readonly OperatorClient[]): Promise<Look> {
   const look = await lookOnce(clients)
-  if (look.pair === undefined || rulersOf(look.pair).length === 1) return look
+  if (look.pair === undefined || primariesOf(look.pair).length === 1) return look
   // While the rule changes hands, two moments put together show two primaries, or none.
   await new Promise<void>((resolve) => systemClock.setTimer(againMs, resolve))
   return lookOnce(clients)
 }
 
 /** The members that say of themselves that they rule. */
-export function rulersOf({ members }: PairSight): readonly MemberSight[] {
+export function primariesOf({ members }: PairStatus): readonly MemberStatus[] {
   return [members.a, members.b].filter(isSeen).filter(({ role }) => role === 'primary')
 }
 
@@ -187,17 +187,21 @@ async function lookOnce(asked: readonly OperatorClient[]): Promise<Look> {
   }
   const sightOf = (id: MemberId) => better(id, first, second)
   const members = { a: sightOf('a'), b: sightOf('b') }
-  return { ...look, pair: { ...first, members, outlook: outlookOf(members) } }
+  return { ...look, pair: { ...first, members, outlook: pairHealthOf(members) } }
 }
 
 /** 0 for what a primary has answered. */
-function rank({ members, asked }: PairSight): number {
+function rank({ members, asked }: PairStatus): number {
   const own = members[asked]
   return isSeen(own) && own.role === 'primary' ? 0 : 1
 }
 
 /** What a member says of itself counts before what the other one knows. */
-function better(id: MemberId, one: PairSight, other: PairSight): MemberSight | UnseenSight {
+function better(
+  id: MemberId,
+  one: PairStatus,
+  other: PairStatus,
+): MemberStatus | UnreachableStatus {
   const [first, second] = one.asked === id ? [one, other] : [other, one]
   return isSeen(first.members[id]) ? first.members[id] : second.members[id]
 }
@@ -221,7 +225,7 @@ export function needsToken(error: unknown): boolean {
  */
 
 export interface Answer {
-  readonly state: PairSight['outlook']['state']
+  readonly state: PairStatus['outlook']['state']
   /** Who rules, and who could. */
   readonly answer: string
   /** What is missing; undefined where nothing is. */
@@ -230,9 +234,9 @@ export interface Answer {
   readonly reign: string | undefined
 }
 
-export function answerOf(pair: PairSight): Answer {
+export function answerOf(pair: PairStatus): Answer {
   const { state, ruler, because } = pair.outlook
-  const [first] = rulersOf(pair)
+  const [first] = primariesOf(pair)
   return {
     state,
     answer: ruler === undefined ? unruled(state) : ruled(ruler, state),
@@ -249,9 +253,9 @@ function ruled(ruler: MemberId, state: Answer['state']): string {
   return `${ruler} is primary, ${peerOf(ruler)} ${state === 'ok' ? 'can' : 'CANNOT'} take over`
 }
 
-function reignOf(ruler: MemberSight | undefined): string | undefined {
+function reignOf(ruler: MemberStatus | undefined): string | undefined {
   if (ruler?.since === undefined) return undefined
   const { member, at, since, cause, verdict } = ruler
-  const why = causeInWords(cause, verdict)
+  const why = describeCause(cause, verdict)
   return `${member} rules since ${dayAndTime(since)}, for ${duration(at - since)}: ${why}`
 }

@@ -7,7 +7,7 @@
 import { ConfigError } from '../api/errors.js'
 import { type Address, isLoopback } from './addresses.js'
 
-export const leastLength = 16
+export const minSecretLength = 16
 
 /**
  * The secret of a file with a byte order mark, UTF-16 or extra white space. Version 0.1.0 counts
@@ -28,7 +28,7 @@ export function secretsOf(secret: unknown, addresses: readonly Address[]): reado
     if (open === undefined) return []
     throw new ConfigError(
       'secret',
-      `secret is missing, and ${open.host} is not loopback: give both members the same secret of at least ${leastLength} characters, from a file or the environment`,
+      `secret is missing, and ${open.host} is not loopback: give both members the same secret of at least ${minSecretLength} characters, from a file or the environment`,
     )
   }
   if (secret instanceof NormalizedSecret) return secret.forms
@@ -45,9 +45,9 @@ export function secretsOf(secret: unknown, addresses: readonly Address[]): reado
 
 function checked(secret: unknown): string {
   if (typeof secret !== 'string') throw new ConfigError('secret', 'secret must be a string')
-  if (secret.length >= leastLength) return secret
+  if (secret.length >= minSecretLength) return secret
   throw new ConfigError(
     'secret',
-    `secret must have at least ${leastLength} characters, not ${secret.length}`,
+    `secret must have at least ${minSecretLength} characters, not ${secret.length}`,
   )
 }

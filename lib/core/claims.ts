@@ -103,7 +103,7 @@ function isRenounced({ inSync, epoch }: PairRecord, peer: PeerView | undefined):
 }
 
 /** Whether it gives its member a reign of its own. */
-export function isForReign({ type }: ClaimPurpose): boolean {
+export function isForEpoch({ type }: ClaimPurpose): boolean {
   return type !== 'pair' && type !== 'hand-over'
 }
 
@@ -113,8 +113,8 @@ export function isForLoss(pending: Claim | undefined): boolean {
 }
 
 /** The reign that a pending claim may yet give; 0: none. */
-export function claimedReign({ claim: pending }: State): Epoch {
-  return pending && isForReign(pending.purpose) ? pending.record.epoch : epochOf(0)
+export function claimedEpoch({ claim: pending }: State): Epoch {
+  return pending && isForEpoch(pending.purpose) ? pending.record.epoch : epochOf(0)
 }
 
 /**

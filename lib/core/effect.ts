@@ -33,7 +33,7 @@ export type BarrierEffect =
   | { readonly type: 'settle' }
 
 /** A history begins, and this member rules: from `init()`, or over the state that is there. */
-export interface Beginning {
+export interface HistoryStart {
   readonly history: HistoryId
   readonly epoch: Epoch
   readonly over: 'nothing' | 'state'
@@ -69,7 +69,7 @@ export type InstantEffect =
    * not be. Else it is followed to its end.
    */
   | { readonly type: 'withdraw-claim' }
-  | ({ readonly type: 'begin' } & Beginning)
+  | ({ readonly type: 'begin' } & HistoryStart)
   /** Ask the primary at the other end of the link for a load. */
   | { readonly type: 'ask-load' }
   /** Give up the load under way and the tail collected for it. */

@@ -24,7 +24,7 @@ export interface Moment {
 /** Why a mirror is no longer in step with its primary. */
 export type OutOfStep = 'gap' | 'divergence' | 'overflow' | 'lag' | 'state' | 'protocol'
 
-export type Happening =
+export type CoreInput =
   /** The ports are open. */
   | { readonly type: 'opened'; readonly remembered?: Remembered }
   /** A fresh beat of the other says something new, or ends a silence. */
@@ -139,7 +139,7 @@ export type Happening =
  */
 export type TimerName = 'start' | 'ask' | 'reopen' | 'steady' | 'drain' | 'handover'
 
-export type Event = Happening & Moment
+export type Event = CoreInput & Moment
 
 /** What the arbiter says: decided beside the roles, in `roles/answers.ts`. */
 export type ArbiterEvent = Extract<Event, { type: 'kept' | 'granted' | 'refused' | 'withdrawn' }>

@@ -4,7 +4,7 @@
  */
 
 import { type Epoch, epochOf } from '../util/branded.js'
-import { claimedReign } from './claims.js'
+import { claimedEpoch } from './claims.js'
 import type { Event } from './event.js'
 import type { CoreConfig, Presence, StandbyState, State } from './state.js'
 
@@ -53,7 +53,7 @@ function askedBy(state: StandbyState, config: CoreConfig): Epoch {
 function claimedBy(state: State): Epoch {
   const type = state.claim?.purpose.type
   const isWanted = state.role === 'fenced' && (type === 'take-back' || type === 'begin')
-  return isWanted ? none : claimedReign(state)
+  return isWanted ? none : claimedEpoch(state)
 }
 
 /**

@@ -48,7 +48,7 @@ export function steadyDelay({ window }: CoreConfig): Millis {
   return millis(steadyWindows * window)
 }
 
-export function tellResync(member: MemberId, lost: LostStep): Effect {
+export function emitResync(member: MemberId, lost: LostStep): Effect {
   return { type: 'tell-resync', member, ...lost }
 }
 

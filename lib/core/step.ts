@@ -7,11 +7,11 @@
  */
 
 import { type Epoch, epochOf, type Incarnation, peerOf } from '../util/branded.js'
-import { claimedReign, isForLoss } from './claims.js'
+import { claimedEpoch, isForLoss } from './claims.js'
 import type { Effect, Transition } from './effect.js'
 import type { ArbiterEvent, Event } from './event.js'
 import { presenceOf, withClaims } from './presence.js'
-import { newlyLost, tellResync } from './resync.js'
+import { emitResync, newlyLost } from './resync.js'
 import { onAnswer } from './roles/arbiter-replies.js'
 import { onFenced } from './roles/fenced.js'
 import { onForceAsked, takeForceBack } from './roles/force.js'
@@ -21,7 +21,7 @@ import { onStandby } from './roles/standby.js'
 import { onStarting } from './roles/starting.js'
 import { endSwitchover } from './roles/switchover.js'
 import type { CoreConfig, PeerView, Presence, StartingState, State, StoppedState } from './state.js'
-import { announce, chain, common, go, isAlive, noEpoch, stay, tellRole } from './transition.js'
+import { announce, chain, common, emitRole, go, isAlive, noEpoch, stay } from './transition.js'
 
 /**
  * Highest reign that is believed. Each reign is above all that were heard, so one at the end of the
@@ -156,7 +156,7 @@ function hear(
     }
     const highest = Math.max(then.highest, event.presence.epoch, event.presence.renounced)
     const lost = newlyLost(isNewborn ? undefined : former?.presence, event.presence)
-    const told = lost ? [tellResync(peerOf(config.self), lost)] : []
+    const told = lost ? [emitResync(peerOf(config.self), lost)] : []
     const isBack = then.peer?.condition === 'unreachable' && isForLoss(then.claim)
     const effects: Effect[] = isBack ? [...told, { type: 'withdraw-claim' }] : told
     return go({ ...then, peer, highest: epochOf(highest) }, ...effects)
@@ -212,7 +212,7 @@ function isSame(one: Presence, other: Presence): boolean {
 function renouncedBy(state: State): Epoch {
   const isActive = state.role === 'primary' || state.role === 'standby'
   const held = 'renounced' in state ? state.renounced : noEpoch
-  return epochOf(Math.max(isActive ? state.epoch : held, claimedReign(state)))
+  return epochOf(Math.max(isActive ? state.epoch : held, claimedEpoch(state)))
 }
 
 /**
@@ -235,7 +235,7 @@ function stop(state: State, why: 'close-asked' | 'broken', config: CoreConfig): 
   if (state.role === 'standby') effects.push({ type: 'stop-acknowledging' })
   effects.push(
     announce(next, config),
-    tellRole(state, next, why === 'broken' ? 'invariant' : 'closed'),
+    emitRole(state, next, why === 'broken' ? 'invariant' : 'closed'),
     { type: 'stop' },
   )
   return { state: next, effects }

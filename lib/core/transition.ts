@@ -62,7 +62,7 @@ export function announce(state: State, config: CoreConfig): Effect {
 }
 
 /** Tell the user that the role changed. */
-export function tellRole(from: State, to: State, cause: RoleCause, verdict?: Verdict): Effect {
+export function emitRole(from: State, to: State, cause: RoleCause, verdict?: Verdict): Effect {
   return {
     type: 'tell-role',
     role: to.role,
@@ -100,7 +100,7 @@ export function common(state: State): Common {
  * been given the first one above, and not know it: that number is left out, so that no two reigns
  * bear the same (docs/PROTOCOL.md#17).
  */
-export function nextReign(state: State, config: CoreConfig): Epoch {
+export function nextOwnEpoch(state: State, config: CoreConfig): Epoch {
   const next = nextEpoch(state.highest, config.self)
   return state.role === 'primary' ? next : nextEpoch(next, config.self)
 }
@@ -116,7 +116,7 @@ export function recordOf(
 }
 
 /** A peer that is alive, rules, and agrees on all that must match: one to load from. */
-export function rulingPeer(state: State, config: CoreConfig): PeerView | undefined {
+export function primaryPeer(state: State, config: CoreConfig): PeerView | undefined {
   const peer = state.peer
   if (peer?.condition !== 'alive' || peer.presence.role !== 'primary') return undefined
   const { settings, history, epoch, renounced } = peer.presence
@@ -162,7 +162,7 @@ export function loadFrom(
   const effects: Effect[] = [
     { type: 'clear-timer', name: 'start' },
     announce(next, config),
-    ...(state.role === 'loading' ? [] : [tellRole(state, next, cause)]),
+    ...(state.role === 'loading' ? [] : [emitRole(state, next, cause)]),
   ]
   if (next.link === next.primary && !next.isHeldOff) effects.push({ type: 'ask-load' })
   return { state: next, effects }
@@ -203,7 +203,7 @@ export function fence(
     isHalted: suspect !== undefined && config.onSuspect === 'halt',
     ...(suspect !== undefined && { suspect }),
   }
-  const effects: Effect[] = [announce(next, config), tellRole(state, next, cause)]
+  const effects: Effect[] = [announce(next, config), emitRole(state, next, cause)]
   if (config.onLoss === 'go')
     effects.push({ type: 'set-timer', name: 'start', delay: config.startWindow })
   return { state: next, effects }
@@ -239,7 +239,7 @@ export function isFresh(state: State & { readonly distrustsBefore: bigint | unde
 }
 
 /** A reign that begins alone, by right: nobody is fed, nobody else is in sync by its record. */
-export function soloReign(
+export function soloEpoch(
   state: State,
   history: HistoryId,
   epoch: Epoch,

@@ -11,30 +11,30 @@ import { RecordAudit } from '../arbiter/record-audit.js'
 import { WriteCheck } from '../arbiter/write-check.js'
 import type { Config } from '../config/index.js'
 import { keptRecord } from '../core/claims.js'
-import type { Happening } from '../core/event.js'
+import type { CoreInput } from '../core/event.js'
 import type { State } from '../core/state.js'
-import type { ArbiterPort, ArbiterSight } from '../ports/arbiter.js'
-import type { QuestionsPort, StorePort, Told } from '../ports/runtime.js'
-import { Claims } from '../runtime/arbiter-claims.js'
+import type { ArbiterNotice, ArbiterPort } from '../ports/arbiter.js'
+import type { ArbiterRequestsPort, StorePort, UntimedEvent } from '../ports/runtime.js'
+import { ArbiterClaims } from '../runtime/arbiter-claims.js'
 import { systemClock } from '../runtime/clock.js'
 import { systemFiles } from '../store/atomic-file.js'
 import { ownFolder } from '../store/own-folder.js'
 import { RecordStore } from '../store/record-store.js'
 
-export interface RightOwner {
-  readonly post: (happening: Happening) => void
-  readonly tell: (event: Told) => void
+export interface ArbitrationOwner {
+  readonly post: (happening: CoreInput) => void
+  readonly emit: (event: UntimedEvent) => void
   readonly fault: (error: PairError) => void
 }
 
 type Wanted = Pick<Config<unknown>, 'pair' | 'member' | 'secrets' | 'arbiter' | 'folder'>
 
-export class Right {
+export class Arbitration {
   readonly #config: Wanted
-  readonly #owner: RightOwner
+  readonly #owner: ArbitrationOwner
   #kept: RecordStore | undefined
   #arbiter: ArbiterPort | undefined
-  #claims: Claims | undefined
+  #claims: ArbiterClaims | undefined
   #audit: RecordAudit | undefined
   #writeCheck: WriteCheck | undefined
   #isReachable = false
@@ -45,7 +45,7 @@ export class Right {
   readonly #lostBy = { rules: false, audit: false }
   readonly #watchers = new Set<() => void>()
 
-  constructor(config: Wanted, owner: RightOwner) {
+  constructor(config: Wanted, owner: ArbitrationOwner) {
     this.#config = config
     this.#owner = owner
   }
@@ -58,7 +58,7 @@ export class Right {
     }
   }
 
-  get questions(): QuestionsPort {
+  get questions(): ArbiterRequestsPort {
     return {
       read: () => this.#claims?.read(),
       claim: (expected, next, delay) => this.#claims?.claim(expected, next, delay),
@@ -105,9 +105,15 @@ export class Right {
     const owner = { pair, member, secrets, clock: systemClock, random: Math.random }
     this.#arbiter = await openArbiter(arbiter, owner)
     if (this.#arbiter === undefined) return
-    const reach = (sight: Extract<ArbiterSight, { kind: 'reach' }>) => this.#reach(sight)
+    const reach = (sight: Extract<ArbiterNotice, { kind: 'reach' }>) => this.#reach(sight)
     const claimed = (error?: unknown) => this.#writeCheck?.claimed(error)
-    this.#claims = new Claims({ arbiter: this.#arbiter, clock: systemClock, post, reach, claimed })
+    this.#claims = new ArbiterClaims({
+      arbiter: this.#arbiter,
+      clock: systemClock,
+      post,
+      reach,
+      claimed,
+    })
   }
 
   /** The rules begin: with what is remembered, and from here on with what the arbiter keeps. */
@@ -161,9 +167,9 @@ export class Right {
     this.#owner.fault(new PairError('ERR_HOTPAIR_ARBITER_RECORD', message))
   }
 
-  #reach({ isReachable, error }: Extract<ArbiterSight, { kind: 'reach' }>): void {
+  #reach({ isReachable, error }: Extract<ArbiterNotice, { kind: 'reach' }>): void {
     this.#isReachable = isReachable
     this.#whyUnreachable = error?.message
-    this.#owner.tell({ type: 'arbiter', isReachable, reason: error?.message })
+    this.#owner.emit({ type: 'arbiter', isReachable, reason: error?.message })
   }
 }

@@ -11,7 +11,7 @@ import type { State } from '../core/state.js'
 import type { Host } from './host.js'
 
 export interface Forced {
-  readonly host: Pick<Host<unknown>, 'state' | 'right' | 'ask'>
+  readonly host: Pick<Host<unknown>, 'state' | 'arbitration' | 'ask'>
   readonly isObserver: boolean
   /** Resolves when the member rules a reign above `epoch`, with all that comes with the rule. */
   readonly rulesAbove: (epoch: number, signal: AbortSignal) => Promise<void>
@@ -24,7 +24,7 @@ export async function force(member: Forced, { isDryRun, signal }: ForceOptions):
     throw new PairError('ERR_HOTPAIR_FORCE', 'this member observes, and never rules: see `observe`')
   }
   if (!mayBeForced(host.state)) {
-    throw refusal(host.state, whyNot(host.state, host.right.isRecordLost))
+    throw refusal(host.state, whyNot(host.state, host.arbitration.isRecordLost))
   }
   if (isDryRun) return
   signal?.throwIfAborted()
@@ -38,7 +38,7 @@ export async function force(member: Forced, { isDryRun, signal }: ForceOptions):
       if (hasLapsed(host.state, above)) ended.abort(refusal(host.state, overtaken))
     })
   const rules = rulesAbove(above, ended.signal)
-  const unwatch = host.right.watch(look)
+  const unwatch = host.arbitration.watch(look)
   signal?.addEventListener('abort', abort)
   host.ask({ type: 'force-asked' })
   look()

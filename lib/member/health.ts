@@ -4,7 +4,7 @@ import { type ErrorCode, PairError } from '../api/errors.js'
 import { type Causes, listProblems, type Problem, type ProblemKind } from '../api/problems.js'
 import type { Config } from '../config/index.js'
 import type { Timer } from '../ports/clock.js'
-import type { Told } from '../ports/runtime.js'
+import type { UntimedEvent } from '../ports/runtime.js'
 import { systemClock } from '../runtime/clock.js'
 import type { Server } from '../server/server.js'
 import { millis, peerOf } from '../util/branded.js'
@@ -12,7 +12,7 @@ import { StateCheck } from './state-check.js'
 
 export interface HealthOwner<State> {
   readonly server: Server<State>
-  readonly right: { readonly causes: Causes }
+  readonly arbitration: { readonly causes: Causes }
   announceBlock(atMostMs: number): () => void
   fault(error: PairError): void
 }
@@ -56,7 +56,7 @@ export class Health<State> {
   }
 
   get #causes(): Causes {
-    const { server, right } = this.#owner
+    const { server, arbitration: right } = this.#owner
     const refusal = { 'peer-refused': this.#refusal }
     return { ...server.causes, ...right.causes, ...this.#stateCheck?.causes, ...refusal }
   }
@@ -74,14 +74,14 @@ export class Health<State> {
       clock: systemClock,
       intervalMs: stateCheckMs,
       maxBytes: limits.stateBytes,
-      current: () => (server.isRuling ? server.held : undefined),
+      current: () => (server.isActive ? server.held : undefined),
       announceBlock: (ms) => this.#owner.announceBlock(ms),
       measured: (bytes) => server.stateMeasured(bytes),
     })
   }
 
   /** Called with every event of the member. */
-  note(event: Told): void {
+  note(event: UntimedEvent): void {
     if (event.type === 'link') this.#isLinked = event.up
     if (this.#isLinked) this.#refusal = undefined
     else if (event.type === 'refused' && mismatches.includes(event.code)) {

@@ -12,8 +12,8 @@ import { type Heartbeat, type HeartbeatOptions, openHeartbeat } from '../native/
 import type { MarksPort } from '../ports/heartbeat.js'
 import { systemClock } from '../runtime/clock.js'
 import { beatKeys, pairDigest } from '../unit/keys.js'
-import type { BeatsStart } from '../unit/remote-heartbeat.js'
-import { UnitBeats } from '../unit/remote-heartbeat.js'
+import type { HeartbeatStart } from '../unit/remote-heartbeat.js'
+import { RemoteHeartbeat } from '../unit/remote-heartbeat.js'
 import { unitSocketPath } from '../unit/socket-path.js'
 import { type Incarnation, millis } from '../util/branded.js'
 import { familyOf, type Hosts } from './dns.js'
@@ -22,14 +22,14 @@ import { familyOf, type Hosts } from './dns.js'
 const nowhere = { 0: '0.0.0.0', 4: '0.0.0.0', 6: '::' } as const
 
 /** Of a member that has just started. */
-const atFirst: BeatsStart = { firstSeq: 0n, known: 0n }
+const atFirst: HeartbeatStart = { firstSeq: 0n, known: 0n }
 
 /** What the beat thread of the member of `config` needs to know. */
 export function heartbeatOptions<State>(
   config: Config<State>,
   incarnation: Incarnation,
   { own, other }: Hosts,
-  { firstSeq, known }: BeatsStart = atFirst,
+  { firstSeq, known }: HeartbeatStart = atFirst,
 ): HeartbeatOptions {
   const { pair, member, secrets, heartbeatMs, windowMs, hangAfterMs, onHang, addresses } = config
   return {
@@ -65,7 +65,7 @@ const unitLookMs = 5
 /** From the end of a unit until the one that it gave way to listens. */
 const unitChangeMs = 500
 
-export interface BeatsOwner {
+export interface HeartbeatOwner {
   /** There may be something new to see. */
   ring(): void
   /** The beats are sent by another process than before. */
@@ -83,22 +83,22 @@ export async function openBeats<State>(
   config: Config<State>,
   incarnation: Incarnation,
   hosts: Hosts,
-  owner: BeatsOwner,
-): Promise<Heartbeat | UnitBeats> {
-  const optionsFrom = (start: BeatsStart) => heartbeatOptions(config, incarnation, hosts, start)
+  owner: HeartbeatOwner,
+): Promise<Heartbeat | RemoteHeartbeat> {
+  const optionsFrom = (start: HeartbeatStart) => heartbeatOptions(config, incarnation, hosts, start)
   if (config.unit === 'embedded') return openHeartbeat(optionsFrom(atFirst), () => owner.ring())
   const path = config.unitSocket ?? unitSocketPath(config.pair, config.member)
-  let beats: UnitBeats | undefined
+  let beats: RemoteHeartbeat | undefined
   const rung = () => beats?.rung()
   const places = {
-    here: (start: BeatsStart) => openHeartbeat(optionsFrom(start), rung),
-    atUnit: (start: BeatsStart) => openHeartbeat({ ...optionsFrom(start), unit: path }, rung),
+    here: (start: HeartbeatStart) => openHeartbeat(optionsFrom(start), rung),
+    atUnit: (start: HeartbeatStart) => openHeartbeat({ ...optionsFrom(start), unit: path }, rung),
     startUnit: (ended: (why: string) => void) => ensureUnit(path, ended),
     endUnit,
   }
   const first = await join(places.atUnit, (ended) => startUnit(path, ended))
   const { heartbeatMs } = config
-  beats = new UnitBeats({ clock: systemClock, heartbeatMs, places, ...owner }, first)
+  beats = new RemoteHeartbeat({ clock: systemClock, heartbeatMs, places, ...owner }, first)
   return beats
 }
 
@@ -111,7 +111,7 @@ export const killedFormer = {
 /** Marks at wherever the beats are sent from. */
 export function marksIn(beats: () => { readonly marks: MarksPort } | undefined): MarksPort {
   return {
-    reign: (epoch, lanes) => beats()?.marks.reign(epoch, lanes),
+    beginEpoch: (epoch, lanes) => beats()?.marks.beginEpoch(epoch, lanes),
     begun: (channel, number) => beats()?.marks.begun(channel, number),
     sent: (channel, number) => beats()?.marks.sent(channel, number),
     end: () => beats()?.marks.end(),
@@ -120,7 +120,7 @@ export function marksIn(beats: () => { readonly marks: MarksPort } | undefined):
 
 /** Joins the unit that is there, else starts one and waits until it listens. */
 async function join(
-  atUnit: (start: BeatsStart) => Heartbeat,
+  atUnit: (start: HeartbeatStart) => Heartbeat,
   start: (ended: (why: string) => void) => void,
 ): Promise<Heartbeat> {
   let until = systemClock.now() + unitPatienceMs

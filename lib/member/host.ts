@@ -9,7 +9,7 @@ import { randomBytes } from 'node:crypto'
 import { asPairError, PairError } from '../api/errors.js'
 import type { Address } from '../config/addresses.js'
 import type { Config } from '../config/index.js'
-import type { Happening } from '../core/event.js'
+import type { CoreInput } from '../core/event.js'
 import { holdsLastCopy } from '../core/last-copy.js'
 import type { CoreConfig, State as CoreState } from '../core/state.js'
 import type { Heartbeat } from '../native/heartbeat.js'
@@ -21,15 +21,15 @@ import { nativeSnapshot } from '../native/snapshot.js'
 import { Certificates } from '../peer/certificates.js'
 import { Peer } from '../peer/peer.js'
 import type { ClockPort } from '../ports/clock.js'
-import type { BeatStatistics, BeatsPort, BeatView } from '../ports/heartbeat.js'
+import type { BeatStatistics, HeartbeatPort, HeartbeatState } from '../ports/heartbeat.js'
 import type { PeerHandlers } from '../ports/peer.js'
-import type { Told } from '../ports/runtime.js'
+import type { UntimedEvent } from '../ports/runtime.js'
 import type { LoopPort, ServerEvents, ServerOptions, TakeoverReport } from '../ports/server.js'
 import { systemClock, wallText } from '../runtime/clock.js'
 import { setTrap, type TrapUser } from '../runtime/determinism-guard.js'
 import { traceTransition } from '../runtime/diagnostics.js'
 import { Runtime } from '../runtime/runtime.js'
-import { eventsForRules } from '../runtime/server-events.js'
+import { coreInputsFromServer } from '../runtime/server-events.js'
 import { afterTransfer } from '../runtime/shutdown.js'
 import { outboxRoom } from '../server/input/flow-control.js'
 import { Server } from '../server/server.js'
@@ -37,7 +37,7 @@ import { Journal } from '../store/journal.js'
 import { systemDisk } from '../store/journal-files.js'
 import { AnnouncedBlocks } from '../unit/announced-blocks.js'
 import { regionKey, settingsDigest } from '../unit/keys.js'
-import type { UnitBeats } from '../unit/remote-heartbeat.js'
+import type { RemoteHeartbeat } from '../unit/remote-heartbeat.js'
 import { Unit } from '../unit/unit.js'
 import {
   elapsed,
@@ -52,21 +52,21 @@ import {
 import { packetLimit } from '../wire/limits.js'
 import { decodePresence } from '../wire/presence.js'
 import { laterKeys, migrateSetting, observeSetting, versionKeys } from '../wire/settings.js'
-import { Right } from './arbitration.js'
+import { Arbitration } from './arbitration.js'
 import { PeerNames, systemResolve } from './dns.js'
 import { Health } from './health.js'
-import { type BeatsOwner, killedFormer, marksIn, openBeats } from './heartbeat.js'
-import { OrphanTeller } from './orphans.js'
-import { Strangers } from './rejections.js'
+import { type HeartbeatOwner, killedFormer, marksIn, openBeats } from './heartbeat.js'
+import { OrphanReporter } from './orphans.js'
+import { RejectionReporter } from './rejections.js'
 import { Secrets } from './secrets.js'
 import { StateLoss } from './state-loss.js'
-import { Rehearsal } from './warmup.js'
+import { Warmup } from './warmup.js'
 
 /** How long a stopped member's last word is given to leave before its sockets close. */
 const farewellMs = 20
 
-type Wish = Extract<
-  Happening,
+type CoreRequest = Extract<
+  CoreInput,
   { type: 'switchover-asked' | 'switchover-cancelled' | 'force-asked' | 'force-cancelled' }
 >
 
@@ -74,19 +74,19 @@ export class Host<State> {
   readonly incarnation: Incarnation = incarnationOf(randomBytes(8).readBigUInt64LE() | 1n)
   readonly server: Server<State>
   readonly #config: Config<State>
-  readonly #tell: (event: Told) => void
+  readonly #emit: (event: UntimedEvent) => void
   readonly #peer: Peer
-  readonly strangers: Strangers
+  readonly rejections: RejectionReporter
   readonly secrets: Secrets
-  readonly right: Right
-  readonly orphans: OrphanTeller
+  readonly arbitration: Arbitration
+  readonly orphans: OrphanReporter
   readonly #runtime: Runtime
   readonly #names: PeerNames
-  readonly #rehearsal = new Rehearsal(systemClock, () => this.state.role !== 'primary')
-  readonly #finding = new Finding(systemClock)
+  readonly #warmup = new Warmup(systemClock, () => this.state.role !== 'primary')
+  readonly #detection = new DetectionTimes(systemClock)
   readonly #closed: Promise<void>
   #setClosed: () => void = () => {}
-  #beats: Heartbeat | UnitBeats | undefined
+  #beats: Heartbeat | RemoteHeartbeat | undefined
   readonly #loop: Loop
   readonly memory: Memory<State>
   #unit: Unit | undefined
@@ -96,34 +96,34 @@ export class Host<State> {
   readonly health: Health<State>
   readonly stateLoss: StateLoss = new StateLoss()
 
-  constructor(config: Config<State>, emit: (event: Told) => void) {
+  constructor(config: Config<State>, publish: (event: UntimedEvent) => void) {
     this.#config = config
     this.health = new Health(config, this)
-    const tell = (event: Told) => {
+    const emit = (event: UntimedEvent) => {
       this.health.note(event)
       const loss = this.#stateLossAt(event)
-      emit(event)
+      publish(event)
       if (loss) this.fault(loss)
     }
-    this.#tell = tell
+    this.#emit = emit
     this.#closed = new Promise((resolve) => {
       this.#setClosed = resolve
     })
     this.#names = new PeerNames(config.addresses.peer, systemResolve)
     this.#loop = new Loop(config.trap, () => this.#beats, this)
-    this.memory = memoryOf(config, this)
+    this.memory = createMemory(config, this)
     this.server = this.#makeServer()
     const heard = () => this.beatStatistics().links.map(({ udp, tcp }) => udp.heard + tcp.heard)
-    this.#peer = peerOf(config, this.incarnation, heard, (error) => this.fault(error))
-    this.orphans = new OrphanTeller(config, { tell, fault: (error) => this.fault(error) })
-    this.right = new Right(config, {
+    this.#peer = createPeer(config, this.incarnation, heard, (error) => this.fault(error))
+    this.orphans = new OrphanReporter(config, { emit, fault: (error) => this.fault(error) })
+    this.arbitration = new Arbitration(config, {
       post: (happening) => this.#runtime.post(happening),
-      tell,
+      emit,
       fault: (error) => this.fault(error),
     })
     this.#runtime = this.#makeRuntime()
     const seen = { peer: this.#peer, beats: () => this.#beats?.view() }
-    this.strangers = new Strangers({ clock: systemClock, ...seen, tell })
+    this.rejections = new RejectionReporter({ clock: systemClock, ...seen, emit })
     this.secrets = new Secrets(config, this.memory.region, seen)
   }
 
@@ -132,7 +132,7 @@ export class Host<State> {
   }
 
   /** Undefined until the beats are open. */
-  get beats(): BeatView | undefined {
+  get beats(): HeartbeatState | undefined {
     return this.#beats?.view()
   }
 
@@ -155,7 +155,7 @@ export class Host<State> {
       this.#beats = await openBeats(this.#config, this.incarnation, hosts, this.#beatsOwner())
       this.#unit = this.#makeUnit(this.#beats)
       signal?.throwIfAborted()
-      await this.right.open()
+      await this.arbitration.open()
       await this.memory.journal?.open()
       await this.#peer.open(this.#peerHandlers())
       signal?.throwIfAborted()
@@ -171,7 +171,7 @@ export class Host<State> {
   close(): Promise<void> {
     if (this.#isClosing) return this.#closed
     this.#isClosing = true
-    const isHopeless = () => this.server.feeding.isStuck || this.health.has('peer-refused')
+    const isHopeless = () => this.server.replicator.isStuck || this.health.has('peer-refused')
     const { closeTimeoutMs: timeoutMs } = this.#config
     afterTransfer({ clock: systemClock, runtime: this.#runtime, timeoutMs, isHopeless }, () => {
       if (holdsLastCopy(this.state)) this.#reportLastCopy()
@@ -196,13 +196,13 @@ export class Host<State> {
     return peer?.epoch === state.epoch && (peer.isBlank || beats.verdict === 'process-gone')
   }
 
-  #stateLossAt(event: Told): PairError | undefined {
+  #stateLossAt(event: UntimedEvent): PairError | undefined {
     if (event.type !== 'role' || !['primary', 'standby'].includes(event.role)) return undefined
     return this.stateLoss.joined(event.history, this.server.counts, systemClock.wall())
   }
 
   /** Something that its user wants of the rules. */
-  ask(wish: Wish): void {
+  ask(wish: CoreRequest): void {
     this.#runtime.post(wish)
   }
 
@@ -213,23 +213,23 @@ export class Host<State> {
 
   fault(error: PairError, frame?: number, channel?: string): void {
     const no = frame === undefined ? undefined : frameNo(frame)
-    this.#tell({ type: 'fault', error, frameNo: no, channel })
+    this.#emit({ type: 'fault', error, frameNo: no, channel })
   }
 
   #begin(): void {
     this.#isBegun = true
-    if (this.#beats?.hasKilledFormer) this.#tell({ type: 'unit', ...killedFormer })
-    this.right.begin()
+    if (this.#beats?.hasKilledFormer) this.#emit({ type: 'unit', ...killedFormer })
+    this.arbitration.begin()
     this.#unit?.look()
-    this.#rehearsal.begin()
-    this.strangers.open()
+    this.#warmup.begin()
+    this.rejections.open()
     this.health.open()
     this.#names.follow(systemClock, {
       isAway: () => this.state.peer?.condition !== 'alive',
       changed: (link, host) => this.#unit?.setPeerHost(link, host),
       refused: ({ host, port }, message) => {
         const address = `${host}:${port}`
-        this.#tell({ type: 'refused', code: 'ERR_HOTPAIR_ADDRESS', message, address })
+        this.#emit({ type: 'refused', code: 'ERR_HOTPAIR_ADDRESS', message, address })
       },
     })
   }
@@ -249,13 +249,13 @@ export class Host<State> {
     )
   }
 
-  #serverEvents(post: (happening: Happening) => void): ServerEvents {
+  #serverEvents(post: (happening: CoreInput) => void): ServerEvents {
     return {
-      ...eventsForRules(this.incarnation, post),
+      ...coreInputsFromServer(this.incarnation, post),
       fault: (error, frame, channel) => this.fault(error, frame, channel),
-      skipped: (frame) => this.#tell({ type: 'skipped', ...frame }),
+      skipped: (frame) => this.#emit({ type: 'skipped', ...frame }),
       orphaned: (orphans) => this.orphans.report(orphans),
-      takeover: (report) => this.#tell(this.#finding.takeover(report)),
+      takeover: (report) => this.#emit(this.#detection.takeover(report)),
     }
   }
 
@@ -274,13 +274,13 @@ export class Host<State> {
         disarm: () => this.#unit?.disarm() ?? epochOf(0),
         watch: (isAwaiting) => this.#unit?.watch(isAwaiting),
       },
-      store: this.right.store,
+      store: this.arbitration.store,
       server: this.server,
-      arbiter: this.right.questions,
-      tell: this.#tell,
+      arbiter: this.arbitration.questions,
+      emit: this.#emit,
       trace: (from, happening, to) => {
         traceTransition(from, happening, to)
-        this.right.note(to)
+        this.arbitration.note(to)
         this.stateLoss.note(to)
       },
       stopped: () => void this.#end(),
@@ -288,25 +288,25 @@ export class Host<State> {
     })
   }
 
-  #beatsOwner(): BeatsOwner {
+  #beatsOwner(): HeartbeatOwner {
     return {
       ring: () => void (this.#isBegun && this.#unit?.look()),
-      moved: (place, reason) => this.#tell({ type: 'unit', place, reason }),
+      moved: (place, reason) => this.#emit({ type: 'unit', place, reason }),
       stuck: (error) => this.fault(asPairError(error, 'ERR_HOTPAIR_UNIT')),
     }
   }
 
-  #makeUnit(beats: BeatsPort): Unit {
+  #makeUnit(beats: HeartbeatPort): Unit {
     return new Unit(beats, {
       clock: systemClock,
       heartbeatMs: this.#config.heartbeatMs,
       post: (happening) => this.#runtime.post(happening),
-      tell: (event) => {
-        this.#finding.note(event)
-        this.#tell(event)
+      emit: (event) => {
+        this.#detection.note(event)
+        this.#emit(event)
       },
       peerHeard: () => this.#peer.dialNow(),
-      lastWords: (marks) => this.server.succession.lastWords.tell(marks),
+      lastWords: (marks) => this.server.takeover.lastWords.tell(marks),
     })
   }
 
@@ -315,7 +315,7 @@ export class Host<State> {
       linkUp: (link) => {
         this.secrets.linkUp()
         this.server.linkUp(link)
-        this.#tell({ type: 'link', up: true, address: link.address, reason: undefined })
+        this.#emit({ type: 'link', up: true, address: link.address, reason: undefined })
         this.#runtime.post({ type: 'link-up', incarnation: link.hello.incarnation })
       },
       packet: (link, body) => this.server.packet(link, body),
@@ -323,13 +323,13 @@ export class Host<State> {
       linkDown: (link, reason) => {
         this.server.linkDown()
         this.#unit?.probe()
-        this.#tell({ type: 'link', up: false, address: link.address, reason })
+        this.#emit({ type: 'link', up: false, address: link.address, reason })
         this.#runtime.post({ type: 'link-down', incarnation: link.hello.incarnation })
       },
       refused: (refusal) => {
         // The names of data addresses are those of the beats: told once for both.
         const isTold = refusal.code === 'ERR_HOTPAIR_ADDRESS' && this.#names.hasUnknown
-        if (!isTold) this.#tell({ type: 'refused', ...refusal })
+        if (!isTold) this.#emit({ type: 'refused', ...refusal })
       },
     }
   }
@@ -347,16 +347,20 @@ export class Host<State> {
 
   /** Closes every socket, timer and buffer that is open. */
   async #shut(): Promise<void> {
-    await this.#rehearsal.close()
+    await this.#warmup.close()
     this.#names.close()
-    this.strangers.close()
+    this.rejections.close()
     this.health.close()
     this.server.close()
     this.#loop.close()
     await this.#peer.close()
     this.server.release()
     this.#unit?.close()
-    await Promise.all([this.right.close(), this.orphans.close(), this.memory.journal?.close()])
+    await Promise.all([
+      this.arbitration.close(),
+      this.orphans.close(),
+      this.memory.journal?.close(),
+    ])
   }
 }
 
@@ -405,17 +409,17 @@ export interface MemoryOwner {
 }
 
 /** @throws NativeError `ERR_HOTPAIR_SHARED_MEMORY` when the region cannot be had. */
-export function memoryOf<State>(config: Config<State>, owner: MemoryOwner): Memory<State> {
+export function createMemory<State>(config: Config<State>, owner: MemoryOwner): Memory<State> {
   const { app, limits, pair, secrets } = config
   const { state } = app
   // The one that may fail comes first, so that nothing is left behind.
   const region = state && openRegion({ bytes: state.bytes, key: regionKey(pair, secrets[0]) })
-  const journal = journalOf(config, owner)
+  const journal = createJournal(config, owner)
   const outbox = openOutbox(outboxRoom(limits.outboxBytes))
   return { region, journal, outbox, snapshot: nativeSnapshot }
 }
 
-function journalOf<State>(config: Config<State>, owner: MemoryOwner): Journal | undefined {
+function createJournal<State>(config: Config<State>, owner: MemoryOwner): Journal | undefined {
   const { pair, member, settings, journal } = config
   if (journal === undefined) return undefined
   const binding = loadBinding()
@@ -435,7 +439,7 @@ function journalOf<State>(config: Config<State>, owner: MemoryOwner): Journal | 
  */
 
 /** `heard`: beats so far on each link. `fault`: of the own certificate. */
-export function peerOf<State>(
+export function createPeer<State>(
   config: Config<State>,
   incarnation: Incarnation,
   heard: () => readonly number[],
@@ -455,7 +459,7 @@ export function peerOf<State>(
     secrets,
     certificates:
       certificate &&
-      new Certificates(certificate, { other: otherOf(member), clock: systemClock, tell: fault }),
+      new Certificates(certificate, { other: otherOf(member), clock: systemClock, onFault: fault }),
     listen: addresses.self.map(data),
     dial: addresses.peer.map(data),
     maxPacketBytes: packetLimit(limits.inputBytes),
@@ -479,14 +483,14 @@ export interface LoopOwner {
 
 export class Loop implements LoopPort {
   readonly #mode: 'off' | 'report' | 'throw'
-  readonly #beats: () => BeatsPort | undefined
+  readonly #beats: () => HeartbeatPort | undefined
   readonly #owner: LoopOwner
   readonly #blocks: AnnouncedBlocks
   #trap: TrapUser | undefined
 
   constructor(
     mode: 'off' | 'report' | 'throw',
-    beats: () => BeatsPort | undefined,
+    beats: () => HeartbeatPort | undefined,
     owner: LoopOwner,
   ) {
     this.#mode = mode
@@ -526,7 +530,7 @@ interface Found {
   readonly silenceMs: number
 }
 
-export class Finding {
+export class DetectionTimes {
   readonly #clock: Pick<ClockPort, 'now'>
   /** Undefined while the other one is alive, as far as it is known. */
   #found: Found | undefined
@@ -536,14 +540,14 @@ export class Finding {
   }
 
   /** Hears what the unit tells. */
-  note(event: Told): void {
+  note(event: UntimedEvent): void {
     if (event.type !== 'verdict') return
     const { verdict, silenceMs } = event
     this.#found = verdict === 'alive' ? undefined : { at: this.#clock.now(), silenceMs }
   }
 
   /** The event of a takeover that has just been done. */
-  takeover({ suspect, phases, ...report }: TakeoverReport): Told {
+  takeover({ suspect, phases, ...report }: TakeoverReport): UntimedEvent {
     // One that gave its rule up was not found lost, and nothing was waited for.
     const found = report.verdict === 'renounced' ? undefined : this.#found
     const foundMs = found === undefined ? 0 : elapsed(found.at, this.#clock.now())

@@ -20,7 +20,7 @@ import { within } from '../config/check.js'
 import { type Config, configOf } from '../config/index.js'
 import type { State as CoreState } from '../core/state.js'
 import type { BeatStatistics } from '../ports/heartbeat.js'
-import type { Told } from '../ports/runtime.js'
+import type { UntimedEvent } from '../ports/runtime.js'
 import { systemClock } from '../runtime/clock.js'
 import type { Received } from '../server/input/queue.js'
 import { millis } from '../util/branded.js'
@@ -74,19 +74,19 @@ class PairMember<State> implements Member<State> {
 
   constructor(config: Config<State>) {
     this.#config = config
-    this.#host = new Host(config, (event) => this.#tell(event))
+    this.#host = new Host(config, (event) => this.#emit(event))
     this.#switchovers = new Switchovers({
       ask: (ms) => this.#host.ask({ type: 'switchover-asked', deadline: millis(ms) }),
       cancel: () => this.#host.ask({ type: 'switchover-cancelled' }),
       isArbiterAway: () =>
-        this.#host.right.isArbiterAway || this.#host.health.has('arbiter-unwritable'),
+        this.#host.arbitration.isArbiterAway || this.#host.health.has('arbiter-unwritable'),
     })
   }
 
   /** A new primary takes nothing before its record is written, and is none for a caller yet. */
   get role(): Role {
     const { role } = this.#state
-    return role === 'primary' && !this.#host.server.isRuling ? this.#toldRole : role
+    return role === 'primary' && !this.#host.server.isActive ? this.#toldRole : role
   }
 
   get mode(): Mode | undefined {
@@ -250,7 +250,7 @@ class PairMember<State> implements Member<State> {
     return new InputError('ERR_HOTPAIR_INPUT', text)
   }
 
-  #tell(event: Told): void {
+  #emit(event: UntimedEvent): void {
     if (event.type === 'role') this.#onRole(event.role)
     if (event.type === 'switchover') this.#switchovers.ended(event)
     this.#emitter.emit({ ...event, at: systemClock.wall() })

@@ -6,21 +6,21 @@
 import { PairError, reasonOf } from '../api/errors.js'
 import type { Orphans } from '../api/events.js'
 import type { Config } from '../config/index.js'
-import type { Told } from '../ports/runtime.js'
+import type { UntimedEvent } from '../ports/runtime.js'
 import { systemClock } from '../runtime/clock.js'
 import { type OrphanReportsOptions, writeOrphanReport } from '../store/orphan-reports.js'
 import { folderOfUser } from '../store/own-folder.js'
 import { isDoneInTime, patience } from '../store/timeout.js'
 
 export interface OrphansOwner {
-  readonly tell: (event: Told) => void
+  readonly emit: (event: UntimedEvent) => void
   readonly fault: (error: PairError) => void
 }
 
 type Place = Pick<Config<unknown>, 'pair' | 'member' | 'folder'> &
   Pick<OrphanReportsOptions, 'files'>
 
-export class OrphanTeller {
+export class OrphanReporter {
   readonly #place: Place
   readonly #owner: OrphansOwner
   #frameCount = 0
@@ -59,7 +59,7 @@ export class OrphanTeller {
     const lost = frames.filter(({ kind, isTaken }) => kind === 'input' && isTaken !== true)
     const counts = { frameCount, listedCount: frames.length, lostCount: lost.length }
     const path = await this.#write(orphans)
-    this.#owner.tell({ type: 'orphaned', history, epoch, ...counts, path })
+    this.#owner.emit({ type: 'orphaned', history, epoch, ...counts, path })
   }
 
   async #write(orphans: Orphans): Promise<string | undefined> {

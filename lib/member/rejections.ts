@@ -10,7 +10,7 @@ import type { RefusedCounts } from '../api/member.js'
 import type { HeartbeatView } from '../native/heartbeat.js'
 import type { Peer } from '../peer/peer.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
-import type { Told } from '../ports/runtime.js'
+import type { UntimedEvent } from '../ports/runtime.js'
 import { type Instant, instant, millis } from '../util/branded.js'
 
 /** Between two looks, and between two tellings at least. */
@@ -23,30 +23,35 @@ const quietMs = 60_000
  */
 const harmlessCount = 2
 
-export interface StrangersOptions {
+export interface RejectionReporterOptions {
   readonly clock: ClockPort
-  readonly peer: Pick<Peer, 'counters' | 'lastStranger'>
+  readonly peer: Pick<Peer, 'counters' | 'lastUnauthenticated'>
   /** Undefined until the beats are open. */
   readonly beats: () => HeartbeatView | undefined
-  readonly tell: (event: Told) => void
+  readonly emit: (event: UntimedEvent) => void
 }
 
 /** What was counted, by what it is called in a sentence. */
 type Counts = Readonly<Record<string, number>>
 
-export class Strangers {
-  readonly #options: StrangersOptions
+export class RejectionReporter {
+  readonly #options: RejectionReporterOptions
   #timer: Timer | undefined
   #told: Counts = {}
   #quietUntil: Instant = instant(0)
 
-  constructor(options: StrangersOptions) {
+  constructor(options: RejectionReporterOptions) {
     this.#options = options
   }
 
   /** For the status. */
   get refused(): RefusedCounts {
-    const { refusals, strangers, evicted, protocolFaults } = this.#options.peer.counters()
+    const {
+      refusals,
+      unauthenticated: strangers,
+      evicted,
+      protocolFaults,
+    } = this.#options.peer.counters()
     const { refused = 0, sameMember = 0, unproved = 0 } = this.#options.beats() ?? {}
     const connections = refusals + strangers + evicted + unproved
     return { beats: refused + sameMember, connections, links: protocolFaults }
@@ -64,7 +69,7 @@ export class Strangers {
   }
 
   #look(): void {
-    const { clock, peer, beats, tell } = this.#options
+    const { clock, peer, beats, emit } = this.#options
     const now = clock.now()
     if (now < this.#quietUntil) return
     const view = beats()
@@ -75,7 +80,7 @@ export class Strangers {
       'beats that were old or played back': view?.replayed ?? 0,
       'beat connections that proved nothing': view?.unproved ?? 0,
     }
-    const { strangers, evicted } = peer.counters()
+    const { unauthenticated: strangers, evicted } = peer.counters()
     const ofPeer: Counts = { 'data connections that proved nothing': strangers + evicted }
     const counts = { ...ofBeats, ...ofPeer }
     const grown = Object.entries(counts).filter(([what, count]) => count > this.#before(what))
@@ -85,11 +90,11 @@ export class Strangers {
     })
     if (!isWorth) return
     const isOfBeats = grown.some(([what]) => what in ofBeats)
-    const from = isOfBeats ? view?.strangerFrom : peer.lastStranger
+    const from = isOfBeats ? view?.strangerFrom : peer.lastUnauthenticated
     const what = grown.map(([each, count]) => `${count - this.#before(each)} ${each}`)
     this.#told = counts
     this.#quietUntil = instant(now + quietMs)
-    tell({
+    emit({
       type: 'refused',
       code: 'ERR_HOTPAIR_STRANGERS',
       message: `turned away: ${what.join(', ')}; the last from ${from ?? 'an unknown address'}`,

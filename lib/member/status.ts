@@ -22,7 +22,7 @@ export function statusOf<State>(
   const { peer, link } = state
   const { beats } = host
   const { problems } = host.health
-  const stallMs = beats?.peerVouchAgeMs ?? 0
+  const stallMs = beats?.peerLoopStallMs ?? 0
   const isHung = peer?.hungIn !== undefined && peer.condition === 'alive'
   return {
     ...{ pair, member, role, mode, epoch, history },
@@ -30,8 +30,8 @@ export function statusOf<State>(
     incarnation: host.incarnation,
     readiness: readinessOf(state, member, {
       observer: observerOf(config, host),
-      isArbiterAway: host.right.isArbiterAway,
-      isRecordLost: host.right.isRecordLost,
+      isArbiterAway: host.arbitration.isArbiterAway,
+      isRecordLost: host.arbitration.isRecordLost,
       problems,
     }),
     problems,
@@ -51,13 +51,13 @@ export function statusOf<State>(
     mixed: server.mixed,
     shared: server.shared,
     ...host.secrets.status(link !== undefined),
-    refused: host.strangers.refused,
-    ...host.right.status,
+    refused: host.rejections.refused,
+    ...host.arbitration.status,
     journal: host.memory.journal?.status,
     orphanedFrames: host.orphans.frameCount,
     settings: config.settings,
     bounds: config.limits,
-    limits: [...limitsOf(config), ...problems.filter(isWarning).map(({ message }) => message)],
+    limits: [...caveatsOf(config), ...problems.filter(isWarning).map(({ message }) => message)],
   }
 }
 
@@ -87,7 +87,7 @@ const limitOfObserver = 'observe: this member follows and never takes over'
 const limitOfOffer =
   'certificate.isRequired is false: who holds the secret is let in without a certificate'
 
-export function limitsOf({
+export function caveatsOf({
   arbiter,
   certificate,
   folder,

@@ -48,7 +48,7 @@ const arbiterAway: Readonly<Partial<Record<SwitchoverOutcome, string>>> = {
     'the arbiter, which has to record who is to rule, has not answered by the deadline; this member rules on',
 }
 
-export interface SwitchoverRules {
+export interface SwitchoverOwner {
   ask(deadlineMs: number): void
   cancel(): void
   isArbiterAway(): boolean
@@ -60,10 +60,10 @@ interface Waiting {
 }
 
 export class Switchovers {
-  readonly #rules: SwitchoverRules
+  readonly #rules: SwitchoverOwner
   #waiting: Waiting[] = []
 
-  constructor(rules: SwitchoverRules) {
+  constructor(rules: SwitchoverOwner) {
     this.#rules = rules
   }
 

@@ -25,7 +25,7 @@ const stepMs = 0.5
 const patienceMs = 2_000
 const framesAnAct = 8
 
-export class Rehearsal {
+export class Warmup {
   readonly #clock: ClockPort
   readonly #isWanted: () => boolean
   #timer: Timer | undefined

@@ -8,7 +8,12 @@
 
 import { NativeError } from '../api/errors.js'
 import type { Timer } from '../ports/clock.js'
-import type { BeatStatistics, BeatsPort, BeatView, PeerMarks } from '../ports/heartbeat.js'
+import type {
+  BeatStatistics,
+  HeartbeatPort,
+  HeartbeatState,
+  PeerMarks,
+} from '../ports/heartbeat.js'
 import { systemClock } from '../runtime/clock.js'
 import { millis } from '../util/branded.js'
 import type { Binding, BoardFacts, HeartbeatHandle, HeartbeatOptions } from './binding.js'
@@ -23,7 +28,7 @@ export type { HeartbeatLink, HeartbeatOptions } from './binding.js'
  * The heartbeat of one pair. After `close` a method that would have to reach the other member
  * throws, and opening the gate; the others do nothing.
  */
-export interface Heartbeat extends BeatsPort {
+export interface Heartbeat extends HeartbeatPort {
   view(): HeartbeatView
   /** Replaces the 32 bytes that each beat carries for show. */
   setCounters(counters: Uint8Array): void
@@ -249,7 +254,7 @@ class BoundHeartbeat implements Heartbeat {
 const nanosPerMilli = 1e6
 
 /** One whole look at the beat board. */
-export interface HeartbeatView extends BeatView {
+export interface HeartbeatView extends HeartbeatState {
   /** The incarnation whose place a newer one has taken; 0n if none. */
   readonly goneIncarnation: bigint
   /** The first own beat after the thread last stood still; 0n without such a stall. */
@@ -290,7 +295,7 @@ export function viewOf(binding: Binding, buffer: ArrayBuffer): HeartbeatView {
     heardAtMs: ms('heardAt'),
     presence: bytes('peerPresence', presenceBytes),
     peerCounters: bytes('peerCounters', counterBytes),
-    peerVouchAgeMs: u32('peerVouchAge'),
+    peerLoopStallMs: u32('peerVouchAge'),
     isPeerBusy: u32('peerBusy') !== 0,
     peerInFrame: count('peerInFrame'),
     renouncedNatively: u64('renouncedNatively'),
@@ -323,7 +328,7 @@ function strangerIn(binding: Binding, data: DataView): string | undefined {
   return `${new URL(`tcp://[${host}]`).host}:${port}`
 }
 
-function suspicionOf(binding: Binding, code: number): BeatView['suspicion'] {
+function suspicionOf(binding: Binding, code: number): HeartbeatState['suspicion'] {
   const { unheard, alive, late, suspect } = binding.facts.suspicion
   switch (code) {
     case unheard:
@@ -339,7 +344,7 @@ function suspicionOf(binding: Binding, code: number): BeatView['suspicion'] {
   }
 }
 
-function verdictOf(binding: Binding, code: number): BeatView['verdict'] {
+function verdictOf(binding: Binding, code: number): HeartbeatState['verdict'] {
   const { none, processGone, unreachable, hung } = binding.facts.verdict
   switch (code) {
     case none:

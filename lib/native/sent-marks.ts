@@ -31,7 +31,7 @@ export class SentMarks implements MarksPort {
     this.#most = facts.mostLanes
   }
 
-  reign(epoch: number, lanes: readonly LaneMarks[]): void {
+  beginEpoch(epoch: number, lanes: readonly LaneMarks[]): void {
     // What is on its way goes on: only the epoch is another.
     if (this.#words[this.#epochAt] === 0) this.#begin(lanes)
     this.#words[this.#epochAt] = epoch

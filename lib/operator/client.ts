@@ -8,13 +8,13 @@ import type { ClockPort, Timer } from '../ports/clock.js'
 import { systemClock, timeoutSignal } from '../runtime/clock.js'
 import { type MemberId, type Millis, millis } from '../util/branded.js'
 import type { Entry } from './event-log.js'
-import type { HostSight } from './host-stats.js'
-import type { MemberSight, PairSight } from './status.js'
+import type { HostStatus } from './host-stats.js'
+import type { MemberStatus, PairStatus } from './status.js'
 
 /** How long an answer may take: a member whose event loop stands is told as such. */
 const answerMs = 2_000
 
-export interface SwitchoverWish {
+export interface SwitchoverRequest {
   /**
    * Who shall rule. Two people who wish the same at the same time then get it once; without it the
    * rule goes to whoever has not got it when the wish arrives.
@@ -65,12 +65,12 @@ export class OperatorClient {
   }
 
   /** This member alone, as it sees itself. */
-  async sight(): Promise<MemberSight> {
+  async memberStatus(): Promise<MemberStatus> {
     return this.#known('incarnation', await this.#ask('/status?only=self'))
   }
 
   /** Both members. The one that is asked may have to wait for the other one first. */
-  async status(): Promise<PairSight> {
+  async status(): Promise<PairStatus> {
     return this.#known('members', await this.#ask('/status', {}, 2 * answerMs))
   }
 
@@ -104,13 +104,13 @@ export class OperatorClient {
   host(
     forMs: number,
     { of = 'self', signal }: { readonly of?: 'self' | 'peer'; readonly signal?: AbortSignal } = {},
-  ): Promise<HostSight> {
+  ): Promise<HostStatus> {
     const init = signal === undefined ? {} : { signal }
     return this.#ask(`/host?seconds=${forMs / 1_000}&of=${of}`, init, forMs + 2 * answerMs)
   }
 
   /** Has the rule given to the other member, whichever of them is asked. */
-  switchover(wish: SwitchoverWish, limitMs: number): Promise<SwitchoverAnswer> {
+  switchover(wish: SwitchoverRequest, limitMs: number): Promise<SwitchoverAnswer> {
     const body = JSON.stringify(wish)
     return this.#ask('/switchover', { method: 'POST', body }, limitMs)
   }

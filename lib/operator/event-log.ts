@@ -12,7 +12,7 @@ import type { Member } from '../member/member.js'
 import type { MemberId } from '../util/branded.js'
 
 /** Entries that are kept. */
-export const mostEntries = 1_000
+export const maxEntries = 1_000
 
 /** Something that happened, as a line of JSON. */
 export interface Entry {
@@ -60,7 +60,7 @@ const names: Readonly<Record<Name, true>> = {
   resync: true,
 }
 
-export class Chronicle {
+export class EventLog {
   readonly #member: Pick<Member<unknown>, 'on' | 'off'>
   readonly #id: MemberId
   readonly #listeners = new Set<(entry: Entry) => void>()
@@ -143,7 +143,7 @@ export class Chronicle {
     this.#last += 1
     const entry: Entry = { no: this.#last, teller: this.#id, ...plain(event) }
     this.#entries.push(entry)
-    if (this.#entries.length > mostEntries) this.#entries = this.#entries.slice(-mostEntries)
+    if (this.#entries.length > maxEntries) this.#entries = this.#entries.slice(-maxEntries)
     for (const listener of this.#listeners) listener(entry)
   }
 }

@@ -23,7 +23,7 @@ export interface Spans {
 }
 
 /** The beats of one path of a link. */
-export interface PathSight {
+export interface PathStatus {
   readonly sent: number
   readonly heard: number
   readonly lost: number
@@ -31,15 +31,15 @@ export interface PathSight {
   readonly jitterMs: Spans
 }
 
-export interface HostSight extends SystemSight {
+export interface HostStatus extends SystemStatus {
   readonly pair: string
   readonly member: MemberId
   /** By the wall clock of this host, when it was over. */
   readonly at: number
   readonly tookMs: number
   readonly links: readonly {
-    readonly udp: PathSight
-    readonly tcp: PathSight
+    readonly udp: PathStatus
+    readonly tcp: PathStatus
     readonly roundTripMs: Spans
   }[]
   /** For how long nothing was heard by any path, whenever something was: `windowMs` judges it. */
@@ -69,7 +69,7 @@ export async function lookAtHost(
   clock: ClockPort,
   forMs: Millis,
   ended: AbortSignal,
-): Promise<HostSight> {
+): Promise<HostStatus> {
   const began = clock.now()
   const before = { beats: member.beatStatistics(), system: systemCounts() }
   const loop = monitorEventLoopDelay({ resolution: loopLookMs })
@@ -113,11 +113,11 @@ function pause(clock: ClockPort, forMs: Millis, ended: AbortSignal): Promise<voi
   })
 }
 
-function linkOf({ udp, tcp, roundTrip }: Link): HostSight['links'][number] {
+function linkOf({ udp, tcp, roundTrip }: Link): HostStatus['links'][number] {
   return { udp: pathOf(udp), tcp: pathOf(tcp), roundTripMs: spansOf(roundTrip) }
 }
 
-function pathOf({ sent, heard, lost, jitter }: Link['udp']): PathSight {
+function pathOf({ sent, heard, lost, jitter }: Link['udp']): PathStatus {
   return { sent, heard, lost, jitterMs: spansOf(jitter) }
 }
 
@@ -145,7 +145,7 @@ export interface SystemCounts {
   readonly waited: readonly (number | undefined)[]
 }
 
-export interface SystemSight {
+export interface SystemStatus {
   readonly processors: {
     readonly count: number
     /** Shares of their time: at work; and taken away by the host of a virtual machine. */
@@ -173,7 +173,7 @@ export function systemBetween(
   before: SystemCounts,
   after: SystemCounts,
   tookMs: number,
-): SystemSight {
+): SystemStatus {
   const ticks = after.ticks.all - before.ticks.all
   const share = (of: number) => (ticks > 0 ? of / ticks : undefined)
   const [cpu, memory, io] = after.waited.map((now, index) => {

@@ -8,20 +8,20 @@ export {
   OperatorClient,
   OperatorError,
   type SwitchoverAnswer,
-  type SwitchoverWish,
+  type SwitchoverRequest as SwitchoverWish,
 } from './client.js'
 export type { Entry, OperatorAct } from './event-log.js'
-export type { HostSight, PathSight, Spans } from './host-stats.js'
+export type { HostStatus as HostSight, PathStatus as PathSight, Spans } from './host-stats.js'
 export { type Operator, serveOperator } from './http/server.js'
 export { type Logger, logTo } from './log.js'
 export { type Notifier, type NotifyOptions, notifyRoles } from './notify/index.js'
 export type { OperatorOptions } from './options.js'
-export type { Outlook } from './status.js'
+export type { PairHealth as Outlook } from './status.js'
 export {
   isSeen,
-  type LinkSight,
-  type MemberSight,
-  type PairSight,
-  type QueueSight,
-  type UnseenSight,
+  type LinkStatus as LinkSight,
+  type MemberStatus as MemberSight,
+  type PairStatus as PairSight,
+  type QueueStatus as QueueSight,
+  type UnreachableStatus as UnseenSight,
 } from './status.js'

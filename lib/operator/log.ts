@@ -11,7 +11,7 @@
 import type { PairEvent, PairEvents } from '../api/events.js'
 import type { Member } from '../member/member.js'
 import { printable } from '../util/printable.js'
-import type { Chronicle, OperatorAct } from './event-log.js'
+import type { EventLog, OperatorAct } from './event-log.js'
 
 /** What is needed of a logger: pino, and whatever is called like it. */
 export interface Logger {
@@ -102,12 +102,12 @@ const actions: Readonly<Record<OperatorAct['what'], string>> = {
 
 /** Writes whatever operators do to `logger` as one line, for as long as `chronicle` is open. */
 export function logActs(
-  chronicle: Chronicle,
+  eventLog: EventLog,
   member: Pick<Member<unknown>, 'status'>,
   logger: Logger,
 ): void {
   const { pair, member: self } = member.status()
-  chronicle.followActs((act) => {
+  eventLog.followActs((act) => {
     const { what, by = 'somebody', count = 1, reason } = act
     const many = count === 1 ? '' : `, the last of ${count}`
     const says = `${by} ${actions[what]}${many}${reason === undefined ? '' : `: ${reason}`}`

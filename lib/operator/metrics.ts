@@ -16,15 +16,15 @@ import type {
   TakeoverEvent,
 } from '../api/events.js'
 import { problemKinds } from '../api/problems.js'
-import type { Chronicle, Entry } from './event-log.js'
-import type { MemberSight } from './status.js'
+import type { Entry, EventLog } from './event-log.js'
+import type { MemberStatus } from './status.js'
 
 type Client = typeof import('prom-client')
 /** One metric that is read: its name, what it means, its value or values, and what these are by. */
 type Reading = readonly [
   name: string,
   help: string,
-  of: (sight: MemberSight) => number | undefined | Values,
+  of: (sight: MemberStatus) => number | undefined | Values,
   label?: string,
 ]
 type Values = readonly (readonly [by: string, value: number])[]
@@ -189,19 +189,19 @@ const awaited: Readonly<Record<string, Readonly<Record<string, 0>>>> = {
 }
 
 export class Metrics {
-  readonly #sight: () => MemberSight
+  readonly #sight: () => MemberStatus
   /** By event, then by label. */
   readonly #counts = new Map<string, Map<string, number>>()
   /** Loaded at once: by the first scrape there may be no free descriptor. */
   readonly #client = import('prom-client').catch(() => undefined)
   #registry: Registry | undefined
 
-  constructor(chronicle: Chronicle, sight: () => MemberSight) {
+  constructor(eventLog: EventLog, sight: () => MemberStatus) {
     this.#sight = sight
     for (const [type, labels] of Object.entries(awaited)) {
       this.#counts.set(type, new Map(Object.entries(labels)))
     }
-    chronicle.follow((entry) => this.#count(entry))
+    eventLog.follow((entry) => this.#count(entry))
   }
 
   async answer(response: ServerResponse): Promise<void> {

@@ -9,7 +9,7 @@ import type { Mode, PairEvents, Role, RoleCause, TakeoverEvent, Verdict } from '
 import type { Member, Status } from '../member/member.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { type MemberId, type Millis, millis, peerOf } from '../util/branded.js'
-import type { Chronicle } from './event-log.js'
+import type { EventLog } from './event-log.js'
 import { packageVersion } from './version.js'
 
 /** What is needed of a member here, whatever its state is. */
@@ -19,10 +19,10 @@ export type Served = Pick<
 >
 
 /** Raised when an old reader would misunderstand. */
-export const sightVersion = 1
+export const statusVersion = 1
 
 /** How the beats of one link fared in about the last minute. */
-export interface LinkSight {
+export interface LinkStatus {
   readonly sent: number
   readonly heard: number
   readonly lost: number
@@ -32,14 +32,14 @@ export interface LinkSight {
 }
 
 /** One bound that is used up more or less. */
-export interface QueueSight {
+export interface QueueStatus {
   readonly name: string
   readonly used: number
   readonly most: number
 }
 
-export interface MemberSight {
-  readonly version: typeof sightVersion
+export interface MemberStatus {
+  readonly version: typeof statusVersion
   /** The version of this package; one that is too old to say so has none. */
   readonly hotpair: string | undefined
   readonly pair: string
@@ -65,9 +65,9 @@ export interface MemberSight {
   readonly isLinked: boolean
   /** Of the beats, smoothed, at this moment; 0 before the first that was answered. */
   readonly roundTripMs: number
-  readonly links: readonly LinkSight[]
+  readonly links: readonly LinkStatus[]
   readonly counts: Status['counts']
-  readonly queues: readonly QueueSight[]
+  readonly queues: readonly QueueStatus[]
   readonly unit: Status['unit']
   readonly arbiter: Status['arbiter']
   readonly record: Status['record']
@@ -93,42 +93,42 @@ export interface MemberSight {
 }
 
 /** Both members, as each sees itself. */
-export interface PairSight {
+export interface PairStatus {
   readonly pair: string
   /** Who was asked. */
   readonly asked: MemberId
   /** Where the other one may be asked, for when this one does not answer; undefined: not known. */
   readonly peer: string | undefined
   /** Of one that could not be asked: why. */
-  readonly members: Readonly<Record<MemberId, MemberSight | UnseenSight>>
+  readonly members: Readonly<Record<MemberId, MemberStatus | UnreachableStatus>>
   /** Whether the pair would go on if its primary died now. */
-  readonly outlook: Outlook
+  readonly outlook: PairHealth
 }
 
-export interface UnseenSight {
+export interface UnreachableStatus {
   readonly unseen: string
 }
 
-export function isSeen(sight: MemberSight | UnseenSight): sight is MemberSight {
+export function isSeen(sight: MemberStatus | UnreachableStatus): sight is MemberStatus {
   return 'role' in sight
 }
 
 /** What `member` says at the moment `at`; `links`: of about the last minute. */
-export function sightOf(
+export function memberStatusOf(
   member: Pick<Member<unknown>, 'status'>,
-  chronicle: Chronicle,
-  links: readonly LinkSight[],
+  eventLog: EventLog,
+  links: readonly LinkStatus[],
   at: number,
-): MemberSight {
+): MemberStatus {
   const status = member.status()
   const { pair, role, mode, phase, epoch, history, readiness, peer, isLinked, counts } = status
   const { roundTripMs, unit, arbiter, record, secrets, certificate } = status
   const { refused, mixed, settings, limits, orphanedFrames } = status
-  const { role: last, takeover, orphaned, resync } = chronicle
+  const { role: last, takeover, orphaned, resync } = eventLog
   // One that was told before this member came to its role speaks of another one.
   const change = last?.role === role ? last : undefined
   return {
-    version: sightVersion,
+    version: statusVersion,
     ...{
       hotpair: packageVersion,
       pair,
@@ -164,7 +164,7 @@ export function sightOf(
     },
     skipped: status.skipped.length,
     takeover: takeover && shortOf(takeover),
-    lastEvent: chronicle.last,
+    lastEvent: eventLog.last,
   }
 }
 
@@ -173,7 +173,7 @@ function shortOf({ type: _, inDoubt, ...rest }: TakeoverEvent) {
 }
 
 /** What has a bound, in the order in which a frame passes it. */
-function queuesOf({ counts, bounds }: Status): readonly QueueSight[] {
+function queuesOf({ counts, bounds }: Status): readonly QueueStatus[] {
   return [
     { name: 'inputs that wait', used: counts.waitingBytes, most: bounds.queueBytes },
     { name: 'inputs held', used: counts.heldBytes, most: bounds.queueBytes },
@@ -195,7 +195,7 @@ function queuesOf({ counts, bounds }: Status): readonly QueueSight[] {
  * has let go of.
  */
 
-export interface Outlook {
+export interface PairHealth {
   /**
    * ok: a takeover would succeed now. at-risk: somebody rules, and nobody could take over. down:
    * nobody rules. split: both do.
@@ -207,7 +207,7 @@ export interface Outlook {
   readonly because: string
 }
 
-export function outlookOf({ a, b }: PairSight['members']): Outlook {
+export function pairHealthOf({ a, b }: PairStatus['members']): PairHealth {
   const seen = [a, b].filter((sight) => 'role' in sight)
   const [ruler, second] = seen.filter(({ role }) => role === 'primary')
   if (ruler === undefined) return withoutRuler(seen)
@@ -221,14 +221,14 @@ export function outlookOf({ a, b }: PairSight['members']): Outlook {
 }
 
 /** A standby may hear a primary that cannot be asked itself. */
-function withoutRuler(seen: readonly MemberSight[]): Outlook {
+function withoutRuler(seen: readonly MemberStatus[]): PairHealth {
   const standby = seen.find(({ peer }) => peer?.role === 'primary' && peer.condition === 'alive')
   if (standby !== undefined) return answer(peerOf(standby.member), standby)
   const because = seen.map(({ readiness }) => readiness.because).join('; ')
   return { state: 'down', ruler: undefined, because }
 }
 
-function answer(ruler: MemberId, { readiness }: MemberSight): Outlook {
+function answer(ruler: MemberId, { readiness }: MemberStatus): PairHealth {
   return { state: readiness.isReady ? 'ok' : 'at-risk', ruler, because: readiness.because }
 }
 
@@ -255,7 +255,7 @@ export class Lately {
     this.#look()
   }
 
-  get links(): readonly LinkSight[] {
+  get links(): readonly LinkStatus[] {
     const { links } = this.#member.beatStatistics(this.#looks[0])
     return links.map(({ udp, tcp, roundTrip }) => {
       // Each beat goes both ways: what has come by either was heard.

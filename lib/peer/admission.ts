@@ -12,7 +12,7 @@
 import type { Socket } from 'node:net'
 import type { Timer } from '../ports/clock.js'
 import { elapsed, type Instant, millis } from '../util/branded.js'
-import { Greeting, type GreetingContext, type GreetingOutcome } from './handshake.js'
+import { Handshake, type HandshakeContext, type HandshakeOutcome } from './handshake.js'
 
 // The other member needs one place, and one for a load; a few more for probes and for members that
 // were given a wrong port.
@@ -25,9 +25,9 @@ const burstCount = 8
 const pauseMs = millis(2.5)
 
 /** What the waiting room tells. */
-export interface WaitingRoomOwner {
+export interface AdmissionOwner {
   /** A greeting has ended; `address` is the host of the other side. */
-  greeted(outcome: GreetingOutcome, address: string, hasHeard: boolean): void
+  greeted(outcome: HandshakeOutcome, address: string, hasHeard: boolean): void
   /** A connection from the host `address` was not let in and has made place for another. */
   evicted(address: string): void
 }
@@ -36,13 +36,13 @@ interface Guest {
   readonly socket: Socket
   readonly address: string
   /** Undefined until its turn has come. */
-  greeting: Greeting | undefined
+  greeting: Handshake | undefined
 }
 
 /** The waiting room of one listener. */
-export class WaitingRoom {
-  readonly #context: GreetingContext
-  readonly #owner: WaitingRoomOwner
+export class Admission {
+  readonly #context: HandshakeContext
+  readonly #owner: AdmissionOwner
   // In order of arrival.
   readonly #guests = new Set<Guest>()
   // How many greetings may be begun, as of then.
@@ -50,7 +50,7 @@ export class WaitingRoom {
   #asOf: Instant
   #pause: Timer | undefined
 
-  constructor(context: GreetingContext, owner: WaitingRoomOwner) {
+  constructor(context: HandshakeContext, owner: AdmissionOwner) {
     this.#context = context
     this.#owner = owner
     this.#asOf = context.clock.now()
@@ -99,7 +99,7 @@ export class WaitingRoom {
   }
 
   #greet(guest: Guest): void {
-    const greeting = new Greeting(guest.socket, 'listener', this.#context, (outcome) => {
+    const greeting = new Handshake(guest.socket, 'listener', this.#context, (outcome) => {
       this.#guests.delete(guest)
       this.#owner.greeted(outcome, guest.address, greeting.hasHeard)
     })

@@ -28,13 +28,13 @@ import {
   type Misfit,
   proofBytes,
 } from '../wire/hello.js'
-import { greetingBytes } from '../wire/limits.js'
+import { handshakeBytes } from '../wire/limits.js'
 import { type Expected, misfitOfCertificate } from './verify-certificate.js'
 
 /** Which end of the connection this is. */
 export type Side = 'dialer' | 'listener'
 
-export interface CertificationOptions {
+export interface CertificateExchangeOptions {
   readonly side: Side
   readonly credentials: Credentials
   readonly expected: Expected
@@ -44,13 +44,13 @@ export interface CertificationOptions {
 }
 
 /** How it ends: both sides are proved, a certificate does not fit, or no sense was made. */
-export type CertificationOutcome = 'proved' | Misfit | 'garbage'
+export type CertificateExchangeOutcome = 'proved' | Misfit | 'garbage'
 
 // Names that begin so are free for private use (RFC 5705).
 const use = 'EXPERIMENTAL hotpair certificate 1'
 
 // What TLS writes at once may be longer than a packet.
-const partBytes = greetingBytes / 2
+const partBytes = handshakeBytes / 2
 
 const inTheMiddle: Misfit = {
   code: 'ERR_HOTPAIR_PEER_CERTIFICATE',
@@ -59,9 +59,9 @@ const inTheMiddle: Misfit = {
 }
 
 /** One handshake by certificates. */
-export class Certification {
-  readonly #options: CertificationOptions
-  readonly #done: (outcome: CertificationOutcome) => void
+export class CertificateExchange {
+  readonly #options: CertificateExchangeOptions
+  readonly #done: (outcome: CertificateExchangeOutcome) => void
   // What the handshake writes becomes packets, and packets are what it reads.
   readonly #wire: Duplex
   #heardBytes = 0
@@ -71,7 +71,10 @@ export class Certification {
   #isOver = false
 
   /** `done` is called once, never within this call. */
-  constructor(options: CertificationOptions, done: (outcome: CertificationOutcome) => void) {
+  constructor(
+    options: CertificateExchangeOptions,
+    done: (outcome: CertificateExchangeOutcome) => void,
+  ) {
     this.#options = options
     this.#done = done
     this.#wire = new Duplex({
@@ -91,7 +94,7 @@ export class Certification {
     const shown = decodeShown(body)
     const proof = decodeProof(body)
     this.#heardBytes += body.length
-    if (this.#heardBytes > greetingBytes) this.#end('garbage')
+    if (this.#heardBytes > handshakeBytes) this.#end('garbage')
     else if (shown !== undefined) this.#wire.push(Buffer.from(shown))
     else if (proof === undefined || this.#proof !== undefined) this.#end('garbage')
     else {
@@ -163,7 +166,7 @@ export class Certification {
     return socket.exportKeyingMaterial(proofBytes, `${use} ${side}`, connection)
   }
 
-  #end(outcome: CertificationOutcome): void {
+  #end(outcome: CertificateExchangeOutcome): void {
     if (this.#isOver) return
     this.close()
     this.#done(outcome)

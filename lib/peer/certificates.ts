@@ -50,7 +50,7 @@ export interface CertificatesOptions {
   readonly other: MemberId
   readonly clock: ClockPort
   /** Something is wrong with the own certificate, or will be. */
-  readonly tell: (error: PairError) => void
+  readonly onFault: (error: PairError) => void
 }
 
 type Contents = Readonly<Record<keyof CertificatePaths, Buffer>>
@@ -155,7 +155,7 @@ export class Certificates {
   }
 
   #tell(sentence: string): void {
-    this.#options.tell(new PairError('ERR_HOTPAIR_CERTIFICATE', sentence))
+    this.#options.onFault(new PairError('ERR_HOTPAIR_CERTIFICATE', sentence))
   }
 }
 

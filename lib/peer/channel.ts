@@ -15,7 +15,7 @@ import { PacketDecoder, type PacketFault } from '../wire/packet.js'
 import { type DataAddress, formatAddress } from './address.js'
 
 /** Who hears of a channel. */
-export interface ChannelReceiver {
+export interface PacketReceiver {
   /** One packet body, valid during the call. */
   body(body: Uint8Array): void
   /** The stream makes no sense any more; no body follows. */
@@ -31,10 +31,10 @@ export interface ChannelReceiver {
 const lingerMs = millis(250)
 
 /** One connection. */
-export class Channel {
+export class PacketSocket {
   /** The other end of the connection. */
   readonly remote: DataAddress
-  receiver: ChannelReceiver
+  receiver: PacketReceiver
   readonly #socket: Socket
   readonly #clock: ClockPort
   readonly #decoder: PacketDecoder
@@ -50,7 +50,7 @@ export class Channel {
   readonly #onClose = (): void => this.#closed()
 
   /** `limit` is the longest packet body taken at first. */
-  constructor(socket: Socket, limit: number, clock: ClockPort, receiver: ChannelReceiver) {
+  constructor(socket: Socket, limit: number, clock: ClockPort, receiver: PacketReceiver) {
     this.#socket = socket
     this.#clock = clock
     this.#decoder = new PacketDecoder(limit)

@@ -12,7 +12,7 @@ import { millis } from '../util/branded.js'
 import { type DataAddress, formatAddress, type Resolver, unresolvable } from './address.js'
 import { Backoff } from './backoff.js'
 import { DataPath, type Paths } from './data-path.js'
-import { Greeting, type GreetingContext, type GreetingOutcome } from './handshake.js'
+import { Handshake, type HandshakeContext, type HandshakeOutcome } from './handshake.js'
 
 // A round trip around the earth takes 0.3 s; a lost SYN is repeated by the kernel after 1 s, and by
 // then another address or a fresh attempt does better.
@@ -28,7 +28,7 @@ export interface DialerOwner {
   dialled(): void
   /** Nobody answered, or not in time. */
   failed(): void
-  greeted(outcome: GreetingOutcome, address: string): void
+  greeted(outcome: HandshakeOutcome, address: string): void
   /** The path of the link is dead and another one is not: the link is to be closed. */
   cut(): void
   /** A name cannot be resolved. */
@@ -39,7 +39,7 @@ export interface DialerOptions {
   readonly addresses: readonly DataAddress[]
   readonly resolver: Resolver
   readonly random: () => number
-  readonly context: GreetingContext
+  readonly context: HandshakeContext
   /** Without it, a link that is up is not left. */
   readonly paths?: Paths | undefined
   readonly owner: DialerOwner
@@ -204,7 +204,7 @@ export class Dialer {
   #greet(socket: Socket, address: string, hasOther: boolean): Promise<boolean> {
     const { context, owner } = this.#options
     return new Promise((resolve) => {
-      const greeting = new Greeting(socket, 'dialer', context, (outcome) => {
+      const greeting = new Handshake(socket, 'dialer', context, (outcome) => {
         this.#giveUp = undefined
         if (outcome.kind === 'welcome') {
           this.#isLinked = true

@@ -30,12 +30,12 @@ import {
   type Misfit,
   misfitOf,
 } from '../wire/hello.js'
-import { greetingBytes } from '../wire/limits.js'
+import { handshakeBytes } from '../wire/limits.js'
 import type { PacketFault } from '../wire/packet.js'
 import { mustShow } from '../wire/settings.js'
-import { Certification, type Side } from './certificate-exchange.js'
+import { CertificateExchange, type Side } from './certificate-exchange.js'
 import type { Certificates } from './certificates.js'
-import { Channel, type ChannelReceiver } from './channel.js'
+import { type PacketReceiver, PacketSocket } from './channel.js'
 import { type Secured, type Security, secureAsDialer, secureAsListener } from './tls.js'
 
 // A handshake takes four one-way trips and about a millisecond of work: a second is ample across a
@@ -43,7 +43,7 @@ import { type Secured, type Security, secureAsDialer, secureAsListener } from '.
 const deadlineMs = millis(1_000)
 
 /** What every greeting of one member needs. */
-export interface GreetingContext {
+export interface HandshakeContext {
   readonly own: Hello
   readonly security: Security | undefined
   /** `own` says so. They are shown inside of what the secret has opened. */
@@ -54,14 +54,14 @@ export interface GreetingContext {
 }
 
 /** How a greeting ends. */
-export type GreetingOutcome =
+export type HandshakeOutcome =
   /**
    * The other side belongs to us. Its packets come to `channel.receiver`, which must be set within
    * the call.
    */
   | {
       readonly kind: 'welcome'
-      readonly channel: Channel
+      readonly channel: PacketSocket
       readonly hello: Hello
       /** The load that the connection is for; undefined: it is to be the link. */
       readonly ask: number | undefined
@@ -79,18 +79,18 @@ const secretMisfit: Misfit = {
 }
 
 /** One connection that is not yet let in. */
-export class Greeting implements ChannelReceiver {
+export class Handshake implements PacketReceiver {
   readonly #raw: Socket
   readonly #side: Side
-  readonly #context: GreetingContext
-  readonly #done: (outcome: GreetingOutcome) => void
+  readonly #context: HandshakeContext
+  readonly #done: (outcome: HandshakeOutcome) => void
   readonly #deadline: Timer
-  #channel: Channel | undefined
+  #channel: PacketSocket | undefined
   // What the other side has said, once it was found to fit.
   #hello: Hello | undefined
   #hasSpoken = false
   #secured: Secured | undefined
-  #certification: Certification | undefined
+  #certification: CertificateExchange | undefined
   // All that must be proved is: what the connection is for may be said.
   #isProved = false
   #isReleased = false
@@ -102,8 +102,8 @@ export class Greeting implements ChannelReceiver {
   constructor(
     raw: Socket,
     side: Side,
-    context: GreetingContext,
-    done: (outcome: GreetingOutcome) => void,
+    context: HandshakeContext,
+    done: (outcome: HandshakeOutcome) => void,
   ) {
     this.#raw = raw
     this.#side = side
@@ -147,7 +147,7 @@ export class Greeting implements ChannelReceiver {
   }
 
   #speak(socket: Socket): void {
-    this.#channel = new Channel(socket, greetingBytes, this.#context.clock, this)
+    this.#channel = new PacketSocket(socket, handshakeBytes, this.#context.clock, this)
     if (this.#side === 'dialer') this.#say(encodeHello(this.#context.own))
   }
 
@@ -184,7 +184,7 @@ export class Greeting implements ChannelReceiver {
     const { current: credentials, expected } = certificates
     const say = (packet: Uint8Array): void => this.#say(packet)
     const options = { side: this.#side, credentials, expected, around, say }
-    this.#certification = new Certification(options, (outcome) => {
+    this.#certification = new CertificateExchange(options, (outcome) => {
       if (outcome === 'proved') this.#proved(hello)
       else if (outcome === 'garbage') this.#break('garbage')
       else this.#refuse(outcome)
@@ -236,7 +236,7 @@ export class Greeting implements ChannelReceiver {
   }
 
   // The connection outlives this greeting.
-  #release(): Channel | undefined {
+  #release(): PacketSocket | undefined {
     const channel = this.#channel
     this.#channel = undefined
     this.#isReleased = channel !== undefined
@@ -247,7 +247,7 @@ export class Greeting implements ChannelReceiver {
     this.#settle({ kind: 'broken', how })
   }
 
-  #settle(outcome: GreetingOutcome): void {
+  #settle(outcome: HandshakeOutcome): void {
     if (this.#isSettled) return
     this.#isSettled = true
     this.#deadline.clear()

@@ -9,12 +9,12 @@
 
 import { isPairError, reasonOf } from '../api/errors.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
-import type { PeerHello, PeerLink, SideWish } from '../ports/peer.js'
+import type { PeerHello, PeerLink, SideRequest } from '../ports/peer.js'
 import { type Instant, millis } from '../util/branded.js'
 import { firstLinkType } from '../wire/limits.js'
 import type { PacketFault } from '../wire/packet.js'
 import type { DataAddress } from './address.js'
-import type { Channel, ChannelReceiver } from './channel.js'
+import type { PacketReceiver, PacketSocket } from './channel.js'
 
 /** Who owns a link. */
 export interface LinkOwner {
@@ -23,7 +23,7 @@ export interface LinkOwner {
   /** Once. */
   down(link: Link, reason: string): void
   /** A side connection is wanted; returns what takes the wish back. */
-  openSide(link: Link, wish: SideWish): () => void
+  openSide(link: Link, wish: SideRequest): () => void
   /** The other side broke the protocol. */
   protocolFault(): void
 }
@@ -37,13 +37,13 @@ export interface LinkLimits {
 }
 
 /** A link. */
-export class Link implements PeerLink, ChannelReceiver {
+export class Link implements PeerLink, PacketReceiver {
   readonly address: string
   /** The same, in parts. */
   readonly remote: DataAddress
   readonly hello: PeerHello
   readonly since: Instant
-  readonly #channel: Channel
+  readonly #channel: PacketSocket
   readonly #clock: ClockPort
   readonly #limits: LinkLimits
   readonly #owner: LinkOwner
@@ -55,7 +55,7 @@ export class Link implements PeerLink, ChannelReceiver {
   #readOutLimit: Timer | undefined
 
   constructor(
-    channel: Channel,
+    channel: PacketSocket,
     hello: PeerHello,
     context: { readonly clock: ClockPort; readonly limits: LinkLimits; readonly owner: LinkOwner },
   ) {
@@ -99,7 +99,7 @@ export class Link implements PeerLink, ChannelReceiver {
     return this.#readOut
   }
 
-  openSide(wish: SideWish): () => void {
+  openSide(wish: SideRequest): () => void {
     return this.#isDown ? () => {} : this.#owner.openSide(this, wish)
   }
 

@@ -6,25 +6,25 @@
 import { createServer, type Server, type Socket } from 'node:net'
 import { ClosedError, NativeError } from '../api/errors.js'
 import { type DataAddress, formatAddress, type Resolver, unresolvable } from './address.js'
-import { WaitingRoom, type WaitingRoomOwner } from './admission.js'
-import type { GreetingContext } from './handshake.js'
+import { Admission, type AdmissionOwner } from './admission.js'
+import type { HandshakeContext } from './handshake.js'
 
 /** What a listener tells. */
-export interface ListenerOwner extends WaitingRoomOwner {
+export interface ListenerOwner extends AdmissionOwner {
   /** A connection has come. */
   accepted(): void
 }
 
 /** The listening side. */
 export class Listener {
-  readonly #room: WaitingRoom
+  readonly #room: Admission
   readonly #owner: ListenerOwner
   readonly #servers: Server[] = []
   #listening: Promise<void> | undefined
   #isClosed = false
 
-  constructor(context: GreetingContext, owner: ListenerOwner) {
-    this.#room = new WaitingRoom(context, owner)
+  constructor(context: HandshakeContext, owner: ListenerOwner) {
+    this.#room = new Admission(context, owner)
     this.#owner = owner
   }
 

@@ -21,14 +21,14 @@ import {
 import { certificateSetting } from '../wire/settings.js'
 import { type DataAddress, Resolver } from './address.js'
 import type { CertificateStatus, Certificates } from './certificates.js'
-import type { Channel } from './channel.js'
+import type { PacketSocket } from './channel.js'
 import type { Paths } from './data-path.js'
 import { Dialer } from './dialer.js'
-import type { GreetingContext, GreetingOutcome } from './handshake.js'
+import type { HandshakeContext, HandshakeOutcome } from './handshake.js'
 import { Link, type LinkLimits, type LinkOwner } from './link.js'
 import { Listener } from './listener.js'
 import { Refusals } from './rejections.js'
-import { Sides } from './side-connections.js'
+import { SideConnections } from './side-connections.js'
 import { Security } from './tls.js'
 
 /** What the data connection needs to know. */
@@ -76,19 +76,19 @@ const lastingMs = 1_000
 export class Peer implements PeerPort {
   readonly #options: PeerOptions
   readonly #limits: LinkLimits
-  readonly #context: GreetingContext
+  readonly #context: HandshakeContext
   readonly #resolver: Resolver = new Resolver()
   readonly #listener: Listener
   readonly #dialer: Dialer | undefined
   readonly #refusals: Refusals
-  readonly #sides: Sides
+  readonly #sides: SideConnections
   readonly #counters: { -readonly [Name in keyof PeerCounters]: number } = {
     dials: 0,
     dialFailures: 0,
     accepted: 0,
     links: 0,
     refusals: 0,
-    strangers: 0,
+    unauthenticated: 0,
     evicted: 0,
     protocolFaults: 0,
     packetsReceived: 0,
@@ -128,9 +128,9 @@ export class Peer implements PeerPort {
       clock,
     }
     this.#refusals = new Refusals((refusal) => this.#handlers?.refused(refusal))
-    this.#sides = new Sides(this.#context, options.self === 'b', {
+    this.#sides = new SideConnections(this.#context, options.self === 'b', {
       opened: () => this.#counters.sides++,
-      refused: () => this.#counters.strangers++,
+      refused: () => this.#counters.unauthenticated++,
     })
     this.#listener = this.#createListener()
     this.#dialer = options.self === 'b' ? this.#createDialer() : undefined
@@ -142,7 +142,7 @@ export class Peer implements PeerPort {
   }
 
   /** The host that the last stranger came from, or the last who made place for another. */
-  get lastStranger(): string | undefined {
+  get lastUnauthenticated(): string | undefined {
     return this.#lastStranger
   }
 
@@ -205,7 +205,7 @@ export class Peer implements PeerPort {
         // Nobody dials the member that dials.
         const isMisdialled = outcome.kind === 'welcome' && this.#dialer !== undefined
         if (isStranger || isMisdialled) {
-          this.#counters.strangers++
+          this.#counters.unauthenticated++
           this.#lastStranger = address
         }
         if (isMisdialled) outcome.channel.destroy()
@@ -236,7 +236,7 @@ export class Peer implements PeerPort {
     })
   }
 
-  #greeted(outcome: GreetingOutcome, address: string): void {
+  #greeted(outcome: HandshakeOutcome, address: string): void {
     if (outcome.kind === 'welcome') this.#welcome(outcome)
     else if (outcome.kind === 'refused') {
       this.#counters.refusals++
@@ -244,13 +244,13 @@ export class Peer implements PeerPort {
     }
   }
 
-  #welcome(outcome: Extract<GreetingOutcome, { kind: 'welcome' }>): void {
+  #welcome(outcome: Extract<HandshakeOutcome, { kind: 'welcome' }>): void {
     const { channel, hello, ask, secret } = outcome
     if (ask === undefined) this.#adopt(channel, hello, secret)
     else this.#sides.arrived(channel, hello.incarnation, ask)
   }
 
-  #adopt(channel: Channel, hello: Hello, secret: number): void {
+  #adopt(channel: PacketSocket, hello: Hello, secret: number): void {
     const handlers = this.#handlers
     if (handlers === undefined || this.#closing !== undefined) {
       channel.destroy()

@@ -7,7 +7,7 @@
  */
 
 import type { PeerRefusal } from '../ports/peer.js'
-import type { GreetingOutcome } from './handshake.js'
+import type { HandshakeOutcome } from './handshake.js'
 
 // A pair has one peer; more than a handful of different refusals between two links is noise or an
 // attack.
@@ -34,7 +34,7 @@ export class Refusals {
   }
 
   /** How the greeting of somebody who was dialled has ended: silence is a refusal, too. */
-  answered(outcome: GreetingOutcome, address: string): void {
+  answered(outcome: HandshakeOutcome, address: string): void {
     if (outcome.kind !== 'broken') this.#unanswered = 0
     else if (outcome.how === 'closed' || outcome.how === 'garbage') this.#unanswered++
     if (this.#unanswered !== unansweredCount) return

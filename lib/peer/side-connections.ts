@@ -11,12 +11,12 @@
 import { connect, type Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
 import type { Timer } from '../ports/clock.js'
-import type { SideWish } from '../ports/peer.js'
+import type { SideRequest } from '../ports/peer.js'
 import type { SideHandlers, SideStream } from '../ports/region.js'
 import { type Incarnation, millis } from '../util/branded.js'
 import { encodeReady, isReady } from '../wire/hello.js'
-import type { Channel } from './channel.js'
-import { Greeting, type GreetingContext } from './handshake.js'
+import type { PacketSocket } from './channel.js'
+import { Handshake, type HandshakeContext } from './handshake.js'
 import type { Link } from './link.js'
 
 /**
@@ -28,19 +28,19 @@ const wishMs = millis(5_000)
 /** How long one who was not wished for is kept: a round trip, and a loaded machine. */
 const earlyMs = millis(2_000)
 
-export interface SidesOwner {
+export interface SideConnectionsOwner {
   opened(): void
   /** Somebody came who is not wished for. */
   refused(): void
 }
 
-interface Wish extends SideWish {
+interface Wish extends SideRequest {
   readonly incarnation: Incarnation
   readonly deadline: Timer
 }
 
 interface Early {
-  readonly channel: Channel
+  readonly channel: PacketSocket
   readonly incarnation: Incarnation
   readonly ask: number
   readonly deadline: Timer
@@ -48,10 +48,10 @@ interface Early {
   isReady: boolean
 }
 
-export class Sides {
-  readonly #context: GreetingContext
+export class SideConnections {
+  readonly #context: HandshakeContext
   readonly #isDialler: boolean
-  readonly #owner: SidesOwner
+  readonly #owner: SideConnectionsOwner
   /** All that are not yet closed. */
   readonly #sockets = new Set<Socket>()
   #wish: Wish | undefined
@@ -60,14 +60,14 @@ export class Sides {
   #giveUp: () => void = () => {}
   #isClosed = false
 
-  constructor(context: GreetingContext, isDialler: boolean, owner: SidesOwner) {
+  constructor(context: HandshakeContext, isDialler: boolean, owner: SideConnectionsOwner) {
     this.#context = context
     this.#isDialler = isDialler
     this.#owner = owner
   }
 
   /** `PeerLink.openSide`. */
-  wish(link: Link, wish: SideWish): () => void {
+  wish(link: Link, wish: SideRequest): () => void {
     this.#drop()
     const { clock } = this.#context
     const late = 'the side connection of the load did not come up in time'
@@ -94,7 +94,7 @@ export class Sides {
   }
 
   /** Somebody who is proved to be of the pair has come for the load `ask`. */
-  arrived(channel: Channel, incarnation: Incarnation, ask: number): void {
+  arrived(channel: PacketSocket, incarnation: Incarnation, ask: number): void {
     const wish = this.#wish
     if (this.#isClosed || this.#isDialler) return this.#refuse(channel)
     if (wish !== undefined && isFor(wish, incarnation, ask)) return this.#meet(wish, channel)
@@ -148,8 +148,8 @@ export class Sides {
     socket.on('error', () => {})
     socket.once('connect', () => {
       if (this.#wish !== wish) return
-      const context: GreetingContext = { ...this.#context, ask: wish.ask }
-      const greeting = new Greeting(socket, 'dialer', context, (outcome) => {
+      const context: HandshakeContext = { ...this.#context, ask: wish.ask }
+      const greeting = new Handshake(socket, 'dialer', context, (outcome) => {
         if (outcome.kind !== 'welcome') return this.#fail(wish, away)
         if (this.#wish === wish && outcome.hello.incarnation === wish.incarnation) {
           return this.#meet(wish, outcome.channel)
@@ -162,7 +162,7 @@ export class Sides {
   }
 
   /** Both ends want it: who sends says that he is ready, who receives waits for that. */
-  #meet(wish: Wish, channel: Channel): void {
+  #meet(wish: Wish, channel: PacketSocket): void {
     this.#giveUp = () => channel.destroy()
     if (wish.end === 'sender') return this.#open(wish, channel)
     const ended = (): void => this.#fail(wish, 'the side connection of the load broke off')
@@ -177,7 +177,7 @@ export class Sides {
     }
   }
 
-  #open(wish: Wish, channel: Channel): void {
+  #open(wish: Wish, channel: PacketSocket): void {
     if (this.#wish !== wish) return channel.destroy()
     const socket = channel.release()
     this.#keep(socket)
@@ -221,7 +221,7 @@ export class Sides {
     this.#refuse(early.channel)
   }
 
-  #refuse(channel: Channel): void {
+  #refuse(channel: PacketSocket): void {
     this.#owner.refused()
     channel.destroy()
   }

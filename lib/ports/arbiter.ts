@@ -20,7 +20,7 @@ export type SwapOutcome =
   | { readonly isSwapped: false; readonly found: ArbiterRecord | undefined }
 
 /** What a listener of `watch` is told. */
-export type ArbiterSight =
+export type ArbiterNotice =
   /** The record is another one than was told last; undefined: nothing was ever kept. */
   | { readonly kind: 'record'; readonly record: ArbiterRecord | undefined }
   /** Whether the arbiter answers, and since when. */
@@ -84,7 +84,7 @@ export interface ArbiterPort {
    * during this call. From the first listener on the arbiter is looked at all the time. Records may
    * be skipped, the newest comes. Returns what ends it.
    */
-  watch(listener: (sight: ArbiterSight) => void): () => void
+  watch(listener: (sight: ArbiterNotice) => void): () => void
 
   /** Ends everything that is under way; no listener is called afterwards. Idempotent. */
   close(): Promise<void>

@@ -3,7 +3,7 @@
  */
 
 /** One consistent look at the beat board. */
-export interface BeatView {
+export interface HeartbeatState {
   readonly suspicion: 'unheard' | 'alive' | 'late' | 'suspect'
   /**
    * Speaks of `peerIncarnation`. `hung`: its newest beat says that its event loop has not come
@@ -37,7 +37,7 @@ export interface BeatView {
    * Whole milliseconds for which the other's event loop has not come round, its wait for events
    * not counted, as its newest beat says; 0 when it runs, and before any beat.
    */
-  readonly peerVouchAgeMs: number
+  readonly peerLoopStallMs: number
   /** The newest beat says that its loop stands in a block that it has announced. */
   readonly isPeerBusy: boolean
   /** The frame in which its `process` stood when the newest beat left; 0 for none. */
@@ -68,7 +68,7 @@ export interface PeerMarks {
  */
 export interface MarksPort {
   /** A reign begins, with these marks by channel, or goes on under another epoch. */
-  reign(epoch: number, lanes: readonly LaneMarks[]): void
+  beginEpoch(epoch: number, lanes: readonly LaneMarks[]): void
   /** The output `number` of the channel with this index is about to be delivered. */
   begun(channel: number, number: number): void
   /** All of it up to `number` is sent. */
@@ -77,8 +77,8 @@ export interface MarksPort {
   end(): void
 }
 
-export interface BeatsPort {
-  view(): BeatView
+export interface HeartbeatPort {
+  view(): HeartbeatState
   /** Undefined while nothing was told. */
   peerMarks(): PeerMarks | undefined
   announce(presence: Uint8Array): void

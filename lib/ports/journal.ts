@@ -7,7 +7,7 @@
  */
 
 import type { HistoryId } from '../util/branded.js'
-import type { Beginning, FrameOutcome, JournalFrame, JournalOutput } from '../wire/journal.js'
+import type { FrameOutcome, JournalFrame, JournalOutput, SegmentCause } from '../wire/journal.js'
 
 /** An output that has got its number and its digest. */
 export interface NumberedOutput extends JournalOutput {
@@ -28,7 +28,7 @@ export interface JournalPort {
    * must not change afterwards.
    */
   begin(
-    state: Beginning,
+    state: SegmentCause,
     at: { readonly history: HistoryId; readonly frameNo: number },
     image?: Uint8Array,
   ): void

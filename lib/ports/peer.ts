@@ -23,7 +23,7 @@ export interface PeerHello {
 }
 
 /** A side connection that is wanted beside a link, for the pages of one load. */
-export interface SideWish {
+export interface SideRequest {
   /** The number of the load. */
   readonly ask: number
   readonly end: 'sender' | 'receiver'
@@ -58,7 +58,7 @@ export interface PeerLink {
    * Takes the place of an earlier wish that was not fulfilled. Nothing is called within this call,
    * after the link is down, or once what it returns was called, which takes the wish back.
    */
-  openSide(wish: SideWish): () => void
+  openSide(wish: SideRequest): () => void
   /**
    * Takes the link down at once for this side; what was written is flushed behind it, for a short
    * while. Idempotent.
@@ -112,7 +112,7 @@ export interface PeerCounters {
    * Connections closed because they did not speak our protocol, or broke off in it, before they
    * were let in.
    */
-  readonly strangers: number
+  readonly unauthenticated: number
   /** Connections that were not yet let in and made place for newer ones. */
   readonly evicted: number
   /** Links closed because the other member broke the protocol. */

@@ -5,7 +5,7 @@
  */
 
 import type { PairEvent } from '../api/events.js'
-import type { Happening } from '../core/event.js'
+import type { CoreInput } from '../core/event.js'
 import type { ArbiterRecord, PairRecord, Presence, State } from '../core/state.js'
 import type { Epoch, Millis } from '../util/branded.js'
 import type { ClockPort } from './clock.js'
@@ -40,14 +40,14 @@ export interface StorePort {
 }
 
 /** An event of the user's, without its time. */
-export type Told = PairEvent extends infer One
+export type UntimedEvent = PairEvent extends infer One
   ? One extends PairEvent
     ? Omit<One, 'at'>
     : never
   : never
 
 /** What the rules have the arbiter asked. The answers come as events. */
-export interface QuestionsPort {
+export interface ArbiterRequestsPort {
   read(): void
   claim(expected: ArbiterRecord | undefined, next: ArbiterRecord, delay: Millis): void
   withdraw(): void
@@ -62,11 +62,11 @@ export interface RuntimePorts {
   readonly store: StorePort
   readonly server: ServerPort
   /** Undefined: there is none, and the rules ask for none. */
-  readonly arbiter: QuestionsPort | undefined
+  readonly arbiter: ArbiterRequestsPort | undefined
   /** Tells the user. */
-  readonly tell: (event: Told) => void
+  readonly emit: (event: UntimedEvent) => void
   /** Every transition, for diagnostics. */
-  readonly trace: (from: State, happening: Happening, to: State) => void
+  readonly trace: (from: State, happening: CoreInput, to: State) => void
   /** The member has ended. */
   readonly stopped: () => void
   /** A rule was found broken, or an effect failed. */

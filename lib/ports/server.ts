@@ -5,7 +5,7 @@
 import type { PairError } from '../api/errors.js'
 import type { Orphans, SkippedFrame, TakeoverEvent, Verdict, Weight } from '../api/events.js'
 import type { App, InDoubtPolicy, Limits } from '../api/options.js'
-import type { Beginning, Suspect } from '../core/effect.js'
+import type { HistoryStart, Suspect } from '../core/effect.js'
 import type { OutOfStep } from '../core/event.js'
 import type { Epoch, HistoryId, Incarnation, Instant } from '../util/branded.js'
 import type { ClockPort } from './clock.js'
@@ -69,7 +69,7 @@ export interface ServerEvents {
   near(mirror: Incarnation): void
   covered(mirror: Incarnation): void
   /** `addressee` was told by `from` that it is in sync. */
-  toldInSync(addressee: Incarnation, from: Incarnation, epoch: Epoch): void
+  inSyncReceived(addressee: Incarnation, from: Incarnation, epoch: Epoch): void
   outOfStep(reason: OutOfStep): void
   ackTimeout(): void
   /** Nothing of a channel has settled for `deliverTimeoutMs`. */
@@ -87,10 +87,10 @@ export interface ServerEvents {
 
 /** What the runtime has a server do: each method is the effect of that name. */
 export interface ServerPort {
-  readonly feeding: FeedingPort
-  readonly following: FollowingPort
-  readonly handing: HandingPort
-  begin(beginning: Beginning): void
+  readonly replicator: ReplicatorPort
+  readonly standby: StandbyPort
+  readonly switchover: SwitchoverPort
+  begin(beginning: HistoryStart): void
   goSolo(epoch: Epoch): void
   takeOver(
     epoch: Epoch,
@@ -110,19 +110,19 @@ export interface ServerPort {
 }
 
 /** The primary's end of the link. */
-export interface FeedingPort {
+export interface ReplicatorPort {
   sendLoad(to: Incarnation): void
   postponeLoad(): void
-  resumeFeed(to: Incarnation): void
+  resumeStream(to: Incarnation): void
   refuseResume(): void
-  dropFeed(): void
+  dropStream(): void
   hold(): void
   release(): void
-  tellInSync(epoch: Epoch): void
+  sendInSync(epoch: Epoch): void
 }
 
 /** The mirror's end of the link. */
-export interface FollowingPort {
+export interface StandbyPort {
   /** `highest`: no reign up to that one is free. */
   askLoad(highest: Epoch): void
   dropLoad(): void
@@ -131,7 +131,7 @@ export interface FollowingPort {
 }
 
 /** The planned switchover, at either end. */
-export interface HandingPort {
+export interface SwitchoverPort {
   holdIntake(): void
   releaseIntake(): void
   handOver(former: Epoch, epoch: Epoch): void

@@ -12,7 +12,7 @@ import type { ChannelNumber } from '../ports/journal.js'
 import type { OutboxPort } from '../ports/outbox.js'
 import { ownTimer } from '../server/mixed-version.js'
 import { Replica, type ReplicaLimits } from '../server/replica/replica.js'
-import { holdingOf, type StateMemory } from '../server/replica/state-store.js'
+import { createStateStore, type StateMemory } from '../server/replica/state-store.js'
 import type { TimerTable } from '../server/replica/timers.js'
 import { epochOf, type HistoryId, instant } from '../util/branded.js'
 import { Hash64 } from '../util/hash64.js'
@@ -91,7 +91,7 @@ export class Player<State> {
       skipped: () => {},
     }
     const loop = { markFrame, announceBlock: () => () => {} }
-    const holding = holdingOf(app, app.state && memoryFor(app.state.bytes))
+    const holding = createStateStore(app, app.state && memoryFor(app.state.bytes))
     this.#replica = new Replica(app, sink, limits, loop, events, holding)
     this.#steps = steps
     this.#isPlain = app.state === undefined
@@ -126,7 +126,7 @@ export class Player<State> {
   load(): Load | undefined {
     if (!this.#isPlaying || !this.#isPlain) return undefined
     const { history, frameNo, ledger } = this.#replica
-    const image = this.#replica.image(epochOf(0), () => [])
+    const image = this.#replica.snapshot(epochOf(0), () => [])
     return { at: this.at, history, frameNo, image, channels: ledger.channels.numbers() }
   }
 

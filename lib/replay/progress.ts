@@ -11,7 +11,7 @@ export interface Glimpse {
   readonly marks: number
 }
 
-export class Whereabouts {
+export class Progress {
   readonly memory: SharedArrayBuffer
   /** `frameNo`, then `marks`. */
   readonly #numbers: Float64Array

@@ -14,9 +14,9 @@ import { setTrap, shiftDate, type TrapUser } from '../runtime/determinism-guard.
 import { JournalFile } from './journal-file.js'
 import type { Account, Answer, Call, Opening, Question, Stand } from './messages.js'
 import { Player } from './player.js'
-import { Whereabouts } from './progress.js'
+import { Progress } from './progress.js'
 
-const whereabouts = new Whereabouts()
+const whereabouts = new Progress()
 const lookout = new URL('./watchdog.js', import.meta.url)
 new Worker(lookout, { workerData: whereabouts.memory }).unref()
 

@@ -16,7 +16,7 @@ import {
   type Stand,
 } from './messages.js'
 import type { Load } from './player.js'
-import { Patience } from './timeout.js'
+import { ProgressTimeout } from './timeout.js'
 
 /** In what the process of a run differs from that of another. */
 export interface Surroundings {
@@ -35,7 +35,7 @@ export class Runner {
   /** The version whose `migrate` takes the states of the journal; undefined: they fit. */
   migratesTo: string | undefined
   readonly #child: ChildProcess
-  readonly #patience: Patience
+  readonly #patience: ProgressTimeout
   readonly #patienceMs: number
   #answered: (answer: Answer) => void = () => {}
 
@@ -51,7 +51,7 @@ export class Runner {
     })
     const lookout = this.#child.stdio[lookoutFd]
     if (!(lookout instanceof Duplex)) throw new Error('a run has no descriptor for its lookout')
-    this.#patience = new Patience(lookout, patience)
+    this.#patience = new ProgressTimeout(lookout, patience)
     this.#patienceMs = patience
     this.#child.on('message', (answer: Answer) => this.#answered(answer))
     this.#child.on('exit', (code, signal) => {

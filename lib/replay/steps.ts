@@ -10,11 +10,11 @@
 import type { ChannelNumber } from '../ports/journal.js'
 import type { HistoryId } from '../util/branded.js'
 import type {
-  Beginning,
   JournalBegin,
   JournalEntry,
   JournalFrame,
   JournalOutput,
+  SegmentCause,
 } from '../wire/journal.js'
 
 /** One output, as the member that wrote the journal produced it. */
@@ -38,7 +38,7 @@ export interface Outcome {
 
 export interface BeginStep {
   readonly type: 'begin'
-  readonly state: Beginning
+  readonly state: SegmentCause
   readonly history: HistoryId
   readonly frameNo: number
   /** Where `state` is `image`. */

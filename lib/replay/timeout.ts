@@ -15,7 +15,7 @@ import type { Glimpse } from './progress.js'
 /** Told the frame in which the run is stuck; 0: it is in none. */
 type Stuck = (frameNo: number) => void
 
-export class Patience {
+export class ProgressTimeout {
   readonly #lookout: Duplex
   readonly #span: Millis
   #stuck: Stuck | undefined

@@ -9,9 +9,9 @@
 import { Socket } from 'node:net'
 import { workerData } from 'node:worker_threads'
 import { lookoutFd } from './messages.js'
-import { Whereabouts } from './progress.js'
+import { Progress } from './progress.js'
 
-const whereabouts = new Whereabouts(workerData)
+const whereabouts = new Progress(workerData)
 const parent = new Socket({ fd: lookoutFd })
 parent.on('data', () => parent.write(JSON.stringify(whereabouts.glimpse)))
 // It may show as an error first that nobody is there.

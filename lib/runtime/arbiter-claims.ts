@@ -7,9 +7,9 @@
  */
 
 import { asPairError, isPairError } from '../api/errors.js'
-import type { Happening } from '../core/event.js'
+import type { CoreInput } from '../core/event.js'
 import type { ArbiterRecord } from '../core/state.js'
-import type { ArbiterPort, ArbiterSight } from '../ports/arbiter.js'
+import type { ArbiterNotice, ArbiterPort } from '../ports/arbiter.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { type Millis, millis } from '../util/branded.js'
 
@@ -17,12 +17,12 @@ import { type Millis, millis } from '../util/branded.js'
 const firstPauseMs = 20
 const longestPauseMs = 1_000
 
-export interface ClaimsOptions {
+export interface ArbiterClaimsOptions {
   readonly arbiter: ArbiterPort
   readonly clock: ClockPort
-  readonly post: (happening: Happening) => void
+  readonly post: (happening: CoreInput) => void
   /** It answers again, or does not; told once for each change. */
-  readonly reach: (sight: Extract<ArbiterSight, { kind: 'reach' }>) => void
+  readonly reach: (sight: Extract<ArbiterNotice, { kind: 'reach' }>) => void
   /** An attempt to write ended, with `error` if it failed. */
   readonly claimed?: (error?: unknown) => void
 }
@@ -35,15 +35,15 @@ interface Asked {
   isInDoubt: boolean
 }
 
-export class Claims {
-  readonly #options: ClaimsOptions
+export class ArbiterClaims {
+  readonly #options: ArbiterClaimsOptions
   readonly #ending = new AbortController()
   readonly #pauses = new Set<Timer>()
   #unwatch: (() => void) | undefined
   #isReading = false
   #asked: Asked | undefined
 
-  constructor(options: ClaimsOptions) {
+  constructor(options: ArbiterClaimsOptions) {
     this.#options = options
   }
 

@@ -4,12 +4,12 @@
  */
 
 import { channel } from 'node:diagnostics_channel'
-import type { Happening } from '../core/event.js'
+import type { CoreInput } from '../core/event.js'
 import type { State } from '../core/state.js'
 
 const transitions = channel('hotpair:core:transition')
 
 /** Publishes `{ from, happening, to }` on `hotpair:core:transition`. */
-export function traceTransition(from: State, happening: Happening, to: State): void {
+export function traceTransition(from: State, happening: CoreInput, to: State): void {
   if (transitions.hasSubscribers) transitions.publish({ from, happening, to })
 }

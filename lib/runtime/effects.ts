@@ -30,7 +30,7 @@ type NotServed =
   | 'tell-observed'
 
 /** Has `server` do what `effect` says. `state`: as it was decided last. */
-export function serve(
+export function applyServerEffect(
   server: ServerPort,
   effect: Exclude<InstantEffect, { type: NotServed }>,
   state: State,
@@ -52,25 +52,25 @@ export function serve(
     case 'stop-intake':
       return server.stopIntake()
     case 'hold-intake':
-      return server.handing.holdIntake()
+      return server.switchover.holdIntake()
     case 'release-intake':
-      return server.handing.releaseIntake()
+      return server.switchover.releaseIntake()
     case 'hand-over':
-      return server.handing.handOver(effect.former, effect.epoch)
+      return server.switchover.handOver(effect.former, effect.epoch)
     case 'succeed':
-      return server.handing.succeed(effect.epoch, effect.mirror)
+      return server.switchover.succeed(effect.epoch, effect.mirror)
     case 'ask-load':
     case 'drop-load':
     case 'ask-resume':
     case 'stop-acknowledging':
-      return follow(server.following, effect.type, state)
+      return follow(server.standby, effect.type, state)
     default:
-      return feed(server.feeding, effect)
+      return feed(server.replicator, effect)
   }
 }
 
 function follow(
-  following: ServerPort['following'],
+  following: ServerPort['standby'],
   what: 'ask-load' | 'drop-load' | 'ask-resume' | 'stop-acknowledging',
   state: State,
 ): void {
@@ -101,24 +101,24 @@ type FeedEffect = Extract<
   }
 >
 
-function feed(feeding: ServerPort['feeding'], effect: FeedEffect): void {
+function feed(feeding: ServerPort['replicator'], effect: FeedEffect): void {
   switch (effect.type) {
     case 'send-load':
       return feeding.sendLoad(effect.to)
     case 'postpone-load':
       return feeding.postponeLoad()
     case 'resume-feed':
-      return feeding.resumeFeed(effect.to)
+      return feeding.resumeStream(effect.to)
     case 'refuse-resume':
       return feeding.refuseResume()
     case 'drop-feed':
-      return feeding.dropFeed()
+      return feeding.dropStream()
     case 'hold':
       return feeding.hold()
     case 'release':
       return feeding.release()
     case 'tell-in-sync':
-      return feeding.tellInSync(effect.epoch)
+      return feeding.sendInSync(effect.epoch)
     default:
       return assertNever(effect)
   }
@@ -143,9 +143,9 @@ const reasons: Readonly<Record<ResyncReason, string>> = {
   refused: 'the primary would not let it go on after the link had broken',
 }
 
-export function tellResync(
+export function emitResync(
   { member, reason, inARow, wait }: Extract<Effect, { type: 'tell-resync' }>,
-  tell: RuntimePorts['tell'],
+  tell: RuntimePorts['emit'],
 ): void {
   tell({ type: 'resync', member, reason, inARow, waitMs: wait })
   if (inARow < resyncsToAlarm) return
@@ -159,9 +159,9 @@ export function tellResync(
  * because a person has to decide.
  */
 
-export function tellReunion(
+export function emitSplitBrain(
   { outcome, epoch, own, other }: Extract<Effect, { type: 'tell-reunion' }>,
-  tell: RuntimePorts['tell'],
+  tell: RuntimePorts['emit'],
 ): void {
   tell({ type: 'reunion', outcome, epoch, own: weighed(own), other: weighed(other) })
   if (outcome !== 'halts') return

@@ -14,7 +14,7 @@
 
 import { PairError } from '../api/errors.js'
 import { type BarrierEffect, type Effect, type InstantEffect, isBarrier } from '../core/effect.js'
-import type { Event, Happening, TimerName } from '../core/event.js'
+import type { CoreInput, Event, TimerName } from '../core/event.js'
 import { brokenInvariant } from '../core/invariants.js'
 import { renounceable } from '../core/presence.js'
 import type { CoreConfig, State } from '../core/state.js'
@@ -24,7 +24,7 @@ import type { Timer } from '../ports/clock.js'
 import type { RuntimePorts } from '../ports/runtime.js'
 import type { TakeoverTimes } from '../ports/server.js'
 import { after, elapsed, instant, type Millis, millis } from '../util/branded.js'
-import { serve, tellResync, tellReunion } from './effects.js'
+import { applyServerEffect, emitResync, emitSplitBrain } from './effects.js'
 
 /**
  * Longest that the read-out of a lost primary's connection may take: what has arrived is read
@@ -47,7 +47,7 @@ const settleMs = 2_000
 export class Runtime {
   readonly config: CoreConfig
   readonly #ports: RuntimePorts
-  readonly #happenings: Happening[] = []
+  readonly #happenings: CoreInput[] = []
   readonly #effects: Effect[] = []
   readonly #timers = new Map<TimerName, Timer>()
   #state: State
@@ -70,7 +70,7 @@ export class Runtime {
   }
 
   /** Something has happened. Decided at once, or after what is being decided. */
-  post(happening: Happening): void {
+  post(happening: CoreInput): void {
     this.#happenings.push(happening)
     if (!this.#isRunning) this.#run()
   }
@@ -96,7 +96,7 @@ export class Runtime {
     if (epoch !== 0) this.#happenings.unshift({ type: 'fenced', epoch })
   }
 
-  #decide(happening: Happening): void {
+  #decide(happening: CoreInput): void {
     const { clock, entropy, trace, unit, store, failed } = this.#ports
     const event: Event = {
       ...happening,
@@ -178,7 +178,7 @@ export class Runtime {
   }
 
   #act(effect: InstantEffect): void {
-    const { server, unit, tell } = this.#ports
+    const { server, unit, emit: tell } = this.#ports
     switch (effect.type) {
       case 'announce':
         return unit.announce(effect.presence)
@@ -209,9 +209,9 @@ export class Runtime {
       case 'tell-mode':
         return tell({ type: 'mode', mode: effect.mode, epoch: effect.epoch })
       case 'tell-resync':
-        return tellResync(effect, tell)
+        return emitResync(effect, tell)
       case 'tell-reunion':
-        return tellReunion(effect, tell)
+        return emitSplitBrain(effect, tell)
       case 'tell-observed':
         return tell({ type: 'observed', verdict: effect.verdict, epoch: effect.epoch })
       case 'tell-switchover': {
@@ -219,7 +219,7 @@ export class Runtime {
         return tell({ type: 'switchover', outcome, epoch, tookMs })
       }
       default:
-        return serve(server, effect, this.#state, this.#times)
+        return applyServerEffect(server, effect, this.#state, this.#times)
     }
   }
 

@@ -2,14 +2,14 @@
  * What a server reports, as events of the rules: the one place where the two vocabularies meet.
  */
 
-import type { Happening } from '../core/event.js'
+import type { CoreInput } from '../core/event.js'
 import type { ServerEvents } from '../ports/server.js'
 import type { Incarnation } from '../util/branded.js'
 
 /** Reports of the server that are for the rules; faults and takeovers are the host's to tell. */
-export function eventsForRules(
+export function coreInputsFromServer(
   self: Incarnation,
-  post: (happening: Happening) => void,
+  post: (happening: CoreInput) => void,
 ): Omit<ServerEvents, 'fault' | 'takeover' | 'skipped' | 'orphaned'> {
   return {
     loadAsked: (incarnation, highest) => post({ type: 'load-asked', incarnation, highest }),
@@ -20,7 +20,7 @@ export function eventsForRules(
     loadFailed: (isLasting = false) => post({ type: 'load-failed', isLasting }),
     near: (incarnation) => post({ type: 'near', incarnation }),
     covered: (incarnation) => post({ type: 'covered', incarnation }),
-    toldInSync: (addressee, incarnation, epoch) => {
+    inSyncReceived: (addressee, incarnation, epoch) => {
       if (addressee === self) post({ type: 'told-in-sync', incarnation, epoch })
     },
     outOfStep: (reason) => post({ type: 'out-of-step', reason }),

@@ -15,12 +15,12 @@ import {
   anyFrame,
   type ChannelSaid,
   type FrameWords,
-  mostChannelsNamed,
+  maxNamedChannels,
   type NumbersMessage,
   type SaidMessage,
 } from '../wire/mixed-version.js'
 import { canMigrate, isObserver, versionKeys } from '../wire/settings.js'
-import { Words } from './output/frame-digests.js'
+import { FrameDigests } from './output/frame-digests.js'
 import type { Ledger } from './output/ledger.js'
 import type { LoggedFrame } from './replica/frame-log.js'
 import type { Timers } from './replica/timers.js'
@@ -47,7 +47,7 @@ const nothingCompared: Compared = { alike: 0, otherwise: 0, firstOtherwise: unde
 type Versions = Readonly<Record<string, string>>
 
 /** What the members run: this one, and whoever was met last on the data link. */
-export class Editions {
+export class VersionComparison {
   readonly #own: Versions
   #met: PeerHello | undefined
 
@@ -110,7 +110,7 @@ export function sayingOf(
   const said: SaidMessage[] = []
   do {
     const what = said.length === 0 ? first : { from: done, frames: [] }
-    const channels = named.splice(0, mostChannelsNamed)
+    const channels = named.splice(0, maxNamedChannels)
     said.push({ type: 'said', epoch, ...what, channels, before })
   } while (named.length > 0)
   return said
@@ -140,7 +140,7 @@ export function numbersOf({ channels }: Ledger, epoch: Epoch): readonly NumbersM
   const { series } = channels
   const messages: NumbersMessage[] = []
   do {
-    messages.push({ type: 'numbers', epoch, series, channels: all.splice(0, mostChannelsNamed) })
+    messages.push({ type: 'numbers', epoch, series, channels: all.splice(0, maxNamedChannels) })
   } while (all.length > 0)
   return messages
 }
@@ -180,7 +180,7 @@ export class Hearing {
     this.#ledger = ledger
     const isSettled = ledger.channels.pendingCount === 0 && !ledger.isFull
     this.#settledAt = isSettled ? frameNo : undefined
-    ledger.words = new Words(frameNo)
+    ledger.words = new FrameDigests(frameNo)
   }
 
   /**

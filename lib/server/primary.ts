@@ -12,20 +12,20 @@ import type { ClockPort, Timer } from '../ports/clock.js'
 import type { MarksPort } from '../ports/heartbeat.js'
 import { type Epoch, elapsed, type Instant, instant, type Millis, millis } from '../util/branded.js'
 import type { SentNotice } from '../wire/message.js'
-import { Pace, type PaceOptions, turnMs } from './input/flow-control.js'
-import type { Input, Intake } from './input/queue.js'
-import { Numbering } from './input/sequencer.js'
-import { type Item, letGo, marksOf } from './output/channel-queue.js'
+import { FlowControl, type FlowControlOptions, turnMs } from './input/flow-control.js'
+import type { Input, InputQueue } from './input/queue.js'
+import { Sequencer } from './input/sequencer.js'
+import { letGo, marksOf, type OutputItem } from './output/channel-queue.js'
 import type { Channel } from './output/channels.js'
 import type { Delivery } from './output/delivery.js'
 import type { LoggedFrame } from './replica/frame-log.js'
 import type { Replica } from './replica/replica.js'
-import type { Alone } from './replica/solo-log.js'
-import type { Feed } from './replication/outbound.js'
+import type { SoloLog } from './replica/solo-log.js'
+import type { OutboundStream } from './replication/outbound.js'
 import { TransferThrottle } from './replication/snapshot-send.js'
 
-export interface RulingOptions extends PaceOptions, DigestOptions {
-  readonly alone: Alone
+export interface PrimaryOptions extends FlowControlOptions, DigestOptions {
+  readonly soloLog: SoloLog
   /** Whether the right to accept and to send is beyond doubt at this moment. */
   readonly isGateOpen: () => boolean
   readonly marks?: MarksPort | undefined
@@ -39,34 +39,39 @@ export type Release = 'all' | 'acknowledged'
 /** The transfer throttle opens with time and with the bytes sent; neither has an event here. */
 const throttlePollMs = millis(5)
 
-export class Ruling<State> {
-  readonly settling: Settling
+export class Primary<State> {
+  readonly drain: DrainTracker
   readonly throttle: TransferThrottle
   readonly #replica: Replica<State>
-  readonly #intake: Intake
+  readonly #queue: InputQueue
   readonly #delivery: Delivery
-  readonly #options: RulingOptions
-  readonly #numbering: Numbering<State>
-  readonly digesting: Digesting
+  readonly #options: PrimaryOptions
+  readonly #sequencer: Sequencer<State>
+  readonly digests: DigestScheduler
   #epoch: Epoch | undefined
   #last = 0
   #acked = 0
-  #feed: Feed | undefined
+  #outbound: OutboundStream | undefined
   #notices: SentNotice[] = []
   #isScheduled = false
   #throttlePoll: Timer | undefined
-  readonly #pace: Pace
+  readonly #flowControl: FlowControl
 
-  constructor(replica: Replica<State>, intake: Intake, delivery: Delivery, options: RulingOptions) {
+  constructor(
+    replica: Replica<State>,
+    queue: InputQueue,
+    delivery: Delivery,
+    options: PrimaryOptions,
+  ) {
     this.#replica = replica
-    this.#intake = intake
+    this.#queue = queue
     this.#delivery = delivery
     this.#options = options
-    this.#numbering = new Numbering(replica, intake, options)
-    this.digesting = new Digesting(replica, options)
+    this.#sequencer = new Sequencer(replica, queue, options)
+    this.digests = new DigestScheduler(replica, options)
     this.throttle = new TransferThrottle(options)
-    this.#pace = new Pace(options, replica.ledger)
-    this.settling = new Settling(intake, delivery, () => this.#held())
+    this.#flowControl = new FlowControl(options, replica.ledger)
+    this.drain = new DrainTracker(queue, delivery, () => this.#held())
   }
 
   /** The reign, while this member rules. */
@@ -74,7 +79,7 @@ export class Ruling<State> {
     return this.#epoch
   }
 
-  get isRuling(): boolean {
+  get isActive(): boolean {
     return this.#epoch !== undefined
   }
 
@@ -88,24 +93,24 @@ export class Ruling<State> {
     return !this.#delivery.isBoundByNotices
   }
 
-  get feed(): Feed | undefined {
-    return this.#feed
+  get outbound(): OutboundStream | undefined {
+    return this.#outbound
   }
 
   /**
    * A reign begins here, or goes on as another one, from the last processed frame on: alone, or
    * with a mirror that is in sync from there.
    */
-  reign(epoch: Epoch, release: Release = 'all'): void {
+  beginEpoch(epoch: Epoch, release: Release = 'all'): void {
     this.#epoch = epoch
     this.#last = this.#replica.frameNo
     this.#delivery.isBoundByNotices = release === 'acknowledged'
-    this.#replica.beginReign(epoch)
-    const { line, formerFrames, ledger } = this.#replica
-    this.#options.alone.reign(line.frames, formerFrames, release === 'all')
-    ledger.channels.beginReign()
-    this.#delivery.reign(ledger.channels.series, epoch)
-    this.#options.marks?.reign(
+    this.#replica.beginEpoch(epoch)
+    const { epochHistory: line, formerFrames, ledger } = this.#replica
+    this.#options.soloLog.beginEpoch(line.frames, formerFrames, release === 'all')
+    ledger.channels.beginEpoch()
+    this.#delivery.beginEpoch(ledger.channels.series, epoch)
+    this.#options.marks?.beginEpoch(
       epoch,
       Array.from(ledger.channels, (each) => marksOf(each, this.#delivery.pending(each))),
     )
@@ -114,25 +119,25 @@ export class Ruling<State> {
 
   /** The last frame after which the mirror was told what the state is. */
   get comparedAt(): number {
-    return this.digesting.frameNo
+    return this.digests.frameNo
   }
 
   /** A mirror was given a load or goes on: every further frame goes to it too. */
-  feedWith(feed: Feed): void {
-    this.#feed?.close()
-    this.#feed = feed
-    this.#acked = feed.acked
-    this.digesting.begin(feed.acked)
+  replicateTo(outbound: OutboundStream): void {
+    this.#outbound?.close()
+    this.#outbound = outbound
+    this.#acked = outbound.acked
+    this.digests.begin(outbound.acked)
     this.#notices = []
   }
 
   /** What the mirror has not acknowledged is held here alone. */
-  dropFeed(): void {
+  dropStream(): void {
     const { channels } = this.#replica.ledger
     const items = () => [...channels].flatMap((channel) => this.#delivery.pending(channel))
-    if (this.#feed) this.#options.alone.adopt(this.#feed.unacknowledged, items)
-    this.#feed?.close()
-    this.#feed = undefined
+    if (this.#outbound) this.#options.soloLog.adopt(this.#outbound.unacknowledged, items)
+    this.#outbound?.close()
+    this.#outbound = undefined
     this.#notices = []
   }
 
@@ -140,7 +145,7 @@ export class Ruling<State> {
   hold(): void {
     this.#delivery.isBoundByNotices = true
     this.#tellProgress()
-    this.#feed?.hold()
+    this.#outbound?.hold()
   }
 
   /** Release everything again. */
@@ -154,20 +159,20 @@ export class Ruling<State> {
   acknowledged(frameNo: number): void {
     this.#acked = frameNo
     this.commit()
-    if (this.#numbering.hasWork) this.schedule()
+    if (this.#sequencer.hasWork) this.schedule()
   }
 
   /** An output left: the mirror must learn of it. */
-  sent(channel: Channel, item: Item): void {
+  sent(channel: Channel, item: OutputItem): void {
     this.#replica.ledger.sent(channel, item.number)
     letGo(item)
-    if (this.#feed) this.#notices.push(item)
+    if (this.#outbound) this.#notices.push(item)
     this.schedule()
   }
 
   /** An input for this primary. */
   take(input: Input): void {
-    this.#intake.push(input)
+    this.#queue.push(input)
     this.schedule()
   }
 
@@ -175,7 +180,7 @@ export class Ruling<State> {
   schedule(isLater = false): void {
     if (this.#isScheduled || this.#epoch === undefined) return
     this.#isScheduled = true
-    const waits = isLater || this.#pace.isRoundLong
+    const waits = isLater || this.#flowControl.isRoundLong
     this.#options.clock[waits ? 'nextTurn' : 'defer'](() => this.#turn())
   }
 
@@ -187,36 +192,36 @@ export class Ruling<State> {
     const epoch = this.#epoch
     if (epoch === undefined || !this.#options.isGateOpen()) return
     const committed = this.committed
-    this.#intake.commit(committed, epoch)
+    this.#queue.commit(committed, epoch)
     this.#delivery.release(committed)
-    this.settling.check()
+    this.drain.check()
   }
 
   /** No timer becomes a frame any more: this member ends, and the other will see to them. */
   holdTimers(): void {
-    this.#numbering.holdTimers(true)
+    this.#sequencer.holdTimers(true)
   }
 
   /** This member rules no more. Returns the inputs that were not answered. */
   end(): readonly Input[] {
-    const accepted = this.isRuling ? this.committed : undefined
+    const accepted = this.isActive ? this.committed : undefined
     this.#epoch = undefined
-    this.dropFeed()
-    if (accepted !== undefined) this.#options.alone.end(accepted)
-    this.#numbering.end()
+    this.dropStream()
+    if (accepted !== undefined) this.#options.soloLog.end(accepted)
+    this.#sequencer.end()
     this.#delivery.clear()
     this.#options.marks?.end()
-    const inputs = this.#intake.drain()
-    this.settling.check()
-    this.settling.release()
+    const inputs = this.#queue.drain()
+    this.drain.check()
+    this.drain.release()
     return inputs
   }
 
-  #held(): Held {
-    const feed = this.#feed
+  #held(): DrainState {
+    const outbound = this.#outbound
     // Whoever loads is not in sync, so nothing rests on what it was told.
-    const isNoticed = this.#notices.length === 0 && (feed?.isNoticed ?? true)
-    const isAcknowledged = feed?.acked === this.#last && this.#replica.frameNo === this.#last
+    const isNoticed = this.#notices.length === 0 && (outbound?.isNoticed ?? true)
+    const isAcknowledged = outbound?.acked === this.#last && this.#replica.frameNo === this.#last
     // Nothing is answered or delivered behind a shut gate, however long it is waited for.
     const isShut = !this.#options.isGateOpen()
     const { isFull } = this.#replica.ledger
@@ -230,16 +235,16 @@ export class Ruling<State> {
     const isOpen = this.#options.isGateOpen()
     if (isOpen) this.#takeIn()
     this.#tellProgress()
-    this.#feed?.pump()
+    this.#outbound?.pump()
     this.#replica.sources.seal()
     // The throttle gives up on a stalled peer, and never applies to an observer.
-    if (this.#isAlone && this.#pace.isTailTooLong(this.#feed)) this.#options.onOverflow()
+    if (this.#isAlone && this.#flowControl.isTailTooLong(this.#outbound)) this.#options.onOverflow()
     this.commit()
     // The program may have closed its own member.
-    if (!this.isRuling) return
-    this.#numbering.arm(() => this.schedule())
+    if (!this.isActive) return
+    this.#sequencer.arm(() => this.schedule())
     // More waits than one turn may take.
-    if (!isOpen || !this.#numbering.hasWork) return
+    if (!isOpen || !this.#sequencer.hasWork) return
     if (!this.#isThrottled()) return this.schedule(true)
     if (!this.throttle.isActive) return
     this.#throttlePoll ??= this.#options.clock.setTimer(throttlePollMs, () => {
@@ -254,19 +259,19 @@ export class Ruling<State> {
     const before = ledger.addedBytes
     for (const frame of frames) {
       this.#replica.apply(frame)
-      this.digesting.processed(this.#feed, began)
+      this.digests.processed(this.#outbound, began)
       if (ledger.isBatchLarge) this.keep()
     }
     this.keep()
     const took = elapsed(began, this.#options.clock.now())
-    this.#pace.learn(frames.length, ledger.addedBytes - before, took)
+    this.#flowControl.learn(frames.length, ledger.addedBytes - before, took)
   }
 
   /** The mirror is to know what is processed and what was sent. */
   #tellProgress(): void {
     const notices = this.#notices
     this.#notices = []
-    this.#feed?.progress(this.#replica.frameNo, notices, this.#options.clock.now())
+    this.#outbound?.progress(this.#replica.frameNo, notices, this.#options.clock.now())
   }
 
   /** Numbers and processes what waits, until a turn is full or has taken long enough. */
@@ -274,15 +279,15 @@ export class Ruling<State> {
     const { clock } = this.#options
     // One moment for all of a turn.
     const now = clock.now()
-    let left = this.#pace.mostATurn
-    this.#numbering.begin(left, now)
+    let left = this.#flowControl.maxPerTurn
+    this.#sequencer.begin(left, now)
     // What has found no room in the outbox: deliveries have made some since.
     this.keep()
-    while (left > 0 && this.isRuling && elapsed(now, clock.now()) < turnMs) {
-      if (this.#pace.isWireBusy(this.#feed, !this.#isAlone)) return
-      const frames = this.#number(Math.min(left, this.#pace.mostAtOnce), now)
+    while (left > 0 && this.isActive && elapsed(now, clock.now()) < turnMs) {
+      if (this.#flowControl.isWireBusy(this.#outbound, !this.#isAlone)) return
+      const frames = this.#number(Math.min(left, this.#flowControl.maxPerBatch), now)
       if (frames.length === 0) return
-      this.#feed?.pump()
+      this.#outbound?.pump()
       this.#apply(frames)
       left -= frames.length
     }
@@ -292,10 +297,10 @@ export class Ruling<State> {
   #number(most: number, now: Instant): readonly LoggedFrame[] {
     const frames: LoggedFrame[] = []
     while (frames.length < most && !this.#isThrottled()) {
-      const frame = this.#numbering.next(this.#last + 1)
+      const frame = this.#sequencer.next(this.#last + 1)
       if (frame === undefined) break
       this.#last = frame.frameNo
-      this.#feed?.push(frame, now)
+      this.#outbound?.push(frame, now)
       frames.push(frame)
     }
     return frames
@@ -304,12 +309,12 @@ export class Ruling<State> {
   /** Intake waits where the bounds say so, and while the rule is being given away. */
   #isThrottled(): boolean {
     if (this.#isAlone && this.throttle.isThrottled(this.#last)) return true
-    return this.settling.isHolding || this.#pace.isThrottled(this.#feed, !this.#isAlone)
+    return this.drain.isHolding || this.#flowControl.isThrottled(this.#outbound, !this.#isAlone)
   }
 
   /** Puts what was produced into the outbox, and from there in line for delivery. */
   keep(): void {
-    const items = this.#options.alone.note(this.#replica.ledger.flush())
+    const items = this.#options.soloLog.note(this.#replica.ledger.flush())
     for (const item of items) this.#delivery.enqueue(item)
   }
 }
@@ -324,7 +329,7 @@ export class Ruling<State> {
  */
 
 /** What the mirror holds of what there is, and whether the gate is shut. */
-export interface Held {
+export interface DrainState {
   readonly isShut: boolean
   /** Nobody is in sync that would have to know anything. */
   readonly isAlone: boolean
@@ -334,16 +339,16 @@ export interface Held {
   readonly isAcknowledged: boolean
 }
 
-export class Settling {
-  readonly #intake: Intake
+export class DrainTracker {
+  readonly #queue: InputQueue
   readonly #delivery: Delivery
-  readonly #held: () => Held
+  readonly #held: () => DrainState
   #settled: (() => void) | undefined
   #drained: (() => void) | undefined
   #isHolding = false
 
-  constructor(intake: Intake, delivery: Delivery, held: () => Held) {
-    this.#intake = intake
+  constructor(queue: InputQueue, delivery: Delivery, held: () => DrainState) {
+    this.#queue = queue
     this.#delivery = delivery
     this.#held = held
   }
@@ -394,12 +399,12 @@ export class Settling {
   get #isSettled(): boolean {
     const { isShut, isAlone, isFull, isNoticed } = this.#held()
     if (isShut) return true
-    if (isFull || !this.#intake.isEmpty || this.#delivery.count('pending') > 0) return false
+    if (isFull || !this.#queue.isEmpty || this.#delivery.count('pending') > 0) return false
     return isAlone || isNoticed
   }
 
   get #isDrained(): boolean {
-    if (!this.#intake.isAnswered || this.#delivery.count('pending') > 0) return false
+    if (!this.#queue.isAnswered || this.#delivery.count('pending') > 0) return false
     const { isShut, isAlone, isFull, isNoticed, isAcknowledged } = this.#held()
     return !isShut && !isAlone && !isFull && isNoticed && isAcknowledged
   }
@@ -442,7 +447,7 @@ export interface DigestOptions {
 /** What is digested: the parts of a `Replica` that this takes. */
 type Digested = Pick<Replica<unknown>, 'frameNo' | 'faultAt' | 'digest' | 'digestMs' | 'markEqual'>
 
-export class Digesting {
+export class DigestScheduler {
   /** The estimated size of the state, once it has been measured. */
   stateBytes: number = Number.POSITIVE_INFINITY
   #error: string | undefined
@@ -483,18 +488,21 @@ export class Digesting {
    * The next frame is processed, in a batch that began at `batchAt`: its digest is told through
    * `feed`, if one is due. A rest may last to the end of a batch; no frame has to read the clock.
    */
-  processed(feed: Pick<Feed, 'digest' | 'epoch'> | undefined, batchAt: Instant): void {
+  processed(
+    outbound: Pick<OutboundStream, 'digest' | 'epoch'> | undefined,
+    batchAt: Instant,
+  ): void {
     const { frameNo, faultAt, digestMs } = this.#replica
-    if (feed === undefined || this.#every === 0) return
+    if (outbound === undefined || this.#every === 0) return
     if (frameNo - this.#frameNo < this.#every && faultAt <= this.#frameNo) return
     if (batchAt < this.#restUntil) return
     const expectedMs = Math.min(digestMs / 2, this.stateBytes / bytesPerMs)
     if (expectedMs > this.#longestMs) return
     const begun = this.#clock.now()
     try {
-      feed.digest(frameNo, this.#replica.digest())
+      outbound.digest(frameNo, this.#replica.digest())
       // The mirror finds out whether that is so; if it is not, its own mark stays another one.
-      this.#replica.markEqual(feed.epoch)
+      this.#replica.markEqual(outbound.epoch)
       this.#frameNo = frameNo
       this.#error = undefined
     } catch (error) {

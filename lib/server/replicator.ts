@@ -12,24 +12,24 @@ import type { ClockPort } from '../ports/clock.js'
 import type { SnapshotPort } from '../ports/outbox.js'
 import type { PeerLink } from '../ports/peer.js'
 import type { RegionPort, RegionProgress } from '../ports/region.js'
-import type { FeedingPort, ServerEvents } from '../ports/server.js'
+import type { ReplicatorPort, ServerEvents } from '../ports/server.js'
 import type { Epoch, Incarnation } from '../util/branded.js'
 import { chunkBytes } from '../wire/limits.js'
 import { type AcknowledgeMessage, type Message, writeMessage } from '../wire/message.js'
 import { PacketWriter } from '../wire/packet.js'
-import { type Editions, sayingOf } from './mixed-version.js'
+import { sayingOf, type VersionComparison } from './mixed-version.js'
 import type { Delivery } from './output/delivery.js'
-import { Words } from './output/frame-digests.js'
-import type { Ruling } from './primary.js'
+import { FrameDigests } from './output/frame-digests.js'
+import type { Primary } from './primary.js'
 import type { Replica } from './replica/replica.js'
-import type { Alone } from './replica/solo-log.js'
-import { sealImage } from './replica/state-store.js'
-import { Feed, type LoadBasis } from './replication/outbound.js'
-import { PagesOut, TransferAttempts } from './replication/snapshot-send.js'
+import type { SoloLog } from './replica/solo-log.js'
+import { sealSnapshot } from './replica/state-store.js'
+import { OutboundStream, type StreamStart } from './replication/outbound.js'
+import { PageSender, TransferAttempts } from './replication/snapshot-send.js'
 
-export interface FeedingOptions {
-  readonly alone: Alone
-  readonly editions: Editions
+export interface ReplicatorOptions {
+  readonly soloLog: SoloLog
+  readonly versions: VersionComparison
   readonly clock: ClockPort
   readonly inFlight: number
   readonly snapshot: SnapshotPort
@@ -39,11 +39,11 @@ export interface FeedingOptions {
   readonly packetBytes: number
 }
 
-export class Feeding<State> implements FeedingPort {
+export class Replicator<State> implements ReplicatorPort {
   readonly #replica: Replica<State>
-  readonly #ruling: Ruling<State>
+  readonly #primary: Primary<State>
   readonly #delivery: Delivery
-  readonly #options: FeedingOptions
+  readonly #options: ReplicatorOptions
   readonly #events: ServerEvents
   readonly #writer: PacketWriter
   #link: PeerLink | undefined
@@ -52,20 +52,20 @@ export class Feeding<State> implements FeedingPort {
   /** From which frame on the mirror would go on; set while a question of this link is decided. */
   #resumeFrom: number | undefined
   /** Of a shared state, on their way before the load. */
-  #pages: PagesOut | undefined
+  #pages: PageSender | undefined
   #attempts: TransferAttempts
 
   constructor(
     parts: {
       readonly replica: Replica<State>
-      readonly ruling: Ruling<State>
+      readonly primary: Primary<State>
       readonly delivery: Delivery
     },
-    options: FeedingOptions,
+    options: ReplicatorOptions,
     events: ServerEvents,
   ) {
     this.#replica = parts.replica
-    this.#ruling = parts.ruling
+    this.#primary = parts.primary
     this.#delivery = parts.delivery
     this.#options = options
     this.#events = events
@@ -80,7 +80,7 @@ export class Feeding<State> implements FeedingPort {
 
   /** No transfer is under way, and more than one has failed. */
   get isStuck(): boolean {
-    return this.#attempts.failureCount > 1 && !this.#ruling.feed && !this.#pages
+    return this.#attempts.failureCount > 1 && !this.#primary.outbound && !this.#pages
   }
 
   attach(link: PeerLink): void {
@@ -92,43 +92,43 @@ export class Feeding<State> implements FeedingPort {
     this.#ask = undefined
     this.#resumeFrom = undefined
     this.endPages()
-    this.#ruling.feed?.detach()
+    this.#primary.outbound?.detach()
     this.#forgetAttempts()
   }
 
   #forgetAttempts(): void {
     this.#attempts = new TransferAttempts(this.#options.clock)
-    this.#ruling.throttle.reset()
+    this.#primary.throttle.reset()
   }
 
   /** The peer cannot use the snapshot that answered `ask`. */
   rejected(ask: number, reason: string): void {
-    const { feed } = this.#ruling
-    if (feed?.ask !== ask || !feed.isCatchingUp || this.#delivery.isBoundByNotices) return
+    const { outbound } = this.#primary
+    if (outbound?.ask !== ask || !outbound.isCatchingUp || this.#delivery.isBoundByNotices) return
     this.#attempts.failed(reason)
-    this.#ruling.dropFeed()
-    this.#ruling.schedule()
+    this.#primary.dropStream()
+    this.#primary.schedule()
   }
 
   drained(): void {
-    this.#ruling.feed?.drained()
+    this.#primary.outbound?.drained()
   }
 
   sendLoad(to: Incarnation): void {
     const link = this.#link
     const ask = this.#ask
-    const { epoch } = this.#ruling
+    const { epoch } = this.#primary
     if (link?.hello.incarnation !== to || epoch === undefined || ask === undefined) return
     const { region } = this.#options
     this.endPages()
     this.#ask = undefined
-    const obstacle = this.#options.editions.obstacle
+    const obstacle = this.#options.versions.obstacle
     if (obstacle) return this.#objectTo(ask, obstacle)
     if (region !== undefined) return this.#sendPages(region, link, ask)
     const { frameNo } = this.#replica
     if (this.#attempts.isResting(frameNo)) return this.#refuse(ask, 'not at the moment')
     const image = this.#image(epoch, ask)
-    if (image !== undefined) this.#begin(this.#feedTo(to, { ask, epoch, frameNo }), link, image)
+    if (image !== undefined) this.#begin(this.#openStream(to, { ask, epoch, frameNo }), link, image)
   }
 
   /**
@@ -137,40 +137,41 @@ export class Feeding<State> implements FeedingPort {
    */
   #sendPages(region: RegionPort, link: PeerLink, ask: number): void {
     const to = link.hello.incarnation
-    let load: { readonly feed: Feed; readonly image: Uint8Array } | undefined
+    let load: { readonly outbound: OutboundStream; readonly image: Uint8Array } | undefined
     this.send({ type: 'begin-pages', ask })
-    if (!this.#options.editions.isObserved) this.#ruling.throttle.beginPages(this.#replica.frameNo)
-    this.#pages = new PagesOut(region, link, ask, {
+    if (!this.#options.versions.isObserved) this.#primary.throttle.beginPages(this.#replica.frameNo)
+    this.#pages = new PageSender(region, link, ask, {
       blocking: (run) => this.#replica.blocking(run),
       taken: () => {
-        const { epoch } = this.#ruling
+        const { epoch } = this.#primary
         const image = epoch && this.#image(epoch, ask)
         if (!image) return this.endPages()
         this.#replica.markEqual(epoch)
         const { frameNo } = this.#replica
-        load = { feed: this.#feedTo(to, { ask, epoch, frameNo }), image }
+        load = { outbound: this.#openStream(to, { ask, epoch, frameNo }), image }
       },
       arrived: (digest) => {
         this.endPages()
         // Given up meanwhile, it has been said so.
-        if (load === undefined || load.feed !== this.#ruling.feed) return
-        this.#begin(load.feed, link, sealImage(load.image, digest))
+        if (load === undefined || load.outbound !== this.#primary.outbound) return
+        this.#begin(load.outbound, link, sealSnapshot(load.image, digest))
       },
-      outrun: () => this.#ruling.throttle.pagesOutrun(this.#replica.frameNo),
+      outrun: () => this.#primary.throttle.pagesOutrun(this.#replica.frameNo),
       failed: (reason) => {
         this.#attempts.failed(reason)
         this.endPages()
         this.#refuse(ask, reason)
-        if (load !== undefined && load.feed === this.#ruling.feed) this.#ruling.dropFeed()
+        if (load !== undefined && load.outbound === this.#primary.outbound)
+          this.#primary.dropStream()
       },
     })
   }
 
   /** From the next frame on, all goes to `to` too. */
-  #feedTo(to: Incarnation, basis: LoadBasis): Feed {
+  #openStream(to: Incarnation, basis: StreamStart): OutboundStream {
     const { ledger } = this.#replica
-    const feed = new Feed(to, basis, this.#options.packetBytes, {
-      acknowledged: (frameNo) => this.#ruling.acknowledged(frameNo),
+    const outbound = new OutboundStream(to, basis, this.#options.packetBytes, {
+      acknowledged: (frameNo) => this.#primary.acknowledged(frameNo),
       noticed: (index, number) => {
         const channel = ledger.channels.at(index)
         if (channel) this.#delivery.notice(channel, number)
@@ -179,26 +180,27 @@ export class Feeding<State> implements FeedingPort {
       // Whoever never rules is not in sync, and nothing waits for it.
       near: () => {
         this.#forgetAttempts()
-        if (!this.#options.editions.isObserved) this.#events.near(to)
+        if (!this.#options.versions.isObserved) this.#events.near(to)
       },
       covered: () => this.#events.covered(to),
     })
-    const { differences } = this.#options.editions
-    ledger.words = differences === undefined ? undefined : new Words(basis.frameNo)
+    const { differences } = this.#options.versions
+    ledger.words = differences === undefined ? undefined : new FrameDigests(basis.frameNo)
     this.#delivery.noticeAll()
-    this.#ruling.feedWith(feed)
-    return feed
+    this.#primary.replicateTo(outbound)
+    return outbound
   }
 
-  #begin(feed: Feed, link: PeerLink, image: Uint8Array): void {
+  #begin(outbound: OutboundStream, link: PeerLink, image: Uint8Array): void {
     const { history } = this.#replica
-    const { snapshot, editions } = this.#options
-    if (!editions.isObserved) this.#ruling.throttle.beginSnapshot(feed, this.#attempts.snapshotMs)
+    const { snapshot, versions } = this.#options
+    if (!versions.isObserved)
+      this.#primary.throttle.beginSnapshot(outbound, this.#attempts.snapshotMs)
     try {
-      feed.begin(link, { history, imageBytes: image.length }, snapshot.cut(image, chunkBytes))
+      outbound.begin(link, { history, imageBytes: image.length }, snapshot.cut(image, chunkBytes))
     } catch (error) {
-      this.#ruling.dropFeed()
-      this.#objectTo(feed.ask, asPairError(error, 'ERR_HOTPAIR_LOAD'))
+      this.#primary.dropStream()
+      this.#objectTo(outbound.ask, asPairError(error, 'ERR_HOTPAIR_LOAD'))
     }
   }
 
@@ -211,17 +213,17 @@ export class Feeding<State> implements FeedingPort {
   endPages(): void {
     this.#pages?.cancel()
     this.#pages = undefined
-    this.#ruling.throttle.endPages()
+    this.#primary.throttle.endPages()
   }
 
   /**
    * Goes on with a mirror that holds all up to `basis.frameNo`: it handed its rule over, and needs
    * no load. Without a link to it, it will ask to resume.
    */
-  takeOn(mirror: Incarnation, basis: LoadBasis): void {
-    const feed = this.#feedTo(mirror, basis)
+  takeOn(mirror: Incarnation, basis: StreamStart): void {
+    const outbound = this.#openStream(mirror, basis)
     const link = this.#link
-    if (link?.hello.incarnation === mirror) feed.resume(link, basis.frameNo)
+    if (link?.hello.incarnation === mirror) outbound.resume(link, basis.frameNo)
   }
 
   postponeLoad(): void {
@@ -229,42 +231,42 @@ export class Feeding<State> implements FeedingPort {
     this.#ask = undefined
   }
 
-  resumeFeed(to: Incarnation): void {
-    const { feed } = this.#ruling
+  resumeStream(to: Incarnation): void {
+    const { outbound } = this.#primary
     const from = this.#resumeFrom
-    if (feed?.mirror !== to || this.#link === undefined || from === undefined) return
+    if (outbound?.standby !== to || this.#link === undefined || from === undefined) return
     // Whoever was held up asks for each link that came meanwhile, all on the last: one answer does.
-    if (feed.goesOver(this.#link)) return
-    if (!feed.resume(this.#link, from)) this.refuseResume()
+    if (outbound.goesOver(this.#link)) return
+    if (!outbound.resume(this.#link, from)) this.refuseResume()
   }
 
   refuseResume(): void {
     this.send({ type: 'refuse-resume' })
   }
 
-  dropFeed(): void {
-    this.#endFeed('this load and what follows it have ended: ask again')
+  dropStream(): void {
+    this.#endStream('this load and what follows it have ended: ask again')
   }
 
   hold(): void {
-    this.#ruling.hold()
+    this.#primary.hold()
   }
 
   release(): void {
-    this.#ruling.release()
+    this.#primary.release()
   }
 
-  tellInSync(epoch: Epoch): void {
-    this.#options.alone.cover()
-    this.#ruling.feed?.tellInSync(epoch)
+  sendInSync(epoch: Epoch): void {
+    this.#options.soloLog.cover()
+    this.#primary.outbound?.sendInSync(epoch)
   }
 
   /** A mirror that loads takes the tail too slowly: its load is given up. */
   overflow(): void {
     const reason = 'the inputs behind the snapshot exceeded limits.unacknowledgedBytes'
     this.#attempts.failed(reason)
-    this.#ruling.throttle.overflowed()
-    this.#endFeed(reason)
+    this.#primary.throttle.overflowed()
+    this.#endStream(reason)
   }
 
   /** False when the message does not fit; undefined when it is not for a primary. */
@@ -281,7 +283,7 @@ export class Feeding<State> implements FeedingPort {
       case 'acknowledge':
         return this.#acknowledged(message)
       case 'forward':
-        takeForwarded(this.#ruling, message, (refusal) => this.send(refusal))
+        takeForwarded(this.#primary, message, (refusal) => this.send(refusal))
         return true
       default:
         return undefined
@@ -289,8 +291,8 @@ export class Feeding<State> implements FeedingPort {
   }
 
   #acknowledged(message: AcknowledgeMessage): boolean {
-    const isFine = this.#ruling.feed?.onAcknowledge(message, this.#options.clock.now()) ?? true
-    this.#ruling.settling.check()
+    const isFine = this.#primary.outbound?.onAcknowledge(message, this.#options.clock.now()) ?? true
+    this.#primary.drain.check()
     return isFine
   }
 
@@ -302,7 +304,7 @@ export class Feeding<State> implements FeedingPort {
       this.#replica.clock.stamp(clock.now(), clock.wall())
       const maxVersion = this.#link?.hello.protocol === 1 ? 5 : 6
       const image = this.#attempts.measure(frameNo, () =>
-        this.#replica.image(epoch, (channel) => ledger.pending(channel), maxVersion),
+        this.#replica.snapshot(epoch, (channel) => ledger.pending(channel), maxVersion),
       )
       // About half of it went into the digest.
       this.#replica.digestMs = this.#attempts.snapshotMs / 2
@@ -324,17 +326,17 @@ export class Feeding<State> implements FeedingPort {
   }
 
   /** A mirror that is left without a word would wait for frames for ever. */
-  #endFeed(reason: string): void {
-    const { feed } = this.#ruling
+  #endStream(reason: string): void {
+    const { outbound } = this.#primary
     const ask = this.#pages?.ask
     this.endPages()
-    if (feed === undefined) {
+    if (outbound === undefined) {
       if (ask !== undefined) this.#refuse(ask, reason)
       return
     }
-    const isLinked = this.#link?.hello.incarnation === feed.mirror
-    if (isLinked) this.send({ type: 'refuse-load', ask: feed.ask, reason })
-    this.#ruling.dropFeed()
+    const isLinked = this.#link?.hello.incarnation === outbound.standby
+    if (isLinked) this.send({ type: 'refuse-load', ask: outbound.ask, reason })
+    this.#primary.dropStream()
   }
 
   /** Says one thing to the other member, if there is a link. */
@@ -353,11 +355,11 @@ type Forwarded = Extract<Message, { type: 'forward' }>
 
 /** `refuse`: answers the other member, which keeps its copy until it hears of it. */
 export function takeForwarded<State>(
-  ruling: Ruling<State>,
+  primary: Primary<State>,
   { source, seq, data }: Forwarded,
   refuse: (message: Message) => void,
 ): void {
-  if (!ruling.isRuling) return
+  if (!primary.isActive) return
   const reject = (error: Error) => {
     // Only a gap is the sender's to mend; for anything else the other member keeps its copy.
     if (!(error instanceof InputError) || error.expectedSeq === undefined) return
@@ -365,5 +367,5 @@ export function takeForwarded<State>(
     refuse({ type: 'refuse-forward', source, seq, code, expected })
   }
   const answer = { resolve: () => {}, reject }
-  ruling.take({ data: new Uint8Array(data), source, seq, answer })
+  primary.take({ data: new Uint8Array(data), source, seq, answer })
 }

@@ -17,33 +17,33 @@ import { type Epoch, type Incarnation, millis } from '../util/branded.js'
 import { packetLimit } from '../wire/limits.js'
 import type { Message } from '../wire/message.js'
 import { readMessage } from '../wire/read-message.js'
-import { type Input, Intake } from './input/queue.js'
-import { Editions, type MixedStatus } from './mixed-version.js'
+import { type Input, InputQueue } from './input/queue.js'
+import { type MixedStatus, VersionComparison } from './mixed-version.js'
 import { Delivery } from './output/delivery.js'
-import { Ruling } from './primary.js'
+import { Primary } from './primary.js'
 import { Replica } from './replica/replica.js'
-import { Alone } from './replica/solo-log.js'
-import { holdingOf } from './replica/state-store.js'
-import { Feeding } from './replicator.js'
-import { Following } from './standby.js'
-import { Handing } from './switchover.js'
-import { Succession } from './takeover.js'
+import { SoloLog } from './replica/solo-log.js'
+import { createStateStore } from './replica/state-store.js'
+import { Replicator } from './replicator.js'
+import { Standby } from './standby.js'
+import { Switchover } from './switchover.js'
+import { Takeover } from './takeover.js'
 
 /** Hosts with any time synchronization are far closer than this. */
 const maxClockOffsetMs = 5_000
 
 export class Server<State> implements ServerPort {
-  readonly feeding: Feeding<State>
-  readonly following: Following<State>
-  readonly handing: Handing<State>
-  readonly succession: Succession<State>
+  readonly replicator: Replicator<State>
+  readonly standby: Standby<State>
+  readonly switchover: Switchover<State>
+  readonly takeover: Takeover<State>
   readonly #options: ServerOptions<State>
   readonly #events: ServerEvents
   readonly #clock: ClockPort
   readonly #replica: Replica<State>
-  readonly #intake: Intake
+  readonly #queue: InputQueue
   readonly #delivery: Delivery
-  readonly #ruling: Ruling<State>
+  readonly #primary: Primary<State>
   #link: PeerLink | undefined
   /** What the peer has reported over the present link. */
   peerCauses: Causes = {}
@@ -51,20 +51,20 @@ export class Server<State> implements ServerPort {
   #sharedCauses = '{}'
   #isClosed = false
   #isOver = false
-  readonly #waits: Waits
-  readonly #alone: Alone
-  readonly #editions: Editions
+  readonly #waits: TimeoutMonitor
+  readonly #soloLog: SoloLog
+  readonly #versions: VersionComparison
 
   constructor(options: ServerOptions<State>, events: ServerEvents) {
     const { limits, clock, app, outbox, loop } = options
     this.#options = options
     this.#events = events
     this.#clock = clock
-    const holding = holdingOf(app, options.region, options.digestOf)
+    const holding = createStateStore(app, options.region, options.digestOf)
     this.#replica = new Replica(app, outbox, limits, loop, events, holding, options.journal)
-    this.#intake = new Intake(limits.queueBytes)
-    const alone = new Alone(limits.orphanBytes)
-    this.#alone = alone
+    this.#queue = new InputQueue(limits.queueBytes)
+    const alone = new SoloLog(limits.orphanBytes)
+    this.#soloLog = alone
     this.#delivery = new Delivery({
       pair: options.pair,
       deliver: (output, context) => app.deliver(output, context),
@@ -76,32 +76,36 @@ export class Server<State> implements ServerPort {
       isGateOpen: options.isGateOpen,
       marks: options.marks,
       reload: (item) => this.#replica.ledger.reload(item),
-      onSent: (channel, item) => this.#ruling.sent(channel, item),
+      onSent: (channel, item) => this.#primary.sent(channel, item),
       onFault: (error, channel, frameNo) => events.fault(error, frameNo, channel),
       onStuck: (hasDelivered) => events.stuck(hasDelivered),
     })
     const { snapshot, region, windowMs, inFlight } = options
     const packetBytes = packetLimit(limits.inputBytes)
-    this.#ruling = new Ruling(this.#replica, this.#intake, this.#delivery, {
+    this.#primary = new Primary(this.#replica, this.#queue, this.#delivery, {
       ...options,
       ...limits,
-      alone,
-      onOverflow: () => this.feeding.overflow(),
+      soloLog: alone,
+      onOverflow: () => this.replicator.overflow(),
     })
-    const parts = { replica: this.#replica, ruling: this.#ruling, delivery: this.#delivery }
-    this.#editions = new Editions(options.settings ?? {})
-    const own = { alone, clock, editions: this.#editions }
+    const parts = { replica: this.#replica, primary: this.#primary, delivery: this.#delivery }
+    this.#versions = new VersionComparison(options.settings ?? {})
+    const own = { soloLog: alone, clock, versions: this.#versions }
     const link = { ...own, inFlight, snapshot, region, packetBytes }
-    this.feeding = new Feeding(parts, link, events)
-    this.following = new Following(this.#replica, { ...limits, ...link, windowMs }, events)
-    const { feeding, following } = this
-    this.handing = new Handing({ ...parts, feeding, following }, limits.channels, events)
-    const heirs = { ...parts, following, rule: (epoch: Epoch) => this.#rule(epoch) }
-    this.succession = new Succession(heirs, options, events)
-    this.#waits = new Waits({
+    this.replicator = new Replicator(parts, link, events)
+    this.standby = new Standby(this.#replica, { ...limits, ...link, windowMs }, events)
+    const { replicator, standby } = this
+    this.switchover = new Switchover({ ...parts, replicator, standby }, limits.channels, events)
+    const takeoverParts = {
+      ...parts,
+      standby,
+      becomePrimary: (epoch: Epoch) => this.#becomePrimary(epoch),
+    }
+    this.takeover = new Takeover(takeoverParts, options, events)
+    this.#waits = new TimeoutMonitor({
       ...options,
-      forwardOverdue: () => this.following.forwardOverdue(),
-      waitingSince: () => this.#ruling.feed?.waitingSince,
+      forwardOverdue: () => this.standby.forwardOverdue(),
+      waitingSince: () => this.#primary.outbound?.waitingSince,
       ackTimeout: () => events.ackTimeout(),
     })
   }
@@ -117,7 +121,7 @@ export class Server<State> implements ServerPort {
   /** Of a shared state; undefined: it is a plain one. */
   get shared(): SharedStatus | undefined {
     const { region } = this.#options
-    return region && sharedStatus(region, this.feeding.progress, this.following.progress)
+    return region && sharedStatus(region, this.replicator.progress, this.standby.progress)
   }
 
   /** The newest frames of this history that a takeover has left out. */
@@ -127,26 +131,26 @@ export class Server<State> implements ServerPort {
 
   /** The other member never rules. */
   get isObserved(): boolean {
-    return this.#editions.isObserved
+    return this.#versions.isObserved
   }
 
-  get isRuling(): boolean {
-    return this.#ruling.isRuling
+  get isActive(): boolean {
+    return this.#primary.isActive
   }
 
   /** While the other member runs other versions. */
   get mixed(): MixedStatus | undefined {
-    const versions = this.#editions.differences
-    const compared = this.#ruling.isRuling ? undefined : this.following.comparing.compared
+    const versions = this.#versions.differences
+    const compared = this.#primary.isActive ? undefined : this.standby.divergence.compared
     return versions && { versions, compared }
   }
 
   /** The problems that replication has found. */
   get causes(): Causes {
-    const { isRuling, feed, digesting } = this.#ruling
-    const transfer = (isRuling ? this.feeding : this.following).transferFailure
-    const digest = isRuling ? feed && digesting.failure : this.following.comparing.failure
-    const offset = isRuling
+    const { isActive, outbound, digests: digesting } = this.#primary
+    const transfer = (isActive ? this.replicator : this.standby).transferFailure
+    const digest = isActive ? outbound && digesting.failure : this.standby.divergence.failure
+    const offset = isActive
       ? this.#replica.clock.offsetFrom(this.#clock.now(), this.#clock.wall())
       : 0
     const distance = `${Math.round(Math.abs(offset) / 1_000)} s ${offset > 0 ? 'ahead of' : 'behind'}`
@@ -163,20 +167,20 @@ export class Server<State> implements ServerPort {
     const json = JSON.stringify(causes)
     if (json === this.#sharedCauses || (this.#link?.hello.protocol ?? 0) < 2) return
     this.#sharedCauses = json
-    this.feeding.send({ type: 'problems', causes })
+    this.replicator.send({ type: 'problems', causes })
   }
 
   stateMeasured(estimatedBytes: number): void {
-    this.#ruling.digesting.stateBytes = estimatedBytes
+    this.#primary.digests.stateBytes = estimatedBytes
   }
 
   get counts(): ServerCounts {
     return countsOf({
       replica: this.#replica,
-      intake: this.#intake,
+      queue: this.#queue,
       delivery: this.#delivery,
-      ruling: this.#ruling,
-      following: this.following,
+      primary: this.#primary,
+      standby: this.standby,
       now: this.#clock.now(),
       isOver: this.#isOver,
     })
@@ -185,8 +189,8 @@ export class Server<State> implements ServerPort {
   /** One input of the application: see `Member.receive`. */
   receive(input: Input): void {
     if (this.#isClosed) return input.answer.reject(new ClosedError())
-    if (this.#ruling.isRuling) return this.#ruling.take(input)
-    if (input.source !== undefined) return this.following.take(input, input.source)
+    if (this.#primary.isActive) return this.#primary.take(input)
+    if (input.source !== undefined) return this.standby.take(input, input.source)
     const text =
       'this member does not rule: give the input a (source, seq), or give it to the primary'
     input.answer.reject(new InputError('ERR_HOTPAIR_NOT_PRIMARY', text))
@@ -194,25 +198,25 @@ export class Server<State> implements ServerPort {
 
   stopIntake(): void {
     this.#isClosed = true
-    this.#ruling.holdTimers()
-    refuse(this.following.drainHeld(), new ClosedError())
+    this.#primary.holdTimers()
+    refuse(this.standby.drainHeld(), new ClosedError())
   }
 
   begin(...[{ history, epoch, over, skip }]: Parameters<ServerPort['begin']>): void {
     if (over === 'nothing') this.#replica.init(history)
-    else this.succession.beginAnew(history, skip)
-    this.#rule(epoch)
+    else this.takeover.beginAnew(history, skip)
+    this.#becomePrimary(epoch)
   }
 
   goSolo(epoch: Epoch): void {
-    this.#ruling.reign(epoch)
-    this.#ruling.commit()
+    this.#primary.beginEpoch(epoch)
+    this.#primary.commit()
   }
 
   openGate(): void {
     this.#delivery.open()
-    this.#ruling.commit()
-    this.#ruling.schedule()
+    this.#primary.commit()
+    this.#primary.schedule()
   }
 
   closeGate(): void {
@@ -225,22 +229,22 @@ export class Server<State> implements ServerPort {
       'ERR_HOTPAIR_DEMOTED',
       'this member lost its role before the input was held by both; it may still have been taken: send it again with the same (source, seq)',
     )
-    this.feeding.endPages()
-    for (const input of this.#ruling.end()) {
+    this.replicator.endPages()
+    for (const input of this.#primary.end()) {
       if (input.source === undefined || this.#isClosed) input.answer.reject(error)
-      else this.following.holdAgain(input, input.source)
+      else this.standby.holdAgain(input, input.source)
     }
   }
 
   /** Reports what this member holds, which has just stopped ruling beside another one. */
   weigh(): void {
-    const { inputs: alone, from } = this.#alone
-    this.#events.weighed({ alone, from, whole: this.#replica.line.frames })
+    const { inputs: alone, from } = this.#soloLog
+    this.#events.weighed({ alone, from, whole: this.#replica.epochHistory.frames })
   }
 
   /** Resolves when all that was taken in has left and the standby knows it, or after `limitMs`. */
   settle(limitMs: number): Promise<void> {
-    return this.#ruling.settling.settle(this.#clock, millis(limitMs))
+    return this.#primary.drain.settle(this.#clock, millis(limitMs))
   }
 
   /** Reads out what the lost primary had sent; then the link is down. */
@@ -249,33 +253,33 @@ export class Server<State> implements ServerPort {
   }
 
   takeOver(...asked: Parameters<ServerPort['takeOver']>): void {
-    this.succession.takeOver(...asked)
+    this.takeover.takeOver(...asked)
   }
 
   /** Whoever is forced to go on from here leaves that frame out, and processes those behind it. */
   halt(frameNo: number): void {
-    this.following.finish({ before: frameNo })
+    this.standby.finish({ before: frameNo })
     const text = `the former primary hung or crashed inside frame ${frameNo}; as onSuspect 'halt' has it, this member has stopped before that frame and waits for an operator, who may force it to go on without that one`
     this.#events.fault(new PairError('ERR_HOTPAIR_SUSPECT', text), frameNo)
   }
 
   linkUp(link: PeerLink): void {
     this.#link = link
-    this.#editions.meet(link)
-    this.feeding.attach(link)
-    this.following.attach(link)
+    this.#versions.meet(link)
+    this.replicator.attach(link)
+    this.standby.attach(link)
   }
 
   linkDown(): void {
     this.#link = undefined
     this.peerCauses = {}
     this.#sharedCauses = '{}'
-    this.following.detach()
-    this.feeding.detach()
+    this.standby.detach()
+    this.replicator.detach()
   }
 
   drained(): void {
-    this.feeding.drained()
+    this.replicator.drained()
   }
 
   /** Throws ERR_HOTPAIR_PEER_PROTOCOL for what the protocol does not allow. */
@@ -290,9 +294,9 @@ export class Server<State> implements ServerPort {
   close(): void {
     this.stopIntake()
     this.#waits.end()
-    refuse(this.#ruling.end(), new ClosedError())
-    this.feeding.endPages()
-    this.following.close()
+    refuse(this.#primary.end(), new ClosedError())
+    this.replicator.endPages()
+    this.standby.close()
     this.#isOver = true
     this.#options.outbox.close()
   }
@@ -309,31 +313,31 @@ export class Server<State> implements ServerPort {
         events.resumeRefused(from)
         return true
       case 'refuse-load':
-        if (this.isRuling) this.feeding.rejected(message.ask, message.reason)
-        else if (this.following.isNewest(message.ask)) events.loadFailed()
+        if (this.isActive) this.replicator.rejected(message.ask, message.reason)
+        else if (this.standby.isNewest(message.ask)) events.loadFailed()
         return true
       case 'problems':
         this.peerCauses = message.causes
         return true
       case 'in-sync':
-        events.toldInSync(message.incarnation, from, message.epoch)
+        events.inSyncReceived(message.incarnation, from, message.epoch)
         return true
       case 'numbers':
-        this.handing.numbered(message)
+        this.switchover.numbered(message)
         return true
       case 'hand-over':
-        this.handing.handedOver(message, from)
+        this.switchover.handedOver(message, from)
         return true
       default:
-        return this.feeding.onMessage(message, from) ?? this.following.onMessage(message)
+        return this.replicator.onMessage(message, from) ?? this.standby.onMessage(message)
     }
   }
 
-  #rule(epoch: Epoch): void {
-    this.#ruling.reign(epoch)
-    this.#ruling.keep()
-    for (const input of this.following.drainHeld()) this.#ruling.take(input)
-    this.#ruling.commit()
+  #becomePrimary(epoch: Epoch): void {
+    this.#primary.beginEpoch(epoch)
+    this.#primary.keep()
+    for (const input of this.standby.drainHeld()) this.#primary.take(input)
+    this.#primary.commit()
   }
 }
 
@@ -346,7 +350,7 @@ function refuse(inputs: readonly Input[], error: Error): void {
  * forwarded, and a mirror that is silent for too long is reported.
  */
 
-export interface WaitsOptions {
+export interface TimeoutMonitorOptions {
   readonly clock: ClockPort
   readonly windowMs: number
   readonly ackTimeoutMs: number
@@ -356,11 +360,11 @@ export interface WaitsOptions {
   readonly ackTimeout: () => void
 }
 
-export class Waits {
-  readonly #options: WaitsOptions
+export class TimeoutMonitor {
+  readonly #options: TimeoutMonitorOptions
   #timer: Timer | undefined
 
-  constructor(options: WaitsOptions) {
+  constructor(options: TimeoutMonitorOptions) {
     this.#options = options
     this.#watch()
   }
@@ -431,10 +435,10 @@ export interface ServerCounts {
 
 export interface Counted<State> {
   readonly replica: Replica<State>
-  readonly intake: Intake
+  readonly queue: InputQueue
   readonly delivery: Delivery
-  readonly ruling: Ruling<State>
-  readonly following: Following<State>
+  readonly primary: Primary<State>
+  readonly standby: Standby<State>
   /** On the clock of `waitingSince`. */
   readonly now: number
   /** The outbox is closed, and must not be asked. */
@@ -442,22 +446,22 @@ export interface Counted<State> {
 }
 
 export function countsOf<State>(parts: Counted<State>): ServerCounts {
-  const { replica, intake, delivery, ruling, following, now, isOver } = parts
-  const { feed, isRuling } = ruling
+  const { replica, queue, delivery, primary, standby, now, isOver } = parts
+  const { outbound, isActive } = primary
   const { ledger } = replica
   return {
     frameNo: replica.frameNo,
-    whole: replica.line.frames + following.waiting.length,
-    committed: isRuling ? ruling.committed : following.acked,
-    unacknowledged: feed?.unacknowledgedCount ?? 0,
-    unacknowledgedMs: now - (feed?.waitingSince ?? now),
-    lag: following.waiting.length,
-    lagMs: following.waiting.spanMs,
-    comparedAt: isRuling ? ruling.comparedAt : following.comparing.equalAt,
-    waiting: intake.waitingCount,
-    waitingBytes: intake.waitingBytes,
-    unacknowledgedBytes: feed?.unacknowledgedBytes ?? 0,
-    heldBytes: following.heldBytes,
+    whole: replica.epochHistory.frames + standby.waiting.length,
+    committed: isActive ? primary.committed : standby.acked,
+    unacknowledged: outbound?.unacknowledgedCount ?? 0,
+    unacknowledgedMs: now - (outbound?.waitingSince ?? now),
+    lag: standby.waiting.length,
+    lagMs: standby.waiting.spanMs,
+    comparedAt: isActive ? primary.comparedAt : standby.divergence.equalAt,
+    waiting: queue.waitingCount,
+    waitingBytes: queue.waitingBytes,
+    unacknowledgedBytes: outbound?.unacknowledgedBytes ?? 0,
+    heldBytes: standby.heldBytes,
     outboxBytes: isOver ? 0 : ledger.bytes,
     pending: delivery.count('pending'),
     begun: delivery.count('begun'),

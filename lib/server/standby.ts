@@ -13,7 +13,7 @@ import type { ClockPort } from '../ports/clock.js'
 import type { SnapshotPort } from '../ports/outbox.js'
 import type { PeerLink } from '../ports/peer.js'
 import type { RegionPort, RegionProgress } from '../ports/region.js'
-import type { FollowingPort, ServerEvents } from '../ports/server.js'
+import type { ServerEvents, StandbyPort } from '../ports/server.js'
 import {
   type Epoch,
   elapsed,
@@ -25,15 +25,15 @@ import {
 import type { Message } from '../wire/message.js'
 import { turnMs } from './input/flow-control.js'
 import type { Input } from './input/queue.js'
-import { Held, refusal } from './input/standby-buffer.js'
-import { type Compared, type Editions, Hearing, ownTimer } from './mixed-version.js'
+import { refusal, StandbyBuffer } from './input/standby-buffer.js'
+import { type Compared, Hearing, ownTimer, type VersionComparison } from './mixed-version.js'
 import type { LoggedFrame } from './replica/frame-log.js'
 import type { Replica } from './replica/replica.js'
-import { type Alone, replaceState } from './replica/solo-log.js'
+import { replaceState, type SoloLog } from './replica/solo-log.js'
 import {
-  Follow,
-  type FollowHandlers,
-  type FollowLimits,
+  type InboundHandlers,
+  type InboundLimits,
+  InboundStream,
   type Report,
 } from './replication/inbound.js'
 import { Arriving, type LoadHeader } from './replication/snapshot-install.js'
@@ -41,9 +41,9 @@ import { Arriving, type LoadHeader } from './replication/snapshot-install.js'
 /** Held inputs that are forwarded at once: what a link takes in some milliseconds. */
 const forwardBytes = 1_048_576
 
-export interface FollowingOptions extends FollowLimits {
-  readonly alone: Alone
-  readonly editions: Editions
+export interface StandbyOptions extends InboundLimits {
+  readonly soloLog: SoloLog
+  readonly versions: VersionComparison
   readonly clock: ClockPort
   readonly snapshot: SnapshotPort
   readonly region: RegionPort | undefined
@@ -51,14 +51,14 @@ export interface FollowingOptions extends FollowLimits {
   readonly windowMs: number
 }
 
-export class Following<State> implements FollowingPort {
+export class Standby<State> implements StandbyPort {
   /** Why the last transfer over this link failed, until one succeeds. */
   transferFailure: string | undefined
   readonly #replica: Replica<State>
-  readonly #options: FollowingOptions
+  readonly #options: StandbyOptions
   readonly #events: ServerEvents
-  readonly #held: Held
-  readonly #follow: Follow
+  readonly #held: StandbyBuffer
+  readonly #inbound: InboundStream
   #link: PeerLink | undefined
   /** The table of sources speaks of the pair: a load is in place, or was until step was lost. */
   #isInstalled = false
@@ -66,41 +66,41 @@ export class Following<State> implements FollowingPort {
   readonly #turn: Turn
   /** When the frames of this run of code arrived: read once, with the first of them. */
   #arrivedAt: Instant | undefined
-  readonly #comparing: Comparing<State>
+  readonly #comparing: DivergenceCheck<State>
   /** Of a shared state. */
   readonly #arriving: Arriving<State> | undefined
 
-  constructor(replica: Replica<State>, options: FollowingOptions, events: ServerEvents) {
+  constructor(replica: Replica<State>, options: StandbyOptions, events: ServerEvents) {
     this.#replica = replica
     this.#options = options
     this.#events = events
     this.#turn = new Turn(options.clock)
-    this.#held = new Held(options.queueBytes)
-    this.#comparing = new Comparing(replica, options, events)
+    this.#held = new StandbyBuffer(options.queueBytes)
+    this.#comparing = new DivergenceCheck(replica, options, events)
     const { region, snapshot } = options
     this.#arriving = region && new Arriving(region, replica, (error) => this.#loadFailed(error))
     const parts = { snapshot, pages: this.#arriving?.pages }
-    this.#follow = new Follow(parts, options, this.#handlers())
+    this.#inbound = new InboundStream(parts, options, this.#handlers())
   }
 
   /** The reign that this member follows. */
   get epoch(): Epoch | undefined {
-    return this.#follow.epoch
+    return this.#inbound.epoch
   }
 
   /** Last frame that this member has acknowledged. */
   get acked(): number {
-    return this.#follow.acked
+    return this.#inbound.acked
   }
 
   /** What was found out about the primary, and by which rules it is followed. */
-  get comparing(): Findings {
+  get divergence(): Findings {
     return this.#comparing
   }
 
   /** Frames held and not processed. */
-  get waiting(): Follow['waiting'] {
-    return this.#follow.waiting
+  get waiting(): InboundStream['waiting'] {
+    return this.#inbound.waiting
   }
 
   /** How far the pages of a load are; undefined: none are on their way. */
@@ -114,13 +114,13 @@ export class Following<State> implements FollowingPort {
 
   attach(link: PeerLink): void {
     this.#link = link
-    this.#follow.attach(link)
+    this.#inbound.attach(link)
   }
 
   detach(): void {
     this.#link = undefined
     this.transferFailure = undefined
-    this.#follow.detach()
+    this.#inbound.detach()
   }
 
   /** An input of the application, which has an identity. */
@@ -130,7 +130,7 @@ export class Following<State> implements FollowingPort {
       : undefined
     if (verdict?.type === 'known') {
       const frameNo = verdict.isNewest ? verdict.frameNo : undefined
-      const epoch = this.#follow.epoch ?? epochOf(0)
+      const epoch = this.#inbound.epoch ?? epochOf(0)
       this.#replica.sources.checkDuplicate(source, input.seq, input.data)
       return input.answer.resolve({ frameNo, epoch, duplicate: true })
     }
@@ -162,38 +162,38 @@ export class Following<State> implements FollowingPort {
   /** Follows from `frameNo` on, which this member holds because it ruled until then. */
   followOn(epoch: Epoch, frameNo: number): number {
     this.#isInstalled = true
-    this.#options.alone.cover()
-    this.#replica.beginReign(epoch)
+    this.#options.soloLog.cover()
+    this.#replica.beginEpoch(epoch)
     this.#comparing.begin()
-    this.#follow.followOn(epoch, frameNo)
-    return this.#follow.newestAsk
+    this.#inbound.followOn(epoch, frameNo)
+    return this.#inbound.newestAsk
   }
 
   /** Processes all up to `frameNo` of the reign `former` at once; false when it cannot. */
   catchUp(former: Epoch, frameNo: number): boolean {
-    return this.#follow.epoch === former && this.#follow.catchUp(frameNo)
+    return this.#inbound.epoch === former && this.#inbound.catchUp(frameNo)
   }
 
   askLoad(highest: Epoch): void {
     this.#isInstalled = false
-    this.#follow.askLoad(highest)
+    this.#inbound.askLoad(highest)
   }
 
   /** Whether `ask` is the load that this member waits for or follows. */
   isNewest(ask: number): boolean {
-    return ask === this.#follow.newestAsk
+    return ask === this.#inbound.newestAsk
   }
 
   dropLoad(): void {
-    this.#follow.dropLoad()
+    this.#inbound.dropLoad()
   }
 
   askResume(epoch: Epoch, history: HistoryId): void {
-    this.#follow.askResume(epoch, history)
+    this.#inbound.askResume(epoch, history)
   }
 
   stopAcknowledging(): void {
-    this.#follow.stopAcknowledging()
+    this.#inbound.stopAcknowledging()
   }
 
   /**
@@ -203,7 +203,7 @@ export class Following<State> implements FollowingPort {
   finish({ skip, before }: { readonly skip?: number; readonly before?: number } = {}): void {
     const { ledger } = this.#replica
     this.#isInstalled = false
-    const { frames, reports } = this.#follow.drain(before)
+    const { frames, reports } = this.#inbound.drain(before)
     for (const frame of frames) {
       if (frame.frameNo === skip) this.#replica.skip(this.#comparing.own(frame))
       else this.#replica.apply(this.#comparing.own(frame))
@@ -216,7 +216,7 @@ export class Following<State> implements FollowingPort {
 
   /** False when the message does not fit. */
   onMessage(message: Message): boolean {
-    if (message.type !== 'refuse-forward') return this.#follow.onMessage(message)
+    if (message.type !== 'refuse-forward') return this.#inbound.onMessage(message)
     const { source, seq, code, expected } = message
     this.#held.refused(source, seq, refusal(code, expected))
     return true
@@ -224,10 +224,10 @@ export class Following<State> implements FollowingPort {
 
   close(): void {
     this.#isClosed = true
-    this.#follow.close()
+    this.#inbound.close()
   }
 
-  #handlers(): FollowHandlers {
+  #handlers(): InboundHandlers {
     const { clock } = this.#options
     return {
       announced: (frame, epoch) => {
@@ -244,7 +244,7 @@ export class Following<State> implements FollowingPort {
         if (this.#isClosed) return undefined
         const { ledger } = this.#replica
         if (ledger.isBatchLarge && !ledger.store()) return 'overflow'
-        const { epoch } = this.#follow
+        const { epoch } = this.#inbound
         if (digest === undefined || epoch === undefined) return undefined
         return this.#comparing.state(frame.frameNo, digest, epoch)
       },
@@ -253,9 +253,9 @@ export class Following<State> implements FollowingPort {
       install: (image, header) => {
         const begun = clock.now()
         const pages = this.#arriving?.pages.of(header.ask)
-        const { otherApp } = this.#options.editions
+        const { otherApp } = this.#options.versions
         const restore = () => this.#replica.restore(image, header, begun, pages, otherApp)
-        const orphans = replaceState(this.#replica, this.#options.alone, restore)
+        const orphans = replaceState(this.#replica, this.#options.soloLog, restore)
         if (orphans) this.#events.orphaned(orphans)
         // About a third of it went into the digest.
         this.#replica.digestMs = elapsed(begun, clock.now()) / 3
@@ -263,7 +263,7 @@ export class Following<State> implements FollowingPort {
       installed: (header) => this.#installed(header),
       loadFailed: (error) => {
         this.#arriving?.failed()
-        this.#follow.rejectLoad(error.message)
+        this.#inbound.rejectLoad(error.message)
         this.#report(error)
       },
       outOfStep: (reason) => this.#events.outOfStep(reason),
@@ -271,7 +271,7 @@ export class Following<State> implements FollowingPort {
         const turn = () => {
           this.#arrivedAt = undefined
           this.#turn.begin()
-          this.#follow.turn()
+          this.#inbound.turn()
           this.#replica.sources.seal()
         }
         if (later) clock.nextTurn(turn)
@@ -282,16 +282,16 @@ export class Following<State> implements FollowingPort {
   }
 
   #forward(before: Instant): void {
-    if (this.#follow.epoch === undefined || this.#link === undefined) return
+    if (this.#inbound.epoch === undefined || this.#link === undefined) return
     const now = this.#options.clock.now()
     for (const { source, seq, data } of this.#held.overdue(before, now, forwardBytes)) {
-      if (source !== undefined) this.#follow.forward(source, seq, data)
+      if (source !== undefined) this.#inbound.forward(source, seq, data)
     }
   }
 
   /** The pages of a load will not arrive. */
   #loadFailed(error: PairError): void {
-    this.#follow.dropLoad()
+    this.#inbound.dropLoad()
     this.#report(error)
   }
 
@@ -370,28 +370,28 @@ export class Turn {
 
 /** What others may know of it. */
 export type Findings = Pick<
-  Comparing<unknown>,
+  DivergenceCheck<unknown>,
   'equalAt' | 'failure' | 'isMixed' | 'hasOtherSpoken' | 'begunIn' | 'compared'
 >
 
-export class Comparing<State> {
+export class DivergenceCheck<State> {
   /** Why the last digest could not be taken here. */
   failure: string | undefined
   readonly #replica: Replica<State>
   readonly #clock: ClockPort
-  readonly #editions: Editions
+  readonly #versions: VersionComparison
   readonly #events: Pick<ServerEvents, 'fault'>
   #equalAt = 0
   #hearing: Hearing | undefined
 
   constructor(
     replica: Replica<State>,
-    { clock, editions }: { readonly clock: ClockPort; readonly editions: Editions },
+    { clock, versions }: { readonly clock: ClockPort; readonly versions: VersionComparison },
     events: Pick<ServerEvents, 'fault'>,
   ) {
     this.#replica = replica
     this.#clock = clock
-    this.#editions = editions
+    this.#versions = versions
     this.#events = events
   }
 
@@ -424,7 +424,7 @@ export class Comparing<State> {
   begin(): void {
     const { ledger, frameNo } = this.#replica
     ledger.words = undefined
-    this.#hearing = this.#editions.differences && new Hearing(ledger, frameNo)
+    this.#hearing = this.#versions.differences && new Hearing(ledger, frameNo)
   }
 
   /** The next frame of the primary, as this member has to process it. */

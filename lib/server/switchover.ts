@@ -7,26 +7,26 @@
  */
 
 import { InputError } from '../api/errors.js'
-import type { HandingPort, ServerEvents } from '../ports/server.js'
+import type { ServerEvents, SwitchoverPort } from '../ports/server.js'
 import type { Epoch, Incarnation } from '../util/branded.js'
 import type { HandOverMessage } from '../wire/message.js'
 import type { NumbersMessage } from '../wire/mixed-version.js'
 import type { Input } from './input/queue.js'
 import { numbersOf } from './mixed-version.js'
-import type { Ruling } from './primary.js'
+import type { Primary } from './primary.js'
 import type { Replica } from './replica/replica.js'
-import type { Feeding } from './replicator.js'
-import type { Following } from './standby.js'
+import type { Replicator } from './replicator.js'
+import type { Standby } from './standby.js'
 
-export interface HandingParts<State> {
+export interface SwitchoverParts<State> {
   readonly replica: Replica<State>
-  readonly ruling: Ruling<State>
-  readonly feeding: Feeding<State>
-  readonly following: Following<State>
+  readonly primary: Primary<State>
+  readonly replicator: Replicator<State>
+  readonly standby: Standby<State>
 }
 
-export class Handing<State> implements HandingPort {
-  readonly #parts: HandingParts<State>
+export class Switchover<State> implements SwitchoverPort {
+  readonly #parts: SwitchoverParts<State>
   readonly #mostChannels: number
   readonly #events: ServerEvents
   /** The newest ask for a load of the one that gave its rule away. */
@@ -34,35 +34,35 @@ export class Handing<State> implements HandingPort {
   /** Of the primary, which runs another version; what this member has counted itself is void. */
   #numbers: NumbersMessage[] = []
 
-  constructor(parts: HandingParts<State>, mostChannels: number, events: ServerEvents) {
+  constructor(parts: SwitchoverParts<State>, mostChannels: number, events: ServerEvents) {
     this.#parts = parts
     this.#mostChannels = mostChannels
     this.#events = events
   }
 
   holdIntake(): void {
-    this.#parts.ruling.settling.hold(() => this.#events.drained())
+    this.#parts.primary.drain.hold(() => this.#events.drained())
   }
 
   releaseIntake(): void {
-    const { ruling } = this.#parts
-    ruling.settling.release()
-    ruling.schedule()
+    const { primary } = this.#parts
+    primary.drain.release()
+    primary.schedule()
   }
 
   /** The last word of a reign; from here on this member follows the next one. */
   handOver(former: Epoch, epoch: Epoch): void {
-    const { replica, ruling, feeding, following } = this.#parts
+    const { replica, primary, replicator, standby } = this.#parts
     const { frameNo, history, ledger } = replica
     // Kept for a mirror of another version, which has counted otherwise.
     const numbers = ledger.words === undefined ? [] : numbersOf(ledger, former)
-    const waiting = ruling.end()
-    const ask = following.followOn(epoch, frameNo)
+    const waiting = primary.end()
+    const ask = standby.followOn(epoch, frameNo)
     const outputs = ledger.channels.sentCount
-    for (const message of numbers) feeding.send(message)
-    feeding.send({ type: 'hand-over', former, epoch, history, frameNo, outputs, ask })
+    for (const message of numbers) replicator.send(message)
+    replicator.send({ type: 'hand-over', former, epoch, history, frameNo, outputs, ask })
     for (const input of waiting) this.#pass(input)
-    following.forwardHeld()
+    standby.forwardHeld()
   }
 
   /** Comes before the hand-over. */
@@ -80,12 +80,12 @@ export class Handing<State> implements HandingPort {
 
   /** Rules in `epoch`, with the former primary in sync from the next frame on. */
   succeed(epoch: Epoch, mirror: Incarnation): void {
-    const { replica, ruling, feeding, following } = this.#parts
-    following.finish()
-    ruling.reign(epoch, 'acknowledged')
-    feeding.takeOn(mirror, { ask: this.#ask, epoch, frameNo: replica.frameNo })
-    for (const input of following.drainHeld()) ruling.take(input)
-    ruling.commit()
+    const { replica, primary, replicator, standby } = this.#parts
+    standby.finish()
+    primary.beginEpoch(epoch, 'acknowledged')
+    replicator.takeOn(mirror, { ask: this.#ask, epoch, frameNo: replica.frameNo })
+    for (const input of standby.drainHeld()) primary.take(input)
+    primary.commit()
   }
 
   /**
@@ -93,9 +93,9 @@ export class Handing<State> implements HandingPort {
    * that, it processes now.
    */
   #isAt({ former, history, frameNo, outputs }: HandOverMessage): boolean {
-    const { replica, following } = this.#parts
-    if (!following.catchUp(former, frameNo) || replica.history !== history) return false
-    if (following.comparing.isMixed && !this.#goOnBehind(former)) return false
+    const { replica, standby } = this.#parts
+    if (!standby.catchUp(former, frameNo) || replica.history !== history) return false
+    if (standby.divergence.isMixed && !this.#goOnBehind(former)) return false
     if (replica.frameNo !== frameNo || replica.ledger.isFull) return false
     const { sentCount, pendingCount } = replica.ledger.channels
     return pendingCount === 0 && sentCount === outputs
@@ -116,7 +116,7 @@ export class Handing<State> implements HandingPort {
 
   /** Not numbered, so certainly not taken. */
   #pass(input: Input): void {
-    if (input.source !== undefined) return this.#parts.following.holdAgain(input, input.source)
+    if (input.source !== undefined) return this.#parts.standby.holdAgain(input, input.source)
     const text =
       'this member has just given its rule away: the input was not taken, give it to the primary'
     input.answer.reject(new InputError('ERR_HOTPAIR_NOT_PRIMARY', text))

@@ -14,26 +14,26 @@ import { seriesOf } from './mixed-version.js'
 import type { Delivery } from './output/delivery.js'
 import type { Ledger } from './output/ledger.js'
 import type { Replica } from './replica/replica.js'
-import type { Following } from './standby.js'
+import type { Standby } from './standby.js'
 
-export interface SuccessionParts<State> {
+export interface TakeoverParts<State> {
   readonly replica: Replica<State>
   readonly delivery: Delivery
-  readonly following: Following<State>
+  readonly standby: Standby<State>
   /** Rules in that reign from here on. */
-  readonly rule: (epoch: Epoch) => void
+  readonly becomePrimary: (epoch: Epoch) => void
 }
 
 type Options = Pick<ServerOptions<unknown>, 'inFlight' | 'inDoubt'> & { readonly clock: ClockPort }
 
-export class Succession<State> {
+export class Takeover<State> {
   readonly lastWords: LastWords = new LastWords()
-  readonly #parts: SuccessionParts<State>
+  readonly #parts: TakeoverParts<State>
   readonly #options: Options
   readonly #events: Pick<ServerEvents, 'takeover'>
 
   constructor(
-    parts: SuccessionParts<State>,
+    parts: TakeoverParts<State>,
     options: Options,
     events: Pick<ServerEvents, 'takeover'>,
   ) {
@@ -47,11 +47,11 @@ export class Succession<State> {
    * here too: it has another number now, and is marked as a repeat.
    */
   beginAnew(history: HistoryId, skip: number | undefined): void {
-    const { replica, delivery, following } = this.#parts
+    const { replica, delivery, standby } = this.#parts
     const { inFlight, inDoubt: policies } = this.#options
-    const acked = following.epoch === undefined ? replica.frameNo : following.acked
+    const acked = standby.epoch === undefined ? replica.frameNo : standby.acked
     // What is held and not processed was accepted: it belongs to the state that goes on.
-    following.finish(skip === undefined ? {} : { skip })
+    standby.finish(skip === undefined ? {} : { skip })
     const { ledger } = replica
     ledger.store()
     const counts = begunOf(ledger, inFlight, acked)
@@ -67,16 +67,16 @@ export class Succession<State> {
     { decidedAt, recordedAt }: TakeoverTimes,
     suspect: Suspect | undefined,
   ): void {
-    const { replica, delivery, following, rule } = this.#parts
+    const { replica, delivery, standby, becomePrimary: rule } = this.#parts
     const { clock, inFlight, inDoubt: policies } = this.#options
-    const { epoch: former } = following
+    const { epoch: former } = standby
     // One that follows nobody ruled itself: all that it has processed may have left.
-    const acked = former === undefined ? replica.frameNo : following.acked
-    following.finish(suspect?.isSkipped ? { skip: suspect.frameNo } : {})
+    const acked = former === undefined ? replica.frameNo : standby.acked
+    standby.finish(suspect?.isSkipped ? { skip: suspect.frameNo } : {})
     const drainedAt = clock.now()
     const { ledger } = replica
-    const begunIn = (name: string) => Math.min(acked, following.comparing.begunIn(name))
-    const isMixed = former !== undefined && following.comparing.hasOtherSpoken(acked)
+    const begunIn = (name: string) => Math.min(acked, standby.divergence.begunIn(name))
+    const isMixed = former !== undefined && standby.divergence.hasOtherSpoken(acked)
     const begun = isMixed ? beginAnew(replica, epoch, begunIn) : this.lastWords.take(ledger, former)
     const most = isMixed ? Number.POSITIVE_INFINITY : inFlight
     const inDoubt = queuePending(ledger, delivery, { inFlight: most, acked, policies, begun })
@@ -140,7 +140,7 @@ function beginAnew<State>(
  */
 
 /** Channels of which a unit keeps marks (native/heartbeat/sent_marks.hpp). */
-export const mostLanes = 256
+export const maxLanes = 256
 
 /** One output that may have been sent before, and what is done with it. */
 export interface InDoubt {
@@ -183,7 +183,7 @@ export class LastWords {
       if (sent > channel.sent && sent <= channel.produced) ledger.sent(channel, sent)
     }
     // The list ends where nothing was begun in that reign, or at its bound.
-    return (index) => (index < mostLanes ? (marks.lanes[index]?.begun ?? 0) : undefined)
+    return (index) => (index < maxLanes ? (marks.lanes[index]?.begun ?? 0) : undefined)
   }
 }
 

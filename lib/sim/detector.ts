@@ -7,11 +7,11 @@
  */
 
 import type { HeartbeatView } from '../native/heartbeat.js'
-import type { BeatView, PeerMarks } from '../ports/heartbeat.js'
+import type { HeartbeatState, PeerMarks } from '../ports/heartbeat.js'
 import type { Incarnation } from '../util/branded.js'
 import type { SimTime } from './clock.js'
 
-export interface SimHeardOptions {
+export interface SimDetectorOptions {
   readonly now: () => number
   readonly self: Incarnation
   /** Listened for from the beginning, as if it had just been heard. */
@@ -40,14 +40,14 @@ const unseen = {
   ...{ strangerFrom: undefined, peerKey: 1, roundTripMs: 0, linksUp: 1 },
 }
 
-export class SimHeard {
-  readonly #options: SimHeardOptions
+export class SimDetector {
+  readonly #options: SimDetectorOptions
   /** The incarnation that has echoed one of our beats. */
   known: Incarnation | undefined
   presence: Uint8Array = nothing
   echo: SimBeat['echo'] = { of: undefined, seq: 0 }
   marks: PeerMarks | undefined
-  verdict: BeatView['verdict'] = 'none'
+  verdict: HeartbeatState['verdict'] = 'none'
   #answeredSeq = 0
   #vouchAgeMs = 0
   #isBusy = false
@@ -60,7 +60,7 @@ export class SimHeard {
   /** As in freshness.cpp: whoever takes a place must echo a later own beat. */
   #floor: number
 
-  constructor(options: SimHeardOptions) {
+  constructor(options: SimDetectorOptions) {
     this.#options = options
     this.known = options.known
     this.echo = { of: options.known, seq: 0 }
@@ -78,7 +78,7 @@ export class SimHeard {
       answeredSeq: BigInt(this.#answeredSeq),
       heardAtMs: this.#heardAt,
       presence: this.presence,
-      peerVouchAgeMs: this.#vouchAgeMs,
+      peerLoopStallMs: this.#vouchAgeMs,
       isPeerBusy: this.#isBusy,
       peerInFrame: this.#inFrame,
     }
@@ -143,7 +143,7 @@ export class SimHeard {
     this.presence = beat.presence
     this.#heardAt = this.#options.now()
     this.#silentSince = this.#heardAt
-    this.#vouchAgeMs = beat.vouchAgeMs
+    this.#vouchAgeMs = beat.loopStallMs
     this.#isBusy = beat.isBusy
     this.#inFrame = beat.frameNo
     if (!isKnown) answer()
@@ -158,14 +158,17 @@ export class SimHeard {
     return 'nothing'
   }
 
-  #find(verdict: BeatView['verdict']): void {
+  #find(verdict: HeartbeatState['verdict']): void {
     this.verdict = verdict
     this.#verdictAt = this.#options.now()
   }
 }
 
 /** Of the other member, by its own account. */
-function verdictOf({ isGone, vouchAgeMs }: SimBeat, hangAfterMs: number): BeatView['verdict'] {
+function verdictOf(
+  { isGone, loopStallMs: vouchAgeMs }: SimBeat,
+  hangAfterMs: number,
+): HeartbeatState['verdict'] {
   if (isGone) return 'process-gone'
   return vouchAgeMs >= hangAfterMs ? 'hung' : 'none'
 }
@@ -187,7 +190,7 @@ const askRenounceAt = 64
 const standbyRole = 2
 const primaryRole = 3
 
-export class SimVouch {
+export class SimLoopWatch {
   readonly hangAfterMs: number
   readonly #now: () => number
   #standsSince: number | undefined
@@ -342,7 +345,7 @@ export interface SimBeat {
   readonly echo: { readonly of: Incarnation | undefined; readonly seq: number }
   readonly presence: Uint8Array
   /** Of the event loop behind it; see `BeatView`. */
-  readonly vouchAgeMs: number
+  readonly loopStallMs: number
   readonly isBusy: boolean
   readonly frameNo: number
   /** The server is dead, as its unit has seen. */
@@ -351,7 +354,7 @@ export interface SimBeat {
   readonly marks: PeerMarks | undefined
 }
 
-export interface SimBeatsOptions {
+export interface SimHeartbeatOptions {
   /** Of the host. */
   readonly time: SimTime
   readonly self: Incarnation

@@ -15,14 +15,14 @@ import { SentMarks } from '../native/sent-marks.js'
 import type { BeatStatistics, PeerMarks } from '../ports/heartbeat.js'
 import { crashAgeMs } from '../unit/unit.js'
 import { type Incarnation, millis } from '../util/branded.js'
-import { type SimBeat, type SimBeatsOptions, SimHeard, SimVouch } from './detector.js'
+import { type SimBeat, SimDetector, type SimHeartbeatOptions, SimLoopWatch } from './detector.js'
 
-export class SimBeats implements Heartbeat {
+export class SimHeartbeat implements Heartbeat {
   readonly marks: SentMarks = simMarks()
   readonly unitPid: number
-  readonly #options: SimBeatsOptions
-  readonly #vouch: SimVouch
-  readonly #heard: SimHeard
+  readonly #options: SimHeartbeatOptions
+  readonly #vouch: SimLoopWatch
+  readonly #heard: SimDetector
   readonly #gate: SimGate
   readonly #inbox: SimBeat[] = []
   #presence: Uint8Array | undefined
@@ -33,7 +33,7 @@ export class SimBeats implements Heartbeat {
   /** The server is dead, and the beats say so. */
   #isGone = false
   #hasToldGone = false
-  #crash: Pick<SimBeat, 'vouchAgeMs' | 'frameNo'> | undefined
+  #crash: Pick<SimBeat, 'loopStallMs' | 'frameNo'> | undefined
   #due = 0
   #lastWork = 0
   #ownSeq: number
@@ -41,16 +41,16 @@ export class SimBeats implements Heartbeat {
   /** Every path to this incarnation is refused, and nobody has tried since. */
   #refused: Incarnation | undefined
 
-  constructor(options: SimBeatsOptions) {
+  constructor(options: SimHeartbeatOptions) {
     const { self, known, newest, windowMs, intervalMs, hangAfterMs, startsInMs, time } = options
     this.#options = options
     const now = () => this.#now
     this.unitPid = options.unitPid
     this.#ownSeq = options.firstSeq
-    this.#vouch = new SimVouch(hangAfterMs, now)
+    this.#vouch = new SimLoopWatch(hangAfterMs, now)
     const answer = (echo?: SimBeat['echo']) => this.#beat(echo)
     const own = { now, self, newest, answer, ownSeq: () => this.#ownSeq }
-    this.#heard = new SimHeard({ ...own, known, windowMs, hangAfterMs })
+    this.#heard = new SimDetector({ ...own, known, windowMs, hangAfterMs })
     this.#due = this.#now + startsInMs
     this.#lastWork = this.#due
     this.#gate = new SimGate(now, windowMs - intervalMs, this.#due)
@@ -205,7 +205,7 @@ export class SimBeats implements Heartbeat {
 
   /** The server is crashing inside the marked frame, as its signal handler would report. */
   reportCrash(): void {
-    this.#crash = { vouchAgeMs: crashAgeMs, frameNo: this.#vouch.frameNo }
+    this.#crash = { loopStallMs: crashAgeMs, frameNo: this.#vouch.frameNo }
     this.#beat()
   }
 
@@ -300,7 +300,7 @@ export class SimBeats implements Heartbeat {
       seq: this.#ownSeq,
       echo: this.#heard.echo,
       presence: this.#vouch.overlay(presence),
-      vouchAgeMs: this.#vouch.ageMs,
+      loopStallMs: this.#vouch.ageMs,
       isBusy: this.#vouch.isBusy,
       frameNo: this.#vouch.frameNo,
       isGone: this.#isGone,

@@ -8,13 +8,13 @@
 import { NativeError } from '../api/errors.js'
 import type { Heartbeat } from '../native/heartbeat.js'
 import type { ClockPort } from '../ports/clock.js'
-import type { BeatsPort, MarksPort } from '../ports/heartbeat.js'
-import type { BeatsPlaces, BeatsStart } from '../unit/remote-heartbeat.js'
-import { UnitBeats, type UnitBeatsOptions } from '../unit/remote-heartbeat.js'
+import type { HeartbeatPort, MarksPort } from '../ports/heartbeat.js'
+import type { HeartbeatHosts, HeartbeatStart } from '../unit/remote-heartbeat.js'
+import { RemoteHeartbeat, type RemoteHeartbeatOptions } from '../unit/remote-heartbeat.js'
 import { type Incarnation, incarnationOf, millis } from '../util/branded.js'
 import type { SimTime } from './clock.js'
-import type { SimBeat, SimBeatsOptions } from './detector.js'
-import { SimBeats } from './heartbeat.js'
+import type { SimBeat, SimHeartbeatOptions } from './detector.js'
+import { SimHeartbeat } from './heartbeat.js'
 import type { SimWraps } from './options.js'
 
 /** What a unit that is a process of its own is like. Milliseconds of virtual time. */
@@ -37,7 +37,7 @@ export interface SimUnitOptions {
 
 /** What the beats of every process of a host have in common. */
 export type HostBeats = Pick<
-  SimBeatsOptions,
+  SimHeartbeatOptions,
   'time' | 'intervalMs' | 'windowMs' | 'hangAfterMs' | 'send'
 >
 
@@ -55,7 +55,7 @@ export class SimHost {
   readonly options: SimHostOptions
   unit: SimUnit | undefined
   /** Who has the port of the beats. */
-  #holder: SimBeats | undefined
+  #holder: SimHeartbeat | undefined
   #freeAt = 0
   /** What the places of one start of the member have heard. */
   #heard: { readonly by: Incarnation | undefined; readonly newest: Map<Incarnation, number> } = {
@@ -73,7 +73,7 @@ export class SimHost {
   }
 
   /** Whoever has the port sends beats for `incarnation`, or stands still. */
-  beatsFor(incarnation: Incarnation): SimBeats | undefined {
+  beatsFor(incarnation: Incarnation): SimHeartbeat | undefined {
     return this.#holder?.self === incarnation ? this.#holder : undefined
   }
 
@@ -87,12 +87,12 @@ export class SimHost {
    *
    * @throws NativeError `ERR_HOTPAIR_ADDRESS_IN_USE` while another one holds it.
    */
-  openBeats(options: Omit<SimBeatsOptions, keyof HostBeats | 'newest'>): SimBeats {
+  openBeats(options: Omit<SimHeartbeatOptions, keyof HostBeats | 'newest'>): SimHeartbeat {
     if (this.#holder !== undefined || this.time.now() < this.#freeAt) {
       throw new NativeError('ERR_HOTPAIR_ADDRESS_IN_USE', 'the port of the beats is taken')
     }
     if (this.#heard.by !== options.self) this.#heard = { by: options.self, newest: new Map() }
-    const beats: SimBeats = new SimBeats({
+    const beats: SimHeartbeat = new SimHeartbeat({
       ...this.options.beats,
       ...options,
       newest: this.#heard.newest,
@@ -106,7 +106,7 @@ export class SimHost {
   }
 
   /** The process in which `beats` were sent has no port any more; it is free after `ms`. */
-  release(beats: SimBeats, ms: number): void {
+  release(beats: SimHeartbeat, ms: number): void {
     if (this.#holder !== beats) return
     this.#holder = undefined
     this.#freeAt = this.time.now() + ms
@@ -159,7 +159,7 @@ export class SimHost {
 
 /** A server at its unit. */
 interface Session {
-  readonly beats: SimBeats
+  readonly beats: SimHeartbeat
   readonly incarnation: Incarnation
   isGone: boolean
 }
@@ -202,7 +202,7 @@ export class SimUnit {
    *
    * @throws NativeError `ERR_HOTPAIR_ADDRESS_IN_USE` while another server is there.
    */
-  join({ incarnation, firstSeq, known, startsInMs, ring }: Joining): SimBeats {
+  join({ incarnation, firstSeq, known, startsInMs, ring }: Joining): SimHeartbeat {
     // Whoever starts again is not quicker than the news of the former one's death.
     if (this.#dying !== undefined) this.#gone(this.#dying)
     if (this.#session && !this.#session.isGone) {
@@ -325,13 +325,13 @@ export interface SeatOptions {
   readonly look: () => void
   /** The event loop stands for `ms` inside the call that is being made. */
   readonly hold: (ms: number) => void
-  readonly moved: UnitBeatsOptions['moved']
-  readonly stuck: UnitBeatsOptions['stuck']
+  readonly moved: RemoteHeartbeatOptions['moved']
+  readonly stuck: RemoteHeartbeatOptions['stuck']
   readonly wraps: Pick<SimWraps<never>, 'places' | 'marks'> | undefined
 }
 
 export interface SimSeat {
-  readonly beats: BeatsPort
+  readonly beats: HeartbeatPort
   /** Undefined where no unit would read them. */
   readonly marks: MarksPort | undefined
   /** Somebody sends its beats at this moment. */
@@ -352,7 +352,7 @@ export function takeSeat(options: SeatOptions): SimSeat {
 
 /** Beats from the server's own process. */
 class EmbeddedSeat implements SimSeat {
-  readonly beats: SimBeats
+  readonly beats: SimHeartbeat
   readonly marks = undefined
 
   constructor({ host, incarnation, nextTurn, act, look }: SeatOptions) {
@@ -400,10 +400,10 @@ const unitPatienceMs = 1_000
 
 /** Beats from a unit, or from the server's own process while there is none. */
 class UnitSeat implements SimSeat {
-  readonly beats: UnitBeats
+  readonly beats: RemoteHeartbeat
   readonly #options: SeatOptions
   /** Of the present place; of the last one, while there is none. */
-  #at: SimBeats | undefined
+  #at: SimHeartbeat | undefined
   /** Undefined while the beats come from this process. */
   #unit: SimUnit | undefined
   #isOpening = true
@@ -415,7 +415,7 @@ class UnitSeat implements SimSeat {
   constructor(options: SeatOptions) {
     const { host, clock, moved, stuck, look, wraps } = options
     this.#options = options
-    const own: BeatsPlaces = {
+    const own: HeartbeatHosts = {
       here: (start) => this.#openHere(start),
       atUnit: (start) => this.#openAtUnit(start),
       startUnit: () => host.startUnit(),
@@ -427,7 +427,7 @@ class UnitSeat implements SimSeat {
     const first = places.atUnit({ firstSeq: 0n, known: 0n })
     const heartbeatMs = host.options.beats.intervalMs
     const told = { moved, stuck, ring: look }
-    this.beats = new UnitBeats({ clock, heartbeatMs, places, ...told }, first)
+    this.beats = new RemoteHeartbeat({ clock, heartbeatMs, places, ...told }, first)
     this.#isOpening = false
   }
 
@@ -475,7 +475,7 @@ class UnitSeat implements SimSeat {
     return this.#options.host.options.beats.hangAfterMs / 4
   }
 
-  #openHere(start: BeatsStart): Heartbeat {
+  #openHere(start: HeartbeatStart): Heartbeat {
     const { host, incarnation } = this.#options
     const at = host.openBeats({
       self: incarnation,
@@ -489,7 +489,7 @@ class UnitSeat implements SimSeat {
     return this.#opened(at)
   }
 
-  #openAtUnit(start: BeatsStart): Heartbeat {
+  #openAtUnit(start: HeartbeatStart): Heartbeat {
     const { host, incarnation } = this.#options
     const { unit, options } = host
     const { joinMs = 0, ipcMs = 0 } = options.unit ?? {}
@@ -506,7 +506,7 @@ class UnitSeat implements SimSeat {
     return this.#opened(at)
   }
 
-  #opened(at: SimBeats): Heartbeat {
+  #opened(at: SimHeartbeat): Heartbeat {
     this.#at = at
     if (this.#isStanding) at.loopStands()
     return at
@@ -531,7 +531,7 @@ class UnitSeat implements SimSeat {
   }
 }
 
-function startOf({ firstSeq, known }: BeatsStart) {
+function startOf({ firstSeq, known }: HeartbeatStart) {
   return {
     firstSeq: Number(firstSeq),
     known: known === 0n ? undefined : incarnationOf(known),

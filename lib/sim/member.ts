@@ -5,18 +5,18 @@
  */
 
 import { asPairError } from '../api/errors.js'
-import type { Happening } from '../core/event.js'
+import type { CoreInput } from '../core/event.js'
 import type { CoreConfig, Remembered, State } from '../core/state.js'
 import { step } from '../core/step.js'
 import type { ClockPort } from '../ports/clock.js'
-import type { BeatsPort } from '../ports/heartbeat.js'
+import type { HeartbeatPort } from '../ports/heartbeat.js'
 import type { PeerHello, PeerLink } from '../ports/peer.js'
 import type { RegionPort } from '../ports/region.js'
-import type { RuntimePorts, StorePort, Told, UnitPort } from '../ports/runtime.js'
+import type { RuntimePorts, StorePort, UnitPort, UntimedEvent } from '../ports/runtime.js'
 import type { ServerOptions } from '../ports/server.js'
-import { Claims } from '../runtime/arbiter-claims.js'
+import { ArbiterClaims } from '../runtime/arbiter-claims.js'
 import { Runtime } from '../runtime/runtime.js'
-import { eventsForRules } from '../runtime/server-events.js'
+import { coreInputsFromServer } from '../runtime/server-events.js'
 import { afterTransfer } from '../runtime/shutdown.js'
 import { outboxRoom } from '../server/input/flow-control.js'
 import type { Received } from '../server/input/queue.js'
@@ -52,7 +52,7 @@ export class SimMember<App> implements SimEndOwner {
   readonly hello: PeerHello
   readonly server: Server<App>
   readonly runtime: Runtime
-  readonly beats: BeatsPort
+  readonly beats: HeartbeatPort
   /** Time as this process has it: timers fire while it runs. */
   readonly clock: ClockPort
   readonly #pair: SimPair<App>
@@ -84,14 +84,14 @@ export class SimMember<App> implements SimEndOwner {
     this.beats = pair.options.wraps?.beats?.(this.#seat.beats, this) ?? this.#seat.beats
     this.#blocks = new AnnouncedBlocks(this.clock, (ms) => this.beats.announceBlock(ms))
     this.server = this.#makeServer(program)
-    const post = (happening: Happening) => this.#post(happening)
+    const post = (happening: CoreInput) => this.#post(happening)
     this.#right = new SimRight(this, pair, post)
     this.runtime = this.#makeRuntime()
     this.#unit = new Unit(this.beats, {
       ...{ post, clock: this.clock, heartbeatMs: pair.options.heartbeatMs },
-      tell: (event) => this.#tell(event),
+      emit: (event) => this.#tell(event),
       peerHeard: () => pair.dial(),
-      lastWords: (marks) => this.server.succession.lastWords.tell(marks),
+      lastWords: (marks) => this.server.takeover.lastWords.tell(marks),
     })
   }
 
@@ -245,11 +245,11 @@ export class SimMember<App> implements SimEndOwner {
     this.clock.setTimer(millis(farewellMs), () => this.#pair.end(this.id))
   }
 
-  #post(happening: Happening): void {
+  #post(happening: CoreInput): void {
     if (this.isAlive) this.runtime.post(happening)
   }
 
-  #tell(event: Told): void {
+  #tell(event: UntimedEvent): void {
     this.#pair.options.onEvent?.(this, event)
   }
 
@@ -285,7 +285,7 @@ export class SimMember<App> implements SimEndOwner {
       isGateOpen: options.wraps?.isGateOpen?.(isGateOpen) ?? isGateOpen,
     }
     return new Server<App>(serverOptionsOf(options, own), {
-      ...eventsForRules(this.incarnation, (happening) => this.#post(happening)),
+      ...coreInputsFromServer(this.incarnation, (happening) => this.#post(happening)),
       fault: (error) => this.fault(error),
       skipped: (frame) => this.#tell({ type: 'skipped', ...frame }),
       takeover: (report) => options.onTakeover?.(this, report),
@@ -302,7 +302,7 @@ export class SimMember<App> implements SimEndOwner {
       store: this.#right.store,
       server: wraps?.server?.(this.server, this) ?? this.server,
       arbiter: this.#right.claims,
-      tell: (event) => this.#tell(event),
+      emit: (event) => this.#tell(event),
       ...{ trace: () => {}, stopped: () => this.#end() },
       failed: (error) => this.fault(error),
     }
@@ -346,7 +346,10 @@ export function serverOptionsOf<App>(options: SimOptions<App>, own: Own<App>): S
 }
 
 /** What the server tells the beat thread of the event loop. */
-export function loopOf(beats: BeatsPort, blocks: AnnouncedBlocks): ServerOptions<unknown>['loop'] {
+export function loopOf(
+  beats: HeartbeatPort,
+  blocks: AnnouncedBlocks,
+): ServerOptions<unknown>['loop'] {
   return {
     markFrame: (no) => beats.markFrame(no),
     announceBlock: (atMostMs) => blocks.announce(atMostMs),
@@ -436,15 +439,15 @@ export function programOf<App>(options: SimOptions<App>, member: SimMember<App>)
 const restart = millis(100)
 
 export class SimRight<App> {
-  readonly claims: Claims | undefined
+  readonly claims: ArbiterClaims | undefined
   /** What the runtime has the store do. */
   readonly store: StorePort
   readonly #member: SimMember<App>
   readonly #disk: SimDisk | undefined
-  readonly #post: (happening: Happening) => void
+  readonly #post: (happening: CoreInput) => void
   #kept: RecordStore | undefined
 
-  constructor(member: SimMember<App>, pair: SimPair<App>, post: (happening: Happening) => void) {
+  constructor(member: SimMember<App>, pair: SimPair<App>, post: (happening: CoreInput) => void) {
     const { wraps, arbiter: reached } = pair.options
     this.#member = member
     this.#disk = pair.diskOf(member.id)
@@ -457,7 +460,7 @@ export class SimRight<App> {
     const arbiter = reached?.(member.id)
     this.claims =
       arbiter &&
-      new Claims({
+      new ArbiterClaims({
         arbiter: wraps?.arbiter?.(arbiter) ?? arbiter,
         clock: member.clock,
         post: (happening) => member.act(() => post(happening)),

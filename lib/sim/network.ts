@@ -6,7 +6,7 @@
  * a cut is a fault of its own: whoever asks for one says so. Knows nothing of what it carries.
  */
 
-import type { PeerHello, PeerLink, SideWish } from '../ports/peer.js'
+import type { PeerHello, PeerLink, SideRequest } from '../ports/peer.js'
 import type { SideHandlers, SideStream } from '../ports/region.js'
 import { type MemberId, type Millis, millis } from '../util/branded.js'
 import type { VirtualClock } from './clock.js'
@@ -316,7 +316,7 @@ class End implements PeerLink {
     })
   }
 
-  openSide(wish: SideWish): () => void {
+  openSide(wish: SideRequest): () => void {
     return this.#link.sides.wish(this.index, this.owner, wish)
   }
 
@@ -388,7 +388,7 @@ const wishMs = millis(5_000)
 
 interface Wanted {
   readonly owner: SimEndOwner
-  readonly wish: SideWish
+  readonly wish: SideRequest
 }
 
 /** The side connections of one link. */
@@ -401,7 +401,7 @@ export class SimSides {
     this.#options = options
   }
 
-  wish(index: 0 | 1, owner: SimEndOwner, wish: SideWish): () => void {
+  wish(index: 0 | 1, owner: SimEndOwner, wish: SideRequest): () => void {
     const wanted: Wanted = { owner, wish }
     this.#wanted[index] = wanted
     const { clock, delay } = this.#options
@@ -451,7 +451,7 @@ export class SimSides {
 class SimSideEnd implements SimEndOwner, SideStream {
   readonly descriptor = undefined
   readonly owner: SimEndOwner
-  readonly #wish: SideWish
+  readonly #wish: SideRequest
   #link: PeerLink | undefined
   #handlers: SideHandlers | undefined
   #isPaused = false

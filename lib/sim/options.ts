@@ -8,14 +8,14 @@ import type { Orphans } from '../api/events.js'
 import type { App as Application, Limits } from '../api/options.js'
 import type { step } from '../core/step.js'
 import type { ArbiterPort } from '../ports/arbiter.js'
-import type { BeatsPort, MarksPort } from '../ports/heartbeat.js'
+import type { HeartbeatPort, MarksPort } from '../ports/heartbeat.js'
 import type { JournalPort } from '../ports/journal.js'
 import type { SnapshotPort } from '../ports/outbox.js'
 import type { PeerLink } from '../ports/peer.js'
 import type { RegionPort } from '../ports/region.js'
-import type { StorePort, Told } from '../ports/runtime.js'
+import type { StorePort, UntimedEvent } from '../ports/runtime.js'
 import type { ServerOptions, ServerPort, TakeoverReport } from '../ports/server.js'
-import type { BeatsPlaces } from '../unit/remote-heartbeat.js'
+import type { HeartbeatHosts } from '../unit/remote-heartbeat.js'
 import type { MemberId, Millis } from '../util/branded.js'
 import type { Drift, VirtualClock } from './clock.js'
 import type { SimBeat } from './detector.js'
@@ -78,7 +78,7 @@ export interface SimOptions<State> {
   readonly onHold?: (member: SimMember<State>, ms: number) => void
   /** The unit of `id` has killed its server, which hung while the other member ruled. */
   readonly onKilled?: (id: MemberId) => void
-  readonly onEvent?: (member: SimMember<State>, event: Told) => void
+  readonly onEvent?: (member: SimMember<State>, event: UntimedEvent) => void
   /** A beat has come to the host of `to`: whoever is on the network has it too. */
   readonly onBeat?: (beat: SimBeat, to: MemberId) => void
 }
@@ -98,9 +98,9 @@ export interface SimWraps<State> {
   /** One end of the data connection, as the server of `member` has it. */
   readonly link?: (link: PeerLink, member: MemberId) => PeerLink
   /** What the rules see of the beats. */
-  readonly beats?: (beats: BeatsPort, member: SimMember<State>) => BeatsPort
+  readonly beats?: (beats: HeartbeatPort, member: SimMember<State>) => HeartbeatPort
   /** Where a member whose unit is a process of its own may send its beats from. */
-  readonly places?: (places: BeatsPlaces) => BeatsPlaces
+  readonly places?: (places: HeartbeatHosts) => HeartbeatHosts
   /** Where it writes what it begins and has sent. */
   readonly marks?: (marks: MarksPort) => MarksPort
   /** One beat, as it leaves the host of `from`. */

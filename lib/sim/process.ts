@@ -6,7 +6,7 @@
  * nothing.
  */
 
-import type { PeerHello, PeerLink, SideWish } from '../ports/peer.js'
+import type { PeerHello, PeerLink, SideRequest } from '../ports/peer.js'
 import { millis } from '../util/branded.js'
 import type { VirtualClock } from './clock.js'
 
@@ -131,7 +131,7 @@ export class SimSocket implements PeerLink {
     return this.#end.readOut(limitMs)
   }
 
-  openSide(wish: SideWish): () => void {
+  openSide(wish: SideRequest): () => void {
     return this.#end.openSide(wish)
   }
 

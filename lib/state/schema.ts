@@ -70,7 +70,7 @@ export interface Layout {
 const mostFields = 1_000
 const mostNameLength = 64
 /** Longest state: what a length of an `ArrayBuffer` and a load may be. */
-export const mostBytes: number = 4_096 * 1_048_576
+export const maxStateBytes: number = 4_096 * 1_048_576
 
 /** The layout of fields. Throws ConfigError. */
 export function layoutOf(schema: Schema): Layout {
@@ -87,7 +87,8 @@ export function layoutOf(schema: Schema): Layout {
     const place = placeOf(name, schema[name], end)
     places.push(place)
     end = place.offset + place.count * kindBytes[place.kind]
-    if (end > mostBytes) throw wrong(`must take at most ${mostBytes} bytes; ${name} ends beyond`)
+    if (end > maxStateBytes)
+      throw wrong(`must take at most ${maxStateBytes} bytes; ${name} ends beyond`)
   }
   const text = places.map(({ name, kind, isList, count }) =>
     [JSON.stringify(name), kind, isList ? count : ''].join(':'),
@@ -97,8 +98,8 @@ export function layoutOf(schema: Schema): Layout {
 
 /** The layout of `bytes` without fields. Throws ConfigError. */
 export function rawLayout(bytes: number): Layout {
-  if (!Number.isSafeInteger(bytes) || bytes < 1 || bytes > mostBytes) {
-    throw wrong(`bytes must be a whole number from 1 to ${mostBytes}, not ${bytes}`)
+  if (!Number.isSafeInteger(bytes) || bytes < 1 || bytes > maxStateBytes) {
+    throw wrong(`bytes must be a whole number from 1 to ${maxStateBytes}, not ${bytes}`)
   }
   return { places: [], bytes: wholePages(bytes), text: `${layoutVersion} raw:${bytes}` }
 }

@@ -77,7 +77,7 @@ export class SaveError extends Error {
 }
 
 /** One file. Calls must not overlap. */
-export class KeptFile {
+export class AtomicFile {
   readonly path: string
   readonly #files: Files
   readonly #folder: string

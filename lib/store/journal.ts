@@ -14,12 +14,12 @@ import type { ClockPort, Timer } from '../ports/clock.js'
 import type { ChannelNumber, JournalPort, NumberedOutput } from '../ports/journal.js'
 import { type HistoryId, type Millis, millis } from '../util/branded.js'
 import {
-  type Beginning,
   entryBytes,
   type FrameOutcome,
   type JournalEntry,
   type JournalFrame,
   type JournalHead,
+  type SegmentCause,
   writeEntry,
   writeJournalFrame,
 } from '../wire/journal.js'
@@ -96,7 +96,7 @@ export class Journal implements JournalPort {
   }
 
   begin(
-    state: Beginning,
+    state: SegmentCause,
     { history, frameNo }: { readonly history: HistoryId; readonly frameNo: number },
     image?: Uint8Array,
   ): void {

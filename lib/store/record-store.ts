@@ -17,7 +17,7 @@ import type { StorePort } from '../ports/runtime.js'
 import { type Epoch, epochOf, type MemberId, millis } from '../util/branded.js'
 import { decodeRecord, encodeRecord } from '../wire/record.js'
 import { decodeKept, encodeKept } from '../wire/record-file.js'
-import { type Files, KeptFile } from './atomic-file.js'
+import { AtomicFile, type Files } from './atomic-file.js'
 import { fileNameOf } from './file-name.js'
 import { isDoneInTime, patience } from './timeout.js'
 
@@ -52,7 +52,7 @@ interface Waiter {
 export class RecordStore implements StorePort {
   readonly path: string
   readonly #options: RecordStoreOptions
-  readonly #file: KeptFile
+  readonly #file: AtomicFile
   /** On disk for certain. */
   #kept: Kept
   /** To be on disk. */
@@ -65,7 +65,7 @@ export class RecordStore implements StorePort {
   #isFailing = false
   #isClosed = false
 
-  private constructor(options: RecordStoreOptions, file: KeptFile, kept: Kept) {
+  private constructor(options: RecordStoreOptions, file: AtomicFile, kept: Kept) {
     this.#options = options
     this.#file = file
     this.#kept = kept
@@ -83,7 +83,7 @@ export class RecordStore implements StorePort {
    */
   static async open(options: RecordStoreOptions): Promise<RecordStore> {
     const { files, folder, pair, member } = options
-    const file = new KeptFile(files, folder, fileNameOf(pair, member))
+    const file = new AtomicFile(files, folder, fileNameOf(pair, member))
     if (unfinished.get(files)?.has(file.path) === true)
       throw refusal(`${file.path} is still being written for a member that was closed: ${stands}`)
     const bytes = await file.load().catch((cause: unknown) => {

@@ -12,7 +12,7 @@ import type { PairError } from '../api/errors.js'
 import type { App, InDoubtPolicy, Limits, Output, PlainApp, SharedApp } from '../api/options.js'
 import { wrong } from '../config/check.js'
 import { limitsOf } from '../config/index.js'
-import type { Told } from '../ports/runtime.js'
+import type { UntimedEvent } from '../ports/runtime.js'
 import { digestOf } from '../server/replica/digest.js'
 import { VirtualClock } from '../sim/clock.js'
 import type { SimMember } from '../sim/member.js'
@@ -43,7 +43,11 @@ export async function simulatePair<State>(
 
 export class SimulatedPair<State> {
   /** What the pair has told: `fault` events stand in `faults`. */
-  readonly events: { readonly member: MemberId; readonly atMs: number; readonly event: Told }[] = []
+  readonly events: {
+    readonly member: MemberId
+    readonly atMs: number
+    readonly event: UntimedEvent
+  }[] = []
   readonly faults: { readonly member: MemberId; readonly error: PairError }[] = []
   readonly #clock = new VirtualClock()
   readonly #pair: SimPair<State>

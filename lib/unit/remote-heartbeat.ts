@@ -11,13 +11,13 @@ import { NativeError, reasonOf } from '../api/errors.js'
 import type { Heartbeat, HeartbeatView } from '../native/heartbeat.js'
 import { between, noStatistics, together } from '../native/heartbeat-statistics.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
-import type { BeatStatistics, BeatsPort, MarksPort, PeerMarks } from '../ports/heartbeat.js'
+import type { BeatStatistics, HeartbeatPort, MarksPort, PeerMarks } from '../ports/heartbeat.js'
 import { type Millis, millis } from '../util/branded.js'
 
-export interface UnitBeatsOptions {
+export interface RemoteHeartbeatOptions {
   readonly clock: ClockPort
   readonly heartbeatMs: number
-  readonly places: BeatsPlaces
+  readonly places: HeartbeatHosts
   /** The beats are sent by another process than before. */
   readonly moved: (place: 'embedded' | 'process', reason: string) => void
   /**
@@ -38,10 +38,10 @@ const longestRestartMs = 30_000
 /** How long a unit that was started may take until it listens. */
 const startupMs = 500
 
-export class UnitBeats implements BeatsPort {
-  readonly #options: UnitBeatsOptions
+export class RemoteHeartbeat implements HeartbeatPort {
+  readonly #options: RemoteHeartbeatOptions
   readonly marks: MarksPort = {
-    reign: (epoch, lanes) => this.#at?.marks.reign(epoch, lanes),
+    beginEpoch: (epoch, lanes) => this.#at?.marks.beginEpoch(epoch, lanes),
     begun: (channel, number) => this.#at?.marks.begun(channel, number),
     sent: (channel, number) => this.#at?.marks.sent(channel, number),
     end: () => this.#at?.marks.end(),
@@ -70,7 +70,7 @@ export class UnitBeats implements BeatsPort {
   #restartMs = firstRestartMs
 
   /** `current`: at the unit, which was joined. */
-  constructor(options: UnitBeatsOptions, current: Heartbeat) {
+  constructor(options: RemoteHeartbeatOptions, current: Heartbeat) {
     this.#options = options
     this.#at = current
     this.#last = current.view()
@@ -311,7 +311,7 @@ export class UnitBeats implements BeatsPort {
  */
 
 /** What the beats at a place begin with. */
-export interface BeatsStart {
+export interface HeartbeatStart {
   /** No packet that was sent before has a higher number. */
   readonly firstSeq: bigint
   /** The other's incarnation, if it was heard at the former place and not found lost; else 0n. */
@@ -319,9 +319,9 @@ export interface BeatsStart {
 }
 
 /** Opens the beats. */
-export interface BeatsPlaces {
-  here(start: BeatsStart): Heartbeat
-  atUnit(start: BeatsStart): Heartbeat
+export interface HeartbeatHosts {
+  here(start: HeartbeatStart): Heartbeat
+  atUnit(start: HeartbeatStart): Heartbeat
   /** Starts a unit, which listens a little later. Calls `ended` if it cannot start, or exits. */
   startUnit(ended: (why: string) => void): void
   /** Ends the unit `pid`, which is there and stands still, by SIGKILL. */
@@ -330,7 +330,7 @@ export interface BeatsPlaces {
 
 /** What goes along from one place to the next. */
 export interface Carried {
-  readonly start: BeatsStart
+  readonly start: HeartbeatStart
   /** The gate was open to the last. */
   readonly isOpen: boolean
   readonly marks: Float64Array
@@ -340,7 +340,7 @@ export interface Carried {
 const seqMargin = 1n << 32n
 
 /** How the place goes on that comes after one which has shown `view` last. */
-export function startAfter({ ownSeq, peerIncarnation, verdict }: HeartbeatView): BeatsStart {
+export function startAfter({ ownSeq, peerIncarnation, verdict }: HeartbeatView): HeartbeatStart {
   const isLost = verdict === 'process-gone' || verdict === 'unreachable'
   return { firstSeq: ownSeq + seqMargin, known: isLost ? 0n : peerIncarnation }
 }
@@ -362,7 +362,7 @@ export function stillKnown(view: HeartbeatView, last: HeartbeatView): HeartbeatV
     heardAtMs: last.heardAtMs,
     presence: last.presence,
     peerCounters: last.peerCounters,
-    peerVouchAgeMs: last.peerVouchAgeMs,
+    peerLoopStallMs: last.peerLoopStallMs,
     isPeerBusy: last.isPeerBusy,
     peerInFrame: last.peerInFrame,
   }

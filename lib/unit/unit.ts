@@ -7,11 +7,11 @@
  * still must distrust before it believes what it hears. It decides nothing about roles.
  */
 
-import type { Happening } from '../core/event.js'
+import type { CoreInput } from '../core/event.js'
 import type { Presence } from '../core/state.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
-import type { BeatsPort, BeatView, PeerMarks } from '../ports/heartbeat.js'
-import type { Told, UnitPort } from '../ports/runtime.js'
+import type { HeartbeatPort, HeartbeatState, PeerMarks } from '../ports/heartbeat.js'
+import type { UnitPort, UntimedEvent } from '../ports/runtime.js'
 import { type Epoch, epochOf, incarnationOf, millis } from '../util/branded.js'
 import { decodePresence, encodePresence } from '../wire/presence.js'
 
@@ -21,8 +21,8 @@ export const crashAgeMs: number = 2 ** 32 - 1
 export interface UnitOptions {
   readonly clock: ClockPort
   readonly heartbeatMs: number
-  readonly post: (happening: Happening) => void
-  readonly tell: (event: Told) => void
+  readonly post: (happening: CoreInput) => void
+  readonly emit: (event: UntimedEvent) => void
   /** The other member was heard: a data link may be had now. */
   readonly peerHeard: () => void
   /** The other's server has died, and its unit has told what it had sent: before the finding. */
@@ -31,10 +31,10 @@ export interface UnitOptions {
 
 export class Unit implements UnitPort {
   readonly #options: UnitOptions
-  readonly #beats: BeatsPort
-  #seen: BeatView | undefined
+  readonly #beats: HeartbeatPort
+  #seen: HeartbeatState | undefined
   /** What was posted of the other member last. */
-  #posted: { readonly incarnation: bigint; readonly verdict: BeatView['verdict'] } | undefined
+  #posted: { readonly incarnation: bigint; readonly verdict: HeartbeatState['verdict'] } | undefined
   /** The frame that was posted with the last `hung`. */
   #hungIn = 0
   #presence: Uint8Array | undefined
@@ -42,7 +42,7 @@ export class Unit implements UnitPort {
   #watching: Timer | undefined
   #hasToldTwin = false
 
-  constructor(beats: BeatsPort, options: UnitOptions) {
+  constructor(beats: HeartbeatPort, options: UnitOptions) {
     this.#beats = beats
     this.#options = options
   }
@@ -119,8 +119,8 @@ export class Unit implements UnitPort {
     })
   }
 
-  #lookAtPeer(view: BeatView): void {
-    const { post, tell, peerHeard } = this.#options
+  #lookAtPeer(view: HeartbeatState): void {
+    const { post, emit: tell, peerHeard } = this.#options
     const incarnation = incarnationOf(view.peerIncarnation)
     const isAnother = this.#posted?.incarnation !== view.peerIncarnation
     const wasLost = isLost(this.#posted?.verdict)
@@ -160,19 +160,19 @@ export class Unit implements UnitPort {
   }
 
   /** How the event loop of a member does that is heard. */
-  #lookAtLoop(view: BeatView): void {
-    const { post, tell } = this.#options
+  #lookAtLoop(view: HeartbeatState): void {
+    const { post, emit: tell } = this.#options
     const incarnation = incarnationOf(view.peerIncarnation)
     const wasHung = this.#posted?.verdict === 'hung'
     const frameNo = view.peerInFrame
     // The process may be gone already when its crash report is read.
-    const hasCrashed = view.peerVouchAgeMs === crashAgeMs
+    const hasCrashed = view.peerLoopStallMs === crashAgeMs
     if (view.verdict === 'hung' || hasCrashed) {
       if (wasHung && frameNo === this.#hungIn) return
       this.#posted = { incarnation: view.peerIncarnation, verdict: 'hung' }
       this.#hungIn = frameNo
       if (!wasHung && !hasCrashed)
-        tell({ type: 'verdict', verdict: 'hung', silenceMs: view.peerVouchAgeMs })
+        tell({ type: 'verdict', verdict: 'hung', silenceMs: view.peerLoopStallMs })
       return post({ type: 'hung', incarnation, frameNo })
     }
     if (view.verdict !== 'none' || !wasHung) return
@@ -185,7 +185,7 @@ export class Unit implements UnitPort {
   #tellTwin(): void {
     if (this.#hasToldTwin) return
     this.#hasToldTwin = true
-    this.#options.tell({
+    this.#options.emit({
       type: 'refused',
       code: 'ERR_HOTPAIR_PEER_MEMBER',
       message:
@@ -197,7 +197,7 @@ export class Unit implements UnitPort {
 
 /** Nothing is heard of the other member any more. */
 function isLost(
-  verdict: BeatView['verdict'] | undefined,
+  verdict: HeartbeatState['verdict'] | undefined,
 ): verdict is 'process-gone' | 'unreachable' {
   return verdict === 'process-gone' || verdict === 'unreachable'
 }

@@ -25,7 +25,7 @@ import { type ErrorCode, errorCodes } from '../api/errors.js'
 import { type Incarnation, incarnationOf, type MemberId } from '../util/branded.js'
 import { BodyReader } from './body.js'
 import {
-  greetingBytes,
+  handshakeBytes,
   pairNameBytes,
   refusalMessageBytes,
   settingCount,
@@ -76,7 +76,7 @@ export function encodeHello(hello: Hello): Uint8Array {
   if (settings.length > settingCount) {
     throw new RangeError(`a hello has at most ${settingCount} settings, not ${settings.length}`)
   }
-  const writer = new PacketWriter(greetingBytes).begin(helloType).raw(magic)
+  const writer = new PacketWriter(handshakeBytes).begin(helloType).raw(magic)
   writer.u16(hello.protocol).u16(hello.oldestProtocol)
   writer.string(within(hello.pair, pairNameBytes))
   writer.u8(members.indexOf(hello.member)).u64(hello.incarnation)
@@ -175,7 +175,7 @@ function versionsOf({ member, oldestProtocol, protocol }: Hello): string {
 export function encodeRefusal({ code, message }: Misfit): Uint8Array {
   const bytes = Buffer.from(message).subarray(0, refusalMessageBytes)
   const whole = bytes.toString().replace(/\uFFFD+$/, '')
-  return new PacketWriter(greetingBytes).begin(refusalType).string(code).string(whole).end().take()
+  return new PacketWriter(handshakeBytes).begin(refusalType).string(code).string(whole).end().take()
 }
 
 /** The refusal in `body`, or undefined when it is none. */
@@ -193,7 +193,7 @@ function isMisfitCode(code: string): code is ErrorCode {
 
 /** One whole packet, by which the side that dialled says that the other's hello fits. */
 export function encodeAccept(): Uint8Array {
-  return new PacketWriter(greetingBytes).begin(acceptType).end().take()
+  return new PacketWriter(handshakeBytes).begin(acceptType).end().take()
 }
 
 /** Whether `body` is one. */
@@ -203,7 +203,7 @@ export function isAccept(body: Uint8Array): boolean {
 
 /** One whole packet in place of an acceptance: the connection is for the load `ask`. */
 export function encodeSide(ask: number): Uint8Array {
-  return new PacketWriter(greetingBytes).begin(sideType).u48(ask).end().take()
+  return new PacketWriter(handshakeBytes).begin(sideType).u48(ask).end().take()
 }
 
 /** The load that `body` names, or undefined when it names none. */
@@ -216,7 +216,7 @@ export function decodeSide(body: Uint8Array): number | undefined {
 
 /** One whole packet, the last on a side connection: behind it come the bytes of the load. */
 export function encodeReady(): Uint8Array {
-  return new PacketWriter(greetingBytes).begin(readyType).end().take()
+  return new PacketWriter(handshakeBytes).begin(readyType).end().take()
 }
 
 /** Whether `body` is one. */
@@ -226,7 +226,7 @@ export function isReady(body: Uint8Array): boolean {
 
 /** One whole packet: what one side says in the handshake by certificates, as far as it has come. */
 export function encodeShown(bytes: Uint8Array): Uint8Array {
-  return new PacketWriter(greetingBytes).begin(shownType).raw(bytes).end().take()
+  return new PacketWriter(handshakeBytes).begin(shownType).raw(bytes).end().take()
 }
 
 /** What `body` has of that handshake, as a view of it, or undefined when it is none of it. */
@@ -236,7 +236,7 @@ export function decodeShown(body: Uint8Array): Uint8Array | undefined {
 
 /** One whole packet. */
 export function encodeProof(proof: Uint8Array): Uint8Array {
-  return new PacketWriter(greetingBytes).begin(proofType).raw(proof).end().take()
+  return new PacketWriter(handshakeBytes).begin(proofType).raw(proof).end().take()
 }
 
 /** The proof in `body`, as a view of it, or undefined when it is none. */

@@ -41,12 +41,12 @@ export interface JournalHead {
  * `init()` makes; or it came from elsewhere and was not written down.
  */
 export const beginnings = ['image', 'init', 'unknown'] as const
-export type Beginning = (typeof beginnings)[number]
+export type SegmentCause = (typeof beginnings)[number]
 
 /** A stretch begins: the next frame is `frameNo` + 1, or a later one. */
 export interface JournalBegin {
   readonly type: 'begin'
-  readonly state: Beginning
+  readonly state: SegmentCause
   readonly history: HistoryId
   readonly frameNo: number
   /** In parts behind this entry. */

@@ -10,7 +10,7 @@
  * list that we send takes under 4 KiB; a quarter of this would be tight, four times it would let
  * eight strangers hold half a megabyte.
  */
-export const greetingBytes = 16_384
+export const handshakeBytes = 16_384
 
 /** Longest name of a pair in UTF-8 bytes: 64 characters of up to 4 bytes. */
 export const pairNameBytes = 256

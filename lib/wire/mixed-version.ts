@@ -15,9 +15,9 @@ import { historyFromBytes, historyToBytes } from './presence.js'
 const channelBytes = 192
 
 /** Frames told of in one message: 40 KiB of them, well below the longest packet. */
-export const mostFramesSaid = 4_096
+export const maxDigestFrames = 4_096
 /** Channels named in one message: 202 KiB at most. */
-export const mostChannelsNamed = 1_000
+export const maxNamedChannels = 1_000
 
 /** What one frame has said, in a number: equal where the outputs are, in their order. */
 export interface FrameWords {

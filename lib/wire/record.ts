@@ -30,7 +30,7 @@ import { crc32c } from './crc32c.js'
 export type { ArbiterRecord } from '../core/state.js'
 
 /** Most incarnations in sync: a pair has two, and a bound keeps a forged length from costing. */
-export const mostHolders = 8
+export const maxHolders = 8
 
 const version = 1
 const headBytes = 48
@@ -38,7 +38,7 @@ const holderBytes = 16
 const sumBytes = 4
 
 /** Longest encoding, in bytes. */
-export const mostRecordBytes: number = headBytes + mostHolders * holderBytes + sumBytes
+export const maxRecordBytes: number = headBytes + maxHolders * holderBytes + sumBytes
 
 const members: readonly MemberId[] = ['a', 'b']
 
@@ -49,8 +49,8 @@ const members: readonly MemberId[] = ['a', 'b']
  */
 export function encodeRecord(record: ArbiterRecord): Uint8Array {
   const holders = inOrder(record.inSync)
-  if (holders.length > mostHolders)
-    throw new RangeError(`a record has at most ${mostHolders} in sync, not ${holders.length}`)
+  if (holders.length > maxHolders)
+    throw new RangeError(`a record has at most ${maxHolders} in sync, not ${holders.length}`)
   if (record.claim < 0n || record.claim >= 1n << 128n)
     throw new RangeError(`a claim must be 0 to 2^128 - 1, not ${record.claim}`)
   const bytes = new Uint8Array(headBytes + holders.length * holderBytes + sumBytes)
@@ -74,7 +74,7 @@ export function encodeRecord(record: ArbiterRecord): Uint8Array {
 /** The record in `bytes`, or undefined when they are not the bytes of one. */
 export function decodeRecord(bytes: Uint8Array): ArbiterRecord | undefined {
   const count = (bytes.length - headBytes - sumBytes) / holderBytes
-  if (!Number.isInteger(count) || count < 0 || count > mostHolders) return undefined
+  if (!Number.isInteger(count) || count < 0 || count > maxHolders) return undefined
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   const end = bytes.length - sumBytes
   if (view.getUint32(end, true) !== crc32c(bytes.subarray(0, end))) return undefined

@@ -21,7 +21,7 @@ import type { MemberId } from '../util/branded.js'
 import { BodyReader } from './body.js'
 import { pairNameBytes } from './limits.js'
 import { PacketWriter } from './packet.js'
-import { mostRecordBytes } from './record.js'
+import { maxRecordBytes } from './record.js'
 
 /** The version of this exchange; both sides must speak the same. */
 export const witnessProtocol = 1
@@ -106,8 +106,8 @@ export function decodeQuestion(body: Uint8Array): WitnessQuestion | undefined {
   else if (type === types.read) message = { type: 'read', number: reader.u32() }
   else if (type === types.swap) {
     const number = reader.u32()
-    const expected = reader.bytes(mostRecordBytes)
-    message = { type: 'swap', number, expected, next: reader.bytes(mostRecordBytes) }
+    const expected = reader.bytes(maxRecordBytes)
+    message = { type: 'swap', number, expected, next: reader.bytes(maxRecordBytes) }
   }
   return reader.isComplete ? message : undefined
 }
@@ -120,7 +120,7 @@ export function decodeAnswer(body: Uint8Array): WitnessAnswer | undefined {
   if (type === types.welcome) message = { type: 'welcome' }
   else if (type === types.swapped) message = { type: 'swapped', number: reader.u32() }
   else if (type === types.record) {
-    message = { type: 'record', number: reader.u32(), record: reader.bytes(mostRecordBytes) }
+    message = { type: 'record', number: reader.u32(), record: reader.bytes(maxRecordBytes) }
   } else if (type === types.refuse) {
     const reason = readReason(reader)
     message = reason && { type: 'refuse', ...reason }

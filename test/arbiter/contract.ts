@@ -6,9 +6,9 @@
  */
 
 import t, { type Test } from 'tap'
-import type { ArbiterPort, ArbiterRecord, ArbiterSight } from '#lib/ports/arbiter.js'
+import type { ArbiterNotice, ArbiterPort, ArbiterRecord } from '#lib/ports/arbiter.js'
 import { incarnationOf } from '#lib/util/branded.js'
-import { areSameRecords, mostHolders } from '#lib/wire/record.js'
+import { areSameRecords, maxHolders } from '#lib/wire/record.js'
 import { recordOf } from './records.js'
 
 /** An arbiter under test. */
@@ -111,7 +111,7 @@ export function arbiterContract(name: string, world: ArbiterWorld): void {
 
   test('small and large records come back as they were', async (t, open) => {
     const arbiter = await open()
-    const large = Array.from({ length: mostHolders }, (_, index) => {
+    const large = Array.from({ length: maxHolders }, (_, index) => {
       return { member: 'b', incarnation: incarnationOf(2n ** 64n - 9n + BigInt(index)) } as const
     })
     const claims = [0n, 2n ** 128n - 1n] as const
@@ -161,14 +161,14 @@ export function arbiterContract(name: string, world: ArbiterWorld): void {
 
 /** What a client sees, from here on. */
 export interface Seen {
-  readonly sights: readonly ArbiterSight[]
-  until(matches: (sight: ArbiterSight) => boolean): Promise<ArbiterSight>
+  readonly sights: readonly ArbiterNotice[]
+  until(matches: (sight: ArbiterNotice) => boolean): Promise<ArbiterNotice>
   end(): void
 }
 
 /** Watches `arbiter`. */
 export function collect(arbiter: ArbiterPort): Seen {
-  const sights: ArbiterSight[] = []
+  const sights: ArbiterNotice[] = []
   const waiting = new Set<() => void>()
   const end = arbiter.watch((sight) => {
     sights.push(sight)

@@ -4,7 +4,7 @@
 
 import t from 'tap'
 import { RecordAudit } from '#lib/arbiter/record-audit.js'
-import type { ArbiterRecord, ArbiterSight } from '#lib/ports/arbiter.js'
+import type { ArbiterNotice, ArbiterRecord } from '#lib/ports/arbiter.js'
 import { VirtualClock } from '#lib/sim/clock.js'
 import { epochOf } from '#lib/util/branded.js'
 import { recordOf } from '../core/states.js'
@@ -20,7 +20,7 @@ function open() {
   const reads: ((answer: number | Error) => void)[] = []
   const told: boolean[] = []
   const known = { epoch: 5 }
-  let see: (sight: ArbiterSight) => void
+  let see: (sight: ArbiterNotice) => void
   const audit = new RecordAudit({
     arbiter: {
       read: () =>

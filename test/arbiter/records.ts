@@ -4,7 +4,7 @@
 
 import fc from 'fast-check'
 import { epochOf, historyId, incarnationOf, type MemberId } from '#lib/util/branded.js'
-import { type ArbiterRecord, mostHolders } from '#lib/wire/record.js'
+import { type ArbiterRecord, maxHolders } from '#lib/wire/record.js'
 
 let claims = 0n
 
@@ -40,6 +40,6 @@ export const records: fc.Arbitrary<ArbiterRecord> = fc.record({
   history: digits,
   epoch: fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER }).map(epochOf),
   primary: member,
-  inSync: fc.array(fc.record({ member, incarnation }), { maxLength: mostHolders }),
+  inSync: fc.array(fc.record({ member, incarnation }), { maxLength: maxHolders }),
   claim: fc.bigInt({ min: 0n, max: 2n ** 128n - 1n }),
 })

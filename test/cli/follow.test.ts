@@ -35,7 +35,7 @@ function clientOf(moments: Moment[], asked: number[]): Followed {
         },
       }
     },
-    async sight() {
+    async memberStatus() {
       const { incarnation = '', numbers = [] } = now ?? {}
       return { ...primary, incarnation, lastEvent: numbers.at(-1) ?? 0 }
     },

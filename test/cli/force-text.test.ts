@@ -4,10 +4,10 @@
 
 import t from 'tap'
 import { forceText } from '#lib/cli/commands/switchover.js'
-import type { MemberSight } from '#lib/operator/status.js'
+import type { MemberStatus } from '#lib/operator/status.js'
 import { pairOf, primary } from './sights.js'
 
-function fenced(whole: number): Partial<MemberSight> {
+function fenced(whole: number): Partial<MemberStatus> {
   const counts = { ...primary.counts, whole }
   return { role: 'fenced', mode: undefined, peer: undefined, counts }
 }

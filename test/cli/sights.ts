@@ -2,14 +2,14 @@
  * Sights of a pair that is well, as both members tell it over HTTP, and with changes.
  */
 
-import type { MemberSight, PairSight, UnseenSight } from '#lib/operator/status.js'
-import { outlookOf } from '#lib/operator/status.js'
+import type { MemberStatus, PairStatus, UnreachableStatus } from '#lib/operator/status.js'
+import { pairHealthOf } from '#lib/operator/status.js'
 import { epochOf, frameNo } from '#lib/util/branded.js'
 
 /** A Sunday at a quarter past three. */
 export const night: number = Date.UTC(2026, 11, 20, 3, 15)
 
-const counts: MemberSight['counts'] = {
+const counts: MemberStatus['counts'] = {
   frameNo: 1_204_331,
   whole: 1_204_331,
   committed: 1_204_331,
@@ -34,7 +34,7 @@ const span = { p50: 0.16, p99: 0.25, max: 0.3 }
 const link = { sent: 600, heard: 600, lost: 0, late: 0, roundTripMs: span, jitterMs: span }
 
 /** Member a rules since five minutes. */
-export const primary: MemberSight = {
+export const primary: MemberStatus = {
   version: 1,
   hotpair: '0.2.0',
   pair: 'line-4',
@@ -85,7 +85,7 @@ export const primary: MemberSight = {
   lastEvent: 9,
 }
 
-export const standby: MemberSight = {
+export const standby: MemberStatus = {
   ...primary,
   member: 'b',
   role: 'standby',
@@ -103,10 +103,10 @@ export const standby: MemberSight = {
 
 /** What a asks b and shows, with changes of either. */
 export function pairOf(
-  a: Partial<MemberSight> | UnseenSight = {},
-  b: Partial<MemberSight> | UnseenSight = {},
-): PairSight {
-  const change = (sight: MemberSight, change: Partial<MemberSight> | UnseenSight) =>
+  a: Partial<MemberStatus> | UnreachableStatus = {},
+  b: Partial<MemberStatus> | UnreachableStatus = {},
+): PairStatus {
+  const change = (sight: MemberStatus, change: Partial<MemberStatus> | UnreachableStatus) =>
     'unseen' in change ? change : { ...sight, ...change }
   const members = { a: change(primary, a), b: change(standby, b) }
   return {
@@ -114,6 +114,6 @@ export function pairOf(
     asked: 'a',
     peer: 'http://control-b:7480',
     members,
-    outlook: outlookOf(members),
+    outlook: pairHealthOf(members),
   }
 }

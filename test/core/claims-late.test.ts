@@ -5,7 +5,7 @@
 
 import t from 'tap'
 import type { Effect } from '#lib/core/effect.js'
-import type { Happening } from '#lib/core/event.js'
+import type { CoreInput } from '#lib/core/event.js'
 import type {
   ArbiterRecord,
   Claim,
@@ -62,16 +62,16 @@ const outrun: ArbiterRecord = {
   ...{ history, epoch: epochOf(reign + 2), primary: 'a', claim: 8n },
   inSync: [{ member: 'a', incarnation: other }],
 }
-const gone: Happening = { type: 'found', incarnation: other, verdict: 'process-gone' }
+const gone: CoreInput = { type: 'found', incarnation: other, verdict: 'process-gone' }
 
 function claimOf(purpose: ClaimPurpose, epoch: number, expected = both): Claim {
   const record = { ...alone, epoch: epochOf(epoch), claim: entropy }
   return { purpose, record, expected }
 }
 
-const granted: Happening = { type: 'granted', claim: entropy }
-const kept = (record: ArbiterRecord): Happening => ({ type: 'kept', kept: record })
-const refused = (found: ArbiterRecord | undefined): Happening => {
+const granted: CoreInput = { type: 'granted', claim: entropy }
+const kept = (record: ArbiterRecord): CoreInput => ({ type: 'kept', kept: record })
+const refused = (found: ArbiterRecord | undefined): CoreInput => {
   return { type: 'refused', claim: entropy, found }
 }
 const lost = () => peer(followingPresence(), { condition: 'unreachable' })
@@ -117,7 +117,7 @@ t.test('a hand-over that is refused is claimed again, or given up', async (t) =>
 })
 
 t.test('nothing is handed over where nothing could be recorded', async (t) => {
-  const asked: Happening = { type: 'switchover-asked', deadline: millis(100) }
+  const asked: CoreInput = { type: 'switchover-asked', deadline: millis(100) }
   const { state, effects } = decide(primary({ mode: 'paired' }), asked, asA)
   t.match(state, { switchingSince: undefined })
   t.match(effects, [{ type: 'tell-switchover', outcome: 'not-possible' }])
@@ -132,7 +132,7 @@ t.test('a paired primary has its mirror recorded where the record does not name 
 })
 
 t.test('a mirror that holds all is told when the record has been read', async (t) => {
-  const covered: Happening = { type: 'covered', incarnation: other }
+  const covered: CoreInput = { type: 'covered', incarnation: other }
   const { effects } = decide(primary({ mode: 'pairing' }), covered, asA)
   t.strictSame(effects, [{ type: 'read-arbiter' }])
 })
@@ -189,14 +189,14 @@ t.test('before a suspect frame it halts, and claims nothing', async (t) => {
 })
 
 t.test('a blank member claims once, whatever time passes', async (t) => {
-  const timer: Happening = { type: 'timer', name: 'start' }
+  const timer: CoreInput = { type: 'timer', name: 'start' }
   const first = decide(starting({ kept: 'nothing' }), timer, asB)
   t.equal(first.state.claim?.purpose.type, 'begin')
   t.strictSame(decide(first.state, timer, asB).effects, [])
 })
 
 t.test('a fenced member looks again when the record is read', async (t) => {
-  const timer: Happening = { type: 'timer', name: 'start' }
+  const timer: CoreInput = { type: 'timer', name: 'start' }
   const going: CoreConfig = { ...asA, onLoss: 'go' }
   t.strictSame(decide(fenced(), timer, going).effects, [{ type: 'read-arbiter' }])
   t.match(decide(fenced(), kept(both), going).effects, [{ type: 'set-timer', name: 'start' }])
@@ -273,7 +273,7 @@ t.test('nobody goes on alone by such a renunciation before the arbiter names it'
 })
 
 t.test('what a mirror has claimed stands in its beats, not in its ask for a load', async (t) => {
-  const asking: Happening = { type: 'load-asked', incarnation: other }
+  const asking: CoreInput = { type: 'load-asked', incarnation: other }
   const after = (said: Presence) =>
     decide(primary({ mode: 'paired', kept: both, peer: peer(said) }), asking, asA)
   const unheard = after(followingPresence())
@@ -285,13 +285,13 @@ t.test('what a mirror has claimed stands in its beats, not in its ask for a load
 })
 
 t.test('what cannot be known or claimed is left alone', async (t) => {
-  const timer: Happening = { type: 'timer', name: 'start' }
+  const timer: CoreInput = { type: 'timer', name: 'start' }
   const going: CoreConfig = { ...asA, onLoss: 'go' }
   t.strictSame(decide(fenced({ kept: 'lost' }), timer, going).effects, [])
   const less = { ...theirs, epoch: epochOf(reign - 2) }
   const other = { ...theirs, inSync: theirs.inSync.slice(0, 0) }
   for (const found of [undefined, less, other, { ...theirs, history: historyId('f'.repeat(32)) }]) {
-    const event: Happening = { type: 'kept', kept: found }
+    const event: CoreInput = { type: 'kept', kept: found }
     t.equal(decide(standby({ kept: 'lost' }), event, asB).state.kept, 'lost')
     t.equal(decide(starting({ kept: 'lost' }), event, asB).state.kept, 'lost')
   }

@@ -5,7 +5,7 @@
 
 import t from 'tap'
 import type { Effect } from '#lib/core/effect.js'
-import type { Happening } from '#lib/core/event.js'
+import type { CoreInput } from '#lib/core/event.js'
 import { renounceable } from '#lib/core/presence.js'
 import type {
   ArbiterRecord,
@@ -62,18 +62,18 @@ const keptByA: ArbiterRecord = {
 }
 const alone: ArbiterRecord = { ...keptByA, inSync: [{ member: 'a', incarnation: self }] }
 
-const gone: Happening = { type: 'found', incarnation: other, verdict: 'process-gone' }
-const unheard: Happening = { type: 'found', incarnation: other, verdict: 'unreachable' }
+const gone: CoreInput = { type: 'found', incarnation: other, verdict: 'process-gone' }
+const unheard: CoreInput = { type: 'found', incarnation: other, verdict: 'unreachable' }
 
 function claimOf(purpose: ClaimPurpose, record: PairRecord, expected?: ArbiterRecord): Claim {
   return { purpose, record: { ...record, claim: entropy }, expected }
 }
 
-function granted({ record }: Claim): Happening {
+function granted({ record }: Claim): CoreInput {
   return { type: 'granted', claim: record.claim }
 }
 
-function refused({ record }: Claim, found: ArbiterRecord | undefined): Happening {
+function refused({ record }: Claim, found: ArbiterRecord | undefined): CoreInput {
   return { type: 'refused', claim: record.claim, found }
 }
 
@@ -142,7 +142,7 @@ t.test('what is not read yet is read first', (t) => {
 t.test('whoever is in sync reads the record that says so, before it needs it', (t) => {
   const before: ArbiterRecord = { ...keptByB, inSync: keptByB.inSync.slice(0, 1) }
   const following = loading({ phase: 'catching-up', hasState: true, kept: before })
-  const told: Happening = { type: 'told-in-sync', incarnation: other, epoch: reign }
+  const told: CoreInput = { type: 'told-in-sync', incarnation: other, epoch: reign }
   const { state, effects } = decide(following, told, asB)
   t.equal(state.role, 'standby')
   t.strictSame(effects.at(-1), { type: 'read-arbiter' })
@@ -263,7 +263,7 @@ t.test('whoever hangs with a claim under way renounces both, and is claimed over
 t.test('what was claimed of a silence that is over is withdrawn, if it never left', (t) => {
   const back = decide(claiming, heard(rulingPresence()), asB)
   t.ok(names(back.effects).includes('withdraw-claim'))
-  const withdrawn: Happening = { type: 'withdrawn', claim: takeOver.record.claim }
+  const withdrawn: CoreInput = { type: 'withdrawn', claim: takeOver.record.claim }
   const { state, effects } = decide(back.state, withdrawn, asB)
   t.match(state, { role: 'standby', claim: undefined, highest: takeOver.record.epoch })
   t.equal(asked(effects), undefined)
@@ -357,7 +357,7 @@ t.test('what was known never goes back', (t) => {
 })
 
 t.test('a blank member begins when all that the record names are gone', (t) => {
-  const due: Happening = { type: 'timer', name: 'start' }
+  const due: CoreInput = { type: 'timer', name: 'start' }
   const begins = (from: State) => asked(decide(from, due, asA).effects)
   t.equal(begins(starting()), undefined, 'not before it was read')
   t.strictSame(begins(starting({ kept: 'nothing' }))?.expected, undefined)
@@ -404,7 +404,7 @@ t.test('without an arbiter nothing of this happens', (t) => {
 
 t.test('a fenced member that goes on asks like one that starts', (t) => {
   const goer = { ...asA, onLoss: 'go' } as const
-  const due: Happening = { type: 'timer', name: 'start' }
+  const due: CoreInput = { type: 'timer', name: 'start' }
   t.equal(asked(decide(fenced({ kept: keptByA }), due, goer).effects), undefined)
   t.ok(asked(decide(fenced({ kept: alone }), due, goer).effects))
   t.end()
@@ -414,7 +414,7 @@ t.test('a newborn whose folder names another holder believes no emptied arbiter'
   const { claim: _, ...record } = keptByB
   const own = { member: 'b', incarnation: newborn } as const
   const older: ArbiterRecord = { ...keptByB, epoch: epochOf(reign - 2), inSync: [own] }
-  const window: Happening = { type: 'timer', name: 'start' }
+  const window: CoreInput = { type: 'timer', name: 'start' }
   for (const kept of ['nothing', older] as const) {
     const born = starting({ kept, record, highest: reign })
     for (const onLoss of ['wait', 'go'] as const) {

@@ -4,7 +4,7 @@
 
 import t from 'tap'
 import type { Effect } from '#lib/core/effect.js'
-import type { Happening } from '#lib/core/event.js'
+import type { CoreInput } from '#lib/core/event.js'
 import type { FencedState, Presence, PrimaryState } from '#lib/core/state.js'
 import { epochOf, historyId, millis } from '#lib/util/branded.js'
 import {
@@ -223,7 +223,7 @@ rule('it does not go on: where a suspect frame halts both, it may be that', {
   effects: [],
 })
 
-const gone: Happening = { type: 'found', incarnation: other, verdict: 'process-gone' }
+const gone: CoreInput = { type: 'found', incarnation: other, verdict: 'process-gone' }
 t.test('over its state it leaves out what hung the former primary, unless it is to retry', (t) => {
   for (const onSuspect of ['retry', 'skip', 'halt'] as const) {
     const config = { ...configOf('b', 'go'), onSuspect }

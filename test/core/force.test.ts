@@ -5,7 +5,7 @@
 
 import t from 'tap'
 import type { Effect } from '#lib/core/effect.js'
-import type { Happening } from '#lib/core/event.js'
+import type { CoreInput } from '#lib/core/event.js'
 import { mayBeForced } from '#lib/core/roles/force.js'
 import type { ArbiterRecord, CoreConfig, PairRecord, State } from '#lib/core/state.js'
 import { epochOf, historyId, millis } from '#lib/util/branded.js'
@@ -29,7 +29,7 @@ import {
   starting,
 } from './states.js'
 
-const forced: Happening = { type: 'force-asked' }
+const forced: CoreInput = { type: 'force-asked' }
 const asB: CoreConfig = { ...b, hasArbiter: true, headStart: millis(40) }
 const theirs: PairRecord = {
   ...{ history, epoch: reign, primary: 'a' },
@@ -156,9 +156,9 @@ t.test('who takes it back before the arbiter has answered is not surprised later
 
 t.test('a record stays lost where the other one is heard before it was written', async (t) => {
   const unheard = peer(rulingPresence(), { condition: 'unreachable' })
-  const read: Happening = { type: 'kept', kept: undefined }
+  const read: CoreInput = { type: 'kept', kept: undefined }
   const back = heard(rulingPresence())
-  const orders: readonly (readonly Happening[])[] = [
+  const orders: readonly (readonly CoreInput[])[] = [
     [forced, back, read],
     [forced, read, back, { type: 'withdrawn', claim: entropy }],
   ]
@@ -192,7 +192,7 @@ t.test('with an arbiter the record is changed first, also when it was lost', asy
       const granted = decide(read.state, { type: 'granted', claim: entropy }, asB)
       t.match(granted.state, { role: 'primary', mode: 'solo', epoch })
       t.match(roleOf(granted.effects), { cause: 'forced' })
-      const refused: Happening = { type: 'refused', claim: entropy, found: { ...kept, claim: 10n } }
+      const refused: CoreInput = { type: 'refused', claim: entropy, found: { ...kept, claim: 10n } }
       t.equal(decide(read.state, refused, asB).state.role, from.role, 'somebody was first')
     }
   }

@@ -3,7 +3,7 @@
  */
 
 import type { Effect } from '#lib/core/effect.js'
-import type { Happening } from '#lib/core/event.js'
+import type { CoreInput } from '#lib/core/event.js'
 import { epochOf, type Incarnation } from '#lib/util/branded.js'
 import { type Packet, push, type Side, sideOf, type World } from './world.js'
 import { rule } from './world-rules.js'
@@ -33,7 +33,7 @@ export function handedOver(
   side: Side,
   incarnation: Incarnation,
   { former, epoch, frames, ask }: Extract<Packet, { type: 'hand-over' }>,
-): Happening {
+): CoreInput {
   side.askOfFormer = ask
   const isExact = side.follow?.epoch === former && side.log.length === frames
   const reigns = { former: epochOf(former), epoch: epochOf(epoch) }

@@ -11,7 +11,7 @@
  */
 
 import type { Effect, Transition } from '#lib/core/effect.js'
-import type { Happening, TimerName } from '#lib/core/event.js'
+import type { CoreInput, TimerName } from '#lib/core/event.js'
 import { brokenInvariant } from '#lib/core/invariants.js'
 import { renounceable } from '#lib/core/presence.js'
 import type { CoreConfig, State } from '#lib/core/state.js'
@@ -171,7 +171,7 @@ export class Laws {
   }
 
   /** An event for the rules of one side; what its beat thread has given up is decided first. */
-  post(world: World, index: number, happening: Happening): void {
+  post(world: World, index: number, happening: CoreInput): void {
     const side = sideOf(world, index)
     const { gaveUp } = side
     side.gaveUp = 0
@@ -179,7 +179,7 @@ export class Laws {
     this.#decideOn(world, index, happening)
   }
 
-  #decideOn(world: World, index: number, happening: Happening): void {
+  #decideOn(world: World, index: number, happening: CoreInput): void {
     const side = sideOf(world, index)
     const { state, effects } = this.#step(side, index, happening, world.histories)
     if (state.role === 'starting' && state.draw !== drawOf(side)) side.draws += 1n
@@ -188,7 +188,7 @@ export class Laws {
   }
 
   /** `step` is pure: asked once for each state and event. */
-  #step(side: Side, index: number, happening: Happening, histories: number): Transition<State> {
+  #step(side: Side, index: number, happening: CoreInput, histories: number): Transition<State> {
     const { incarnation, state: from } = side
     const asker = `${incarnation} ${side.draws} ${histories} ${numberOf(from)}`
     const question = `${asker} ${textOf(happening)}`

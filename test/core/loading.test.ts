@@ -4,7 +4,7 @@
  */
 
 import type { Effect } from '#lib/core/effect.js'
-import type { Happening } from '#lib/core/event.js'
+import type { CoreInput } from '#lib/core/event.js'
 import type { LoadingState } from '#lib/core/state.js'
 import { epochOf, historyId, millis } from '#lib/util/branded.js'
 import {
@@ -37,7 +37,7 @@ const keepLoad: Effect = { type: 'stop-acknowledging' }
 const noAsk: Effect = { type: 'clear-timer', name: 'ask' }
 const noStart: Effect = { type: 'clear-timer', name: 'start' }
 const startTimer: Effect = { type: 'set-timer', name: 'start', delay: millis(1_000) }
-const toldInSync: Happening = { type: 'told-in-sync', incarnation: other, epoch: reign }
+const toldInSync: CoreInput = { type: 'told-in-sync', incarnation: other, epoch: reign }
 const following = loading({ phase: 'catching-up', hasState: true })
 
 rule('it asks for a load as soon as the link to its primary is up', {
@@ -163,7 +163,7 @@ rule('a beat that answers an older one does not', {
   effects: [],
 })
 
-function asksLater(name: string, event: Happening, failures: number, delay: number): void {
+function asksLater(name: string, event: CoreInput, failures: number, delay: number): void {
   rule(name, {
     from: { ...following, failures },
     event,
@@ -216,7 +216,7 @@ rule('another reign of its primary is loaded anew', {
 })
 
 const lostPeer = peer(solo, { condition: 'unreachable' })
-const found: Happening = { type: 'found', incarnation: other, verdict: 'unreachable' }
+const found: CoreInput = { type: 'found', incarnation: other, verdict: 'unreachable' }
 const blank = starting({
   draw: 9n,
   peer: lostPeer,

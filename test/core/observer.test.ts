@@ -4,7 +4,7 @@
  */
 
 import t from 'tap'
-import type { Happening } from '#lib/core/event.js'
+import type { CoreInput } from '#lib/core/event.js'
 import { brokenInvariant } from '#lib/core/invariants.js'
 import { presenceOf } from '#lib/core/presence.js'
 import type { CoreConfig, State } from '#lib/core/state.js'
@@ -26,10 +26,10 @@ import {
 
 const observer: CoreConfig = { ...b, isObserver: true }
 const following = loading({ phase: 'catching-up', hasState: true, standsIn: 'ready' })
-const gone: Happening = { type: 'found', incarnation: other, verdict: 'process-gone' }
-const hung: Happening = { type: 'hung', incarnation: other, frameNo: 7 }
+const gone: CoreInput = { type: 'found', incarnation: other, verdict: 'process-gone' }
+const hung: CoreInput = { type: 'hung', incarnation: other, frameNo: 7 }
 
-function decide(state: State, happening: Happening) {
+function decide(state: State, happening: CoreInput) {
   return step(state, eventOf(happening), observer)
 }
 
@@ -46,7 +46,7 @@ t.test('a primary that hangs is told of, and followed on', (t) => {
   const { state, effects } = decide(following, hung)
   t.equal(state.role, 'loading')
   t.strictSame(effects, [{ type: 'tell-observed', verdict: 'hung', epoch: reign }])
-  const inAnother: Happening = { type: 'hung', incarnation: other, frameNo: 8 }
+  const inAnother: CoreInput = { type: 'hung', incarnation: other, frameNo: 8 }
   t.strictSame(decide(state, inAnother).effects, [], 'once, whatever comes of it')
   t.notOk(decide(state, gone).effects.some(({ type }) => type === 'tell-observed'))
   const round = decide(state, { type: 'vouched', incarnation: other }).state
@@ -60,14 +60,14 @@ t.test('a primary that hangs is told of, and followed on', (t) => {
 
 t.test('a primary that has ended in order would have been taken over', (t) => {
   const said = presence({ role: 'stopped', epoch: reign, renounced: reign })
-  const heard: Happening = { type: 'heard', incarnation: other, presence: said, answered: 1n }
+  const heard: CoreInput = { type: 'heard', incarnation: other, presence: said, answered: 1n }
   const { effects } = decide(following, heard)
   t.match(effects[0], { type: 'tell-observed', verdict: 'renounced' })
   t.end()
 })
 
 t.test('it stands in for a standby as soon as it holds a state', (t) => {
-  const installed: Happening = { type: 'load-installed', epoch: reign, history }
+  const installed: CoreInput = { type: 'load-installed', epoch: reign, history }
   t.match(decide(loading(), installed).state, { standsIn: 'ready' })
   const told = { ...following, standsIn: 'told' as const }
   t.match(decide(told, installed).state, { standsIn: 'told' }, 'a later load changes nothing')
@@ -77,20 +77,20 @@ t.test('it stands in for a standby as soon as it holds a state', (t) => {
 t.test('it says nothing where a standby would halt before a suspect frame', (t) => {
   const halting: CoreConfig = { ...observer, onSuspect: 'halt' }
   t.strictSame(step(following, eventOf(hung), halting).effects, [])
-  const amidNone: Happening = { type: 'hung', incarnation: other, frameNo: 0 }
+  const amidNone: CoreInput = { type: 'hung', incarnation: other, frameNo: 0 }
   t.match(step(following, eventOf(amidNone), halting).effects, [{ verdict: 'hung' }])
   t.end()
 })
 
 t.test('after a stall of its own it trusts no older word', (t) => {
   const awoken = { ...following, distrustsBefore: 5n }
-  const isTold = (happening: Happening, config: CoreConfig, from: State = awoken) =>
+  const isTold = (happening: CoreInput, config: CoreConfig, from: State = awoken) =>
     step(from, eventOf(happening), config).effects.some(({ type }) => type === 'tell-observed')
   t.equal(isTold(gone, observer), false)
   const arbitrated = { ...observer, hasArbiter: true }
   t.equal(isTold(gone, arbitrated), true, 'a standby would ask the arbiter')
   const said = presence({ role: 'stopped', epoch: reign, renounced: reign })
-  const ended: Happening = { type: 'heard', incarnation: other, presence: said, answered: 1n }
+  const ended: CoreInput = { type: 'heard', incarnation: other, presence: said, answered: 1n }
   t.equal(isTold(ended, arbitrated), false, 'the word that it ended may be older')
 
   const hangs = { ...awoken, peer: peer(rulingPresence(), { hungIn: 7 }) }
@@ -111,7 +111,7 @@ t.test('nobody waits for it: another one begins when its start window is over', 
   const said = [presenceOf(following, observer), presenceOf(starting({ draw: 1n }), observer)]
   for (const each of said) {
     const from = starting({ peer: peer(each) })
-    const heard: Happening = { type: 'heard', incarnation: other, presence: each, answered: 1n }
+    const heard: CoreInput = { type: 'heard', incarnation: other, presence: each, answered: 1n }
     t.match(step(from, eventOf(heard), b), {
       state: { phase: 'listening' },
       effects: { length: 0 },
@@ -132,7 +132,7 @@ t.test('it begins no history, and loses each draw', (t) => {
   })
   const drawing = presence({ role: 'starting', draw: 9n, drawEcho: 1n })
   const state = starting({ draw: 1n, peer: peer(drawing) })
-  const heard: Happening = { type: 'heard', incarnation: other, presence: drawing, answered: 1n }
+  const heard: CoreInput = { type: 'heard', incarnation: other, presence: drawing, answered: 1n }
   t.match(decide(state, heard).state, { role: 'starting', phase: 'waiting' })
   const woken = decide(starting({ draw: 7n }), { type: 'stalled', seq: 5n }).state
   t.match(woken, { role: 'starting', draw: 1n })

@@ -5,7 +5,7 @@
 import t from 'tap'
 import type { RoleCause } from '#lib/api/events.js'
 import type { Effect } from '#lib/core/effect.js'
-import type { Happening } from '#lib/core/event.js'
+import type { CoreInput } from '#lib/core/event.js'
 import type { PrimaryState, State } from '#lib/core/state.js'
 import { epochOf, historyId, millis } from '#lib/util/branded.js'
 import {
@@ -32,9 +32,9 @@ import {
 } from './states.js'
 
 const after = epochOf(103)
-const gone: Happening = { type: 'found', incarnation: other, verdict: 'process-gone' }
-const loadAsked: Happening = { type: 'load-asked', incarnation: other }
-const covered: Happening = { type: 'covered', incarnation: other }
+const gone: CoreInput = { type: 'found', incarnation: other, verdict: 'process-gone' }
+const loadAsked: CoreInput = { type: 'load-asked', incarnation: other }
+const covered: CoreInput = { type: 'covered', incarnation: other }
 const loaderSaid = presence({ role: 'loading' })
 const lostLoader = peer(loaderSaid, { condition: 'process-gone' })
 const paired = primary({ mode: 'paired' })
@@ -113,7 +113,7 @@ rule('paired, it goes solo when the one in sync itself asks for a load (B2)', {
   effects: [...goingSolo(alone()), { type: 'send-load', to: other }],
 })
 
-const resume: Happening = { type: 'resume-asked', incarnation: other, epoch: reign, history }
+const resume: CoreInput = { type: 'resume-asked', incarnation: other, epoch: reign, history }
 rule('paired, it goes on over a new link', {
   from: paired,
   event: resume,
@@ -125,7 +125,7 @@ rule('paired, it goes on over a new link', {
   ],
 })
 
-const refusals: readonly [string, PrimaryState, Happening][] = [
+const refusals: readonly [string, PrimaryState, CoreInput][] = [
   ['of another reign (B5)', paired, { ...resume, epoch: epochOf(99) }],
   ['of another history', paired, { ...resume, history: historyId('f'.repeat(32)) }],
   ['of one that is not in sync', primary({ mirror: other }), resume],

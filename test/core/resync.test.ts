@@ -5,7 +5,7 @@
 
 import t from 'tap'
 import type { Effect } from '#lib/core/effect.js'
-import type { Happening } from '#lib/core/event.js'
+import type { CoreInput } from '#lib/core/event.js'
 import { loseStep } from '#lib/core/resync.js'
 import type { LoadingState, LostStep, StandbyState } from '#lib/core/state.js'
 import { epochOf, instant, millis } from '#lib/util/branded.js'
@@ -32,7 +32,7 @@ import {
 } from './states.js'
 
 const dropLoad: Effect = { type: 'drop-load' }
-const gap: Happening = { type: 'out-of-step', reason: 'gap' }
+const gap: CoreInput = { type: 'out-of-step', reason: 'gap' }
 const window = b.window
 /** The wait that these tests' randomness makes of a bound in milliseconds. */
 const share = Number(BigInt.asUintN(32, entropy)) / 2 ** 32
@@ -98,7 +98,7 @@ t.test('the wait is drawn anew each time, between a half and the whole of its bo
 
 const lost: LostStep = { reason: 'divergence', inARow: 4, wait: millis(700) }
 const waiting = loading({ hasState: true, renounced: reign, lost, isHeldOff: true })
-const ask: Happening = { type: 'timer', name: 'ask' }
+const ask: CoreInput = { type: 'timer', name: 'ask' }
 
 ignored('held off, a new link makes it ask no sooner', waiting, linkUp(), b)
 ignored('the end of the feed that it gave up, no later', waiting, { type: 'load-failed' }, b)
@@ -189,14 +189,14 @@ rule('the next time is told again', {
   effects: [{ type: 'tell-resync', member: 'b', ...saysAgain.lost }],
 })
 
-function linkUp(): Happening {
+function linkUp(): CoreInput {
   return { type: 'link-up', incarnation: other }
 }
 
-function outOfStep(reason: 'lag'): Happening {
+function outOfStep(reason: 'lag'): CoreInput {
   return { type: 'out-of-step', reason }
 }
 
-function steady(): Happening {
+function steady(): CoreInput {
   return { type: 'timer', name: 'steady' }
 }

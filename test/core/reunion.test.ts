@@ -6,7 +6,7 @@
 import t from 'tap'
 import type { Weight } from '#lib/api/events.js'
 import type { Effect } from '#lib/core/effect.js'
-import type { Happening } from '#lib/core/event.js'
+import type { CoreInput } from '#lib/core/event.js'
 import { presenceOf } from '#lib/core/presence.js'
 import type { CoreConfig, FencedState, Presence, State } from '#lib/core/state.js'
 import { epochOf, historyId } from '#lib/util/branded.js'
@@ -95,7 +95,7 @@ t.test('with an arbiter there is nothing to compare: the lower reign yields', (t
 function goesOn(
   name: string,
   from: FencedState,
-  event: Happening,
+  event: CoreInput,
   seen: FencedState,
   config = a,
 ): void {
@@ -278,7 +278,7 @@ function withAt<Of>(pair: readonly [Of, Of], at: 0 | 1, value: Of): readonly [Of
 }
 
 /** Member `at` decides on `happening`; what it says from then on is on its way to the other. */
-function after(scene: Scene, at: 0 | 1, happening: Happening): Scene {
+function after(scene: Scene, at: 0 | 1, happening: CoreInput): Scene {
   const { state, effects } = decide(scene.states[at], happening, configs[at])
   const said = effects.findLast((effect) => effect.type === 'announce')
   const twin = at === 0 ? 1 : 0

@@ -4,7 +4,7 @@
 
 import type { ResyncReason, RoleCause, Verdict } from '#lib/api/events.js'
 import type { Effect, Suspect } from '#lib/core/effect.js'
-import type { Happening } from '#lib/core/event.js'
+import type { CoreInput } from '#lib/core/event.js'
 import type { LoadingState, PrimaryState, StandbyState } from '#lib/core/state.js'
 import { epochOf, millis } from '#lib/util/branded.js'
 import {
@@ -33,7 +33,7 @@ import {
 const next = epochOf(104)
 const asleep = { distrustsBefore: 4n } as const
 const noAck: Effect = { type: 'stop-acknowledging' }
-const gone: Happening = { type: 'found', incarnation: other, verdict: 'process-gone' }
+const gone: CoreInput = { type: 'found', incarnation: other, verdict: 'process-gone' }
 
 /** Member b, ruling alone after it took over. */
 function taken(from: StandbyState, over: Partial<PrimaryState> = {}): PrimaryState {
@@ -238,7 +238,7 @@ rule('it was left behind, too, by one that ruled higher and ended since (A11)', 
 
 function renounces(
   name: string,
-  event: Happening,
+  event: CoreInput,
   reason: ResyncReason,
   over: Partial<StandbyState> = {},
 ): void {

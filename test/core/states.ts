@@ -8,7 +8,7 @@
 import t from 'tap'
 import type { RoleCause, Verdict } from '#lib/api/events.js'
 import type { Effect } from '#lib/core/effect.js'
-import type { Event, Happening } from '#lib/core/event.js'
+import type { CoreInput, Event } from '#lib/core/event.js'
 import { brokenInvariant } from '#lib/core/invariants.js'
 import { presenceOf } from '#lib/core/presence.js'
 import type {
@@ -224,7 +224,7 @@ export function stopped(over: Partial<StoppedState> = {}): StoppedState {
   return { ...unknown, role: 'stopped', epoch: noReign, renounced: noReign, ...over }
 }
 
-export function eventOf(happening: Happening): Event {
+export function eventOf(happening: CoreInput): Event {
   return { ...happening, now: instant(1), wall, entropy }
 }
 
@@ -233,7 +233,7 @@ export function heard(
   said: Presence,
   answered = 0n,
   incarnation: Incarnation = other,
-): Extract<Happening, { type: 'heard' }> {
+): Extract<CoreInput, { type: 'heard' }> {
   return { type: 'heard', incarnation, presence: said, answered }
 }
 
@@ -250,7 +250,7 @@ export function frozen<T>(value: T): T {
  */
 export function decide(
   from: State,
-  happening: Happening,
+  happening: CoreInput,
   config: CoreConfig,
 ): { readonly state: State; readonly effects: readonly Effect[] } {
   const { state, effects } = step(frozen(from), frozen(eventOf(happening)), config)
@@ -267,7 +267,7 @@ export function announce(state: State, config: CoreConfig): Effect {
 /** One rule: this state, this event, and then exactly this state and this list of effects. */
 export interface Rule {
   readonly from: State
-  readonly event: Happening
+  readonly event: CoreInput
   readonly as: CoreConfig
   readonly to: State
   readonly effects: readonly Effect[]
@@ -284,7 +284,7 @@ export function rule(name: string, { from, event, as, to, effects }: Rule): void
 }
 
 /** Nothing changes, and nothing is done. */
-export function ignored(name: string, from: State, event: Happening, as: CoreConfig): void {
+export function ignored(name: string, from: State, event: CoreInput, as: CoreConfig): void {
   rule(name, { from, event, as, to: from, effects: [] })
 }
 

@@ -4,7 +4,7 @@
  */
 
 import t from 'tap'
-import type { Happening } from '#lib/core/event.js'
+import type { CoreInput } from '#lib/core/event.js'
 import type { CoreConfig, PrimaryState } from '#lib/core/state.js'
 import {
   a,
@@ -28,12 +28,12 @@ import {
 } from './states.js'
 
 const switches: CoreConfig = { ...a, onStuckDeliver: 'switch' }
-const stuck: Happening = { type: 'stuck', hasDelivered: false }
-const stuckAgain: Happening = { type: 'stuck', hasDelivered: true }
+const stuck: CoreInput = { type: 'stuck', hasDelivered: false }
+const stuckAgain: CoreInput = { type: 'stuck', hasDelivered: true }
 const paired = primary({ mode: 'paired' })
 const given = primary({ mode: 'paired', isGiven: true })
 
-function givesAway(name: string, from: PrimaryState, event: Happening): void {
+function givesAway(name: string, from: PrimaryState, event: CoreInput): void {
   const { peer: view, link, record, highest } = from
   const to = fenced({ peer: view, link, record, highest })
   rule(name, {
@@ -87,7 +87,7 @@ t.test('what was given stays so when it goes on alone, and pairs again', (t) => 
 })
 
 t.test('a reign that was taken by a verdict was not given', (t) => {
-  const gone: Happening = { type: 'found', incarnation: other, verdict: 'process-gone' }
+  const gone: CoreInput = { type: 'found', incarnation: other, verdict: 'process-gone' }
   t.match(decide(standby(), gone, b).state, { role: 'primary', isGiven: false })
   t.end()
 })

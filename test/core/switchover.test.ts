@@ -6,7 +6,7 @@
 import t from 'tap'
 import type { SwitchoverOutcome } from '#lib/api/events.js'
 import type { Effect } from '#lib/core/effect.js'
-import type { Happening } from '#lib/core/event.js'
+import type { CoreInput } from '#lib/core/event.js'
 import type { CoreConfig, PairRecord, PrimaryState, StandbyState, State } from '#lib/core/state.js'
 import { type Epoch, epochOf, instant, millis } from '#lib/util/branded.js'
 import {
@@ -38,8 +38,8 @@ import {
 /** The reign that a gives to b. */
 const given = epochOf(102)
 const since = instant(1)
-const asked: Happening = { type: 'switchover-asked', deadline: millis(50) }
-const gone: Happening = { type: 'found', incarnation: other, verdict: 'process-gone' }
+const asked: CoreInput = { type: 'switchover-asked', deadline: millis(50) }
+const gone: CoreInput = { type: 'found', incarnation: other, verdict: 'process-gone' }
 const rolledBack: readonly Effect[] = [
   { type: 'clear-timer', name: 'drain' },
   { type: 'release-intake' },
@@ -223,7 +223,7 @@ function fencedPresence(renounced: Epoch) {
 
 /** What b hears of a: it stands by in the reign that it gave away. */
 const naming = followingPresence({ epoch: given })
-const offered: Happening = {
+const offered: CoreInput = {
   type: 'handed-over',
   incarnation: other,
   former: reign,
@@ -268,7 +268,7 @@ for (const from of [standby(), standby({ peer: peer(naming), highest: given })])
   })
 }
 
-const refused: readonly [string, StandbyState, Happening][] = [
+const refused: readonly [string, StandbyState, CoreInput][] = [
   ['it is not where the other one says', standby(), { ...offered, isExact: false }],
   ['it stood still', standby({ distrustsBefore: 4n }), offered],
   ['it follows another reign', standby(), { ...offered, former: epochOf(99) }],

@@ -6,7 +6,7 @@
 import fc from 'fast-check'
 import t from 'tap'
 import type { Role } from '#lib/api/events.js'
-import type { Event, Happening, OutOfStep, TimerName } from '#lib/core/event.js'
+import type { CoreInput, Event, OutOfStep, TimerName } from '#lib/core/event.js'
 import { brokenInvariant } from '#lib/core/invariants.js'
 import type { PeerView, Presence, State } from '#lib/core/state.js'
 import { initialState, step } from '#lib/core/step.js'
@@ -73,7 +73,7 @@ const outOfStep: readonly OutOfStep[] = [
 ]
 const timers: readonly TimerName[] = ['start', 'ask', 'reopen', 'steady', 'drain', 'handover']
 
-const happenings: readonly Happening[] = [
+const happenings: readonly CoreInput[] = [
   { type: 'opened' },
   { type: 'force-asked' },
   { type: 'force-cancelled' },
@@ -92,7 +92,7 @@ const happenings: readonly Happening[] = [
   ...outOfStep.map((reason) => ({ type: 'out-of-step', reason }) as const),
   ...epochs.map((epoch) => ({ type: 'fenced', epoch }) as const),
   ...epochs.map((epoch) => ({ type: 'load-installed', epoch, history }) as const),
-  ...incarnations.flatMap((incarnation): Happening[] => [
+  ...incarnations.flatMap((incarnation): CoreInput[] => [
     ...presences.map((said) => heard(said, 3n, incarnation)),
     { type: 'found', incarnation, verdict: 'process-gone' },
     { type: 'found', incarnation, verdict: 'unreachable' },
@@ -105,7 +105,7 @@ const happenings: readonly Happening[] = [
     { type: 'resume-refused', incarnation },
     { type: 'near', incarnation },
     { type: 'covered', incarnation },
-    ...epochs.flatMap((epoch): Happening[] => [
+    ...epochs.flatMap((epoch): CoreInput[] => [
       { type: 'resume-asked', incarnation, epoch, history },
       { type: 'told-in-sync', incarnation, epoch },
       { type: 'handed-over', incarnation, former: reign, epoch, isExact: true },

@@ -4,12 +4,12 @@
  */
 
 import t from 'tap'
-import { Finding } from '#lib/member/host.js'
+import { DetectionTimes } from '#lib/member/host.js'
 import { epochOf, instant } from '#lib/util/branded.js'
 
 function begin() {
   const clock = { at: 0, now: () => instant(clock.at) }
-  const finding = new Finding(clock)
+  const finding = new DetectionTimes(clock)
   const takeOver = (verdict: 'unreachable' | 'renounced') => {
     const phases = { fenceMs: 1, drainMs: 2, reconcileMs: 0, openMs: 0 }
     const report = { epoch: epochOf(7), verdict, inDoubt: [], tookMs: 3, phases }

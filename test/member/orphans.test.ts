@@ -9,8 +9,8 @@ import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import type { PairError } from '#lib/api/errors.js'
 import type { OrphanedFrame, Orphans } from '#lib/api/events.js'
-import { OrphanTeller } from '#lib/member/orphans.js'
-import type { Told } from '#lib/ports/runtime.js'
+import { OrphanReporter } from '#lib/member/orphans.js'
+import type { UntimedEvent } from '#lib/ports/runtime.js'
 import type { Files } from '#lib/store/atomic-file.js'
 import { historyId } from '#lib/util/branded.js'
 
@@ -23,11 +23,11 @@ const orphans: Orphans = { history: historyId('0'.repeat(32)), epoch: 105, frame
 const wanted = { type: 'orphaned', epoch: 105, frameCount: 5, listedCount: 2, lostCount: 1 }
 
 function tellerOf(folder: string, files?: Pick<Files, 'rename' | 'sync'>) {
-  const told: Told[] = []
+  const told: UntimedEvent[] = []
   const faults: PairError[] = []
-  const teller = new OrphanTeller(
+  const teller = new OrphanReporter(
     { pair: 'line-4', member: 'a', folder, ...(files && { files }) },
-    { tell: (event) => void told.push(event), fault: (error) => void faults.push(error) },
+    { emit: (event) => void told.push(event), fault: (error) => void faults.push(error) },
   )
   return { teller, told, faults }
 }

@@ -4,7 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'
-import { Rehearsal } from '#lib/member/warmup.js'
+import { Warmup } from '#lib/member/warmup.js'
 import type { ClockPort } from '#lib/ports/clock.js'
 import { systemClock } from '#lib/runtime/clock.js'
 import { instant } from '#lib/util/branded.js'
@@ -32,7 +32,7 @@ function stage(isWanted = () => true) {
       systemClock.nextTurn(run)
     },
   }
-  const rehearsal = new Rehearsal(clock, isWanted)
+  const rehearsal = new Warmup(clock, isWanted)
   const until = async (isSo: () => boolean) => {
     for (let i = 0; i < 2_000 && !isSo(); i += 1) await sleep(5)
     return isSo()

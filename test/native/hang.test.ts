@@ -81,7 +81,7 @@ t.test('a primary that stands still renounces when it is asked, while it stands'
   await eventually('it has renounced', () => renouncedBy(standby) === epoch)
   const took = nowMs() - begun
   t.notOk(isDone, 'its event loop had no part in it')
-  t.ok(view.peerVouchAgeMs >= hangAfterMs, `it has stood for ${view.peerVouchAgeMs} ms`)
+  t.ok(view.peerLoopStallMs >= hangAfterMs, `it has stood for ${view.peerLoopStallMs} ms`)
   t.equal(view.peerInFrame, 2 ** 32 + 7, 'the frame in which it stands is known')
   t.equal(decodePresence(standby.view().presence)?.role, 'primary', 'it has not changed its role')
   t.ok(took > shortest, `it took ${took.toFixed(1)} ms`)

@@ -6,7 +6,7 @@ import t from 'tap'
 import type { SentMarksFacts } from '#lib/native/binding.js'
 import { loadBinding } from '#lib/native/load.js'
 import { readPeerMarks, SentMarks } from '#lib/native/sent-marks.js'
-import { mostLanes } from '#lib/server/takeover.js'
+import { maxLanes } from '#lib/server/takeover.js'
 
 const facts: SentMarksFacts = loadBinding().facts.sentMarks
 const bytes = facts.lane + facts.laneBytes * facts.mostLanes
@@ -29,7 +29,7 @@ function open() {
 }
 
 t.test('both sides know the same bound', async (t) => {
-  t.equal(mostLanes, facts.mostLanes)
+  t.equal(maxLanes, facts.mostLanes)
 })
 
 /** As a reign begins where nothing is in doubt. */
@@ -37,7 +37,7 @@ const settled = (...sent: number[]) => sent.map((number) => ({ begun: number, se
 
 t.test('a reign begins with what was sent before it, and what is in doubt', async (t) => {
   const { marks, lane, epoch, lanes } = open()
-  marks.reign(1001, [...settled(4), { begun: 9, sent: 7 }])
+  marks.beginEpoch(1001, [...settled(4), { begun: 9, sent: 7 }])
   t.equal(epoch(), 1001)
   t.equal(lanes(), 2)
   t.same(lane(0), { begun: 4, sent: 4 })
@@ -46,25 +46,25 @@ t.test('a reign begins with what was sent before it, and what is in doubt', asyn
 
 t.test('begun goes up only, and what goes on keeps it under its new epoch', async (t) => {
   const { marks, lane, epoch } = open()
-  marks.reign(1001, settled(4))
+  marks.beginEpoch(1001, settled(4))
   marks.begun(0, 6)
   marks.begun(0, 5)
   marks.sent(0, 5)
-  marks.reign(1003, settled(5))
+  marks.beginEpoch(1003, settled(5))
   t.equal(epoch(), 1003)
   t.same(lane(0), { begun: 6, sent: 5 })
 })
 
 t.test('what a receiver says it has counts as begun', async (t) => {
   const { marks, lane } = open()
-  marks.reign(1001, settled(4))
+  marks.beginEpoch(1001, settled(4))
   marks.sent(0, 6)
   t.same(lane(0), { begun: 6, sent: 6 })
 })
 
 t.test('a channel that is opened later has a lane from its first output on', async (t) => {
   const { marks, lane, lanes } = open()
-  marks.reign(1001, [])
+  marks.beginEpoch(1001, [])
   marks.begun(2, 1)
   t.equal(lanes(), 3)
   t.same(lane(1), { begun: 0, sent: 0 })
@@ -73,7 +73,7 @@ t.test('a channel that is opened later has a lane from its first output on', asy
 
 t.test('a channel beyond the last lane has none, and after the end nothing is said', async (t) => {
   const { marks, lanes, epoch } = open()
-  marks.reign(1001, settled(...Array<number>(facts.mostLanes + 5).fill(1)))
+  marks.beginEpoch(1001, settled(...Array<number>(facts.mostLanes + 5).fill(1)))
   t.equal(lanes(), facts.mostLanes)
   marks.begun(facts.mostLanes, 9)
   t.equal(lanes(), facts.mostLanes)
@@ -83,7 +83,7 @@ t.test('a channel beyond the last lane has none, and after the end nothing is sa
 
 t.test('a broken unit cannot keep a server in a loop', async (t) => {
   const { marks, lane, spoilLanes } = open()
-  marks.reign(1001, [])
+  marks.beginEpoch(1001, [])
   spoilLanes(-1e300)
   marks.begun(1, 3)
   t.same(lane(1), { begun: 3, sent: 0 })
@@ -92,7 +92,7 @@ t.test('a broken unit cannot keep a server in a loop', async (t) => {
 t.test('they are carried to another place', async (t) => {
   const from = open()
   const to = open()
-  from.marks.reign(1001, settled(3))
+  from.marks.beginEpoch(1001, settled(3))
   from.marks.begun(0, 5)
   to.marks.restore(from.marks.copy())
   t.equal(to.epoch(), 1001)

@@ -6,7 +6,7 @@
 import { EventEmitter, once } from 'node:events'
 import { createServer, get, type IncomingMessage, type ServerResponse } from 'node:http'
 import t, { type Test } from 'tap'
-import { Chronicle, mostEntries } from '#lib/operator/event-log.js'
+import { EventLog, maxEntries } from '#lib/operator/event-log.js'
 import { streamEvents } from '#lib/operator/http/routes.js'
 import { millis } from '#lib/util/branded.js'
 import { eventually, soon } from '../member/support.js'
@@ -15,15 +15,15 @@ import { HandClock } from '../peer/hand-clock.js'
 /** More than the system holds for a connection on loopback, if each entry has so much. */
 const long = 'x'.repeat(20_000)
 
-function chronicleOf(count: number): Chronicle {
+function chronicleOf(count: number): EventLog {
   // Only what the chronicle asks of a member: that it tells.
-  const member = new EventEmitter() as unknown as ConstructorParameters<typeof Chronicle>[0]
-  const chronicle = new Chronicle(member, 'a')
+  const member = new EventEmitter() as unknown as ConstructorParameters<typeof EventLog>[0]
+  const chronicle = new EventLog(member, 'a')
   for (let no = 1; no <= count; no += 1) tell(chronicle)
   return chronicle
 }
 
-function tell(chronicle: Chronicle): void {
+function tell(chronicle: EventLog): void {
   chronicle.act({ at: 0, what: 'switchover', by: undefined, reason: long })
 }
 
@@ -33,7 +33,7 @@ interface Streamed {
   readonly clock: HandClock
 }
 
-async function streamed(t: Test, chronicle: Chronicle, after = 0): Promise<Streamed> {
+async function streamed(t: Test, chronicle: EventLog, after = 0): Promise<Streamed> {
   const clock = new HandClock()
   const server = createServer().listen(0, '127.0.0.1')
   t.teardown(() => {
@@ -71,16 +71,16 @@ async function numbersUntil(last: number, heard: IncomingMessage): Promise<numbe
 const upTo = (last: number) => Array.from({ length: last }, (_, index) => index + 1)
 
 t.test('all that is kept comes, and what is told meanwhile', async (t) => {
-  const chronicle = chronicleOf(mostEntries - 1)
+  const chronicle = chronicleOf(maxEntries - 1)
   const { heard, response } = await streamed(t, chronicle)
   t.ok(response.writableLength < 1_048_576, `${response.writableLength} bytes wait`)
   tell(chronicle)
-  const numbers = await soon(numbersUntil(mostEntries, heard), 'the newest event')
-  t.same(numbers, upTo(mostEntries))
+  const numbers = await soon(numbersUntil(maxEntries, heard), 'the newest event')
+  t.same(numbers, upTo(maxEntries))
 })
 
 t.test('who reads nothing is let go, and has cost little', async (t) => {
-  const chronicle = chronicleOf(mostEntries)
+  const chronicle = chronicleOf(maxEntries)
   const { response, clock } = await streamed(t, chronicle)
   let most = 0
   await eventually(() => {

@@ -15,9 +15,9 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { serveOperator } from 'hotpair/operator'
 import t, { type Test } from 'tap'
-import { Chronicle } from '#lib/operator/event-log.js'
+import { EventLog } from '#lib/operator/event-log.js'
 import { Metrics } from '#lib/operator/metrics.js'
-import type { MemberSight } from '#lib/operator/status.js'
+import type { MemberStatus } from '#lib/operator/status.js'
 import { undocumented } from '../agree/documents.js'
 import { echo, nextEvent, open, optionsOf, portsOfPair, soon } from '../member/support.js'
 import { answerOf, ask, openServedPair } from './support.js'
@@ -25,8 +25,8 @@ import { answerOf, ask, openServedPair } from './support.js'
 const root = new URL('../../../', import.meta.url)
 
 /** What is otherwise than in a plain sight. */
-interface Changes extends Partial<Omit<MemberSight, 'counts'>> {
-  readonly counts?: Partial<MemberSight['counts']>
+interface Changes extends Partial<Omit<MemberStatus, 'counts'>> {
+  readonly counts?: Partial<MemberStatus['counts']>
 }
 
 const link = {
@@ -84,7 +84,7 @@ const told: readonly (readonly [event: Readonly<Record<string, unknown>>, line: 
   ],
 ]
 
-function peer(changes: Partial<NonNullable<MemberSight['peer']>>): MemberSight['peer'] {
+function peer(changes: Partial<NonNullable<MemberStatus['peer']>>): MemberStatus['peer'] {
   return { role: 'standby', epoch: 1, condition: 'alive', silentMs: 0, vouchAgeMs: 0, ...changes }
 }
 
@@ -92,14 +92,14 @@ function peer(changes: Partial<NonNullable<MemberSight['peer']>>): MemberSight['
 async function played(t: Test) {
   const member = await open(t, optionsOf('a', await portsOfPair(), echo([])))
   const operator = await serveOperator(member, { listen: '127.0.0.1:0' })
-  const plain = await answerOf<MemberSight>(ask(operator, '/status?only=self'))
+  const plain = await answerOf<MemberStatus>(ask(operator, '/status?only=self'))
   await operator.close()
   await member.close()
   const events = new EventEmitter()
   let sight = plain
   // Only what the chronicle asks of a member: that it tells.
-  const chronicle = new Chronicle(
-    events as unknown as ConstructorParameters<typeof Chronicle>[0],
+  const chronicle = new EventLog(
+    events as unknown as ConstructorParameters<typeof EventLog>[0],
     'a',
   )
   const metrics = new Metrics(chronicle, () => sight)

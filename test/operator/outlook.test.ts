@@ -5,9 +5,9 @@
 
 import t from 'tap'
 import { inWords } from '#lib/operator/page/outlook.js'
-import { outlookOf } from '#lib/operator/status.js'
+import { pairHealthOf } from '#lib/operator/status.js'
 
-type Members = Parameters<typeof outlookOf>[0]
+type Members = Parameters<typeof pairHealthOf>[0]
 type Sight = Members['a']
 
 function sight(member: 'a' | 'b', role: string, isReady: boolean, hears = 'primary'): Sight {
@@ -32,7 +32,7 @@ t.test('the pair would go on only where both say so', async (t) => {
     [sight('a', 'primary', false), sight('b', 'primary', false), 'split', 'Both members', 'they'],
   ]
   for (const [a, b, state, says, because] of cases) {
-    const outlook = outlookOf({ a, b })
+    const outlook = pairHealthOf({ a, b })
     t.match(outlook, { state, because }, says)
     t.match(inWords(outlook), { answer: state === 'ok' ? 'yes' : 'no', says, because })
   }

@@ -4,7 +4,7 @@
  */
 
 import t from 'tap'
-import { Chronicle } from '#lib/operator/event-log.js'
+import { EventLog } from '#lib/operator/event-log.js'
 import { Switching } from '#lib/operator/http/switchover.js'
 import { systemClock } from '#lib/runtime/clock.js'
 import { instant } from '#lib/util/branded.js'
@@ -18,7 +18,7 @@ t.test('a late answer makes the silence no longer', async (t) => {
   })
   const clock = { ...systemClock, now: () => instant(systemClock.now() + lateMs) }
   const parts = { other: undefined, clock }
-  const switching = new Switching({ member: first, id: 'a' }, new Chronicle(first, 'a'), parts)
+  const switching = new Switching({ member: first, id: 'a' }, new EventLog(first, 'a'), parts)
   const { tookMs = 0, silentMs = 0 } = await soon(switching.begin({}, undefined), 'b rules')
   t.ok(silentMs > 0 && silentMs <= tookMs, `${silentMs} ms of ${tookMs} ms`)
 })

@@ -178,7 +178,7 @@ t.test('certificates prove nothing where there is no secret', async (t) => {
   const a = { ...certified('a', authority.issue()), secrets: [] }
   const b = { ...certified('b', authority.issue()), secrets: [] }
   const pair = await openPair(t, { a, b })
-  await waitUntil(() => pair.a.peer.counters().strangers >= 2)
+  await waitUntil(() => pair.a.peer.counters().unauthenticated >= 2)
   t.match(pair.a.peer.counters(), { links: 0 })
 })
 
@@ -246,7 +246,7 @@ t.test('who has the secret and no certificate is not let in, whatever he says', 
     await heardBy(socket)
     t.match(a.peer.counters(), { links: 0, sides: 0 }, what)
   }
-  t.equal(a.peer.counters().strangers, cases.length)
+  t.equal(a.peer.counters().unauthenticated, cases.length)
   t.same(a.story, [])
 })
 

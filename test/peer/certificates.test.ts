@@ -21,7 +21,7 @@ function setUp(t: Test, option: Paths & { readonly crl?: string }) {
   clock.wallMs = Date.now()
   const told: string[] = []
   const tell = ({ code, message }: Error & { code: string }) => told.push(`${code} ${message}`)
-  const certificates = new Certificates(choice, { other: 'a', clock, tell })
+  const certificates = new Certificates(choice, { other: 'a', clock, onFault: tell })
   let renewals = 0
   certificates.open(() => {
     renewals += 1

@@ -145,7 +145,7 @@ for (const [name, a, b] of [
         code: 'ERR_HOTPAIR_PEER_PROTOCOL',
         message: /only one of the members has a secret/,
       })
-      t.ok(pair.a.peer.counters().strangers >= 3)
+      t.ok(pair.a.peer.counters().unauthenticated >= 3)
       t.equal(pair.a.peer.counters().links, 0)
     },
   )
@@ -173,7 +173,7 @@ t.test('a stranger who speaks TLS without the key is turned away and told nothin
   const socket = connectTls({ host: '127.0.0.1', port: a.port, rejectUnauthorized: false })
   socket.on('error', () => {})
   t.equal((await heardBy(socket)).length, 0)
-  await waitUntil(() => a.peer.counters().strangers === 1)
+  await waitUntil(() => a.peer.counters().unauthenticated === 1)
   t.strictSame(a.story, [])
   await goesOn(t, a, withSecret)
 })
@@ -214,7 +214,7 @@ t.test(
     refusing.write(hello)
     refusing.write(encodeRefusal({ code: 'ERR_HOTPAIR_PEER_VERSION', message: 'later rules' }))
     t.match(await a.untilRefused(), { code: 'ERR_HOTPAIR_PEER_VERSION', message: 'later rules' })
-    await waitUntil(() => a.peer.counters().strangers === 2)
+    await waitUntil(() => a.peer.counters().unauthenticated === 2)
     t.strictSame(a.story, ['refused: ERR_HOTPAIR_PEER_VERSION'])
   },
 )

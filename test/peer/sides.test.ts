@@ -4,7 +4,7 @@
 
 import { readSync, writeSync } from 'node:fs'
 import t, { type Test } from 'tap'
-import type { SideWish } from '#lib/ports/peer.js'
+import type { SideRequest } from '#lib/ports/peer.js'
 import type { SideStream } from '#lib/ports/region.js'
 import { incarnationOf, millis } from '#lib/util/branded.js'
 import { encodeAccept, encodeHello, encodeSide, type Hello } from '#lib/wire/hello.js'
@@ -22,7 +22,7 @@ interface End {
   takeBack: () => void
 }
 
-function wishAt(t: Test, party: Party, ask: number, end: SideWish['end']): End {
+function wishAt(t: Test, party: Party, ask: number, end: SideRequest['end']): End {
   const at: End = {
     side: undefined,
     failure: undefined,
@@ -153,7 +153,7 @@ t.test('who is early waits for the other, in either order', async (t) => {
   await waitUntil(() => early.side !== undefined)
   const late = wishAt(t, a, 3, 'receiver')
   await waitUntil(() => late.side !== undefined)
-  t.equal(a.peer.counters().strangers, 0)
+  t.equal(a.peer.counters().unauthenticated, 0)
 })
 
 t.test('another load is not the one that is wished for', async (t) => {
@@ -163,7 +163,7 @@ t.test('another load is not the one that is wished for', async (t) => {
   await expireUnclaimed()
   await waitUntil(() => of4.failure !== undefined)
   t.equal(of3.side, undefined)
-  t.ok(a.peer.counters().strangers >= 1)
+  t.ok(a.peer.counters().unauthenticated >= 1)
   of3.takeBack()
 })
 
@@ -232,7 +232,7 @@ t.test('another incarnation gets no pages, and is closed', async (t) => {
   await expireUnclaimed()
   await new Promise((closed) => socket.once('close', closed))
   t.equal(wish.side, undefined)
-  t.ok(a.peer.counters().strangers >= 1)
+  t.ok(a.peer.counters().unauthenticated >= 1)
   t.equal(a.peer.counters().links, 1, 'the link stays')
   wish.takeBack()
 })
@@ -254,7 +254,7 @@ t.test('garbage in place of a purpose is broken off', async (t) => {
     const socket = await impostor(t, a, 2n, last)
     await new Promise((closed) => socket.once('close', closed))
   }
-  t.equal(a.peer.counters().strangers, 2)
+  t.equal(a.peer.counters().unauthenticated, 2)
   const again = await impostor(t, a, 3n, encodeAccept())
   await waitUntil(() => a.peer.counters().links === 2)
   again.destroy()

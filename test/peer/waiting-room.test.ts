@@ -5,7 +5,7 @@
 
 import { Socket } from 'node:net'
 import t from 'tap'
-import { WaitingRoom } from '#lib/peer/admission.js'
+import { Admission } from '#lib/peer/admission.js'
 import { incarnationOf, millis } from '#lib/util/branded.js'
 import type { Hello } from '#lib/wire/hello.js'
 import { HandClock } from './hand-clock.js'
@@ -23,7 +23,7 @@ function roomOf() {
   const clock = new HandClock()
   // Each greeting that was begun has ended when the room is closed.
   const counts = { greeted: 0, evicted: 0 }
-  const room = new WaitingRoom(
+  const room = new Admission(
     { own, security: undefined, certificates: undefined, clock },
     { greeted: () => (counts.greeted += 1), evicted: () => (counts.evicted += 1) },
   )

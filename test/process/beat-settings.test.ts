@@ -54,7 +54,8 @@ class Hosts {
       return spawn(ip, [...words, ...command], { stdio: ['ignore', 'ignore', 'inherit'] })
     })
     for (const member of both) {
-      const isReady = () => this.clients[member].sight().then(({ readiness }) => readiness.isReady)
+      const isReady = () =>
+        this.clients[member].memberStatus().then(({ readiness }) => readiness.isReady)
       await until(
         () => isReady().catch(() => false),
         (answer) => answer,
@@ -98,7 +99,7 @@ t.test(`nobody is missed for ${runSeconds} s`, { skip }, async (t) => {
   t.ok(advice.windowMs < present.windowMs, 'the advice is shorter than the configured window')
 
   await hosts.open(advice)
-  const before = await Promise.all(both.map((member) => hosts.clients[member].sight()))
+  const before = await Promise.all(both.map((member) => hosts.clients[member].memberStatus()))
   await sleep(runSeconds * 1_000)
   const after = before.map(({ member, lastEvent }) => hosts.clients[member].events(lastEvent))
   t.same(await Promise.all(after), [[], []], 'neither member reports an event')

@@ -7,7 +7,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { OperatorClient } from '#lib/operator/client.js'
-import type { MemberSight } from '#lib/operator/status.js'
+import type { MemberStatus } from '#lib/operator/status.js'
 import { type MemberId, peerOf } from '#lib/util/branded.js'
 import { freePorts } from '../../examples/demo/ports.js'
 import { folderOf, openWitness, secret } from '../arbiter/witness/world.js'
@@ -18,8 +18,8 @@ import { hotpair, patient, start, startAtTerminal } from './commands.js'
 t.setTimeout(200_000)
 
 const pairs = [{ name: 'test', secrets: [secret] }]
-const isReady = ({ readiness }: MemberSight) => readiness.isReady
-const waits = ({ readiness }: MemberSight) => readiness.because.endsWith('waits to be forced')
+const isReady = ({ readiness }: MemberStatus) => readiness.isReady
+const waits = ({ readiness }: MemberStatus) => readiness.because.endsWith('waits to be forced')
 
 /** A whole pair in which a rules, and whose witness has come back with an empty folder. */
 async function openBereft(t: Test) {
@@ -40,9 +40,9 @@ async function openBereft(t: Test) {
     writeFileSync(file, JSON.stringify(settings), { mode: 0o600 })
     return start(t, ['run', module, '--config', file])
   }
-  const seen = (member: MemberId, fits: (sight: MemberSight) => boolean) => {
+  const seen = (member: MemberId, fits: (sight: MemberStatus) => boolean) => {
     const client = new OperatorClient(new URL(`http://${urls[member]}`), undefined)
-    const look = () => client.sight().catch(() => undefined)
+    const look = () => client.memberStatus().catch(() => undefined)
     return until(look, (sight) => sight !== undefined && fits(sight))
   }
   const a = run('a')

@@ -31,7 +31,7 @@ function keeping(text?: string): PlainApp<State> {
 /** `to` loads from `from`, as a standby does. */
 function load(from: Journaled<State>, to: Journaled<State>): void {
   const { history, frameNo } = from.replica
-  const image = from.replica.image(epochOf(1), () => [])
+  const image = from.replica.snapshot(epochOf(1), () => [])
   to.replica.restore(image, { history, frameNo }, instant(0))
 }
 

@@ -79,7 +79,7 @@ t.test('whatever a replica goes through, its journal gives the same again', asyn
           ...replica.ledger.pending(channel),
         ]
         const { history, frameNo } = replica
-        replica.restore(replica.image(epochOf(1), pending), { history, frameNo }, instant(0))
+        replica.restore(replica.snapshot(epochOf(1), pending), { history, frameNo }, instant(0))
       },
     }
     for (const each of deeds) {

@@ -97,7 +97,7 @@ t.test('a member that has loaded through migrate writes an image of what came ou
   const former = journaled(one)
   former.replica.init(history)
   day(former, 'a', 'b')
-  const image = former.replica.image(epochOf(1), () => [])
+  const image = former.replica.snapshot(epochOf(1), () => [])
   const member = journaled(two)
   member.replica.restore(image, { history, frameNo: 3 }, instant(0), undefined, '1')
   day(member, 'c')
@@ -113,7 +113,7 @@ t.test('a member that has loaded through migrate writes an image of what came ou
 t.test('a migrated state that no load takes has no image, and the member goes on', async (t) => {
   const former = journaled(one)
   former.replica.init(history)
-  const image = former.replica.image(epochOf(1), () => [])
+  const image = former.replica.snapshot(epochOf(1), () => [])
   const app: PlainApp<unknown> = { ...one, migrate: () => ({ orders: [], look: () => {} }) }
   const member = journaled(app)
   member.replica.restore(image, { history, frameNo: 0 }, instant(0), undefined, '1')

@@ -55,7 +55,7 @@ export class Bench {
       onFault: (error) => this.faults.push(error),
       onStuck: (hasDelivered) => this.stuck.push(hasDelivered),
     })
-    this.delivery.reign(history, 101)
+    this.delivery.beginEpoch(history, 101)
   }
 
   readonly #wait: App<never>['deliver'] = (output, { signal }) =>

@@ -5,11 +5,11 @@
 import { serialize } from 'node:v8'
 import t, { type Test } from 'tap'
 import { digestOf, digestToSend } from '#lib/server/replica/digest.js'
-import { readImage } from '#lib/server/replica/snapshot.js'
+import { deserializeState } from '#lib/server/replica/snapshot.js'
 import { Hash64 } from '#lib/util/hash64.js'
 import { change, generator, grown, type State } from './any-state.js'
 
-const loaded = <T>(value: T): T => readImage(serialize(value)) as T
+const loaded = <T>(value: T): T => deserializeState(serialize(value)) as T
 
 t.test('digest(state) is digest(load(snapshot(state))), whatever was done to it', (t) => {
   let cases = 0

@@ -4,7 +4,7 @@
  */
 
 import t from 'tap'
-import { Digesting } from '#lib/server/primary.js'
+import { DigestScheduler } from '#lib/server/primary.js'
 import { type Epoch, epochOf, instant } from '#lib/util/branded.js'
 
 /** A primary whose digests take `costMs`, and the frames after which they were told. */
@@ -36,7 +36,7 @@ function primary(digestEvery: number, ackTimeoutMs = 500) {
       marked.push(state.frameNo)
     },
   }
-  const digesting = new Digesting(replica, { clock, digestEvery, ackTimeoutMs })
+  const digesting = new DigestScheduler(replica, { clock, digestEvery, ackTimeoutMs })
   const marked: number[] = []
   const feed = {
     epoch: epochOf(7),

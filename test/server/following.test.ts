@@ -6,11 +6,11 @@
 import t from 'tap'
 import type { PairError } from '#lib/api/errors.js'
 import type { App } from '#lib/api/options.js'
-import { eventsForRules } from '#lib/runtime/server-events.js'
-import { Editions } from '#lib/server/mixed-version.js'
+import { coreInputsFromServer } from '#lib/runtime/server-events.js'
+import { VersionComparison } from '#lib/server/mixed-version.js'
 import { Replica } from '#lib/server/replica/replica.js'
-import { Alone } from '#lib/server/replica/solo-log.js'
-import { Following } from '#lib/server/standby.js'
+import { SoloLog } from '#lib/server/replica/solo-log.js'
+import { Standby } from '#lib/server/standby.js'
 import { VirtualClock } from '#lib/sim/clock.js'
 import { openReferenceOutbox } from '#lib/sim/outbox.js'
 import { referenceSnapshot } from '#lib/sim/snapshot.js'
@@ -34,7 +34,7 @@ t.test('what was sent of the frames that it holds is passed over', (t) => {
   const clock = new VirtualClock()
   const faults: string[] = []
   const events = {
-    ...eventsForRules(incarnationOf(1n), () => {}),
+    ...coreInputsFromServer(incarnationOf(1n), () => {}),
     fault: (error: PairError) => faults.push(error.code),
     ...{ takeover: () => {}, skipped: () => {}, orphaned: () => {} },
   }
@@ -42,11 +42,11 @@ t.test('what was sent of the frames that it holds is passed over', (t) => {
   const loop = { markFrame: () => {}, announceBlock: () => () => {} }
   const replica = new Replica(app, openReferenceOutbox(outboxBytes), limits, loop, events)
   replica.init(historyId('1'.padStart(32, '0')))
-  const following = new Following(
+  const following = new Standby(
     replica,
     {
       ...{ clock, snapshot: referenceSnapshot, region: undefined, windowMs: 100 },
-      ...{ alone: new Alone(0), editions: new Editions({}) },
+      ...{ soloLog: new SoloLog(0), versions: new VersionComparison({}) },
       ...{ stateBytes: 1_000, unacknowledgedBytes: 1_000_000, packetBytes: 10_000 },
       ...{ lagFrames: 1_000, queueBytes: 10_000 },
     },

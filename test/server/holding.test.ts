@@ -7,13 +7,13 @@ import { deserialize, serialize } from 'node:v8'
 import t from 'tap'
 import type { App } from '#lib/api/options.js'
 import type { RegionPort } from '#lib/ports/region.js'
-import type { ImageMeta } from '#lib/server/replica/snapshot.js'
-import { holdingOf, type Pages, sealImage } from '#lib/server/replica/state-store.js'
+import type { SnapshotMeta } from '#lib/server/replica/snapshot.js'
+import { createStateStore, type Pages, sealSnapshot } from '#lib/server/replica/state-store.js'
 import { type StateOf, sharedState } from '#lib/state/shared-state.js'
 import { historyId } from '#lib/util/branded.js'
 
 const history = historyId('0123456789abcdef0123456789abcdef')
-const meta: Omit<ImageMeta, 'digest'> = {
+const meta: Omit<SnapshotMeta, 'digest'> = {
   history,
   epoch: 1,
   frameNo: 7,
@@ -35,7 +35,7 @@ const refused = () => {
 
 function plain(state: unknown) {
   const app: App<unknown> = { init: () => state, process: () => {}, deliver: () => {} }
-  return holdingOf(app, undefined)
+  return createStateStore(app, undefined)
 }
 
 t.test('an image brings a plain state and its meta back', (t) => {
@@ -60,7 +60,7 @@ t.test('what migrate returns must be a state that others can load', (t) => {
   const image = plain(0).image(meta, { total: 1 })
   const after = (migrate: (state: unknown) => unknown) => {
     const app: App<unknown> = { init: fine, process: fine, deliver: fine, migrate }
-    return () => holdingOf(app, undefined).restore(image, fine, undefined, '1').state
+    return () => createStateStore(app, undefined).restore(image, fine, undefined, '1').state
   }
   t.strictSame(after((state) => [state])(), [{ total: 1 }])
   for (const [made, what] of [
@@ -120,7 +120,7 @@ function shared(init?: (state: Shared) => void) {
   const state = sharedState(schema)
   const app = { state, process: () => {}, deliver: () => {}, ...(init && { init }) }
   const region = regionOf()
-  return { region, holding: holdingOf<Shared>(app, region) }
+  return { region, holding: createStateStore<Shared>(app, region) }
 }
 
 t.test('a shared state begins as zeros, filled by init, whatever was there', (t) => {
@@ -150,7 +150,7 @@ t.test('an init that throws, or is asynchronous, is named', (t) => {
     [failing, 'init() threw: no file'],
     [async () => ({ total: 0 }), 'init() has returned a promise; it must be synchronous'],
   ] as const) {
-    const holding = holdingOf({ init, process: fine, deliver: fine }, undefined)
+    const holding = createStateStore({ init, process: fine, deliver: fine }, undefined)
     t.throws(() => holding.begin(), { code: 'ERR_HOTPAIR_STATE', message })
   }
   const { holding } = shared(failing)
@@ -160,14 +160,14 @@ t.test('an init that throws, or is asynchronous, is named', (t) => {
 
 t.test('a shared state without a region is our mistake', (t) => {
   const app: App<Shared> = { state: sharedState(schema), process: fine, deliver: fine }
-  t.throws(() => holdingOf(app, undefined), { code: 'ERR_HOTPAIR_INVARIANT' })
+  t.throws(() => createStateStore(app, undefined), { code: 'ERR_HOTPAIR_INVARIANT' })
   t.end()
 })
 
 t.test('the image of a shared state has its digest, and its pages come beside it', (t) => {
   const { holding } = shared()
   holding.begin()
-  const image = sealImage(holding.image({ ...meta, timers }, undefined), 77n)
+  const image = sealSnapshot(holding.image({ ...meta, timers }, undefined), 77n)
   t.ok(image.length < 1_000, 'no page is in it')
   const other = shared()
   let installed = 0
@@ -198,7 +198,7 @@ t.test('garbage in place of the image of a shared state is refused', (t) => {
   for (const each of [...garbage, ...wrong]) {
     t.throws(() => holding.restore(each, fine, pages), { code: 'ERR_HOTPAIR_STATE' })
   }
-  const garbled = sealImage(serialize({ version: 0 }), 1n)
+  const garbled = sealSnapshot(serialize({ version: 0 }), 1n)
   t.throws(() => holding.restore(garbled, fine, pages), { code: 'ERR_HOTPAIR_LOAD' })
   t.end()
 })
@@ -208,7 +208,7 @@ t.test('a number that is none has one digest, however it came about', (t) => {
   const app = { state: wide, process: fine, deliver: fine }
   const [one, other] = [regionOf(), regionOf()]
   const digests = [one, other].map((region, index) => {
-    const holding = holdingOf(app, region)
+    const holding = createStateStore(app, region)
     const state = holding.begin()
     const bits = new BigUint64Array(region.buffer)
     bits[1] = index === 0 ? 0x7ff8_0000_0000_0000n : 0xfff8_0000_0000_0123n

@@ -5,10 +5,10 @@
 
 import { deserialize, serialize } from 'node:v8'
 import t from 'tap'
-import { type ImageMeta, packMeta, unpackMeta } from '#lib/server/replica/snapshot.js'
+import { packMeta, type SnapshotMeta, unpackMeta } from '#lib/server/replica/snapshot.js'
 import { frameNo, historyId } from '#lib/util/branded.js'
 
-const meta: ImageMeta = {
+const meta: SnapshotMeta = {
   history: historyId('0123456789abcdef0123456789abcdef'),
   epoch: 101,
   frameNo: 7,

@@ -58,8 +58,8 @@ async function takenOver(
   const bounds = { inFlight: 3, acked: 8, policies, begun: begunBefore }
   const listed = queuePending(ledger, delivery, bounds)
   const own = Array.from(ledger.channels, (each) => marksOf(each, delivery.pending(each)))
-  ledger.channels.beginReign()
-  delivery.reign(historyId('1'.repeat(32)), 7)
+  ledger.channels.beginEpoch()
+  delivery.beginEpoch(historyId('1'.repeat(32)), 7)
   delivery.open()
   delivery.release(10)
   await clock.run(200)

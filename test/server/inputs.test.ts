@@ -3,8 +3,8 @@
  */
 
 import t from 'tap'
-import { type Input, Intake, type Received } from '#lib/server/input/queue.js'
-import { Held, refusal } from '#lib/server/input/standby-buffer.js'
+import { type Input, InputQueue, type Received } from '#lib/server/input/queue.js'
+import { refusal, StandbyBuffer } from '#lib/server/input/standby-buffer.js'
 import { instant } from '#lib/util/branded.js'
 
 /** An input whose answer is written down. */
@@ -35,7 +35,7 @@ const keys = (inputs: readonly Input[]) => inputs.map(({ source, seq }) => `${so
 // ---- the intake of a primary ----
 
 t.test('an input is answered when its frame is committed, in order', (t) => {
-  const intake = new Intake(10_000)
+  const intake = new InputQueue(10_000)
   const inputs = [new Asked('s', 1), new Asked('s', 2)]
   for (const input of inputs) intake.push(input)
   t.equal(intake.waitingCount, 2)
@@ -57,7 +57,7 @@ t.test('an input is answered when its frame is committed, in order', (t) => {
 })
 
 t.test('a duplicate waits until what it repeats is committed', (t) => {
-  const intake = new Intake(10_000)
+  const intake = new InputQueue(10_000)
   const first = new Asked('s', 1)
   const again = new Asked('s', 1)
   const older = new Asked('s', 0)
@@ -72,7 +72,7 @@ t.test('a duplicate waits until what it repeats is committed', (t) => {
 })
 
 t.test('a refusal waits for the frames before it: who was replaced speaks for nobody', (t) => {
-  const intake = new Intake(300)
+  const intake = new InputQueue(300)
   const [taken, early, another] = [new Asked('s', 1), new Asked('s', 3), new Asked('s', 4, 99)]
   let gap: Error | undefined = refusal('ERR_HOTPAIR_INPUT_GAP', 2)
   intake.await(taken, 5)
@@ -94,7 +94,7 @@ t.test('a refusal waits for the frames before it: who was replaced speaks for no
 })
 
 t.test('above the bound an input is refused whole, and the queue is as before', (t) => {
-  const intake = new Intake(300)
+  const intake = new InputQueue(300)
   const taken = new Asked(undefined, 0, 100)
   const refused = new Asked(undefined, 0, 100)
   intake.push(taken)
@@ -109,7 +109,7 @@ t.test('above the bound an input is refused whole, and the queue is as before', 
 })
 
 t.test('what is not answered can be taken out, the oldest first', (t) => {
-  const intake = new Intake(10_000)
+  const intake = new InputQueue(10_000)
   const [numbered, waiting] = [new Asked('s', 1), new Asked('s', 2)]
   intake.push(numbered)
   intake.push(waiting)
@@ -125,8 +125,8 @@ t.test('what is not answered can be taken out, the oldest first', (t) => {
 
 // ---- copies held by another member ----
 
-function holding(...inputs: readonly Asked[]): Held {
-  const held = new Held(100_000)
+function holding(...inputs: readonly Asked[]): StandbyBuffer {
+  const held = new StandbyBuffer(100_000)
   for (const input of inputs) held.hold(input, input.source ?? '', now)
   return held
 }
@@ -160,7 +160,7 @@ t.test('a second copy is answered with the first, and the source goes on after i
 })
 
 t.test('second copies count against the bound, too', (t) => {
-  const held = new Held(1_000)
+  const held = new StandbyBuffer(1_000)
   const copies = Array.from({ length: 10 }, () => new Asked('s', 1))
   for (const copy of copies) held.hold(copy, 's', now)
   t.ok(held.bytes <= 1_000)
@@ -206,7 +206,7 @@ t.test('a gap is refused when the primary says so, and what fills it is put befo
 })
 
 t.test('above the bound a copy is refused, whatever its source', (t) => {
-  const held = new Held(500)
+  const held = new StandbyBuffer(500)
   held.hold(new Asked('s', 1, 100), 's', now)
   const refused = new Asked('x', 1, 200)
   held.hold(refused, 'x', now)
@@ -227,7 +227,7 @@ t.test('what the primary refuses is refused here; what it does not speak of stay
 })
 
 t.test('what has waited for a window is forwarded, once a window and in parts (D2)', (t) => {
-  const held = new Held(10_000)
+  const held = new StandbyBuffer(10_000)
   held.hold(new Asked('s', 1), 's', instant(0))
   held.hold(new Asked('s', 2), 's', instant(10))
   held.hold(new Asked('x', 1), 'x', instant(20))

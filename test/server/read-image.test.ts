@@ -4,7 +4,7 @@
 
 import { serialize } from 'node:v8'
 import t from 'tap'
-import { readImage } from '#lib/server/replica/snapshot.js'
+import { deserializeState } from '#lib/server/replica/snapshot.js'
 
 const views: readonly ArrayBufferView[] = [
   Int8Array.of(-1),
@@ -24,7 +24,10 @@ const views: readonly ArrayBufferView[] = [
 
 t.test('each view comes back over a buffer of its own', (t) => {
   // One byte before each: the windows on the image lie at odd places.
-  const read = readImage(serialize(views.map((view) => ['x', view]))) as [string, ArrayBufferView][]
+  const read = deserializeState(serialize(views.map((view) => ['x', view]))) as [
+    string,
+    ArrayBufferView,
+  ][]
   t.equal(read.length, views.length)
   const buffers = new Set(read.map(([, view]) => view.buffer))
   t.equal(buffers.size, views.length, 'nobody shares one')
@@ -39,7 +42,7 @@ t.test('each view comes back over a buffer of its own', (t) => {
 
 t.test('a Buffer comes back as one, and the image is let go', (t) => {
   const image = serialize({ small: Buffer.from('small'), large: Buffer.alloc(10_000, 7) })
-  const read = readImage(image) as { small: Buffer; large: Buffer }
+  const read = deserializeState(image) as { small: Buffer; large: Buffer }
   image.fill(0)
   t.ok(Buffer.isBuffer(read.small) && Buffer.isBuffer(read.large))
   t.equal(read.small.toString(), 'small')
@@ -49,7 +52,7 @@ t.test('a Buffer comes back as one, and the image is let go', (t) => {
 
 t.test('one view that is there twice is one', (t) => {
   const bytes = Uint8Array.of(1)
-  const [first, second] = readImage(serialize([bytes, bytes])) as Uint8Array[]
+  const [first, second] = deserializeState(serialize([bytes, bytes])) as Uint8Array[]
   t.equal(first, second)
   t.end()
 })
@@ -57,8 +60,8 @@ t.test('one view that is there twice is one', (t) => {
 t.test('what is cut short or is no image is not read', (t) => {
   const image = serialize({ bytes: new Uint8Array(100) })
   for (let length = 0; length < image.length; length += 1) {
-    t.throws(() => readImage(image.subarray(0, length)))
+    t.throws(() => deserializeState(image.subarray(0, length)))
   }
-  t.throws(() => readImage(Uint8Array.of(1, 2, 3)))
+  t.throws(() => deserializeState(Uint8Array.of(1, 2, 3)))
   t.end()
 })

@@ -148,7 +148,7 @@ t.test('a frame that is left out keeps its number, and whoever loads knows of it
   t.same(told, skipped, 'and is told')
   const other = make()
   other.restore(
-    replica.image(epochOf(1), () => []),
+    replica.snapshot(epochOf(1), () => []),
     { history: first, frameNo: 4 },
     instant(0),
   )

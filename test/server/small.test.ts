@@ -3,12 +3,12 @@
  */
 
 import t from 'tap'
-import { Pace, turnMs } from '#lib/server/input/flow-control.js'
-import { Held } from '#lib/server/input/standby-buffer.js'
+import { FlowControl, turnMs } from '#lib/server/input/flow-control.js'
+import { StandbyBuffer } from '#lib/server/input/standby-buffer.js'
 import { Channels } from '#lib/server/output/channels.js'
 import type { Ledger } from '#lib/server/output/ledger.js'
 import { FrameRandom } from '#lib/server/replica/application.js'
-import { Sources } from '#lib/server/replica/dedup.js'
+import { DedupTable } from '#lib/server/replica/dedup.js'
 import { FrameLog } from '#lib/server/replica/frame-log.js'
 import { PairClock } from '#lib/server/replica/pair-clock.js'
 import { VirtualClock } from '#lib/sim/clock.js'
@@ -130,7 +130,7 @@ t.test('frames and histories draw different numbers, within bounds', (t) => {
 })
 
 t.test('a source counts without gaps, from where it begins (D3)', (t) => {
-  const sources = new Sources(10)
+  const sources = new DedupTable(10)
   t.strictSame(sources.classify('s', 40), { type: 'next' }, 'a new one begins where it likes')
   sources.take('s', 40, 1)
   t.strictSame(sources.classify('s', 41), { type: 'next' })
@@ -143,14 +143,14 @@ t.test('a source counts without gaps, from where it begins (D3)', (t) => {
 })
 
 t.test('at the bound the source that was silent for longest is forgotten, alike on both', (t) => {
-  const one = new Sources(2)
+  const one = new DedupTable(2)
   one.take('x', 1, 1)
   one.take('y', 1, 2)
   one.take('x', 2, 3)
-  const other = new Sources(2)
+  const other = new DedupTable(2)
   other.reset(one.list().reverse())
   for (const sources of [one, other]) sources.take('z', 1, 4)
-  const names = (sources: Sources) =>
+  const names = (sources: DedupTable) =>
     sources
       .list()
       .map(({ source }) => source)
@@ -164,17 +164,17 @@ t.test('at the bound the source that was silent for longest is forgotten, alike 
 t.test(
   'sources are forgotten in the order of their last frames, through loads and histories',
   (t) => {
-    const one = new Sources(4)
+    const one = new DedupTable(4)
     for (const [index, source] of ['w', 'x', 'y', 'z', 'x', 'w', 'w'].entries()) {
       one.take(source, index + 1, index + 1)
     }
-    const names = (sources: Sources) => sources.list().map(({ source }) => source)
+    const names = (sources: DedupTable) => sources.list().map(({ source }) => source)
     t.strictSame(names(one), ['y', 'z', 'x', 'w'])
     const frame = { frameNo: 7, stamp: 0, kind: 'input', data: new Uint8Array(0) } as const
     one.giveUp([{ ...frame, source: 'w', seq: 7 }])
     one.takeBack(6)
     one.reset(one.list().map((entry) => ({ ...entry, frameNo: 0 })))
-    const other = new Sources(4)
+    const other = new DedupTable(4)
     other.reset(one.list())
     for (const sources of [one, other]) {
       sources.take('new', 1, 1)
@@ -190,7 +190,7 @@ t.test(
 
 t.test('a new source is no search for the oldest', (t) => {
   const most = 100_000
-  const sources = new Sources(most)
+  const sources = new DedupTable(most)
   for (let index = 1; index <= most; index += 1) sources.take(`s${index}`, 1, index)
   const before = process.cpuUsage()
   for (let index = 1; index <= 4_000; index += 1) sources.take(`n${index}`, 1, most + index)
@@ -228,7 +228,7 @@ t.test('a notice may come before its output is produced here', (t) => {
   t.strictSame([...channel.pending], [{ frameNo: 4, digest: 14 }])
   channels.markSent(channel, 2)
   t.equal(channel.sent, 3, 'never back')
-  channels.beginReign()
+  channels.beginEpoch()
   t.equal(channel.firstOfEpoch, 4)
   t.strictSame(channels.list(), [{ name: 'x', produced: 4, sent: 3, firstOfEpoch: 4 }])
   channels.reset([{ name: 'y', produced: 9, sent: 7, firstOfEpoch: 5 }], channels.series)
@@ -266,21 +266,21 @@ t.test('a log of frames knows its bytes and finds a frame by its number', (t) =>
 
 t.test('a slow program is given fewer frames at once, a fast one no more than 128', (t) => {
   const bounds = { outboxBytes: 4_000_000, unacknowledgedBytes: 4_000_000 }
-  const pace = new Pace({ ...bounds, clock: new VirtualClock() }, {} as Ledger)
-  t.equal(pace.mostAtOnce, 16, 'to begin with')
+  const pace = new FlowControl({ ...bounds, clock: new VirtualClock() }, {} as Ledger)
+  t.equal(pace.maxPerBatch, 16, 'to begin with')
   pace.learn(16, 0, millis(0))
-  t.equal(pace.mostAtOnce, 128)
+  t.equal(pace.maxPerBatch, 128)
   pace.learn(64, 0, millis(64 * 2))
-  t.equal(pace.mostAtOnce, turnMs / 2, '2 ms a frame')
+  t.equal(pace.maxPerBatch, turnMs / 2, '2 ms a frame')
   pace.learn(5, 0, millis(5 * 1_000))
-  t.equal(pace.mostAtOnce, 1)
-  t.equal(pace.mostATurn, 512, 'what a turn may take follows from the outputs alone')
+  t.equal(pace.maxPerBatch, 1)
+  t.equal(pace.maxPerTurn, 512, 'what a turn may take follows from the outputs alone')
   t.end()
 })
 
 t.test('whoever runs for a turn without end waits for the event loop', async (t) => {
   const clock = new VirtualClock()
-  const pace = new Pace({ outboxBytes: 1, unacknowledgedBytes: 1, clock }, {} as Ledger)
+  const pace = new FlowControl({ outboxBytes: 1, unacknowledgedBytes: 1, clock }, {} as Ledger)
   t.equal(pace.isRoundLong, false)
   clock.spend(millis(turnMs - 1))
   t.equal(pace.isRoundLong, false)
@@ -291,7 +291,7 @@ t.test('whoever runs for a turn without end waits for the event loop', async (t)
 })
 
 t.test('inputs that are put in front of thousands that came before take no time of note', (t) => {
-  const held = new Held(1_000_000_000)
+  const held = new StandbyBuffer(1_000_000_000)
   const refused: Error[] = []
   const hold = (seq: number) => {
     const answer = { resolve: () => {}, reject: (error: Error) => void refused.push(error) }

@@ -1,11 +1,11 @@
 /** Deduplication beyond `limits.sources`, and sequence numbers that are used again. */
 
 import t from 'tap'
-import { Sources } from '#lib/server/replica/dedup.js'
+import { DedupTable } from '#lib/server/replica/dedup.js'
 
 function table(size) {
   const faults = []
-  return { faults, sources: new Sources(size, ({ code }) => faults.push(code)) }
+  return { faults, sources: new DedupTable(size, ({ code }) => faults.push(code)) }
 }
 
 t.test('sources are forgotten only far beyond the limit, and never silently', async (t) => {

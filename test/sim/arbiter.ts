@@ -10,7 +10,7 @@
 
 import { ClosedError, PairError } from '#lib/api/errors.js'
 import type { ArbiterRecord } from '#lib/core/state.js'
-import type { ArbiterPort, ArbiterSight, SwapOutcome } from '#lib/ports/arbiter.js'
+import type { ArbiterNotice, ArbiterPort, SwapOutcome } from '#lib/ports/arbiter.js'
 import type { ClockPort } from '#lib/ports/clock.js'
 import type { VirtualClock } from '#lib/sim/clock.js'
 import {
@@ -124,7 +124,7 @@ export class SimArbiter {
     })
   }
 
-  #watch(way: Way, listener: (sight: ArbiterSight) => void): () => void {
+  #watch(way: Way, listener: (sight: ArbiterNotice) => void): () => void {
     const { clock, delay, timeoutMs, tellsChanges } = this.#options
     let told: { readonly is: ArbiterRecord | undefined } | undefined
     let isOver = false
@@ -222,9 +222,9 @@ class ReferenceClient implements ArbiterPort {
     return this.#arbiter.swap(expected, next)
   }
 
-  watch(listener: (sight: ArbiterSight) => void): () => void {
+  watch(listener: (sight: ArbiterNotice) => void): () => void {
     const since = this.#clock.now()
-    const tell = (sight: ArbiterSight): void => {
+    const tell = (sight: ArbiterNotice): void => {
       this.#clock.defer(() => void (this.#ends.has(end) && listener(sight)))
     }
     const look = (): void => tell({ kind: 'record', record: this.#arbiter.read() })

@@ -112,7 +112,7 @@ const frame = { frameNo: 1, stamp: 5, kind: 'input', source: 's', seq: 1, data }
 t.test('a load that does not give back what went in is refused, and nothing changes', (t) => {
   const from = replicaOf(appOf())
   from.apply(frame)
-  const image = from.image(101 as never, () => [])
+  const image = from.snapshot(101 as never, () => [])
   const at = Buffer.from(image).indexOf('total') + 'total'.length + 1
   const damaged = Buffer.from(image)
   damaged[at] = 4
@@ -138,7 +138,7 @@ t.test('a state that a load would change is not sent', (t) => {
     process: (state) => void state.seen.set(1, new Account()),
   })
   replica.apply(frame)
-  t.throws(() => replica.image(101 as never, () => []), {
+  t.throws(() => replica.snapshot(101 as never, () => []), {
     code: 'ERR_HOTPAIR_STATE',
     message: /the state holds an instance of the class Account/,
   })

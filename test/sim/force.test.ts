@@ -5,7 +5,7 @@
  */
 
 import t from 'tap'
-import type { Told } from '#lib/ports/runtime.js'
+import type { UntimedEvent } from '#lib/ports/runtime.js'
 import { peerOf } from '#lib/util/branded.js'
 import { Play, windowMs } from './play.js'
 
@@ -112,7 +112,7 @@ t.test('a member that was catching up goes on with all that it holds', async (t)
 })
 
 t.test('a member that halted before a suspect frame is forced to go on behind it', async (t) => {
-  const skipped: Told[] = []
+  const skipped: UntimedEvent[] = []
   const play = new Play<State>({
     ...{ seed: 3, onSuspect: 'halt' },
     onEvent: (_, event) => void (event.type === 'skipped' && skipped.push(event)),

@@ -5,7 +5,7 @@
 
 import type { Orphans } from '#lib/api/events.js'
 import type { App, Limits } from '#lib/api/options.js'
-import type { Told } from '#lib/ports/runtime.js'
+import type { UntimedEvent } from '#lib/ports/runtime.js'
 import { VirtualClock } from '#lib/sim/clock.js'
 import type { SimMember } from '#lib/sim/member.js'
 import type { SimOptions, SimWraps } from '#lib/sim/options.js'
@@ -49,7 +49,7 @@ export interface PlayOptions<State> {
   readonly reunion?: 'more-work' | 'halt'
   readonly orphanBytes?: number
   readonly onOrphaned?: (member: SimMember<State>, orphans: Orphans) => void
-  readonly onEvent?: (member: SimMember<State>, event: Told) => void
+  readonly onEvent?: (member: SimMember<State>, event: UntimedEvent) => void
 }
 
 export class Play<State> {

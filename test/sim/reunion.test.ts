@@ -8,7 +8,7 @@
 
 import t, { type Test } from 'tap'
 import type { Orphans } from '#lib/api/events.js'
-import type { Told } from '#lib/ports/runtime.js'
+import type { UntimedEvent } from '#lib/ports/runtime.js'
 import type { SimMember } from '#lib/sim/member.js'
 import { type MemberId, peerOf } from '#lib/util/branded.js'
 import { Play, type PlayOptions, windowMs } from './play.js'
@@ -23,7 +23,7 @@ const ids = ['a', 'b'] as const
 class Split {
   readonly accepted: Record<MemberId, Set<string>> = { a: new Set(), b: new Set() }
   readonly orphans: { readonly id: MemberId; readonly orphans: Orphans }[] = []
-  readonly told: Told[] = []
+  readonly told: UntimedEvent[] = []
   readonly play: Play<State>
   readonly #seqs = new Map<string, number>()
 

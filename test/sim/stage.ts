@@ -8,7 +8,7 @@
 
 import type { SwitchoverOutcome } from '#lib/api/events.js'
 import type { SnapshotPort } from '#lib/ports/outbox.js'
-import type { Told } from '#lib/ports/runtime.js'
+import type { UntimedEvent } from '#lib/ports/runtime.js'
 import type { TakeoverReport } from '#lib/ports/server.js'
 import { VirtualClock } from '#lib/sim/clock.js'
 import type { SimMember } from '#lib/sim/member.js'
@@ -59,7 +59,11 @@ export class Stage {
   readonly random: () => number
   readonly takeovers: TakeoverReport[] = []
   /** Everything that the members told their users. */
-  readonly told: { readonly at: number; readonly member: MemberId; readonly event: Told }[] = []
+  readonly told: {
+    readonly at: number
+    readonly member: MemberId
+    readonly event: UntimedEvent
+  }[] = []
   /** Codes of the faults, with the member that has them. */
   readonly faults: string[] = []
   /** How each switchover ended. */

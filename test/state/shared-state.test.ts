@@ -4,7 +4,7 @@
 
 import { deserialize, serialize } from 'node:v8'
 import t from 'tap'
-import { layoutOf, mostBytes, pageBytes, type Schema } from '#lib/state/schema.js'
+import { layoutOf, maxStateBytes, pageBytes, type Schema } from '#lib/state/schema.js'
 import { type SharedState, sharedState } from '#lib/state/shared-state.js'
 
 t.test('fields lie in the order given, each aligned to its element', (t) => {
@@ -162,7 +162,7 @@ t.test('what is wrong with a schema is named', (t) => {
     [{ '': 'u8' }, /a name of 1 to 64/],
     [{ toString: 'u8' }, /of its own/],
     [{ bytes: 0 }, /bytes must be/],
-    [{ bytes: mostBytes + 1 }, /not 4294967297/],
+    [{ bytes: maxStateBytes + 1 }, /not 4294967297/],
   ]
   for (const [schema, message] of wrong) {
     const refused = { code: 'ERR_HOTPAIR_CONFIG', key: 'app.state', message }

@@ -5,7 +5,7 @@
 
 import t from 'tap'
 import type { PeerLink } from '#lib/ports/peer.js'
-import { Feed } from '#lib/server/replication/outbound.js'
+import { OutboundStream } from '#lib/server/replication/outbound.js'
 import { epochOf, historyId, incarnationOf, instant } from '#lib/util/branded.js'
 import { packetLimit } from '#lib/wire/limits.js'
 import type { Message, SentNotice } from '#lib/wire/message.js'
@@ -62,13 +62,18 @@ function notices(count: number, first = 1): SentNotice[] {
 function begun() {
   const link = new End()
   const said: string[] = []
-  const feed = new Feed(link.hello.incarnation, { ask: 1, epoch, frameNo: 10 }, packetLimit(1), {
-    acknowledged: (frameNo) => said.push(`acknowledged ${frameNo}`),
-    noticed: (channel, number) => said.push(`noticed ${channel}:${number}`),
-    said: () => [],
-    near: () => said.push('near'),
-    covered: () => said.push('covered'),
-  })
+  const feed = new OutboundStream(
+    link.hello.incarnation,
+    { ask: 1, epoch, frameNo: 10 },
+    packetLimit(1),
+    {
+      acknowledged: (frameNo) => said.push(`acknowledged ${frameNo}`),
+      noticed: (channel, number) => said.push(`noticed ${channel}:${number}`),
+      said: () => [],
+      near: () => said.push('near'),
+      covered: () => said.push('covered'),
+    },
+  )
   const chunks = { next: () => undefined, close: () => {} }
   feed.begin(link, { history: historyId('0'.repeat(31).concat('1')), imageBytes: 1 }, chunks)
   const acknowledge = (frameNo: number, progressNo: number) =>

@@ -6,7 +6,7 @@
 import t from 'tap'
 import type { ChunkWriter } from '#lib/ports/outbox.js'
 import type { PeerLink } from '#lib/ports/peer.js'
-import { Digests, Follow } from '#lib/server/replication/inbound.js'
+import { Digests, InboundStream } from '#lib/server/replication/inbound.js'
 import { referenceSnapshot } from '#lib/sim/snapshot.js'
 import { epochOf, historyId, incarnationOf } from '#lib/util/branded.js'
 import type { Message } from '#lib/wire/message.js'
@@ -29,10 +29,10 @@ class Bench {
   due = false
   isTurnOver = false
   outOfStep: 'overflow' | undefined
-  readonly follow: Follow
+  readonly follow: InboundStream
 
   constructor() {
-    this.follow = new Follow({ snapshot: referenceSnapshot }, limits, {
+    this.follow = new InboundStream({ snapshot: referenceSnapshot }, limits, {
       announced: ({ frameNo }) => this.told.push(`announced ${frameNo}`),
       givenUp: (frames) => {
         this.told.push(`given up ${Array.from(frames, ({ frameNo }) => frameNo)}`)

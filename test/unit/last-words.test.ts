@@ -3,8 +3,8 @@
  */
 
 import t from 'tap'
-import type { Happening } from '#lib/core/event.js'
-import type { BeatsPort, BeatView, PeerMarks } from '#lib/ports/heartbeat.js'
+import type { CoreInput } from '#lib/core/event.js'
+import type { HeartbeatPort, HeartbeatState, PeerMarks } from '#lib/ports/heartbeat.js'
 import { VirtualClock } from '#lib/sim/clock.js'
 import { Unit } from '#lib/unit/unit.js'
 import { epochOf, millis } from '#lib/util/branded.js'
@@ -26,18 +26,18 @@ function stage(told: PeerMarks | undefined) {
     ...{ suspicion: 'alive', verdict: 'none', verdictAtMs: 0, peerIncarnation: 7n },
     ...{ answeredSeq: 1n, ownSeq: 1n, heardAtMs: 1, presence: presence(1001) },
     ...{ stallCount: 0, gateLapses: 0, sameMember: 0, refused: 0, roundTripMs: 0, linksUp: 1 },
-    ...{ peerVouchAgeMs: 0, isPeerBusy: false, peerInFrame: 0, renouncedNatively: 0n },
-  } as BeatView
-  const beats = { view: () => view, peerMarks: () => told } as unknown as BeatsPort
+    ...{ peerLoopStallMs: 0, isPeerBusy: false, peerInFrame: 0, renouncedNatively: 0n },
+  } as HeartbeatState
+  const beats = { view: () => view, peerMarks: () => told } as unknown as HeartbeatPort
   const unit = new Unit(beats, {
     clock: new VirtualClock(),
     heartbeatMs: millis(100),
-    post: (happening: Happening) => trail.push(happening.type),
-    tell: () => {},
+    post: (happening: CoreInput) => trail.push(happening.type),
+    emit: () => {},
     peerHeard: () => {},
     lastWords: ({ incarnation }) => trail.push(`words of ${incarnation}`),
   })
-  const look = (news: Partial<BeatView>) => {
+  const look = (news: Partial<HeartbeatState>) => {
     view = { ...view, ...news }
     trail.length = 0
     unit.look()

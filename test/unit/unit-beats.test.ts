@@ -10,8 +10,8 @@ import { SentMarks } from '#lib/native/sent-marks.js'
 import type { ClockPort } from '#lib/ports/clock.js'
 import type { BeatStatistics, LinkStatistics, PeerMarks } from '#lib/ports/heartbeat.js'
 import { VirtualClock } from '#lib/sim/clock.js'
-import type { BeatsStart } from '#lib/unit/remote-heartbeat.js'
-import { UnitBeats } from '#lib/unit/remote-heartbeat.js'
+import type { HeartbeatStart } from '#lib/unit/remote-heartbeat.js'
+import { RemoteHeartbeat } from '#lib/unit/remote-heartbeat.js'
 import { instant } from '#lib/util/branded.js'
 
 const facts = loadBinding().facts.sentMarks
@@ -22,7 +22,7 @@ const blankView: HeartbeatView = {
   ...{ presence: new Uint8Array(), peerCounters: new Uint8Array() },
   ...{ stallCount: 0, stallSeq: 0n, gateLapses: 0, sameMember: 0, refused: 0 },
   ...{ badMac: 0, malformed: 0, replayed: 0, otherPair: 0, roundTripMs: 0, linksUp: 0 },
-  ...{ peerVouchAgeMs: 0, isPeerBusy: false, peerInFrame: 0, renouncedNatively: 0n },
+  ...{ peerLoopStallMs: 0, isPeerBusy: false, peerInFrame: 0, renouncedNatively: 0n },
   ...{ unproved: 0, peerKey: 0, strangerFrom: undefined },
 }
 
@@ -45,10 +45,10 @@ class Place implements Heartbeat {
   renounced = 0n
 
   readonly unitPid: number
-  readonly start: BeatsStart
+  readonly start: HeartbeatStart
   told: PeerMarks | undefined
 
-  constructor(unitPid: number, start: BeatsStart) {
+  constructor(unitPid: number, start: HeartbeatStart) {
     this.unitPid = unitPid
     this.start = start
     this.seen = { ...blankView, ownSeq: start.firstSeq, peerIncarnation: start.known }
@@ -106,13 +106,13 @@ function stage() {
     defer: (run) => time.defer(run),
     nextTurn: (run) => time.nextTurn(run),
   }
-  const place = (pid: number, start: BeatsStart) => {
+  const place = (pid: number, start: HeartbeatStart) => {
     const made = new Place(pid, start)
     all.push(made)
     return made
   }
   const first = place(100, { firstSeq: 0n, known: 0n })
-  const beats = new UnitBeats(
+  const beats = new RemoteHeartbeat(
     {
       clock,
       heartbeatMs: 100,
@@ -155,7 +155,7 @@ t.test('the server goes on from where its dead unit stood', async (t) => {
   beats.announce(Uint8Array.of(7))
   beats.openGate()
   beats.arm(1001n)
-  beats.marks.reign(1001, [{ begun: 3, sent: 3 }])
+  beats.marks.beginEpoch(1001, [{ begun: 3, sent: 3 }])
   first.seen = { ...first.seen, ownSeq: 500n, gateLapses: 2, stallCount: 1 }
   lose()
   const now = last()
@@ -280,7 +280,7 @@ t.test('a new unit takes over again; without one the server goes on', async (t) 
   const { clock, beats, last, held, moves, lose } = stage()
   beats.announce(Uint8Array.of(7))
   beats.openGate()
-  beats.marks.reign(1001, [{ begun: 3, sent: 3 }])
+  beats.marks.beginEpoch(1001, [{ begun: 3, sent: 3 }])
   held.hasUnit = false
   lose()
   await clock.run(clock.now() + 1_600)

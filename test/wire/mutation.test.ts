@@ -12,7 +12,7 @@ import t from 'tap'
 import { isPairError } from '#lib/api/errors.js'
 import { readRange, readSwap, readToken } from '#lib/arbiter/etcd/messages.js'
 import { checksum, decodeEnvelope, encodeEnvelope } from '#lib/receiver/index.js'
-import { readImage } from '#lib/server/replica/snapshot.js'
+import { deserializeState } from '#lib/server/replica/snapshot.js'
 import { fileOf, keptIn } from '#lib/store/record-store.js'
 import { epochOf, historyId, incarnationOf } from '#lib/util/branded.js'
 import { crc32c } from '#lib/wire/crc32c.js'
@@ -207,7 +207,7 @@ const cases: readonly Case[] = [
     name: 'image',
     good: [serialize(state)],
     // Written again, because two equal dates of no time are not equal.
-    decode: (bytes) => serialize(readImage(bytes)),
+    decode: (bytes) => serialize(deserializeState(bytes)),
     isDeclared: (error) => error instanceof Error,
   },
 ]

@@ -14,8 +14,8 @@ import {
   areSameRecords,
   decodeRecord,
   encodeRecord,
-  mostHolders,
-  mostRecordBytes,
+  maxHolders,
+  maxRecordBytes,
 } from '#lib/wire/record.js'
 import { recordOf, records } from '../arbiter/records.js'
 
@@ -41,7 +41,7 @@ t.test('what was written is read', async () => {
   fc.assert(
     fc.property(records, (record) => {
       const bytes = encodeRecord(record)
-      strictEqual(bytes.length <= mostRecordBytes, true)
+      strictEqual(bytes.length <= maxRecordBytes, true)
       const read = decodeRecord(bytes)
       deepStrictEqual(read && asSet(read), asSet(record))
       deepStrictEqual(read && encodeRecord(read), bytes)
@@ -161,7 +161,7 @@ t.test('what this version does not know is refused, though the checksum is right
 t.test(
   'whatever the bytes, reading does not throw, and takes only the canonical ones',
   async () => {
-    const length = fc.integer({ min: 0, max: mostHolders + 1 }).map((count) => 52 + 16 * count)
+    const length = fc.integer({ min: 0, max: maxHolders + 1 }).map((count) => 52 + 16 * count)
     const blob = length.chain((bytes) => fc.uint8Array({ minLength: bytes, maxLength: bytes }))
     fc.assert(
       fc.property(blob, fc.boolean(), (bytes, isNear) => {
@@ -180,7 +180,7 @@ t.test(
 )
 
 t.test('what cannot be written is our own mistake', async (t) => {
-  const inSync = Array.from({ length: mostHolders + 1 }, (_, index) => {
+  const inSync = Array.from({ length: maxHolders + 1 }, (_, index) => {
     return { member: 'a', incarnation: incarnationOf(BigInt(index + 1)) } as const
   })
   t.throws(() => encodeRecord({ ...recordOf({}), inSync }), /at most 8 in sync, not 9/)

@@ -6,7 +6,7 @@
 import { deepStrictEqual, strictEqual } from 'node:assert/strict'
 import fc from 'fast-check'
 import t from 'tap'
-import { encodeRecord, mostHolders } from '#lib/wire/record.js'
+import { encodeRecord, maxHolders } from '#lib/wire/record.js'
 import {
   decodeAnswer,
   decodeQuestion,
@@ -104,7 +104,7 @@ t.test('whatever the bytes, reading does not throw', async () => {
 })
 
 t.test('the largest messages fit into a packet, and a long sentence is cut', async (t) => {
-  const inSync = Array.from({ length: mostHolders }, (_, index) => {
+  const inSync = Array.from({ length: maxHolders }, (_, index) => {
     return { member: 'a', incarnation: BigInt(index + 1) } as never
   })
   const bytes = encodeRecord({ ...recordOf({}), inSync })

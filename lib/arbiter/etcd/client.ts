@@ -9,7 +9,7 @@
  */
 
 import { asPairError, type PairError } from '../../api/errors.js'
-import type { ArbiterPort, ArbiterRecord, ArbiterSight, SwapOutcome } from '../../ports/arbiter.js'
+import type { ArbiterNotice, ArbiterPort, ArbiterRecord, SwapOutcome } from '../../ports/arbiter.js'
 import type { ClockPort, Timer } from '../../ports/clock.js'
 import { type Millis, millis } from '../../util/branded.js'
 import { decodeRecord, encodeRecord } from '../../wire/record.js'
@@ -103,7 +103,7 @@ export class EtcdClient implements ArbiterPort {
     return this.#ask({ path: '/v3/kv/txn', body, read: readSwap, isRepeatable: true }, undefined)
   }
 
-  watch(listener: (sight: ArbiterSight) => void): () => void {
+  watch(listener: (sight: ArbiterNotice) => void): () => void {
     if (this.#isClosed) return () => {}
     const end = this.#watchers.add(listener)
     this.#lookAround()

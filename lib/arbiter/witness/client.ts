@@ -12,8 +12,8 @@
 import type { PairError } from '../../api/errors.js'
 import { type DataAddress, Resolver } from '../../peer/address.js'
 import { Backoff } from '../../peer/backoff.js'
-import { Channel, type ChannelReceiver } from '../../peer/channel.js'
-import type { ArbiterPort, ArbiterRecord, ArbiterSight, SwapOutcome } from '../../ports/arbiter.js'
+import { type PacketReceiver, PacketSocket } from '../../peer/channel.js'
+import type { ArbiterNotice, ArbiterPort, ArbiterRecord, SwapOutcome } from '../../ports/arbiter.js'
 import type { ClockPort, Timer } from '../../ports/clock.js'
 import { type MemberId, type Millis, millis } from '../../util/branded.js'
 import { decodeRecord, encodeRecord } from '../../wire/record.js'
@@ -21,7 +21,7 @@ import { decodeAnswer, type WitnessAnswer } from '../../wire/witness.js'
 import { closed, unreachable, unreadable } from '../failures.js'
 import { Watchers } from '../watchers.js'
 import { Dial, nameOf } from './dial.js'
-import { failed, Questions } from './requests.js'
+import { failed, PendingRequests } from './requests.js'
 import { keyOf, type NamedKey } from './tls.js'
 
 /** The witness of one pair, from one member's side. */
@@ -41,19 +41,19 @@ export interface WitnessOptions {
   readonly random: () => number
 }
 
-export class WitnessClient implements ArbiterPort, ChannelReceiver {
+export class WitnessClient implements ArbiterPort, PacketReceiver {
   readonly name: string
   readonly #options: WitnessOptions
   readonly #keys: readonly NamedKey[]
   readonly #resolver = new Resolver()
   readonly #backoff: Backoff
   readonly #watchers: Watchers
-  readonly #questions: Questions
+  readonly #questions: PendingRequests
   /** Which key is offered, and how many in a row were refused. */
   #offered = 0
   #refusedCount = 0
   #dial: Dial | undefined
-  #channel: Channel | undefined
+  #channel: PacketSocket | undefined
   #pause: Timer | undefined
   #look: Timer | undefined
   #isClosed = false
@@ -66,7 +66,7 @@ export class WitnessClient implements ArbiterPort, ChannelReceiver {
     this.#backoff = new Backoff(random)
     this.#watchers = new Watchers(clock)
     const late = (): void => this.#lose(`no answer within ${timeout} ms`)
-    this.#questions = new Questions(this.name, clock, timeout, late)
+    this.#questions = new PendingRequests(this.name, clock, timeout, late)
   }
 
   async read(signal?: AbortSignal): Promise<ArbiterRecord | undefined> {
@@ -89,7 +89,7 @@ export class WitnessClient implements ArbiterPort, ChannelReceiver {
     return { isSwapped: false, found: this.#recordOf(answer.record) }
   }
 
-  watch(listener: (sight: ArbiterSight) => void): () => void {
+  watch(listener: (sight: ArbiterNotice) => void): () => void {
     if (this.#isClosed) return () => {}
     const end = this.#watchers.add(listener)
     this.#connect()
@@ -109,7 +109,7 @@ export class WitnessClient implements ArbiterPort, ChannelReceiver {
     this.#questions.end(closed(), (question) => question === 'swap')
   }
 
-  async #ask(make: Parameters<Questions['ask']>[0], signal: AbortSignal | undefined) {
+  async #ask(make: Parameters<PendingRequests['ask']>[0], signal: AbortSignal | undefined) {
     if (this.#isClosed) throw closed()
     signal?.throwIfAborted()
     const asked = this.#questions.ask(make, signal)
@@ -128,7 +128,7 @@ export class WitnessClient implements ArbiterPort, ChannelReceiver {
     const options = { ...this.#options, name, key, resolver: this.#resolver }
     this.#dial = new Dial(options, (outcome) => {
       this.#dial = undefined
-      if (outcome instanceof Channel) this.#connected(outcome)
+      if (outcome instanceof PacketSocket) this.#connected(outcome)
       else if (this.#hasOtherKey(outcome)) this.#connect()
       else this.#failed(outcome)
     })
@@ -146,7 +146,7 @@ export class WitnessClient implements ArbiterPort, ChannelReceiver {
     return false
   }
 
-  #connected(channel: Channel): void {
+  #connected(channel: PacketSocket): void {
     this.#channel = channel
     channel.receiver = this
     this.#backoff.reset()

@@ -7,7 +7,7 @@
 import { connect, type Socket } from 'node:net'
 import type { PairError } from '../../api/errors.js'
 import { type DataAddress, formatAddress, type Resolver } from '../../peer/address.js'
-import { Channel, type ChannelReceiver } from '../../peer/channel.js'
+import { type PacketReceiver, PacketSocket } from '../../peer/channel.js'
 import type { ClockPort, Timer } from '../../ports/clock.js'
 import { type MemberId, type Millis, millis } from '../../util/branded.js'
 import {
@@ -37,17 +37,17 @@ export interface DialOptions {
 }
 
 /** How a try ends. Packets come to `receiver`, which must be set within the call. */
-export type Dialled = Channel | PairError
+export type Dialled = PacketSocket | PairError
 
 /** A try under way. */
-export class Dial implements ChannelReceiver {
+export class Dial implements PacketReceiver {
   readonly #options: DialOptions
   readonly #done: (outcome: Dialled) => void
   readonly #deadline: Timer
   /** Ends when the next address is tried. */
   #turn: Timer | undefined
   #raw: Socket | undefined
-  #channel: Channel | undefined
+  #channel: PacketSocket | undefined
   #isSettled = false
 
   /** `done` is called once, never within this call, and not after `giveUp`. */
@@ -106,7 +106,7 @@ export class Dial implements ChannelReceiver {
 
   #ask(socket: Socket): void {
     const { clock, pair, member } = this.#options
-    this.#channel = new Channel(socket, witnessPacketBytes, clock, this)
+    this.#channel = new PacketSocket(socket, witnessPacketBytes, clock, this)
     const ask = { type: 'ask', protocol: witnessProtocol, pair, member } as const
     this.#channel.write(encodeWitness(ask))
   }
@@ -141,7 +141,7 @@ export class Dial implements ChannelReceiver {
     this.#isSettled = true
     this.#deadline.clear()
     this.#turn?.clear()
-    if (!(outcome instanceof Channel)) {
+    if (!(outcome instanceof PacketSocket)) {
       this.#channel?.destroy()
       this.#raw?.destroy()
     }

@@ -9,7 +9,7 @@
  */
 
 import { PairError, reasonOf } from '../../api/errors.js'
-import { type Files, KeptFile, SaveError } from '../../store/atomic-file.js'
+import { AtomicFile, type Files, SaveError } from '../../store/atomic-file.js'
 import { fileNameOf } from '../../store/file-name.js'
 import { areSameBytes, decodeRecord } from '../../wire/record.js'
 import { decodeKept, encodeKept } from '../../wire/record-file.js'
@@ -19,12 +19,12 @@ const nothing = new Uint8Array(0)
 /** How a swap ended: undefined if it was done, else what is kept instead. */
 export type Swapped = Uint8Array | undefined
 
-export class Keeper {
+export class RecordKeeper {
   /** Called when a write fails, and not again until one has succeeded. */
   onUnwritable: (message: string) => void = () => {}
   #isUnwritable = false
   readonly #pair: string
-  readonly #file: KeptFile
+  readonly #file: AtomicFile
   readonly #changed: (record: Uint8Array) => void
   /** The record's bytes, empty for none; undefined while only the disk knows. */
   #kept: Uint8Array | undefined
@@ -39,7 +39,7 @@ export class Keeper {
     changed: (record: Uint8Array) => void = () => {},
   ) {
     this.#pair = pair
-    this.#file = new KeptFile(files, folder, fileNameOf(pair))
+    this.#file = new AtomicFile(files, folder, fileNameOf(pair))
     this.#changed = changed
   }
 

@@ -6,7 +6,7 @@
  */
 
 import { PairError } from '../../api/errors.js'
-import type { Channel } from '../../peer/channel.js'
+import type { PacketSocket } from '../../peer/channel.js'
 import type { ClockPort, Timer } from '../../ports/clock.js'
 import type { Millis } from '../../util/branded.js'
 import {
@@ -28,7 +28,7 @@ interface Open {
   isSent: boolean
 }
 
-export class Questions {
+export class PendingRequests {
   readonly #name: string
   readonly #clock: ClockPort
   readonly #timeout: Millis
@@ -73,7 +73,7 @@ export class Questions {
   }
 
   /** Sends what was not sent yet. */
-  send(channel: Channel): void {
+  send(channel: PacketSocket): void {
     for (const open of this.#open.values()) {
       if (open.isSent) continue
       open.isSent = true

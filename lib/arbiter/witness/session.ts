@@ -8,7 +8,7 @@
 
 import type { Socket } from 'node:net'
 import { asPairError } from '../../api/errors.js'
-import { Channel, type ChannelReceiver } from '../../peer/channel.js'
+import { type PacketReceiver, PacketSocket } from '../../peer/channel.js'
 import type { ClockPort, Timer } from '../../ports/clock.js'
 import { millis } from '../../util/branded.js'
 import { decodeRecord } from '../../wire/record.js'
@@ -21,7 +21,7 @@ import {
   witnessPacketBytes,
   witnessProtocol,
 } from '../../wire/witness.js'
-import type { Keeper } from './record-keeper.js'
+import type { RecordKeeper } from './record-keeper.js'
 import { type PairKeys, secureAsWitness } from './tls.js'
 
 // As long as the greeting of the data link: four trips and a millisecond of work.
@@ -38,24 +38,24 @@ export interface SessionHost {
   readonly clock: ClockPort
   /** Undefined: every name of a pair is believed; on loopback only. */
   readonly keys: PairKeys | undefined
-  keeperOf(pair: string): Keeper | undefined
+  keeperOf(pair: string): RecordKeeper | undefined
   /** It has proved its pair. */
   admitted(session: Session, pair: string): void
   /** It is over. `reason`: it was turned away, for that. */
   ended(session: Session, reason: Reason | undefined): void
 }
 
-export class Session implements ChannelReceiver {
+export class Session implements PacketReceiver {
   readonly address: string
   /** As the member says; undefined until it was let in. */
   member: 'a' | 'b' | undefined
   readonly #raw: Socket
   readonly #host: SessionHost
   readonly #deadline: Timer
-  #channel: Channel | undefined
+  #channel: PacketSocket | undefined
   // The pair whose key was proved; undefined without keys.
   #proved: string | undefined
-  #keeper: Keeper | undefined
+  #keeper: RecordKeeper | undefined
   #askedCount = 0
   #isOver = false
 
@@ -97,7 +97,7 @@ export class Session implements ChannelReceiver {
   }
 
   #speak(socket: Socket): void {
-    this.#channel = new Channel(socket, witnessPacketBytes, this.#host.clock, this)
+    this.#channel = new PacketSocket(socket, witnessPacketBytes, this.#host.clock, this)
   }
 
   body(body: Uint8Array): void {
@@ -136,7 +136,10 @@ export class Session implements ChannelReceiver {
     this.#host.admitted(this, pair)
   }
 
-  #answer(keeper: Keeper, question: Exclude<WitnessQuestion, { readonly type: 'ask' }>): void {
+  #answer(
+    keeper: RecordKeeper,
+    question: Exclude<WitnessQuestion, { readonly type: 'ask' }>,
+  ): void {
     const { number } = question
     const isNoRecord = question.type === 'swap' && decodeRecord(question.next) === undefined
     if (isNoRecord || this.#askedCount >= mostAsked) return this.#garbage()
@@ -156,7 +159,7 @@ export class Session implements ChannelReceiver {
     })
   }
 
-  #swap(keeper: Keeper, question: WitnessQuestion & { readonly type: 'swap' }) {
+  #swap(keeper: RecordKeeper, question: WitnessQuestion & { readonly type: 'swap' }) {
     // The packet is reused when this call returns.
     return keeper.swap(Uint8Array.from(question.expected), Uint8Array.from(question.next))
   }

@@ -15,7 +15,7 @@ import type { Files } from '../../store/atomic-file.js'
 import { type ArbiterRecord, decodeRecord } from '../../wire/record.js'
 import type { Reason } from '../../wire/witness.js'
 import { Admission } from './admission.js'
-import { Keeper } from './record-keeper.js'
+import { RecordKeeper } from './record-keeper.js'
 import { Session, type SessionHost } from './session.js'
 import { PairKeys } from './tls.js'
 
@@ -58,7 +58,7 @@ export type WitnessEvent =
   | ({ readonly type: 'unreadable'; readonly pair: string } & Reason)
 
 interface Served {
-  readonly keeper: Keeper
+  readonly keeper: RecordKeeper
   /** In order of arrival. */
   readonly sessions: Set<Session>
 }
@@ -80,7 +80,7 @@ export class Witness implements SessionHost {
     this.#admission = new Admission(clock)
     const keys = new PairKeys()
     for (const { name, secrets } of pairs) {
-      const keeper = new Keeper(files, folder, name, (record) => this.#changed(name, record))
+      const keeper = new RecordKeeper(files, folder, name, (record) => this.#changed(name, record))
       keeper.onUnwritable = (message) => this.#tell({ type: 'unwritable', pair: name, message })
       this.#pairs.set(name, { keeper, sessions: new Set() })
       keys.add(name, secrets)
@@ -120,7 +120,7 @@ export class Witness implements SessionHost {
     await Promise.all(closing)
   }
 
-  keeperOf(pair: string): Keeper | undefined {
+  keeperOf(pair: string): RecordKeeper | undefined {
     return this.#pairs.get(pair)?.keeper
   }
 

@@ -4,14 +4,14 @@
  */
 
 import { numbersTable } from '../../config/index.js'
-import type { HostSight, PathSight } from '../../operator/host-stats.js'
-import type { UnseenSight } from '../../operator/status.js'
+import type { HostStatus, PathStatus } from '../../operator/host-stats.js'
+import type { UnreachableStatus } from '../../operator/status.js'
 import { duration, percent, size } from '../../operator/text/format.js'
 import type { MemberId } from '../../util/branded.js'
 
 /** A host as it was measured, and how far its clock is ahead of that of whoever asked. */
-export type Examined = HostSight & { readonly aheadMs: number }
-export type Hosts = Readonly<Record<MemberId, Examined | UnseenSight>>
+export type Examined = HostStatus & { readonly aheadMs: number }
+export type Hosts = Readonly<Record<MemberId, Examined | UnreachableStatus>>
 
 export interface Diagnosis {
   readonly pair: string
@@ -38,7 +38,7 @@ const nearlyAll = 0.9
 /** A new primary goes over to its own clock by half a millisecond a second: this takes an hour. */
 const farApartMs = 2_000
 
-export function isExamined(host: Examined | UnseenSight): host is Examined {
+export function isExamined(host: Examined | UnreachableStatus): host is Examined {
   return 'links' in host
 }
 
@@ -83,7 +83,7 @@ function tooTight(present: BeatSettings, evidence: Evidence): readonly string[] 
   return says
 }
 
-function wrongWith(member: MemberId, host: Examined | UnseenSight): readonly string[] {
+function wrongWith(member: MemberId, host: Examined | UnreachableStatus): readonly string[] {
   if (!isExamined(host)) return [`the host of ${member} was not examined: ${host.unseen}`]
   return host.links.flatMap((link, index) =>
     isHeard(link) ? [] : [`no beats come to ${member} by link ${index + 1}`],
@@ -247,7 +247,7 @@ export interface Findings {
 const longLookMs = 600_000
 
 /** `heartbeatMs`: with which it was measured. */
-export function findingsOf(hosts: readonly HostSight[], heartbeatMs: number): Findings {
+export function findingsOf(hosts: readonly HostStatus[], heartbeatMs: number): Findings {
   return {
     heldUp: worstOf(hosts.flatMap((host) => holdUpsOf(host, heartbeatMs))),
     lost: worstOf(hosts.flatMap(lossesOf)),
@@ -268,11 +268,11 @@ export function evidenceOf({ heldUp, lost, stood, ...rest }: Findings): Evidence
 }
 
 /** Whether beats come by this link. */
-export function isHeard({ udp, tcp }: HostSight['links'][number]): boolean {
+export function isHeard({ udp, tcp }: HostStatus['links'][number]): boolean {
   return udp.heard + tcp.heard > 0
 }
 
-function holdUpsOf(host: HostSight, heartbeatMs: number): readonly Finding[] {
+function holdUpsOf(host: HostStatus, heartbeatMs: number): readonly Finding[] {
   const { member, links, silenceMs, latenessMs } = host
   // One beat may be lost, and the next one ends the silence: the losses tell of that.
   const overdueMs = Math.max(0, silenceMs.max - 2 * heartbeatMs)
@@ -294,7 +294,7 @@ function holdUpsOf(host: HostSight, heartbeatMs: number): readonly Finding[] {
   ]
 }
 
-function lossesOf({ member, links }: HostSight): readonly Finding[] {
+function lossesOf({ member, links }: HostStatus): readonly Finding[] {
   return links.map((link, index) => {
     const { heard, lost } = pathOf(link)
     const share = lost / Math.max(1, heard + lost)
@@ -303,7 +303,7 @@ function lossesOf({ member, links }: HostSight): readonly Finding[] {
   })
 }
 
-function pathOf({ udp, tcp }: HostSight['links'][number]): PathSight {
+function pathOf({ udp, tcp }: HostStatus['links'][number]): PathStatus {
   return udp.heard > 0 ? udp : tcp
 }
 

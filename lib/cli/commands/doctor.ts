@@ -6,7 +6,7 @@
 import { reasonOf } from '../../api/errors.js'
 import type { OperatorClient } from '../../operator/client.js'
 import type { Spans } from '../../operator/host-stats.js'
-import { isSeen, type PairSight, type UnseenSight } from '../../operator/status.js'
+import { isSeen, type PairStatus, type UnreachableStatus } from '../../operator/status.js'
 import { count, duration, percent, size } from '../../operator/text/format.js'
 import { systemClock } from '../../runtime/clock.js'
 import { type MemberId, peerOf } from '../../util/branded.js'
@@ -80,7 +80,7 @@ async function examine(
   member: MemberId,
   { clients }: Look,
   forMs: number,
-): Promise<Examined | UnseenSight> {
+): Promise<Examined | UnreachableStatus> {
   const own = clients.get(member)
   const client = own ?? clients.get(peerOf(member))
   if (client === undefined) return { unseen: 'nobody is left to ask' }
@@ -93,7 +93,7 @@ async function examine(
 }
 
 /** They are alike on both: members that have others do not stand by each other. */
-function settingsOf({ members: { a, b } }: PairSight): BeatSettings {
+function settingsOf({ members: { a, b } }: PairStatus): BeatSettings {
   const settings = [a, b].find(isSeen)?.settings ?? {}
   const number = (key: keyof BeatSettings) => Number(settings[key])
   return {

@@ -4,7 +4,7 @@
 
 import { reasonOf } from '../../api/errors.js'
 import { type OperatorClient, OperatorError, type SwitchoverAnswer } from '../../operator/client.js'
-import { isSeen, type PairSight } from '../../operator/status.js'
+import { isSeen, type PairStatus } from '../../operator/status.js'
 import { counted, duration } from '../../operator/text/format.js'
 import { systemClock } from '../../runtime/clock.js'
 import { elapsed, type MemberId, millis, peerOf } from '../../util/branded.js'
@@ -18,7 +18,7 @@ import {
   type Look,
   lookAt,
   nobodyAnswers,
-  rulersOf,
+  primariesOf,
   unanswered,
 } from '../query.js'
 import { deadlineBounds, marginMs } from './switchover.js'
@@ -66,7 +66,7 @@ export async function drillCommand(args: readonly string[]): Promise<void> {
 }
 
 async function begin({ pair, clients }: Look, call: Call): Promise<Drilled> {
-  const [ruler] = pair === undefined ? [] : rulersOf(pair)
+  const [ruler] = pair === undefined ? [] : primariesOf(pair)
   if (pair === undefined || ruler === undefined) {
     return { steps: [], because: 'the primary cannot be asked' }
   }
@@ -87,8 +87,8 @@ async function begin({ pair, clients }: Look, call: Call): Promise<Drilled> {
   })
 }
 
-function reportOf(before: PairSight, { steps, because }: Drilled, { pair }: Look): DrillReport {
-  const [ruler] = pair === undefined ? [] : rulersOf(pair)
+function reportOf(before: PairStatus, { steps, because }: Drilled, { pair }: Look): DrillReport {
+  const [ruler] = pair === undefined ? [] : primariesOf(pair)
   const sent = pair && repeatedIn(pair)
   const sentBefore = repeatedIn(before)
   return {
@@ -103,7 +103,7 @@ function reportOf(before: PairSight, { steps, because }: Drilled, { pair }: Look
 }
 
 /** Of both members; undefined where one is not seen. */
-function repeatedIn({ members: { a, b } }: PairSight): number | undefined {
+function repeatedIn({ members: { a, b } }: PairStatus): number | undefined {
   return isSeen(a) && isSeen(b) ? a.counts.repeated + b.counts.repeated : undefined
 }
 
@@ -182,7 +182,7 @@ async function step(plan: Drill, from: MemberId, reason: string): Promise<Switch
   if (client === undefined) throw new Error('nobody is left to ask')
   const began = systemClock.now()
   for (;;) {
-    const { readiness } = await client.sight()
+    const { readiness } = await client.memberStatus()
     const isLate = elapsed(began, systemClock.now()) > patienceMs
     if (readiness.isReady) {
       try {

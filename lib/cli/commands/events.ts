@@ -96,7 +96,7 @@ function callOf(args: readonly string[]): Call | 'help' {
 const againMs = millis(500)
 
 /** What is asked of a member. */
-export type Followed = Pick<OperatorClient, 'url' | 'follow' | 'sight'>
+export type Followed = Pick<OperatorClient, 'url' | 'follow' | 'memberStatus'>
 
 interface Following {
   /** The number of the last event that was seen. */
@@ -116,7 +116,7 @@ export async function follow(client: Followed, following: Following): Promise<ne
     try {
       const stream = await client.follow(after)
       // Asked when the stream stands: so it is the same start of the member, or the stream ends.
-      const { incarnation, member, lastEvent } = await client.sight()
+      const { incarnation, member, lastEvent } = await client.memberStatus()
       const isAnew = known !== undefined && (known !== incarnation || lastEvent < after)
       known = incarnation
       if (isAnew) {

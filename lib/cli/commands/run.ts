@@ -7,10 +7,10 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { ConfigError, type PairError, reasonOf } from '../../api/errors.js'
 import { appModule } from '../../config/app-module.js'
 import { type Member, openMember } from '../../member/member.js'
-import { Chronicle } from '../../operator/event-log.js'
+import { EventLog } from '../../operator/event-log.js'
 import { type Operator, serveWith } from '../../operator/http/server.js'
 import { type Notifier, notifyRoles } from '../../operator/notify/index.js'
-import { causeInWords, eventText } from '../../operator/text/events.js'
+import { describeCause, eventText } from '../../operator/text/events.js'
 import { printableBlock } from '../../util/printable.js'
 import { callOrRefuse, flagsIn, helpFlag, refuse } from '../args.js'
 import { type MemberSettings, memberSettings } from '../member-config.js'
@@ -90,7 +90,7 @@ class Program {
     const { isQuiet, isJson, settings } = this.#call
     // Nobody has to listen to what it says.
     for (const stream of [process.stdout, process.stderr]) stream.on('error', () => {})
-    const events = new Chronicle(this.#member, settings.config.member)
+    const events = new EventLog(this.#member, settings.config.member)
     if (!isQuiet) {
       for (const limit of this.#member.status().limits) {
         print(isJson ? JSON.stringify({ type: 'limit', says: limit }) : `limit: ${limit}`)
@@ -111,7 +111,7 @@ class Program {
     this.#member.on('role', ({ role, cause }) => {
       if (role !== 'stopped' || this.#ending.signal.aborted) return
       if (last !== undefined) this.#showPlace(last)
-      printError(`the member has stopped by itself: ${causeInWords(cause, undefined)}`)
+      printError(`the member has stopped by itself: ${describeCause(cause, undefined)}`)
       void this.#end(1)
     })
     try {

@@ -6,9 +6,9 @@ import { styleText } from 'node:util'
 import type { OperatorClient } from '../../operator/client.js'
 import {
   isSeen,
-  type MemberSight,
-  type PairSight,
-  type UnseenSight,
+  type MemberStatus,
+  type PairStatus,
+  type UnreachableStatus,
 } from '../../operator/status.js'
 import { count, counted, dayAndTime, duration, size } from '../../operator/text/format.js'
 import { systemClock } from '../../runtime/clock.js'
@@ -107,7 +107,7 @@ const words: Readonly<Record<Answer['state'], readonly [string, 'green' | 'yello
   split: ['SPLIT', 'red'],
 }
 
-type Row = readonly [label: string, of: (sight: MemberSight) => string]
+type Row = readonly [label: string, of: (sight: MemberStatus) => string]
 
 const rows: readonly Row[] = [
   ['role', ({ role, mode, phase = mode }) => (phase === undefined ? role : `${role}, ${phase}`)],
@@ -133,7 +133,7 @@ interface Showing {
 }
 
 /** All of it, without a line end at the end. */
-export function statusText(pair: PairSight, { failures, hasColour }: Showing): string {
+export function statusText(pair: PairStatus, { failures, hasColour }: Showing): string {
   const { state, answer, because, reign } = answerOf(pair)
   const [word, colour] = words[state]
   const shown = hasColour ? styleText(['bold', colour], word) : word
@@ -147,7 +147,7 @@ export function statusText(pair: PairSight, { failures, hasColour }: Showing): s
   ].join('\n')
 }
 
-function table({ members: { a, b } }: PairSight): readonly string[] {
+function table({ members: { a, b } }: PairStatus): readonly string[] {
   const links = Math.max(...[a, b].map((sight) => (isSeen(sight) ? sight.links.length : 0)))
   const linkRows = Array.from({ length: links }, (_, index): Row => {
     return [links === 1 ? 'link' : `link ${index + 1}`, (sight) => linkOf(sight, index)]
@@ -159,7 +159,7 @@ function table({ members: { a, b } }: PairSight): readonly string[] {
   return inColumns(cells)
 }
 
-function cell(sight: MemberSight | UnseenSight, of: Row[1]): string {
+function cell(sight: MemberStatus | UnreachableStatus, of: Row[1]): string {
   return isSeen(sight) ? of(sight) : '?'
 }
 
@@ -167,19 +167,19 @@ function withTime(number: number, what: string, ms: number): string {
   return number === 0 ? counted(number, what) : `${counted(number, what)}, ${duration(ms)}`
 }
 
-function heard(peer: MemberSight['peer']): string {
+function heard(peer: MemberStatus['peer']): string {
   if (peer === undefined) return 'never'
   return peer.condition === 'alive' ? `${duration(peer.silentMs)} ago` : peer.condition
 }
 
-function arbiterOf({ arbiter, problems }: MemberSight): string {
+function arbiterOf({ arbiter, problems }: MemberStatus): string {
   if (arbiter === undefined) return 'none'
   if (!arbiter.isReachable) return 'does not answer'
   if (problems?.some(({ kind }) => kind === 'arbiter-unwritable')) return 'cannot write'
   return arbiter.isRecordLost ? 'has lost its record' : 'answers'
 }
 
-function linkOf({ links }: MemberSight, index: number): string {
+function linkOf({ links }: MemberStatus, index: number): string {
   const link = links[index]
   if (link === undefined) return 'none'
   const { heard, lost, roundTripMs } = link
@@ -192,7 +192,7 @@ function linkOf({ links }: MemberSight, index: number): string {
  * sentence each. Where nothing is, there is none. Pure.
  */
 
-type Compared = NonNullable<NonNullable<MemberSight['mixed']>['compared']>
+type Compared = NonNullable<NonNullable<MemberStatus['mixed']>['compared']>
 
 /** Of a bound; beyond it somebody is soon throttled. */
 const muchUsed = 0.5
@@ -203,7 +203,7 @@ const soonEndsMs = 1_209_600_000
 /** Milliseconds that an event loop may take to come round before it is worth a word. */
 const longVouchMs = 100
 
-export function odditiesOf({ members }: PairSight): readonly string[] {
+export function odditiesOf({ members }: PairStatus): readonly string[] {
   const { a, b } = members
   const unseen = (['a', 'b'] as const).flatMap((id) => {
     const sight = members[id]
@@ -223,7 +223,7 @@ export function odditiesOf({ members }: PairSight): readonly string[] {
 }
 
 /** What its beats tell the other one, which go on when HTTP does not: so it is known since when. */
-function heardBy(other: PairSight['members']['a']): string {
+function heardBy(other: PairStatus['members']['a']): string {
   if (!isSeen(other)) return ''
   const { member, peer } = other
   if (peer === undefined) return `; ${member} has never heard it`
@@ -231,11 +231,11 @@ function heardBy(other: PairSight['members']['a']): string {
   return `; ${member} finds it ${peer.condition}, and last heard it ${duration(peer.silentMs)} ago`
 }
 
-function oddOf(sight: MemberSight): readonly string[] {
+function oddOf(sight: MemberStatus): readonly string[] {
   return [...nowOdd(sight), ...sinceStart(sight)]
 }
 
-function nowOdd(sight: MemberSight): readonly string[] {
+function nowOdd(sight: MemberStatus): readonly string[] {
   const { at, arbiter, record, certificate, peer, isLinked, links, queues, mixed } = sight
   const says: string[] = []
   if (mixed?.compared) says.push(comparedText(mixed.compared))
@@ -261,7 +261,7 @@ function nowOdd(sight: MemberSight): readonly string[] {
   return says
 }
 
-function sinceStart(sight: MemberSight): readonly string[] {
+function sinceStart(sight: MemberStatus): readonly string[] {
   const { member, refused, skipped, orphanedFrames, orphaned, resync, counts } = sight
   const { beats, connections, links } = refused
   const says: string[] = []
@@ -295,13 +295,13 @@ function comparedText({ alike, otherwise, firstOtherwise }: Compared): string {
 }
 
 /** Members that differ in these do not stand by each other; in versions they may (`migrate`). */
-function differences(a: MemberSight, b: MemberSight): readonly string[] {
+function differences(a: MemberStatus, b: MemberStatus): readonly string[] {
   const [one, other] = [versionsOf(a), versionsOf(b)]
   return Object.keys(one)
     .filter((key) => key in other && one[key] !== other[key])
     .map((key) => `${key} differs: ${one[key]} on a, ${other[key]} on b`)
 }
 
-function versionsOf({ hotpair, settings }: MemberSight): Readonly<Record<string, string>> {
+function versionsOf({ hotpair, settings }: MemberStatus): Readonly<Record<string, string>> {
   return { hotpair: hotpair ?? 'an earlier one', ...settings }
 }

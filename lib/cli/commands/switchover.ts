@@ -10,9 +10,9 @@ import type { OperatorClient } from '../../operator/client.js'
 import { keepsHistory, needsNoWord, refuseBeside } from '../../operator/http/force.js'
 import {
   isSeen,
-  type MemberSight,
-  type PairSight,
-  type UnseenSight,
+  type MemberStatus,
+  type PairStatus,
+  type UnreachableStatus,
 } from '../../operator/status.js'
 import { count, counted } from '../../operator/text/format.js'
 import { type MemberId, peerOf } from '../../util/branded.js'
@@ -26,7 +26,7 @@ import {
   clientsOf,
   lookAt,
   nobodyAnswers,
-  rulersOf,
+  primariesOf,
   unanswered,
   whyNot,
 } from '../query.js'
@@ -124,8 +124,8 @@ export async function switchoverCommand(args: readonly string[]): Promise<void> 
 }
 
 /** Who does not rule; undefined where that is not clear. */
-function heirIn(pair: PairSight): MemberId | undefined {
-  const [ruler, another] = rulersOf(pair)
+function heirIn(pair: PairStatus): MemberId | undefined {
+  const [ruler, another] = primariesOf(pair)
   return ruler === undefined || another !== undefined ? undefined : peerOf(ruler.member)
 }
 
@@ -180,7 +180,7 @@ export function hasTerminal(): boolean {
 }
 
 /** Whether `to` rules and needs nobody's word for it: it will only say so. */
-export function rulesAlready({ members }: PairSight, to: MemberId): boolean {
+export function rulesAlready({ members }: PairStatus, to: MemberId): boolean {
   const own = members[to]
   return isSeen(own) && needsNoWord(own)
 }
@@ -188,7 +188,7 @@ export function rulesAlready({ members }: PairSight, to: MemberId): boolean {
 /** Shows on standard error what would be done to `pair`. Rejects where it cannot be. */
 export async function showForce(
   client: OperatorClient,
-  pair: PairSight,
+  pair: PairStatus,
   { to, limitMs }: { readonly to: MemberId; readonly limitMs: number },
 ): Promise<void> {
   // Refused by the member itself, which knows best why, before anybody is asked anything.
@@ -200,7 +200,7 @@ export async function showForce(
 /** Rejects when it is not wished after all, or when somebody has begun to rule meanwhile. */
 export async function confirmForce(
   clients: readonly OperatorClient[],
-  shown: PairSight,
+  shown: PairStatus,
   to: MemberId,
 ): Promise<void> {
   const deed = keepsHistory(roleOf(shown, to)) ? 'write the record anew' : 'begin a new history'
@@ -211,12 +211,12 @@ export async function confirmForce(
 }
 
 /** The members ask each other too, but may not know where. One that rules says so by itself. */
-function refuseIfRuled(pair: PairSight, to: MemberId): void {
+function refuseIfRuled(pair: PairStatus, to: MemberId): void {
   const other = pair.members[peerOf(to)]
   if (isSeen(other) && !rulesAlready(pair, to)) refuseBeside(other, roleOf(pair, to))
 }
 
-function roleOf({ members }: PairSight, id: MemberId): Role | undefined {
+function roleOf({ members }: PairStatus, id: MemberId): Role | undefined {
   const sight = members[id]
   return isSeen(sight) ? sight.role : undefined
 }
@@ -238,14 +238,14 @@ async function answerTo(question: string): Promise<string> {
  * What somebody must see who is about to force a member: what both are, and what may be lost. Pure.
  */
 
-type Sight = MemberSight | UnseenSight
+type Sight = MemberStatus | UnreachableStatus
 
 /** Without a line end at the end. */
-export function forceText(pair: PairSight, to: MemberId): string {
+export function forceText(pair: PairStatus, to: MemberId): string {
   const { a, b } = pair.members
-  const cell = (sight: Sight, of: (sight: MemberSight) => string) =>
+  const cell = (sight: Sight, of: (sight: MemberStatus) => string) =>
     isSeen(sight) ? of(sight) : '?'
-  const holds = ({ counts }: MemberSight) => counted(counts.whole, 'frame')
+  const holds = ({ counts }: MemberStatus) => counted(counts.whole, 'frame')
   return [
     `${pair.pair}: ${answerOf(pair).answer}`,
     '',
@@ -259,7 +259,7 @@ export function forceText(pair: PairSight, to: MemberId): string {
   ].join('\n')
 }
 
-function warningOf(members: PairSight['members'], to: MemberId): string {
+function warningOf(members: PairStatus['members'], to: MemberId): string {
   const other = peerOf(to)
   const [own, theirs] = [members[to], members[other]]
   if (!isSeen(theirs)) {

@@ -5,7 +5,7 @@
 
 import { epochOf, type Incarnation } from '../../util/branded.js'
 import {
-  isForReign,
+  isForEpoch,
   isOutranked,
   isSuperseded,
   keptRecord,
@@ -20,7 +20,7 @@ import { chain, go, hasRenounced, stay } from '../transition.js'
 import { begin as beginOver, goBack, isGivenBack, mayGoOn } from './fenced.js'
 import { beginForced, claimForced, isWaiting, mayBeForced } from './force.js'
 import { claimPair, pair } from './pairing.js'
-import { claimAlone, giveUp, goSolo, onMirrorLost, reopen } from './primary.js'
+import { claimAlone, giveUp, goSolo, onStandbyLost, reopen } from './primary.js'
 import { isGivenUp, leftBehind, onLost, takeRenounced } from './standby.js'
 import { begin, lookAround, startTimer } from './starting.js'
 import { handOverGranted, onDrained } from './switchover.js'
@@ -96,7 +96,7 @@ function passUp(
   config: CoreConfig,
 ): Transition<State> {
   const mayRenounce = state.role === 'loading' || state.role === 'fenced'
-  if (!isForReign(purpose) || !mayRenounce) return reconsider(state, event, config)
+  if (!isForEpoch(purpose) || !mayRenounce) return reconsider(state, event, config)
   const renounced = epochOf(Math.max(state.renounced, record.epoch))
   return reconsider({ ...state, renounced }, event, config)
 }
@@ -174,7 +174,7 @@ function reconsiderAsPrimary(
   if (mode === 'solo' || mirror === undefined) return stay(state)
   const isThere = peer?.incarnation === mirror && peer.condition === 'alive'
   const isLost = !isThere || hasRenounced(peer.presence, state.epoch)
-  if (isLost) return onMirrorLost(state, event, config)
+  if (isLost) return onStandbyLost(state, event, config)
   const isKnown = keptRecord(state)?.inSync.some(({ incarnation }) => incarnation === mirror)
   return isKnown || !mayClaim(state, config) ? stay(state) : claimPair(state, mirror, event, config)
 }

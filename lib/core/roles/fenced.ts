@@ -11,18 +11,18 @@ import type { CoreConfig, FencedState, PairRecord, Presence, State } from '../st
 import {
   announce,
   assertNever,
+  emitRole,
   go,
   hasRenounced,
   loadFrom,
   newHistory,
-  nextReign,
+  nextOwnEpoch,
+  primaryPeer,
   recordOf,
-  rulingPeer,
-  soloReign,
+  soloEpoch,
   stay,
-  tellRole,
 } from '../transition.js'
-import { namedReign } from './granted-epoch.js'
+import { grantedEpoch } from './granted-epoch.js'
 import { goOn as goOnAlone, isMeeting, onRivalHeard, onWeighed } from './split-brain.js'
 import { mayBegin } from './starting.js'
 import { refuseSwitchover, renounceNamed } from './switchover.js'
@@ -36,10 +36,10 @@ export function onFenced(
   switch (event.type) {
     case 'heard': {
       if (isMeeting(state)) return onRivalHeard(state, config)
-      const ruling = rulingPeer(state, config)
+      const ruling = primaryPeer(state, config)
       if (ruling) return loadFrom(state, ruling, config, 'heard-primary', state.renounced)
       if (isGivenBack(state, config)) return goBack(state, event, config)
-      const named = namedReign(state.peer, state.renounced, config)
+      const named = grantedEpoch(state.peer, state.renounced, config)
       return named === undefined ? stay(state) : go({ ...state, renounced: named })
     }
     case 'timer':
@@ -131,7 +131,7 @@ function isNeverTaken({ epoch, history }: FencedState, presence: Presence): bool
 export function goBack(state: FencedState, event: Event, config: CoreConfig): Transition<State> {
   if (!config.hasArbiter) return takeBack(state, config)
   if (!mayClaim(state, config)) return readFirst(state)
-  const record = recordOf(state.history, nextReign(state, config), config)
+  const record = recordOf(state.history, nextOwnEpoch(state, config), config)
   return claim(state, { type: 'take-back' }, record, event)
 }
 
@@ -149,7 +149,7 @@ function goOn(state: FencedState, event: Event, config: CoreConfig): Transition<
   if (peer?.condition === 'alive' && peer.presence.role === 'standby') {
     return go(state, { type: 'set-timer', name: 'start', delay: config.startWindow })
   }
-  const record = recordOf(newHistory(event), nextReign(state, config), config)
+  const record = recordOf(newHistory(event), nextOwnEpoch(state, config), config)
   if (!config.hasArbiter) return begin(state, record, config)
   if (state.kept === undefined) return readFirst(state)
   if (!mayBegin(state, keptRecord(state), config)) return stay(state)
@@ -166,7 +166,7 @@ export function begin(
   config: CoreConfig,
   cause: 'peer-lost' | 'forced' = 'peer-lost',
 ): Transition<State> {
-  const next = soloReign(state, history, epoch, config)
+  const next = soloEpoch(state, history, epoch, config)
   const { suspect } = state
   const isLeftOut = suspect !== undefined && config.onSuspect !== 'retry'
   return go(
@@ -175,7 +175,7 @@ export function begin(
     announce(next, config),
     { type: 'begin', history, epoch, over: 'state', ...(isLeftOut && { skip: suspect }) },
     { type: 'open-gate' },
-    tellRole(state, next, cause),
+    emitRole(state, next, cause),
     { type: 'tell-mode', mode: 'solo', epoch },
   )
 }

@@ -23,7 +23,7 @@ import type {
   StartingState,
   State,
 } from '../state.js'
-import { go, newHistory, nextReign, recordOf, stay } from '../transition.js'
+import { go, newHistory, nextOwnEpoch, recordOf, stay } from '../transition.js'
 import { begin as beginOver } from './fenced.js'
 import { begin } from './starting.js'
 
@@ -59,7 +59,7 @@ export function claimForced(
   }
   // Somebody else has gone on, by a word like this one: that is seen to as ever.
   if (isSuperseded(next, config)) return stay(next)
-  const record = recordOf(next.history, nextReign(next, config), config)
+  const record = recordOf(next.history, nextOwnEpoch(next, config), config)
   const verdict = next.peer?.condition === 'unreachable' ? 'unreachable' : 'process-gone'
   const purpose =
     next.role === 'primary'
@@ -108,6 +108,7 @@ function isBesideHolder({ peer, role }: State): boolean {
 function recordOfForced(state: Waiting, event: Event, config: CoreConfig): PairRecord {
   // As any first reign: above what receivers may remember.
   const above = epochOf(Math.max(state.highest, Math.floor(event.wall)))
-  const epoch = state.role === 'fenced' ? nextReign(state, config) : nextEpoch(above, config.self)
+  const epoch =
+    state.role === 'fenced' ? nextOwnEpoch(state, config) : nextEpoch(above, config.self)
   return recordOf(newHistory(event), epoch, config)
 }

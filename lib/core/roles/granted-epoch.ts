@@ -15,7 +15,7 @@ function isOwn(epoch: Epoch, config: CoreConfig): boolean {
  * The reign above `epoch` that the other one says it has given to this member: it stands by in it,
  * or did when it gave it up.
  */
-export function namedReign(
+export function grantedEpoch(
   peer: PeerView | undefined,
   epoch: Epoch,
   config: CoreConfig,

@@ -12,16 +12,16 @@ import {
   announce,
   assertNever,
   common,
+  emitRole,
   fence,
   go,
   hasRenounced,
   isFresh,
   loadFrom,
-  rulingPeer,
+  primaryPeer,
   stay,
-  tellRole,
 } from '../transition.js'
-import { namedReign } from './granted-epoch.js'
+import { grantedEpoch } from './granted-epoch.js'
 import { hasComeRound, wouldTakeOver } from './observer.js'
 import { startAgain } from './starting.js'
 import { refuseSwitchover, renounceNamed } from './switchover.js'
@@ -130,7 +130,7 @@ function onInstalled(
 }
 
 function onHeard(state: LoadingState, event: Event, config: CoreConfig): Transition<State> {
-  const ruling = rulingPeer(state, config)
+  const ruling = primaryPeer(state, config)
   if (ruling === undefined) {
     return isAheadOfItsWord(state, config) ? stay(state) : lost(state, event, config)
   }
@@ -160,7 +160,7 @@ function onHeard(state: LoadingState, event: Event, config: CoreConfig): Transit
 function isAheadOfItsWord({ phase, peer, epoch }: LoadingState, config: CoreConfig): boolean {
   if (phase !== 'catching-up' || peer === undefined) return false
   const { renounced, askRenounce } = peer.presence
-  const isNamed = namedReign(peer, epoch, config) !== undefined
+  const isNamed = grantedEpoch(peer, epoch, config) !== undefined
   return isNamed && renounced < peer.presence.epoch && askRenounce !== epoch
 }
 
@@ -174,7 +174,7 @@ function lost(state: LoadingState, event: Event, config: CoreConfig): Transition
     { type: 'clear-timer', name: 'ask' },
   ]
   // It may have given its rule to this member, which was in sync then and is not any more.
-  const named = namedReign(state.peer, state.renounced, config) ?? state.renounced
+  const named = grantedEpoch(state.peer, state.renounced, config) ?? state.renounced
   const then = goesOn
     ? fence(state, state, config, 'peer-lost', named)
     : startAgain(state, event, config)
@@ -201,7 +201,7 @@ function follow(state: LoadingState, config: CoreConfig): Transition<State> {
     distrustsBefore: state.distrustsBefore,
     handover: undefined,
   }
-  const effects: Effect[] = [announce(next, config), tellRole(state, next, 'paired')]
+  const effects: Effect[] = [announce(next, config), emitRole(state, next, 'paired')]
   // The record that was read last may be older than the one that names this member, and from an
   // older one it could claim nothing.
   if (config.hasArbiter) effects.push({ type: 'read-arbiter' })

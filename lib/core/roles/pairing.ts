@@ -39,7 +39,7 @@ export function claimPair(
 }
 
 /** Whoever loads was never told that it is in sync: the right to go on alone was never given up. */
-export function dropMirror(state: PrimaryState): Transition<PrimaryState> {
+export function dropStandby(state: PrimaryState): Transition<PrimaryState> {
   const next: PrimaryState = { ...state, mode: 'solo', mirror: undefined }
   const drop: Effect = { type: 'drop-feed' }
   return state.mode === 'pairing' ? go(next, drop, { type: 'release' }) : go(next, drop)
@@ -62,7 +62,7 @@ export function pair(
     { type: 'store-record', record },
     announce(next, config),
     { type: 'tell-in-sync', epoch: state.epoch },
-    tellPaired(next),
+    emitPaired(next),
   )
 }
 
@@ -76,6 +76,6 @@ function recordWith(
   return recordOf(history, epoch, config, holder)
 }
 
-export function tellPaired(state: PrimaryState): Effect {
+export function emitPaired(state: PrimaryState): Effect {
   return { type: 'tell-mode', mode: 'paired', epoch: state.epoch }
 }

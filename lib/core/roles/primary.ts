@@ -23,14 +23,14 @@ import {
   isAlive,
   isFresh,
   loadFrom,
-  nextReign,
+  nextOwnEpoch,
+  primaryPeer,
   recordOf,
-  rulingPeer,
   standDown,
   stay,
 } from '../transition.js'
-import { namedReign } from './granted-epoch.js'
-import { dropMirror, feed, onCovered, tellPaired } from './pairing.js'
+import { grantedEpoch } from './granted-epoch.js'
+import { dropStandby, emitPaired, feed, onCovered } from './pairing.js'
 import { meet, rivalOf } from './split-brain.js'
 import { beginSwitchover, giveSwitchoverUp, onDrained } from './switchover.js'
 
@@ -61,7 +61,7 @@ export function onPrimary(
       return onLoadAsked(state, event.incarnation, config)
     case 'resume-asked':
       return isMirror(state, event) && state.mode === 'paired'
-        ? go(state, { type: 'resume-feed', to: event.incarnation }, tellPaired(state))
+        ? go(state, { type: 'resume-feed', to: event.incarnation }, emitPaired(state))
         : go(state, { type: 'refuse-resume' })
     case 'near':
       return state.mode === 'solo' && event.incarnation === state.mirror
@@ -117,12 +117,12 @@ function onHeard(
   const isAbove = presence.role === 'primary' && presence.epoch > state.epoch
   if (rival === undefined && isAbove) return yieldTo(state, config)
   // It gave this member a reign that came to nothing, and would believe that it is in sync in it.
-  const isNamedAbove = namedReign(state.peer, state.epoch, config) !== undefined
+  const isNamedAbove = grantedEpoch(state.peer, state.epoch, config) !== undefined
   if (isNamedAbove && state.mode !== 'paired') return goSolo(state, config)
   const isOurs = incarnation === state.mirror
   if (state.mode === 'paired' && isOurs && hasRenounced(presence, state.epoch)) {
     if (config.hasArbiter && hasClaimed(presence, state.epoch))
-      return onMirrorLost(state, event, config)
+      return onStandbyLost(state, event, config)
     // It gave up this reign for good, so it cannot have ruled from it: a gate that was in doubt
     // opens.
     return chain(goSolo(state, config), reopen)
@@ -140,7 +140,7 @@ function onFound(
   config: CoreConfig,
 ): Transition<State> {
   if (state.mirror !== event.incarnation) return stay(state)
-  return state.mode === 'paired' ? onMirrorLost(state, event, config) : dropMirror(state)
+  return state.mode === 'paired' ? onStandbyLost(state, event, config) : dropStandby(state)
 }
 
 /**
@@ -188,7 +188,7 @@ export function reopen(state: PrimaryState): Transition<PrimaryState> {
 
 function onLinkDown(state: PrimaryState, incarnation: Incarnation): Transition<State> {
   if (state.mirror !== incarnation) return stay(state)
-  if (state.mode !== 'paired') return dropMirror(state)
+  if (state.mode !== 'paired') return dropStandby(state)
   return go(state, { type: 'tell-mode', mode: 'waiting', epoch: state.epoch })
 }
 
@@ -208,7 +208,7 @@ function onLoadAsked(
       return go(state, { type: 'postpone-load' })
     return chain(goSolo(state, config), (alone) => feed(alone, from))
   }
-  const dropped = state.mirror === undefined ? stay(state) : dropMirror(state)
+  const dropped = state.mirror === undefined ? stay(state) : dropStandby(state)
   return chain(dropped, (alone) => feed(alone, from))
 }
 
@@ -222,7 +222,7 @@ function isClaimKnown({ peer, epoch }: PrimaryState, { hasArbiter }: CoreConfig)
  * The mirror was found lost: by verdict alone, or by asking the arbiter, which knows whether the
  * other one did so first, even if this member stood still meanwhile.
  */
-export function onMirrorLost(
+export function onStandbyLost(
   state: PrimaryState,
   event: Event,
   config: CoreConfig,
@@ -243,7 +243,7 @@ export function claimAlone(
   config: CoreConfig,
 ): Transition<State> {
   if (!mayClaim(state, config)) return readFirst(state)
-  const record = recordOf(state.history, nextReign(state, config), config)
+  const record = recordOf(state.history, nextOwnEpoch(state, config), config)
   return claim(state, { type: 'go-solo' }, record, event)
 }
 
@@ -256,7 +256,7 @@ export function goSolo(
   config: CoreConfig,
   granted?: Epoch,
 ): Transition<PrimaryState> {
-  const epoch = granted ?? nextReign(state, config)
+  const epoch = granted ?? nextOwnEpoch(state, config)
   const record = recordOf(state.history, epoch, config)
   const next: PrimaryState = {
     ...state,
@@ -279,7 +279,7 @@ export function goSolo(
 }
 
 function yieldTo(state: PrimaryState, config: CoreConfig): Transition<State> {
-  const ruling = rulingPeer(state, config)
+  const ruling = primaryPeer(state, config)
   // With other settings it cannot be loaded from; nobody rules across a mismatch.
   if (ruling === undefined) return giveUp(state, config, 'higher-epoch')
   const next = loadFrom(state, ruling, config, 'higher-epoch', state.epoch)

@@ -12,7 +12,7 @@ import type { ReunionOutcome, Weight } from '../../api/events.js'
 import type { Epoch } from '../../util/branded.js'
 import type { Effect, Transition } from '../effect.js'
 import type { CoreConfig, FencedState, PeerView, PrimaryState, State } from '../state.js'
-import { chain, fence, go, loadFrom, rulingPeer, standDown, stay } from '../transition.js'
+import { chain, fence, go, loadFrom, primaryPeer, standDown, stay } from '../transition.js'
 import { takeBack } from './takeover.js'
 
 type Meeting = FencedState & { readonly met: Epoch }
@@ -57,7 +57,7 @@ export function onWeighed(
 
 /** The other one was heard. */
 export function onRivalHeard(state: Meeting, config: CoreConfig): Transition<State> {
-  const ruling = rulingPeer(state, config)
+  const ruling = primaryPeer(state, config)
   if (ruling !== undefined && ruling.presence.epoch > state.met) {
     const loading = loadFrom(state, ruling, config, 'reunion', state.renounced)
     return chain(go(state, told('yields', state)), () => loading)

@@ -12,25 +12,25 @@ import { millis } from '../../util/branded.js'
 import { claim, isSuperseded, mayClaim, noDelay, readFirst } from '../claims.js'
 import type { Effect, Transition } from '../effect.js'
 import type { Event, RoleEvent } from '../event.js'
-import { loseStep, tellResync } from '../resync.js'
+import { emitResync, loseStep } from '../resync.js'
 import type { CoreConfig, LoadingState, Presence, StandbyState, State } from '../state.js'
 import {
   announce,
   assertNever,
   common,
+  emitRole,
   fence,
   go,
   hasClaimed,
   hasRenounced,
   isFresh,
   loadFrom,
-  nextReign,
+  nextOwnEpoch,
+  primaryPeer,
   recordOf,
-  rulingPeer,
   stay,
-  tellRole,
 } from '../transition.js'
-import { isNamedFor, namedReign } from './granted-epoch.js'
+import { grantedEpoch, isNamedFor } from './granted-epoch.js'
 import { askForHandover, mayTake, refuse, refuseSwitchover, take } from './switchover.js'
 import { takeOver, wouldHalt } from './takeover.js'
 
@@ -100,7 +100,7 @@ function onHeard(
   config: CoreConfig,
 ): Transition<State> {
   const { presence } = event
-  if (namedReign(state.peer, state.epoch, config) !== undefined) {
+  if (grantedEpoch(state.peer, state.epoch, config) !== undefined) {
     return onNamed(state, event, config)
   }
   if (presence.epoch > state.epoch) return leftBehind(state, config)
@@ -163,7 +163,7 @@ function onNamed(
 /** The hand-over of the reign that this member is named for has not come, and its sender lives. */
 function missHandover(state: StandbyState, config: CoreConfig): Transition<State> {
   const { peer } = state
-  const epoch = namedReign(peer, state.epoch, config)
+  const epoch = grantedEpoch(peer, state.epoch, config)
   if (epoch === undefined || peer?.condition !== 'alive') return stay(state)
   return peer.presence.renounced >= epoch ? stay(state) : refuse(state, epoch, config)
 }
@@ -184,7 +184,7 @@ function onHandedOver(
  * accepted or released, whether it still rules or not.
  */
 export function leftBehind(state: StandbyState, config: CoreConfig): Transition<State> {
-  const ruling = rulingPeer(state, config)
+  const ruling = primaryPeer(state, config)
   const next = ruling
     ? loadFrom(state, ruling, config, 'higher-epoch', state.epoch)
     : fence(state, state, config, 'higher-epoch', state.epoch)
@@ -217,7 +217,7 @@ function claimRule(
   if (isSuperseded(state, config)) return fenceBehind(state, config, 'higher-epoch')
   if (!mayClaim(state, config)) return readFirst(state)
   if (wouldHalt(state, config)) return takeOver(state, verdict, config)
-  const record = recordOf(state.history, nextReign(state, config), config)
+  const record = recordOf(state.history, nextOwnEpoch(state, config), config)
   const delay = verdict === 'unreachable' ? config.headStart : noDelay
   return claim(state, { type: 'take-over', verdict }, record, event, delay)
 }
@@ -257,8 +257,8 @@ function renounce(
     { type: 'stop-acknowledging' },
     announce(next, config),
     { type: 'drop-load' },
-    tellRole(state, next, cause),
-    tellResync(config.self, lost),
+    emitRole(state, next, cause),
+    emitResync(config.self, lost),
   ]
   if (isHeldOff) effects.push({ type: 'set-timer', name: 'ask', delay: lost.wait })
   else if (next.link === next.primary) effects.push({ type: 'ask-load' })

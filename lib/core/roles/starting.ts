@@ -18,15 +18,15 @@ import {
   chain,
   common,
   drawFrom,
+  emitRole,
   go,
   loadFrom,
   newHistory,
   noEpoch,
+  primaryPeer,
   recordOf,
-  rulingPeer,
-  soloReign,
+  soloEpoch,
   stay,
-  tellRole,
 } from '../transition.js'
 import { refuseSwitchover } from './switchover.js'
 
@@ -90,7 +90,7 @@ export function startAgain(
     phase: 'listening',
     draw: drawFrom(event, config),
   }
-  return go(next, announce(next, config), tellRole(state, next, 'peer-lost'), startTimer(config))
+  return go(next, announce(next, config), emitRole(state, next, 'peer-lost'), startTimer(config))
 }
 
 export function startTimer({ startWindow }: CoreConfig): Effect {
@@ -111,7 +111,7 @@ export function lookAround(
   const { peer } = state
   // A claim that may come true is followed to its end first.
   if (peer?.condition !== 'alive' || state.claim !== undefined) return stay(state)
-  const ruling = rulingPeer(state, config)
+  const ruling = primaryPeer(state, config)
   if (ruling) return loadFrom(state, ruling, config, 'heard-primary', noEpoch)
   const { role, settings, draw, drawEcho } = peer.presence
   // Its start may have proved gone whom this member waits for.
@@ -223,7 +223,7 @@ export function begin(
   cause: 'draw-won' | 'first-up' | 'forced',
 ): Transition<State> {
   const { history, epoch } = record
-  const next = soloReign(state, history, epoch, config)
+  const next = soloEpoch(state, history, epoch, config)
   return go(
     next,
     { type: 'clear-timer', name: 'start' },
@@ -231,7 +231,7 @@ export function begin(
     announce(next, config),
     { type: 'begin', history, epoch, over: 'nothing' },
     { type: 'open-gate' },
-    tellRole(state, next, cause),
+    emitRole(state, next, cause),
     { type: 'tell-mode', mode: 'solo', epoch },
   )
 }

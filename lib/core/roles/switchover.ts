@@ -32,13 +32,13 @@ import type {
 import {
   announce,
   common,
+  emitRole,
   fence,
   go,
   isAlive,
   noEpoch,
   recordOf,
   stay,
-  tellRole,
 } from '../transition.js'
 import { isNamedFor } from './granted-epoch.js'
 
@@ -154,7 +154,7 @@ function handOver(
     { type: 'hand-over', former, epoch },
     announce(next, config),
     { type: 'set-timer', name: 'handover', delay: config.window },
-    tellRole(state, next, 'switchover'),
+    emitRole(state, next, 'switchover'),
   )
 }
 
@@ -270,7 +270,7 @@ export function take(
     announce(next, config),
     { type: 'open-gate' },
     { type: 'succeed', epoch, mirror },
-    tellRole(state, next, 'switchover'),
+    emitRole(state, next, 'switchover'),
     { type: 'tell-mode', mode: 'paired', epoch },
   )
 }

@@ -6,7 +6,15 @@ import type { Verdict } from '../../api/events.js'
 import type { Epoch } from '../../util/branded.js'
 import type { Suspect, Transition } from '../effect.js'
 import type { CoreConfig, FencedState, StandbyState, State } from '../state.js'
-import { announce, common, go, hungFrame, nextReign, soloReign, tellRole } from '../transition.js'
+import {
+  announce,
+  common,
+  emitRole,
+  go,
+  hungFrame,
+  nextOwnEpoch,
+  soloEpoch,
+} from '../transition.js'
 
 /**
  * Stop acknowledging, record, announce, read out, open the gate, process, reconcile. `granted`: the
@@ -20,9 +28,9 @@ export function takeOver(
 ): Transition<State> {
   const suspect = suspectOf(state, config)
   if (suspect && config.onSuspect === 'halt') return halt(state, suspect.frameNo, config)
-  const epoch = granted ?? nextReign(state, config)
+  const epoch = granted ?? nextOwnEpoch(state, config)
   const isGiven = verdict === 'renounced'
-  const next = { ...soloReign(state, state.history, epoch, config), isGiven }
+  const next = { ...soloEpoch(state, state.history, epoch, config), isGiven }
   return go(
     next,
     { type: 'stop-acknowledging' },
@@ -31,7 +39,7 @@ export function takeOver(
     { type: 'read-out' },
     { type: 'open-gate' },
     { type: 'take-over', epoch, verdict, suspect },
-    tellRole(state, next, 'takeover', verdict === 'renounced' ? undefined : verdict),
+    emitRole(state, next, 'takeover', verdict === 'renounced' ? undefined : verdict),
     { type: 'tell-mode', mode: 'solo', epoch },
   )
 }
@@ -46,15 +54,15 @@ export function takeBack(
   cause: 'takeover' | 'reunion' = 'takeover',
   granted?: Epoch,
 ): Transition<State> {
-  const epoch = granted ?? nextReign(state, config)
-  const next = soloReign(state, state.history, epoch, config)
+  const epoch = granted ?? nextOwnEpoch(state, config)
+  const next = soloEpoch(state, state.history, epoch, config)
   return go(
     next,
     { type: 'store-record', record: next.record },
     announce(next, config),
     { type: 'open-gate' },
     { type: 'take-over', epoch, verdict: 'renounced', suspect: undefined },
-    tellRole(state, next, cause),
+    emitRole(state, next, cause),
     { type: 'tell-mode', mode: 'solo', epoch },
   )
 }
@@ -85,6 +93,6 @@ function halt(state: StandbyState, frameNo: number, config: CoreConfig): Transit
     { type: 'stop-acknowledging' },
     announce(next, config),
     { type: 'halt', frameNo },
-    tellRole(state, next, 'suspect', 'hung'),
+    emitRole(state, next, 'suspect', 'hung'),
   )
 }

@@ -11,7 +11,7 @@ import { createHash, timingSafeEqual } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
 import type { ClockPort, Timer } from '../../ports/clock.js'
 import { type Instant, type Millis, millis } from '../../util/branded.js'
-import type { Chronicle } from '../event-log.js'
+import type { EventLog } from '../event-log.js'
 import { isLoopback } from '../options.js'
 
 /** Wrong tokens in a row from one address, until it is not looked at any more. */
@@ -29,7 +29,7 @@ interface Guesses {
   at: Instant
 }
 
-export class Guard {
+export class Authorizer {
   readonly #digest: Buffer | undefined
   readonly #peer: URL | undefined
   readonly #clock: ClockPort
@@ -122,7 +122,7 @@ interface Refused {
 }
 
 export class Refusals {
-  readonly #chronicle: Pick<Chronicle, 'act'>
+  readonly #eventLog: Pick<EventLog, 'act'>
   readonly #clock: ClockPort
   /** How long it is quiet after the next entry. */
   #quietMs = shortestQuietMs
@@ -133,8 +133,8 @@ export class Refusals {
   #last: Refused | undefined
   #lastAt: Instant
 
-  constructor(chronicle: Pick<Chronicle, 'act'>, clock: ClockPort) {
-    this.#chronicle = chronicle
+  constructor(eventLog: Pick<EventLog, 'act'>, clock: ClockPort) {
+    this.#eventLog = eventLog
     this.#clock = clock
     this.#lastAt = clock.now()
   }
@@ -162,6 +162,6 @@ export class Refusals {
     this.#count = 0
     this.#timer = this.#clock.setTimer(this.#quietMs, () => this.#tell())
     this.#quietMs = millis(Math.min(2 * this.#quietMs, longestQuietMs))
-    this.#chronicle.act({ at: this.#clock.wall(), ...act })
+    this.#eventLog.act({ at: this.#clock.wall(), ...act })
   }
 }

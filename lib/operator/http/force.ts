@@ -16,25 +16,25 @@ import {
   type OperatorClient,
   OperatorError,
   type SwitchoverAnswer,
-  type SwitchoverWish,
+  type SwitchoverRequest,
 } from '../client.js'
-import type { Chronicle } from '../event-log.js'
-import type { MemberSight } from '../status.js'
+import type { EventLog } from '../event-log.js'
+import type { MemberStatus } from '../status.js'
 
 export interface ForcingParts {
   readonly member: Pick<Member<unknown>, 'status' | 'force'>
-  readonly chronicle: Chronicle
+  readonly eventLog: EventLog
   readonly other: OperatorClient | undefined
   readonly clock: ClockPort
 }
 
-export interface ForcedWish extends SwitchoverWish {
+export interface ForceRequest extends SwitchoverRequest {
   readonly to: MemberId
   readonly deadlineMs: number
 }
 
 /** It rules, and only says so when it is forced. Without a record a primary may be stuck. */
-export function needsNoWord({ role, arbiter }: Pick<MemberSight, 'role' | 'arbiter'>): boolean {
+export function needsNoWord({ role, arbiter }: Pick<MemberStatus, 'role' | 'arbiter'>): boolean {
   return role === 'primary' && arbiter?.isRecordLost !== true
 }
 
@@ -49,7 +49,7 @@ export function keepsHistory(role: Role | undefined): boolean {
  * @throws PairError `ERR_HOTPAIR_FORCE` where a member that can be asked rules, or may.
  */
 export function refuseBeside(
-  { member, role }: Pick<MemberSight, 'member' | 'role'>,
+  { member, role }: Pick<MemberStatus, 'member' | 'role'>,
   forced?: Role,
 ): void {
   if (role === 'loading' && forced === 'primary') return
@@ -61,8 +61,8 @@ export function refuseBeside(
 
 /** Has this member begin. `by`: who asks, as far as it is known. */
 export async function forceHere(
-  { member, chronicle, other, clock }: ForcingParts,
-  { to, reason, deadlineMs, isDryRun }: ForcedWish,
+  { member, eventLog, other, clock }: ForcingParts,
+  { to, reason, deadlineMs, isDryRun }: ForceRequest,
   by: string | undefined,
 ): Promise<SwitchoverAnswer> {
   await member.force({ isDryRun: true })
@@ -80,7 +80,7 @@ export async function forceHere(
     const says = `member ${to} would ${would}; ${lost}`
     return { ...answer, isDone: false, epoch: undefined, tookMs: undefined, says }
   }
-  chronicle.act({ at: clock.wall(), what: 'force', to, by, reason })
+  eventLog.act({ at: clock.wall(), what: 'force', to, by, reason })
   const began = clock.now()
   const late = new AbortController()
   const timer = clock.setTimer(millis(deadlineMs), () => {
@@ -96,8 +96,8 @@ export async function forceHere(
 
 /** Has the other member begin, which asks this one in turn. */
 export async function forceThere(
-  { member, chronicle, other, clock }: ForcingParts,
-  wish: ForcedWish,
+  { member, eventLog, other, clock }: ForcingParts,
+  wish: ForceRequest,
   { by, limitMs }: { readonly by: string | undefined; readonly limitMs: number },
 ): Promise<SwitchoverAnswer> {
   const { to, reason, isDryRun } = wish
@@ -109,7 +109,7 @@ export async function forceThere(
   }
   if (!needsNoWord(seen)) refuseBeside(member.status(), seen.role)
   // That one sees only that this one asks.
-  if (isDryRun !== true) chronicle.act({ at: clock.wall(), what: 'force', to, by, reason })
+  if (isDryRun !== true) eventLog.act({ at: clock.wall(), what: 'force', to, by, reason })
   return other.switchover(wish, limitMs)
 }
 
@@ -118,11 +118,11 @@ async function lookAt(
   id: MemberId,
   member: ForcingParts['member'],
   other: OperatorClient | undefined,
-): Promise<MemberSight | string> {
+): Promise<MemberStatus | string> {
   if (other === undefined) return "its address is not known: set 'peer'"
   const { pair } = member.status()
   try {
-    const sight = await other.sight()
+    const sight = await other.memberStatus()
     // An address that leads back here would be asked for ever.
     if (sight.pair === pair && sight.member === id) return sight
     return `${other.url.host} is member ${sight.member} of ${sight.pair}`

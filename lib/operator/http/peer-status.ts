@@ -11,20 +11,20 @@ import type { ClockPort, Timer } from '../../ports/clock.js'
 import { type Instant, type Millis, millis } from '../../util/branded.js'
 import { type OperatorClient, OperatorError } from '../client.js'
 import type { Entry } from '../event-log.js'
-import type { HostSight } from '../host-stats.js'
-import type { MemberSight, UnseenSight } from '../status.js'
+import type { HostStatus } from '../host-stats.js'
+import type { MemberStatus, UnreachableStatus } from '../status.js'
 
 /** An answer that is younger is given again. */
 const freshMs = 200
 /** So long somebody waits who wants to see both. A member that is well answers within 10 ms. */
 const patienceMs: Millis = millis(250)
 
-export class Neighbour {
+export class PeerStatus {
   readonly #client: OperatorClient | undefined
   readonly #clock: ClockPort
   #askedAt: Instant | undefined
   #isAsked = false
-  #answer: Promise<MemberSight | UnseenSight>
+  #answer: Promise<MemberStatus | UnreachableStatus>
 
   /** Without a client nobody knows where the other one is. */
   constructor(client: OperatorClient | undefined, clock: ClockPort) {
@@ -38,7 +38,7 @@ export class Neighbour {
   }
 
   /** Never rejects. */
-  async sight(): Promise<MemberSight | UnseenSight> {
+  async status(): Promise<MemberStatus | UnreachableStatus> {
     const client = this.#client
     if (client === undefined) return this.#answer
     const now = this.#clock.now()
@@ -47,14 +47,14 @@ export class Neighbour {
       this.#askedAt = now
       this.#isAsked = true
       this.#answer = client
-        .sight()
+        .memberStatus()
         .catch((error) => ({ unseen: reasonOf(error) }))
         .finally(() => {
           this.#isAsked = false
         })
     }
     let timer: Timer | undefined
-    const late = new Promise<UnseenSight>((resolve) => {
+    const late = new Promise<UnreachableStatus>((resolve) => {
       const unseen = `${client.url.host} has not answered within ${patienceMs} ms`
       timer = this.#clock.setTimer(patienceMs, () => resolve({ unseen }))
     })
@@ -67,7 +67,7 @@ export class Neighbour {
   }
 
   /** What the other one measures in so much time. Rejects likewise. */
-  async host(forMs: Millis, ended: AbortSignal): Promise<HostSight> {
+  async host(forMs: Millis, ended: AbortSignal): Promise<HostStatus> {
     return this.#known.host(forMs, { signal: ended })
   }
 

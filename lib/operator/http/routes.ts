@@ -8,29 +8,29 @@ import { isPairError, reasonOf } from '../../api/errors.js'
 import { decodeText } from '../../config/encoding.js'
 import type { ClockPort, Timer } from '../../ports/clock.js'
 import { type Millis, millis, peerOf } from '../../util/branded.js'
-import type { Chronicle } from '../event-log.js'
+import type { EventLog } from '../event-log.js'
 import { lookAtHost } from '../host-stats.js'
 import { Metrics } from '../metrics.js'
 import {
   type Lately,
-  type MemberSight,
-  outlookOf,
-  type PairSight,
+  type MemberStatus,
+  memberStatusOf,
+  type PairStatus,
+  pairHealthOf,
   type Served,
-  sightOf,
 } from '../status.js'
-import type { Guard, Refusal, Refusals } from './auth.js'
-import type { Neighbour } from './peer-status.js'
+import type { Authorizer, Refusal, Refusals } from './auth.js'
+import type { PeerStatus } from './peer-status.js'
 import { type Switching, wishIn } from './switchover.js'
 
 export interface RequestParts {
   readonly member: Served
   readonly clock: ClockPort
-  readonly chronicle: Chronicle
+  readonly eventLog: EventLog
   readonly lately: Lately
-  readonly guard: Guard
+  readonly guard: Authorizer
   readonly refusals: Refusals
-  readonly neighbour: Neighbour
+  readonly neighbour: PeerStatus
   readonly switching: Switching
   readonly peer: URL | undefined
 }
@@ -59,7 +59,7 @@ export class Requests {
 
   constructor(parts: RequestParts) {
     this.#parts = parts
-    this.#metrics = new Metrics(parts.chronicle, () => this.#sight())
+    this.#metrics = new Metrics(parts.eventLog, () => this.#sight())
   }
 
   /** Never rejects, whatever is asked and by whom: what goes wrong is the answer. */
@@ -98,7 +98,7 @@ export class Requests {
     path: string,
     search: URLSearchParams,
   ): Promise<void> {
-    const { chronicle } = this.#parts
+    const { eventLog } = this.#parts
     const { method = 'GET', headers } = request
     const isReading = method === 'GET' || method === 'HEAD'
     const isRead = reads.get(path)
@@ -122,9 +122,9 @@ export class Requests {
           return say(response, 200, await this.#parts.neighbour.events(after))
         }
         if (headers.accept?.includes('text/event-stream')) {
-          return streamEvents(response, chronicle, after, this.#parts.clock)
+          return streamEvents(response, eventLog, after, this.#parts.clock)
         }
-        return say(response, 200, chronicle.after(after))
+        return say(response, 200, eventLog.after(after))
       }
       case '/metrics':
         return this.#metrics.answer(response)
@@ -150,18 +150,18 @@ export class Requests {
     say(response, 200, await this.#parts.switching.begin(wish, request.socket.remoteAddress))
   }
 
-  #sight(): MemberSight {
-    const { member, chronicle, lately, clock } = this.#parts
-    return sightOf(member, chronicle, lately.links, clock.wall())
+  #sight(): MemberStatus {
+    const { member, eventLog, lately, clock } = this.#parts
+    return memberStatusOf(member, eventLog, lately.links, clock.wall())
   }
 
-  async #both(): Promise<PairSight> {
+  async #both(): Promise<PairStatus> {
     const own = this.#sight()
-    const other = await this.#parts.neighbour.sight()
+    const other = await this.#parts.neighbour.status()
     const { pair, member: asked } = own
     const members = { [asked]: own, [peerOf(asked)]: other }
     const { a = other, b = other } = members
-    const outlook = outlookOf({ a, b })
+    const outlook = pairHealthOf({ a, b })
     return { pair, asked, peer: this.#parts.peer?.origin, members: { a, b }, outlook }
   }
 
@@ -253,7 +253,7 @@ const restMs: Millis = millis(15_000)
 
 interface Parts {
   readonly member: Served
-  readonly neighbour: Pick<Neighbour, 'host'>
+  readonly neighbour: Pick<PeerStatus, 'host'>
   readonly clock: ClockPort
 }
 
@@ -311,17 +311,17 @@ const headers = { 'content-type': 'application/json', 'cache-control': 'no-store
 
 export function streamEvents(
   response: ServerResponse,
-  chronicle: Chronicle,
+  eventLog: EventLog,
   after: number,
   clock: ClockPort,
 ): void {
   response.writeHead(200, { 'content-type': 'text/event-stream', 'cache-control': 'no-store' })
   // Numbers begin anew with each start of a member: a higher one is from an earlier start.
-  let told = Math.min(after, chronicle.last)
+  let told = Math.min(after, eventLog.last)
   let isStuck = false
   let timer: Timer
   const tell = () => {
-    for (const entry of chronicle.after(told)) {
+    for (const entry of eventLog.after(told)) {
       if (response.writableNeedDrain) return
       response.write(`id: ${entry.no}\ndata: ${JSON.stringify(entry)}\n\n`)
       told = entry.no
@@ -335,7 +335,7 @@ export function streamEvents(
   }
   tell()
   rest()
-  const end = chronicle.follow(tell)
+  const end = eventLog.follow(tell)
   response.on('drain', () => {
     isStuck = false
     tell()

@@ -12,13 +12,13 @@ import type { Member } from '../../member/member.js'
 import type { ClockPort } from '../../ports/clock.js'
 import { systemClock } from '../../runtime/clock.js'
 import { OperatorClient } from '../client.js'
-import { Chronicle } from '../event-log.js'
+import { EventLog } from '../event-log.js'
 import { logActs } from '../log.js'
 import { type OperatorOptions, type OperatorSettings, operatorSettings } from '../options.js'
 import type { Served } from '../status.js'
 import { Lately } from '../status.js'
-import { Guard, Refusals } from './auth.js'
-import { Neighbour } from './peer-status.js'
+import { Authorizer, Refusals } from './auth.js'
+import { PeerStatus } from './peer-status.js'
 import { Requests } from './routes.js'
 import { Switching } from './switchover.js'
 
@@ -51,7 +51,7 @@ export async function serveOperator<State>(
   options: OperatorOptions = {},
 ): Promise<Operator> {
   const settings = operatorSettings(options)
-  return serveWith(member, settings, new Chronicle(member, member.status().member))
+  return serveWith(member, settings, new EventLog(member, member.status().member))
 }
 
 /**
@@ -61,17 +61,17 @@ export async function serveOperator<State>(
 export async function serveWith(
   member: Served,
   settings: OperatorSettings,
-  chronicle: Chronicle,
+  eventLog: EventLog,
 ): Promise<Operator> {
-  if (settings.logger) logActs(chronicle, member, settings.logger)
-  const side = new OperatorSide(member, settings, { chronicle, clock: systemClock })
+  if (settings.logger) logActs(eventLog, member, settings.logger)
+  const side = new OperatorSide(member, settings, { eventLog, clock: systemClock })
   await side.open()
   return side
 }
 
 class OperatorSide implements Operator {
   readonly #settings: OperatorSettings
-  readonly #chronicle: Chronicle
+  readonly #eventLog: EventLog
   readonly #lately: Lately
   readonly #refusals: Refusals
   readonly #requests: Requests
@@ -81,24 +81,24 @@ class OperatorSide implements Operator {
   constructor(
     member: Served,
     settings: OperatorSettings,
-    { chronicle, clock }: { readonly chronicle: Chronicle; readonly clock: ClockPort },
+    { eventLog, clock }: { readonly eventLog: EventLog; readonly clock: ClockPort },
   ) {
     const { member: id } = member.status()
     const { token, peer } = settings
     const other = peer && new OperatorClient(peer, token)
     this.#settings = settings
-    this.#chronicle = chronicle
+    this.#eventLog = eventLog
     this.#lately = new Lately(member, clock)
-    this.#refusals = new Refusals(chronicle, clock)
+    this.#refusals = new Refusals(eventLog, clock)
     this.#requests = new Requests({
       member,
       clock,
-      chronicle,
+      eventLog,
       lately: this.#lately,
-      guard: new Guard(token, peer, clock),
+      guard: new Authorizer(token, peer, clock),
       refusals: this.#refusals,
-      neighbour: new Neighbour(other, clock),
-      switching: new Switching({ member, id }, chronicle, { other, clock }),
+      neighbour: new PeerStatus(other, clock),
+      switching: new Switching({ member, id }, eventLog, { other, clock }),
       peer,
     })
     const limits = {
@@ -137,7 +137,7 @@ class OperatorSide implements Operator {
 
   close(): Promise<void> {
     this.#closing ??= new Promise((resolve) => {
-      this.#chronicle.close()
+      this.#eventLog.close()
       this.#lately.close()
       this.#refusals.close()
       this.#server.close(() => resolve())

@@ -7,8 +7,8 @@ import { PairError, reasonOf } from '../../api/errors.js'
 import type { Member } from '../../member/member.js'
 import type { ClockPort } from '../../ports/clock.js'
 import { type Instant, type MemberId, peerOf } from '../../util/branded.js'
-import type { OperatorClient, SwitchoverAnswer, SwitchoverWish } from '../client.js'
-import type { Chronicle } from '../event-log.js'
+import type { OperatorClient, SwitchoverAnswer, SwitchoverRequest } from '../client.js'
+import type { EventLog } from '../event-log.js'
 import { forceHere, forceThere, needsNoWord } from './force.js'
 
 /** As `member.switchover()` has it. */
@@ -21,25 +21,25 @@ type Asked = Pick<Member<unknown>, 'role' | 'status' | 'switchover' | 'force' | 
 export class Switching {
   readonly #member: Asked
   readonly #id: MemberId
-  readonly #chronicle: Chronicle
+  readonly #eventLog: EventLog
   readonly #other: OperatorClient | undefined
   readonly #clock: ClockPort
   #running: string | undefined
 
   constructor(
     { member, id }: { readonly member: Asked; readonly id: MemberId },
-    chronicle: Chronicle,
+    eventLog: EventLog,
     { other, clock }: { readonly other: OperatorClient | undefined; readonly clock: ClockPort },
   ) {
     this.#member = member
     this.#id = id
-    this.#chronicle = chronicle
+    this.#eventLog = eventLog
     this.#other = other
     this.#clock = clock
   }
 
   /** `by`: who asks, as far as it is known. Rejects with a code and a sentence. */
-  async begin(wish: SwitchoverWish, by: string | undefined): Promise<SwitchoverAnswer> {
+  async begin(wish: SwitchoverRequest, by: string | undefined): Promise<SwitchoverAnswer> {
     const { deadlineMs = usualDeadlineMs } = wish
     // Asked first: in the middle of it neither of them rules.
     if (this.#running !== undefined) throw refused(`one is under way already, ${this.#running}`)
@@ -64,7 +64,7 @@ export class Switching {
     }
     const at = this.#clock.wall()
     this.#running = askedFor(wish, by)
-    this.#chronicle.act({ at, what: 'switchover', by, reason: wish.reason })
+    this.#eventLog.act({ at, what: 'switchover', by, reason: wish.reason })
     let shutAt: Instant | undefined
     const onRole = () => {
       shutAt = this.#clock.now()
@@ -84,7 +84,7 @@ export class Switching {
   }
 
   async #force(
-    wish: SwitchoverWish,
+    wish: SwitchoverRequest,
     deadlineMs: number,
     by: string | undefined,
   ): Promise<SwitchoverAnswer> {
@@ -92,7 +92,7 @@ export class Switching {
     if (to === undefined) throw refused('who is forced must be named')
     const parts = {
       member: this.#member,
-      chronicle: this.#chronicle,
+      eventLog: this.#eventLog,
       other: this.#other,
       clock: this.#clock,
     }
@@ -107,13 +107,13 @@ export class Switching {
     }
   }
 
-  async #passOn(wish: SwitchoverWish, deadlineMs: number): Promise<SwitchoverAnswer> {
+  async #passOn(wish: SwitchoverRequest, deadlineMs: number): Promise<SwitchoverAnswer> {
     const { role, readiness } = this.#member.status()
     if (this.#other === undefined) {
       throw refused(`this member is ${role}, and the address of the other one is not known here`)
     }
     // It may be just as helpless: then nobody rules, and each would ask the other for ever.
-    const { role: theirs } = await this.#other.sight().catch((error: unknown) => {
+    const { role: theirs } = await this.#other.memberStatus().catch((error: unknown) => {
       throw refused(`nobody rules here (${readiness.because}), and ${reasonOf(error)}`)
     })
     if (theirs !== 'primary')
@@ -126,7 +126,7 @@ function counted(number: number, what: string): string {
   return `${number} ${what}${number === 1 ? '' : 's'}`
 }
 
-function askedFor({ reason }: SwitchoverWish, by: string | undefined): string {
+function askedFor({ reason }: SwitchoverRequest, by: string | undefined): string {
   return `asked for by ${by ?? 'somebody'}${reason ? `: ${reason}` : ''}`
 }
 
@@ -135,7 +135,7 @@ function refused(why: string): PairError {
 }
 
 /** What a wish says that came over HTTP; a sentence where it makes no sense. */
-export function wishIn(given: unknown): SwitchoverWish | string {
+export function wishIn(given: unknown): SwitchoverRequest | string {
   if (typeof given !== 'object' || given === null || Array.isArray(given)) {
     return 'the body must be a JSON object'
   }

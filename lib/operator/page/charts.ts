@@ -2,14 +2,14 @@
  * The two charts of the page: how the beats fare, and how far the standby is behind.
  */
 
-import type { PairSight } from '#lib/operator/status.js'
+import type { PairStatus } from '#lib/operator/status.js'
 import { Chart } from './chart.js'
 import { wall } from './clock.js'
 import { part } from './dom.js'
 import { Past } from './past.js'
 import { count, millis } from './words.js'
 
-type Sight = PairSight['members']['a']
+type Sight = PairStatus['members']['a']
 
 export class Charts {
   readonly #home: HTMLElement = part(document, '#charts')
@@ -28,10 +28,10 @@ export class Charts {
     }),
   ]
 
-  #ruling: PairSight['asked'] | undefined
+  #ruling: PairStatus['asked'] | undefined
 
   /** Once a second there is something to draw. */
-  show({ members: { a, b } }: PairSight): void {
+  show({ members: { a, b } }: PairStatus): void {
     const at = Math.floor(wall() / 1000)
     const seen = [a, b].filter((sight) => 'role' in sight)
     this.#markChange(at, seen.find(({ role }) => role === 'primary')?.member)
@@ -45,7 +45,7 @@ export class Charts {
     for (const chart of this.#charts) chart.draw()
   }
 
-  #markChange(at: number, ruling: PairSight['asked'] | undefined): void {
+  #markChange(at: number, ruling: PairStatus['asked'] | undefined): void {
     if (ruling === undefined || ruling === this.#ruling) return
     const isFirst = this.#ruling === undefined
     this.#ruling = ruling

@@ -6,7 +6,7 @@
  * to a host, is not blocked by a few open tabs.
  */
 
-import type { PairSight } from '#lib/operator/status.js'
+import type { PairStatus } from '#lib/operator/status.js'
 
 /** An answer takes milliseconds. One that takes longer is no help at such a moment. */
 const answerMs = 1_000
@@ -44,12 +44,12 @@ export class Contact {
   }
 
   /** Both members, as whoever answers sees them. Throws TokenNeeded, Refused or Silence. */
-  async look(): Promise<PairSight> {
+  async look(): Promise<PairStatus> {
     const others = this.#places.filter((place) => place !== this.#answering)
     for (const place of [this.#answering, ...others]) {
       try {
         // The page comes from the same library, whose version is in each sight.
-        const pair = (await this.#ask(place, '/status')) as PairSight
+        const pair = (await this.#ask(place, '/status')) as PairStatus
         this.#answering = place
         // Only the first knows another place than its own.
         if (place === this.#places[0] && pair.peer) this.#places = [place, pair.peer]

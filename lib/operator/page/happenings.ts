@@ -5,10 +5,10 @@
 
 import type { PairEvent } from '#lib/api/events.js'
 import type { OperatorAct } from '#lib/operator/event-log.js'
-import type { PairSight } from '#lib/operator/status.js'
+import type { PairStatus } from '#lib/operator/status.js'
 import type { Contact } from './contact.js'
 
-type MemberId = PairSight['asked']
+type MemberId = PairStatus['asked']
 
 /** An event as it comes over HTTP, by its fields: an error is there as its code and message. */
 export type Told = PairEvent | ({ readonly type: 'operator' } & OperatorAct)
@@ -41,7 +41,7 @@ export class Happenings {
   }
 
   /** Reads what is new according to `pair`. Never rejects: the next status says the same again. */
-  async follow({ asked, members }: PairSight): Promise<void> {
+  async follow({ asked, members }: PairStatus): Promise<void> {
     if (this.#isReading) return
     this.#isReading = true
     try {

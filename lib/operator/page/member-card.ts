@@ -3,13 +3,13 @@
  * page never changes, whoever rules.
  */
 
-import type { LinkSight, MemberSight, PairSight, QueueSight } from '#lib/operator/status.js'
+import type { LinkStatus, MemberStatus, PairStatus, QueueStatus } from '#lib/operator/status.js'
 import { timeOfDay, wall } from './clock.js'
 import { copyOf, fill, make, part, say, shape } from './dom.js'
 import { causeWords } from './sentences.js'
 import { capital, count, duration, millis, plain, sentence } from './words.js'
 
-type Sight = PairSight['members']['a']
+type Sight = PairStatus['members']['a']
 
 /** Beats that are missed for so long are worth a look. */
 const longSilenceMs = 1_000
@@ -53,7 +53,7 @@ export class MemberCard {
     say(part(this.#card, `[data-is=${name}]`), text)
   }
 
-  #showFigures(sight: MemberSight): void {
+  #showFigures(sight: MemberStatus): void {
     const { counts, arbiter, peer, record, unit } = sight
     this.#seenAt = wall()
     const lost = sight.stateLost ? '; started with empty state, the earlier state is lost' : ''
@@ -76,7 +76,7 @@ export class MemberCard {
     this.#showQueues(sight.queues)
   }
 
-  #showLinks(links: readonly LinkSight[]): void {
+  #showLinks(links: readonly LinkStatus[]): void {
     const row = () => make('tr', {}, make('th'), make('td'), make('td'), make('td'))
     const rows = fill(part(this.#card, 'tbody'), links.length, row)
     for (const [index, { roundTripMs, jitterMs, lost, sent }] of links.entries()) {
@@ -90,7 +90,7 @@ export class MemberCard {
     }
   }
 
-  #showQueues(queues: readonly QueueSight[]): void {
+  #showQueues(queues: readonly QueueStatus[]): void {
     const one = () => make('li', {}, make('span'), make('i', {}, make('i')), make('b'))
     const rows = fill(part(this.#card, '.queues ul'), queues.length, one)
     for (const [index, { name, used, most }] of queues.entries()) {
@@ -106,7 +106,7 @@ export class MemberCard {
 }
 
 /** `paired since 03:12:10 (takeover: process gone)` */
-function originOf({ mode, phase, since, cause, verdict }: MemberSight): string {
+function originOf({ mode, phase, since, cause, verdict }: MemberStatus): string {
   const done = phase === undefined ? '' : phases[phase]
   const how = mode === undefined ? done : modes[mode]
   const when = since === undefined ? '' : ` since ${timeOfDay(since)}`
@@ -124,7 +124,7 @@ const phases = {
 }
 
 /** `alive`, unless it says nothing for longer than beats should take. */
-function conditionOf({ condition, silentMs }: NonNullable<MemberSight['peer']>): string {
+function conditionOf({ condition, silentMs }: NonNullable<MemberStatus['peer']>): string {
   const isLate = condition === 'alive' && silentMs >= longSilenceMs
   return isLate ? `silent for ${duration(silentMs)}` : plain(condition)
 }

@@ -3,7 +3,7 @@
  * Pure.
  */
 
-import type { PairSight } from '#lib/operator/status.js'
+import type { PairStatus } from '#lib/operator/status.js'
 
 export interface Outlook {
   readonly answer: 'yes' | 'no'
@@ -12,7 +12,7 @@ export interface Outlook {
   readonly because: string
 }
 
-export function inWords({ state, ruler, because }: PairSight['outlook']): Outlook {
+export function inWords({ state, ruler, because }: PairStatus['outlook']): Outlook {
   if (ruler === undefined) {
     const says = state === 'split' ? 'Both members rule' : 'Nobody rules'
     return { answer: 'no', question: 'Who rules?', says, because }

@@ -2,7 +2,7 @@
  * The page as a whole: what each status changes in it, and what it says when nobody answers.
  */
 
-import type { PairSight } from '#lib/operator/status.js'
+import type { PairStatus } from '#lib/operator/status.js'
 import { Charts } from './charts.js'
 import { timeOfDay, wall } from './clock.js'
 import type { Contact } from './contact.js'
@@ -22,7 +22,7 @@ export class Page {
   readonly #said = new Said()
   readonly #charts = new Charts()
   /** The member that this page came from. */
-  #home: PairSight['asked'] | undefined
+  #home: PairStatus['asked'] | undefined
   /** Since when that one, or everybody, does not answer. */
   #homeLostAt: number | undefined
   #allLostAt: number | undefined
@@ -31,7 +31,7 @@ export class Page {
     this.#contact = contact
   }
 
-  show(pair: PairSight): void {
+  show(pair: PairStatus): void {
     const { a, b } = pair.members
     const outlook = inWords(pair.outlook)
     this.#allLostAt = undefined
@@ -76,7 +76,7 @@ export class Page {
   }
 
   /** Whoever reloads a page whose member is gone has none, so that must be said. */
-  #showHome({ asked, members }: PairSight): void {
+  #showHome({ asked, members }: PairStatus): void {
     if (this.#contact.isHome) this.#home = asked
     const isLost = this.#home !== undefined && !('role' in members[this.#home])
     if (!isLost) {

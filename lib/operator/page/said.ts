@@ -3,7 +3,7 @@
  * that change all the time are never said by themselves.
  */
 
-import type { PairSight } from '#lib/operator/status.js'
+import type { PairStatus } from '#lib/operator/status.js'
 import { part, say } from './dom.js'
 import type { Outlook } from './outlook.js'
 
@@ -12,8 +12,9 @@ export class Said {
   #answer: string | undefined
 
   /** Says what differs from before. */
-  tell({ members }: PairSight, outlook: Outlook): void {
-    const wordOf = (sight: PairSight['members']['a']) => ('role' in sight ? sight.role : 'not seen')
+  tell({ members }: PairStatus, outlook: Outlook): void {
+    const wordOf = (sight: PairStatus['members']['a']) =>
+      'role' in sight ? sight.role : 'not seen'
     const roles = `Member a is ${wordOf(members.a)}, member b is ${wordOf(members.b)}.`
     const isFirst = this.#roles === undefined
     const isNews = !isFirst && (this.#roles !== roles || this.#answer !== outlook.says)

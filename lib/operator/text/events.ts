@@ -13,7 +13,7 @@ type Told = Readonly<Record<string, unknown>>
 /** What each event says behind its name. */
 const sentences: Readonly<Record<Entry['type'], (told: Told) => string>> = {
   role: ({ from, role, epoch, cause, verdict }) =>
-    `from ${from} to ${role} in reign ${epoch}: ${causeInWords(cause, verdict)}`,
+    `from ${from} to ${role} in reign ${epoch}: ${describeCause(cause, verdict)}`,
   mode: ({ mode, epoch }) => `${mode} in reign ${epoch}`,
   verdict: ({ verdict, silenceMs }) => {
     if (verdict === 'alive') return 'the other member is alive'
@@ -111,7 +111,7 @@ const verdicts: Readonly<Record<Verdict, string>> = {
 }
 
 /** A word that a later version has added is shown as it is. */
-export function causeInWords(cause: unknown, verdict: unknown): string {
+export function describeCause(cause: unknown, verdict: unknown): string {
   if (cause === 'takeover' && isKeyOf(verdicts, verdict)) {
     return `it took over, the other one ${verdicts[verdict]}`
   }

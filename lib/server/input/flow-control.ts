@@ -10,7 +10,7 @@
 import type { ClockPort } from '../../ports/clock.js'
 import { elapsed, type Instant, type Millis } from '../../util/branded.js'
 import type { Ledger } from '../output/ledger.js'
-import type { Feed } from '../replication/outbound.js'
+import type { OutboundStream } from '../replication/outbound.js'
 
 /** Inputs numbered before the event loop gets a turn, at most. */
 const inputsATurn = 512
@@ -37,33 +37,33 @@ export function outboxRoom(outboxBytes: number): number {
   return 2 * outboxBytes
 }
 
-export interface PaceOptions {
+export interface FlowControlOptions {
   readonly clock: ClockPort
   readonly outboxBytes: number
   readonly unacknowledgedBytes: number
   readonly onSuspect?: 'retry' | 'skip' | 'halt' | undefined
 }
 
-export class Pace {
-  readonly #options: PaceOptions
+export class FlowControl {
+  readonly #options: FlowControlOptions
   readonly #ledger: Ledger
   #mostATurn = inputsInFirstTurn
   #mostAtOnce = inputsInFirstTurn
   /** When the present round of the event loop was first looked at. */
   #roundBegan: Instant | undefined
 
-  constructor(options: PaceOptions, ledger: Ledger) {
+  constructor(options: FlowControlOptions, ledger: Ledger) {
     this.#options = options
     this.#ledger = ledger
   }
 
   /** Inputs that one turn may number. */
-  get mostATurn(): number {
+  get maxPerTurn(): number {
     return this.#mostATurn
   }
 
   /** Frames of it that are numbered at once: what is numbered is processed in the same turn. */
-  get mostAtOnce(): number {
+  get maxPerBatch(): number {
     return this.#mostAtOnce
   }
 
@@ -97,9 +97,9 @@ export class Pace {
   }
 
   /** Whether intake waits. `isBound`: nothing counts before the mirror has acknowledged it. */
-  isThrottled(feed: Feed | undefined, isBound: boolean): boolean {
+  isThrottled(outbound: OutboundStream | undefined, isBound: boolean): boolean {
     const { unacknowledgedBytes, outboxBytes } = this.#options
-    const unacknowledged = feed?.unacknowledgedBytes ?? 0
+    const unacknowledged = outbound?.unacknowledgedBytes ?? 0
     if (isBound && unacknowledged > unacknowledgedBytes / 2) return true
     return this.#ledger.isFull || this.#ledger.bytes > outboxBytes / 2
   }
@@ -108,14 +108,14 @@ export class Pace {
    * Where a frame that hangs must not be tried by both, the mirror has to hold it before it is
    * tried here: TLS gives a second write of one turn to the system only after that turn.
    */
-  isWireBusy(feed: Feed | undefined, isBound: boolean): boolean {
+  isWireBusy(outbound: OutboundStream | undefined, isBound: boolean): boolean {
     const { onSuspect } = this.#options
     if (onSuspect === undefined || onSuspect === 'retry') return false
-    return isBound && feed?.isOnItsWay === true
+    return isBound && outbound?.isOnItsWay === true
   }
 
   /** Whether a mirror that loads has fallen behind by all that is kept for it. */
-  isTailTooLong(feed: Feed | undefined): boolean {
-    return (feed?.unacknowledgedBytes ?? 0) > this.#options.unacknowledgedBytes
+  isTailTooLong(outbound: OutboundStream | undefined): boolean {
+    return (outbound?.unacknowledgedBytes ?? 0) > this.#options.unacknowledgedBytes
   }
 }

@@ -20,7 +20,7 @@ export interface Received {
 }
 
 /** How an input is answered. A forwarded one answers the other member, a local one its promise. */
-export interface Answer {
+export interface InputResolver {
   resolve(received: Received): void
   reject(error: Error): void
 }
@@ -29,7 +29,7 @@ export interface Input {
   readonly data: Uint8Array
   readonly source: string | undefined
   readonly seq: number
-  readonly answer: Answer
+  readonly answer: InputResolver
 }
 
 interface Committing {
@@ -45,7 +45,7 @@ interface Committing {
 /** Bookkeeping of one waiting input, so that many empty ones are bounded too. */
 const inputOverheadBytes = 128
 
-export class Intake {
+export class InputQueue {
   readonly #mostBytes: number
   readonly #waiting = new Deque<Input>()
   readonly #committing = new Deque<Committing>()

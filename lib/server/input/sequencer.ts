@@ -13,23 +13,23 @@ import type { ClockPort, Timer } from '../../ports/clock.js'
 import { type Instant, instant, millis } from '../../util/branded.js'
 import type { LoggedFrame } from '../replica/frame-log.js'
 import type { Replica } from '../replica/replica.js'
-import type { Alone } from '../replica/solo-log.js'
-import type { Input, Intake } from './queue.js'
+import type { SoloLog } from '../replica/solo-log.js'
+import type { Input, InputQueue } from './queue.js'
 
 /** Least pause before a timer that is nearly due: none at all would be a loop without a turn. */
 const leastPauseMs = 1
 
-export interface NumberingOptions {
+export interface SequencerOptions {
   readonly clock: ClockPort
   /** What is numbered while this member rules alone is kept there. */
-  readonly alone: Alone
+  readonly soloLog: SoloLog
 }
 
-export class Numbering<State> {
+export class Sequencer<State> {
   readonly #replica: Replica<State>
-  readonly #intake: Intake
+  readonly #queue: InputQueue
   readonly #clock: ClockPort
-  readonly #alone: Alone
+  readonly #soloLog: SoloLog
   #timersLeft = 0
   /** When the turn began, by both clocks: one moment for all of its frames. */
   #now: Instant = instant(0)
@@ -37,16 +37,20 @@ export class Numbering<State> {
   #isHeld = false
   #alarm: { readonly due: number; readonly timer: Timer } | undefined
 
-  constructor(replica: Replica<State>, intake: Intake, { clock, alone }: NumberingOptions) {
+  constructor(
+    replica: Replica<State>,
+    queue: InputQueue,
+    { clock, soloLog: alone }: SequencerOptions,
+  ) {
     this.#replica = replica
-    this.#intake = intake
+    this.#queue = queue
     this.#clock = clock
-    this.#alone = alone
+    this.#soloLog = alone
   }
 
   /** Whether a timer is due or an input waits. */
   get hasWork(): boolean {
-    return this.#intake.waitingCount > 0 || this.#isTimerDue
+    return this.#queue.waitingCount > 0 || this.#isTimerDue
   }
 
   /** No timer becomes a frame while this is so: a member that ends leaves them to the other. */
@@ -65,7 +69,7 @@ export class Numbering<State> {
   /** The next frame of the turn, which bears `frameNo`; undefined when there is none. */
   next(frameNo: number): LoggedFrame | undefined {
     const frame = this.#nextTimer(frameNo) ?? this.#nextInput(frameNo)
-    return frame && this.#alone.keep(frame)
+    return frame && this.#soloLog.keep(frame)
   }
 
   /**
@@ -119,12 +123,12 @@ export class Numbering<State> {
   }
 
   #nextInput(frameNo: number): LoggedFrame | undefined {
-    for (let input = this.#intake.shift(); input; input = this.#intake.shift()) {
+    for (let input = this.#queue.shift(); input; input = this.#queue.shift()) {
       const { source, seq, data } = input
       if (source !== undefined && !this.#isNext(input, source, frameNo - 1)) continue
       const stamp = this.#stamp()
       if (source !== undefined) this.#replica.sources.take(source, seq, frameNo, data)
-      this.#intake.await(input, frameNo)
+      this.#queue.await(input, frameNo)
       return { frameNo, stamp, kind: 'input', source: source ?? '', seq, data }
     }
     return undefined
@@ -137,10 +141,10 @@ export class Numbering<State> {
       case 'next':
         return true
       case 'gap':
-        this.#intake.awaitRefusal(input, last, () => this.#gapBefore(input, source))
+        this.#queue.awaitRefusal(input, last, () => this.#gapBefore(input, source))
         return false
       case 'known':
-        this.#intake.awaitDuplicate(input, verdict.frameNo, verdict.isNewest)
+        this.#queue.awaitDuplicate(input, verdict.frameNo, verdict.isNewest)
         this.#replica.sources.checkDuplicate(source, input.seq, input.data)
         return false
     }

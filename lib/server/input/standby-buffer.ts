@@ -12,7 +12,7 @@
 import { type ErrorCode, errorCodes, InputError } from '../../api/errors.js'
 import type { Instant } from '../../util/branded.js'
 import { Deque } from '../../util/deque.js'
-import { type Answer, type Input, queueFull, type Received } from './queue.js'
+import { type Input, type InputResolver, queueFull, type Received } from './queue.js'
 
 interface HeldInput extends Input {
   readonly source: string
@@ -27,10 +27,10 @@ interface HeldInput extends Input {
 export const heldOverheadBytes = 192
 
 /** Answers every copy of one input alike. */
-class SharedAnswer implements Answer {
-  readonly #answers: Answer[]
+class SharedAnswer implements InputResolver {
+  readonly #answers: InputResolver[]
 
-  constructor(first: Answer) {
+  constructor(first: InputResolver) {
     this.#answers = [first]
   }
 
@@ -38,7 +38,7 @@ class SharedAnswer implements Answer {
     return this.#answers.length
   }
 
-  add(answer: Answer): void {
+  add(answer: InputResolver): void {
     this.#answers.push(answer)
   }
 
@@ -51,7 +51,7 @@ class SharedAnswer implements Answer {
   }
 }
 
-export class Held {
+export class StandbyBuffer {
   readonly #mostBytes: number
   readonly #bySource = new Map<string, Deque<HeldInput>>()
   #bytes = 0

@@ -13,12 +13,12 @@ import { elapsed, type Instant } from '../../util/branded.js'
 import { Deque } from '../../util/deque.js'
 import type { SentNotice } from '../../wire/message.js'
 import type { Channel } from './channels.js'
-import type { Inquiry } from './receiver-query.js'
+import type { ReceiverQuery } from './receiver-query.js'
 
 const nothing = new Uint8Array(0)
 
 /** One output that waits or is on its way. */
-export interface SentItem {
+export interface SentOutput {
   readonly number: number
   readonly frameNo: number
   readonly digest: number
@@ -30,7 +30,7 @@ export interface SentItem {
  * what waits in its lane, and the notice are this one object. One for each of them would cost as
  * much as the delivery itself.
  */
-export interface Item extends OutboxRecord, SentNotice, SentItem {
+export interface OutputItem extends OutboxRecord, SentNotice, SentOutput {
   readonly owner: Channel
   /** Known once the outbox has taken it. */
   digest: number
@@ -42,9 +42,9 @@ export interface Item extends OutboxRecord, SentNotice, SentItem {
   begunIn: number
 }
 
-export interface Lane {
+export interface ChannelQueue {
   readonly channel: Channel
-  readonly items: Deque<Item>
+  readonly items: Deque<OutputItem>
   /** Items at the front of the queue that were begun at least once. */
   begun: number
   /** Last number whose notice the standby holds. */
@@ -59,7 +59,7 @@ export interface Lane {
   retry: Timer | undefined
   /** Outputs at the front of the queue that the receiver is to be asked about first. */
   toAsk: number
-  inquiry: Inquiry | undefined
+  inquiry: ReceiverQuery | undefined
   /** A `deliver` that resolves at once comes back here before its call has returned. */
   isPumping: boolean
   /** The reign is over, or the channel began anew: late results mean nothing. */
@@ -67,9 +67,9 @@ export interface Lane {
 }
 
 /** What all outputs of a reign have in common. */
-export type Reign = Pick<Output, 'pair' | 'history' | 'epoch'>
+export type EpochContext = Pick<Output, 'pair' | 'history' | 'epoch'>
 
-export function openLane(channel: Channel): Lane {
+export function createChannelQueue(channel: Channel): ChannelQueue {
   return {
     channel,
     items: new Deque(),
@@ -88,7 +88,7 @@ export function openLane(channel: Channel): Lane {
 }
 
 /** Field by field: this is done for every output, and a spread costs ten times as much. */
-export function waitingItem(owner: Channel, output: SentItem, isRepeat: boolean): Item {
+export function waitingItem(owner: Channel, output: SentOutput, isRepeat: boolean): OutputItem {
   const { number, frameNo, digest, data } = output
   return {
     owner,
@@ -105,12 +105,12 @@ export function waitingItem(owner: Channel, output: SentItem, isRepeat: boolean)
 }
 
 /** `item` is done with but for its number and digest: its bytes are let go. */
-export function letGo(item: Item): void {
+export function letGo(item: OutputItem): void {
   item.data = nothing
 }
 
 /** What the application is given of `item`, an output of `lane`. */
-export function outputOf(lane: Lane, item: Item, reign: Reign): Output {
+export function outputOf(lane: ChannelQueue, item: OutputItem, reign: EpochContext): Output {
   // Transferred to another thread, it would be empty for a retry, and so would its neighbours be
   // that share its memory.
   markAsUntransferable(item.data.buffer)
@@ -132,20 +132,20 @@ export function outputOf(lane: Lane, item: Item, reign: Reign): Output {
  * What a reign begins with in `channel`, whose `items` wait. What is in doubt since a former reign
  * is so for the heir of this one too, though this one may not come to it.
  */
-export function marksOf({ sent }: Channel, items: readonly Item[]): LaneMarks {
+export function marksOf({ sent }: Channel, items: readonly OutputItem[]): LaneMarks {
   const doubtful = items.findLast(({ isRepeat }) => isRepeat)
   return { begun: doubtful?.number ?? sent, sent }
 }
 
 /** Takes the first of `lane` off if it is sent. */
-export function shiftSent(lane: Lane): Item | undefined {
+export function shiftSent(lane: ChannelQueue): OutputItem | undefined {
   if (lane.items.first?.state !== 'sent') return undefined
   lane.begun -= 1
   return lane.items.shift()
 }
 
 /** What is running in `lane` since before the interval `before`. */
-export function overdue(lane: Lane, before: number): readonly Item[] {
+export function overdue(lane: ChannelQueue, before: number): readonly OutputItem[] {
   const begun = [...lane.items].slice(0, lane.begun)
   return begun.filter(({ state, begunIn }) => state === 'running' && begunIn < before)
 }
@@ -158,8 +158,8 @@ const againMs = 60_000
  * on its way fails anew at each try, some hundred times a second for a few channels.
  */
 export function deliverFault(
-  lane: Lane,
-  item: Item,
+  lane: ChannelQueue,
+  item: OutputItem,
   cause: unknown,
   now: Instant,
 ): PairError | undefined {
@@ -173,7 +173,7 @@ export function deliverFault(
   )
 }
 
-export function firstFailed(lane: Lane): Item | undefined {
+export function firstFailed(lane: ChannelQueue): OutputItem | undefined {
   for (const item of lane.items) if (item.state === 'failed') return item
   return undefined
 }

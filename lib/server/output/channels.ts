@@ -10,7 +10,7 @@
 import type { ChannelNumber } from '../../ports/journal.js'
 import { type HistoryId, historyId } from '../../util/branded.js'
 import { Deque } from '../../util/deque.js'
-import type { Item } from './channel-queue.js'
+import type { OutputItem } from './channel-queue.js'
 
 export interface Channel {
   readonly index: number
@@ -24,7 +24,7 @@ export interface Channel {
   /** Outputs numbered past `produced` that are not in the outbox yet. */
   waiting: number
   /** Each output in (sent, produced]. On a standby its data is only in the outbox. */
-  readonly pending: Deque<Item>
+  readonly pending: Deque<OutputItem>
 }
 
 /** What a load says of one channel. */
@@ -82,7 +82,7 @@ export class Channels {
   }
 
   /** Counts one more output. */
-  produce(channel: Channel, output: Item): void {
+  produce(channel: Channel, output: OutputItem): void {
     channel.produced += 1
     if (channel.produced > channel.sent) channel.pending.push(output)
   }
@@ -99,7 +99,7 @@ export class Channels {
   }
 
   /** A new reign begins: it sends from the first number that is not known as sent. */
-  beginReign(): void {
+  beginEpoch(): void {
     for (const channel of this.#list) channel.firstOfEpoch = channel.sent + 1
   }
 
@@ -131,7 +131,7 @@ export class Channels {
 
   #add({ name, produced, sent, firstOfEpoch }: ChannelEntry): Channel {
     const index = this.#list.length
-    const pending = new Deque<Item>()
+    const pending = new Deque<OutputItem>()
     const channel = { index, name, produced, sent, firstOfEpoch, waiting: 0, pending }
     this.#list.push(channel)
     this.#byName.set(name, channel)

@@ -18,18 +18,18 @@ import type { MarksPort } from '../../ports/heartbeat.js'
 import { type HistoryId, millis } from '../../util/branded.js'
 import { isThenable } from '../../util/thenable.js'
 import {
+  type ChannelQueue,
+  createChannelQueue,
   deliverFault,
+  type EpochContext,
   firstFailed,
-  type Item,
-  type Lane,
-  openLane,
+  type OutputItem,
   outputOf,
   overdue,
-  type Reign,
   shiftSent,
 } from './channel-queue.js'
 import type { Channel } from './channels.js'
-import { type Answers, Inquiry, type InquiryOptions } from './receiver-query.js'
+import { type Answers, ReceiverQuery, type ReceiverQueryOptions } from './receiver-query.js'
 
 /** First and longest pause before a failed delivery is tried again. */
 const firstRetryMs = 10
@@ -41,8 +41,8 @@ export class Delivery {
   /** Outputs begun though they may have been sent before. Written here alone. */
   repeatCount = 0
   readonly #options: DeliveryOptions
-  readonly #lanes = new Map<number, Lane>()
-  #reign: Reign | undefined
+  readonly #lanes = new Map<number, ChannelQueue>()
+  #reign: EpochContext | undefined
   #released = 0
   /** There is a current one while the gate is open. */
   readonly #intervals: Intervals
@@ -62,12 +62,12 @@ export class Delivery {
   }
 
   /** A reign begins, or goes on under another epoch. */
-  reign(history: HistoryId, epoch: number): void {
+  beginEpoch(history: HistoryId, epoch: number): void {
     this.#reign = { pair: this.#options.pair, history, epoch }
   }
 
   /** Takes an output, the next in order of its channel. */
-  enqueue(item: Item): void {
+  enqueue(item: OutputItem): void {
     this.#lane(item.owner).items.push(item)
   }
 
@@ -96,7 +96,7 @@ export class Delivery {
   }
 
   /** What is not sent of `channel`, in order. */
-  pending(channel: Channel): readonly Item[] {
+  pending(channel: Channel): readonly OutputItem[] {
     return [...(this.#lanes.get(channel.index)?.items ?? [])]
   }
 
@@ -127,23 +127,23 @@ export class Delivery {
     this.#released = 0
   }
 
-  #lane(channel: Channel): Lane {
+  #lane(channel: Channel): ChannelQueue {
     const known = this.#lanes.get(channel.index)
     if (known?.channel === channel) return known
     if (known) known.isOver = true
-    const lane = openLane(channel)
+    const lane = createChannelQueue(channel)
     this.#lanes.set(channel.index, lane)
     return lane
   }
 
-  #pump(lane: Lane): void {
+  #pump(lane: ChannelQueue): void {
     if (lane.isPumping) return
     lane.isPumping = true
     this.#beginAll(lane)
     lane.isPumping = false
   }
 
-  #beginAll(lane: Lane): void {
+  #beginAll(lane: ChannelQueue): void {
     const { inFlight } = this.#options
     if (lane.toAsk > 0) return this.#ask(lane)
     while (lane.begun < lane.items.length && lane.retry === undefined && this.#intervals.current) {
@@ -159,7 +159,7 @@ export class Delivery {
   }
 
   /** Nothing of the lane is begun before the receiver has answered, or its time is over. */
-  #ask(lane: Lane): void {
+  #ask(lane: ChannelQueue): void {
     const { wasReceived, clock, askTimeoutMs, isGateOpen } = this.#options
     const reign = this.#reign
     const items = [...lane.items].slice(0, lane.toAsk)
@@ -168,11 +168,17 @@ export class Delivery {
     if (this.#intervals.current === undefined || !isGateOpen()) return
     const outputs = items.map((item) => this.#outputOf(lane, item, reign))
     const options = { wasReceived, clock, timeoutMs: askTimeoutMs }
-    lane.inquiry = new Inquiry(outputs, options, (answers) => this.#answered(lane, items, answers))
+    lane.inquiry = new ReceiverQuery(outputs, options, (answers) =>
+      this.#answered(lane, items, answers),
+    )
   }
 
   /** What the receiver has counts as sent; what it has not is begun again, in order. */
-  #answered(lane: Lane, items: readonly Item[], { received, unknown }: Answers): void {
+  #answered(
+    lane: ChannelQueue,
+    items: readonly OutputItem[],
+    { received, unknown }: Answers,
+  ): void {
     lane.inquiry = undefined
     lane.toAsk = 0
     lane.begun = items.length
@@ -185,7 +191,7 @@ export class Delivery {
   }
 
   /** False: the gate is shut, and nothing was begun. */
-  #begin(lane: Lane, item: Item): boolean {
+  #begin(lane: ChannelQueue, item: OutputItem): boolean {
     const { deliver, isGateOpen } = this.#options
     const reign = this.#reign
     const interval = this.#intervals.current
@@ -207,12 +213,17 @@ export class Delivery {
     return true
   }
 
-  #outputOf(lane: Lane, item: Item, reign: Reign): Output {
+  #outputOf(lane: ChannelQueue, item: OutputItem, reign: EpochContext): Output {
     if (item.data.length < item.bytes) this.#options.reload(item)
     return outputOf(lane, item, reign)
   }
 
-  #await(running: PromiseLike<unknown>, lane: Lane, item: Item, interval: Interval): void {
+  #await(
+    running: PromiseLike<unknown>,
+    lane: ChannelQueue,
+    item: OutputItem,
+    interval: Interval,
+  ): void {
     interval.running += 1
     // A promise of the language is taken as it is; one of a library may settle twice, or throw.
     Promise.resolve(running).then(
@@ -228,12 +239,12 @@ export class Delivery {
     )
   }
 
-  #refused(lane: Lane, item: Item, cause: unknown): void {
+  #refused(lane: ChannelQueue, item: OutputItem, cause: unknown): void {
     lane.settledIn = this.#intervals.number
     this.#fail(lane, item, cause)
   }
 
-  #succeed(lane: Lane, item: Item): void {
+  #succeed(lane: ChannelQueue, item: OutputItem): void {
     if (lane.isOver || item.state === 'sent') return
     item.state = 'sent'
     lane.failures = 0
@@ -244,14 +255,14 @@ export class Delivery {
     this.#pump(lane)
   }
 
-  #reportSent(lane: Lane): void {
+  #reportSent(lane: ChannelQueue): void {
     for (let sent = shiftSent(lane); sent; sent = shiftSent(lane)) {
       this.#options.marks?.sent(lane.channel.index, sent.number)
       this.#options.onSent(lane.channel, sent)
     }
   }
 
-  #fail(lane: Lane, item: Item, cause: unknown): void {
+  #fail(lane: ChannelQueue, item: OutputItem, cause: unknown): void {
     if (lane.isOver || item.state !== 'running') return
     item.state = 'failed'
     // A delivery that was told to stop is no fault of its receiver.
@@ -262,7 +273,7 @@ export class Delivery {
     lane.retry = this.#options.clock.setTimer(millis(delay), () => this.#retry(lane))
   }
 
-  #report(lane: Lane, item: Item, cause: unknown): void {
+  #report(lane: ChannelQueue, item: OutputItem, cause: unknown): void {
     const { clock, onFault } = this.#options
     const fault = deliverFault(lane, item, cause, clock.now())
     if (fault) onFault(fault, lane.channel.name, item.frameNo)
@@ -271,7 +282,7 @@ export class Delivery {
   /**
    * Everything of the lane that failed is begun again in order, marked as a repeat; then new ones.
    */
-  #retry(lane: Lane): void {
+  #retry(lane: ChannelQueue): void {
     lane.retry = undefined
     if (lane.isOver) return
     // One that succeeds at once leaves the queue: what failed is looked for anew each time, and
@@ -288,7 +299,7 @@ export class Delivery {
   }
 
   /** A `deliver` that does not settle counts as failed; stuck if nothing has ended since. */
-  #failOverdue(lane: Lane): void {
+  #failOverdue(lane: ChannelQueue): void {
     const { firstInTime, reason } = this.#intervals
     const isStuck = lane.settledIn < firstInTime
     const items = overdue(lane, firstInTime)
@@ -309,15 +320,15 @@ export interface DeliveryOptions {
   readonly inFlight: number
   readonly timeoutMs: number
   /** Asks the receiver, within `askTimeoutMs`; false for everything where it cannot be asked. */
-  readonly wasReceived: InquiryOptions['wasReceived']
+  readonly wasReceived: ReceiverQueryOptions['wasReceived']
   readonly askTimeoutMs: number
   /** Asked right before each `deliver`. */
   readonly isGateOpen: () => boolean
   readonly marks?: MarksPort | undefined
   /** Fills in the data of an output whose bytes are only in the outbox. */
-  readonly reload: (item: Item) => void
+  readonly reload: (item: OutputItem) => void
   /** `item` of `channel` is sent, and all before it: the owner counts it in `channel.sent`. */
-  readonly onSent: (channel: Channel, item: Item) => void
+  readonly onSent: (channel: Channel, item: OutputItem) => void
   readonly onFault: (error: PairError, channel: string, frameNo: number) => void
   /** Nothing of a channel has settled for the timeout. */
   readonly onStuck: (hasDelivered: boolean) => void

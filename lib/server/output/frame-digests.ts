@@ -5,13 +5,13 @@
  */
 
 import { Deque } from '../../util/deque.js'
-import { type FrameWords, mostFramesSaid } from '../../wire/mixed-version.js'
-import type { Item } from './channel-queue.js'
+import { type FrameWords, maxDigestFrames } from '../../wire/mixed-version.js'
+import type { OutputItem } from './channel-queue.js'
 
 /** Odd constant of the golden ratio: it spreads a word over the upper bits. */
 const factor = 0x9e37_79b1
 
-export class Words {
+export class FrameDigests {
   readonly #frames = new Deque<{ readonly frameNo: number; digest: number }>()
   #from: number
   /** By the name of the channel. */
@@ -28,14 +28,14 @@ export class Words {
   }
 
   /** Outputs that have got their digests, in the order in which they were produced. */
-  add(items: readonly Item[]): void {
+  add(items: readonly OutputItem[]): void {
     for (const { owner, frameNo, bytes, digest } of items) {
       if (frameNo <= this.#from) continue
       if (this.#frames.last?.frameNo !== frameNo) this.#frames.push({ frameNo, digest: 0 })
       const frame = this.#frames.last
       if (frame !== undefined) frame.digest = mixed(frame.digest, owner.name, bytes ^ digest)
     }
-    while (this.#frames.length > mostFramesSaid) {
+    while (this.#frames.length > maxDigestFrames) {
       this.#from = this.#frames.shift()?.frameNo ?? this.#from
     }
   }

@@ -13,9 +13,9 @@ import type { OutboxPort } from '../../ports/outbox.js'
 import type { HistoryId } from '../../util/branded.js'
 import type { SentNotice } from '../../wire/message.js'
 import type { Produced } from '../replica/application.js'
-import { type Item, letGo, type SentItem, waitingItem } from './channel-queue.js'
+import { letGo, type OutputItem, type SentOutput, waitingItem } from './channel-queue.js'
 import { type Channel, type ChannelEntry, Channels } from './channels.js'
-import type { Words } from './frame-digests.js'
+import type { FrameDigests } from './frame-digests.js'
 
 /**
  * Bytes of outputs that are collected before the outbox is called, and given to it at once: large
@@ -34,12 +34,12 @@ export interface Divergence {
   readonly frameNo: number | undefined
 }
 
-const none: readonly Item[] = []
+const none: readonly OutputItem[] = []
 
 export class Ledger {
   readonly channels: Channels
   /** Kept while this is one of a mixed pair. */
-  words: Words | undefined
+  words: FrameDigests | undefined
   readonly #outbox: OutboxPort
   readonly #journal: JournalPort | undefined
   readonly #waiting = new Entering()
@@ -112,9 +112,9 @@ export class Ledger {
    * room waits on, and costs nothing until some is made. A part is as large as what is free; where
    * that lies in the blocks of other channels, it is halved until it fits, down to a single output.
    */
-  flush(): readonly Item[] {
+  flush(): readonly OutputItem[] {
     if (this.#waiting.length === 0) return none
-    const kept: (readonly Item[])[] = []
+    const kept: (readonly OutputItem[])[] = []
     let most = Number.POSITIVE_INFINITY
     while (this.#waiting.length > 0 && this.#usedBytes() < this.#fullAt) {
       const free = this.#outbox.limitBytes - this.#usedBytes()
@@ -146,7 +146,7 @@ export class Ledger {
   }
 
   /** What waits for room, in order, for a load that is taken meanwhile. */
-  get waiting(): Iterable<Item> {
+  get waiting(): Iterable<OutputItem> {
     return this.#waiting
   }
 
@@ -190,7 +190,7 @@ export class Ledger {
   }
 
   /** What is not known as sent of `channel`, in order, with the data copied out of the outbox. */
-  *pending(channel: Channel): Generator<SentItem> {
+  *pending(channel: Channel): Generator<SentOutput> {
     this.#tellSent()
     let number = channel.sent
     let index = 0
@@ -207,7 +207,7 @@ export class Ledger {
   }
 
   /** Copies the data of `item`, and of some pending outputs behind it, back from the outbox. */
-  reload({ owner, number }: Item): void {
+  reload({ owner, number }: OutputItem): void {
     this.#tellSent()
     for (const record of this.#outbox.pending(owner.index, number, reloadBytes)) {
       const item = owner.pending.at(record.number - owner.sent - 1)
@@ -244,7 +244,7 @@ export class Ledger {
   }
 
   /** `part`, the first that wait, is in the outbox. */
-  #take(part: readonly Item[], digests: Uint32Array): void {
+  #take(part: readonly OutputItem[], digests: Uint32Array): void {
     this.#waiting.take(part)
     for (let index = 0; index < part.length; index += 1) {
       const item = part[index]
@@ -300,7 +300,7 @@ export class Ledger {
 const mostOverheadBytes = 31
 
 export class Entering {
-  #items: Item[] = []
+  #items: OutputItem[] = []
   /** Where the first one lies; those in front of it were taken. */
   #first = 0
   #bytes = 0
@@ -314,13 +314,13 @@ export class Entering {
     return this.#bytes
   }
 
-  push(item: Item): void {
+  push(item: OutputItem): void {
     this.#items.push(item)
     this.#bytes += item.bytes
   }
 
   /** The first ones: at most `most`, and what `room` bytes of an outbox take, but at least one. */
-  part(room: number, most: number): readonly Item[] {
+  part(room: number, most: number): readonly OutputItem[] {
     const { length } = this
     const isAll = length <= most && this.#bytes + length * mostOverheadBytes <= room
     if (isAll && this.#first === 0) return this.#items
@@ -334,7 +334,7 @@ export class Entering {
   }
 
   /** `part`, the first ones, are in the outbox. */
-  take(part: readonly Item[]): void {
+  take(part: readonly OutputItem[]): void {
     if (part === this.#items) return this.clear()
     for (const { bytes } of part) this.#bytes -= bytes
     this.#first += part.length
@@ -350,7 +350,7 @@ export class Entering {
     this.#bytes = 0
   }
 
-  *[Symbol.iterator](): Generator<Item> {
+  *[Symbol.iterator](): Generator<OutputItem> {
     for (let at = this.#first; at < this.#items.length; at += 1) {
       const item = this.#items[at]
       if (item !== undefined) yield item

@@ -11,7 +11,7 @@ import type { App, Output } from '../../api/options.js'
 import type { ClockPort, Timer } from '../../ports/clock.js'
 import { millis } from '../../util/branded.js'
 
-export interface InquiryOptions {
+export interface ReceiverQueryOptions {
   readonly wasReceived: NonNullable<App<never>['wasReceived']>
   readonly clock: ClockPort
   readonly timeoutMs: number
@@ -25,7 +25,7 @@ export interface Answers {
   readonly unknown: string | undefined
 }
 
-export class Inquiry {
+export class ReceiverQuery {
   readonly #abort = new AbortController()
   readonly #received = new Set<number>()
   readonly #limit: Timer
@@ -37,7 +37,7 @@ export class Inquiry {
   /** Asks for each of `outputs`, which are of one channel; `done` is called once. */
   constructor(
     outputs: readonly Output[],
-    { wasReceived, clock, timeoutMs }: InquiryOptions,
+    { wasReceived, clock, timeoutMs }: ReceiverQueryOptions,
     done: (answers: Answers) => void,
   ) {
     this.#done = done
@@ -56,7 +56,7 @@ export class Inquiry {
     this.#abort.abort()
   }
 
-  async #ask(output: Output, wasReceived: InquiryOptions['wasReceived']): Promise<void> {
+  async #ask(output: Output, wasReceived: ReceiverQueryOptions['wasReceived']): Promise<void> {
     try {
       const answer: unknown = await wasReceived(output, { signal: this.#abort.signal })
       if (answer === true) this.#received.add(output.number)

@@ -64,7 +64,7 @@ class Entry implements SourceEntry {
   }
 }
 
-export class Sources {
+export class DedupTable {
   readonly archive: SourceArchive
   readonly #fault: (error: PairError) => void
   readonly #unsealed: Entry[] = []

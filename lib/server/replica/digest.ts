@@ -72,7 +72,7 @@ export function digestToSend(value: unknown): {
   readonly objection: string | undefined
   readonly repairs: Repairs
 } {
-  const faithful = new Faithful()
+  const faithful = new CloneSafetyCheck()
   return { digest: new Walk(faithful).run(value), objection: faithful.objection, repairs: faithful }
 }
 
@@ -96,13 +96,13 @@ class Walk {
   readonly #numbers = new Map<Bag, number>()
   readonly #met: Bag[] = []
   #walked = 0
-  readonly #faithful: Faithful | undefined
+  readonly #faithful: CloneSafetyCheck | undefined
   /** Named properties of arrays: a transfer carries them, but they are not part of the digest. */
   readonly #extras: unknown[] = []
   /** Names of the object before: rows of one kind come together, and say theirs once. */
   #names: readonly string[] = []
 
-  constructor(faithful?: Faithful) {
+  constructor(faithful?: CloneSafetyCheck) {
     this.#faithful = faithful
   }
 
@@ -325,7 +325,7 @@ class Walk {
  */
 
 /** Looks at each object of a state once; says what a load would change in it. */
-export class Faithful implements Repairs {
+export class CloneSafetyCheck implements Repairs {
   readonly dictionaries: object[] = []
   readonly causes: [object, unknown][] = []
   readonly locked: Locked = { frozen: [], sealed: [], closed: [] }

@@ -8,16 +8,16 @@
  */
 
 /** One reign of a line. */
-export interface ReignStart {
+export interface EpochStart {
   readonly epoch: number
   /** Frames before its first one. */
   readonly at: number
 }
 
 /** The frames that have made one state. */
-export interface Line {
+export interface EpochHistory {
   /** The newest reigns, in their order. */
-  readonly reigns: readonly ReignStart[]
+  readonly reigns: readonly EpochStart[]
   /** How many there are. */
   readonly frames: number
 }
@@ -29,14 +29,14 @@ export interface Line {
 const mostReigns = 64
 
 /** `reigns` and the one that begins after `frames` frames. */
-export function withReign({ reigns, frames }: Line, epoch: number): readonly ReignStart[] {
+export function withEpoch({ reigns, frames }: EpochHistory, epoch: number): readonly EpochStart[] {
   if (reigns.at(-1)?.epoch === epoch) return reigns
   return [...reigns, { epoch, at: frames }].slice(-mostReigns)
 }
 
 /** How many frames, from the first one on, both lines have in common. */
-export function commonFrames(one: Line, other: Line): number {
-  const isShared = ({ epoch, at }: ReignStart) =>
+export function commonFrames(one: EpochHistory, other: EpochHistory): number {
+  const isShared = ({ epoch, at }: EpochStart) =>
     other.reigns.some((reign) => reign.epoch === epoch && reign.at === at)
   const last = one.reigns.findLast(isShared)
   if (last === undefined) return 0
@@ -44,7 +44,7 @@ export function commonFrames(one: Line, other: Line): number {
 }
 
 /** Up to where `line` follows the reign `epoch`. */
-function endOf({ epoch }: ReignStart, { reigns, frames }: Line): number {
+function endOf({ epoch }: EpochStart, { reigns, frames }: EpochHistory): number {
   const index = reigns.findIndex((reign) => reign.epoch === epoch)
   return reigns[index + 1]?.at ?? frames
 }

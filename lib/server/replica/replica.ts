@@ -14,16 +14,16 @@ import type { OutboxPort } from '../../ports/outbox.js'
 import type { LoopPort, ServerEvents } from '../../ports/server.js'
 import { Arena } from '../../util/arena.js'
 import { type Epoch, epochOf, frameNo, type HistoryId, type Instant } from '../../util/branded.js'
-import type { Beginning } from '../../wire/journal.js'
+import type { SegmentCause } from '../../wire/journal.js'
 import type { Channel, ChannelEntry } from '../output/channels.js'
 import { Ledger } from '../output/ledger.js'
 import { Application, type Applied, type Produced } from './application.js'
-import { Sources } from './dedup.js'
-import { type Line, type ReignStart, withReign } from './epoch-history.js'
+import { DedupTable } from './dedup.js'
+import { type EpochHistory, type EpochStart, withEpoch } from './epoch-history.js'
 import type { LoggedFrame } from './frame-log.js'
 import { PairClock } from './pair-clock.js'
-import type { ImageMeta, ImageVersion, PendingEntry } from './snapshot.js'
-import { type Holding, holdingOf, type Pages, type Restored } from './state-store.js'
+import type { PendingEntry, SnapshotMeta, SnapshotVersion } from './snapshot.js'
+import { createStateStore, type Pages, type Restored, type StateStore } from './state-store.js'
 import { Timers } from './timers.js'
 
 export interface ReplicaLimits {
@@ -47,7 +47,7 @@ const mostSkipped = 1_000
 const imageMs = 30_000
 
 export class Replica<State> {
-  readonly sources: Sources
+  readonly sources: DedupTable
   readonly timers: Timers
   readonly clock: PairClock = new PairClock()
   readonly ledger: Ledger
@@ -60,12 +60,12 @@ export class Replica<State> {
   readonly #limits: ReplicaLimits
   readonly #loop: LoopPort
   readonly #events: ReplicaEvents
-  readonly #holding: Holding<State>
+  readonly #stateStore: StateStore<State>
   readonly #journal: JournalPort | undefined
   #skipped: readonly SkippedFrame[] = []
   #frameNo = 0
   #formerFrames = 0
-  #reigns: readonly ReignStart[] = []
+  #reigns: readonly EpochStart[] = []
   #faultAt = 0
 
   constructor(
@@ -74,15 +74,15 @@ export class Replica<State> {
     limits: ReplicaLimits,
     loop: LoopPort,
     events: ReplicaEvents,
-    holding: Holding<State> = holdingOf(app, undefined),
+    holding: StateStore<State> = createStateStore(app, undefined),
     journal?: JournalPort,
   ) {
-    this.#holding = holding
+    this.#stateStore = holding
     this.#journal = journal
     this.#limits = limits
     this.#loop = loop
     this.#events = events
-    this.sources = new Sources(limits.sources, (error) => events.fault(error))
+    this.sources = new DedupTable(limits.sources, (error) => events.fault(error))
     this.timers = new Timers(limits.timers)
     this.ledger = new Ledger(outbox, limits.channels, journal)
     // The outputs of one frame must fit in the outbox beside those of another.
@@ -102,7 +102,7 @@ export class Replica<State> {
   }
 
   /** All frames that have made the state, since `init()`. */
-  get line(): Line {
+  get epochHistory(): EpochHistory {
     return { reigns: this.#reigns, frames: this.#formerFrames + this.#frameNo }
   }
 
@@ -127,7 +127,7 @@ export class Replica<State> {
 
   /** Begins `history` from the application's `init()`. */
   init(history: HistoryId): void {
-    const begin = () => this.#holding.begin()
+    const begin = () => this.#stateStore.begin()
     // What is there has to be put away, which may be much.
     const state = this.held === undefined ? begin() : this.blocking(begin)
     this.#application.begin(history, state)
@@ -140,7 +140,8 @@ export class Replica<State> {
     this.sources.archive.reset()
     this.timers.reset({ settings: 0, entries: [] })
     this.ledger.reset([], history)
-    if (this.#journal) beginStretch(this.#journal, this, this.#holding.isInImage ? 'image' : 'init')
+    if (this.#journal)
+      beginSegment(this.#journal, this, this.#stateStore.isInSnapshot ? 'image' : 'init')
   }
 
   /** Begins `history` over the state that is there; what was pending becomes its first outputs. */
@@ -169,25 +170,27 @@ export class Replica<State> {
   }
 
   /** Frames from here on are of the reign `epoch`. */
-  beginReign(epoch: Epoch): void {
-    this.#reigns = withReign(this.line, epoch)
+  beginEpoch(epoch: Epoch): void {
+    this.#reigns = withEpoch(this.epochHistory, epoch)
   }
 
   /** As of the last frame both members are equal, in the reign `epoch`, whose primary has told. */
   markEqual(epoch: Epoch): void {
-    this.#holding.mark([this.history, epoch, this.#frameNo])
+    this.#stateStore.mark([this.history, epoch, this.#frameNo])
   }
 
   /** Of the state and the timers, as of the last frame. */
   digest(): bigint {
-    const digest = this.blocking(() => this.#holding.digest(this.held?.state, this.timers.list()))
+    const digest = this.blocking(() =>
+      this.#stateStore.digest(this.held?.state, this.timers.list()),
+    )
     this.#journal?.digest(this.#frameNo, digest)
     return digest
   }
 
   /** Processes the next frame; its outputs wait in the ledger for a flush. */
   apply(frame: LoggedFrame): void {
-    if (this.#journal?.isFull) goOnElsewhere(this.#journal, this, this.#holding)
+    if (this.#journal?.isFull) goOnElsewhere(this.#journal, this, this.#stateStore)
     if (frame.kind === 'skip') return this.skip(frame)
     const { frameNo } = frame
     this.#frameNo = frameNo
@@ -230,14 +233,14 @@ export class Replica<State> {
   }
 
   /** All of it as of the last frame, as one image. `pending`: what is not sent. */
-  image(
+  snapshot(
     epoch: Epoch,
     pending: (channel: Channel) => Iterable<{ frameNo: number; data: Uint8Array }>,
-    maxVersion?: ImageVersion,
+    maxVersion?: SnapshotVersion,
   ): Uint8Array {
     const entries = pendingIn(this.ledger, pending)
     return this.blocking(() => {
-      return this.#holding.image(metaOf(this, epoch, entries), this.held?.state, maxVersion)
+      return this.#stateStore.image(metaOf(this, epoch, entries), this.held?.state, maxVersion)
     })
   }
 
@@ -252,12 +255,12 @@ export class Replica<State> {
     pages?: Pages,
     fromVersion?: string,
   ): void {
-    const check = ({ history, frameNo }: ImageMeta) => {
+    const check = ({ history, frameNo }: SnapshotMeta) => {
       if (history === expected.history && frameNo === expected.frameNo) return
       const text = 'the load cannot be used: it is not the announced one'
       throw new PairError('ERR_HOTPAIR_LOAD', text)
     }
-    const holding = this.#holding
+    const holding = this.#stateStore
     const loaded = this.blocking(() => holding.restore(image, check, pages, fromVersion))
     this.#application.begin(loaded.meta.history, loaded.state)
     const journal = this.#journal
@@ -276,7 +279,7 @@ export class Replica<State> {
     }
   }
 
-  #adopt(meta: ImageMeta, now: Instant): void {
+  #adopt(meta: SnapshotMeta, now: Instant): void {
     this.#frameNo = meta.frameNo
     this.#formerFrames = meta.formerFrames
     this.#reigns = meta.reigns
@@ -300,7 +303,7 @@ type Gathered = Pick<
   | 'history'
   | 'frameNo'
   | 'formerFrames'
-  | 'line'
+  | 'epochHistory'
   | 'clock'
   | 'sources'
   | 'ledger'
@@ -312,8 +315,18 @@ export function metaOf(
   replica: Gathered,
   epoch: Epoch,
   pending: Iterable<PendingEntry>,
-): Omit<ImageMeta, 'digest'> {
-  const { history, frameNo, formerFrames, line, clock, sources, ledger, timers, skipped } = replica
+): Omit<SnapshotMeta, 'digest'> {
+  const {
+    history,
+    frameNo,
+    formerFrames,
+    epochHistory: line,
+    clock,
+    sources,
+    ledger,
+    timers,
+    skipped,
+  } = replica
   return {
     ...{ history, epoch, frameNo, formerFrames, skipped, pending },
     reigns: line.reigns,
@@ -334,11 +347,11 @@ export function metaOf(
  * only: so what it has made is written down where that can be done, and not made anew.
  */
 
-type Begun = Pick<Replica<unknown>, 'history' | 'frameNo' | 'ledger' | 'image'>
+type Begun = Pick<Replica<unknown>, 'history' | 'frameNo' | 'ledger' | 'snapshot'>
 
 /** `state`: how it can be had again; `image` where an image holds it. */
-export function beginStretch(journal: JournalPort, replica: Begun, state: Beginning): void {
-  const image = state === 'image' ? made(() => replica.image(epochOf(0), () => [])) : undefined
+export function beginSegment(journal: JournalPort, replica: Begun, state: SegmentCause): void {
+  const image = state === 'image' ? made(() => replica.snapshot(epochOf(0), () => [])) : undefined
   journal.begin(state === 'image' && image === undefined ? 'unknown' : state, replica, image)
   // Nothing that is pending is in that image: the journal has it already.
   journal.rename(replica.history, replica.ledger.channels.numbers())
@@ -348,9 +361,9 @@ export function beginStretch(journal: JournalPort, replica: Begun, state: Beginn
 export function goOnElsewhere(
   journal: JournalPort,
   replica: Begun,
-  { isInImage }: Pick<Holding<unknown>, 'isInImage'>,
+  { isInSnapshot }: Pick<StateStore<unknown>, 'isInSnapshot'>,
 ): void {
-  if (!replica.ledger.isFull) beginStretch(journal, replica, isInImage ? 'image' : 'unknown')
+  if (!replica.ledger.isFull) beginSegment(journal, replica, isInSnapshot ? 'image' : 'unknown')
 }
 
 /**
@@ -359,11 +372,11 @@ export function goOnElsewhere(
  */
 export function beginLoaded<State>(
   journal: JournalPort,
-  holding: Holding<State>,
+  holding: StateStore<State>,
   { meta, state }: Restored<State>,
   image: Uint8Array | undefined,
 ): void {
-  const own = holding.isInImage ? (image ?? made(() => holding.image(meta, state))) : undefined
+  const own = holding.isInSnapshot ? (image ?? made(() => holding.image(meta, state))) : undefined
   journal.begin(own === undefined ? 'unknown' : 'image', meta, own)
 }
 

@@ -15,7 +15,7 @@ import type { ChannelEntry } from '../output/channels.js'
 import type { Repairs } from './clone-repairs.js'
 import type { SourceEntry } from './dedup.js'
 import { isBag } from './digest.js'
-import type { ReignStart } from './epoch-history.js'
+import type { EpochStart } from './epoch-history.js'
 import { requireHeap } from './heap-guard.js'
 import type { TimerEntry, TimerTable } from './timers.js'
 
@@ -23,7 +23,7 @@ import type { TimerEntry, TimerTable } from './timers.js'
  * Version 6 may lack the digest, and may carry `backlog` and `repairs.causes`. It is written only
  * when one of these is needed. A reader of version 5 ignores the other optional keys.
  */
-export type ImageVersion = 5 | 6
+export type SnapshotVersion = 5 | 6
 
 /** Pending outputs per batch of a backlog. Only one batch at a time is on the heap. */
 const batchLength = 4_096
@@ -37,14 +37,14 @@ export interface PendingEntry {
   readonly data: Uint8Array
 }
 
-export interface ImageMeta {
+export interface SnapshotMeta {
   readonly history: HistoryId
   readonly epoch: number
   readonly frameNo: number
   /** Of the histories before this one that have made the state too. */
   readonly formerFrames: number
   /** The newest ones, in their order. */
-  readonly reigns: readonly ReignStart[]
+  readonly reigns: readonly EpochStart[]
   /** Pair time when the image was taken: that of the frame, or later. */
   readonly stamp: number
   readonly sources: readonly SourceEntry[]
@@ -64,7 +64,7 @@ export interface ImageMeta {
 }
 
 /** As it is put into an image. */
-export function packMeta(meta: ImageMeta, maxVersion: ImageVersion = 6): unknown {
+export function packMeta(meta: SnapshotMeta, maxVersion: SnapshotVersion = 6): unknown {
   const backlog: Uint8Array[] = []
   const pending: PendingEntry[] = []
   for (const entry of meta.pending) {
@@ -77,7 +77,7 @@ export function packMeta(meta: ImageMeta, maxVersion: ImageVersion = 6): unknown
 }
 
 /** As it came out of an image. Throws ERR_HOTPAIR_LOAD. */
-export function unpackMeta(value: unknown): ImageMeta {
+export function unpackMeta(value: unknown): SnapshotMeta {
   const meta = record(value, 'meta')
   const isExtended = meta['version'] === 6
   if (meta['version'] !== 5 && !isExtended) {
@@ -139,7 +139,7 @@ function unpackRows(value: unknown): Float64Array {
   return value
 }
 
-function unpackReign(value: unknown): ReignStart {
+function unpackReign(value: unknown): EpochStart {
   const entry = record(value, 'reign')
   return { epoch: count(entry['epoch'], 'epoch'), at: count(entry['at'], 'place') }
 }
@@ -270,7 +270,7 @@ class ImageReader extends DefaultDeserializer {
 }
 
 /** Throws when `image` is not whole. */
-export function readImage(image: Uint8Array): unknown {
+export function deserializeState(image: Uint8Array): unknown {
   const reader = new ImageReader(image)
   reader.readHeader()
   return reader.readValue()

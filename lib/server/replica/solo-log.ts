@@ -10,7 +10,7 @@
 import type { Orphans } from '../../api/events.js'
 import { Arena } from '../../util/arena.js'
 import { Deque } from '../../util/deque.js'
-import type { Item } from '../output/channel-queue.js'
+import type { OutputItem } from '../output/channel-queue.js'
 import { commonFrames } from './epoch-history.js'
 import type { LoggedFrame } from './frame-log.js'
 import type { Replica } from './replica.js'
@@ -19,24 +19,24 @@ import type { Replica } from './replica.js'
 const bookkeepingBytes = 256
 
 /** An output of such a frame. */
-export interface AloneOutput {
+export interface SoloOutput {
   readonly channel: string
   readonly number: number
   readonly data: Uint8Array
 }
 
-export interface AloneFrame {
+export interface SoloFrame {
   /** How many frames have come before it since `init()`, in whatever history. */
   readonly at: number
   readonly frame: LoggedFrame
-  readonly outputs: readonly AloneOutput[]
+  readonly outputs: readonly SoloOutput[]
 }
 
-interface Kept extends AloneFrame {
-  readonly outputs: AloneOutput[]
+interface Kept extends SoloFrame {
+  readonly outputs: SoloOutput[]
 }
 
-export class Alone {
+export class SoloLog {
   readonly #mostBytes: number
   readonly #arena = new Arena()
   readonly #frames = new Deque<Kept>()
@@ -75,7 +75,7 @@ export class Alone {
    * A reign begins behind `frames` frames, `formerFrames` of them of histories before this one:
    * alone, or with a mirror that holds everything.
    */
-  reign(frames: number, formerFrames: number, isAlone: boolean): void {
+  beginEpoch(frames: number, formerFrames: number, isAlone: boolean): void {
     this.#formerFrames = formerFrames
     this.#acceptedTo = Number.POSITIVE_INFINITY
     if (!isAlone) return
@@ -87,7 +87,7 @@ export class Alone {
    * A mirror is fed no more that held everything but `frames`, perhaps these too. `items`: what
    * waits for delivery, of these frames and others.
    */
-  adopt(frames: Iterable<LoggedFrame>, items: () => readonly Item[]): void {
+  adopt(frames: Iterable<LoggedFrame>, items: () => readonly OutputItem[]): void {
     if (!this.#isCovered) return
     this.#isCovered = false
     for (const frame of frames) this.keep(frame)
@@ -122,14 +122,14 @@ export class Alone {
   }
 
   /** `items` are outputs of this primary; returned as they are. */
-  note(items: readonly Item[]): readonly Item[] {
+  note(items: readonly OutputItem[]): readonly OutputItem[] {
     // Those without a frame were pending when this history began over another one.
     for (const item of this.#isCovered ? [] : items) if (item.frameNo > 0) this.#produced(item)
     return items
   }
 
   /** What is kept, in order. */
-  list(): readonly AloneFrame[] {
+  list(): readonly SoloFrame[] {
     return [...this.#frames]
   }
 
@@ -137,7 +137,7 @@ export class Alone {
     return this.#formerFrames + frameNo - 1
   }
 
-  #produced({ owner, number, frameNo, data }: Item): void {
+  #produced({ owner, number, frameNo, data }: OutputItem): void {
     const { first } = this.#frames
     const kept = first && this.#frames.at(this.#placeOf(frameNo) - first.at)
     if (kept === undefined) return
@@ -174,18 +174,18 @@ function sizeOf({ data, source }: LoggedFrame): number {
  */
 export function replaceState<State>(
   replica: Replica<State>,
-  alone: Alone,
+  alone: SoloLog,
   restore: () => void,
 ): Orphans | undefined {
   const isBlank = replica.held === undefined
-  const { line } = replica
+  const { epochHistory: line } = replica
   const history = isBlank ? undefined : replica.history
   const sent = new Map(Array.from(replica.ledger.channels, (one) => [one.name, one.sent] as const))
   restore()
   const accepted = Math.min(line.frames, alone.acceptedTo)
   const kept = alone.list()
   alone.cover()
-  const common = commonFrames(line, replica.line)
+  const common = commonFrames(line, replica.epochHistory)
   const epoch = line.reigns.at(-1)?.epoch
   if (history === undefined || epoch === undefined || common >= accepted) return undefined
   const frames = kept.filter(({ at }) => at >= common && at < accepted)

@@ -9,7 +9,7 @@
 import { types } from 'node:util'
 import { deserialize, serialize } from 'node:v8'
 import { reasonOf } from '../../api/errors.js'
-import { type Bag, Faithful, isBag, namedKeysOf } from './digest.js'
+import { type Bag, CloneSafetyCheck, isBag, namedKeysOf } from './digest.js'
 
 const markEvery = 256
 /** Typed arrays that are checked for overlap; each takes about 200 bytes of heap. */
@@ -27,7 +27,7 @@ interface Level {
 }
 
 export class StateScan {
-  readonly values: Faithful = new Faithful()
+  readonly values: CloneSafetyCheck = new CloneSafetyCheck()
   /** Estimated serialized size. Shared objects may be counted several times. */
   bytes = 0
   /** The first value that fails a transfer. Reads on from "the state holds". */

@@ -14,7 +14,13 @@ import { isThenable } from '../../util/thenable.js'
 import { type Repairs, repair, withoutCauses } from './clone-repairs.js'
 import { digestOf, digestToSend } from './digest.js'
 import { ifHeapAllows } from './heap-guard.js'
-import { type ImageMeta, type ImageVersion, packMeta, readImage, unpackMeta } from './snapshot.js'
+import {
+  deserializeState,
+  packMeta,
+  type SnapshotMeta,
+  type SnapshotVersion,
+  unpackMeta,
+} from './snapshot.js'
 import { StateScan } from './state-scan.js'
 import type { TimerTable } from './timers.js'
 
@@ -29,13 +35,13 @@ export type StateMemory = Pick<RegionPort, 'buffer' | 'digest' | 'mark'>
 
 /** What came out of an image, found to be right. */
 export interface Restored<State> {
-  readonly meta: ImageMeta
+  readonly meta: SnapshotMeta
   readonly state: State
 }
 
-export interface Holding<State> {
+export interface StateStore<State> {
   /** An image holds the state itself. */
-  readonly isInImage: boolean
+  readonly isInSnapshot: boolean
   /** The state with which a history begins. What the program throws is the caller's. */
   begin(): State
   /** Of the state and the timers. */
@@ -44,9 +50,9 @@ export interface Holding<State> {
   mark(moment: unknown): void
   /** For a load. Throws ERR_HOTPAIR_STATE when the state cannot be sent. */
   image(
-    meta: Omit<ImageMeta, 'digest'>,
+    meta: Omit<SnapshotMeta, 'digest'>,
     state: State | undefined,
-    maxVersion?: ImageVersion,
+    maxVersion?: SnapshotVersion,
   ): Uint8Array
   /**
    * Takes all out of an image that `check` does not refuse, with the `pages` that came beside it;
@@ -55,25 +61,25 @@ export interface Holding<State> {
    */
   restore(
     image: Uint8Array,
-    check: (meta: ImageMeta) => void,
+    check: (meta: SnapshotMeta) => void,
     pages: Pages | undefined,
     fromVersion?: string,
   ): Restored<State>
 }
 
 /** `ofState`: what plain states are compared by. */
-export function holdingOf<State>(
+export function createStateStore<State>(
   app: App<State>,
   region: StateMemory | undefined,
   ofState?: typeof digestOf,
-): Holding<State> {
-  if (app.state === undefined) return new PlainHolding(app, ofState)
-  if (region !== undefined) return new SharedHolding(app, region)
+): StateStore<State> {
+  if (app.state === undefined) return new PlainStateStore(app, ofState)
+  if (region !== undefined) return new SharedStateStore(app, region)
   throw new PairError('ERR_HOTPAIR_INVARIANT', 'a shared state has no region')
 }
 
-class PlainHolding<State> implements Holding<State> {
-  readonly isInImage = true
+class PlainStateStore<State> implements StateStore<State> {
+  readonly isInSnapshot = true
   readonly #app: PlainApp<State>
   readonly #digestOf: typeof digestOf
 
@@ -98,9 +104,9 @@ class PlainHolding<State> implements Holding<State> {
   mark(): void {}
 
   image(
-    meta: Omit<ImageMeta, 'digest'>,
+    meta: Omit<SnapshotMeta, 'digest'>,
     state: State | undefined,
-    maxVersion: ImageVersion = 6,
+    maxVersion: SnapshotVersion = 6,
   ): Uint8Array {
     const walk = () => digestToSend([state, meta.timers])
     // Without a digest, the checksums of the chunks still protect the transfer.
@@ -128,7 +134,7 @@ class PlainHolding<State> implements Holding<State> {
 
   restore(
     image: Uint8Array,
-    check: (meta: ImageMeta) => void,
+    check: (meta: SnapshotMeta) => void,
     _pages: Pages | undefined,
     fromVersion?: string,
   ): Restored<State> {
@@ -164,8 +170,8 @@ class PlainHolding<State> implements Holding<State> {
   }
 }
 
-class SharedHolding<State> implements Holding<State> {
-  readonly isInImage = false
+class SharedStateStore<State> implements StateStore<State> {
+  readonly isInSnapshot = false
   readonly #app: SharedApp<State>
   readonly #region: StateMemory
   readonly #state: State
@@ -200,13 +206,17 @@ class SharedHolding<State> implements Holding<State> {
     this.#region.mark(Number(digestOf(moment) % markCount) + 1)
   }
 
-  image(meta: Omit<ImageMeta, 'digest'>, _state: unknown, maxVersion?: ImageVersion): Uint8Array {
+  image(
+    meta: Omit<SnapshotMeta, 'digest'>,
+    _state: unknown,
+    maxVersion?: SnapshotVersion,
+  ): Uint8Array {
     return serialize(packMeta({ ...meta, digest: digestOf([meta.timers]) }, maxVersion))
   }
 
   restore(
     image: Uint8Array,
-    check: (meta: ImageMeta) => void,
+    check: (meta: SnapshotMeta) => void,
     pages: Pages | undefined,
   ): Restored<State> {
     const [packed, digest] = partsOf(image)
@@ -248,7 +258,7 @@ function scanned(state: unknown): { objection: string | undefined; repairs: Repa
 }
 
 /** The image of a shared state, now that the digest of the region which was sent is known. */
-export function sealImage(image: Uint8Array, digest: bigint): Uint8Array {
+export function sealSnapshot(image: Uint8Array, digest: bigint): Uint8Array {
   return serialize([image, digest])
 }
 
@@ -261,7 +271,7 @@ function partsOf(image: Uint8Array) {
 
 function read(image: Uint8Array): unknown {
   try {
-    return readImage(image)
+    return deserializeState(image)
   } catch (cause) {
     const text = `the image of a load cannot be read: ${reasonOf(cause)}`
     throw new PairError('ERR_HOTPAIR_STATE', text, { cause })
@@ -272,7 +282,7 @@ function otherForm(): PairError {
   return new PairError('ERR_HOTPAIR_STATE', 'the image of a load has another form')
 }
 
-function otherwise({ frameNo }: ImageMeta): PairError {
+function otherwise({ frameNo }: SnapshotMeta): PairError {
   return new PairError(
     'ERR_HOTPAIR_LOAD',
     `the load cannot be used: the state as of frame ${frameNo} came out of it otherwise than it went in`,

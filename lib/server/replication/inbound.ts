@@ -25,18 +25,18 @@ import {
 import type { SaidMessage } from '../../wire/mixed-version.js'
 import { PacketWriter } from '../../wire/packet.js'
 import { FrameLog, type LoggedFrame } from '../replica/frame-log.js'
-import { type LoadHeader, type LoadParts, Staging } from './snapshot-install.js'
+import { type LoadHeader, type LoadParts, SnapshotStaging } from './snapshot-install.js'
 
 /** Frames processed before the event loop gets a turn, if `isTurnOver` does not say so before. */
 const framesATurn = 512
 
-export class Follow {
-  readonly #handlers: FollowHandlers
-  readonly #limits: FollowLimits
+export class InboundStream {
+  readonly #handlers: InboundHandlers
+  readonly #limits: InboundLimits
   readonly #writer: PacketWriter
   #link: PeerLink | undefined
   #epoch: Epoch | undefined
-  readonly #staging: Staging
+  readonly #staging: SnapshotStaging
   readonly #log = new FrameLog()
   readonly #digests = new Digests()
   readonly #arena = new Arena()
@@ -47,8 +47,8 @@ export class Follow {
   #done = 0
   #isScheduled = false
 
-  constructor(parts: LoadParts, limits: FollowLimits, handlers: FollowHandlers) {
-    this.#staging = new Staging(parts, limits.stateBytes)
+  constructor(parts: LoadParts, limits: InboundLimits, handlers: InboundHandlers) {
+    this.#staging = new SnapshotStaging(parts, limits.stateBytes)
     this.#limits = limits
     this.#handlers = handlers
     this.#writer = new PacketWriter(limits.packetBytes)
@@ -305,7 +305,7 @@ export class Follow {
  * Types only.
  */
 
-export interface FollowHandlers {
+export interface InboundHandlers {
   /** A frame is held: its twin, if one is held back here, is answered. */
   announced(frame: LoggedFrame, epoch: Epoch): void
   /** These were held, in order, and will not be processed here. */
@@ -332,7 +332,7 @@ export interface FollowHandlers {
   schedule(later: boolean): void
 }
 
-export interface FollowLimits {
+export interface InboundLimits {
   readonly stateBytes: number
   readonly unacknowledgedBytes: number
   /** Frames held and not processed: from half of it on acknowledgements wait for processing. */

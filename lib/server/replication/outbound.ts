@@ -32,12 +32,12 @@ const pieceBytes = 262_144
  */
 const nearMs = 100
 
-export class Feed {
-  readonly mirror: Incarnation
+export class OutboundStream {
+  readonly standby: Incarnation
   /** The question that its load answers. */
   readonly ask: number
   readonly epoch: Epoch
-  readonly #handlers: FeedHandlers
+  readonly #handlers: OutboundHandlers
   readonly #writer: PacketWriter
   readonly #log = new FrameLog()
   #link: PeerLink | undefined
@@ -64,12 +64,12 @@ export class Feed {
   #waitingSince: Instant | undefined
 
   constructor(
-    mirror: Incarnation,
-    { ask, epoch, frameNo }: LoadBasis,
+    standby: Incarnation,
+    { ask, epoch, frameNo }: StreamStart,
     mostPacketBytes: number,
-    handlers: FeedHandlers,
+    handlers: OutboundHandlers,
   ) {
-    this.mirror = mirror
+    this.standby = standby
     this.ask = ask
     this.epoch = epoch
     this.#handlers = handlers
@@ -196,9 +196,9 @@ export class Feed {
   }
 
   /** Tells the mirror that it is in sync. */
-  tellInSync(epoch: Epoch): void {
+  sendInSync(epoch: Epoch): void {
     if (this.#link === undefined) return
-    writeMessage(this.#writer, { type: 'in-sync', epoch, incarnation: this.mirror })
+    writeMessage(this.#writer, { type: 'in-sync', epoch, incarnation: this.standby })
     this.pump()
   }
 
@@ -334,7 +334,7 @@ export class Feed {
  */
 
 /** What the feed tells its owner. */
-export interface FeedHandlers {
+export interface OutboundHandlers {
   /** All up to `frameNo` is acknowledged. */
   acknowledged(frameNo: number): void
   /** The mirror holds the notices of `channel` up to `number`. */
@@ -346,7 +346,7 @@ export interface FeedHandlers {
 }
 
 /** Where a feed begins. */
-export interface LoadBasis {
+export interface StreamStart {
   /** The question of the mirror that the load answers. */
   readonly ask: number
   readonly epoch: Epoch

@@ -24,7 +24,7 @@ import type { Replica } from '../replica/replica.js'
 export interface LoadParts {
   readonly snapshot: SnapshotPort
   /** Of a shared state. */
-  readonly pages?: PagesIn | undefined
+  readonly pages?: PageReceiver | undefined
 }
 
 export interface LoadHeader {
@@ -42,7 +42,7 @@ export interface Load {
   readonly image: Uint8Array
 }
 
-export class Staging {
+export class SnapshotStaging {
   readonly #parts: LoadParts
   readonly #mostBytes: number
   #asked = 0
@@ -144,7 +144,7 @@ export class Staging {
  * kept where the next load may need them.
  */
 
-export interface PagesInOwner {
+export interface PageReceiverOwner {
   /** What this member holds already. */
   basis(): RegionBasis
   /** They will not arrive. */
@@ -153,14 +153,14 @@ export interface PagesInOwner {
   unreachable(reason: string): void
 }
 
-export class PagesIn {
+export class PageReceiver {
   readonly #region: RegionPort
-  readonly #owner: PagesInOwner
+  readonly #owner: PageReceiverOwner
   #ask: number | undefined
   #takeBack: () => void = () => {}
   #arrival: RegionArrival | undefined
 
-  constructor(region: RegionPort, owner: PagesInOwner) {
+  constructor(region: RegionPort, owner: PageReceiverOwner) {
     this.#region = region
     this.#owner = owner
   }
@@ -213,7 +213,7 @@ export class PagesIn {
  */
 
 export class Arriving<State> {
-  readonly pages: PagesIn
+  readonly pages: PageReceiver
   readonly #region: RegionPort
   readonly #replica: Replica<State>
   /** Loads that failed since one was put in place. */
@@ -226,7 +226,7 @@ export class Arriving<State> {
       this.failed()
       failed(error)
     }
-    this.pages = new PagesIn(region, {
+    this.pages = new PageReceiver(region, {
       basis: () => this.#basis(),
       failed: fail,
       unreachable: (reason) => fail(new PairError('ERR_HOTPAIR_LOAD', reason)),

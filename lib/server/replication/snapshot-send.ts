@@ -10,9 +10,9 @@ import type { PairError } from '../../api/errors.js'
 import type { ClockPort } from '../../ports/clock.js'
 import type { PeerLink } from '../../ports/peer.js'
 import type { RegionPort, RegionProgress, RegionSending, SideStream } from '../../ports/region.js'
-import type { Feed } from './outbound.js'
+import type { OutboundStream } from './outbound.js'
 
-export interface PagesOutOwner {
+export interface PageSenderOwner {
   /** Runs what may hold the event loop for as long as a comparison of the whole region takes. */
   blocking<Result>(run: () => Result): Result
   /** The pages are those of this moment, and the region may change again. May cancel. */
@@ -28,17 +28,17 @@ export interface PagesOutOwner {
 /** A copy that keeps up with the writes converges in fewer rounds than this. */
 const outrunRounds = 16
 
-export class PagesOut {
+export class PageSender {
   /** The question that this load answers. */
   readonly ask: number
   readonly #region: RegionPort
-  readonly #owner: PagesOutOwner
+  readonly #owner: PageSenderOwner
   #takeBack: () => void
   #sending: RegionSending | undefined
   #isTaken = false
 
   /** Begins at once. */
-  constructor(region: RegionPort, link: PeerLink, ask: number, owner: PagesOutOwner) {
+  constructor(region: RegionPort, link: PeerLink, ask: number, owner: PageSenderOwner) {
     this.#region = region
     this.#owner = owner
     this.ask = ask
@@ -164,7 +164,7 @@ const maxStallMs = 30_000
 
 export class TransferThrottle {
   readonly #options: ThrottleOptions
-  #feed: Feed | undefined
+  #outbound: OutboundStream | undefined
   #snapshotMs = 0
   #overflows = 0
   #allowedBytes = 0
@@ -177,7 +177,7 @@ export class TransferThrottle {
   }
 
   get isActive(): boolean {
-    return this.#pages !== undefined || this.#feed?.isCatchingUp === true
+    return this.#pages !== undefined || this.#outbound?.isCatchingUp === true
   }
 
   /** Whether intake must wait; `frameNo` is the last frame numbered. */
@@ -187,18 +187,19 @@ export class TransferThrottle {
     if (pages && frameNo - pages.frameNo > (clock.now() - pages.since) * this.#framesPerMs) {
       return true
     }
-    const feed = this.#feed
-    if (!feed?.isCatchingUp) return false
-    const allowed = unacknowledgedBytes * (0.25 + feed.sentShare / 2) - feed.acknowledgedBytes / 2
+    const outbound = this.#outbound
+    if (!outbound?.isCatchingUp) return false
+    const allowed =
+      unacknowledgedBytes * (0.25 + outbound.sentShare / 2) - outbound.acknowledgedBytes / 2
     if (allowed !== this.#allowedBytes) this.#progressAt = clock.now()
     this.#allowedBytes = allowed
-    if (feed.unacknowledgedBytes <= Math.max(0, allowed)) return false
+    if (outbound.unacknowledgedBytes <= Math.max(0, allowed)) return false
     const stallMs = (ackTimeoutMs + installFactor * this.#snapshotMs) * 2 ** this.#overflows
     return clock.now() - this.#progressAt < Math.min(maxStallMs, stallMs)
   }
 
-  beginSnapshot(feed: Feed, snapshotMs: number): void {
-    this.#feed = feed
+  beginSnapshot(outbound: OutboundStream, snapshotMs: number): void {
+    this.#outbound = outbound
     this.#snapshotMs = snapshotMs
     this.#progressAt = this.#options.clock.now()
   }

@@ -9,7 +9,7 @@ import { Worker } from 'node:worker_threads'
 import t, { type Test } from 'tap'
 import { Dial, type Dialled } from '#lib/arbiter/witness/dial.js'
 import { Resolver } from '#lib/peer/address.js'
-import { Channel } from '#lib/peer/channel.js'
+import { PacketSocket } from '#lib/peer/channel.js'
 import { systemClock } from '#lib/runtime/clock.js'
 import { millis } from '#lib/util/branded.js'
 import { openWitness } from './world.js'
@@ -54,16 +54,16 @@ async function beSilent(t: Test, host: string, port: number): Promise<void> {
 t.test('one address refuses: the next is tried', async (t) => {
   const { port } = await openWitness(t, [{ name: 'line-4', secrets: [] }])
   const reached = await dial(port, new Several('127.0.0.2', '127.0.0.1'))
-  t.type(reached, Channel)
-  if (reached instanceof Channel) reached.destroy()
+  t.type(reached, PacketSocket)
+  if (reached instanceof PacketSocket) reached.destroy()
 })
 
 t.test('one address is silent: the next is tried in the same time', async (t) => {
   const { port } = await openWitness(t, [{ name: 'line-4', secrets: [] }])
   await beSilent(t, '127.0.0.2', port)
   const reached = await dial(port, new Several('127.0.0.2', '127.0.0.1'))
-  t.type(reached, Channel)
-  if (reached instanceof Channel) reached.destroy()
+  t.type(reached, PacketSocket)
+  if (reached instanceof PacketSocket) reached.destroy()
 })
 
 t.test('nobody answers anywhere: the reason is of the last one', async (t) => {

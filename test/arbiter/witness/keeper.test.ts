@@ -4,7 +4,7 @@
  */
 
 import t from 'tap'
-import { Keeper } from '#lib/arbiter/witness/record-keeper.js'
+import { RecordKeeper } from '#lib/arbiter/witness/record-keeper.js'
 import { fileNameOf } from '#lib/store/file-name.js'
 import { encodeRecord } from '#lib/wire/record.js'
 import { encodeKept } from '#lib/wire/record-file.js'
@@ -30,7 +30,7 @@ t.test('what was acknowledged or read outlives every crash', async (t) => {
   for (let seed = 1; seed <= seeds; seed++) {
     const choose = chance(seed)
     const disk = new ModelDisk()
-    let keeper = new Keeper(disk, '/kept', 'line-4')
+    let keeper = new RecordKeeper(disk, '/kept', 'line-4')
     // The newest record that somebody was told of, and those that may have come after it.
     let told: Uint8Array = none
     let maybe: Uint8Array[] = []
@@ -65,7 +65,7 @@ t.test('what was acknowledged or read outlives every crash', async (t) => {
       if (disk.isDead || (choose() && choose())) {
         crashes += 1
         disk.restart(choose() ? choose : undefined)
-        keeper = new Keeper(disk, '/kept', 'line-4')
+        keeper = new RecordKeeper(disk, '/kept', 'line-4')
       }
     }
   }
@@ -73,7 +73,7 @@ t.test('what was acknowledged or read outlives every crash', async (t) => {
 })
 
 t.test('swaps at the same time are one after the other', async (t) => {
-  const keeper = new Keeper(new ModelDisk(), '/kept', 'line-4')
+  const keeper = new RecordKeeper(new ModelDisk(), '/kept', 'line-4')
   const nexts = [1, 2, 3].map((epoch) => encodeRecord(recordOf({ epoch })))
   const found = await Promise.all(nexts.map((next) => keeper.swap(none, next)))
   t.equal(found[0], undefined, 'the first is done')
@@ -83,7 +83,7 @@ t.test('swaps at the same time are one after the other', async (t) => {
 
 t.test('a write that surely failed leaves the record, and says so', async (t) => {
   const disk = new ModelDisk()
-  const keeper = new Keeper(disk, '/kept', 'line-4')
+  const keeper = new RecordKeeper(disk, '/kept', 'line-4')
   const [first, second] = [1, 2].map((epoch) => encodeRecord(recordOf({ epoch })))
   if (!first || !second) throw new Error('no records')
   await keeper.swap(none, first)
@@ -97,7 +97,7 @@ t.test('a write that surely failed leaves the record, and says so', async (t) =>
 t.test('after a write that may have been done only the disk is believed', async (t) => {
   for (const step of [4, 5]) {
     const disk = new ModelDisk()
-    const keeper = new Keeper(disk, '/kept', 'line-4')
+    const keeper = new RecordKeeper(disk, '/kept', 'line-4')
     const [first, second] = [1, 2].map((epoch) => encodeRecord(recordOf({ epoch })))
     if (!first || !second) throw new Error('no records')
     await keeper.swap(none, first)
@@ -105,13 +105,13 @@ t.test('after a write that may have been done only the disk is believed', async 
     await t.rejects(keeper.swap(first, second), { code: 'ERR_HOTPAIR_ARBITER_UNKNOWN' })
     t.same(await keeper.read(), step === 4 ? first : second, 'as the disk has it')
     disk.restart(() => false)
-    t.same(await new Keeper(disk, '/kept', 'line-4').read(), step === 4 ? first : second)
+    t.same(await new RecordKeeper(disk, '/kept', 'line-4').read(), step === 4 ? first : second)
   }
 })
 
 t.test('what another witness has written is not overwritten', async (t) => {
   const disk = new ModelDisk()
-  const [here, there] = [1, 2].map(() => new Keeper(disk, '/kept', 'line-4'))
+  const [here, there] = [1, 2].map(() => new RecordKeeper(disk, '/kept', 'line-4'))
   const [first, second, third] = [1, 2, 3].map((epoch) => encodeRecord(recordOf({ epoch })))
   if (!here || !there || !first || !second || !third) throw new Error('no records')
   const refused = { code: 'ERR_HOTPAIR_ARBITER_UNREACHABLE', message: /somebody else has written/ }
@@ -137,7 +137,7 @@ t.test('a file that is not understood is neither guessed nor overwritten', async
   for (const [name, content] of files) {
     const disk = new ModelDisk()
     disk.put(path, content)
-    const keeper = new Keeper(disk, '/kept', 'line-4')
+    const keeper = new RecordKeeper(disk, '/kept', 'line-4')
     const refused = { code: 'ERR_HOTPAIR_ARBITER_RECORD', message: new RegExp(path) }
     await t.rejects(keeper.read(), refused, name)
     await t.rejects(keeper.swap(none, bytes), refused, name)

@@ -7,7 +7,7 @@ import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import { Duplex } from 'node:stream'
 import t, { type Test } from 'tap'
-import { Keeper } from '#lib/arbiter/witness/record-keeper.js'
+import { RecordKeeper } from '#lib/arbiter/witness/record-keeper.js'
 import { Session } from '#lib/arbiter/witness/session.js'
 import { keyOf, secureAsMember } from '#lib/arbiter/witness/tls.js'
 import { systemClock } from '#lib/runtime/clock.js'
@@ -173,7 +173,7 @@ t.test('who does not read its answers is closed', async (t) => {
   // A connection whose other end takes nothing any more: a real one would first fill the kernel.
   const stuck = new Duplex({ read: () => {}, write: (chunk) => void unread.push(chunk) })
   const raw = Object.assign(stuck, { setNoDelay: () => {}, setKeepAlive: () => {} })
-  const keeper = new Keeper(new ModelDisk(), '/kept', 'line-4')
+  const keeper = new RecordKeeper(new ModelDisk(), '/kept', 'line-4')
   const ended = new Promise<void>((done) => {
     const host = { clock: systemClock, keys: undefined, keeperOf: () => keeper }
     // A session uses no more of a socket than this one has.

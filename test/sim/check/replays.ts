@@ -9,7 +9,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { VirtualClock } from '#lib/sim/clock.js'
 import type { SimBeat } from '#lib/sim/detector.js'
-import type { SimBeats } from '#lib/sim/heartbeat.js'
+import type { SimHeartbeat } from '#lib/sim/heartbeat.js'
 import type { SimPair } from '#lib/sim/pair.js'
 import { type MemberId, millis } from '#lib/util/branded.js'
 import type { Findings } from './violation.js'
@@ -63,12 +63,12 @@ export class ReplayCheck<State> {
 }
 
 /** Where the living server of `id` is heard and spoken for. */
-function placeOf<State>(pair: SimPair<State>, id: MemberId): SimBeats | undefined {
+function placeOf<State>(pair: SimPair<State>, id: MemberId): SimHeartbeat | undefined {
   const member = pair.member(id)
   return member && pair.hosts[id].beatsFor(member.incarnation)
 }
 
 /** All but the number of the own beats: who says something for the first time is answered. */
-function known(place: SimBeats): unknown {
+function known(place: SimHeartbeat): unknown {
   return { ...place.view(), ownSeq: 0n }
 }

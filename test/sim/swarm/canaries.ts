@@ -143,8 +143,8 @@ export const canaries: Readonly<Record<string, () => Wraps>> = {
 
   /** A paired primary releases what nobody else holds. */
   'output-before-acknowledgement': () =>
-    server(({ feeding }) => ({
-      feeding: over(feeding, {
+    server(({ replicator: feeding }) => ({
+      replicator: over(feeding, {
         hold: () => {
           feeding.hold()
           feeding.release()
@@ -154,7 +154,7 @@ export const canaries: Readonly<Record<string, () => Wraps>> = {
 
   /** A takeover forgets what was held and not yet processed. */
   'takeover-without-drain': () =>
-    server((port, { server: { following } }) => ({
+    server((port, { server: { standby: following } }) => ({
       takeOver: (...asked) => {
         following.dropLoad()
         port.takeOver(...asked)
@@ -193,8 +193,8 @@ export const canaries: Readonly<Record<string, () => Wraps>> = {
 
   /** Whoever is handed the rule sends what the other one does not hold. */
   'hand-over-into-solo': () =>
-    server(({ feeding, handing }) => ({
-      handing: over(handing, {
+    server(({ replicator: feeding, switchover: handing }) => ({
+      switchover: over(handing, {
         succeed: (...asked) => {
           handing.succeed(...asked)
           feeding.release()
@@ -204,7 +204,7 @@ export const canaries: Readonly<Record<string, () => Wraps>> = {
 
   /** Who follows takes for a gap what it has not been given: the primary may have accepted it. */
   'gap-found-by-who-follows': () =>
-    server((_, { server: { following } }) => {
+    server((_, { server: { standby: following } }) => {
       const take = following.take.bind(following)
       const last = new Map<string, number>()
       following.take = (input, source) => {
@@ -242,7 +242,7 @@ export const canaries: Readonly<Record<string, () => Wraps>> = {
 
   /** Inputs that a standby held back are forgotten when it takes over. */
   'hold-back-forgotten': () =>
-    server((port, { server: { following } }) => ({
+    server((port, { server: { standby: following } }) => ({
       takeOver: (...asked) => {
         following.drainHeld()
         port.takeOver(...asked)

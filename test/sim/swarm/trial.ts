@@ -7,7 +7,7 @@
  */
 
 import type { App, Limits } from '#lib/api/options.js'
-import type { Told } from '#lib/ports/runtime.js'
+import type { UntimedEvent } from '#lib/ports/runtime.js'
 import type { TakeoverReport } from '#lib/ports/server.js'
 import { VirtualClock } from '#lib/sim/clock.js'
 import { SimDisk } from '#lib/sim/disk.js'
@@ -36,7 +36,7 @@ import { breakSide, isSideBroken, makeSharedApp } from './shared-app.js'
 import { Sink } from './sink.js'
 import { snapshotOf } from './snapshot.js'
 
-type RoleChange = Extract<Told, { type: 'role' }>
+type RoleChange = Extract<UntimedEvent, { type: 'role' }>
 
 /** What a trial may put in the place of shipped parts. */
 export interface Wraps extends SimWraps<State> {

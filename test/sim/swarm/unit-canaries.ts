@@ -4,14 +4,14 @@
  */
 
 import type { Heartbeat } from '#lib/native/heartbeat.js'
-import type { BeatsPlaces, BeatsStart } from '#lib/unit/remote-heartbeat.js'
+import type { HeartbeatHosts, HeartbeatStart } from '#lib/unit/remote-heartbeat.js'
 import { over } from './over.js'
 import type { Wraps } from './trial.js'
 
 /** Every place of the beats with something about it changed, and what it begins with. */
 function places(
   change: (place: Heartbeat) => Partial<Heartbeat>,
-  start: (start: BeatsStart) => BeatsStart = (same) => same,
+  start: (start: HeartbeatStart) => HeartbeatStart = (same) => same,
 ): Wraps {
   return {
     places: (own) => ({
@@ -28,7 +28,7 @@ function changed(place: Heartbeat, change: (place: Heartbeat) => Partial<Heartbe
 }
 
 /** Each place says as it is left that its gate is open, whether it has lapsed or not. */
-function stillOpen(own: BeatsPlaces): BeatsPlaces {
+function stillOpen(own: HeartbeatHosts): HeartbeatHosts {
   let isMoving = false
   const watched = (open: () => Heartbeat) => {
     isMoving = true
@@ -91,8 +91,8 @@ export const unitCanaries: Readonly<Record<string, () => Wraps>> = {
       over(port, {
         takeOver: (...asked) => {
           const marks = beats.peerMarks()
-          const { epoch } = server.following
-          if (marks && epoch !== undefined) server.succession.lastWords.tell({ ...marks, epoch })
+          const { epoch } = server.standby
+          if (marks && epoch !== undefined) server.takeover.lastWords.tell({ ...marks, epoch })
           port.takeOver(...asked)
         },
       }),
