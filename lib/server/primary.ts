@@ -11,13 +11,13 @@ import { reasonOf } from '../api/errors.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import type { MarksPort } from '../ports/heartbeat.js'
 import { type Epoch, elapsed, type Instant, instant, type Millis, millis } from '../util/branded.js'
-import type { SentNotice } from '../wire/message.js'
+import type { AcknowledgeMessage, SentNotice } from '../wire/message.js'
 import { FlowControl, type FlowControlOptions, turnMs } from './input/flow-control.js'
 import type { Input, InputQueue } from './input/queue.js'
 import { Sequencer } from './input/sequencer.js'
 import { letGo, marksOf, type OutputItem } from './output/channel-queue.js'
 import type { Channel } from './output/channels.js'
-import type { Delivery } from './output/delivery.js'
+import { Delivery, type DeliveryOptions } from './output/delivery.js'
 import type { LoggedFrame } from './replica/frame-log.js'
 import type { Replica } from './replica/replica.js'
 import type { SoloLog } from './replica/solo-log.js'
@@ -26,6 +26,7 @@ import { TransferThrottle } from './replication/snapshot-send.js'
 
 export interface PrimaryOptions extends FlowControlOptions, DigestOptions {
   readonly soloLog: SoloLog
+  readonly delivery: Omit<DeliveryOptions, 'reload' | 'onSent'>
   /** Whether the right to accept and to send is beyond doubt at this moment. */
   readonly isGateOpen: () => boolean
   readonly marks?: MarksPort | undefined
@@ -44,7 +45,7 @@ export class Primary<State> {
   readonly throttle: TransferThrottle
   readonly #replica: Replica<State>
   readonly #queue: InputQueue
-  readonly #delivery: Delivery
+  readonly delivery: Delivery
   readonly #options: PrimaryOptions
   readonly #sequencer: Sequencer<State>
   readonly digests: DigestScheduler
@@ -57,21 +58,20 @@ export class Primary<State> {
   #throttlePoll: Timer | undefined
   readonly #flowControl: FlowControl
 
-  constructor(
-    replica: Replica<State>,
-    queue: InputQueue,
-    delivery: Delivery,
-    options: PrimaryOptions,
-  ) {
+  constructor(replica: Replica<State>, queue: InputQueue, options: PrimaryOptions) {
     this.#replica = replica
     this.#queue = queue
-    this.#delivery = delivery
+    this.delivery = new Delivery({
+      ...options.delivery,
+      reload: (item) => replica.ledger.reload(item),
+      onSent: (channel, item) => this.#onSent(channel, item),
+    })
     this.#options = options
     this.#sequencer = new Sequencer(replica, queue, options)
     this.digests = new DigestScheduler(replica, options)
     this.throttle = new TransferThrottle(options)
     this.#flowControl = new FlowControl(options, replica.ledger)
-    this.drain = new DrainTracker(queue, delivery, () => this.#held())
+    this.drain = new DrainTracker(queue, this.delivery, () => this.#held())
   }
 
   /** The reign, while this member rules. */
@@ -90,7 +90,7 @@ export class Primary<State> {
 
   // What this member alone holds counts.
   get #isAlone(): boolean {
-    return !this.#delivery.isBoundByNotices
+    return !this.delivery.isBoundByNotices
   }
 
   get outbound(): OutboundStream | undefined {
@@ -104,15 +104,15 @@ export class Primary<State> {
   beginEpoch(epoch: Epoch, release: Release = 'all'): void {
     this.#epoch = epoch
     this.#last = this.#replica.frameNo
-    this.#delivery.isBoundByNotices = release === 'acknowledged'
+    this.delivery.isBoundByNotices = release === 'acknowledged'
     this.#replica.beginEpoch(epoch)
     const { epochHistory: line, formerFrames, ledger } = this.#replica
     this.#options.soloLog.beginEpoch(line.frames, formerFrames, release === 'all')
     ledger.channels.beginEpoch()
-    this.#delivery.beginEpoch(ledger.channels.series, epoch)
+    this.delivery.beginEpoch(ledger.channels.series, epoch)
     this.#options.marks?.beginEpoch(
       epoch,
-      Array.from(ledger.channels, (each) => marksOf(each, this.#delivery.pending(each))),
+      Array.from(ledger.channels, (each) => marksOf(each, this.delivery.pending(each))),
     )
     this.schedule()
   }
@@ -134,7 +134,7 @@ export class Primary<State> {
   /** What the mirror has not acknowledged is held here alone. */
   dropStream(): void {
     const { channels } = this.#replica.ledger
-    const items = () => [...channels].flatMap((channel) => this.#delivery.pending(channel))
+    const items = () => [...channels].flatMap((channel) => this.delivery.pending(channel))
     if (this.#outbound) this.#options.soloLog.adopt(this.#outbound.unacknowledged, items)
     this.#outbound?.close()
     this.#outbound = undefined
@@ -143,27 +143,40 @@ export class Primary<State> {
 
   /** Release only what is acknowledged from now on. */
   hold(): void {
-    this.#delivery.isBoundByNotices = true
+    this.delivery.isBoundByNotices = true
     this.#tellProgress()
     this.#outbound?.hold()
   }
 
   /** Release everything again. */
   release(): void {
-    this.#delivery.isBoundByNotices = false
+    this.delivery.isBoundByNotices = false
     this.commit()
     this.schedule()
   }
 
-  /** The mirror holds all up to `frameNo`. */
-  acknowledged(frameNo: number): void {
-    this.#acked = frameNo
-    this.commit()
-    if (this.#sequencer.hasWork) this.schedule()
+  /** Commits what the standby has acknowledged. Returns false for a protocol violation. */
+  onAcknowledge(message: AcknowledgeMessage): boolean {
+    const outbound = this.#outbound
+    const result = outbound?.acknowledge(message, this.#options.clock.now())
+    if (outbound && typeof result === 'object') {
+      for (const [index, number] of result.notices) {
+        const channel = this.#replica.ledger.channels.at(index)
+        if (channel) this.delivery.notice(channel, number)
+      }
+      if (result.hasAdvanced) {
+        this.#acked = outbound.acked
+        this.commit()
+        if (this.#sequencer.hasWork) this.schedule()
+      }
+      outbound.reportCatchUp()
+    }
+    this.drain.check()
+    return result !== 'invalid'
   }
 
-  /** An output left: the mirror must learn of it. */
-  sent(channel: Channel, item: OutputItem): void {
+  /** The receiver has confirmed an output. The standby gets a notice in the next turn. */
+  #onSent(channel: Channel, item: OutputItem): void {
     this.#replica.ledger.sent(channel, item.number)
     letGo(item)
     if (this.#outbound) this.#notices.push(item)
@@ -193,7 +206,7 @@ export class Primary<State> {
     if (epoch === undefined || !this.#options.isGateOpen()) return
     const committed = this.committed
     this.#queue.commit(committed, epoch)
-    this.#delivery.release(committed)
+    this.delivery.release(committed)
     this.drain.check()
   }
 
@@ -209,7 +222,7 @@ export class Primary<State> {
     this.dropStream()
     if (accepted !== undefined) this.#options.soloLog.end(accepted)
     this.#sequencer.end()
-    this.#delivery.clear()
+    this.delivery.clear()
     this.#options.marks?.end()
     const inputs = this.#queue.drain()
     this.drain.check()
@@ -315,7 +328,7 @@ export class Primary<State> {
   /** Puts what was produced into the outbox, and from there in line for delivery. */
   keep(): void {
     const items = this.#options.soloLog.note(this.#replica.ledger.flush())
-    for (const item of items) this.#delivery.enqueue(item)
+    for (const item of items) this.delivery.enqueue(item)
   }
 }
 

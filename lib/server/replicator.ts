@@ -15,7 +15,7 @@ import type { RegionPort, RegionProgress } from '../ports/region.js'
 import type { ReplicatorPort, ServerEvents } from '../ports/server.js'
 import type { Epoch, Incarnation } from '../util/branded.js'
 import { chunkBytes } from '../wire/limits.js'
-import { type AcknowledgeMessage, type Message, writeMessage } from '../wire/message.js'
+import { type Message, writeMessage } from '../wire/message.js'
 import { PacketWriter } from '../wire/packet.js'
 import { sayingOf, type VersionComparison } from './mixed-version.js'
 import type { Delivery } from './output/delivery.js'
@@ -171,11 +171,6 @@ export class Replicator<State> implements ReplicatorPort {
   #openStream(to: Incarnation, basis: StreamStart): OutboundStream {
     const { ledger } = this.#replica
     const outbound = new OutboundStream(to, basis, this.#options.packetBytes, {
-      acknowledged: (frameNo) => this.#primary.acknowledged(frameNo),
-      noticed: (index, number) => {
-        const channel = ledger.channels.at(index)
-        if (channel) this.#delivery.notice(channel, number)
-      },
       said: (done) => sayingOf(ledger, { ...this.#options, ...basis }, done),
       // Whoever never rules is not in sync, and nothing waits for it.
       near: () => {
@@ -280,20 +275,12 @@ export class Replicator<State> implements ReplicatorPort {
         this.#resumeFrom = message.frameNo
         this.#events.resumeAsked(from, message.epoch, message.history)
         return true
-      case 'acknowledge':
-        return this.#acknowledged(message)
       case 'forward':
         takeForwarded(this.#primary, message, (refusal) => this.send(refusal))
         return true
       default:
         return undefined
     }
-  }
-
-  #acknowledged(message: AcknowledgeMessage): boolean {
-    const isFine = this.#primary.outbound?.onAcknowledge(message, this.#options.clock.now()) ?? true
-    this.#primary.drain.check()
-    return isFine
   }
 
   #image(epoch: Epoch, ask: number): Uint8Array | undefined {

@@ -19,7 +19,7 @@ import type { Message } from '../wire/message.js'
 import { readMessage } from '../wire/read-message.js'
 import { type Input, InputQueue } from './input/queue.js'
 import { type MixedStatus, VersionComparison } from './mixed-version.js'
-import { Delivery } from './output/delivery.js'
+import type { Delivery } from './output/delivery.js'
 import { Primary } from './primary.js'
 import { Replica } from './replica/replica.js'
 import { SoloLog } from './replica/solo-log.js'
@@ -65,29 +65,28 @@ export class Server<State> implements ServerPort {
     this.#queue = new InputQueue(limits.queueBytes)
     const alone = new SoloLog(limits.orphanBytes)
     this.#soloLog = alone
-    this.#delivery = new Delivery({
-      pair: options.pair,
-      deliver: (output, context) => app.deliver(output, context),
-      clock,
-      inFlight: options.inFlight,
-      timeoutMs: options.deliverTimeoutMs,
-      wasReceived: (...asked) => (app.wasReceived ? app.wasReceived(...asked) : false),
-      askTimeoutMs: options.askReceiverTimeoutMs,
-      isGateOpen: options.isGateOpen,
-      marks: options.marks,
-      reload: (item) => this.#replica.ledger.reload(item),
-      onSent: (channel, item) => this.#primary.sent(channel, item),
-      onFault: (error, channel, frameNo) => events.fault(error, frameNo, channel),
-      onStuck: (hasDelivered) => events.stuck(hasDelivered),
-    })
     const { snapshot, region, windowMs, inFlight } = options
     const packetBytes = packetLimit(limits.inputBytes)
-    this.#primary = new Primary(this.#replica, this.#queue, this.#delivery, {
+    this.#primary = new Primary(this.#replica, this.#queue, {
       ...options,
       ...limits,
       soloLog: alone,
+      delivery: {
+        pair: options.pair,
+        deliver: (output, context) => app.deliver(output, context),
+        clock,
+        inFlight,
+        timeoutMs: options.deliverTimeoutMs,
+        wasReceived: (...asked) => (app.wasReceived ? app.wasReceived(...asked) : false),
+        askTimeoutMs: options.askReceiverTimeoutMs,
+        isGateOpen: options.isGateOpen,
+        marks: options.marks,
+        onFault: (error, channel, frameNo) => events.fault(error, frameNo, channel),
+        onStuck: (hasDelivered) => events.stuck(hasDelivered),
+      },
       onOverflow: () => this.replicator.overflow(),
     })
+    this.#delivery = this.#primary.delivery
     const parts = { replica: this.#replica, primary: this.#primary, delivery: this.#delivery }
     this.#versions = new VersionComparison(options.settings ?? {})
     const own = { soloLog: alone, clock, versions: this.#versions }
@@ -309,6 +308,8 @@ export class Server<State> implements ServerPort {
   #onMessage(message: Message, from: Incarnation): boolean {
     const events = this.#events
     switch (message.type) {
+      case 'acknowledge':
+        return this.#primary.onAcknowledge(message)
       case 'refuse-resume':
         events.resumeRefused(from)
         return true

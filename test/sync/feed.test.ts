@@ -67,8 +67,6 @@ function begun() {
     { ask: 1, epoch, frameNo: 10 },
     packetLimit(1),
     {
-      acknowledged: (frameNo) => said.push(`acknowledged ${frameNo}`),
-      noticed: (channel, number) => said.push(`noticed ${channel}:${number}`),
       said: () => [],
       near: () => said.push('near'),
       covered: () => said.push('covered'),
@@ -76,8 +74,15 @@ function begun() {
   )
   const chunks = { next: () => undefined, close: () => {} }
   feed.begin(link, { history: historyId('0'.repeat(31).concat('1')), imageBytes: 1 }, chunks)
-  const acknowledge = (frameNo: number, progressNo: number) =>
-    feed.onAcknowledge({ type: 'acknowledge', epoch, frameNo, progressNo }, now)
+  const acknowledge = (frameNo: number, progressNo: number, at = 0) => {
+    const message = { type: 'acknowledge', epoch, frameNo, progressNo } as const
+    const result = feed.acknowledge(message, instant(at))
+    if (typeof result === 'string') return result === 'stale'
+    for (const [channel, number] of result.notices) said.push(`noticed ${channel}:${number}`)
+    if (result.hasAdvanced) said.push(`acknowledged ${feed.acked}`)
+    feed.reportCatchUp()
+    return true
+  }
   const push = (frameNo: number) => {
     const origin = { kind: 'input', source: 's', seq: frameNo } as const
     feed.push({ frameNo, stamp: 1, ...origin, data: new Uint8Array(3) }, now)
@@ -145,9 +150,7 @@ t.test('over a new link what was not held is told again, before what is new', (t
 })
 
 t.test('a frame or a notice that is not acknowledged waits since its own time', (t) => {
-  const { feed, push } = begun()
-  const acknowledge = (frameNo: number, progressNo: number, at: number) =>
-    feed.onAcknowledge({ type: 'acknowledge', epoch, frameNo, progressNo }, instant(at))
+  const { feed, push, acknowledge } = begun()
   t.equal(feed.waitingSince, undefined, 'nothing waits')
   feed.progress(10, notices(1), instant(50))
   feed.pump()

@@ -240,34 +240,38 @@ export class OutboundStream {
     this.#flush()
   }
 
-  /** False when the message breaks the protocol. */
-  onAcknowledge(message: AcknowledgeMessage, now: Instant): boolean {
-    if (message.epoch < this.epoch) return true
+  /**
+   * Drops what `message` acknowledges. The caller acts on the result, then calls `reportCatchUp`.
+   *
+   * @returns `'stale'` for an earlier epoch, `'invalid'` if it acknowledges what was never sent.
+   */
+  acknowledge(message: AcknowledgeMessage, now: Instant): Acknowledged | 'stale' | 'invalid' {
+    if (message.epoch < this.epoch) return 'stale'
     const isPossible =
       message.epoch === this.epoch &&
       message.frameNo < this.#next &&
       message.progressNo <= this.#progressNo
-    if (!isPossible) return false
-    const hasMoved = message.frameNo > this.#acked || message.progressNo > this.#heldProgressNo
+    if (!isPossible) return 'invalid'
+    const hasAdvanced = message.frameNo > this.#acked || message.progressNo > this.#heldProgressNo
     this.#heldProgressNo = message.progressNo
-    for (const [channel, number] of this.#notices.hold(message.progressNo)) {
-      this.#handlers.noticed(channel, number)
-    }
+    const notices = this.#notices.hold(message.progressNo)
     if (message.frameNo > this.#acked) {
       this.#acked = message.frameNo
       const { bytes } = this.#log
       this.#log.trim(message.frameNo)
       this.#acknowledgedBytes += bytes - this.#log.bytes
     }
-    // Notices that are held make room for inputs as frames do.
-    if (hasMoved) this.#handlers.acknowledged(this.#acked)
-    if (hasMoved) this.#waitingSince = this.#isAllHeld ? undefined : now
+    if (hasAdvanced) this.#waitingSince = this.#isAllHeld ? undefined : now
+    return { hasAdvanced, notices }
+  }
+
+  /** Calls `near` and `covered`, each once, when the acknowledgements have come that far. */
+  reportCatchUp(): void {
     if (!this.#isNear && this.#load === undefined && this.#log.spanMs <= nearMs) {
       this.#isNear = true
       this.#handlers.near()
     }
     this.#checkBarrier()
-    return true
   }
 
   close(): void {
@@ -335,14 +339,18 @@ export class OutboundStream {
 
 /** What the feed tells its owner. */
 export interface OutboundHandlers {
-  /** All up to `frameNo` is acknowledged. */
-  acknowledged(frameNo: number): void
-  /** The mirror holds the notices of `channel` up to `number`. */
-  noticed(channel: number, number: number): void
   /** What is told before the progress `done`: something if the mirror is of another version. */
   said(done: number): readonly SaidMessage[]
   near(): void
   covered(): void
+}
+
+/** What one acknowledgement has changed. */
+export interface Acknowledged {
+  /** It covered new frames or new notices. Both make room for inputs. */
+  readonly hasAdvanced: boolean
+  /** By channel index, the last output number whose notice it covered. */
+  readonly notices: ReadonlyMap<number, number>
 }
 
 /** Where a feed begins. */
