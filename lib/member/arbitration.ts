@@ -9,30 +9,31 @@ import type { Causes } from '../api/problems.js'
 import { openArbiter } from '../arbiter/open.js'
 import { RecordAudit } from '../arbiter/record-audit.js'
 import { WriteCheck } from '../arbiter/write-check.js'
+import type { Assembly } from '../assembly/assembly.js'
 import type { Config } from '../config/index.js'
 import { keptRecord } from '../core/claims.js'
-import type { CoreInput } from '../core/event.js'
 import type { State } from '../core/state.js'
 import type { ArbiterNotice, ArbiterPort } from '../ports/arbiter.js'
-import type { ArbiterRequestsPort, StorePort, UntimedEvent } from '../ports/runtime.js'
-import { ArbiterClaims } from '../runtime/arbiter-claims.js'
+import type { UntimedEvent } from '../ports/runtime.js'
+import type { ArbiterClaims } from '../runtime/arbiter-claims.js'
 import { systemClock } from '../runtime/clock.js'
 import { systemFiles } from '../store/atomic-file.js'
 import { ownFolder } from '../store/own-folder.js'
 import { RecordStore } from '../store/record-store.js'
 
 export interface ArbitrationOwner {
-  readonly post: (happening: CoreInput) => void
   readonly emit: (event: UntimedEvent) => void
   readonly fault: (error: PairError) => void
 }
 
 type Wanted = Pick<Config<unknown>, 'pair' | 'member' | 'secrets' | 'arbiter' | 'folder'>
 
+type Attached = Pick<Assembly<unknown>, 'store' | 'attachArbiter' | 'post'>
+
 export class Arbitration {
   readonly #config: Wanted
   readonly #owner: ArbitrationOwner
-  #kept: RecordStore | undefined
+  readonly #assembly: Attached
   #arbiter: ArbiterPort | undefined
   #claims: ArbiterClaims | undefined
   #audit: RecordAudit | undefined
@@ -45,26 +46,10 @@ export class Arbitration {
   readonly #lostBy = { rules: false, audit: false }
   readonly #watchers = new Set<() => void>()
 
-  constructor(config: Wanted, owner: ArbitrationOwner) {
+  constructor(config: Wanted, assembly: Attached, owner: ArbitrationOwner) {
+    this.#assembly = assembly
     this.#config = config
     this.#owner = owner
-  }
-
-  /** Without a folder what is kept ends with the process. */
-  get store(): StorePort {
-    return {
-      save: (record) => this.#kept?.save(record),
-      note: (record, highest) => this.#kept?.note(record, highest),
-    }
-  }
-
-  get questions(): ArbiterRequestsPort {
-    return {
-      read: () => this.#claims?.read(),
-      claim: (expected, next, delay) => this.#claims?.claim(expected, next, delay),
-      withdraw: () => this.#claims?.withdraw(),
-      close: () => this.#claims?.close(),
-    }
   }
 
   /** There is one, and it does not answer. */
@@ -87,45 +72,38 @@ export class Arbitration {
   get status(): Pick<Status, 'arbiter' | 'record'> {
     const { name } = this.#arbiter ?? {}
     const seen = { isReachable: this.#isReachable, isRecordLost: this.isRecordLost }
+    const { store } = this.#assembly
     return {
       arbiter: name === undefined ? undefined : { name, ...seen },
-      record: this.#kept && { path: this.#kept.path, isFailing: this.#kept.isFailing },
+      record: store && { path: store.path, isFailing: store.isFailing },
     }
   }
 
   /** Reads what was kept. The arbiter is not waited for: it may be out of reach. */
   async open(): Promise<void> {
     const { pair, member, secrets, arbiter, folder } = this.#config
-    const { post, fault } = this.#owner
+    const { fault } = this.#owner
     if (folder !== undefined) {
       await this.#own(folder)
       const place = { files: systemFiles, clock: systemClock, folder, pair, member }
-      this.#kept = await RecordStore.open({ ...place, failed: fault })
+      this.#assembly.store = await RecordStore.open({ ...place, failed: fault })
     }
     const owner = { pair, member, secrets, clock: systemClock, random: Math.random }
     this.#arbiter = await openArbiter(arbiter, owner)
     if (this.#arbiter === undefined) return
     const reach = (sight: Extract<ArbiterNotice, { kind: 'reach' }>) => this.#reach(sight)
     const claimed = (error?: unknown) => this.#writeCheck?.claimed(error)
-    this.#claims = new ArbiterClaims({
-      arbiter: this.#arbiter,
-      clock: systemClock,
-      post,
-      reach,
-      claimed,
-    })
+    const { post } = this.#assembly
+    this.#claims = this.#assembly.attachArbiter({ arbiter: this.#arbiter, post, reach, claimed })
   }
 
-  /** The rules begin: with what is remembered, and from here on with what the arbiter keeps. */
+  /** Starts the background checks of the arbiter. */
   begin(): void {
-    this.#claims?.open()
     const arbiter = this.#arbiter
     const known = () => this.#keptEpoch
     const found = (isLost: boolean) => this.#noteLoss('audit', isLost)
     this.#audit = arbiter && new RecordAudit({ arbiter, clock: systemClock, known, found })
     this.#writeCheck = arbiter && new WriteCheck(arbiter, systemClock)
-    const remembered = this.#kept?.remembered
-    this.#owner.post(remembered === undefined ? { type: 'opened' } : { type: 'opened', remembered })
   }
 
   /** The rules have come to `state`. */
@@ -147,7 +125,7 @@ export class Arbitration {
     this.#audit?.close()
     this.#writeCheck?.close()
     await this.#arbiter?.close()
-    await this.#kept?.close()
+    await this.#assembly.store?.close()
   }
 
   async #own(folder: string): Promise<void> {

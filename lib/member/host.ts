@@ -1,17 +1,16 @@
 /**
- * The parts of one member, joined: rules, server, data link, beat thread. Nothing is decided here.
- *
- * What the link and the beats bring becomes calls of the server and events of the rules; what the
- * rules want done goes to server and unit; what a user should know goes out through `tell`.
+ * One member in production: the shared assembly plus the real clock, sockets, addon and disk, and
+ * the monitors that report on them. No role decision is made here.
  */
 
 import { randomBytes } from 'node:crypto'
 import { asPairError, PairError } from '../api/errors.js'
+import { Assembly, type CoreSettings } from '../assembly/assembly.js'
 import type { Address } from '../config/addresses.js'
 import type { Config } from '../config/index.js'
 import type { CoreInput } from '../core/event.js'
 import { holdsLastCopy } from '../core/last-copy.js'
-import type { CoreConfig, State as CoreState } from '../core/state.js'
+import type { State as CoreState } from '../core/state.js'
 import type { Heartbeat } from '../native/heartbeat.js'
 import { noStatistics } from '../native/heartbeat-statistics.js'
 import { loadBinding } from '../native/load.js'
@@ -21,32 +20,25 @@ import { nativeSnapshot } from '../native/snapshot.js'
 import { Certificates } from '../peer/certificates.js'
 import { Peer } from '../peer/peer.js'
 import type { ClockPort } from '../ports/clock.js'
-import type { BeatStatistics, HeartbeatPort, HeartbeatState } from '../ports/heartbeat.js'
+import type { BeatStatistics, HeartbeatState } from '../ports/heartbeat.js'
 import type { PeerHandlers } from '../ports/peer.js'
 import type { UntimedEvent } from '../ports/runtime.js'
-import type { LoopPort, ServerEvents, ServerOptions, TakeoverReport } from '../ports/server.js'
+import type { ServerOptions, TakeoverReport } from '../ports/server.js'
 import { systemClock, wallText } from '../runtime/clock.js'
 import { setTrap, type TrapUser } from '../runtime/determinism-guard.js'
 import { traceTransition } from '../runtime/diagnostics.js'
-import { Runtime } from '../runtime/runtime.js'
-import { coreInputsFromServer } from '../runtime/server-events.js'
-import { afterTransfer } from '../runtime/shutdown.js'
 import { outboxRoom } from '../server/input/flow-control.js'
-import { Server } from '../server/server.js'
+import type { Server } from '../server/server.js'
 import { Journal } from '../store/journal.js'
 import { systemDisk } from '../store/journal-files.js'
-import { AnnouncedBlocks } from '../unit/announced-blocks.js'
 import { regionKey, settingsDigest } from '../unit/keys.js'
 import type { RemoteHeartbeat } from '../unit/remote-heartbeat.js'
-import { Unit } from '../unit/unit.js'
 import {
   elapsed,
-  epochOf,
   frameNo,
   type Incarnation,
   type Instant,
   incarnationOf,
-  millis,
   peerOf as otherOf,
 } from '../util/branded.js'
 import { packetLimit } from '../wire/limits.js'
@@ -61,9 +53,6 @@ import { RejectionReporter } from './rejections.js'
 import { Secrets } from './secrets.js'
 import { StateLoss } from './state-loss.js'
 import { Warmup } from './warmup.js'
-
-/** How long a stopped member's last word is given to leave before its sockets close. */
-const farewellMs = 20
 
 type CoreRequest = Extract<
   CoreInput,
@@ -80,17 +69,15 @@ export class Host<State> {
   readonly secrets: Secrets
   readonly arbitration: Arbitration
   readonly orphans: OrphanReporter
-  readonly #runtime: Runtime
+  readonly #assembly: Assembly<State>
   readonly #names: PeerNames
   readonly #warmup = new Warmup(systemClock, () => this.state.role !== 'primary')
   readonly #detection = new DetectionTimes(systemClock)
   readonly #closed: Promise<void>
   #setClosed: () => void = () => {}
   #beats: Heartbeat | RemoteHeartbeat | undefined
-  readonly #loop: Loop
+  #guard: TrapUser | undefined
   readonly memory: Memory<State>
-  #unit: Unit | undefined
-  #isBegun = false
   #isClosing = false
   #expectsTakeover = false
   readonly health: Health<State>
@@ -100,6 +87,7 @@ export class Host<State> {
     this.#config = config
     this.health = new Health(config, this)
     const emit = (event: UntimedEvent) => {
+      this.#detection.note(event)
       this.health.note(event)
       const loss = this.#stateLossAt(event)
       publish(event)
@@ -110,25 +98,21 @@ export class Host<State> {
       this.#setClosed = resolve
     })
     this.#names = new PeerNames(config.addresses.peer, systemResolve)
-    this.#loop = new Loop(config.trap, () => this.#beats, this)
     this.memory = createMemory(config, this)
-    this.server = this.#makeServer()
+    this.#assembly = this.#assemble()
+    this.server = this.#assembly.server
+    const fault = (error: PairError) => this.fault(error)
     const heard = () => this.beatStatistics().links.map(({ udp, tcp }) => udp.heard + tcp.heard)
-    this.#peer = createPeer(config, this.incarnation, heard, (error) => this.fault(error))
-    this.orphans = new OrphanReporter(config, { emit, fault: (error) => this.fault(error) })
-    this.arbitration = new Arbitration(config, {
-      post: (happening) => this.#runtime.post(happening),
-      emit,
-      fault: (error) => this.fault(error),
-    })
-    this.#runtime = this.#makeRuntime()
+    this.#peer = createPeer(config, this.incarnation, heard, fault)
+    this.orphans = new OrphanReporter(config, { emit, fault })
+    this.arbitration = new Arbitration(config, this.#assembly, { emit, fault })
     const seen = { peer: this.#peer, beats: () => this.#beats?.view() }
     this.rejections = new RejectionReporter({ clock: systemClock, ...seen, emit })
     this.secrets = new Secrets(config, this.memory.region, seen)
   }
 
   get state(): CoreState {
-    return this.#runtime.state
+    return this.#assembly.runtime.state
   }
 
   /** Undefined until the beats are open. */
@@ -150,10 +134,10 @@ export class Host<State> {
   async open(): Promise<void> {
     const { addresses, signal } = this.#config
     try {
-      this.#loop.open()
+      this.#openGuard()
       const hosts = await this.#names.hosts(addresses.self, systemClock, signal)
       this.#beats = await openBeats(this.#config, this.incarnation, hosts, this.#beatsOwner())
-      this.#unit = this.#makeUnit(this.#beats)
+      this.#assembly.attachHeartbeat(this.#beats)
       signal?.throwIfAborted()
       await this.arbitration.open()
       await this.memory.journal?.open()
@@ -171,12 +155,12 @@ export class Host<State> {
   close(): Promise<void> {
     if (this.#isClosing) return this.#closed
     this.#isClosing = true
-    const isHopeless = () => this.server.replicator.isStuck || this.health.has('peer-refused')
-    const { closeTimeoutMs: timeoutMs } = this.#config
-    afterTransfer({ clock: systemClock, runtime: this.#runtime, timeoutMs, isHopeless }, () => {
-      if (holdsLastCopy(this.state)) this.#reportLastCopy()
-      else this.#expectsTakeover = this.state.role === 'primary'
-      this.#runtime.post({ type: 'close-asked' })
+    this.#assembly.close(this.#config.closeTimeoutMs, {
+      isHopeless: () => this.server.replicator.isStuck || this.health.has('peer-refused'),
+      closing: () => {
+        if (holdsLastCopy(this.state)) this.#reportLastCopy()
+        else this.#expectsTakeover = this.state.role === 'primary'
+      },
     })
     return this.#closed
   }
@@ -203,12 +187,12 @@ export class Host<State> {
 
   /** Something that its user wants of the rules. */
   ask(wish: CoreRequest): void {
-    this.#runtime.post(wish)
+    this.#assembly.post(wish)
   }
 
   /** Returns what ends the block early. */
   announceBlock(atMostMs: number): () => void {
-    return this.#loop.announceBlock(atMostMs)
+    return this.#assembly.announceBlock(atMostMs)
   }
 
   fault(error: PairError, frame?: number, channel?: string): void {
@@ -217,16 +201,15 @@ export class Host<State> {
   }
 
   #begin(): void {
-    this.#isBegun = true
     if (this.#beats?.hasKilledFormer) this.#emit({ type: 'unit', ...killedFormer })
+    this.#assembly.begin()
     this.arbitration.begin()
-    this.#unit?.look()
     this.#warmup.begin()
     this.rejections.open()
     this.health.open()
     this.#names.follow(systemClock, {
       isAway: () => this.state.peer?.condition !== 'alive',
-      changed: (link, host) => this.#unit?.setPeerHost(link, host),
+      changed: (link, host) => this.#assembly.unit?.setPeerHost(link, host),
       refused: ({ host, port }, message) => {
         const address = `${host}:${port}`
         this.#emit({ type: 'refused', code: 'ERR_HOTPAIR_ADDRESS', message, address })
@@ -234,98 +217,58 @@ export class Host<State> {
     })
   }
 
-  #makeServer(): Server<State> {
+  #assemble(): Assembly<State> {
     const config = this.#config
-    return new Server(
+    const marks = config.unit === 'process' ? marksIn(() => this.#beats) : undefined
+    const server = { ...config, ...this.memory, clock: systemClock, marks }
+    return new Assembly(
+      { core: coreSettingsOf(config, this.incarnation), server },
       {
-        ...config,
-        clock: systemClock,
-        ...this.memory,
-        isGateOpen: () => this.#unit?.isGateOpen() ?? false,
-        loop: this.#loop,
-        marks: config.unit === 'process' ? marksIn(() => this.#beats) : undefined,
+        emit: this.#emit,
+        fault: (error, frame, channel) => this.fault(error, frame, channel),
+        takeover: (report) => this.#emit(this.#detection.takeover(report)),
+        orphaned: (orphans) => this.orphans.report(orphans),
+        peerHeard: () => this.#peer.dialNow(),
+        linkChanged: ({ address }, reason) =>
+          this.#emit({ type: 'link', up: reason === undefined, address, reason }),
+        entropy: () => {
+          const bytes = randomBytes(16)
+          return (bytes.readBigUInt64LE(0) << 64n) | bytes.readBigUInt64LE(8)
+        },
+        trace: (from, input, to) => {
+          traceTransition(from, input, to)
+          this.arbitration.note(to)
+          this.stateLoss.note(to)
+        },
+        ended: () => void this.#end(),
       },
-      this.#serverEvents((happening) => this.#runtime.post(happening)),
     )
   }
 
-  #serverEvents(post: (happening: CoreInput) => void): ServerEvents {
-    return {
-      ...coreInputsFromServer(this.incarnation, post),
-      fault: (error, frame, channel) => this.fault(error, frame, channel),
-      skipped: (frame) => this.#emit({ type: 'skipped', ...frame }),
-      orphaned: (orphans) => this.orphans.report(orphans),
-      takeover: (report) => this.#emit(this.#detection.takeover(report)),
-    }
-  }
-
-  #makeRuntime(): Runtime {
-    return new Runtime(coreConfigOf(this.#config, this.incarnation), {
-      clock: systemClock,
-      entropy: () => {
-        const bytes = randomBytes(16)
-        return (bytes.readBigUInt64LE(0) << 64n) | bytes.readBigUInt64LE(8)
-      },
-      unit: {
-        announce: (presence) => this.#unit?.announce(presence),
-        openGate: () => this.#unit?.openGate(),
-        closeGate: () => this.#unit?.closeGate(),
-        arm: (epoch) => this.#unit?.arm(epoch),
-        disarm: () => this.#unit?.disarm() ?? epochOf(0),
-        watch: (isAwaiting) => this.#unit?.watch(isAwaiting),
-      },
-      store: this.arbitration.store,
-      server: this.server,
-      arbiter: this.arbitration.questions,
-      emit: this.#emit,
-      trace: (from, happening, to) => {
-        traceTransition(from, happening, to)
-        this.arbitration.note(to)
-        this.stateLoss.note(to)
-      },
-      stopped: () => void this.#end(),
-      failed: (cause) => this.fault(asPairError(cause, 'ERR_HOTPAIR_INVARIANT')),
-    })
+  #openGuard(): void {
+    const mode = this.#config.trap
+    if (mode === 'off') return
+    this.#guard = setTrap({ mode, report: (error, frame) => this.fault(error, frame) })
+    this.#assembly.guard = this.#guard
   }
 
   #beatsOwner(): HeartbeatOwner {
     return {
-      ring: () => void (this.#isBegun && this.#unit?.look()),
+      ring: () => this.#assembly.onHeartbeatChange(),
       moved: (place, reason) => this.#emit({ type: 'unit', place, reason }),
       stuck: (error) => this.fault(asPairError(error, 'ERR_HOTPAIR_UNIT')),
     }
-  }
-
-  #makeUnit(beats: HeartbeatPort): Unit {
-    return new Unit(beats, {
-      clock: systemClock,
-      heartbeatMs: this.#config.heartbeatMs,
-      post: (happening) => this.#runtime.post(happening),
-      emit: (event) => {
-        this.#detection.note(event)
-        this.#emit(event)
-      },
-      peerHeard: () => this.#peer.dialNow(),
-      lastWords: (marks) => this.server.takeover.lastWords.tell(marks),
-    })
   }
 
   #peerHandlers(): PeerHandlers {
     return {
       linkUp: (link) => {
         this.secrets.linkUp()
-        this.server.linkUp(link)
-        this.#emit({ type: 'link', up: true, address: link.address, reason: undefined })
-        this.#runtime.post({ type: 'link-up', incarnation: link.hello.incarnation })
+        this.#assembly.linkUp(link)
       },
       packet: (link, body) => this.server.packet(link, body),
       drained: () => this.server.drained(),
-      linkDown: (link, reason) => {
-        this.server.linkDown()
-        this.#unit?.probe()
-        this.#emit({ type: 'link', up: false, address: link.address, reason })
-        this.#runtime.post({ type: 'link-down', incarnation: link.hello.incarnation })
-      },
+      linkDown: (link, reason) => this.#assembly.linkDown(link, reason),
       refused: (refusal) => {
         // The names of data addresses are those of the beats: told once for both.
         const isTold = refusal.code === 'ERR_HOTPAIR_ADDRESS' && this.#names.hasUnknown
@@ -334,10 +277,7 @@ export class Host<State> {
     }
   }
 
-  /** The rules have ended: the last word leaves, then everything is closed. */
   async #end(): Promise<void> {
-    this.server.close()
-    await new Promise<void>((resolve) => systemClock.setTimer(millis(farewellMs), resolve))
     // One that was closed at once and then held up begins only now: what it opens is closed, too.
     await new Promise<void>((resolve) => systemClock.nextTurn(resolve))
     if (this.#hasTakeoverFailed()) this.#reportLastCopy()
@@ -352,10 +292,10 @@ export class Host<State> {
     this.rejections.close()
     this.health.close()
     this.server.close()
-    this.#loop.close()
+    this.#guard?.close()
     await this.#peer.close()
     this.server.release()
-    this.#unit?.close()
+    this.#assembly.unit?.close()
     await Promise.all([
       this.arbitration.close(),
       this.orphans.close(),
@@ -364,31 +304,24 @@ export class Host<State> {
   }
 }
 
-/* MERGED core-config.ts:
- * What the rules need to know of a member's settings, which have been checked already.
- *
- * Pure; decides nothing.
- */
-
-/** Beats for which a standby leaves a primary that may live the first claim. */
-const headStartBeats = 2
-
-export function coreConfigOf<State>(config: Config<State>, incarnation: Incarnation): CoreConfig {
-  const { member, startWindowMs, windowMs, heartbeatMs, arbiter } = config
-  // Members of two versions may fit: their greeting on the data link finds that out.
+function coreSettingsOf<State>(config: Config<State>, incarnation: Incarnation): CoreSettings {
+  const { startWindowMs, windowMs, heartbeatMs, onLoss, onSuspect, onStuckDeliver } = config
+  // Members of different versions may be compatible; the handshake decides that.
   const settings = { ...config.settings }
   for (const key of [...versionKeys, ...laterKeys]) delete settings[key]
-  const { onLoss, onSuspect, onStuckDeliver, reunion } = config
   return {
-    ...{ onLoss, onSuspect, onStuckDeliver, reunion },
-    self: member,
+    self: config.member,
     isObserver: config.observe,
     incarnation,
     settings: settingsDigest(settings),
-    startWindow: millis(startWindowMs),
-    window: millis(windowMs),
-    hasArbiter: arbiter.kind !== 'none',
-    headStart: millis(headStartBeats * heartbeatMs),
+    hasArbiter: config.arbiter.kind !== 'none',
+    startWindowMs,
+    windowMs,
+    heartbeatMs,
+    onLoss,
+    onSuspect,
+    onStuckDeliver,
+    reunion: config.reunion,
   }
 }
 
@@ -467,57 +400,6 @@ export function createPeer<State>(
     paths: { windowMs, heard },
     random: Math.random,
   })
-}
-
-/* MERGED loop.ts:
- * What the server tells of the event loop: which frame is in process, and that it will be blocked.
- *
- * The beat thread shows both to the other member; the development trap looks only while a frame is
- * in process.
- */
-
-/** Who is told what the trap has caught. */
-export interface LoopOwner {
-  fault(error: PairError, frameNo: number): void
-}
-
-export class Loop implements LoopPort {
-  readonly #mode: 'off' | 'report' | 'throw'
-  readonly #beats: () => HeartbeatPort | undefined
-  readonly #owner: LoopOwner
-  readonly #blocks: AnnouncedBlocks
-  #trap: TrapUser | undefined
-
-  constructor(
-    mode: 'off' | 'report' | 'throw',
-    beats: () => HeartbeatPort | undefined,
-    owner: LoopOwner,
-  ) {
-    this.#mode = mode
-    this.#beats = beats
-    this.#owner = owner
-    this.#blocks = new AnnouncedBlocks(systemClock, (ms) => beats()?.announceBlock(ms))
-  }
-
-  /** From here on until `close` the trap is set, if there is to be one. */
-  open(): void {
-    const mode = this.#mode
-    if (mode === 'off') return
-    this.#trap = setTrap({ mode, report: (error, frameNo) => this.#owner.fault(error, frameNo) })
-  }
-
-  markFrame(frameNo: number): void {
-    this.#beats()?.markFrame(frameNo)
-    this.#trap?.markFrame(frameNo)
-  }
-
-  announceBlock(atMostMs: number): () => void {
-    return this.#blocks.announce(atMostMs)
-  }
-
-  close(): void {
-    this.#trap?.close()
-  }
 }
 
 /* MERGED finding.ts:

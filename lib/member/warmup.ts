@@ -11,7 +11,7 @@
 
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { VirtualClock } from '../sim/clock.js'
-import type { SimOptions } from '../sim/options.js'
+import type { SimOptions } from '../sim/member.js'
 import { SimPair } from '../sim/pair.js'
 import { referenceSnapshot } from '../sim/snapshot.js'
 import { elapsed, type Instant, millis, peerOf } from '../util/branded.js'

@@ -15,7 +15,6 @@ import { type Incarnation, incarnationOf, millis } from '../util/branded.js'
 import type { SimTime } from './clock.js'
 import type { SimBeat, SimHeartbeatOptions } from './detector.js'
 import { SimHeartbeat } from './heartbeat.js'
-import type { SimWraps } from './options.js'
 
 /** What a unit that is a process of its own is like. Milliseconds of virtual time. */
 export interface SimUnitOptions {
@@ -313,6 +312,12 @@ export class SimUnit {
  * `UnitBeats` over simulated places. What happens to the server's process is told here.
  */
 
+/** Replacements for the parts of a member whose unit is a separate process. */
+export interface SeatWraps {
+  readonly places?: (places: HeartbeatHosts) => HeartbeatHosts
+  readonly marks?: (marks: MarksPort) => MarksPort
+}
+
 /** What a seat needs of the process of its server. */
 export interface SeatOptions {
   readonly host: SimHost
@@ -327,7 +332,7 @@ export interface SeatOptions {
   readonly hold: (ms: number) => void
   readonly moved: RemoteHeartbeatOptions['moved']
   readonly stuck: RemoteHeartbeatOptions['stuck']
-  readonly wraps: Pick<SimWraps<never>, 'places' | 'marks'> | undefined
+  readonly wraps: SeatWraps | undefined
 }
 
 export interface SimSeat {

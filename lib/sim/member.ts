@@ -5,44 +5,53 @@
  */
 
 import { asPairError } from '../api/errors.js'
-import type { CoreInput } from '../core/event.js'
-import type { CoreConfig, Remembered, State } from '../core/state.js'
-import { step } from '../core/step.js'
+import { Assembly, type AssemblyOptions, type CoreSettings } from '../assembly/assembly.js'
+import type { State } from '../core/state.js'
 import type { ClockPort } from '../ports/clock.js'
 import type { HeartbeatPort } from '../ports/heartbeat.js'
 import type { PeerHello, PeerLink } from '../ports/peer.js'
 import type { RegionPort } from '../ports/region.js'
-import type { RuntimePorts, StorePort, UnitPort, UntimedEvent } from '../ports/runtime.js'
+import type { UntimedEvent } from '../ports/runtime.js'
 import type { ServerOptions } from '../ports/server.js'
-import { ArbiterClaims } from '../runtime/arbiter-claims.js'
-import { Runtime } from '../runtime/runtime.js'
-import { coreInputsFromServer } from '../runtime/server-events.js'
-import { afterTransfer } from '../runtime/shutdown.js'
+import type { ArbiterClaims } from '../runtime/arbiter-claims.js'
+import type { Runtime } from '../runtime/runtime.js'
 import { outboxRoom } from '../server/input/flow-control.js'
 import type { Received } from '../server/input/queue.js'
-import { Server } from '../server/server.js'
+import type { Server } from '../server/server.js'
 import { RecordStore } from '../store/record-store.js'
-import { AnnouncedBlocks } from '../unit/announced-blocks.js'
-import { Unit } from '../unit/unit.js'
 import { type Incarnation, type MemberId, millis } from '../util/branded.js'
 import { protocolVersion } from '../wire/hello.js'
 import { packetLimit } from '../wire/limits.js'
 import { PacketDecoder } from '../wire/packet.js'
 import { migrateSetting, observeSetting } from '../wire/settings.js'
-import { processClock } from './clock.js'
+import { processClock, type SimTime } from './clock.js'
 import type { SimDisk } from './disk.js'
-import { type SimSeat, takeSeat } from './host.js'
+import { type SimHost, type SimSeat, takeSeat } from './host.js'
 import type { SimEndOwner } from './network.js'
-import type { SimOptions } from './options.js'
+import type { GenericSimOptions, GenericSimWraps } from './options.js'
 import { openReferenceOutbox } from './outbox.js'
-import type { SimPair } from './pair.js'
 import { SimProcess, SimSocket } from './process.js'
 import { openReferenceRegion } from './region.js'
 
-/** How long a closed member stays, so that its last word leaves. */
-const farewellMs = 20
 /** The default of the option. */
 const closeTimeoutMs = 20_000
+/** How long a service manager takes to restart a process. */
+const restartMs = millis(100)
+
+export type SimOptions<App> = GenericSimOptions<App, SimMember<App>>
+export type SimWraps<App> = GenericSimWraps<SimMember<App>>
+
+/** What a member needs of the simulated pair around it. */
+export interface SimWorld<App> {
+  readonly options: SimOptions<App>
+  readonly hosts: Readonly<Record<MemberId, SimHost>>
+  timeOf(id: MemberId): SimTime
+  diskOf(id: MemberId): SimDisk | undefined
+  random64(): bigint
+  dial(): void
+  block(id: MemberId, ms: number): void
+  end(id: MemberId): void
+}
 
 export class SimMember<App> implements SimEndOwner {
   readonly id: MemberId
@@ -55,22 +64,19 @@ export class SimMember<App> implements SimEndOwner {
   readonly beats: HeartbeatPort
   /** Time as this process has it: timers fire while it runs. */
   readonly clock: ClockPort
-  readonly #pair: SimPair<App>
-  readonly #unit: Unit
-  readonly #blocks: AnnouncedBlocks
+  readonly #pair: SimWorld<App>
+  readonly #assembly: Assembly<App>
   readonly #process: SimProcess
   readonly #seat: SimSeat
   /** On the clock of the host: when the call ends in which the loop stands. */
   #callEndsAt = 0
-  readonly #right: SimRight<App>
-  /** It has read what it kept: from here on it is somebody. */
-  isBegun = false
+  readonly #claims: ArbiterClaims | undefined
   #decoder: PacketDecoder | undefined
   /** As it came, and as the server has it. */
   #socket: PeerLink | undefined
   #link: PeerLink | undefined
 
-  constructor(pair: SimPair<App>, id: MemberId, incarnation: Incarnation) {
+  constructor(pair: SimWorld<App>, id: MemberId, incarnation: Incarnation) {
     this.#pair = pair
     this.id = id
     this.incarnation = incarnation
@@ -82,17 +88,23 @@ export class SimMember<App> implements SimEndOwner {
     this.hello = program.hello
     this.#seat = this.#takeSeat()
     this.beats = pair.options.wraps?.beats?.(this.#seat.beats, this) ?? this.#seat.beats
-    this.#blocks = new AnnouncedBlocks(this.clock, (ms) => this.beats.announceBlock(ms))
-    this.server = this.#makeServer(program)
-    const post = (happening: CoreInput) => this.#post(happening)
-    this.#right = new SimRight(this, pair, post)
-    this.runtime = this.#makeRuntime()
-    this.#unit = new Unit(this.beats, {
-      ...{ post, clock: this.clock, heartbeatMs: pair.options.heartbeatMs },
-      emit: (event) => this.#tell(event),
-      peerHeard: () => pair.dial(),
-      lastWords: (marks) => this.server.takeover.lastWords.tell(marks),
-    })
+    this.#assembly = this.#assemble(program)
+    this.server = this.#assembly.server
+    this.runtime = this.#assembly.runtime
+    const arbiter = pair.options.arbiter?.(id)
+    this.#claims =
+      arbiter &&
+      this.#assembly.attachArbiter({
+        arbiter: pair.options.wraps?.arbiter?.(arbiter) ?? arbiter,
+        post: (input) => this.act(() => this.#assembly.post(input)),
+        reach: () => {},
+      })
+    this.#assembly.attachHeartbeat(this.beats)
+  }
+
+  /** The stored record has been read and the core has started. */
+  get isBegun(): boolean {
+    return this.#assembly.isBegun
   }
 
   get isAlive(): boolean {
@@ -129,12 +141,24 @@ export class SimMember<App> implements SimEndOwner {
     return this.#link !== undefined
   }
 
+  /** Reads the stored record, if the host has a disk, and starts the core. */
   open(): void {
-    this.#right.open(() => {
-      this.isBegun = true
-      // As `Host` does: what the beat thread counts from here on is news.
-      this.#unit.look()
-    })
+    const { id, clock } = this
+    const disk = this.#pair.diskOf(id)
+    if (disk === undefined) return this.#assembly.begin()
+    const place = { files: disk.filesOf(clock), clock, folder: '/kept', pair: 'simulated' }
+    const failed = (error: unknown) => this.fault(error)
+    RecordStore.open({ ...place, member: id, failed }).then(
+      (store) => {
+        this.#assembly.store = store
+        this.act(() => this.#assembly.begin())
+      },
+      // Stands for an exit and a restart: no peer knows this incarnation yet.
+      (error) => {
+        failed(error)
+        clock.setTimer(restartMs, () => this.open())
+      },
+    )
   }
 
   receive(data: Uint8Array, source?: string, seq = 0): Promise<Received> {
@@ -145,25 +169,23 @@ export class SimMember<App> implements SimEndOwner {
 
   /** How it ends comes as an event `switchover`. */
   switchover(deadlineMs: number): void {
-    this.act(() => this.#post({ type: 'switchover-asked', deadline: millis(deadlineMs) }))
+    this.act(() => this.#assembly.post({ type: 'switchover-asked', deadline: millis(deadlineMs) }))
   }
 
   close(): void {
-    const { clock, runtime } = this
-    const close = () => this.#post({ type: 'close-asked' })
-    afterTransfer({ clock, runtime, timeoutMs: closeTimeoutMs }, close)
+    this.#assembly.close(closeTimeoutMs)
   }
 
   /** kill -9. */
   die(): void {
-    this.#right.claims?.close()
+    this.#claims?.close()
     this.#process.die()
     this.#seat.die()
   }
 
   /** It has ended in order. */
   leave(): void {
-    this.#unit.close()
+    this.#assembly.unit?.close()
     this.#process.die()
   }
 
@@ -204,8 +226,7 @@ export class SimMember<App> implements SimEndOwner {
     this.#socket = socket
     this.#link = link
     this.#decoder = new PacketDecoder(packetLimit(this.#pair.options.limits.inputBytes))
-    this.server.linkUp(link)
-    this.#post({ type: 'link-up', incarnation: link.hello.incarnation })
+    this.#assembly.linkUp(link)
   }
 
   arrive(socket: PeerLink, bytes: Uint8Array): boolean {
@@ -229,24 +250,12 @@ export class SimMember<App> implements SimEndOwner {
     this.#socket = undefined
     this.#link = undefined
     this.#decoder?.stop()
-    this.server.linkDown()
-    this.#unit.probe()
-    this.#post({ type: 'link-down', incarnation: socket.hello.incarnation })
+    this.#assembly.linkDown(socket, 'the simulated connection ended')
     this.#pair.dial()
   }
 
   fault(error: unknown): void {
     this.#pair.options.onFault?.(this, asPairError(error, 'ERR_HOTPAIR_INVARIANT'))
-  }
-
-  /** The rules have ended, as `Member` does it: the last word leaves, then the process ends. */
-  #end(): void {
-    this.server.close()
-    this.clock.setTimer(millis(farewellMs), () => this.#pair.end(this.id))
-  }
-
-  #post(happening: CoreInput): void {
-    if (this.isAlive) this.runtime.post(happening)
   }
 
   #tell(event: UntimedEvent): void {
@@ -261,7 +270,7 @@ export class SimMember<App> implements SimEndOwner {
       clock: this.clock,
       act: (run) => this.act(run),
       nextTurn: (run) => options.clock.nextTurn(run),
-      look: () => this.isBegun && this.#unit.look(),
+      look: () => this.#assembly?.onHeartbeatChange(),
       hold: (ms) => this.#standInCall(ms),
       moved: (place, reason) => this.#tell({ type: 'unit', place, reason }),
       stuck: (error) => this.fault(asPairError(error, 'ERR_HOTPAIR_UNIT')),
@@ -276,38 +285,29 @@ export class SimMember<App> implements SimEndOwner {
     this.#pair.options.onHold?.(this, ms)
   }
 
-  #makeServer({ app, hello }: Program<App>): Server<App> {
-    const { options } = this.#pair
-    const isGateOpen = () => this.#unit.isGateOpen()
-    const own = {
-      ...{ app, settings: hello.settings, clock: this.clock, marks: this.#seat.marks },
-      loop: loopOf(this.beats, this.#blocks),
-      isGateOpen: options.wraps?.isGateOpen?.(isGateOpen) ?? isGateOpen,
-    }
-    return new Server<App>(serverOptionsOf(options, own), {
-      ...coreInputsFromServer(this.incarnation, (happening) => this.#post(happening)),
-      fault: (error) => this.fault(error),
-      skipped: (frame) => this.#tell({ type: 'skipped', ...frame }),
-      takeover: (report) => options.onTakeover?.(this, report),
-      orphaned: (orphans) => options.onOrphaned?.(this, orphans),
-    })
-  }
-
-  #makeRuntime(): Runtime {
-    const { wraps } = this.#pair.options
-    const ports: RuntimePorts = {
-      clock: this.clock,
-      entropy: () => (this.#pair.random64() << 64n) | this.#pair.random64(),
-      unit: unitPortOf(() => this.#unit),
-      store: this.#right.store,
-      server: wraps?.server?.(this.server, this) ?? this.server,
-      arbiter: this.#right.claims,
-      emit: (event) => this.#tell(event),
-      ...{ trace: () => {}, stopped: () => this.#end() },
-      failed: (error) => this.fault(error),
-    }
-    const config = coreConfigOf(this.#pair.options, this)
-    return new Runtime(config, ports, wraps?.step?.(step) ?? step)
+  #assemble({ app, hello }: Program<App>): Assembly<App> {
+    const pair = this.#pair
+    const { options } = pair
+    const { server: wrapServer, ...wraps } = options.wraps ?? {}
+    const own = { app, settings: hello.settings, clock: this.clock, marks: this.#seat.marks }
+    return new Assembly(
+      {
+        core: coreSettingsOf(options, this),
+        server: serverOptionsOf(options, own),
+        wraps: { ...wraps, server: (server) => wrapServer?.(server, this) ?? server },
+      },
+      {
+        emit: (event) => this.#tell(event),
+        fault: (error) => this.fault(error),
+        takeover: (report) => options.onTakeover?.(this, report),
+        orphaned: (orphans) => options.onOrphaned?.(this, orphans),
+        peerHeard: () => pair.dial(),
+        entropy: () => (pair.random64() << 64n) | pair.random64(),
+        trace: () => {},
+        ended: () => pair.end(this.id),
+        isAlive: () => this.isAlive,
+      },
+    )
   }
 }
 
@@ -319,12 +319,12 @@ export class SimMember<App> implements SimEndOwner {
 const usualDigestEvery = 50
 
 /** What differs from member to member. */
-type Own<App> = Pick<
-  ServerOptions<App>,
-  'app' | 'settings' | 'clock' | 'marks' | 'loop' | 'isGateOpen'
->
+type Own<App> = Pick<ServerOptions<App>, 'app' | 'settings' | 'clock' | 'marks'>
 
-export function serverOptionsOf<App>(options: SimOptions<App>, own: Own<App>): ServerOptions<App> {
+function serverOptionsOf<App>(
+  options: SimOptions<App>,
+  own: Own<App>,
+): AssemblyOptions<App>['server'] {
   const { limits, windowMs, ackTimeoutMs, inFlight, snapshot, deliverTimeoutMs, inDoubt } = options
   return {
     ...own,
@@ -345,17 +345,6 @@ export function serverOptionsOf<App>(options: SimOptions<App>, own: Own<App>): S
   }
 }
 
-/** What the server tells the beat thread of the event loop. */
-export function loopOf(
-  beats: HeartbeatPort,
-  blocks: AnnouncedBlocks,
-): ServerOptions<unknown>['loop'] {
-  return {
-    markFrame: (no) => beats.markFrame(no),
-    announceBlock: (atMostMs) => blocks.announce(atMostMs),
-  }
-}
-
 /** Where a shared state of the application lies. */
 function regionOf<App>(
   { wraps }: SimOptions<App>,
@@ -366,36 +355,21 @@ function regionOf<App>(
   return wraps?.region?.(region) ?? region
 }
 
-export function coreConfigOf<App>(
-  options: SimOptions<App>,
-  { id, incarnation }: { readonly id: MemberId; readonly incarnation: Incarnation },
-): CoreConfig {
+function coreSettingsOf<App>(options: SimOptions<App>, member: SimMember<App>): CoreSettings {
   const { windowMs, heartbeatMs, arbiter, onLoss, onSuspect, onStuckDeliver, reunion } = options
   return {
-    self: id,
-    isObserver: options.observer === id,
-    incarnation,
+    self: member.id,
+    isObserver: options.observer === member.id,
+    incarnation: member.incarnation,
     settings: 1n,
-    startWindow: millis(2 * windowMs),
-    window: millis(windowMs),
     hasArbiter: arbiter !== undefined,
-    headStart: millis(2 * heartbeatMs),
+    startWindowMs: 2 * windowMs,
+    windowMs,
+    heartbeatMs,
     onLoss,
     onSuspect,
     onStuckDeliver,
     reunion,
-  }
-}
-
-/** The unit as the runtime has it, which is there before it. */
-export function unitPortOf(unit: () => UnitPort): UnitPort {
-  return {
-    announce: (presence) => unit().announce(presence),
-    openGate: () => unit().openGate(),
-    closeGate: () => unit().closeGate(),
-    arm: (epoch) => unit().arm(epoch),
-    disarm: () => unit().disarm(),
-    watch: (isAwaiting) => unit().watch(isAwaiting),
   }
 }
 
@@ -426,70 +400,4 @@ export function programOf<App>(options: SimOptions<App>, member: SimMember<App>)
     settings,
   }
   return { app, hello }
-}
-
-/* MERGED sim-right.ts:
- * What the right of a simulated member rests on beside the other one, as `lib/member/right.ts`: its
- * record on the disk of its host, and the arbiter.
- *
- * What either says reaches the process like anything else: when its loop runs.
- */
-
-/** What a service manager takes to start a process again. */
-const restart = millis(100)
-
-export class SimRight<App> {
-  readonly claims: ArbiterClaims | undefined
-  /** What the runtime has the store do. */
-  readonly store: StorePort
-  readonly #member: SimMember<App>
-  readonly #disk: SimDisk | undefined
-  readonly #post: (happening: CoreInput) => void
-  #kept: RecordStore | undefined
-
-  constructor(member: SimMember<App>, pair: SimPair<App>, post: (happening: CoreInput) => void) {
-    const { wraps, arbiter: reached } = pair.options
-    this.#member = member
-    this.#disk = pair.diskOf(member.id)
-    this.#post = post
-    const own: StorePort = {
-      save: (record) => this.#kept?.save(record),
-      note: (record, highest) => this.#kept?.note(record, highest),
-    }
-    this.store = wraps?.store?.(own) ?? own
-    const arbiter = reached?.(member.id)
-    this.claims =
-      arbiter &&
-      new ArbiterClaims({
-        arbiter: wraps?.arbiter?.(arbiter) ?? arbiter,
-        clock: member.clock,
-        post: (happening) => member.act(() => post(happening)),
-        reach: () => {},
-      })
-  }
-
-  /** The rules begin when what was kept is known, at once where there is no disk; then `begun`. */
-  open(begun: () => void): void {
-    if (this.#disk === undefined) return this.#begin(undefined, begun)
-    const { id, clock } = this.#member
-    const place = { files: this.#disk.filesOf(clock), clock, folder: '/kept', pair: 'simulated' }
-    const failed = (error: unknown) => this.#member.fault(error)
-    RecordStore.open({ ...place, member: id, failed }).then(
-      (kept) => {
-        this.#kept = kept
-        this.#member.act(() => this.#begin(kept.remembered, begun))
-      },
-      // The process ends, and is started again: nobody has heard of this incarnation yet.
-      (error) => {
-        failed(error)
-        clock.setTimer(restart, () => this.open(begun))
-      },
-    )
-  }
-
-  #begin(remembered: Remembered | undefined, begun: () => void): void {
-    this.claims?.open()
-    this.#post(remembered === undefined ? { type: 'opened' } : { type: 'opened', remembered })
-    begun()
-  }
 }

@@ -6,30 +6,28 @@
 import type { PairError } from '../api/errors.js'
 import type { Orphans } from '../api/events.js'
 import type { App as Application, Limits } from '../api/options.js'
-import type { step } from '../core/step.js'
+import type { AssemblyWraps } from '../assembly/assembly.js'
 import type { ArbiterPort } from '../ports/arbiter.js'
-import type { HeartbeatPort, MarksPort } from '../ports/heartbeat.js'
+import type { HeartbeatPort } from '../ports/heartbeat.js'
 import type { JournalPort } from '../ports/journal.js'
 import type { SnapshotPort } from '../ports/outbox.js'
 import type { PeerLink } from '../ports/peer.js'
 import type { RegionPort } from '../ports/region.js'
-import type { StorePort, UntimedEvent } from '../ports/runtime.js'
+import type { UntimedEvent } from '../ports/runtime.js'
 import type { ServerOptions, ServerPort, TakeoverReport } from '../ports/server.js'
-import type { HeartbeatHosts } from '../unit/remote-heartbeat.js'
 import type { MemberId, Millis } from '../util/branded.js'
 import type { Drift, VirtualClock } from './clock.js'
 import type { SimBeat } from './detector.js'
 import type { SimDisk } from './disk.js'
-import type { SimUnitOptions } from './host.js'
-import type { SimMember } from './member.js'
+import type { SeatWraps, SimUnitOptions } from './host.js'
 import type { ReferenceRegion } from './region.js'
 
-/** What one pair of a simulation is like. */
-export interface SimOptions<State> {
+/** The options of a simulated pair. `member.ts` binds `Member`, as `SimOptions`. */
+export interface GenericSimOptions<State, Member> {
   readonly clock: VirtualClock
   /** 0 ≤ number < 1; the only randomness of a run. */
   readonly random: () => number
-  readonly app: (member: SimMember<State>) => Application<State>
+  readonly app: (member: Member) => Application<State>
   /** Of that application, when `id` is started. Default: `''` for both. */
   readonly appVersion?: (id: MemberId) => string
   /** Who only observes. Default: nobody. */
@@ -70,15 +68,15 @@ export interface SimOptions<State> {
   /** The arbiter, as the member `id` reaches it. Default: none. */
   readonly arbiter?: (id: MemberId) => ArbiterPort
   /** Something else in the place of shipped parts. */
-  readonly wraps?: SimWraps<State>
-  readonly onFault?: (member: SimMember<State>, error: PairError) => void
-  readonly onOrphaned?: (member: SimMember<State>, orphans: Orphans) => void
-  readonly onTakeover?: (member: SimMember<State>, report: TakeoverReport) => void
+  readonly wraps?: GenericSimWraps<Member>
+  readonly onFault?: (member: Member, error: PairError) => void
+  readonly onOrphaned?: (member: Member, orphans: Orphans) => void
+  readonly onTakeover?: (member: Member, report: TakeoverReport) => void
   /** The event loop stands for `ms` inside a call: it joins a unit that takes its time. */
-  readonly onHold?: (member: SimMember<State>, ms: number) => void
+  readonly onHold?: (member: Member, ms: number) => void
   /** The unit of `id` has killed its server, which hung while the other member ruled. */
   readonly onKilled?: (id: MemberId) => void
-  readonly onEvent?: (member: SimMember<State>, event: UntimedEvent) => void
+  readonly onEvent?: (member: Member, event: UntimedEvent) => void
   /** A beat has come to the host of `to`: whoever is on the network has it too. */
   readonly onBeat?: (beat: SimBeat, to: MemberId) => void
 }
@@ -90,19 +88,13 @@ export interface SimOptions<State> {
  * So a test breaks one rule at a time without a line of it in shipped code. Types only.
  */
 
-export interface SimWraps<State> {
-  /** The rules. */
-  readonly step?: (rules: typeof step) => typeof step
+export interface GenericSimWraps<Member> extends Omit<AssemblyWraps, 'server'>, SeatWraps {
   /** What the runtime has the server do. */
-  readonly server?: (server: ServerPort, member: SimMember<State>) => ServerPort
+  readonly server?: (server: ServerPort, member: Member) => ServerPort
   /** One end of the data connection, as the server of `member` has it. */
   readonly link?: (link: PeerLink, member: MemberId) => PeerLink
   /** What the rules see of the beats. */
-  readonly beats?: (beats: HeartbeatPort, member: SimMember<State>) => HeartbeatPort
-  /** Where a member whose unit is a process of its own may send its beats from. */
-  readonly places?: (places: HeartbeatHosts) => HeartbeatHosts
-  /** Where it writes what it begins and has sent. */
-  readonly marks?: (marks: MarksPort) => MarksPort
+  readonly beats?: (beats: HeartbeatPort, member: Member) => HeartbeatPort
   /** One beat, as it leaves the host of `from`. */
   readonly beat?: (beat: SimBeat, from: MemberId) => SimBeat
   /** What the states of both members are compared by. */
@@ -111,10 +103,6 @@ export interface SimWraps<State> {
   readonly region?: (region: ReferenceRegion) => RegionPort
   /** Where each start of a member writes down what it processes. */
   readonly journal?: () => JournalPort
-  /** Where the runtime keeps the record. */
-  readonly store?: (store: StorePort) => StorePort
   /** The arbiter, as one member reaches it. */
   readonly arbiter?: (arbiter: ArbiterPort) => ArbiterPort
-  /** What is asked before each `deliver`. */
-  readonly isGateOpen?: (isGateOpen: () => boolean) => () => boolean
 }

@@ -11,9 +11,9 @@ import { type Incarnation, incarnationOf, type MemberId, millis, peerOf } from '
 import { SimTime } from './clock.js'
 import type { SimDisk } from './disk.js'
 import { type HostBeats, SimHost } from './host.js'
+import type { SimOptions } from './member.js'
 import { SimMember } from './member.js'
 import { SimLink, SimNet } from './network.js'
-import type { SimOptions } from './options.js'
 
 /** An incarnation that has ended. */
 interface Dead {

@@ -3,7 +3,15 @@
  * may differ. Pure.
  */
 
-import type { Hello } from './hello.js'
+import type { MemberId } from '../util/branded.js'
+
+export type Settings = Readonly<Record<string, string>>
+
+/** The fields of a hello that the comparison of settings reads. */
+interface Sender {
+  readonly member: MemberId
+  readonly settings: Settings
+}
 
 /**
  * The setting by which members with certificates say so: `required`, or `offered` by one that lets
@@ -12,7 +20,7 @@ import type { Hello } from './hello.js'
 const certificateKey = 'certificate'
 
 /** The settings of a member that has one. */
-export function certificateSetting(isRequired: boolean): Hello['settings'] {
+export function certificateSetting(isRequired: boolean): Settings {
   return { [certificateKey]: isRequired ? 'required' : 'offered' }
 }
 
@@ -30,22 +38,22 @@ const migrateKey = 'migrate'
 const observeKey = 'observe'
 
 /** The settings of a member whose application takes states of other versions. */
-export const migrateSetting: Hello['settings'] = { [migrateKey]: 'yes' }
+export const migrateSetting: Settings = { [migrateKey]: 'yes' }
 
 /** The settings of a member that only observes. */
-export const observeSetting: Hello['settings'] = { [observeKey]: 'yes' }
+export const observeSetting: Settings = { [observeKey]: 'yes' }
 
-export function isObserver({ settings }: Pick<Hello, 'settings'>): boolean {
+export function isObserver({ settings }: Pick<Sender, 'settings'>): boolean {
   return Object.hasOwn(settings, observeKey)
 }
 
 /** Whether the application of a member takes states of other versions. */
-export function canMigrate({ settings }: Pick<Hello, 'settings'>): boolean {
+export function canMigrate({ settings }: Pick<Sender, 'settings'>): boolean {
   return Object.hasOwn(settings, migrateKey)
 }
 
 // One sentence for each key that differs, in the order of the keys, member a first.
-export function differencesOf(one: Hello, other: Hello): string[] {
+export function differencesOf(one: Sender, other: Sender): string[] {
   const [a, b] = one.member === 'a' ? [one, other] : [other, one]
   const keys = new Set([...Object.keys(a.settings), ...Object.keys(b.settings)])
   return [...keys]
@@ -55,7 +63,7 @@ export function differencesOf(one: Hello, other: Hello): string[] {
 }
 
 // What may differ: certificates while a pair goes over to them, versions while it is upgraded.
-function isFree(key: string, a: Hello, b: Hello): boolean {
+function isFree(key: string, a: Sender, b: Sender): boolean {
   if (versionKeys.some((each) => each === key)) return canMigrate(a) || canMigrate(b)
   if (laterKeys.includes(key)) return [a, b].some(({ settings }) => !Object.hasOwn(settings, key))
   if (key === migrateKey || key === observeKey) return true
@@ -66,13 +74,13 @@ function isFree(key: string, a: Hello, b: Hello): boolean {
  * Whether two members that fit must show each other certificates: one of them requires it, or both
  * have some.
  */
-export function mustShow(own: Hello, other: Hello): boolean {
+export function mustShow(own: Sender, other: Sender): boolean {
   const { [certificateKey]: ours } = own.settings
   const { [certificateKey]: theirs } = other.settings
   return ours === 'required' || (ours !== undefined && theirs !== undefined)
 }
 
-function settingOf({ settings }: Hello, key: string): string {
+function settingOf({ settings }: Sender, key: string): string {
   return Object.hasOwn(settings, key) ? quote(settings[key]) : 'not set'
 }
 

@@ -29,7 +29,7 @@ export function certified(
   const choice = certificateOf(option, { member, addresses, hasSecret: true })
   if (choice === undefined) throw new Error('there is no certificate')
   const other = member === 'a' ? 'b' : 'a'
-  const options = { other, clock: systemClock, tell: () => {} } as const
+  const options = { other, clock: systemClock, onFault: () => {} } as const
   const certificates = new Certificates({ ...choice, ...changes }, options)
   return { secrets: [secret], certificates }
 }

@@ -6,7 +6,7 @@
 import t from 'tap'
 import type { PairError } from '#lib/api/errors.js'
 import type { App } from '#lib/api/options.js'
-import { coreInputsFromServer } from '#lib/runtime/server-events.js'
+import { coreInputsFromServer } from '#lib/assembly/core-inputs.js'
 import { VersionComparison } from '#lib/server/mixed-version.js'
 import { Replica } from '#lib/server/replica/replica.js'
 import { SoloLog } from '#lib/server/replica/solo-log.js'

@@ -19,8 +19,9 @@ import type { RoleEvent } from '../../api/events.js'
 import { refuseUnknown, text, within, wrong } from '../../config/check.js'
 import { environmentForOthers } from '../../config/environment.js'
 import type { Member } from '../../member/member.js'
+import type { Change } from './change.js'
 import { turnPath } from './lock.js'
-import type { Change, FromRunner, Orders, ToRunner } from './runner.js'
+import type { FromRunner, Orders, ToRunner } from './runner.js'
 
 export interface NotifyOptions {
   /**

@@ -14,7 +14,7 @@ import { createConnection, createServer, type Server, type Socket } from 'node:n
 import { dirname, join } from 'node:path'
 import { folderOfUser, ownFolder } from '../../store/own-folder.js'
 import type { MemberId } from '../../util/branded.js'
-import type { Change } from './runner.js'
+import type { Change } from './change.js'
 
 /** Where the runs of `command` for this member take turns. */
 export function turnPath(pair: string, member: MemberId, command: readonly string[]): string {

@@ -13,21 +13,10 @@
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { reasonOf } from '../../api/errors.js'
-import type { Role, RoleCause } from '../../api/events.js'
 import { systemClock } from '../../runtime/clock.js'
-import { type MemberId, millis } from '../../util/branded.js'
+import { millis } from '../../util/branded.js'
+import type { Change } from './change.js'
 import { LastTurn, ownTurn } from './lock.js'
-
-/** What the program is told. */
-export interface Change {
-  readonly pair: string
-  readonly member: MemberId
-  readonly role: Role
-  readonly from: Role
-  /** `died`: the member's process has ended without stopping. */
-  readonly cause: RoleCause | 'died'
-  readonly epoch: number
-}
 
 /** The first argument, as JSON; the second is the path by which it takes turns. */
 export interface Orders {

@@ -8,9 +8,35 @@
  */
 
 import type { ChannelNumber } from '../../ports/journal.js'
+import type { OutboxRecord } from '../../ports/outbox.js'
 import { type HistoryId, historyId } from '../../util/branded.js'
 import { Deque } from '../../util/deque.js'
-import type { OutputItem } from './channel-queue.js'
+import type { SentNotice } from '../../wire/message.js'
+
+/** One output that waits or is on its way. */
+export interface SentOutput {
+  readonly number: number
+  readonly frameNo: number
+  readonly digest: number
+  readonly data: Uint8Array
+}
+
+/**
+ * One output from its number to the notice that it was sent: the record that the outbox is given,
+ * what waits in its lane, and the notice are this one object. One for each of them would cost as
+ * much as the delivery itself.
+ */
+export interface OutputItem extends OutboxRecord, SentNotice, SentOutput {
+  readonly owner: Channel
+  /** Known once the outbox has taken it. */
+  digest: number
+  /** Empty while only the outbox has the bytes, and once it is sent. */
+  data: Uint8Array
+  isRepeat: boolean
+  state: 'waiting' | 'running' | 'failed' | 'sent'
+  /** Number of the interval in which its last attempt began (`Intervals`). */
+  begunIn: number
+}
 
 export interface Channel {
   readonly index: number

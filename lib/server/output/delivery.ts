@@ -23,12 +23,11 @@ import {
   deliverFault,
   type EpochContext,
   firstFailed,
-  type OutputItem,
   outputOf,
   overdue,
   shiftSent,
 } from './channel-queue.js'
-import type { Channel } from './channels.js'
+import type { Channel, OutputItem } from './channels.js'
 import { type Answers, ReceiverQuery, type ReceiverQueryOptions } from './receiver-query.js'
 
 /** First and longest pause before a failed delivery is tried again. */

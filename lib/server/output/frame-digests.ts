@@ -6,7 +6,7 @@
 
 import { Deque } from '../../util/deque.js'
 import { type FrameWords, maxDigestFrames } from '../../wire/mixed-version.js'
-import type { OutputItem } from './channel-queue.js'
+import type { OutputItem } from './channels.js'
 
 /** Odd constant of the golden ratio: it spreads a word over the upper bits. */
 const factor = 0x9e37_79b1

@@ -13,8 +13,14 @@ import type { OutboxPort } from '../../ports/outbox.js'
 import type { HistoryId } from '../../util/branded.js'
 import type { SentNotice } from '../../wire/message.js'
 import type { Produced } from '../replica/application.js'
-import { letGo, type OutputItem, type SentOutput, waitingItem } from './channel-queue.js'
-import { type Channel, type ChannelEntry, Channels } from './channels.js'
+import { letGo, waitingItem } from './channel-queue.js'
+import {
+  type Channel,
+  type ChannelEntry,
+  Channels,
+  type OutputItem,
+  type SentOutput,
+} from './channels.js'
 import type { FrameDigests } from './frame-digests.js'
 
 /**

@@ -10,7 +10,7 @@
 import type { Orphans } from '../../api/events.js'
 import { Arena } from '../../util/arena.js'
 import { Deque } from '../../util/deque.js'
-import type { OutputItem } from '../output/channel-queue.js'
+import type { OutputItem } from '../output/channels.js'
 import { commonFrames } from './epoch-history.js'
 import type { LoggedFrame } from './frame-log.js'
 import type { Replica } from './replica.js'

@@ -1,0 +1,223 @@
+/**
+ * Wires the core, the server and the unit of one member together. Production (`member/host.ts`) and
+ * the simulator (`sim/member.ts`) both call it, and supply only the clock, network and storage.
+ */
+
+import { asPairError, type PairError } from '../api/errors.js'
+import type { Orphans } from '../api/events.js'
+import type { CoreInput } from '../core/event.js'
+import type { CoreConfig } from '../core/state.js'
+import { step } from '../core/step.js'
+import type { ClockPort } from '../ports/clock.js'
+import type { HeartbeatPort } from '../ports/heartbeat.js'
+import type { PeerLink } from '../ports/peer.js'
+import type { RuntimePorts, StorePort } from '../ports/runtime.js'
+import type { LoopPort, ServerOptions, ServerPort, TakeoverReport } from '../ports/server.js'
+import { ArbiterClaims, type ArbiterClaimsOptions } from '../runtime/arbiter-claims.js'
+import { Runtime } from '../runtime/runtime.js'
+import { Server } from '../server/server.js'
+import type { RecordStore } from '../store/record-store.js'
+import { AnnouncedBlocks } from '../unit/announced-blocks.js'
+import { Unit } from '../unit/unit.js'
+import { epochOf, millis } from '../util/branded.js'
+import { coreInputsFromServer } from './core-inputs.js'
+import { afterTransfer } from './shutdown.js'
+
+/** How long a stopped member keeps its sockets open so that its last heartbeat can leave. */
+const lingerMs = millis(20)
+
+/** Heartbeat intervals for which a standby lets a primary that may be alive claim first. */
+const headStartHeartbeats = 2
+
+/** The settings of the core, with plain numbers for durations. */
+export interface CoreSettings extends Omit<CoreConfig, 'startWindow' | 'window' | 'headStart'> {
+  readonly startWindowMs: number
+  readonly windowMs: number
+  readonly heartbeatMs: number
+}
+
+/** What the assembled member reports to the process around it. */
+export interface AssemblyOwner extends Pick<RuntimePorts, 'emit' | 'trace' | 'entropy'> {
+  fault(error: PairError, frameNo?: number, channel?: string): void
+  takeover(report: TakeoverReport): void
+  orphaned(orphans: Orphans): void
+  /** A heartbeat arrived from the peer: a good moment to dial it. */
+  peerHeard(): void
+  /** The data link is up, or down for `reason`. Called before the core learns of it. */
+  linkChanged?(link: PeerLink, reason: string | undefined): void
+  /** The core has stopped and its last heartbeat has left. */
+  ended(): void
+  /** False once a simulated process is dead. Default: always true. */
+  isAlive?(): boolean
+}
+
+/** Replacements for single parts, with which tests break one rule at a time. */
+export interface AssemblyWraps {
+  readonly step?: (original: typeof step) => typeof step
+  readonly server?: (server: ServerPort) => ServerPort
+  readonly store?: (store: StorePort) => StorePort
+  readonly isGateOpen?: (isGateOpen: () => boolean) => () => boolean
+}
+
+export interface AssemblyOptions<State> {
+  readonly core: CoreSettings
+  readonly server: Omit<ServerOptions<State>, 'isGateOpen' | 'loop'>
+  readonly wraps?: AssemblyWraps | undefined
+}
+
+/** Create it, attach the parts that open asynchronously, then call `begin`. */
+export class Assembly<State> implements LoopPort {
+  readonly server: Server<State>
+  readonly runtime: Runtime
+  /** Persists the member's record. Without it the record ends with the process. */
+  store: RecordStore | undefined
+  /** The determinism guard, which is active only while a frame is processed. */
+  guard: Pick<LoopPort, 'markFrame'> | undefined
+  readonly #owner: AssemblyOwner
+  readonly #clock: ClockPort
+  readonly #heartbeatMs: number
+  readonly #blocks: AnnouncedBlocks
+  #heartbeat: HeartbeatPort | undefined
+  #unit: Unit | undefined
+  #claims: ArbiterClaims | undefined
+  #isBegun = false
+
+  constructor({ core, server, wraps = {} }: AssemblyOptions<State>, owner: AssemblyOwner) {
+    this.#owner = owner
+    this.#clock = server.clock
+    this.#heartbeatMs = core.heartbeatMs
+    this.#blocks = new AnnouncedBlocks(server.clock, (ms) => this.#heartbeat?.announceBlock(ms))
+    const isGateOpen = () => this.#unit?.isGateOpen() ?? false
+    this.server = new Server(
+      { ...server, loop: this, isGateOpen: wraps.isGateOpen?.(isGateOpen) ?? isGateOpen },
+      {
+        ...coreInputsFromServer(core.incarnation, this.post),
+        fault: owner.fault,
+        takeover: owner.takeover,
+        orphaned: owner.orphaned,
+        skipped: (frame) => owner.emit({ type: 'skipped', ...frame }),
+      },
+    )
+    this.runtime = new Runtime(coreConfigOf(core), this.#ports(wraps), wraps.step?.(step) ?? step)
+  }
+
+  /** Undefined until `attachHeartbeat`. */
+  get unit(): Unit | undefined {
+    return this.#unit
+  }
+
+  get isBegun(): boolean {
+    return this.#isBegun
+  }
+
+  /** Queues an input for the core. */
+  readonly post = (input: CoreInput): void => {
+    if (this.#owner.isAlive?.() !== false) this.runtime.post(input)
+  }
+
+  attachHeartbeat(heartbeat: HeartbeatPort): void {
+    this.#heartbeat = heartbeat
+    this.#unit = new Unit(heartbeat, {
+      clock: this.#clock,
+      heartbeatMs: this.#heartbeatMs,
+      post: this.post,
+      emit: this.#owner.emit,
+      peerHeard: this.#owner.peerHeard,
+      lastWords: (marks) => this.server.takeover.lastWords.tell(marks),
+    })
+  }
+
+  /** The caller closes the returned claims. */
+  attachArbiter(options: Omit<ArbiterClaimsOptions, 'clock'>): ArbiterClaims {
+    this.#claims = new ArbiterClaims({ ...options, clock: this.#clock })
+    return this.#claims
+  }
+
+  /** Starts the core from the stored record, if there is one. */
+  begin(): void {
+    this.#isBegun = true
+    this.#claims?.open()
+    const remembered = this.store?.remembered
+    this.post(remembered === undefined ? { type: 'opened' } : { type: 'opened', remembered })
+    this.#unit?.look()
+  }
+
+  /** The heartbeat thread has something to report. */
+  onHeartbeatChange(): void {
+    if (this.#isBegun) this.#unit?.look()
+  }
+
+  linkUp(link: PeerLink): void {
+    this.server.linkUp(link)
+    this.#owner.linkChanged?.(link, undefined)
+    this.post({ type: 'link-up', incarnation: link.hello.incarnation })
+  }
+
+  linkDown(link: PeerLink, reason: string): void {
+    this.server.linkDown()
+    this.#unit?.probe()
+    this.#owner.linkChanged?.(link, reason)
+    this.post({ type: 'link-down', incarnation: link.hello.incarnation })
+  }
+
+  /** Asks the core to stop, once a joining peer has the state or `timeoutMs` has passed. */
+  close(timeoutMs: number, hooks: { isHopeless?: () => boolean; closing?: () => void } = {}): void {
+    afterTransfer({ ...hooks, clock: this.#clock, runtime: this.runtime, timeoutMs }, () => {
+      hooks.closing?.()
+      this.post({ type: 'close-asked' })
+    })
+  }
+
+  markFrame(frameNo: number): void {
+    this.#heartbeat?.markFrame(frameNo)
+    this.guard?.markFrame(frameNo)
+  }
+
+  announceBlock(atMostMs: number): () => void {
+    return this.#blocks.announce(atMostMs)
+  }
+
+  #ports(wraps: AssemblyWraps): RuntimePorts {
+    const { emit, trace, entropy, fault, ended } = this.#owner
+    const store: StorePort = {
+      save: (record) => this.store?.save(record),
+      note: (record, highest) => this.store?.note(record, highest),
+    }
+    return {
+      clock: this.#clock,
+      emit,
+      trace,
+      entropy,
+      store: wraps.store?.(store) ?? store,
+      server: wraps.server?.(this.server) ?? this.server,
+      unit: {
+        announce: (presence) => this.#unit?.announce(presence),
+        openGate: () => this.#unit?.openGate(),
+        closeGate: () => this.#unit?.closeGate(),
+        arm: (epoch) => this.#unit?.arm(epoch),
+        disarm: () => this.#unit?.disarm() ?? epochOf(0),
+        watch: (isAwaiting) => this.#unit?.watch(isAwaiting),
+      },
+      arbiter: {
+        read: () => this.#claims?.read(),
+        claim: (expected, next, delay) => this.#claims?.claim(expected, next, delay),
+        withdraw: () => this.#claims?.withdraw(),
+        close: () => this.#claims?.close(),
+      },
+      stopped: () => {
+        this.server.close()
+        this.#clock.setTimer(lingerMs, ended)
+      },
+      failed: (cause) => fault(asPairError(cause, 'ERR_HOTPAIR_INVARIANT')),
+    }
+  }
+}
+
+function coreConfigOf({ startWindowMs, windowMs, heartbeatMs, ...rest }: CoreSettings): CoreConfig {
+  return {
+    ...rest,
+    startWindow: millis(startWindowMs),
+    window: millis(windowMs),
+    headStart: millis(headStartHeartbeats * heartbeatMs),
+  }
+}
