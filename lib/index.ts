@@ -41,6 +41,17 @@ export type {
   Weighed,
 } from './api/events.js'
 export type {
+  ForceOptions,
+  InputId,
+  Member,
+  Milestone,
+  Received,
+  RefusedCounts,
+  Status,
+  SwitchoverOptions,
+  SwitchoverResult,
+} from './api/member.js'
+export type {
   App,
   Frame,
   InDoubtPolicy,
@@ -52,26 +63,17 @@ export type {
   SharedApp,
 } from './api/options.js'
 export type { Problem, ProblemKind } from './api/problems.js'
-export {
-  type ForceOptions,
-  type InputId,
-  type Member,
-  type Milestone,
-  openMember,
-  type RefusedCounts,
-  type Status,
-  type SwitchoverOptions,
-  type SwitchoverResult,
-} from './member/member.js'
 export type {
   BeatStatistics,
+  Compared,
   Histogram,
   LinkStatistics,
+  MixedStatus,
   PathStatistics,
-} from './ports/heartbeat.js'
-export type { Received } from './server/input/queue.js'
-export type { Compared, MixedStatus } from './server/mixed-version.js'
-export type { ServerCounts, SharedStatus } from './server/server.js'
+  ServerCounts,
+  SharedStatus,
+} from './api/status.js'
+export { openMember } from './member/member.js'
 export type { BytesField, Field, ListField, NumberKind, Schema } from './state/schema.js'
 export { type SharedState, type StateOf, sharedState } from './state/shared-state.js'
 export type { MemberId } from './util/branded.js'

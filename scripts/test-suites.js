@@ -35,11 +35,17 @@ const assignments = [
   ['quick', 'process/quick-start', 'member/switchover'],
   // Need etcd, Chromium, promtool, openssl, git or the npm registry.
   ['integration', 'arbiter/etcd/etcd', 'operator/', 'package/'],
-  ['integration', 'config/certificate', 'member/certificate', 'peer/certificate', 'peer/sides'],
+  [
+    'integration',
+    'config/certificate',
+    'member/certificate',
+    'peer/certificate',
+    'peer/side-connections',
+  ],
   // Start many processes or pairs.
   ['integration', 'process/', 'compat/', 'examples/', 'agree/commands', 'peer/read-out'],
   ['integration', 'native/hang', 'native/teardown', 'native/region-', 'native/snapshot-'],
-  ['integration', 'member/rotation', 'member/strangers', 'member/lifecycle', 'member/folder'],
+  ['integration', 'member/rotation', 'member/rejections', 'member/lifecycle', 'member/folder'],
   ['integration', 'member/problems'],
   // Long simulations.
   ['integration', 'sim/scenarios-arbiter', 'sim/repeatable', 'sim/handover', 'sim/mixed'],

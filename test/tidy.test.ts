@@ -16,7 +16,7 @@ import {
   timeAndChance,
 } from './tidy/calls.js'
 import { documentNames, fileSize, links, oneTitle } from './tidy/documents.js'
-import { deadFiles, importTable, includeTable } from './tidy/imports.js'
+import { deadFiles, importTable, includeTable, noCycles } from './tidy/imports.js'
 import { openEndsHaveAnIssue } from './tidy/open-ends.js'
 import { functionLength } from './tidy/shape.js'
 import { sourceOf } from './tidy/source.js'
@@ -24,6 +24,7 @@ import { projectSources } from './tidy/tree.js'
 
 const rules = [
   importTable,
+  noCycles,
   includeTable,
   deadFiles,
   timeAndChance,

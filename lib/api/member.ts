@@ -3,17 +3,19 @@
  */
 
 import type { Writable } from 'node:stream'
-import type { Readiness } from '../member/readiness.js'
-import type { CertificateStatus } from '../peer/certificates.js'
-import type { BeatStatistics } from '../ports/heartbeat.js'
-import type { Received } from '../server/input/queue.js'
-import type { MixedStatus } from '../server/mixed-version.js'
-import type { ServerCounts, SharedStatus } from '../server/server.js'
 import type { MemberId } from '../util/branded.js'
 import type { PairError } from './errors.js'
 import type { Mode, PairEvent, PairEvents, Role, SkippedFrame } from './events.js'
 import type { Limits } from './options.js'
 import type { Problem } from './problems.js'
+import type {
+  BeatStatistics,
+  CertificateStatus,
+  MixedStatus,
+  Readiness,
+  ServerCounts,
+  SharedStatus,
+} from './status.js'
 
 /** Identity of an input: one run of a sender, which counts without gaps. */
 export interface InputId {
@@ -48,8 +50,11 @@ export interface ForceOptions {
   readonly signal?: AbortSignal
 }
 
-/** What `until` waits for. */
-export type Milestone = 'primary' | 'standby' | 'paired' | 'ruled'
+/**
+ * What `until` waits for: this member is `'primary'` or `'standby'`, the pair is `'paired'`, or
+ * either member is primary (`'has-primary'`). `'ruled'` is a deprecated alias of `'has-primary'`.
+ */
+export type Milestone = 'primary' | 'standby' | 'paired' | 'has-primary' | 'ruled'
 
 /** What a member has turned away: strangers, garbage, what is old, and a peer that does not fit. */
 export interface RefusedCounts {
@@ -218,4 +223,13 @@ export interface Member<State> {
    */
   close(): Promise<void>
   [Symbol.asyncDispose](): Promise<void>
+}
+
+/** What `receive()` resolves with. */
+export interface Received {
+  /** The frame that carries the input; undefined for a duplicate of an older one. */
+  readonly frameNo: number | undefined
+  readonly epoch: number
+  /** The input had been accepted before. */
+  readonly duplicate: boolean
 }

@@ -4,9 +4,6 @@
  * One table (`limitsTable`) has every number once; the types, the checks and docs/API.md follow it.
  */
 
-import type { ArbiterOption } from '../config/arbiter.js'
-import type { CertificateOption } from '../config/certificate.js'
-import type { JournalOption } from '../config/journal.js'
 import type { SharedState } from '../state/shared-state.js'
 import type { HistoryId, MemberId } from '../util/branded.js'
 
@@ -307,4 +304,78 @@ export interface Limits {
   readonly channels: number
   /** Timers that are set at once. Default 10,000. */
   readonly timers: number
+}
+
+/** A witness: `hotpair witness`, on a third host. */
+export interface WitnessArbiter {
+  /** `host:port`. */
+  readonly address: string
+  /** For a try to connect and for each answer, in milliseconds; default 1,000, 50 to 60,000. */
+  readonly timeoutMs?: number
+}
+
+/** An etcd of version 3.4 or newer, whose JSON gateway is on, as it is by default. */
+export interface EtcdArbiter {
+  /** One to nine addresses such as `https://etcd-1:2379`; the next one is asked where one fails. */
+  readonly endpoints: string | readonly string[]
+  /** Where the pair's key begins; default `/hotpair/`, up to 200 characters. */
+  readonly prefix?: string
+  /** Both or none. */
+  readonly user?: string
+  readonly password?: string
+  readonly tls?: EtcdTls
+  /** For each try, in milliseconds; default 1,000, 50 to 60,000. */
+  readonly timeoutMs?: number
+}
+
+/** Paths of files in PEM. */
+export interface EtcdTls {
+  /** Authorities that may have signed the server's certificate; default: those of Node. */
+  readonly ca?: string
+  /** The member's own certificate and its key; both or none. */
+  readonly cert?: string
+  readonly key?: string
+}
+
+/** The option `arbiter`. */
+export type ArbiterOption =
+  | 'none'
+  | { readonly witness: WitnessArbiter }
+  | { readonly etcd: EtcdArbiter }
+
+/** Paths of files in PEM, and the names of both members. */
+export interface CertificateOption {
+  /** This member's certificate; behind it those between it and an authority of `ca`, if any. */
+  readonly cert: string
+  readonly key: string
+  /** The authorities that may have signed the certificate of the other member; no others. */
+  readonly ca: string
+  /** Lists of revoked certificates, one of each authority. Default: none is looked up. */
+  readonly crl?: string
+  /**
+   * What the members are called in their certificates, one name of each being enough. Default: the
+   * hosts of their addresses.
+   */
+  readonly names?: {
+    readonly a: string | readonly string[]
+    readonly b: string | readonly string[]
+  }
+  /**
+   * False: a member without a certificate is let in by the secret alone, for as long as a pair that
+   * works goes over to certificates (docs/OPERATING.md). Default true.
+   */
+  readonly isRequired?: boolean
+}
+
+/** The option `journal`. */
+export interface JournalOption {
+  /** Of this host and this user alone; it is made where it is missing, none above it. */
+  readonly folder: string
+  /**
+   * From there on a new file is begun, with an image of the state, which must not take more than
+   * half of it. Default 256 MiB, 64 KiB to 1 TiB.
+   */
+  readonly maxBytes?: number
+  /** The newest files that are kept of this member. Default 8, 1 to 10,000. */
+  readonly files?: number
 }

@@ -5,47 +5,11 @@
  */
 
 import { ConfigError } from '../api/errors.js'
+import type { EtcdArbiter, EtcdTls, WitnessArbiter } from '../api/options.js'
 import { type Address, addressOf, isLoopback, isPortAsHost } from './addresses.js'
 import { partsOf, refuseUnknown, text, within, wrong } from './check.js'
 import { fileOf, maxFileBytes, pathOf } from './files.js'
 import { certificatePem, keyPairPem, type NamedFile, parseCertificate } from './pem.js'
-
-/** A witness: `hotpair witness`, on a third host. */
-export interface WitnessArbiter {
-  /** `host:port`. */
-  readonly address: string
-  /** For a try to connect and for each answer, in milliseconds; default 1,000, 50 to 60,000. */
-  readonly timeoutMs?: number
-}
-
-/** An etcd of version 3.4 or newer, whose JSON gateway is on, as it is by default. */
-export interface EtcdArbiter {
-  /** One to nine addresses such as `https://etcd-1:2379`; the next one is asked where one fails. */
-  readonly endpoints: string | readonly string[]
-  /** Where the pair's key begins; default `/hotpair/`, up to 200 characters. */
-  readonly prefix?: string
-  /** Both or none. */
-  readonly user?: string
-  readonly password?: string
-  readonly tls?: EtcdTls
-  /** For each try, in milliseconds; default 1,000, 50 to 60,000. */
-  readonly timeoutMs?: number
-}
-
-/** Paths of files in PEM. */
-export interface EtcdTls {
-  /** Authorities that may have signed the server's certificate; default: those of Node. */
-  readonly ca?: string
-  /** The member's own certificate and its key; both or none. */
-  readonly cert?: string
-  readonly key?: string
-}
-
-/** The option `arbiter`. */
-export type ArbiterOption =
-  | 'none'
-  | { readonly witness: WitnessArbiter }
-  | { readonly etcd: EtcdArbiter }
 
 /** A witness, with every default filled in. */
 export interface WitnessChoice {

@@ -6,36 +6,13 @@
  */
 
 import { ConfigError } from '../api/errors.js'
+import type { CertificateOption } from '../api/options.js'
 import type { MemberId } from '../util/branded.js'
 import type { Addresses } from './addresses.js'
 import { partsOf, text, wrong } from './check.js'
 import { type CredentialFiles, type Credentials, credentialsOf } from './credentials.js'
 import { fileOf, maxFileBytes, pathOf } from './files.js'
 import type { NamedFile } from './pem.js'
-
-/** Paths of files in PEM, and the names of both members. */
-export interface CertificateOption {
-  /** This member's certificate; behind it those between it and an authority of `ca`, if any. */
-  readonly cert: string
-  readonly key: string
-  /** The authorities that may have signed the certificate of the other member; no others. */
-  readonly ca: string
-  /** Lists of revoked certificates, one of each authority. Default: none is looked up. */
-  readonly crl?: string
-  /**
-   * What the members are called in their certificates, one name of each being enough. Default: the
-   * hosts of their addresses.
-   */
-  readonly names?: {
-    readonly a: string | readonly string[]
-    readonly b: string | readonly string[]
-  }
-  /**
-   * False: a member without a certificate is let in by the secret alone, for as long as a pair that
-   * works goes over to certificates (docs/OPERATING.md). Default true.
-   */
-  readonly isRequired?: boolean
-}
 
 /** Where each file is. */
 export type CertificatePaths = Readonly<Record<'cert' | 'key' | 'ca', string>> & {

@@ -5,20 +5,8 @@
  */
 
 import { resolve } from 'node:path'
+import type { JournalOption } from '../api/options.js'
 import { refuseUnknown, text, within, wrong } from './check.js'
-
-/** The option `journal`. */
-export interface JournalOption {
-  /** Of this host and this user alone; it is made where it is missing, none above it. */
-  readonly folder: string
-  /**
-   * From there on a new file is begun, with an image of the state, which must not take more than
-   * half of it. Default 256 MiB, 64 KiB to 1 TiB.
-   */
-  readonly maxBytes?: number
-  /** The newest files that are kept of this member. Default 8, 1 to 10,000. */
-  readonly files?: number
-}
 
 /** The option with every default filled in. */
 export interface JournalChoice {

@@ -11,18 +11,18 @@ import type {
   InputId,
   Member,
   Milestone,
+  Received,
   Status,
   SwitchoverOptions,
   SwitchoverResult,
 } from '../api/member.js'
 import type { MemberOptions } from '../api/options.js'
+import type { BeatStatistics } from '../api/status.js'
 import { within } from '../config/check.js'
 import { type Config, configOf } from '../config/index.js'
 import type { State as CoreState } from '../core/state.js'
-import type { BeatStatistics } from '../ports/heartbeat.js'
 import type { UntimedEvent } from '../ports/runtime.js'
 import { systemClock } from '../runtime/clock.js'
-import type { Received } from '../server/input/queue.js'
 import { millis } from '../util/branded.js'
 import { isThenable } from '../util/thenable.js'
 import { sourceNameBytes } from '../wire/limits.js'
@@ -32,17 +32,6 @@ import { force } from './force.js'
 import { Host } from './host.js'
 import { statusOf } from './status.js'
 import { Switchovers } from './switchover.js'
-
-export type {
-  ForceOptions,
-  InputId,
-  Member,
-  Milestone,
-  RefusedCounts,
-  Status,
-  SwitchoverOptions,
-  SwitchoverResult,
-} from '../api/member.js'
 
 /**
  * Opens one member of a pair. Resolves when its ports are open; the role comes by events.
@@ -223,6 +212,7 @@ class PairMember<State> implements Member<State> {
         return this.role === milestone
       case 'paired':
         return this.role === 'standby' || this.mode === 'paired'
+      case 'has-primary':
       case 'ruled':
         return this.role === 'primary' || this.#state.peer?.presence.role === 'primary'
     }

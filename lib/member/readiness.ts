@@ -4,17 +4,11 @@
  */
 
 import type { Problem } from '../api/problems.js'
+import type { Readiness } from '../api/status.js'
 import { mayBeForced } from '../core/roles/force.js'
 import type { State } from '../core/state.js'
 import type { MemberId } from '../util/branded.js'
 import { peerOf } from '../util/branded.js'
-
-/** Whether the standby could take over now. */
-export interface Readiness {
-  readonly isReady: boolean
-  /** A sentence without its subject's role: who could, or what is missing. */
-  readonly because: string
-}
 
 type Primary = Extract<State, { role: 'primary' }>
 

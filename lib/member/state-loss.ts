@@ -6,9 +6,9 @@
 
 import { PairError } from '../api/errors.js'
 import type { Status } from '../api/member.js'
+import type { ServerCounts } from '../api/status.js'
 import { keptRecord } from '../core/claims.js'
 import type { State } from '../core/state.js'
-import type { ServerCounts } from '../server/server.js'
 
 export class StateLoss {
   status: Status['stateLost']

@@ -5,12 +5,7 @@
  * difference of two looks. Pure but for the loads.
  */
 
-import type {
-  BeatStatistics,
-  Histogram,
-  LinkStatistics,
-  PathStatistics,
-} from '../ports/heartbeat.js'
+import type { BeatStatistics, Histogram, LinkStatistics, PathStatistics } from '../api/status.js'
 import type { Facts } from './binding.js'
 
 type Buckets = Histogram['buckets']

@@ -7,13 +7,9 @@
  */
 
 import { NativeError } from '../api/errors.js'
+import type { BeatStatistics } from '../api/status.js'
 import type { Timer } from '../ports/clock.js'
-import type {
-  BeatStatistics,
-  HeartbeatPort,
-  HeartbeatState,
-  PeerMarks,
-} from '../ports/heartbeat.js'
+import type { HeartbeatPort, HeartbeatState, PeerMarks } from '../ports/heartbeat.js'
 import { systemClock } from '../runtime/clock.js'
 import { millis } from '../util/branded.js'
 import type { Binding, BoardFacts, HeartbeatHandle, HeartbeatOptions } from './binding.js'

@@ -9,12 +9,12 @@
  */
 
 import { PairError, reasonOf } from '../api/errors.js'
+import type { RegionProgress } from '../api/status.js'
 import type {
   RegionArrival,
   RegionBasis,
   RegionHandlers,
   RegionPort,
-  RegionProgress,
   RegionSending,
   SideStream,
 } from '../ports/region.js'

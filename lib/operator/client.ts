@@ -69,6 +69,11 @@ export class OperatorClient {
     return this.#known('incarnation', await this.#ask('/status?only=self'))
   }
 
+  /** @deprecated Use `memberStatus()`. */
+  sight(): Promise<MemberStatus> {
+    return this.memberStatus()
+  }
+
   /** Both members. The one that is asked may have to wait for the other one first. */
   async status(): Promise<PairStatus> {
     return this.#known('members', await this.#ask('/status', {}, 2 * answerMs))

@@ -8,7 +8,7 @@
  */
 
 import type { PairEvent, PairEvents, RoleEvent, TakeoverEvent } from '../api/events.js'
-import type { Member } from '../member/member.js'
+import type { Member } from '../api/member.js'
 import type { MemberId } from '../util/branded.js'
 
 /** Entries that are kept. */

@@ -1,27 +1,54 @@
-/**
- * `hotpair/operator`: a member in the hands of the people who run it. The public list of names,
- * nothing else.
- */
+/** `hotpair/operator`: the HTTP server and its client, logging, and the notify hook. */
 
-export type { EntryStream } from './client.js'
+import type { SwitchoverRequest } from './client.js'
+import type { HostStatus, PathStatus } from './host-stats.js'
+import type {
+  LinkStatus,
+  MemberStatus,
+  PairHealth,
+  PairStatus,
+  QueueStatus,
+  UnreachableStatus,
+} from './status.js'
+
 export {
+  type EntryStream,
   OperatorClient,
   OperatorError,
   type SwitchoverAnswer,
-  type SwitchoverRequest as SwitchoverWish,
+  type SwitchoverRequest,
 } from './client.js'
 export type { Entry, OperatorAct } from './event-log.js'
-export type { HostStatus as HostSight, PathStatus as PathSight, Spans } from './host-stats.js'
+export type { HostStatus, PathStatus, Spans } from './host-stats.js'
 export { type Operator, serveOperator } from './http/server.js'
 export { type Logger, logTo } from './log.js'
 export { type Notifier, type NotifyOptions, notifyRoles } from './notify/index.js'
 export type { OperatorOptions } from './options.js'
-export type { PairHealth as Outlook } from './status.js'
 export {
   isSeen,
-  type LinkStatus as LinkSight,
-  type MemberStatus as MemberSight,
-  type PairStatus as PairSight,
-  type QueueStatus as QueueSight,
-  type UnreachableStatus as UnseenSight,
+  type LinkStatus,
+  type MemberStatus,
+  type PairHealth,
+  type PairStatus,
+  type QueueStatus,
+  type UnreachableStatus,
 } from './status.js'
+
+/** @deprecated Use `HostStatus`. */
+export type HostSight = HostStatus
+/** @deprecated Use `LinkStatus`. */
+export type LinkSight = LinkStatus
+/** @deprecated Use `MemberStatus`. */
+export type MemberSight = MemberStatus
+/** @deprecated Use `PairHealth`. */
+export type Outlook = PairHealth
+/** @deprecated Use `PairStatus`. */
+export type PairSight = PairStatus
+/** @deprecated Use `PathStatus`. */
+export type PathSight = PathStatus
+/** @deprecated Use `QueueStatus`. */
+export type QueueSight = QueueStatus
+/** @deprecated Use `SwitchoverRequest`. */
+export type SwitchoverWish = SwitchoverRequest
+/** @deprecated Use `UnreachableStatus`. */
+export type UnseenSight = UnreachableStatus

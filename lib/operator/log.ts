@@ -9,7 +9,7 @@
  */
 
 import type { PairEvent, PairEvents } from '../api/events.js'
-import type { Member } from '../member/member.js'
+import type { Member } from '../api/member.js'
 import { printable } from '../util/printable.js'
 import type { EventLog, OperatorAct } from './event-log.js'
 

@@ -6,7 +6,7 @@
  */
 
 import type { Mode, PairEvents, Role, RoleCause, TakeoverEvent, Verdict } from '../api/events.js'
-import type { Member, Status } from '../member/member.js'
+import type { Member, Status } from '../api/member.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { type MemberId, type Millis, millis, peerOf } from '../util/branded.js'
 import type { EventLog } from './event-log.js'

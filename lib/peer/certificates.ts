@@ -10,6 +10,7 @@
 
 import { stat } from 'node:fs/promises'
 import { PairError, reasonOf } from '../api/errors.js'
+import type { CertificateStatus } from '../api/status.js'
 import { type CertificateChoice, type CertificatePaths, filesOf } from '../config/certificate.js'
 import { type Credentials, credentialsOf, type Term } from '../config/credentials.js'
 import { fileOfAsync, maxFileBytes } from '../config/files.js'
@@ -35,15 +36,6 @@ const copyingMs = 60_000
  */
 const mostNoticeMs = 30 * 86_400_000
 const leastPart = 1 / 5
-
-/** What a member knows of its own certificate. */
-export interface CertificateStatus {
-  readonly path: string
-  /** Milliseconds since the epoch, by the wall clock: until when links come up with it. */
-  readonly validUntil: number
-  /** The files have changed and cannot be used: what they were before is. */
-  readonly isFailing: boolean
-}
 
 export interface CertificatesOptions {
   /** The member that is expected at the other end. */

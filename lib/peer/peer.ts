@@ -8,6 +8,7 @@
  */
 
 import { ClosedError } from '../api/errors.js'
+import type { CertificateStatus } from '../api/status.js'
 import type { ClockPort } from '../ports/clock.js'
 import type { PeerCounters, PeerHandlers, PeerPort } from '../ports/peer.js'
 import { elapsed, type Incarnation, type MemberId } from '../util/branded.js'
@@ -20,7 +21,7 @@ import {
 } from '../wire/hello.js'
 import { certificateSetting } from '../wire/settings.js'
 import { type DataAddress, Resolver } from './address.js'
-import type { CertificateStatus, Certificates } from './certificates.js'
+import type { Certificates } from './certificates.js'
 import type { PacketSocket } from './channel.js'
 import type { Paths } from './data-path.js'
 import { Dialer } from './dialer.js'

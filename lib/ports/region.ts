@@ -8,6 +8,7 @@
  */
 
 import type { PairError } from '../api/errors.js'
+import type { RegionProgress } from '../api/status.js'
 
 /** What the owner of a side stream hears, on the event loop and never within a call of it. */
 export interface SideHandlers {
@@ -39,20 +40,6 @@ export interface SideStream {
   resume(): void
   /** Ends it at once; of a duplicate of the descriptor nothing is known here. Idempotent. */
   close(): void
-}
-
-/** How far a load is, for people. */
-export interface RegionProgress {
-  /** Passes over the region; the first takes all that is to be sent. */
-  readonly rounds: number
-  /** On the wire. */
-  readonly bytes: number
-  /** Of the last round that was long enough to tell; 0 before. */
-  readonly bytesPerSecond: number
-  /** Pages written during the last round for each 1,000 that it sent: at 1,000 it never ends. */
-  readonly writtenPermille: number
-  /** What the last `finish` took, in nanoseconds; 0 before, and at the receiver. */
-  readonly holdNs: number
 }
 
 /** On the event loop, never within a call of the region. */

@@ -8,6 +8,7 @@
  */
 
 import { PairError } from '../api/errors.js'
+import type { Compared } from '../api/status.js'
 import type { PeerHello, PeerLink } from '../ports/peer.js'
 import { type Epoch, type HistoryId, historyId } from '../util/branded.js'
 import { Hash64 } from '../util/hash64.js'
@@ -24,23 +25,6 @@ import { FrameDigests } from './output/frame-digests.js'
 import type { Ledger } from './output/ledger.js'
 import type { LoggedFrame } from './replica/frame-log.js'
 import type { Timers } from './replica/timers.js'
-
-/** What has come of the comparison of two versions, in frames since the mirror has loaded. */
-export interface Compared {
-  /** On which both have said the same, nothing included. */
-  readonly alike: number
-  readonly otherwise: number
-  /** The first of these. */
-  readonly firstOtherwise: number | undefined
-}
-
-/** A member beside one of other versions. */
-export interface MixedStatus {
-  /** Where they differ, the other one's: `appVersion`, `node`, `v8`, `icu`, `tz`. */
-  readonly versions: Versions
-  /** On the standby, which processes what its primary has; undefined on that one. */
-  readonly compared: Compared | undefined
-}
 
 const nothingCompared: Compared = { alike: 0, otherwise: 0, firstOtherwise: undefined }
 

@@ -8,10 +8,11 @@
  */
 
 import { asPairError, InputError, type PairError } from '../api/errors.js'
+import type { RegionProgress } from '../api/status.js'
 import type { ClockPort } from '../ports/clock.js'
 import type { SnapshotPort } from '../ports/outbox.js'
 import type { PeerLink } from '../ports/peer.js'
-import type { RegionPort, RegionProgress } from '../ports/region.js'
+import type { RegionPort } from '../ports/region.js'
 import type { ReplicatorPort, ServerEvents } from '../ports/server.js'
 import type { Epoch, Incarnation } from '../util/branded.js'
 import { chunkBytes } from '../wire/limits.js'

@@ -9,16 +9,17 @@
 import { ClosedError, InputError, PairError } from '../api/errors.js'
 import type { SkippedFrame } from '../api/events.js'
 import type { Causes } from '../api/problems.js'
+import type { MixedStatus, RegionProgress, ServerCounts, SharedStatus } from '../api/status.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import type { PeerLink } from '../ports/peer.js'
-import type { RegionPort, RegionProgress } from '../ports/region.js'
+import type { RegionPort } from '../ports/region.js'
 import type { ServerEvents, ServerOptions, ServerPort } from '../ports/server.js'
 import { type Epoch, type Incarnation, millis } from '../util/branded.js'
 import { packetLimit } from '../wire/limits.js'
 import type { Message } from '../wire/message.js'
 import { readMessage } from '../wire/read-message.js'
 import { type Input, InputQueue } from './input/queue.js'
-import { type MixedStatus, VersionComparison } from './mixed-version.js'
+import { VersionComparison } from './mixed-version.js'
 import type { Delivery } from './output/delivery.js'
 import { Primary } from './primary.js'
 import { Replica } from './replica/replica.js'
@@ -395,45 +396,6 @@ export class TimeoutMonitor {
  * What a server counts, for people.
  */
 
-/** Numbers of one server, for people. */
-export interface ServerCounts {
-  /** Last frame processed. */
-  readonly frameNo: number
-  /** All that it holds since `init()`: frames of former histories too, and those of the lag. */
-  readonly whole: number
-  /** Last frame that both hold, or that a primary alone has accepted. */
-  readonly committed: number
-  /** Frames that the mirror has not acknowledged. */
-  readonly unacknowledged: number
-  /** Milliseconds since the mirror has last acknowledged anything, while something waits for it. */
-  readonly unacknowledgedMs: number
-  /** Frames held here and not processed. */
-  readonly lag: number
-  /** Pair time from the first to the last of them, in milliseconds. */
-  readonly lagMs: number
-  /** Last frame after which the states of both were compared, by a load or by digests. */
-  readonly comparedAt: number
-  /** Inputs waiting to be numbered. */
-  readonly waiting: number
-  /** Bytes of them. */
-  readonly waitingBytes: number
-  /** Bytes of frames that the mirror has not acknowledged. */
-  readonly unacknowledgedBytes: number
-  /** Bytes of inputs held because this member does not rule. */
-  readonly heldBytes: number
-  readonly outboxBytes: number
-  /** Outputs in line for delivery or on their way. */
-  readonly pending: number
-  /** Of these begun and not confirmed: they would be in doubt if this member died now. */
-  readonly begun: number
-  /** Outputs produced and not known as sent, by either member. */
-  readonly unsent: number
-  /** Outputs produced here that the other member has sent, since this member was opened. */
-  readonly suppressed: number
-  /** Outputs begun again that may have been sent before, since this member was opened. */
-  readonly repeated: number
-}
-
 export interface Counted<State> {
   readonly replica: Replica<State>
   readonly queue: InputQueue
@@ -475,18 +437,6 @@ export function countsOf<State>(parts: Counted<State>): ServerCounts {
 /* MERGED shared-status.ts:
  * What a server says about its shared state, for people. Types and one function.
  */
-
-/** The region of a shared state, at one moment. */
-export interface SharedStatus {
-  /** Of the state; its staging is as large, and where pages are compared a shadow too. */
-  readonly bytes: number
-  /** How pages that were written are found: by the system, or by comparison with a shadow. */
-  readonly way: 'write-protection' | 'shadow'
-  /** Why it is not write protection. */
-  readonly refusal: string | undefined
-  /** The load under way, out of this member or into it. */
-  readonly load: ({ readonly direction: 'out' | 'in' } & RegionProgress) | undefined
-}
 
 export function sharedStatus(
   region: RegionPort,

@@ -8,11 +8,12 @@
  */
 
 import { PairError, reasonOf } from '../api/errors.js'
+import type { Compared, RegionProgress } from '../api/status.js'
 import type { OutOfStep } from '../core/event.js'
 import type { ClockPort } from '../ports/clock.js'
 import type { SnapshotPort } from '../ports/outbox.js'
 import type { PeerLink } from '../ports/peer.js'
-import type { RegionPort, RegionProgress } from '../ports/region.js'
+import type { RegionPort } from '../ports/region.js'
 import type { ServerEvents, StandbyPort } from '../ports/server.js'
 import {
   type Epoch,
@@ -26,7 +27,7 @@ import type { Message } from '../wire/message.js'
 import { turnMs } from './input/flow-control.js'
 import type { Input } from './input/queue.js'
 import { refusal, StandbyBuffer } from './input/standby-buffer.js'
-import { type Compared, Hearing, ownTimer, type VersionComparison } from './mixed-version.js'
+import { Hearing, ownTimer, type VersionComparison } from './mixed-version.js'
 import type { LoggedFrame } from './replica/frame-log.js'
 import type { Replica } from './replica/replica.js'
 import { replaceState, type SoloLog } from './replica/solo-log.js'

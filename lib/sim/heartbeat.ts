@@ -8,11 +8,12 @@
  * is read when the stall was noted, as `BeatLoop::run` does. The words and the gate outlive it.
  */
 
+import type { BeatStatistics } from '../api/status.js'
 import type { SentMarksFacts } from '../native/binding.js'
 import type { Heartbeat, HeartbeatView } from '../native/heartbeat.js'
 import { noStatistics } from '../native/heartbeat-statistics.js'
 import { SentMarks } from '../native/sent-marks.js'
-import type { BeatStatistics, PeerMarks } from '../ports/heartbeat.js'
+import type { PeerMarks } from '../ports/heartbeat.js'
 import { crashAgeMs } from '../unit/unit.js'
 import { type Incarnation, millis } from '../util/branded.js'
 import { type SimBeat, SimDetector, type SimHeartbeatOptions, SimLoopWatch } from './detector.js'

@@ -5,6 +5,7 @@
  */
 
 import { asPairError } from '../api/errors.js'
+import type { Received } from '../api/member.js'
 import { Assembly, type AssemblyOptions, type CoreSettings } from '../assembly/assembly.js'
 import type { State } from '../core/state.js'
 import type { ClockPort } from '../ports/clock.js'
@@ -16,7 +17,6 @@ import type { ServerOptions } from '../ports/server.js'
 import type { ArbiterClaims } from '../runtime/arbiter-claims.js'
 import type { Runtime } from '../runtime/runtime.js'
 import { outboxRoom } from '../server/input/flow-control.js'
-import type { Received } from '../server/input/queue.js'
 import type { Server } from '../server/server.js'
 import { RecordStore } from '../store/record-store.js'
 import { type Incarnation, type MemberId, millis } from '../util/branded.js'

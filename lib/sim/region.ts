@@ -8,13 +8,13 @@
  */
 
 import { ClosedError, PairError } from '../api/errors.js'
+import type { RegionProgress } from '../api/status.js'
 import type { ClockPort } from '../ports/clock.js'
 import type {
   RegionArrival,
   RegionBasis,
   RegionHandlers,
   RegionPort,
-  RegionProgress,
   RegionSending,
   SideStream,
 } from '../ports/region.js'

@@ -8,10 +8,11 @@
  */
 
 import { NativeError, reasonOf } from '../api/errors.js'
+import type { BeatStatistics } from '../api/status.js'
 import type { Heartbeat, HeartbeatView } from '../native/heartbeat.js'
 import { between, noStatistics, together } from '../native/heartbeat-statistics.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
-import type { BeatStatistics, HeartbeatPort, MarksPort, PeerMarks } from '../ports/heartbeat.js'
+import type { HeartbeatPort, MarksPort, PeerMarks } from '../ports/heartbeat.js'
 import { type Millis, millis } from '../util/branded.js'
 
 export interface RemoteHeartbeatOptions {

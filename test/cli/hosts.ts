@@ -4,7 +4,7 @@
 
 import type { Examined, Hosts } from '#lib/cli/commands/doctor-analysis.js'
 import type { Spans } from '#lib/operator/host-stats.js'
-import { night } from './sights.js'
+import { night } from './statuses.js'
 
 export const spans = (max: number, count = 6_000): Spans => ({ count, p50: 0.2, p99: 0.3, max })
 

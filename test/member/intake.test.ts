@@ -4,8 +4,8 @@
  */
 
 import t from 'tap'
+import type { Received } from '#lib/api/member.js'
 import { intakeOf } from '#lib/member/member.js'
-import type { Received } from '#lib/server/input/queue.js'
 
 interface Asked {
   readonly data: Uint8Array

@@ -123,7 +123,7 @@ t.test('await using closes at the end of the block', async (t) => {
 t.test('until resolves, aborts, and ends with the member', async (t) => {
   const ports = await portsOfPair()
   const first = await open(t, optionsOf('a', ports, echo([])))
-  await soon(first.until('ruled'), 'it rules, so somebody does')
+  await soon(first.until('has-primary'), 'this member is the primary')
   await soon(first.until('primary'), 'what is reached is reached at once')
   const aborter = new AbortController()
   const paired = first.until('paired', { signal: aborter.signal })
@@ -139,7 +139,7 @@ t.test('until resolves, aborts, and ends with the member', async (t) => {
 
 t.test('a standby sees that somebody rules, and its pair whole', async (t) => {
   const { second } = await openPair(t, echo)
-  await soon(second.until('ruled'), 'the other rules')
+  await soon(second.until('has-primary'), 'the peer is the primary')
   await soon(second.until('paired'), 'the pair is whole')
 })
 

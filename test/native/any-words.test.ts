@@ -10,11 +10,11 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import t from 'tap'
 import { isPairError } from '#lib/api/errors.js'
+import type { BeatStatistics, Histogram } from '#lib/api/status.js'
 import { viewOf } from '#lib/native/heartbeat.js'
 import { between, readStatistics } from '#lib/native/heartbeat-statistics.js'
 import { loadBinding } from '#lib/native/load.js'
 import { readPeerMarks } from '#lib/native/sent-marks.js'
-import type { BeatStatistics, Histogram } from '#lib/ports/heartbeat.js'
 import { effort, fuzzSeconds } from '../wire/changes.js'
 
 const binding = loadBinding()

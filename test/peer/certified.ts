@@ -5,11 +5,8 @@
 import { connect, createServer, type Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import type { Test } from 'tap'
-import {
-  type CertificateChoice,
-  type CertificateOption,
-  certificateOf,
-} from '#lib/config/certificate.js'
+import type { CertificateOption } from '#lib/api/options.js'
+import { type CertificateChoice, certificateOf } from '#lib/config/certificate.js'
 import { Certificates } from '#lib/peer/certificates.js'
 import type { PeerOptions } from '#lib/peer/peer.js'
 import { type Secured, Security, secureAsDialer, secureAsListener } from '#lib/peer/tls.js'

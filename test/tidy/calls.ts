@@ -30,11 +30,11 @@ export const timeAndChance: Rule = {
     { 'lib/core/step.ts': 'const at = new Date()' },
     { 'lib/core/step.ts': 'if (Math.random() < 0.5) return' },
     { 'lib/unit/host.ts': 'setTimeout(probe, 10)' },
-    { 'lib/sync/load.ts': `const text = \`at \${performance.now()}\`` },
+    { 'lib/server/primary.ts': `const text = \`at \${performance.now()}\`` },
   ],
   accepts: [
     { 'lib/runtime/clock.ts': 'export const now = () => performance.now()' },
-    { 'lib/member.ts': 'new Peer({ clock: systemClock, random: Math.random })' },
+    { 'lib/member/host.ts': 'new Peer({ clock: systemClock, random: Math.random })' },
     { 'lib/peer/link.ts': "// Date.now() goes back.\nclock.setTimeout('Date', 5)" },
     { 'lib/config/crl.ts': 'new Date(Date.parse(text)).toISOString()' },
   ],
@@ -81,19 +81,22 @@ export const consoles: Rule = {
 const cast = /(?<!\*)\s\bas\s+(?!const\b)(?=[\w({['"])[^,;\n)]*/g
 
 export const casts: Rule = {
-  name: 'types are asserted in units, in wire/ and in native/; elsewhere a comment says why',
+  name: 'types are asserted in util/branded, in wire/ and in native/; elsewhere a comment says why',
   refuses: [
     { 'lib/peer/link.ts': 'const link = value as Link' },
     { 'lib/core/step.ts': 'return { epoch: 1 } as unknown as State' },
   ],
   accepts: [
-    { 'lib/units.ts': 'return value as Millis' },
+    { 'lib/util/branded.ts': 'return value as Millis' },
     { 'lib/peer/link.ts': "const kinds = ['a'] as const\nimport * as net from 'node:net'" },
     { 'lib/peer/link.ts': "import { connect as dial } from 'node:net'" },
-    { 'lib/emitter.ts': '// The map pairs names and listeners.\nconst call = found as Listener' },
+    {
+      'lib/member/emitter.ts':
+        '// The map pairs names and listeners.\nconst call = found as Listener',
+    },
   ],
   check: (sources) =>
-    scriptsIn(sources, /^lib\/(?!units\.ts|wire\/|native\/)/).flatMap((source) => {
+    scriptsIn(sources, /^lib\/(?!util\/branded\.ts|wire\/|native\/)/).flatMap((source) => {
       const withoutImports = source.code.replace(/\b(?:import|export)\s[^;=(]*?from/g, (found) =>
         found.replace(/[^\n]/g, ' '),
       )

@@ -1,9 +1,8 @@
 /**
- * Who may import whom, as one table, for TypeScript and for C++; and files that nobody imports.
+ * Which folder may import which, for TypeScript and C++; import cycles; and unused files.
  *
- * The table is the architecture: an arrow that is not in it is a design decision and belongs into
- * docs/ARCHITECTURE.md before it is written here. Every folder may import itself, `units`, `errors`
- * `events`, `problems` and `reunion`; types of `options` are free for all but core/.
+ * The table is the architecture: describe a new dependency in docs/ARCHITECTURE.md before you add
+ * it here. Every folder of lib/ may import itself, `api` and `util`.
  */
 import { dirname, join } from 'node:path/posix'
 import { isNative, lineAt, type Offence, type Rule, type Source } from './source.js'
@@ -22,98 +21,80 @@ const anyOfNode = /^node:/
 const outsideOfNode =
   'net|tls|dgram|dns|https?|http2|fs|child_process|worker_threads|timers|perf_hooks'
 const harmlessOfNode = new RegExp(`^node:(?!(?:${outsideOfNode})(?:/|$))`)
-/** The interfaces that the runtime needs from outside: `runtime/ports-<name>`. */
-const ports = ['runtime/ports']
 
-/** What each folder of lib/ may import besides itself. */
+/** What the server's folders may import from outside it. */
+const inServer = (...folders: string[]): Allowed => ({
+  values: ['wire', ...folders],
+  types: ['core', 'ports'],
+  packages: harmlessOfNode,
+  functions: ['markAsUntransferable'],
+})
+
+/** What each folder of lib/ may import besides itself. The longest matching path applies. */
 const table: Readonly<Record<string, Allowed>> = {
+  api: { types: ['state'], packages: /^node:stream$/ },
+  util: {},
   core: {},
+  state: { packages: /^node:crypto$/ },
+  receiver: {},
   wire: { types: ['core'] },
-  // `crypto`, `module` and `timers` are for the trap, which replaces what they export.
+  ports: { types: ['core', 'wire'] },
+  config: {
+    values: ['server/input/standby-buffer', 'state'],
+    packages: /^node:(crypto|fs|net|path|tls|url)$/,
+  },
+  // The determinism guard replaces exports of `crypto`, `module` and `timers`.
   runtime: {
     values: ['core'],
-    types: ['wire'],
+    types: ['ports'],
     packages: /^node:(diagnostics_channel|crypto|module|timers)$/,
   },
-  sync: { values: ['wire'], types: ['core', ...ports], packages: harmlessOfNode },
-  server: {
-    values: ['wire', 'sync'],
-    types: ['core', ...ports],
-    packages: harmlessOfNode,
-    functions: ['markAsUntransferable'],
-  },
-  state: { packages: /^node:crypto$/ },
+  server: inServer(),
+  'server/input': inServer('server/replication', 'server/replica', 'server/output'),
+  'server/replication': inServer('server/replica', 'server/output'),
+  'server/replica': inServer('server/output'),
+  'server/output': inServer(),
   // The clock retries a read of shared memory that collided with a write.
-  native: { values: ['runtime/clock'], types: ports, packages: /^(node-gyp-build|node:.*)$/ },
-  // A certificate is read again as it was first read.
+  native: { values: ['runtime/clock'], types: ['ports'], packages: /^(node-gyp-build|node:.*)$/ },
+  // Certificates are reloaded by the code that first read them.
   peer: {
     values: ['wire', 'config/certificate', 'config/credentials', 'config/files'],
-    types: ports,
+    types: ['ports'],
     packages: anyOfNode,
   },
-  ipc: { values: ['wire'], types: ports, packages: anyOfNode },
-  store: { values: ['wire'], types: ['core', ...ports], packages: anyOfNode },
-  // Its connections are made as those between members are, and its files kept as theirs.
+  store: { values: ['wire'], types: ['core', 'ports'], packages: anyOfNode },
   arbiter: {
     values: ['wire', 'peer', 'store'],
-    types: ['config/arbiter', ...ports],
+    types: ['config/arbiter', 'ports'],
     packages: anyOfNode,
   },
-  unit: {
-    values: ['runtime', 'core', 'peer', 'ipc', 'arbiter', 'store', 'native', 'wire'],
-    packages: anyOfNode,
-  },
-  // Goes through a journal by the code that a member runs, in processes of its own, without addon.
-  replay: {
+  unit: { values: ['store', 'native', 'wire'], types: ['core', 'ports'], packages: anyOfNode },
+  assembly: { values: ['core', 'runtime', 'server', 'unit'], types: ['ports', 'store'] },
+  // The two modules of native/ load no addon.
+  sim: {
     values: [
-      'config/app-module',
-      'runtime/clock',
-      'runtime/shifted-date',
-      'runtime/trap',
+      'assembly',
       'server',
       'wire',
-    ],
-    types: ports,
-    packages: /^node:(child_process|fs|net|path|stream|url|util|v8|worker_threads)$/,
-  },
-  operator: {
-    values: ['config', 'runtime/clock', 'store/own-folder'],
-    types: ['member', ...ports],
-    packages: /./,
-  },
-  // Whole programs: `unit` is the one that a member of `unit: 'process'` has beside it, and `run`
-  // is a member.
-  cli: {
-    values: [
-      'arbiter',
-      'ipc',
-      'operator',
-      'config',
-      'member',
-      'native',
-      'replay',
-      'runtime',
-      'store',
+      'store/record-store',
       'unit',
+      'native/heartbeat-statistics',
+      'native/sent-marks',
     ],
-    packages: /./,
-  },
-  testing: {
-    // Marks are written by the shipped code, which touches no addon; nor does an empty statistic.
-    // Defaults are those of config.
-    values: [
-      ...['core', 'runtime', 'sync', 'server', 'wire', 'store/record-store', 'unit'],
-      ...['native/beat-statistics', 'native/sent-marks'],
-      'config',
-    ],
-    types: ['native', 'store/kept-file'],
+    types: ['core', 'ports', 'runtime', 'native', 'store'],
     packages: harmlessOfNode,
   },
-  // The rooms behind `member.ts`: parts are joined there. `cli/main` is started as a process. A
-  // rehearsal is a play of the simulator.
+  testing: { values: ['sim', 'config', 'server'], types: ['ports'], packages: harmlessOfNode },
+  replay: {
+    values: ['config/app-module', 'runtime/clock', 'runtime/determinism-guard', 'server', 'wire'],
+    types: ['ports'],
+    packages: /^node:(child_process|fs|net|path|stream|url|util|v8|worker_threads)$/,
+  },
+  // `cli/main` is started as the unit process; the warm-up runs `sim`.
   member: {
     values: [
       'arbiter',
+      'assembly',
       'cli/main',
       'config',
       'core',
@@ -121,26 +102,42 @@ const table: Readonly<Record<string, Allowed>> = {
       'peer',
       'runtime',
       'server',
+      'sim',
       'store',
-      'testing',
       'unit',
       'wire',
     ],
-    packages: /^node:/,
+    types: ['ports'],
+    packages: anyOfNode,
   },
-  'config.ts': { values: ['config', 'server/held', 'state/shared-state'], types: ['options'] },
-  // Files that options name are read before anything is opened, and certificates are looked into.
-  config: { packages: /^node:(crypto|fs|net|path|tls|url)$/ },
-  'emitter.ts': { values: ['operator/printable'] },
-  'receiver.ts': { values: ['receiver'] },
-  receiver: {},
-  'units.ts': {},
-  'reunion.ts': {},
-  'problems.ts': {},
-  'errors.ts': {},
-  'events.ts': {},
+  operator: {
+    values: ['config', 'runtime/clock', 'store/own-folder'],
+    types: ['ports'],
+    packages: /./,
+  },
+  cli: {
+    values: [
+      'arbiter',
+      'config',
+      'member',
+      'native',
+      'operator',
+      'replay',
+      'runtime',
+      'store',
+      'unit',
+    ],
+    types: ['ports'],
+    packages: /./,
+  },
 }
-const forEverybody = ['units', 'errors', 'events', 'problems', 'reunion']
+const forEverybody = ['api', 'util']
+
+/** The row of the table for a file of lib/. */
+function partOf(path: string): string {
+  const [, top = '', below] = path.split('/')
+  return `${top}/${below}` in table ? `${top}/${below}` : top
+}
 
 interface Import {
   readonly line: number
@@ -148,6 +145,8 @@ interface Import {
   /** As they stand in the statement. */
   readonly names: readonly string[]
   readonly isTypeOnly: boolean
+  /** A file to run as another process or thread. */
+  readonly isProgram: boolean
 }
 
 const importForms = new RegExp(
@@ -173,6 +172,7 @@ export function importsOf(source: Source): readonly Import[] {
       name: found[3] ?? found[4] ?? found[5] ?? '',
       names,
       isTypeOnly: found[1] !== undefined || areAllTypes,
+      isProgram: found[5] !== undefined,
     }
   })
 }
@@ -186,18 +186,13 @@ function targetInLib(source: Source, name: string): string | undefined {
 }
 
 function covers(list: readonly string[] | undefined, target: string): boolean {
-  return (
-    list?.some(
-      (entry) =>
-        target === entry || (/^[/-]/.test(target.slice(entry.length)) && target.startsWith(entry)),
-    ) ?? false
-  )
+  return list?.some((entry) => target === entry || target.startsWith(`${entry}/`)) ?? false
 }
 
 function judge(source: Source, part: string, found: Import): string | undefined {
-  const isInBrowser = source.path.startsWith('lib/operator/page/')
-  if (isInBrowser && !found.isTypeOnly && !/^\.\/[^/]+$/.test(found.name)) {
-    return `a browser does not find '${found.name}'; the page imports its own files, and types`
+  const isInBrowser = /^lib\/operator\/(page|text)\//.test(source.path)
+  if (isInBrowser && !found.isTypeOnly && !/^\.(\.\/text)?\/[^/]+$/.test(found.name)) {
+    return `a browser does not find '${found.name}'; import only page/, text/ and types`
   }
   const allowed = table[part]
   if (!allowed) {
@@ -214,13 +209,11 @@ function judge(source: Source, part: string, found: Import): string | undefined 
   }
   const isFree = covers([part, ...forEverybody], target) || covers(allowed.values, target)
   if (isFree) return undefined
-  const isTypeFree = covers(allowed.types, target) || (part !== 'core' && target === 'options')
+  const isTypeFree = covers(allowed.types, target)
   if (isTypeFree && found.isTypeOnly) return undefined
   if (isTypeFree) return `lib/${part} may import only types of '${target}'; write 'import type'`
   return `lib/${part} may not import '${target}'; move the arrow or go through a port`
 }
-
-const joints = ['lib/index.ts', 'lib/member.ts', 'lib/options.ts']
 
 export const importTable: Rule = {
   name: 'a folder of lib/ imports only what the table allows',
@@ -228,37 +221,88 @@ export const importTable: Rule = {
     { 'lib/core/step.ts': "import { readFileSync } from 'node:fs'" },
     { 'lib/core/step.ts': "import type { Packet } from '../wire/packet.js'" },
     { 'lib/wire/presence.ts': "import { step } from '../core/step.js'" },
-    { 'lib/sync/load.ts': "import { connect } from 'node:net'" },
+    { 'lib/server/primary.ts': "import { connect } from 'node:net'" },
     {
-      'lib/server/lane.ts': "import { markAsUntransferable, Worker } from 'node:worker_threads'",
+      'lib/server/output/delivery.ts':
+        "import { markAsUntransferable, Worker } from 'node:worker_threads'",
     },
-    { 'lib/server/lane.ts': "import * as threads from 'node:worker_threads'" },
-    { 'lib/server/lane.ts': "import 'node:worker_threads'" },
+    { 'lib/server/output/delivery.ts': "import * as threads from 'node:worker_threads'" },
+    { 'lib/server/output/delivery.ts': "import 'node:worker_threads'" },
     { 'lib/peer/link.ts': "import { step } from '../core/step.js'" },
-    { 'lib/somewhere/new.ts': "import { epochOf } from '../units.js'" },
+    { 'lib/somewhere/new.ts': "import { epochOf } from '../util/branded.js'" },
     { 'lib/runtime/runtime.ts': "const link = await import('../peer/link.js')" },
-    { 'lib/receiver.ts': "import type { Output } from './member.js'" },
-    { 'lib/operator/page/main.ts': "import { peerOf } from '#lib/units.js'" },
-    { 'lib/runtime/runtime.ts': "new Worker(new URL('../unit/main.js', import.meta.url))" },
+    { 'lib/receiver/index.ts': "import type { Host } from '../member/host.js'" },
+    { 'lib/server/output/ledger.ts': "import type { Replica } from '../replica/replica.js'" },
+    { 'lib/server/input/queue.ts': "import type { Primary } from '../primary.js'" },
+    { 'lib/operator/page/main.ts': "import { peerOf } from '#lib/util/branded.js'" },
+    { 'lib/runtime/runtime.ts': "new Worker(new URL('../cli/main.js', import.meta.url))" },
   ],
   accepts: [
-    { 'lib/core/step.ts': "import { epochOf } from '../units.js'\nimport { a } from './state.js'" },
+    {
+      'lib/core/step.ts':
+        "import { epochOf } from '../util/branded.js'\nimport { a } from './state.js'",
+    },
     { 'lib/wire/presence.ts': "import { type Presence } from '../core/state.js'" },
-    { 'lib/sync/load.ts': "// import { connect } from 'node:net'\nimport '../wire/packet.js'" },
-    { 'lib/server/lane.ts': "import { markAsUntransferable } from 'node:worker_threads'" },
-    { 'lib/operator/page/main.ts': "import type { Role } from '#lib/events.js'\nimport './a.js'" },
+    {
+      'lib/server/primary.ts': "// import { connect } from 'node:net'\nimport '../wire/packet.js'",
+    },
+    {
+      'lib/server/output/delivery.ts': "import { markAsUntransferable } from 'node:worker_threads'",
+    },
+    {
+      'lib/operator/page/main.ts':
+        "import type { Role } from '#lib/api/events.js'\nimport './a.js'",
+    },
     { 'lib/native/load.ts': "const root = new URL('../..', import.meta.url)" },
-    { 'lib/member.ts': "import { step } from './core/step.js'\nimport 'node:net'" },
+    { 'lib/index.ts': "import { step } from './core/step.js'\nimport 'node:net'" },
   ],
   check: (sources) =>
     sources
-      .filter(({ path }) => path.startsWith('lib/') && !joints.includes(path))
+      .filter(({ path }) => path.startsWith('lib/') && path !== 'lib/index.ts')
       .flatMap((source) =>
         importsOf(source).flatMap((found): Offence[] => {
-          const says = judge(source, source.path.split('/')[1] ?? '', found)
+          const says = judge(source, partOf(source.path), found)
           return says === undefined ? [] : [{ path: source.path, line: found.line, says }]
         }),
       ),
+}
+
+export const noCycles: Rule = {
+  name: 'lib/ has no import cycle, type imports included',
+  refuses: [
+    { 'lib/core/a.ts': "import './b.js'", 'lib/core/b.ts': "import type { A } from './a.js'" },
+    {
+      'lib/a/a.ts': "import '../b/b.js'",
+      'lib/b/b.ts': "import './c.js'",
+      'lib/b/c.ts': "import '../a/a.js'",
+    },
+  ],
+  accepts: [
+    {
+      'lib/a.ts': "import './b.js'\nimport './c.js'",
+      'lib/b.ts': "import './c.js'",
+      'lib/c.ts': '',
+    },
+    { 'lib/a.ts': "import './b.js'", 'lib/b.ts': "fork(new URL('./a.js', import.meta.url))" },
+  ],
+  check: (sources) => {
+    const byPath = new Map(sources.map((source) => [source.path, source]))
+    const done = new Set<string>()
+    const visit = (source: Source, trail: readonly string[]): Offence[] => {
+      if (done.has(source.path)) return []
+      const chain = [...trail, source.path]
+      const offences = importsOf(source).flatMap(({ name, line, isProgram }) => {
+        const target = byPath.get(`lib/${targetInLib(source, name)}.ts`)
+        if (target === undefined || isProgram) return []
+        if (!chain.includes(target.path)) return visit(target, chain)
+        const cycle = [...chain.slice(chain.indexOf(target.path)), target.path].join(' -> ')
+        return [{ path: source.path, line, says: `import cycle ${cycle}; move what both need` }]
+      })
+      done.add(source.path)
+      return offences
+    }
+    return sources.filter(({ path }) => path.startsWith('lib/')).flatMap((each) => visit(each, []))
+  },
 }
 
 /** Which folders a folder of native/ may include; none includes a neighbour. */
@@ -304,7 +348,7 @@ export const includeTable: Rule = {
 }
 
 /** Files that are run or published by name; package.json names the others. */
-const entries = /^lib\/(index|receiver|cli\/main|unit\/main|operator\/page\/main)\.ts$/
+const entries = /^lib\/(index|cli\/main|operator\/page\/main)\.ts$/
 
 export const deadFiles: Rule = {
   name: 'every file of lib/ and every header of native/ is used by another',
@@ -319,7 +363,6 @@ export const deadFiles: Rule = {
       'package.json': '"./testing": "./dist/testing.js"',
       'lib/testing.ts': '',
     },
-    { 'lib/testing/a.ts': '', 'test/core/b.test.ts': "import '#lib/testing/a.js'" },
     { 'native/base/a.hpp': '', 'native/base/a.cpp': '#include "base/a.hpp"' },
     { 'native/test/a.hpp': '', 'native/test/a_test.cpp': '#include "a.hpp"' },
   ],
@@ -329,11 +372,6 @@ export const deadFiles: Rule = {
       for (const { name } of importsOf(source)) {
         if (name.startsWith('.')) used.add(join(dirname(source.path), name).replace(/\.js$/, '.ts'))
       }
-    }
-    // What lib/testing/ offers is used by tests, ours and those of users.
-    for (const source of sources.filter(({ path }) => /^(test|benchmarks)\//.test(path))) {
-      const names = importsOf(source).map(({ name }) => name.replace(/^#(.*)\.js$/, '$1.ts'))
-      for (const name of names) if (name.startsWith('lib/testing/')) used.add(name)
     }
     for (const source of sources.filter(({ path }) => isNative(path))) {
       for (const found of source.uncommented.matchAll(/#include "([^"]+)"/g)) {

@@ -5,8 +5,9 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ConfigError, type PairError, reasonOf } from '../../api/errors.js'
+import type { Member } from '../../api/member.js'
 import { appModule } from '../../config/app-module.js'
-import { type Member, openMember } from '../../member/member.js'
+import { openMember } from '../../member/member.js'
 import { EventLog } from '../../operator/event-log.js'
 import { type Operator, serveWith } from '../../operator/http/server.js'
 import { type Notifier, notifyRoles } from '../../operator/notify/index.js'

@@ -9,7 +9,7 @@
 
 import { PairError, reasonOf } from '../../api/errors.js'
 import type { Role } from '../../api/events.js'
-import type { Member } from '../../member/member.js'
+import type { Member } from '../../api/member.js'
 import type { ClockPort } from '../../ports/clock.js'
 import { elapsed, type MemberId, millis, peerOf } from '../../util/branded.js'
 import {

@@ -8,7 +8,7 @@
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import { ClosedError, NativeError } from '../../api/errors.js'
-import type { Member } from '../../member/member.js'
+import type { Member } from '../../api/member.js'
 import type { ClockPort } from '../../ports/clock.js'
 import { systemClock } from '../../runtime/clock.js'
 import { OperatorClient } from '../client.js'

@@ -4,7 +4,7 @@
  */
 
 import { PairError, reasonOf } from '../../api/errors.js'
-import type { Member } from '../../member/member.js'
+import type { Member } from '../../api/member.js'
 import type { ClockPort } from '../../ports/clock.js'
 import { type Instant, type MemberId, peerOf } from '../../util/branded.js'
 import type { OperatorClient, SwitchoverAnswer, SwitchoverRequest } from '../client.js'

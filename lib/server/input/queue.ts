@@ -8,16 +8,8 @@
  */
 
 import { InputError } from '../../api/errors.js'
+import type { Received } from '../../api/member.js'
 import { Deque } from '../../util/deque.js'
-
-/** What `receive()` resolves with. */
-export interface Received {
-  /** The frame that carries the input; undefined for a duplicate of an older one. */
-  readonly frameNo: number | undefined
-  readonly epoch: number
-  /** The input had been accepted before. */
-  readonly duplicate: boolean
-}
 
 /** How an input is answered. A forwarded one answers the other member, a local one its promise. */
 export interface InputResolver {

@@ -10,9 +10,10 @@
  */
 
 import { type ErrorCode, errorCodes, InputError } from '../../api/errors.js'
+import type { Received } from '../../api/member.js'
 import type { Instant } from '../../util/branded.js'
 import { Deque } from '../../util/deque.js'
-import { type Input, type InputResolver, queueFull, type Received } from './queue.js'
+import { type Input, type InputResolver, queueFull } from './queue.js'
 
 interface HeldInput extends Input {
   readonly source: string

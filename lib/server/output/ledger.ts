@@ -12,7 +12,6 @@ import type { JournalPort } from '../../ports/journal.js'
 import type { OutboxPort } from '../../ports/outbox.js'
 import type { HistoryId } from '../../util/branded.js'
 import type { SentNotice } from '../../wire/message.js'
-import type { Produced } from '../replica/application.js'
 import { letGo, waitingItem } from './channel-queue.js'
 import {
   type Channel,
@@ -367,4 +366,10 @@ export class Entering {
 /** A header of 16 bytes, and the data in units of 16. */
 function roomFor(bytes: number): number {
   return 16 + Math.ceil(bytes / 16) * 16
+}
+
+/** One output as the frame produced it. */
+export interface Produced {
+  readonly channel: string
+  readonly data: Uint8Array
 }

@@ -12,6 +12,7 @@ import type { App, Frame, ProcessContext } from '../../api/options.js'
 import { Arena } from '../../util/arena.js'
 import type { HistoryId } from '../../util/branded.js'
 import { isThenable } from '../../util/thenable.js'
+import type { Produced } from '../output/ledger.js'
 import type { LoggedFrame } from './frame-log.js'
 import { longestDelayMs, type Timers, timerDataBytes, timerNameLength } from './timers.js'
 
@@ -115,12 +116,6 @@ function fault(frame: Frame, code: ErrorCode, what: string, cause?: unknown): Ap
 const defaultChannel = 'default'
 /** Longest channel name, in UTF-16 units: it travels in each load and envelope. */
 export const channelNameLength = 64
-
-/** One output as the frame produced it. */
-export interface Produced {
-  readonly channel: string
-  readonly data: Uint8Array
-}
 
 /** What the contexts of all frames share. */
 export interface ContextParts {

@@ -7,15 +7,10 @@
  */
 
 import { asPairError, PairError } from '../../api/errors.js'
+import type { RegionProgress } from '../../api/status.js'
 import type { ChunkReader, SnapshotPort } from '../../ports/outbox.js'
 import type { PeerLink } from '../../ports/peer.js'
-import type {
-  RegionArrival,
-  RegionBasis,
-  RegionPort,
-  RegionProgress,
-  SideStream,
-} from '../../ports/region.js'
+import type { RegionArrival, RegionBasis, RegionPort, SideStream } from '../../ports/region.js'
 import type { Epoch, HistoryId } from '../../util/branded.js'
 import type { BeginLoadMessage, Message } from '../../wire/message.js'
 import type { Replica } from '../replica/replica.js'

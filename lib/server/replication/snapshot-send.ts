@@ -7,9 +7,10 @@
  */
 
 import type { PairError } from '../../api/errors.js'
+import type { RegionProgress } from '../../api/status.js'
 import type { ClockPort } from '../../ports/clock.js'
 import type { PeerLink } from '../../ports/peer.js'
-import type { RegionPort, RegionProgress, RegionSending, SideStream } from '../../ports/region.js'
+import type { RegionPort, RegionSending, SideStream } from '../../ports/region.js'
 import type { OutboundStream } from './outbound.js'
 
 export interface PageSenderOwner {

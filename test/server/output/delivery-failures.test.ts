@@ -6,7 +6,7 @@ import { MessageChannel } from 'node:worker_threads'
 import t from 'tap'
 import { waitingItem } from '#lib/server/output/channel-queue.js'
 import { millis } from '#lib/util/branded.js'
-import { Bench } from './delivery-bench.js'
+import { Bench } from './delivery-fixture.js'
 
 t.test('a failure holds its channel alone, and is tried again with growing pauses', async (t) => {
   const bench = new Bench()

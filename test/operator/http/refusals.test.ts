@@ -6,7 +6,7 @@ import t from 'tap'
 import type { OperatorAct } from '#lib/operator/event-log.js'
 import { Refusals } from '#lib/operator/http/auth.js'
 import { millis } from '#lib/util/branded.js'
-import { HandClock } from '../peer/hand-clock.js'
+import { HandClock } from '../../peer/hand-clock.js'
 
 const minute = millis(60_000)
 const reason = 'a token is needed'

@@ -5,7 +5,7 @@
 import t from 'tap'
 import { forceText } from '#lib/cli/commands/switchover.js'
 import type { MemberStatus } from '#lib/operator/status.js'
-import { pairOf, primary } from './sights.js'
+import { pairOf, primary } from '../statuses.js'
 
 function fenced(whole: number): Partial<MemberStatus> {
   const counts = { ...primary.counts, whole }

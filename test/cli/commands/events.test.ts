@@ -7,8 +7,8 @@ import t from 'tap'
 import { type Followed, follow } from '#lib/cli/commands/events.js'
 import type { EntryStream } from '#lib/operator/client.js'
 import type { Entry } from '#lib/operator/event-log.js'
-import { eventually } from '../member/support.js'
-import { night, primary } from './sights.js'
+import { eventually } from '../../member/support.js'
+import { night, primary } from '../statuses.js'
 
 /** A member at one moment: what it streams, or why it does not answer. */
 type Moment = Error | { readonly incarnation: string; readonly numbers: readonly number[] }

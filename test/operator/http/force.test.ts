@@ -5,9 +5,9 @@
 
 import { type Entry, serveOperator } from 'hotpair/operator'
 import t from 'tap'
-import { echo, open, optionsOf, portsOfPair } from '../member/support.js'
-import { answerOf, ask, openServedPair, post } from './support.js'
-import { openFenced, openWaiting } from './unruled.js'
+import { echo, open, optionsOf, portsOfPair } from '../../member/support.js'
+import { openFenced, openWaiting } from '../no-primary.js'
+import { answerOf, ask, openServedPair, post } from '../support.js'
 
 const force = { to: 'b', force: true }
 

@@ -7,7 +7,7 @@ import { deserialize, serialize } from 'node:v8'
 import t from 'tap'
 import { firstPath } from '#lib/replay/state-diff.js'
 import { digestOf } from '#lib/server/replica/digest.js'
-import { change, generator, grown, type State } from '../server/any-state.js'
+import { change, generator, grown, type State } from '../server/replica/any-state.js'
 
 function pathOf(one: unknown, other: unknown): string | undefined {
   const found = firstPath('state', one, other)

@@ -8,7 +8,7 @@ import { EventLog } from '#lib/operator/event-log.js'
 import { Switching } from '#lib/operator/http/switchover.js'
 import { systemClock } from '#lib/runtime/clock.js'
 import { instant } from '#lib/util/branded.js'
-import { echo, openPair, soon } from '../member/support.js'
+import { echo, openPair, soon } from '../../member/support.js'
 
 t.test('a late answer makes the silence no longer', async (t) => {
   const { first } = await openPair(t, echo)

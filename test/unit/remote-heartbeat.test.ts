@@ -3,12 +3,13 @@
  */
 
 import t from 'tap'
+import type { BeatStatistics, LinkStatistics } from '#lib/api/status.js'
 import type { Heartbeat, HeartbeatView } from '#lib/native/heartbeat.js'
 import { noStatistics } from '#lib/native/heartbeat-statistics.js'
 import { loadBinding } from '#lib/native/load.js'
 import { SentMarks } from '#lib/native/sent-marks.js'
 import type { ClockPort } from '#lib/ports/clock.js'
-import type { BeatStatistics, LinkStatistics, PeerMarks } from '#lib/ports/heartbeat.js'
+import type { PeerMarks } from '#lib/ports/heartbeat.js'
 import { VirtualClock } from '#lib/sim/clock.js'
 import type { HeartbeatStart } from '#lib/unit/remote-heartbeat.js'
 import { RemoteHeartbeat } from '#lib/unit/remote-heartbeat.js'

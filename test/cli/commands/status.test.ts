@@ -6,7 +6,7 @@ import t from 'tap'
 import { statusText } from '#lib/cli/commands/status.js'
 import { answerOf } from '#lib/cli/query.js'
 import { historyId } from '#lib/util/branded.js'
-import { night, pairOf } from './sights.js'
+import { night, pairOf } from '../statuses.js'
 
 process.env['TZ'] = 'UTC'
 

@@ -12,7 +12,7 @@ import {
   type Examined,
   type Hosts,
 } from '#lib/cli/commands/doctor-analysis.js'
-import { deafLink, hostsOf, linkOf, spans } from './hosts.js'
+import { deafLink, hostsOf, linkOf, spans } from '../hosts.js'
 
 const usual = { heartbeatMs: 100, windowMs: 500, hangAfterMs: 500 }
 const diagnose = (hosts: Hosts, present = usual) => diagnosisOf('line-4', present, hosts)

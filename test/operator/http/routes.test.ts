@@ -11,8 +11,16 @@ import {
   serveOperator,
 } from 'hotpair/operator'
 import t from 'tap'
-import { codeOf, echo, eventually, open, optionsOf, portsOfPair, soon } from '../member/support.js'
-import { answerOf, ask, openServedPair, post, statusOfBoth, until } from './support.js'
+import {
+  codeOf,
+  echo,
+  eventually,
+  open,
+  optionsOf,
+  portsOfPair,
+  soon,
+} from '../../member/support.js'
+import { answerOf, ask, openServedPair, post, statusOfBoth, until } from '../support.js'
 
 t.test('a balancer is told who is who, in one word', async (t) => {
   const { a, b, first, second } = await openServedPair(t)

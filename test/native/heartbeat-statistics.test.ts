@@ -4,10 +4,10 @@
  */
 
 import t from 'tap'
+import type { BeatStatistics, Histogram, PathStatistics } from '#lib/api/status.js'
 import { type Heartbeat, openHeartbeat } from '#lib/native/heartbeat.js'
 import { between, noStatistics, together, upperBoundMs } from '#lib/native/heartbeat-statistics.js'
 import { loadBinding } from '#lib/native/load.js'
-import type { BeatStatistics, Histogram, PathStatistics } from '#lib/ports/heartbeat.js'
 import { freePort } from '../free-port.js'
 import { eventually, heartbeatOptions } from './beat-options.js'
 

@@ -5,7 +5,7 @@
 import t from 'tap'
 import type { Entry } from '#lib/operator/event-log.js'
 import { eventText } from '#lib/operator/text/events.js'
-import { night } from './sights.js'
+import { night } from '../../cli/statuses.js'
 
 process.env['TZ'] = 'UTC'
 

@@ -3,7 +3,8 @@
  */
 
 import t from 'tap'
-import { type Input, InputQueue, type Received } from '#lib/server/input/queue.js'
+import type { Received } from '#lib/api/member.js'
+import { type Input, InputQueue } from '#lib/server/input/queue.js'
 import { refusal, StandbyBuffer } from '#lib/server/input/standby-buffer.js'
 import { instant } from '#lib/util/branded.js'
 

@@ -10,9 +10,9 @@ import fc from 'fast-check'
 import type { Member } from 'hotpair'
 import { type Operator, serveOperator } from 'hotpair/operator'
 import t, { type Test } from 'tap'
-import { type Count, echo, open, optionsOf, portsOfPair } from '../member/support.js'
-import { change, changed, effort, fuzzSeconds } from '../wire/changes.js'
-import { ask, token } from './support.js'
+import { type Count, echo, open, optionsOf, portsOfPair } from '../../member/support.js'
+import { change, changed, effort, fuzzSeconds } from '../../wire/changes.js'
+import { ask, token } from '../support.js'
 
 t.setTimeout(120_000 + fuzzSeconds * 2_000)
 

@@ -4,7 +4,7 @@
 
 import type { Entry } from 'hotpair/operator'
 import t from 'tap'
-import { answerOf, ask, openServedPair, post, statusOfBoth, token } from './support.js'
+import { answerOf, ask, openServedPair, post, statusOfBoth, token } from '../support.js'
 
 t.test('with a token only who shows it is answered, but for balancers', async (t) => {
   const { a, first } = await openServedPair(t, { token })

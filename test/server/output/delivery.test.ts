@@ -3,7 +3,7 @@
  */
 
 import t from 'tap'
-import { Bench, history } from './delivery-bench.js'
+import { Bench, history } from './delivery-fixture.js'
 
 t.test('an output says what a receiver needs to know it', async (t) => {
   const bench = new Bench()

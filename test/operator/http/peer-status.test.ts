@@ -7,8 +7,8 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { type Entry, type PairSight, serveOperator } from 'hotpair/operator'
 import t from 'tap'
-import { echo, eventually, open, optionsOf, portsOfPair, soon } from '../member/support.js'
-import { answerOf, ask, openServedPair } from './support.js'
+import { echo, eventually, open, optionsOf, portsOfPair, soon } from '../../member/support.js'
+import { answerOf, ask, openServedPair } from '../support.js'
 
 t.test('either member gives the events of both, and says where the other is', async (t) => {
   const { a, b, first, second } = await openServedPair(t)

@@ -3,7 +3,7 @@
  */
 
 import t from 'tap'
-import { Bench } from './delivery-bench.js'
+import { Bench } from './delivery-fixture.js'
 
 /** Five outputs of x that a former primary may have begun, three of them to be asked about. */
 
