@@ -54,7 +54,7 @@ t.test('two members with certificates of one authority are linked', async (t) =>
   b.link.write(packetOf(Buffer.from('frame')))
   await a.until(({ bodies }) => bodies.length === 1)
   t.same([a.story, b.story], [['up'], ['up']])
-  t.match(a.peer.counters(), { strangers: 0, refusals: 0 })
+  t.match(a.peer.counters(), { unauthenticated: 0, refusals: 0 })
 })
 
 t.test('an authority may stand between, and all of it may be as long as is allowed', async (t) => {

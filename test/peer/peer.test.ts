@@ -27,7 +27,7 @@ for (const [name, both] of [
     await Promise.all([a.until((x) => x.bodies.length > 0), b.until((x) => x.bodies.length > 0)])
     t.strictSame(b.bodies, [Buffer.from('\x10to b')])
     t.equal(a.bodies[0]?.length, 90_001)
-    t.match(a.peer.counters(), { accepted: 1, links: 1, packetsReceived: 1, strangers: 0 })
+    t.match(a.peer.counters(), { accepted: 1, links: 1, packetsReceived: 1, unauthenticated: 0 })
     t.match(b.peer.counters(), { dials: 1, links: 1, packetsReceived: 1 })
   })
 

@@ -194,7 +194,7 @@ t.test('what a listener answers to a stranger: nothing', async (t) => {
     socket.write(bytes)
     t.equal((await heardBy(socket)).toString(), '', name)
   }
-  t.match(a.peer.counters(), { links: 0, refusals: 1, strangers: cases.length - 1 })
+  t.match(a.peer.counters(), { links: 0, refusals: 1, unauthenticated: cases.length - 1 })
   await goesOn(t, a)
 })
 
@@ -224,7 +224,7 @@ t.test('the member that dials is not dialled', async (t) => {
   const socket = await strangerTo(t, b.port)
   socket.write(Buffer.concat([encodeHello(helloOfA), Uint8Array.of(1, 0, 0, 0, 3)]))
   await heardBy(socket)
-  t.match(b.peer.counters(), { strangers: 1, links: 0 })
+  t.match(b.peer.counters(), { unauthenticated: 1, links: 0 })
   t.strictSame(b.story, [])
 })
 
@@ -269,5 +269,5 @@ t.test('silent connectors make place for the member, and are closed', async (t) 
   await goesOn(t, a)
   await Promise.all(silent.map(heardBy))
   t.pass('the last eight within the second that a greeting may take')
-  t.match(a.peer.counters(), { strangers: 0, links: 1 })
+  t.match(a.peer.counters(), { unauthenticated: 0, links: 1 })
 })

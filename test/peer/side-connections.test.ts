@@ -107,7 +107,7 @@ for (const [sender, receiver] of [
     writeSync(near, 'pages')
     t.equal(String(await readAll(far, 5)), 'pages')
     for (const member of [party.a, party.b]) {
-      t.match(member.peer.counters(), { sides: 1, links: 1, strangers: 0 })
+      t.match(member.peer.counters(), { sides: 1, links: 1, unauthenticated: 0 })
     }
   })
 
@@ -144,7 +144,7 @@ t.test('with certificates each side connection is proved by them anew', async (t
   near.side?.write(Buffer.from('pages'))
   await waitUntil(() => far.data.length > 0)
   t.equal(String(Buffer.concat(far.data)), 'pages')
-  t.match(a.peer.counters(), { sides: 1, links: 1, strangers: 0 })
+  t.match(a.peer.counters(), { sides: 1, links: 1, unauthenticated: 0 })
 })
 
 t.test('who is early waits for the other, in either order', async (t) => {
@@ -245,7 +245,7 @@ t.test('nobody wished for is kept for long, and only one at a time', async (t) =
   t.notOk(second.destroyed, 'the newest one waits')
   await expireUnclaimed()
   await new Promise((closed) => second.once('close', closed))
-  t.match(a.peer.counters(), { strangers: 2, links: 1, sides: 0 })
+  t.match(a.peer.counters(), { unauthenticated: 2, links: 1, sides: 0 })
 })
 
 t.test('garbage in place of a purpose is broken off', async (t) => {
