@@ -1,25 +1,42 @@
 /**
- * Whether the pair would survive the death of its primary at this moment, as one member can tell,
- * and why: one sentence for whoever has to decide at night. Pure.
+ * Decides whether the pair would survive the failure of its primary now, from one member's point of
+ * view, and gives the reason in a sentence for operators. Pure.
  */
 
 import type { Problem } from '../api/problems.js'
 import type { Readiness } from '../api/status.js'
 import { mayBeForced } from '../core/roles/force.js'
 import type { State } from '../core/state.js'
-import type { MemberId } from '../util/branded.js'
-import { peerOf } from '../util/branded.js'
+import { type MemberId, peerOf } from '../util/branded.js'
 
 type Primary = Extract<State, { role: 'primary' }>
 
-interface Surroundings {
-  /** Which member only observes, if one does. */
+/** What readiness depends on besides the core's state. */
+interface Conditions {
+  /** The member that runs with `observe: true`, if any. */
   readonly observer?: MemberId | undefined
-  /** The member's arbiter does not answer it. */
-  readonly isArbiterAway?: boolean
-  /** It keeps less than it did. */
+  readonly isArbiterUnreachable?: boolean
+  /** The arbiter returned an older record than this member knows. */
   readonly isRecordLost?: boolean
   readonly problems?: readonly Problem[]
+}
+
+export function readinessOf(state: State, self: MemberId, conditions: Conditions = {}): Readiness {
+  const { isReady, because } = roleReadiness(state, self, conditions)
+  const { problems = [] } = conditions
+  const standby = state.role === 'primary' ? peerOf(self) : self
+  // A refused peer or a failing transfer is not listed: the role already makes the pair not ready.
+  const isBlocked = problems.some(
+    ({ kind, member }) =>
+      kind === 'arbiter-unwritable' ||
+      kind === 'state-not-transferable' ||
+      (kind === 'arbiter-unreachable' && member === standby),
+  )
+  // Both members usually report the same cause, so each kind is shown once.
+  const causes = problems
+    .filter(({ kind }, at) => problems.findIndex((first) => first.kind === kind) === at)
+    .map(({ member, message }) => `; member ${member} reports: ${message}`)
+  return { isReady: isReady && !isBlocked, because: because + causes.join('') }
 }
 
 /** Whether a failover and the rejoin after it would succeed in spite of this problem. */
@@ -27,98 +44,89 @@ export function isWarning({ kind }: Problem): boolean {
   return ['state-altered-by-transfer', 'comparison-stopped', 'clock-offset'].includes(kind)
 }
 
-export function readinessOf(state: State, self: MemberId, around: Surroundings = {}): Readiness {
-  const { isReady, because } = ofRole(state, self, around)
-  const { problems = [] } = around
-  const standby = state.role === 'primary' ? peerOf(self) : self
-  // While the peer is refused or its transfer fails, the role alone already says no.
-  const isBlocked = problems.some(
-    ({ kind, member }) =>
-      kind === 'arbiter-unwritable' ||
-      kind === 'state-not-transferable' ||
-      (kind === 'arbiter-unreachable' && member === standby),
-  )
-  // Both members usually report the same cause.
-  const causes = problems
-    .filter(({ kind }, at) => problems.findIndex((first) => first.kind === kind) === at)
-    .map(({ member, message }) => `; member ${member} reports: ${message}`)
-  return { isReady: isReady && !isBlocked, because: because + causes.join('') }
-}
-
-function ofRole(
+function roleReadiness(
   state: State,
   self: MemberId,
-  { observer, isArbiterAway = false, isRecordLost = false }: Surroundings,
+  { observer, isArbiterUnreachable = false, isRecordLost = false }: Conditions,
 ): Readiness {
-  const other = peerOf(self)
-  if (observer !== undefined) return no(`member ${observer} observes, and never takes over`)
+  const peerId = peerOf(self)
+  if (observer !== undefined) {
+    return notReady(`member ${observer} is an observer and never takes over`)
+  }
   if (isRecordLost && (state.role === 'primary' || state.role === 'standby')) {
-    const then = mayBeForced(state)
+    const effect = mayBeForced(state)
       ? `member ${self} waits to be forced`
-      : 'would let nobody go on after a death'
-    return no(`the arbiter has lost its record, and ${then}`)
+      : 'cannot grant a failover'
+    return notReady(`the arbiter has lost its record, and ${effect}`)
   }
   switch (state.role) {
     case 'primary':
-      return ofPrimary(state, other, isArbiterAway)
+      return primaryReadiness(state, self, isArbiterUnreachable)
     case 'standby':
-      if (state.distrustsBefore !== undefined) return no(stoodStill(self, other))
-      if (isArbiterAway) {
-        return no(
-          `member ${self} is in sync, and could not take over from a dead member ${other} before the arbiter answers`,
-        )
+      if (state.distrustsBefore !== undefined) return unconfirmedAfterStall(self)
+      if (isArbiterUnreachable) {
+        const effect = `cannot take over from member ${peerId} while the arbiter is unreachable`
+        return notReady(`member ${self} is in sync, but ${effect}`)
       }
-      return yes(`member ${self} is in sync with member ${other} in reign ${state.epoch}`)
+      return ready(`member ${self} is in sync with member ${peerId} in epoch ${state.epoch}`)
     case 'loading':
-      return no(`member ${self} loads the state of member ${other}`)
+      return notReady(`member ${self} is receiving the state from member ${peerId}`)
     case 'fenced':
-      return no(`member ${self} holds a state that may lack something, and nobody is heard to rule`)
+      return notReady(`member ${self} is fenced with possibly outdated state and sees no primary`)
     case 'starting':
-      return no(`member ${self} is blank, and ${waitsFor(state, other)}`)
+      return notReady(`member ${self} has no state and ${waitReason(state, peerId)}`)
     case 'stopped':
-      return no(`member ${self} is closed`)
+      return notReady(`member ${self} is closed`)
   }
 }
 
-/** A record, its own or that of the arbiter, may name somebody who holds the state. */
-function waitsFor({ record, kept, peer }: State, other: MemberId): string {
-  const records = [record, typeof kept === 'object' ? kept : undefined]
-  const isNamed = records.some((each) => each?.inSync.some(({ member }) => member === other))
-  if (!isNamed || peer?.condition === 'alive') return 'nobody is heard to rule'
-  return `waits for member ${other}, which may hold the state by the record and is not heard`
-}
-
-function ofPrimary(state: Primary, other: MemberId, isArbiterAway: boolean): Readiness {
-  const { mode, peer, link, mirror, epoch, distrustsBefore } = state
+function primaryReadiness(
+  state: Primary,
+  self: MemberId,
+  isArbiterUnreachable: boolean,
+): Readiness {
+  const { mode, peer, link, epoch, distrustsBefore } = state
+  const subject = `member ${peerOf(self)}`
   if (mode === 'paired') {
-    if (distrustsBefore !== undefined) return no(stoodStill(peerOf(other), other))
-    if (peer?.condition !== 'alive')
-      return no(`member ${other} was in sync, and is ${peer?.condition}`)
-    if (peer.hungIn !== undefined)
-      return no(`member ${other} was in sync, and its event loop hangs`)
-    const linked = link === mirror ? '' : '; the data link between them is down'
-    return yes(`member ${other} is in sync in reign ${epoch}${linked}`)
+    if (distrustsBefore !== undefined) return unconfirmedAfterStall(self)
+    if (peer?.condition !== 'alive') {
+      return notReady(`${subject} was in sync, but is ${peer?.condition}`)
+    }
+    if (peer.hungIn !== undefined) {
+      return notReady(`${subject} was in sync, but its event loop hangs`)
+    }
+    const linkNote = link === state.mirror ? '' : '; the data link is down'
+    return ready(`${subject} is in sync in epoch ${epoch}${linkNote}`)
   }
-  if (peer === undefined) return no(`member ${other} has not been heard`)
-  if (peer.condition !== 'alive') return no(`member ${other} is ${peer.condition}`)
-  if (peer.presence.role !== 'loading') return no(`member ${other} is ${peer.presence.role}`)
-  if (mode !== 'pairing') return no(`member ${other} loads the state`)
-  return no(
-    isArbiterAway
-      ? `member ${other} has loaded the state, and is in sync only when the arbiter has answered`
-      : `member ${other} loads the state, and is nearly done`,
+  if (peer === undefined) return notReady(`${subject} has not been seen`)
+  if (peer.condition !== 'alive') return notReady(`${subject} is ${peer.condition}`)
+  if (peer.presence.role !== 'loading') return notReady(`${subject} is ${peer.presence.role}`)
+  if (mode !== 'pairing') return notReady(`${subject} is receiving the state`)
+  return notReady(
+    isArbiterUnreachable
+      ? `${subject} has the state, but cannot become the standby while the arbiter is unreachable`
+      : `${subject} has the state and is catching up`,
   )
 }
 
-/** What was in sync before may be so no longer. */
-function stoodStill(self: MemberId, other: MemberId): string {
-  return `member ${self} stood still for a window, and has not heard since that member ${other} is in sync`
+/** A starting member waits if its own record or the arbiter's lists the absent peer as in sync. */
+function waitReason({ record, kept, peer }: State, peerId: MemberId): string {
+  const records = [record, typeof kept === 'object' ? kept : undefined]
+  const isListed = records.some((each) => each?.inSync.some(({ member }) => member === peerId))
+  if (!isListed || peer?.condition === 'alive') return 'sees no primary'
+  return `waits for member ${peerId}, which may hold the state but is not responding`
 }
 
-function yes(because: string): Readiness {
+/** The pair may have changed while this member's heartbeat thread was stalled. */
+function unconfirmedAfterStall(self: MemberId): Readiness {
+  const pending = `member ${peerOf(self)} has not yet confirmed that the pair is still in sync`
+  return notReady(`member ${self} stalled, and ${pending}`)
+}
+
+function ready(because: string): Readiness {
   return { isReady: true, because }
 }
 
-function no(because: string): Readiness {
+function notReady(because: string): Readiness {
   return { isReady: false, because }
 }

@@ -1,6 +1,4 @@
-/**
- * A member as it sees itself at one moment, put together from what its parts know.
- */
+/** Builds the result of `Member.status()` from the parts of a host. */
 
 import type { Member, Status } from '../api/member.js'
 import type { Config } from '../config/index.js'
@@ -10,28 +8,31 @@ import { type MemberId, peerOf } from '../util/branded.js'
 import type { Host } from './host.js'
 import { isWarning, readinessOf } from './readiness.js'
 
-type Seen = Pick<Member<unknown>, 'role' | 'mode' | 'epoch' | 'history'>
-
 export function statusOf<State>(
   config: Config<State>,
   host: Host<State>,
-  { role, mode, epoch, history }: Seen,
+  { role, mode, epoch, history }: Member<State>,
 ): Status {
   const { pair, member } = config
-  const { state, server } = host
-  const { peer, link } = state
-  const { beats } = host
+  const { state, server, beats: heartbeat, arbitration } = host
+  const { peer } = state
   const { problems } = host.health
-  const stallMs = beats?.peerLoopStallMs ?? 0
+  const isLinked = state.link !== undefined
+  const stallMs = heartbeat?.peerLoopStallMs ?? 0
   const isHung = peer?.hungIn !== undefined && peer.condition === 'alive'
   return {
-    ...{ pair, member, role, mode, epoch, history },
+    pair,
+    member,
+    role,
+    mode,
+    epoch,
+    history,
     phase: 'phase' in state ? state.phase : undefined,
     incarnation: host.incarnation,
     readiness: readinessOf(state, member, {
       observer: observerOf(config, host),
-      isArbiterAway: host.arbitration.isArbiterAway,
-      isRecordLost: host.arbitration.isRecordLost,
+      isArbiterUnreachable: arbitration.isArbiterAway,
+      isRecordLost: arbitration.isRecordLost,
       problems,
     }),
     problems,
@@ -40,19 +41,20 @@ export function statusOf<State>(
       role: peer.presence.role,
       epoch: peer.presence.epoch,
       condition: isHung ? 'hung' : peer.condition,
-      silentMs: Math.max(0, monotonicMs() - (beats?.heardAtMs ?? 0)),
+      silentMs: Math.max(0, monotonicMs() - (heartbeat?.heardAtMs ?? 0)),
+      // A crash inside a frame is reported as the largest stall, which is not a duration.
       vouchAgeMs: stallMs === crashAgeMs ? 0 : stallMs,
     },
-    isLinked: link !== undefined,
-    roundTripMs: beats?.roundTripMs ?? 0,
+    isLinked,
+    roundTripMs: heartbeat?.roundTripMs ?? 0,
     unit: host.unit,
     counts: server.counts,
     skipped: server.skipped,
     mixed: server.mixed,
     shared: server.shared,
-    ...host.secrets.status(link !== undefined),
+    ...host.secrets.status(isLinked),
     refused: host.rejections.refused,
-    ...host.arbitration.status,
+    ...arbitration.status,
     journal: host.memory.journal?.status,
     orphanedFrames: host.orphans.frameCount,
     settings: config.settings,
@@ -69,41 +71,27 @@ function observerOf<State>(
   return server.isObserved ? peerOf(member) : undefined
 }
 
-/* MERGED limits.ts:
- * What a member cannot promise as it is configured, in sentences.
- *
- * Shown in its status for as long as it runs, because nobody reads a log of the start.
- */
-
-const limitOfNone =
-  "arbiter 'none': two members that cannot hear each other, though both live, may both rule"
-const limitOfMemory =
-  'the record is kept in memory: a blank member may begin a history while the other lives unheard'
-const limitOfTwoSecrets =
-  'two secrets are accepted: who holds the old one can still speak for a member'
-
-const limitOfObserver = 'observe: this member follows and never takes over'
-
-const limitOfOffer =
-  'certificate.isRequired is false: who holds the secret is let in without a certificate'
-
-export function caveatsOf({
-  arbiter,
-  certificate,
-  folder,
-  observe,
-  secrets,
-}: Pick<
-  Config<unknown>,
-  'arbiter' | 'certificate' | 'folder' | 'observe' | 'secrets'
->): readonly string[] {
-  const isAlone = arbiter.kind === 'none'
-  return [
-    ...(observe ? [limitOfObserver] : []),
-    ...(isAlone ? [limitOfNone] : []),
-    // An arbiter keeps the record for both.
-    ...(isAlone && folder === undefined ? [limitOfMemory] : []),
-    ...(secrets.length < 2 ? [] : [limitOfTwoSecrets]),
-    ...(certificate === undefined || certificate.isRequired ? [] : [limitOfOffer]),
-  ]
+/** Guarantees that the configuration gives up. They stay in the status, as startup logs get lost. */
+function caveatsOf<State>(config: Config<State>): readonly string[] {
+  const { arbiter, certificate, folder, observe, secrets } = config
+  const caveats: string[] = []
+  if (observe) caveats.push('observe: this member replicates but never takes over')
+  if (arbiter.kind === 'none') {
+    caveats.push("arbiter 'none': a network partition can make both members primary (split brain)")
+    // An arbiter would persist the record for both members.
+    if (folder === undefined) {
+      caveats.push(
+        'no folder: a member restarted during a partition may become primary with empty state',
+      )
+    }
+  }
+  if (secrets.length >= 2) {
+    caveats.push('two secrets are accepted: anyone with the old one can still act as a member')
+  }
+  if (certificate !== undefined && !certificate.isRequired) {
+    caveats.push(
+      'certificate.isRequired is false: a peer with the secret is admitted without a certificate',
+    )
+  }
+  return caveats
 }

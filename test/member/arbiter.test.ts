@@ -78,7 +78,8 @@ t.test('a pair that is whole needs no arbiter', async (t) => {
     code: 'ERR_HOTPAIR_SWITCHOVER_STATE',
     message: /arbiter does not answer/,
   })
-  const isWarned = () => /before the arbiter answers/.test(second.status().readiness.because)
+  const isWarned = () =>
+    /cannot take over .* while the arbiter/.test(second.status().readiness.because)
   await eventually(isWarned, 'a dead primary would be missed')
   // A renunciation needs none either: both hold all of it.
   await second.close()

@@ -57,7 +57,7 @@ t.test('a member that was in sync waits for the other one when it starts alone',
   const { ports, first, second, outputs } = await openPair(t, echo, { folder })
   t.match(first.status().record, { path: /test-[0-9a-f]{16}-a\.record$/, isFailing: false })
   t.match(readdirSync(folder).sort(), [/-a\.record$/, /-b\.record$/])
-  t.notOk(first.status().limits.some((limit) => limit.includes('memory')))
+  t.notOk(first.status().limits.some((limit) => limit.startsWith('no folder')))
   const { epoch } = first
   // Both go, as when the power is cut; a leaves last, and b starts first.
   await Promise.all([first.close(), second.close()])

@@ -16,7 +16,7 @@ t.test('it says when it would have taken over, and never does', async (t) => {
   t.equal(first.mode, 'solo', 'which holds nothing back')
   for (const member of [first, observer]) {
     const { readiness, limits } = member.status()
-    t.match(readiness, { isReady: false, because: 'member b observes, and never takes over' })
+    t.match(readiness, { isReady: false, because: 'member b is an observer and never takes over' })
     t.equal(
       limits.some((limit) => limit.startsWith('observe:')),
       member === observer,

@@ -1,5 +1,5 @@
 /**
- * Could the other one take over now? What each member says of it, state by state.
+ * Whether the standby could take over now, and the reason given, for each state of the core.
  */
 
 import t from 'tap'
@@ -23,34 +23,34 @@ const inSync = peer(followingPresence())
 const paired = { mode: 'paired', peer: inSync } as const
 
 const cases: readonly (readonly [string, State, isReady: boolean, because: RegExp])[] = [
-  ['a pair', primary(paired), true, /^member b is in sync in reign 101/],
-  ['a lost link', primary({ ...paired, link: undefined }), true, /link between them is down$/],
-  ['a pause', primary({ ...paired, distrustsBefore: 7n }), false, /^member a stood still/],
-  ['a hung heir', primary({ ...paired, peer: { ...inSync, hungIn: 3 } }), false, /hangs$/],
+  ['a pair', primary(paired), true, /^member b is in sync in epoch 101/],
+  ['a lost link', primary({ ...paired, link: undefined }), true, /data link is down$/],
+  ['a stalled primary', primary({ ...paired, distrustsBefore: 7n }), false, /^member a stalled/],
+  ['a hung standby', primary({ ...paired, peer: { ...inSync, hungIn: 3 } }), false, /hangs$/],
   [
-    'a silent heir',
+    'a silent standby',
     primary({ ...paired, peer: { ...inSync, condition: 'unreachable' } }),
     false,
-    /was in sync, and is unreachable$/,
+    /was in sync, but is unreachable$/,
   ],
-  ['nobody', primary({ mode: 'solo', peer: undefined }), false, /^member b has not been heard$/],
+  ['no peer', primary({ mode: 'solo', peer: undefined }), false, /^member b has not been seen$/],
   [
-    'a blank one',
+    'an empty peer',
     primary({ mode: 'solo', peer: peer(presence({ role: 'starting' })) }),
     false,
     /^member b is starting$/,
   ],
   [
-    'one that loads',
+    'a loading peer',
     primary({ mode: 'solo', peer: peer(presence({ role: 'loading' })) }),
     false,
-    /^member b loads the state$/,
+    /^member b is receiving the state$/,
   ],
-  ['an heir', standby(), true, /^member a is in sync with member b/],
-  ['an heir after a pause', standby({ distrustsBefore: 7n }), false, /^member a stood still/],
-  ['loading itself', loading(), false, /^member a loads/],
-  ['fenced', fenced(), false, /may lack something/],
-  ['blank', starting(), false, /is blank/],
+  ['a standby', standby(), true, /^member a is in sync with member b/],
+  ['a stalled standby', standby({ distrustsBefore: 7n }), false, /^member a stalled/],
+  ['loading itself', loading(), false, /^member a is receiving/],
+  ['fenced', fenced(), false, /possibly outdated state/],
+  ['empty', starting(), false, /has no state/],
   ['closed', stopped(), false, /is closed$/],
 ]
 
@@ -60,21 +60,27 @@ for (const [name, state, isReady, because] of cases) {
   })
 }
 
-t.test('what cannot be before the arbiter answers', async (t) => {
-  const away = { isArbiterAway: true }
-  t.match(readinessOf(standby(), 'a', away), { isReady: false, because: /before the arbiter/ })
+t.test('an unreachable arbiter blocks takeover and pairing', async (t) => {
+  const away = { isArbiterUnreachable: true }
+  t.match(readinessOf(standby(), 'a', away), {
+    isReady: false,
+    because: /cannot take over .* while the arbiter/,
+  })
   const pairing = primary({ mode: 'pairing', peer: peer(presence({ role: 'loading' })) })
-  t.match(readinessOf(pairing, 'a', away), { isReady: false, because: /when the arbiter has/ })
+  t.match(readinessOf(pairing, 'a', away), {
+    isReady: false,
+    because: /cannot become the standby while the arbiter/,
+  })
 })
 
-t.test('a record names somebody who is not heard', async (t) => {
+t.test('the record lists an absent peer', async (t) => {
   const state = starting({ peer: undefined, record: recordOf('a', reign) })
   t.match(readinessOf(state, 'b'), { isReady: false, because: /waits for member a, which may/ })
 })
 
-t.test('who observes takes over in no state', async (t) => {
+t.test('an observer is never ready', async (t) => {
   t.match(readinessOf(standby(), 'a', { observer: 'a' }), {
     isReady: false,
-    because: /^member a observes/,
+    because: /^member a is an observer/,
   })
 })

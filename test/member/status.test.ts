@@ -18,14 +18,14 @@ import {
 t.test('it says whether the standby could take over, and why not', async (t) => {
   const ports = await portsOfPair()
   const first = await open(t, optionsOf('a', ports, echo([])))
-  t.match(first.status().readiness, { isReady: false, because: /^member a is blank/ })
+  t.match(first.status().readiness, { isReady: false, because: /^member a has no state/ })
   await soon(first.until('primary'), 'a rules')
-  t.match(first.status().readiness, { isReady: false, because: /^member b has not been heard$/ })
+  t.match(first.status().readiness, { isReady: false, because: /^member b has not been seen$/ })
   const second = await open(t, optionsOf('b', ports, echo([])))
   await soon(Promise.all([first.until('paired'), second.until('standby')]), 'they pair')
   t.match(first.status().readiness, {
     isReady: true,
-    because: /^member b is in sync in reign \d+$/,
+    because: /^member b is in sync in epoch \d+$/,
   })
   t.match(second.status().readiness, {
     isReady: true,
