@@ -1,18 +1,18 @@
 /**
- * Data addresses: how they are written, and how their names become numbers.
+ * Formats and resolves the addresses of the data link.
  *
- * Names are resolved anew at each attempt, because a standby may come back under another number.
- * The platform's resolver cannot be called off and keeps a thread of the pool while it waits, so a
- * name that is still being resolved is never asked for a second time.
+ * Host names are resolved on every attempt, because a member may come back with another IP address.
+ * A DNS lookup cannot be cancelled and occupies a libuv pool thread until it returns, so concurrent
+ * lookups of one name are shared.
  */
 
 import { lookup } from 'node:dns/promises'
 import { isIP, isIPv6 } from 'node:net'
 import { NativeError, reasonOf } from '../api/errors.js'
 
-/** Where a member listens for data, or is dialled. */
+/** An address on which a member listens for the data link. */
 export interface DataAddress {
-  /** A name or a numeric address. */
+  /** A host name or an IP address. */
   readonly host: string
   readonly port: number
 }
@@ -22,28 +22,26 @@ export function formatAddress({ host, port }: DataAddress): string {
   return isIPv6(host) ? `[${host}]:${port}` : `${host}:${port}`
 }
 
-/** Resolves names, each at most once at a time. */
+/** Resolves host names, with at most one lookup in flight per name. */
 export class Resolver {
   readonly #pending = new Map<string, Promise<readonly string[]>>()
 
-  /**
-   * The numeric addresses of `host`, in the resolver's order. Rejects with the platform's error.
-   */
+  /** The IP addresses of `host`, in the resolver's order. Rejects with the DNS error. */
   resolve(host: string): Promise<readonly string[]> {
     if (isIP(host) !== 0) return Promise.resolve([host])
     const pending = this.#pending.get(host)
     if (pending !== undefined) return pending
-    const asked = lookup(host, { all: true, order: 'verbatim' })
-      .then((found) => found.map(({ address }) => address))
+    const lookupResult = lookup(host, { all: true, order: 'verbatim' })
+      .then((results) => results.map(({ address }) => address))
       .finally(() => this.#pending.delete(host))
-    this.#pending.set(host, asked)
-    return asked
+    this.#pending.set(host, lookupResult)
+    return lookupResult
   }
 }
 
-/** The name of `address` cannot be resolved. */
+/** The error for an address whose host name cannot be resolved. */
 export function unresolvable(address: DataAddress, cause: unknown): NativeError {
-  const why = reasonOf(cause)
-  const message = `the data address ${formatAddress(address)} cannot be resolved: ${why}`
+  const reason = reasonOf(cause)
+  const message = `the data address ${formatAddress(address)} cannot be resolved: ${reason}`
   return new NativeError('ERR_HOTPAIR_ADDRESS', message, { cause })
 }

@@ -1,12 +1,13 @@
 /**
- * Those who have connected and are not yet let in: few, not for long, and at little cost.
+ * Admission control for incoming connections that have not completed the handshake.
  *
- * At most eight wait at a time. When a ninth comes, the oldest of the host that has most of them
- * makes place: a member of the pair is through in a millisecond, a silent connector is not, and
- * strangers who hold every place drive out their own connections before those of another host.
- * Proving costs some half a millisecond of the event loop each, so it is begun at a bounded rate:
- * a burst of a thousand connections must not look like a member that hangs. Who waits for that
- * costs a socket, and whoever is driven out meanwhile never costs more. It must not know of links.
+ * At most eight are pending. A ninth evicts the oldest connection of the host that has the most.
+ * The peer completes its handshake in about a millisecond, so eviction hits idle connections, and a
+ * flooding host evicts its own before those of other hosts.
+ *
+ * A handshake costs about 0.5 ms of event loop time, so a token bucket limits how fast they start:
+ * a burst of a thousand connections must not look like a hang. A connection that waits for a token
+ * costs only its socket.
  */
 
 import type { Socket } from 'node:net'
@@ -14,113 +15,111 @@ import type { Timer } from '../ports/clock.js'
 import { elapsed, type Instant, millis } from '../util/branded.js'
 import { Handshake, type HandshakeContext, type HandshakeOutcome } from './handshake.js'
 
-// The other member needs one place, and one for a load; a few more for probes and for members that
-// were given a wrong port.
-const placeCount = 8
+// The peer needs one slot for the link and one for a side connection. The rest is for health probes
+// and for members configured with the wrong port.
+const maxPending = 8
 
-// Greetings begun at once at most, and until one more may be: 400 a second, which is a fifth of the
-// event loop. At twice that a flood is felt by the application; at half of it a place is held for
-// as long as a round trip to another country.
-const burstCount = 8
-const pauseMs = millis(2.5)
+// 400 handshakes per second take a fifth of the event loop. At twice that rate the application
+// would notice a flood; at half of it a slot would be occupied for an international round trip.
+const maxBurst = 8
+const tokenIntervalMs = millis(2.5)
 
-/** What the waiting room tells. */
 export interface AdmissionOwner {
-  /** A greeting has ended; `address` is the host of the other side. */
-  greeted(outcome: HandshakeOutcome, address: string, hasHeard: boolean): void
-  /** A connection from the host `address` was not let in and has made place for another. */
+  /** `address` is the remote host. `hasReceivedData` is false if the client sent nothing. */
+  handshakeEnded(outcome: HandshakeOutcome, address: string, hasReceivedData: boolean): void
+  /** A pending connection from the host `address` was closed to make room for a newer one. */
   evicted(address: string): void
 }
 
-interface Guest {
+interface PendingConnection {
   readonly socket: Socket
   readonly address: string
-  /** Undefined until its turn has come. */
-  greeting: Handshake | undefined
+  /** Undefined while the connection waits for a token. */
+  handshake: Handshake | undefined
 }
 
-/** The waiting room of one listener. */
+/** The pending connections of one listener. */
 export class Admission {
   readonly #context: HandshakeContext
   readonly #owner: AdmissionOwner
   // In order of arrival.
-  readonly #guests = new Set<Guest>()
-  // How many greetings may be begun, as of then.
-  #tokens = burstCount
-  #asOf: Instant
-  #pause: Timer | undefined
+  readonly #pending = new Set<PendingConnection>()
+  // Handshakes that may start, as of #refilledAt.
+  #tokens = maxBurst
+  #refilledAt: Instant
+  #retryTimer: Timer | undefined
 
   constructor(context: HandshakeContext, owner: AdmissionOwner) {
     this.#context = context
     this.#owner = owner
-    this.#asOf = context.clock.now()
+    this.#refilledAt = context.clock.now()
   }
 
-  /** Takes in a fresh connection from the host `address`, which nobody has read from. */
-  enter(socket: Socket, address: string): void {
-    if (this.#guests.size >= placeCount) this.#evict()
-    const guest: Guest = { socket, address, greeting: undefined }
-    this.#guests.add(guest)
+  /** Adds a new connection from the host `address`. Nothing may have been read from it yet. */
+  add(socket: Socket, address: string): void {
+    if (this.#pending.size >= maxPending) this.#evict()
+    const connection: PendingConnection = { socket, address, handshake: undefined }
+    this.#pending.add(connection)
     socket.on('error', () => {})
     socket.once('close', () => {
-      if (guest.greeting === undefined) this.#guests.delete(guest)
+      if (connection.handshake === undefined) this.#pending.delete(connection)
     })
-    this.#beginSome()
+    this.#startHandshakes()
   }
 
-  /** Turns everybody away. */
+  /** Closes all pending connections. */
   close(): void {
-    this.#pause?.clear()
-    for (const guest of this.#guests) this.#turnOut(guest)
+    this.#retryTimer?.clear()
+    for (const connection of this.#pending) this.#disconnect(connection)
   }
 
-  #beginSome(): void {
-    this.#earn()
-    for (const guest of this.#guests) {
-      if (guest.greeting !== undefined) continue
-      if (this.#tokens < 1) return this.#beginLater()
+  #startHandshakes(): void {
+    this.#refill()
+    for (const connection of this.#pending) {
+      if (connection.handshake !== undefined) continue
+      if (this.#tokens < 1) return this.#scheduleRetry()
       this.#tokens -= 1
-      this.#greet(guest)
+      this.#startHandshake(connection)
     }
   }
 
-  #earn(): void {
+  #refill(): void {
     const now = this.#context.clock.now()
-    const earned = elapsed(this.#asOf, now) / pauseMs
-    this.#tokens = Math.min(burstCount, this.#tokens + earned)
-    this.#asOf = now
+    const newTokens = elapsed(this.#refilledAt, now) / tokenIntervalMs
+    this.#tokens = Math.min(maxBurst, this.#tokens + newTokens)
+    this.#refilledAt = now
   }
 
-  #beginLater(): void {
-    this.#pause ??= this.#context.clock.setTimer(pauseMs, () => {
-      this.#pause = undefined
-      this.#beginSome()
+  #scheduleRetry(): void {
+    this.#retryTimer ??= this.#context.clock.setTimer(tokenIntervalMs, () => {
+      this.#retryTimer = undefined
+      this.#startHandshakes()
     })
   }
 
-  #greet(guest: Guest): void {
-    const greeting = new Handshake(guest.socket, 'listener', this.#context, (outcome) => {
-      this.#guests.delete(guest)
-      this.#owner.greeted(outcome, guest.address, greeting.hasHeard)
+  #startHandshake(connection: PendingConnection): void {
+    const handshake = new Handshake(connection.socket, 'listener', this.#context, (outcome) => {
+      this.#pending.delete(connection)
+      this.#owner.handshakeEnded(outcome, connection.address, handshake.hasReceivedData)
     })
-    guest.greeting = greeting
+    connection.handshake = handshake
   }
 
   #evict(): void {
     const counts = new Map<string, number>()
-    for (const { address } of this.#guests) counts.set(address, (counts.get(address) ?? 0) + 1)
-    const most = Math.max(...counts.values())
-    for (const guest of this.#guests) {
-      if (counts.get(guest.address) !== most) continue
-      this.#owner.evicted(guest.address)
-      this.#turnOut(guest)
+    for (const { address } of this.#pending) counts.set(address, (counts.get(address) ?? 0) + 1)
+    const maxCount = Math.max(...counts.values())
+    for (const connection of this.#pending) {
+      if (counts.get(connection.address) !== maxCount) continue
+      this.#owner.evicted(connection.address)
+      this.#disconnect(connection)
       return
     }
   }
 
-  #turnOut(guest: Guest): void {
-    if (guest.greeting !== undefined) return guest.greeting.giveUp()
-    this.#guests.delete(guest)
-    guest.socket.destroy()
+  #disconnect(connection: PendingConnection): void {
+    if (connection.handshake !== undefined) return connection.handshake.cancel()
+    this.#pending.delete(connection)
+    connection.socket.destroy()
   }
 }

@@ -1,36 +1,33 @@
 /**
- * How long to wait before dialling again: from 5 ms, doubling, with jitter.
+ * Exponential backoff with jitter for reconnecting.
  *
- * Short at first, because a restarted member is back within milliseconds and every one of them is
- * time without a standby; bounded, because a member that is away for a day must not cost anything.
- * Pure: randomness is handed in.
+ * The first delay is short because a restarted member is back within milliseconds, and the pair has
+ * no standby until it reconnects. Later delays grow so that a long absence costs little.
  */
 
 import { type Millis, millis } from '../util/branded.js'
 
-// Twice the time of a loopback handshake: half of it would find the same listener still not bound.
-const firstMs = 5
+// Twice a loopback handshake. An earlier retry would find the listener still unbound.
+const initialDelayMs = 5
 
-/** The waits of one series of failures. */
+/** The delays of one series of failures. */
 export class Backoff {
   readonly #random: () => number
-  #nextMs: number = firstMs
+  #nextMs: number = initialDelayMs
 
-  /** `random` gives 0 ≤ number < 1. */
+  /** `random` returns a number in [0, 1). */
   constructor(random: () => number) {
     this.#random = random
   }
 
-  /**
-   * The next wait, at most `longest`: between half and the whole of a span that doubles each time.
-   */
-  next(longest: Millis): Millis {
-    const span = Math.min(this.#nextMs, longest)
-    this.#nextMs = span * 2
-    return millis((span * (1 + this.#random())) / 2)
+  /** The next delay: 50 to 100 % of a ceiling that doubles on each call, up to `maxDelay`. */
+  next(maxDelay: Millis): Millis {
+    const ceiling = Math.min(this.#nextMs, maxDelay)
+    this.#nextMs = ceiling * 2
+    return millis((ceiling * (1 + this.#random())) / 2)
   }
 
   reset(): void {
-    this.#nextMs = firstMs
+    this.#nextMs = initialDelayMs
   }
 }

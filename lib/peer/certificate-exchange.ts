@@ -1,19 +1,18 @@
 /**
- * The second proof, where members have certificates: which host is at the other end.
+ * Mutual authentication by certificates, which identifies the host at the other end.
  *
- * The secret has opened the connection; inside of it both ends do a whole TLS 1.3 handshake with
- * certificates, as packets. Nothing is sent through what this opens. It yields one value, which
- * only its two ends know, and from that and a value of the connection around it each side computes
- * its proof. So whoever has the secret and sits between two members can hand the handshake on, and
- * is found out: the connection ends at him, and the handshake does not.
+ * The outer connection is already secured by the pair's secret. Inside it, both ends run a full TLS
+ * 1.3 handshake with certificates, carried in packets. The inner session transports no data. Each
+ * side derives a proof from the exporters of the inner and outer sessions (channel binding,
+ * docs/PROTOCOL.md#10). A man in the middle who has the secret can relay the inner handshake, but
+ * terminates the outer session, so the proofs do not match.
  *
- *     listener   client's hello ─►         ─► certificate, proof
- *     dialer              ─► server's part              ─► proof, and what follows
+ *     listener   ClientHello ─►                  ─► certificate, proof
+ *     dialer                 ─► server handshake                       ─► proof, accept or side
  *
- * The side that was dialled is the client, which saves a way back and forth. Certificates come last
- * because they cost most: a stranger never has this process sign anything, or read what he has
- * signed. Sessions are not resumed: each handshake has a server of its own, whose tickets nobody
- * else reads.
+ * The listener is the TLS client, which saves a round trip. Certificates come last because they
+ * cost most: an unauthenticated client cannot make this process create or verify a signature.
+ * Sessions are never resumed, because each exchange has its own server and ticket keys.
  */
 
 import { timingSafeEqual } from 'node:crypto'
@@ -21,153 +20,157 @@ import { Duplex } from 'node:stream'
 import { connect, createServer, type TLSSocket } from 'node:tls'
 import type { Credentials } from '../config/credentials.js'
 import {
+  decodeCertificateData,
   decodeProof,
-  decodeShown,
+  encodeCertificateData,
   encodeProof,
-  encodeShown,
-  type Misfit,
   proofBytes,
+  type Refusal,
 } from '../wire/hello.js'
-import { handshakeBytes } from '../wire/limits.js'
-import { type Expected, misfitOfCertificate } from './verify-certificate.js'
+import { maxHandshakeBytes } from '../wire/limits.js'
+import { type ExpectedPeer, verifyCertificate } from './verify-certificate.js'
 
-/** Which end of the connection this is. */
+/** Which end of the TCP connection this member is. */
 export type Side = 'dialer' | 'listener'
 
 export interface CertificateExchangeOptions {
   readonly side: Side
   readonly credentials: Credentials
-  readonly expected: Expected
-  /** The connection around it, secured by the secret. */
-  readonly around: TLSSocket
-  readonly say: (packet: Uint8Array) => void
+  readonly expected: ExpectedPeer
+  /** The enclosing connection, secured by the secret. */
+  readonly outer: TLSSocket
+  readonly send: (packet: Uint8Array) => void
 }
 
-/** How it ends: both sides are proved, a certificate does not fit, or no sense was made. */
-export type CertificateExchangeOutcome = 'proved' | Misfit | 'garbage'
+/** Both sides are authenticated, a certificate was rejected, or the peer's data was malformed. */
+export type CertificateExchangeOutcome = 'authenticated' | Refusal | 'malformed'
 
-// Names that begin so are free for private use (RFC 5705).
-const use = 'EXPERIMENTAL hotpair certificate 1'
+// Part of the wire protocol. RFC 5705 reserves the prefix EXPERIMENTAL for private use.
+const exporterLabel = 'EXPERIMENTAL hotpair certificate 1'
 
-// What TLS writes at once may be longer than a packet.
-const partBytes = handshakeBytes / 2
+// One TLS write may exceed the packet limit, so it is split.
+const fragmentBytes = maxHandshakeBytes / 2
 
-const inTheMiddle: Misfit = {
+const manInTheMiddle: Refusal = {
   code: 'ERR_HOTPAIR_PEER_CERTIFICATE',
   message:
-    'both certificates hold, and were shown on two connections: somebody who has the secret of the pair sits between the members',
+    'both certificates are valid but were presented on different connections: a proxy or ' +
+    'attacker that has the secret is between the members; remove it, or change the secret',
 }
 
-/** One handshake by certificates. */
 export class CertificateExchange {
   readonly #options: CertificateExchangeOptions
   readonly #done: (outcome: CertificateExchangeOutcome) => void
-  // What the handshake writes becomes packets, and packets are what it reads.
-  readonly #wire: Duplex
-  #heardBytes = 0
+  // The inner session's transport: its writes become packets, and received packets are its input.
+  readonly #transport: Duplex
+  #receivedBytes = 0
   #inner: TLSSocket | undefined
-  // The proof of the other side may come before the last of its handshake.
-  #proof: Buffer | undefined
-  #isOver = false
+  // May arrive before the inner handshake has completed on this side.
+  #peerProof: Buffer | undefined
+  #isClosed = false
 
-  /** `done` is called once, never within this call. */
+  /** `done` is called once, asynchronously. */
   constructor(
     options: CertificateExchangeOptions,
     done: (outcome: CertificateExchangeOutcome) => void,
   ) {
     this.#options = options
     this.#done = done
-    this.#wire = new Duplex({
+    this.#transport = new Duplex({
       read: () => {},
       write: (bytes: Uint8Array, _, written) => {
-        this.#say(bytes)
+        this.#sendFragments(bytes)
         written()
       },
     })
-    this.#wire.on('error', () => {})
-    if (options.side === 'listener') this.#begin()
-    else this.#answer()
+    this.#transport.on('error', () => {})
+    if (options.side === 'listener') this.#startClient()
+    else this.#startServer()
   }
 
-  /** One packet of the other side. */
-  take(body: Uint8Array): void {
-    const shown = decodeShown(body)
+  /** Handles one packet from the peer. */
+  receive(body: Uint8Array): void {
+    const fragment = decodeCertificateData(body)
     const proof = decodeProof(body)
-    this.#heardBytes += body.length
-    if (this.#heardBytes > handshakeBytes) this.#end('garbage')
-    else if (shown !== undefined) this.#wire.push(Buffer.from(shown))
-    else if (proof === undefined || this.#proof !== undefined) this.#end('garbage')
+    this.#receivedBytes += body.length
+    if (this.#receivedBytes > maxHandshakeBytes) this.#end('malformed')
+    else if (fragment !== undefined) this.#transport.push(Buffer.from(fragment))
+    else if (proof === undefined || this.#peerProof !== undefined) this.#end('malformed')
     else {
-      this.#proof = Buffer.from(proof)
-      this.#compare()
+      this.#peerProof = Buffer.from(proof)
+      this.#verifyProof()
     }
   }
 
-  /** Ends it from outside; `done` is not called any more. */
+  /** Cancels the exchange without calling `done`. */
   close(): void {
-    this.#isOver = true
-    // The handshake ends with what it reads.
-    this.#wire.destroy()
+    this.#isClosed = true
+    // Destroying the transport also ends the inner TLS socket.
+    this.#transport.destroy()
   }
 
-  #say(bytes: Uint8Array): void {
-    for (let at = 0; at < bytes.length && !this.#isOver; at += partBytes) {
-      this.#options.say(encodeShown(bytes.subarray(at, at + partBytes)))
+  #sendFragments(bytes: Uint8Array): void {
+    for (let at = 0; at < bytes.length && !this.#isClosed; at += fragmentBytes) {
+      this.#options.send(encodeCertificateData(bytes.subarray(at, at + fragmentBytes)))
     }
   }
 
-  #begin(): void {
+  #startClient(): void {
     const socket = connect({
-      socket: this.#wire,
+      socket: this.#transport,
       secureContext: this.#options.credentials.context,
-      // What is shown is judged by `misfitOfCertificate`, alike on both sides.
+      // `verifyCertificate` does the checks, so that both sides apply the same ones.
       rejectUnauthorized: false,
       checkServerIdentity: () => undefined,
     })
-    socket.on('error', () => this.#end('garbage'))
-    socket.once('secureConnect', () => this.#shown(socket))
+    socket.on('error', () => this.#end('malformed'))
+    socket.once('secureConnect', () => this.#verifyCertificate(socket))
   }
 
-  #answer(): void {
+  #startServer(): void {
     const { options } = this.#options.credentials
     const server = createServer({ ...options, requestCert: true, rejectUnauthorized: false })
-    server.on('tlsClientError', () => this.#end('garbage'))
+    server.on('tlsClientError', () => this.#end('malformed'))
     server.once('secureConnection', (socket) => {
-      socket.on('error', () => this.#end('garbage'))
-      this.#shown(socket)
+      socket.on('error', () => this.#end('malformed'))
+      this.#verifyCertificate(socket)
     })
-    server.emit('connection', this.#wire)
+    server.emit('connection', this.#transport)
   }
 
-  // The other side has shown what it has.
-  #shown(socket: TLSSocket): void {
-    if (this.#isOver) return
-    const misfit = misfitOfCertificate(socket, this.#options.expected)
-    if (misfit !== undefined) return this.#end(misfit)
+  #verifyCertificate(socket: TLSSocket): void {
+    if (this.#isClosed) return
+    const refusal = verifyCertificate(socket, this.#options.expected)
+    if (refusal !== undefined) return this.#end(refusal)
     this.#inner = socket
-    const { side, say } = this.#options
-    if (side === 'listener') say(encodeProof(this.#proofOf(socket, side)))
-    this.#compare()
+    const { side, send } = this.#options
+    if (side === 'listener') send(encodeProof(this.#proofOf(socket, side)))
+    this.#verifyProof()
   }
 
-  #compare(): void {
+  #verifyProof(): void {
     const socket = this.#inner
-    if (this.#isOver || socket === undefined || this.#proof === undefined) return
-    const { side, say } = this.#options
-    const other = side === 'dialer' ? 'listener' : 'dialer'
-    if (!timingSafeEqual(this.#proof, this.#proofOf(socket, other))) return this.#end(inTheMiddle)
-    if (side === 'dialer') say(encodeProof(this.#proofOf(socket, side)))
-    this.#end('proved')
+    if (this.#isClosed || socket === undefined || this.#peerProof === undefined) return
+    const { side, send } = this.#options
+    const peerSide = side === 'dialer' ? 'listener' : 'dialer'
+    if (!timingSafeEqual(this.#peerProof, this.#proofOf(socket, peerSide)))
+      return this.#end(manInTheMiddle)
+    if (side === 'dialer') send(encodeProof(this.#proofOf(socket, side)))
+    this.#end('authenticated')
   }
 
   #proofOf(socket: TLSSocket, side: Side): Buffer {
-    const { around } = this.#options
-    const connection = around.exportKeyingMaterial(proofBytes, `${use} around`, Buffer.alloc(0))
-    return socket.exportKeyingMaterial(proofBytes, `${use} ${side}`, connection)
+    const { outer } = this.#options
+    const outerBinding = outer.exportKeyingMaterial(
+      proofBytes,
+      `${exporterLabel} around`,
+      Buffer.alloc(0),
+    )
+    return socket.exportKeyingMaterial(proofBytes, `${exporterLabel} ${side}`, outerBinding)
   }
 
   #end(outcome: CertificateExchangeOutcome): void {
-    if (this.#isOver) return
+    if (this.#isClosed) return
     this.close()
     this.#done(outcome)
   }

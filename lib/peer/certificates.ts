@@ -1,11 +1,10 @@
 /**
- * The certificate that this member shows, renewed without a restart and missed before it ends; and
- * which one it expects.
+ * Holds this member's certificate, reloads it without a restart and warns before it expires.
  *
- * A link may stand for months, and only the next one asks for certificates: on the day on which a
- * cable is pulled it is too late to learn that one has ended. So the files are looked at all the
- * time, and not when they are needed. New ones that are no good never take the place of good ones.
- * It judges nobody else, and ends no link.
+ * Certificates are checked only when a connection is made, and a link may stay up for months. An
+ * expired certificate would otherwise be noticed only when the link has to reconnect, so the files
+ * are polled continuously. Invalid files never replace valid credentials, and a link that is up is
+ * never closed from here.
  */
 
 import { stat } from 'node:fs/promises'
@@ -16,51 +15,48 @@ import { type Credentials, credentialsOf, type Term } from '../config/credential
 import { fileOfAsync, maxFileBytes } from '../config/files.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { elapsed, type Instant, type MemberId, millis } from '../util/branded.js'
-import type { Expected } from './verify-certificate.js'
+import type { ExpectedPeer } from './verify-certificate.js'
+
+/** Equal to the longest backoff after a refusal. A poll is up to four `stat` calls off the loop. */
+const pollIntervalMs = millis(5_000)
 
 /**
- * Between two looks: as long as a member that was refused waits before it dials again. Each costs
- * four questions to the file system, beside the event loop.
+ * Files are replaced one at a time, possibly by hand, so a failed reload is reported only after it
+ * has persisted this long.
  */
-const lookMs = millis(5_000)
+const reloadGraceMs = 60_000
 
 /**
- * Files are copied one after the other, by hand too: a key without its certificate is told of when
- * it has stayed alone for so long.
+ * The expiry warning comes 30 days ahead or with a fifth of the lifetime left, whichever is later.
+ * Automatic renewal usually happens with a third left, and a one-year certificate leaves a month
+ * for manual renewal.
  */
-const copyingMs = 60_000
-
-/**
- * From when on an end is told of: 30 days before, or at four fifths of the way. Who renews by
- * itself does it at two thirds; a year's certificate leaves a month for people and their forms.
- */
-const mostNoticeMs = 30 * 86_400_000
-const leastPart = 1 / 5
+const maxWarningMs = 30 * 86_400_000
+const warningFraction = 1 / 5
 
 export interface CertificatesOptions {
-  /** The member that is expected at the other end. */
+  /** The peer, whose certificate is expected. */
   readonly other: MemberId
   readonly clock: ClockPort
-  /** Something is wrong with the own certificate, or will be. */
+  /** This member's certificate cannot be reloaded, is not valid now, or expires soon. */
   readonly onFault: (error: PairError) => void
 }
 
 type Contents = Readonly<Record<keyof CertificatePaths, Buffer>>
 
-/** Certificates as one member sees them. */
+/** This member's credentials, and the identity that it expects of the peer. */
 export class Certificates {
-  readonly expected: Expected
-  /** A member without one is not let in. */
+  readonly expected: ExpectedPeer
+  /** Whether a peer without a certificate is refused. */
   readonly isRequired: boolean
   readonly #choice: CertificateChoice
   readonly #options: CertificatesOptions
   #current: Credentials
-  // How the files looked when they were read last.
-  #seen = ''
-  #broken: { readonly why: string; readonly since: Instant; isTold: boolean } | undefined
-  // What was told last of the end of `#current`.
-  #told = ''
-  #renewed: () => void = () => {}
+  // File metadata at the last reload.
+  #fingerprint = ''
+  #failure: { readonly reason: string; readonly since: Instant; isReported: boolean } | undefined
+  #lastWarning = ''
+  #onRenewed: () => void = () => {}
   #timer: Timer | undefined
   #isClosed = false
 
@@ -72,20 +68,20 @@ export class Certificates {
     this.#current = choice.first
   }
 
-  /** What this member shows from now on. */
+  /** The credentials for new connections. */
   get current(): Credentials {
     return this.#current
   }
 
   get status(): CertificateStatus {
     const validUntil = Math.min(...this.#current.terms.map(({ until }) => until))
-    return { path: this.#choice.paths.cert, validUntil, isFailing: this.#broken !== undefined }
+    return { path: this.#choice.paths.cert, validUntil, isFailing: this.#failure !== undefined }
   }
 
-  /** Looks from now on. `renewed`: what is shown is another one. */
-  open(renewed: () => void): void {
-    this.#renewed = renewed
-    this.#lookLater()
+  /** Starts polling. `onRenewed` is called after each successful reload. */
+  open(onRenewed: () => void): void {
+    this.#onRenewed = onRenewed
+    this.#schedulePoll()
   }
 
   close(): void {
@@ -93,81 +89,89 @@ export class Certificates {
     this.#timer?.clear()
   }
 
-  #lookLater(): void {
-    this.#timer = this.#options.clock.setTimer(lookMs, () => {
-      // A file system that stands still keeps one thread of the pool, and the next look away.
-      void this.#look().then(() => {
-        if (!this.#isClosed) this.#lookLater()
+  #schedulePoll(): void {
+    this.#timer = this.#options.clock.setTimer(pollIntervalMs, () => {
+      // Polls never overlap, so a stuck file system blocks only the current one.
+      void this.#poll().then(() => {
+        if (!this.#isClosed) this.#schedulePoll()
       })
     })
   }
 
   // Never rejects.
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     const { paths } = this.#choice
-    const seen = await appearanceOf(paths)
-    if (seen !== this.#seen) await this.#take(seen)
+    const fingerprint = await fingerprintOf(paths)
+    if (fingerprint !== this.#fingerprint) await this.#reload(fingerprint)
     if (this.#isClosed) return
-    this.#tellBroken()
-    this.#tellTerm()
+    this.#reportFailure()
+    this.#reportValidity()
   }
 
-  async #take(seen: string): Promise<void> {
-    this.#seen = seen
+  async #reload(fingerprint: string): Promise<void> {
+    this.#fingerprint = fingerprint
     const { paths, names } = this.#choice
     try {
-      const contents = await contentsOf(paths)
+      const contents = await readContents(paths)
       this.#current = credentialsOf(
         filesOf(paths, (name) => contents[name]),
         names.self,
       )
-      this.#broken = undefined
-      if (!this.#isClosed) this.#renewed()
+      this.#failure = undefined
+      if (!this.#isClosed) this.#onRenewed()
     } catch (error) {
-      const since = this.#broken?.since ?? this.#options.clock.now()
-      this.#broken = { why: reasonOf(error), since, isTold: this.#broken?.isTold ?? false }
+      const since = this.#failure?.since ?? this.#options.clock.now()
+      this.#failure = {
+        reason: reasonOf(error),
+        since,
+        isReported: this.#failure?.isReported ?? false,
+      }
     }
   }
 
-  #tellBroken(): void {
-    const broken = this.#broken
-    if (broken === undefined || broken.isTold) return
-    if (elapsed(broken.since, this.#options.clock.now()) < copyingMs) return
-    broken.isTold = true
-    this.#tell(`the certificate was changed, and the former one stays in use: ${broken.why}`)
+  #reportFailure(): void {
+    const failure = this.#failure
+    if (failure === undefined || failure.isReported) return
+    if (elapsed(failure.since, this.#options.clock.now()) < reloadGraceMs) return
+    failure.isReported = true
+    this.#report(
+      `cannot reload the certificate, so the previous one stays in use: ${failure.reason}`,
+    )
   }
 
-  #tellTerm(): void {
+  #reportValidity(): void {
     const now = this.#options.clock.wall()
     const terms = [...this.#current.terms].sort((one, other) => one.until - other.until)
-    const sentence = terms.map((term) => sentenceOf(term, now)).find((each) => each !== undefined)
-    if (sentence === undefined || sentence === this.#told) return
-    this.#told = sentence
-    this.#tell(sentence)
+    const message = terms
+      .map((term) => validityWarning(term, now))
+      .find((each) => each !== undefined)
+    if (message === undefined || message === this.#lastWarning) return
+    this.#lastWarning = message
+    this.#report(message)
   }
 
-  #tell(sentence: string): void {
-    this.#options.onFault(new PairError('ERR_HOTPAIR_CERTIFICATE', sentence))
+  #report(message: string): void {
+    this.#options.onFault(new PairError('ERR_HOTPAIR_CERTIFICATE', message))
   }
 }
 
-/** What is to be told of `term` as of `now`, if anything. */
-function sentenceOf({ what, from, until }: Term, now: number): string | undefined {
+/** The warning for a certificate or revocation list at wall-clock time `now`, if one is due. */
+function validityWarning({ what, from, until }: Term, now: number): string | undefined {
   const end = new Date(until).toISOString()
   if (now < from) {
     const begin = new Date(from).toISOString()
-    return `${what} does not hold before ${begin}: no data link comes up until then`
+    return `${what} is not valid before ${begin}: the data link cannot connect until then`
   }
   if (now >= until) {
-    return `${what} has ended at ${end}: no data link comes up before it is renewed`
+    return `${what} expired at ${end}: the data link cannot connect until it is renewed`
   }
-  if (until - now >= Math.min(mostNoticeMs, (until - from) * leastPart)) return undefined
-  return `${what} ends at ${end}: renew it, or no data link comes up after that`
+  if (until - now >= Math.min(maxWarningMs, (until - from) * warningFraction)) return undefined
+  return `${what} expires at ${end}: renew it, or the data link cannot connect after that`
 }
 
-// Changes with each file that is written, replaced, or there again.
-async function appearanceOf(paths: CertificatePaths): Promise<string> {
-  const looks = Object.values(paths).map(async (path) => {
+// Changes whenever a file is written, replaced, removed or restored.
+async function fingerprintOf(paths: CertificatePaths): Promise<string> {
+  const parts = Object.values(paths).map(async (path) => {
     if (path === undefined) return ''
     try {
       const { ino, size, mtimeMs, ctimeMs } = await stat(path)
@@ -176,10 +180,10 @@ async function appearanceOf(paths: CertificatePaths): Promise<string> {
       return reasonOf(error)
     }
   })
-  return (await Promise.all(looks)).join('\n')
+  return (await Promise.all(parts)).join('\n')
 }
 
-async function contentsOf({ cert, key, ca, crl }: CertificatePaths): Promise<Contents> {
+async function readContents({ cert, key, ca, crl }: CertificatePaths): Promise<Contents> {
   const read = (name: keyof CertificatePaths, path: string): Promise<Buffer> =>
     fileOfAsync(`certificate.${name}`, path, maxFileBytes.pem)
   return {

@@ -1,11 +1,10 @@
 /**
- * A socket seen as packets, in both directions; the greeting uses it first, then the link.
+ * Packet framing over a socket, used first by the handshake and then by the link.
  *
- * What is particular: a failed write does not end reading. When the other process dies, its last
- * packets lie in our kernel, and the first thing that we notice is often that our own answer cannot
- * be written; the platform would then close the socket and throw away what has arrived. Here the
- * writing side falls silent and the reading side goes on to its end. It must not know what packets
- * mean.
+ * A failed write does not stop reading. When the peer dies, its last packets are still in the local
+ * kernel buffer, and the first symptom is often that a reply cannot be written. Node.js would then
+ * destroy the socket and discard that data. Here only writing stops, and reading continues to the
+ * end of the stream.
  */
 
 import type { Socket } from 'node:net'
@@ -14,25 +13,23 @@ import { millis } from '../util/branded.js'
 import { PacketDecoder, type PacketFault } from '../wire/packet.js'
 import { type DataAddress, formatAddress } from './address.js'
 
-/** Who hears of a channel. */
+/** Receives the events of a `PacketSocket`. */
 export interface PacketReceiver {
   /** One packet body, valid during the call. */
   body(body: Uint8Array): void
-  /** The stream makes no sense any more; no body follows. */
+  /** The framing is broken. No more bodies follow. */
   fault(fault: PacketFault): void
-  /** All that was written has left, after `bufferedBytes` had been above the socket's own mark. */
+  /** The write buffer is empty again after exceeding the socket's high-water mark. */
   drained(): void
-  /** Once, after the last body: the connection has ended by itself. */
+  /** The connection ended without a local close. Called once, after the last body. */
   ended(reason: string): void
 }
 
-// How long an ending connection may take to hand over what was written, and how long one that
-// cannot be written is left to end by itself: on a live network both are done within a round trip.
+// Time allowed for flushing on close, and for reading to end after a failed write. On a working
+// network both take one round trip.
 const lingerMs = millis(250)
 
-/** One connection. */
 export class PacketSocket {
-  /** The other end of the connection. */
   readonly remote: DataAddress
   receiver: PacketReceiver
   readonly #socket: Socket
@@ -40,16 +37,16 @@ export class PacketSocket {
   readonly #decoder: PacketDecoder
   #linger: Timer | undefined
   #chunkCount = 0
-  #reason = 'the connection was closed'
-  #isOver = false
+  #closeReason = 'the connection was closed'
+  #isClosed = false
   readonly #onBody = (body: Uint8Array): void => this.receiver.body(body)
   readonly #onData = (chunk: Buffer): void => this.#read(chunk)
-  readonly #onDrain = (): void => void (this.#isOver || this.receiver.drained())
-  readonly #onError = (error: Error): void => this.#note(error)
-  readonly #onEnd = (): void => this.#end('the other side closed the connection')
+  readonly #onDrain = (): void => void (this.#isClosed || this.receiver.drained())
+  readonly #onError = (error: Error): void => this.#recordError(error)
+  readonly #onEnd = (): void => this.#end('the remote end closed the connection')
   readonly #onClose = (): void => this.#closed()
 
-  /** `limit` is the longest packet body taken at first. */
+  /** `limit` is the initial maximum length of a packet body, in bytes. */
   constructor(socket: Socket, limit: number, clock: ClockPort, receiver: PacketReceiver) {
     this.#socket = socket
     this.#clock = clock
@@ -61,12 +58,12 @@ export class PacketSocket {
     socket.on('end', this.#onEnd).on('close', this.#onClose)
   }
 
-  /** `host:port` of the other end. */
+  /** `host:port` of the remote end. */
   get address(): string {
     return formatAddress(this.remote)
   }
 
-  /** Longest packet body from the next packet on. */
+  /** Sets the maximum body length, from the next packet on. */
   set limit(limit: number) {
     this.#decoder.limit = limit
   }
@@ -85,74 +82,70 @@ export class PacketSocket {
   }
 
   /**
-   * Calls `done` once a full turn of the event loop has brought nothing; whatever comes restarts
-   * the wait. Between two nested turns all that the kernel holds has been looked at.
+   * Calls `done` after a full event loop turn in which no data arrived. Two nested turns guarantee
+   * a poll phase in between, so the kernel buffer has been read.
    */
   whenQuiet(done: () => void): void {
-    const seen = this.#chunkCount
+    const chunkCount = this.#chunkCount
     this.#clock.nextTurn(() =>
       this.#clock.nextTurn(() => {
-        if (this.#chunkCount === seen) done()
+        if (this.#chunkCount === chunkCount) done()
         else this.whenQuiet(done)
       }),
     )
   }
 
   /**
-   * Gives the socket away, which reads nothing until it is resumed. What has come behind the last
-   * body is lost: the other side must not have sent any.
+   * Detaches and returns the socket, paused. Bytes after the last delivered body are lost, so the
+   * remote end must not have sent any.
    */
   release(): Socket {
     const socket = this.#socket
-    this.#silence()
+    this.#stopDelivery()
     socket.pause()
     socket.off('data', this.#onData).off('drain', this.#onDrain).off('error', this.#onError)
     socket.off('end', this.#onEnd).off('close', this.#onClose)
     return socket
   }
 
-  /**
-   * The receiver hears nothing any more. What was written is flushed for a short while, what
-   * arrives is thrown away.
-   */
+  /** Closes gracefully: flushes for up to `lingerMs`, discards input and stops all callbacks. */
   finish(): void {
-    if (this.#isOver) return
-    this.#silence()
-    // Read on to the other side's end: closing over unread data would make the kernel drop what is
-    // still to be sent.
+    if (this.#isClosed) return
+    this.#stopDelivery()
+    // Keep reading: closing with unread data would make the kernel drop data not yet sent.
     this.#socket.resume()
     this.#socket.end()
     this.#linger ??= this.#clock.setTimer(lingerMs, () => this.#socket.destroy())
   }
 
-  /** The receiver hears nothing any more, and the connection is closed at once. */
+  /** Closes at once and stops all callbacks. */
   destroy(): void {
-    this.#silence()
+    this.#stopDelivery()
     this.#socket.destroy()
   }
 
   #read(chunk: Buffer): void {
     this.#chunkCount++
     const fault = this.#decoder.push(chunk, this.#onBody)
-    if (fault !== undefined && !this.#isOver) this.receiver.fault(fault)
+    if (fault !== undefined && !this.#isClosed) this.receiver.fault(fault)
   }
 
-  #note(error: Error): void {
-    this.#reason = error.message
+  #recordError(error: Error): void {
+    this.#closeReason = error.message
   }
 
   #closed(): void {
     this.#linger?.clear()
-    this.#end(this.#reason)
+    this.#end(this.#closeReason)
   }
 
-  #silence(): void {
-    this.#isOver = true
+  #stopDelivery(): void {
+    this.#isClosed = true
     this.#decoder.stop()
   }
 
   #end(reason: string): void {
-    if (this.#isOver) return
+    if (this.#isClosed) return
     this.destroy()
     this.receiver.ended(reason)
   }
@@ -162,7 +155,7 @@ export class PacketSocket {
     const write = socket._write.bind(socket)
     const writev = socket._writev?.bind(socket)
     type Done = (error?: Error | null) => void
-    // A write that never completes holds back all later ones, and the stream stays alive.
+    // A failed write is never completed. That blocks later writes and keeps the stream alive.
     const guard = (done: Done): Done => {
       return (error) => {
         if (error === undefined || error === null) done()
@@ -173,11 +166,10 @@ export class PacketSocket {
     if (writev !== undefined) socket._writev = (chunks, done) => writev(chunks, guard(done))
   }
 
-  // A connection that cannot be written is dead in the kernel too, and reading ends by itself;
-  // should it not, it is ended here, but never before what had arrived is read: this process may
-  // have stood still.
+  // After a failed write the kernel normally ends the read side too. If it does not, close the
+  // socket here, but only once the buffered data is read: this process may have been stalled.
   #onFailedWrite(error: Error): void {
-    this.#reason = error.message
+    this.#closeReason = error.message
     const endWhenQuiet = (): void => this.whenQuiet(() => this.#socket.destroy())
     this.#linger ??= this.#clock.setTimer(lingerMs, endWhenQuiet)
   }

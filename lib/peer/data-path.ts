@@ -1,64 +1,62 @@
 /**
- * Whether the link still goes where it was dialled: a connection over a path that is cut stands for
- * minutes, because TCP has no way of knowing, while beats arrive on another path all the time.
+ * Detects that the network path of the data link has failed while another path still works.
  *
- * So the beats are asked: when for a whole window none came on the path of the link, and enough
- * came on another one, the path is dead and the other member is not. It must not act on silence
- * alone: when nothing comes on any path, this member or the other may stand still, and that is for
- * the verdict.
+ * TCP takes minutes to notice a cut path, so heartbeats serve as the probe. The link's path is dead
+ * if it carried none for a whole window while another path carried several. Silence on all paths is
+ * left to the failure detector, because either member may be stalled.
  */
 
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { type Millis, millis } from '../util/branded.js'
 
-/** Beats that prove a path alive: a window has at least three intervals. */
-const enough = 3
+/** Heartbeats that prove a path alive. A window spans at least three intervals. */
+const minHeartbeats = 3
 
-// A window may be 3 ms; a path that is dead for a fifth of a second is soon enough to leave.
-const leastLookMs = 200
+// A window may be as short as 3 ms, but 200 ms is soon enough to switch paths.
+const minCheckIntervalMs = 200
 
-/** What is known of the paths of the beats. */
+/** Heartbeat statistics per network path. */
 export interface Paths {
   readonly windowMs: number
-  /** Beats heard so far on each, in the order of the addresses. */
+  /** Heartbeats received so far on each path, in the order of the addresses. */
   readonly heard: () => readonly number[]
 }
 
 export interface DataPathOptions extends Paths {
   readonly clock: ClockPort
-  /** Nothing comes any more on this path, and the other member lives. */
-  readonly dead: (path: number) => void
+  /** `path` is silent although the peer is alive. Monitoring stops with this call. */
+  readonly onDead: (path: number) => void
 }
 
-/** Watches the path of the link that is up. */
+/** Monitors the path of the current link. */
 export class DataPath {
   readonly #options: DataPathOptions
-  readonly #lookMs: Millis
-  #look: Timer | undefined
+  readonly #checkIntervalMs: Millis
+  #timer: Timer | undefined
 
   constructor(options: DataPathOptions) {
     this.#options = options
-    this.#lookMs = millis(Math.max(options.windowMs, leastLookMs))
+    this.#checkIntervalMs = millis(Math.max(options.windowMs, minCheckIntervalMs))
   }
 
-  /** The link is up over this path. */
-  follow(path: number): void {
-    this.forget()
-    this.#wait(path, this.#options.heard())
+  /** Starts monitoring the path with this index. */
+  watch(path: number): void {
+    this.stop()
+    this.#scheduleCheck(path, this.#options.heard())
   }
 
-  /** There is no link. */
-  forget(): void {
-    this.#look?.clear()
-    this.#look = undefined
+  stop(): void {
+    this.#timer?.clear()
+    this.#timer = undefined
   }
 
-  #wait(path: number, before: readonly number[]): void {
-    this.#look = this.#options.clock.setTimer(this.#lookMs, () => {
+  #scheduleCheck(path: number, before: readonly number[]): void {
+    this.#timer = this.#options.clock.setTimer(this.#checkIntervalMs, () => {
       const now = this.#options.heard()
-      const came = now.map((count, index) => count - (before[index] ?? count))
-      if (came[path] === 0 && came.some((count) => count >= enough)) this.#options.dead(path)
-      else this.#wait(path, now)
+      const received = now.map((count, index) => count - (before[index] ?? count))
+      if (received[path] === 0 && received.some((count) => count >= minHeartbeats))
+        this.#options.onDead(path)
+      else this.#scheduleCheck(path, now)
     })
   }
 }

@@ -1,9 +1,9 @@
 /**
- * Dials the other member until a link is up: each address in turn, with back-off between the
- * rounds.
+ * Connects to the peer until a link is up. Each round tries every address in turn, one attempt at a
+ * time, with backoff between rounds.
  *
- * Only member `b` dials, so two connections never cross. One attempt is under way at a time. It
- * must not know of links; its owner says when one is up and when it is down again.
+ * Only member `b` dials, so the members never open two competing connections. The owner manages the
+ * link and reports when it goes down.
  */
 
 import { connect, type Socket } from 'node:net'
@@ -14,24 +14,22 @@ import { Backoff } from './backoff.js'
 import { DataPath, type Paths } from './data-path.js'
 import { Handshake, type HandshakeContext, type HandshakeOutcome } from './handshake.js'
 
-// A round trip around the earth takes 0.3 s; a lost SYN is repeated by the kernel after 1 s, and by
-// then another address or a fresh attempt does better.
-const stepMs = millis(1_000)
+// For a DNS lookup or a connect. The longest round trip on earth takes 0.3 s. The kernel resends a
+// lost SYN after 1 s, and by then another address or a new attempt is the better choice.
+const stepTimeoutMs = millis(1_000)
 
-// Longest wait between two rounds: for a member that is away, and for one that has refused us,
-// which only a person can mend.
-const awayMs = millis(1_000)
-const refusedMs = millis(5_000)
+// A refusal needs an operator to fix it, so it is retried less often than an absent peer.
+const maxBackoffMs = millis(1_000)
+const maxBackoffAfterRefusalMs = millis(5_000)
 
-/** What a dialer tells. */
 export interface DialerOwner {
   dialled(): void
-  /** Nobody answered, or not in time. */
+  /** The connect failed or timed out. */
   failed(): void
-  greeted(outcome: HandshakeOutcome, address: string): void
-  /** The path of the link is dead and another one is not: the link is to be closed. */
-  cut(): void
-  /** A name cannot be resolved. */
+  handshakeEnded(outcome: HandshakeOutcome, address: string): void
+  /** The link's path is dead and another one works. The owner should close the link. */
+  pathFailed(): void
+  /** A host name cannot be resolved. */
   unresolved(message: string, address: string): void
 }
 
@@ -40,12 +38,11 @@ export interface DialerOptions {
   readonly resolver: Resolver
   readonly random: () => number
   readonly context: HandshakeContext
-  /** Without it, a link that is up is not left. */
+  /** If omitted, the link never moves to another path while it is up. */
   readonly paths?: Paths | undefined
   readonly owner: DialerOwner
 }
 
-/** The dialling side. */
 export class Dialer {
   readonly #options: DialerOptions
   readonly #clock: ClockPort
@@ -53,17 +50,17 @@ export class Dialer {
   #isStopped = false
   #isLinked = false
   #wasRefused = false
-  // `dialNow` came during a round: the next one begins without a wait.
-  #isUrged = false
-  // The address that is dialled, by its place, and the one that is dialled last.
-  #dialled = 0
+  // Set if `dialNow` was called during a round.
+  #shouldSkipBackoff = false
+  // Indexes into `addresses`. The path that failed most recently is tried last.
+  #currentPath = 0
   #deadPath: number | undefined
-  readonly #path: DataPath | undefined
+  readonly #pathMonitor: DataPath | undefined
   #round: Promise<void> | undefined
-  #wait: Timer | undefined
-  // Ends the step that is under way.
-  #giveUp: (() => void) | undefined
-  // All that have been opened and not yet closed.
+  #backoffTimer: Timer | undefined
+  // Cancels the lookup, connect or handshake in progress.
+  #cancelStep: (() => void) | undefined
+  // Every socket that is still open, including the link's.
   readonly #sockets = new Set<Socket>()
 
   constructor(options: DialerOptions) {
@@ -72,89 +69,99 @@ export class Dialer {
     this.#backoff = new Backoff(options.random)
     const { paths, addresses } = options
     if (paths === undefined || addresses.length < 2) return
-    this.#path = new DataPath({ ...paths, clock: this.#clock, dead: (path) => this.#leave(path) })
+    this.#pathMonitor = new DataPath({
+      ...paths,
+      clock: this.#clock,
+      onDead: (path) => this.#abandonPath(path),
+    })
   }
 
   /** Dials at once, unless linked or stopped. */
   dialNow(): void {
     if (this.#isLinked || this.#isStopped) return
     this.#backoff.reset()
-    if (this.#round !== undefined) this.#isUrged = true
-    else this.#begin()
+    if (this.#round !== undefined) this.#shouldSkipBackoff = true
+    else this.#startRound()
   }
 
-  /** The link is down: dials after a wait, a short one where the link had proved good. */
-  linkDown(wasLasting: boolean): void {
+  /** Redials after a backoff, which is reset if the link had been stable. */
+  linkDown(wasStable: boolean): void {
     this.#isLinked = false
-    this.#path?.forget()
-    if (wasLasting) this.#backoff.reset()
-    if (this.#round === undefined) this.#rest()
+    this.#pathMonitor?.stop()
+    if (wasStable) this.#backoff.reset()
+    if (this.#round === undefined) this.#scheduleRound()
   }
 
-  /** Resolves when nothing is under way and every socket is closed, links included. Idempotent. */
+  /** Resolves once the round has ended and all sockets, the link's too, are closed. Idempotent. */
   async stop(): Promise<void> {
     this.#isStopped = true
-    this.#path?.forget()
-    this.#wait?.clear()
-    this.#giveUp?.()
+    this.#pathMonitor?.stop()
+    this.#backoffTimer?.clear()
+    this.#cancelStep?.()
     await this.#round
     const open = [...this.#sockets]
     await Promise.all(open.map((socket) => new Promise((closed) => socket.once('close', closed))))
   }
 
-  #begin(): void {
-    this.#wait?.clear()
-    this.#isUrged = false
+  #startRound(): void {
+    this.#backoffTimer?.clear()
+    this.#shouldSkipBackoff = false
     this.#wasRefused = false
     this.#round = this.#dialAll().finally(() => {
       this.#round = undefined
-      this.#rest()
+      this.#scheduleRound()
     })
   }
 
-  #rest(): void {
+  #scheduleRound(): void {
     if (this.#isLinked || this.#isStopped) return
-    if (this.#isUrged) {
-      this.#begin()
+    if (this.#shouldSkipBackoff) {
+      this.#startRound()
       return
     }
-    const longest = this.#wasRefused ? refusedMs : awayMs
-    this.#wait = this.#clock.setTimer(this.#backoff.next(longest), () => this.#begin())
+    const maxDelay = this.#wasRefused ? maxBackoffAfterRefusalMs : maxBackoffMs
+    this.#backoffTimer = this.#clock.setTimer(this.#backoff.next(maxDelay), () =>
+      this.#startRound(),
+    )
   }
 
-  #leave(path: number): void {
+  #abandonPath(path: number): void {
     this.#deadPath = path
-    this.#options.owner.cut()
+    this.#options.owner.pathFailed()
   }
 
-  get #isOver(): boolean {
+  get #isDone(): boolean {
     return this.#isLinked || this.#isStopped
   }
 
-  // One round. Never rejects: every failure is an outcome.
+  // One round. Never rejects: failures are reported to the owner.
   async #dialAll(): Promise<void> {
     const paths = [...this.#options.addresses.entries()]
     const isDead = ([path]: readonly [number, DataAddress]) => Number(path === this.#deadPath)
     for (const [path, address] of paths.sort((one, other) => isDead(one) - isDead(other))) {
-      if (this.#isOver) return
-      this.#dialled = path
+      if (this.#isDone) return
+      this.#currentPath = path
       for (const host of await this.#resolve(address)) {
-        if (this.#isOver) return
+        if (this.#isDone) return
         await this.#dial({ host, port: address.port })
       }
     }
   }
 
-  // Once for each secret, until one is not refused.
+  // Tries each secret in turn while the peer refuses them.
   async #dial(target: DataAddress): Promise<void> {
     const { owner, context } = this.#options
-    for (let left = context.security?.keys.length ?? 1; left > 0 && !this.#isOver; left--) {
+    for (
+      let remaining = context.preSharedKeys?.keys.length ?? 1;
+      remaining > 0 && !this.#isDone;
+      remaining--
+    ) {
       owner.dialled()
       const socket = await this.#connect(target)
       if (socket === undefined) return owner.failed()
-      const isWrong = await this.#greet(socket, formatAddress(target), left > 1)
-      if (!isWrong) return
-      context.security?.turn()
+      const isWrongSecret = await this.#handshake(socket, formatAddress(target), remaining > 1)
+      if (!isWrongSecret) return
+      context.preSharedKeys?.offerNext()
     }
   }
 
@@ -182,52 +189,52 @@ export class Dialer {
     return undefined
   }
 
-  // One step of a round: until it finishes, its time is over, or the dialer is stopped. The
-  // platform bounds neither a connect nor the resolving of a name in any time that would do.
+  // Runs one step of a round, and resolves to `fallback` on timeout or stop. The system's own
+  // timeouts for connects and lookups are far too long.
   #step<Value>(fallback: Value, run: (finish: (value: Value) => void) => void): Promise<Value> {
     return new Promise((resolve) => {
-      let isOver = false
+      let isFinished = false
       const finish = (value: Value): void => {
-        if (isOver) return
-        isOver = true
+        if (isFinished) return
+        isFinished = true
         deadline.clear()
-        this.#giveUp = undefined
+        this.#cancelStep = undefined
         resolve(value)
       }
-      const deadline = this.#clock.setTimer(stepMs, () => finish(fallback))
-      this.#giveUp = () => finish(fallback)
+      const deadline = this.#clock.setTimer(stepTimeoutMs, () => finish(fallback))
+      this.#cancelStep = () => finish(fallback)
       run(finish)
     })
   }
 
-  // True: the secret was refused. That is told only where there is no other one.
-  #greet(socket: Socket, address: string, hasOther: boolean): Promise<boolean> {
+  // Resolves to true if the secret was refused. That is reported only for the last secret.
+  #handshake(socket: Socket, address: string, hasAnotherSecret: boolean): Promise<boolean> {
     const { context, owner } = this.#options
     return new Promise((resolve) => {
-      const greeting = new Handshake(socket, 'dialer', context, (outcome) => {
-        this.#giveUp = undefined
-        if (outcome.kind === 'welcome') {
+      const handshake = new Handshake(socket, 'dialer', context, (outcome) => {
+        this.#cancelStep = undefined
+        if (outcome.kind === 'accepted') {
           this.#isLinked = true
-          this.#isUrged = false
-          if (!this.#isStopped) this.#path?.follow(this.#dialled)
+          this.#shouldSkipBackoff = false
+          if (!this.#isStopped) this.#pathMonitor?.watch(this.#currentPath)
         }
         const isRefused = outcome.kind === 'refused'
-        const isWrong = isRefused && outcome.misfit.code === 'ERR_HOTPAIR_PEER_SECRET'
-        if (!(isWrong && hasOther)) {
+        const isWrongSecret = isRefused && outcome.refusal.code === 'ERR_HOTPAIR_PEER_SECRET'
+        if (!(isWrongSecret && hasAnotherSecret)) {
           this.#wasRefused ||= isRefused
-          owner.greeted(outcome, address)
+          owner.handshakeEnded(outcome, address)
         }
-        resolve(isWrong)
+        resolve(isWrongSecret)
       })
-      this.#giveUp = () => greeting.giveUp()
+      this.#cancelStep = () => handshake.cancel()
     })
   }
 }
 
 /**
- * Whether `socket` has met itself: dialling a free port of the same host may, by chance, use that
- * very port as its source, and TCP then connects the two ends. It would also keep the other member
- * from listening there.
+ * Detects a TCP self-connect. A connection to a free local port may by chance get that port as its
+ * source, and TCP then connects the socket to itself. That would also keep the peer from listening
+ * there.
  */
 export function isConnectedToItself(socket: Socket): boolean {
   return socket.localPort === socket.remotePort && socket.localAddress === socket.remoteAddress

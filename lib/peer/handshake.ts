@@ -1,16 +1,13 @@
 /**
- * From a fresh connection to a proven member of the pair, or to a refusal; each within a second and
- * 16 KiB.
+ * Authenticates a new connection as a member of the pair, within one second and 16 KiB.
  *
- * First TLS where there is a secret, then the hello, then certificates where the members have them.
- * The side that dialled speaks first; the side that was dialled answers only to the right name of
- * the pair, so a stranger learns nothing but that a port is open. Whoever fits nearly is told why
- * not, so that both sides report the same sentence.
+ * The steps are TLS (with a secret), the hello exchange and the certificate exchange (with
+ * certificates). The dialer sends first, and the listener answers only a hello with the right pair
+ * name, so an unauthenticated client learns only that the port is open. Any other incompatibility
+ * is sent back as a refusal, so that both members report the same message.
  *
  *     dialer    hello ─────────►           ─► (certificates) ─► accept, side, or refusal
- *     listener           ─► hello, or refusal                                ─► welcome
- *
- * It must not know of links, retries or events: it ends in one outcome.
+ *     listener           ─► hello, or refusal                                ─► accepted
  */
 
 import type { Socket } from 'node:net'
@@ -18,6 +15,7 @@ import type { TLSSocket } from 'node:tls'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { millis } from '../util/branded.js'
 import {
+  checkCompatibility,
   decodeHello,
   decodeRefusal,
   decodeSide,
@@ -27,78 +25,72 @@ import {
   encodeSide,
   type Hello,
   isAccept,
-  type Misfit,
-  misfitOf,
+  type Refusal,
 } from '../wire/hello.js'
-import { handshakeBytes } from '../wire/limits.js'
-import type { PacketFault } from '../wire/packet.js'
-import { mustShow } from '../wire/settings.js'
+import { maxHandshakeBytes } from '../wire/limits.js'
+import { needsCertificates } from '../wire/settings.js'
 import { CertificateExchange, type Side } from './certificate-exchange.js'
 import type { Certificates } from './certificates.js'
 import { type PacketReceiver, PacketSocket } from './channel.js'
-import { type Secured, type Security, secureAsDialer, secureAsListener } from './tls.js'
+import { type PreSharedKeys, type Secured, secureAsDialer, secureAsListener } from './tls.js'
 
-// A handshake takes four one-way trips and about a millisecond of work: a second is ample across a
-// continent, and a silent connector holds its place no longer.
-const deadlineMs = millis(1_000)
+// A handshake is four one-way trips and about a millisecond of work. One second is ample across a
+// continent, and bounds how long an idle client occupies an admission slot.
+const timeoutMs = millis(1_000)
 
-/** What every greeting of one member needs. */
+/** Shared by all handshakes of one member. */
 export interface HandshakeContext {
-  readonly own: Hello
-  readonly security: Security | undefined
-  /** `own` says so. They are shown inside of what the secret has opened. */
+  readonly localHello: Hello
+  readonly preSharedKeys: PreSharedKeys | undefined
+  /** Announced in `localHello`, and exchanged inside the TLS connection. */
   readonly certificates: Certificates | undefined
   readonly clock: ClockPort
-  /** Of who dials: the load that the connection is for; undefined: it is to be the link. */
-  readonly ask?: number
+  /** Dialer only: the state transfer request of a side connection. Undefined for the link. */
+  readonly requestNo?: number
 }
 
-/** How a greeting ends. */
+type AbortCause = 'closed' | 'malformed' | 'timeout' | 'cancelled'
+
 export type HandshakeOutcome =
-  /**
-   * The other side belongs to us. Its packets come to `channel.receiver`, which must be set within
-   * the call.
-   */
+  /** The remote end is the peer. The callback must set `connection.receiver` before it returns. */
   | {
-      readonly kind: 'welcome'
-      readonly channel: PacketSocket
+      readonly kind: 'accepted'
+      readonly connection: PacketSocket
       readonly hello: Hello
-      /** The load that the connection is for; undefined: it is to be the link. */
-      readonly ask: number | undefined
-      /** By which of the own secrets it has proved itself, from 0; of no meaning without one. */
-      readonly secret: number
+      /** The state transfer request of a side connection. Undefined for the link. */
+      readonly requestNo: number | undefined
+      /** Index of the local secret that authenticated the peer; 0 without secrets. */
+      readonly secretIndex: number
     }
-  /** It spoke our protocol, or tried our kind of key, and does not fit. */
-  | { readonly kind: 'refused'; readonly misfit: Misfit }
-  /** It did not speak our protocol, or broke off. */
-  | { readonly kind: 'broken'; readonly how: 'closed' | 'garbage' | 'too-slow' | 'given-up' }
+  /** The remote end uses this protocol or its kind of key, but is incompatible. */
+  | { readonly kind: 'refused'; readonly refusal: Refusal }
+  /** The remote end does not use this protocol, or the handshake did not complete. */
+  | { readonly kind: 'aborted'; readonly cause: AbortCause }
 
-const secretMisfit: Misfit = {
+const wrongSecret: Refusal = {
   code: 'ERR_HOTPAIR_PEER_SECRET',
-  message: 'the secrets of the two sides differ, or the names of their pairs',
+  message: 'the members have different secrets or pair names; configure the same on both',
 }
 
-/** One connection that is not yet let in. */
+/** The handshake of one connection. It ends in exactly one outcome and never retries. */
 export class Handshake implements PacketReceiver {
   readonly #raw: Socket
   readonly #side: Side
   readonly #context: HandshakeContext
   readonly #done: (outcome: HandshakeOutcome) => void
   readonly #deadline: Timer
-  #channel: PacketSocket | undefined
-  // What the other side has said, once it was found to fit.
-  #hello: Hello | undefined
-  #hasSpoken = false
+  #connection: PacketSocket | undefined
+  // Set once the peer's hello has passed the compatibility check.
+  #peerHello: Hello | undefined
+  #hasSent = false
   #secured: Secured | undefined
-  #certification: CertificateExchange | undefined
-  // All that must be proved is: what the connection is for may be said.
-  #isProved = false
+  #certificateExchange: CertificateExchange | undefined
+  // Once set, the only packet left is the dialer's `accept` or `side`.
+  #isAuthenticated = false
   #isReleased = false
   #isSettled = false
 
-  /**
-   * `raw` is connected and nobody has read from it. `done` is called once, never within this call.
-   */
+  /** `raw` must be connected and unread. `done` is called once, asynchronously. */
   constructor(
     raw: Socket,
     side: Side,
@@ -109,151 +101,154 @@ export class Handshake implements PacketReceiver {
     this.#side = side
     this.#context = context
     this.#done = done
-    this.#deadline = context.clock.setTimer(deadlineMs, () => this.#break('too-slow'))
+    this.#deadline = context.clock.setTimer(timeoutMs, () => this.#abort('timeout'))
     raw.setNoDelay(true)
-    // A member that vanished with its host sends no end: the kernel then finds out, in some ten
-    // seconds.
+    // A crashed host sends no FIN. With keepalive the kernel notices in about ten seconds.
     raw.setKeepAlive(true, 1_000)
-    // What is wrong is told by the channel or by TLS; without a listener an error would end the
-    // process.
+    // The packet socket or TLS reports errors. An unhandled one here would end the process.
     raw.on('error', () => {})
-    if (context.security === undefined) this.#speak(raw)
-    else this.#secure(context.security)
+    if (context.preSharedKeys === undefined) this.#startHello(raw)
+    else this.#secure(context.preSharedKeys)
   }
 
-  /** Whether the other side has sent anything at all. */
-  get hasHeard(): boolean {
+  get hasReceivedData(): boolean {
     return this.#raw.bytesRead > 0
   }
 
-  /** Ends it from outside. */
-  giveUp(): void {
-    this.#break('given-up')
+  /** Aborts the handshake. Unless it has already ended, `done` is called synchronously. */
+  cancel(): void {
+    this.#abort('cancelled')
   }
 
-  #secure(security: Security): void {
+  #secure(preSharedKeys: PreSharedKeys): void {
     const secureAs = this.#side === 'dialer' ? secureAsDialer : secureAsListener
-    secureAs(this.#raw, security, (outcome) => {
+    secureAs(this.#raw, preSharedKeys, (outcome) => {
       if (this.#isSettled) return
-      if (typeof outcome !== 'string') this.#speakSecurely(outcome)
-      else if (outcome === 'wrong-secret') this.#settle({ kind: 'refused', misfit: secretMisfit })
-      else this.#break(outcome === 'ended' ? 'closed' : 'garbage')
+      if (typeof outcome !== 'string') this.#onSecured(outcome)
+      else if (outcome === 'wrong-secret') this.#settle({ kind: 'refused', refusal: wrongSecret })
+      else this.#abort(outcome === 'ended' ? 'closed' : 'malformed')
     })
   }
 
-  #speakSecurely(secured: Secured): void {
+  #onSecured(secured: Secured): void {
     this.#secured = secured
-    this.#speak(secured.socket)
+    this.#startHello(secured.socket)
   }
 
-  #speak(socket: Socket): void {
-    this.#channel = new PacketSocket(socket, handshakeBytes, this.#context.clock, this)
-    if (this.#side === 'dialer') this.#say(encodeHello(this.#context.own))
+  #startHello(socket: Socket): void {
+    this.#connection = new PacketSocket(socket, maxHandshakeBytes, this.#context.clock, this)
+    if (this.#side === 'dialer') this.#send(encodeHello(this.#context.localHello))
   }
 
   body(body: Uint8Array): void {
-    const misfit = this.#hasSpoken ? decodeRefusal(body) : undefined
-    if (misfit !== undefined) this.#settle({ kind: 'refused', misfit })
-    else if (this.#hello === undefined) this.#onHello(decodeHello(body))
-    else if (!this.#isProved) this.#certification?.take(body)
-    else if (isAccept(body)) this.#welcome(this.#hello, undefined)
-    else this.#onSide(this.#hello, decodeSide(body))
+    const refusal = this.#hasSent ? decodeRefusal(body) : undefined
+    if (refusal !== undefined) this.#settle({ kind: 'refused', refusal })
+    else if (this.#peerHello === undefined) this.#onHello(decodeHello(body))
+    else if (!this.#isAuthenticated) this.#certificateExchange?.receive(body)
+    else if (isAccept(body)) this.#accept(this.#peerHello, undefined)
+    else this.#onSide(this.#peerHello, decodeSide(body))
   }
 
   #onHello(hello: Hello | undefined): void {
     if (hello === undefined) {
-      this.#break('garbage')
+      this.#abort('malformed')
       return
     }
-    const misfit = misfitOf(this.#context.own, hello)
-    if (misfit !== undefined) {
-      this.#refuse(misfit)
+    const refusal = checkCompatibility(this.#context.localHello, hello)
+    if (refusal !== undefined) {
+      this.#refuse(refusal)
       return
     }
-    this.#hello = hello
-    if (this.#side === 'listener') this.#say(encodeHello(this.#context.own))
+    this.#peerHello = hello
+    if (this.#side === 'listener') this.#send(encodeHello(this.#context.localHello))
     const { certificates } = this.#context
-    const around = this.#secured?.socket
-    if (!mustShow(this.#context.own, hello)) this.#proved(hello)
-    // Certificates prove hosts. That they are of this pair only the secret does.
-    else if (certificates === undefined || around === undefined) this.#break('garbage')
-    else this.#certify(hello, certificates, around)
+    const outer = this.#secured?.socket
+    if (!needsCertificates(this.#context.localHello, hello)) this.#onAuthenticated(hello)
+    // Certificates identify hosts. Only the secret proves membership of the pair.
+    else if (certificates === undefined || outer === undefined) this.#abort('malformed')
+    else this.#exchangeCertificates(hello, certificates, outer)
   }
 
-  #certify(hello: Hello, certificates: Certificates, around: TLSSocket): void {
+  #exchangeCertificates(hello: Hello, certificates: Certificates, outer: TLSSocket): void {
     const { current: credentials, expected } = certificates
-    const say = (packet: Uint8Array): void => this.#say(packet)
-    const options = { side: this.#side, credentials, expected, around, say }
-    this.#certification = new CertificateExchange(options, (outcome) => {
-      if (outcome === 'proved') this.#proved(hello)
-      else if (outcome === 'garbage') this.#break('garbage')
+    const send = (packet: Uint8Array): void => this.#send(packet)
+    const options = { side: this.#side, credentials, expected, outer, send }
+    this.#certificateExchange = new CertificateExchange(options, (outcome) => {
+      if (outcome === 'authenticated') this.#onAuthenticated(hello)
+      else if (outcome === 'malformed') this.#abort('malformed')
       else this.#refuse(outcome)
     })
   }
 
-  // Whoever dials says what for; the other side waits for that.
-  #proved(hello: Hello): void {
-    this.#isProved = true
+  // The dialer now states the purpose of the connection, and the listener waits for that.
+  #onAuthenticated(hello: Hello): void {
+    this.#isAuthenticated = true
     if (this.#side === 'listener') return
-    const { ask } = this.#context
-    this.#say(ask === undefined ? encodeAccept() : encodeSide(ask))
-    this.#welcome(hello, ask)
+    const { requestNo } = this.#context
+    this.#send(requestNo === undefined ? encodeAccept() : encodeSide(requestNo))
+    this.#accept(hello, requestNo)
   }
 
-  #onSide(hello: Hello, ask: number | undefined): void {
-    if (ask === undefined) this.#break('garbage')
-    else this.#welcome(hello, ask)
+  #onSide(hello: Hello, requestNo: number | undefined): void {
+    if (requestNo === undefined) this.#abort('malformed')
+    else this.#accept(hello, requestNo)
   }
 
-  fault(_: PacketFault): void {
-    this.#break('garbage')
+  fault(): void {
+    this.#abort('malformed')
   }
 
   drained(): void {}
 
   ended(): void {
-    this.#break('closed')
+    this.#abort('closed')
   }
 
-  #refuse(misfit: Misfit): void {
-    // One of another pair learns nothing.
-    if (misfit.code !== 'ERR_HOTPAIR_PEER_PAIR') {
-      this.#say(encodeRefusal(misfit))
+  #refuse(refusal: Refusal): void {
+    // A member of another pair gets no reply.
+    if (refusal.code !== 'ERR_HOTPAIR_PEER_PAIR') {
+      this.#send(encodeRefusal(refusal))
       this.#release()?.finish()
     }
-    this.#settle({ kind: 'refused', misfit })
+    this.#settle({ kind: 'refused', refusal })
   }
 
-  #welcome(hello: Hello, ask: number | undefined): void {
-    const channel = this.#release()
-    if (channel === undefined) return
-    this.#settle({ kind: 'welcome', channel, hello, ask, secret: this.#secured?.secret ?? 0 })
+  #accept(hello: Hello, requestNo: number | undefined): void {
+    const connection = this.#release()
+    if (connection === undefined) return
+    this.#settle({
+      kind: 'accepted',
+      connection,
+      hello,
+      requestNo,
+      secretIndex: this.#secured?.secretIndex ?? 0,
+    })
   }
 
-  #say(packet: Uint8Array): void {
-    this.#hasSpoken = true
-    this.#channel?.write(packet)
+  #send(packet: Uint8Array): void {
+    this.#hasSent = true
+    this.#connection?.write(packet)
   }
 
-  // The connection outlives this greeting.
+  // Takes the connection out of the handshake, so that `#settle` leaves it open.
   #release(): PacketSocket | undefined {
-    const channel = this.#channel
-    this.#channel = undefined
-    this.#isReleased = channel !== undefined
-    return channel
+    const connection = this.#connection
+    this.#connection = undefined
+    this.#isReleased = connection !== undefined
+    return connection
   }
 
-  #break(how: 'closed' | 'garbage' | 'too-slow' | 'given-up'): void {
-    this.#settle({ kind: 'broken', how })
+  #abort(cause: AbortCause): void {
+    this.#settle({ kind: 'aborted', cause })
   }
 
   #settle(outcome: HandshakeOutcome): void {
     if (this.#isSettled) return
     this.#isSettled = true
     this.#deadline.clear()
-    this.#certification?.close()
+    this.#certificateExchange?.close()
     if (!this.#isReleased) {
-      this.#channel?.destroy()
+      this.#connection?.destroy()
       this.#raw.destroy()
     }
     this.#done(outcome)

@@ -1,10 +1,8 @@
 /**
- * One authenticated connection, as its owner sees it: `PeerLink`.
+ * Implements `PeerLink` on an authenticated packet socket.
  *
- * It adds to a channel what a link promises: one `linkDown` for each `linkUp`, no packet after it,
- * a high-water mark that is told and a hard bound that is kept, and reading out at takeover. The
- * types of packets below `firstLinkType` are the connection's own. It must not know how it came up
- * or what follows when it is down.
+ * It adds the guarantees of a link: exactly one `linkDown` with no packet after it, backpressure at
+ * a high-water mark, a hard limit on buffered bytes, and reading the remaining input at a takeover.
  */
 
 import { isPairError, reasonOf } from '../api/errors.js'
@@ -16,72 +14,70 @@ import type { PacketFault } from '../wire/packet.js'
 import type { DataAddress } from './address.js'
 import type { PacketReceiver, PacketSocket } from './channel.js'
 
-/** Who owns a link. */
 export interface LinkOwner {
   packet(link: Link, body: Uint8Array): void
   drained(link: Link): void
-  /** Once. */
+  /** Called once. */
   down(link: Link, reason: string): void
-  /** A side connection is wanted; returns what takes the wish back. */
-  openSide(link: Link, wish: SideRequest): () => void
-  /** The other side broke the protocol. */
+  /** Requests a side connection. Returns a function that cancels the request. */
+  openSide(link: Link, request: SideRequest): () => void
+  /** The peer violated the protocol. */
   protocolFault(): void
 }
 
-/** What bounds the bytes that wait to be written. */
+/** Limits on the bytes waiting to be written. */
 export interface LinkLimits {
-  /** Above it, `write` says false. */
+  /** Above this, `write` returns false. */
   readonly highWaterBytes: number
-  /** Above it, the link is closed. */
+  /** Above this, the link is closed. */
   readonly writeLimitBytes: number
 }
 
-/** A link. */
 export class Link implements PeerLink, PacketReceiver {
   readonly address: string
-  /** The same, in parts. */
+  /** `address` as host and port. */
   readonly remote: DataAddress
   readonly hello: PeerHello
   readonly since: Instant
-  readonly #channel: PacketSocket
+  readonly #connection: PacketSocket
   readonly #clock: ClockPort
   readonly #limits: LinkLimits
   readonly #owner: LinkOwner
   #isDown = false
-  #isHeldBack = false
-  #isOverfull = false
+  #needsDrain = false
+  #hasOverflowed = false
   #readOut: Promise<void> | undefined
   #readOutDone: (() => void) | undefined
-  #readOutLimit: Timer | undefined
+  #readOutTimer: Timer | undefined
 
   constructor(
-    channel: PacketSocket,
+    connection: PacketSocket,
     hello: PeerHello,
     context: { readonly clock: ClockPort; readonly limits: LinkLimits; readonly owner: LinkOwner },
   ) {
-    this.#channel = channel
+    this.#connection = connection
     this.hello = hello
-    this.address = channel.address
-    this.remote = channel.remote
+    this.address = connection.address
+    this.remote = connection.remote
     this.#clock = context.clock
     this.#limits = context.limits
     this.#owner = context.owner
     this.since = this.#clock.now()
-    channel.receiver = this
+    connection.receiver = this
   }
 
   get bufferedBytes(): number {
-    return this.#isDown ? 0 : this.#channel.bufferedBytes
+    return this.#isDown ? 0 : this.#connection.bufferedBytes
   }
 
   write(bytes: Uint8Array): boolean {
-    if (this.#isDown || this.#isOverfull || this.#readOut !== undefined) return true
-    this.#channel.write(bytes)
-    const buffered = this.#channel.bufferedBytes
+    if (this.#isDown || this.#hasOverflowed || this.#readOut !== undefined) return true
+    this.#connection.write(bytes)
+    const buffered = this.#connection.bufferedBytes
     if (buffered > this.#limits.writeLimitBytes) this.#overflow(buffered)
-    // False is only said where `drained` will follow.
-    const isAbove = buffered > this.#limits.highWaterBytes && this.#channel.willDrain
-    this.#isHeldBack ||= isAbove
+    // Return false only if `drained` is certain to follow.
+    const isAbove = buffered > this.#limits.highWaterBytes && this.#connection.willDrain
+    this.#needsDrain ||= isAbove
     return !isAbove
   }
 
@@ -92,33 +88,33 @@ export class Link implements PeerLink, PacketReceiver {
         return
       }
       this.#readOutDone = resolve
-      const give = (): void => this.#drop('it was read out as far as time allowed')
-      this.#readOutLimit = this.#clock.setTimer(millis(limitMs), give)
-      this.#channel.whenQuiet(() => this.#drop('it was read out'))
+      const onTimeout = (): void => this.#drop('closed for a takeover before all input was read')
+      this.#readOutTimer = this.#clock.setTimer(millis(limitMs), onTimeout)
+      this.#connection.whenQuiet(() => this.#drop('closed for a takeover'))
     })
     return this.#readOut
   }
 
-  openSide(wish: SideRequest): () => void {
-    return this.#isDown ? () => {} : this.#owner.openSide(this, wish)
+  openSide(request: SideRequest): () => void {
+    return this.#isDown ? () => {} : this.#owner.openSide(this, request)
   }
 
   close(reason: string): void {
     if (this.#isDown) return
-    this.#channel.finish()
+    this.#connection.finish()
     this.#goDown(reason)
   }
 
   body(body: Uint8Array): void {
     const type = body[0] ?? 0
     if (type < firstLinkType) {
-      this.#fail(`the other side sent a packet of type ${type} out of place`, true)
+      this.#fail(`the peer sent an unexpected packet of type ${type}`, true)
       return
     }
     try {
       this.#owner.packet(this, body)
     } catch (error) {
-      // Any other error is a mistake of this process and not the peer's: it must not be swallowed.
+      // Any other error is a local bug, which must not be swallowed.
       const isPeersFault = isPairError(error) && error.code === 'ERR_HOTPAIR_PEER_PROTOCOL'
       this.#fail(reasonOf(error), isPeersFault)
       if (!isPeersFault) throw error
@@ -127,12 +123,12 @@ export class Link implements PeerLink, PacketReceiver {
 
   fault(fault: PacketFault): void {
     const what = fault === 'empty' ? 'an empty packet' : 'a packet over the limit'
-    this.#fail(`the other side sent ${what}`, true)
+    this.#fail(`the peer sent ${what}`, true)
   }
 
   drained(): void {
-    if (!this.#isHeldBack) return
-    this.#isHeldBack = false
+    if (!this.#needsDrain) return
+    this.#needsDrain = false
     this.#owner.drained(this)
   }
 
@@ -145,24 +141,24 @@ export class Link implements PeerLink, PacketReceiver {
     this.#drop(reason)
   }
 
-  // Deferred, because nobody is told anything within `write`.
+  // The close is deferred because `write` must not invoke callbacks.
   #overflow(buffered: number): void {
-    this.#isOverfull = true
+    this.#hasOverflowed = true
     const { writeLimitBytes } = this.#limits
-    const reason = `${buffered} bytes wait to be written, over the limit of ${writeLimitBytes}`
+    const reason = `the write buffer holds ${buffered} bytes, over the limit of ${writeLimitBytes}`
     this.#clock.defer(() => this.#drop(reason))
   }
 
   #drop(reason: string): void {
     if (this.#isDown) return
-    this.#channel.destroy()
+    this.#connection.destroy()
     this.#goDown(reason)
   }
 
   #goDown(reason: string): void {
     if (this.#isDown) return
     this.#isDown = true
-    this.#readOutLimit?.clear()
+    this.#readOutTimer?.clear()
     this.#owner.down(this, reason)
     this.#readOutDone?.()
   }

@@ -1,7 +1,4 @@
-/**
- * Listens on the data addresses of a member; whoever comes is handed to the waiting room. It must
- * not know of links.
- */
+/** Listens on a member's data addresses and passes new connections to admission control. */
 
 import { createServer, type Server, type Socket } from 'node:net'
 import { ClosedError, NativeError } from '../api/errors.js'
@@ -9,26 +6,24 @@ import { type DataAddress, formatAddress, type Resolver, unresolvable } from './
 import { Admission, type AdmissionOwner } from './admission.js'
 import type { HandshakeContext } from './handshake.js'
 
-/** What a listener tells. */
 export interface ListenerOwner extends AdmissionOwner {
-  /** A connection has come. */
+  /** A TCP connection was accepted, and is not authenticated yet. */
   accepted(): void
 }
 
-/** The listening side. */
 export class Listener {
-  readonly #room: Admission
+  readonly #admission: Admission
   readonly #owner: ListenerOwner
   readonly #servers: Server[] = []
   #listening: Promise<void> | undefined
   #isClosed = false
 
   constructor(context: HandshakeContext, owner: ListenerOwner) {
-    this.#room = new Admission(context, owner)
+    this.#admission = new Admission(context, owner)
     this.#owner = owner
   }
 
-  /** Where it listens, with the ports that the system chose where 0 was asked for. */
+  /** The bound addresses, with the actual port where 0 was configured. */
   get addresses(): DataAddress[] {
     return this.#servers.flatMap((server) => {
       const address = server.address()
@@ -37,31 +32,31 @@ export class Listener {
     })
   }
 
-  /** Listens on each of `addresses`. When it rejects, some may be listening: close it. */
+  /** Listens on all `addresses`. If it rejects, some may be bound, so call `close`. */
   async open(addresses: readonly DataAddress[], resolver: Resolver): Promise<void> {
     for (const address of addresses) {
-      const [host] = await resolveOwn(address, resolver)
+      const [host] = await resolveLocal(address, resolver)
       if (this.#isClosed) throw new ClosedError()
       this.#listening = this.#listen({ host: host ?? address.host, port: address.port }, address)
       await this.#listening
     }
   }
 
-  /** Turns everybody away; resolves when every socket that it still has is closed. Idempotent. */
+  /** Stops listening, drops pending connections and waits for all sockets to close. Idempotent. */
   async close(): Promise<void> {
     this.#isClosed = true
-    this.#room.close()
-    // A server that is still about to listen cannot be closed; `open` tells its error.
+    this.#admission.close()
+    // A server cannot be closed while its bind is pending. `open` reports a failed bind.
     await this.#listening?.catch(() => {})
     await Promise.all(this.#servers.map((server) => new Promise((done) => server.close(done))))
   }
 
-  #listen({ host, port }: DataAddress, named: DataAddress): Promise<void> {
+  #listen({ host, port }: DataAddress, configured: DataAddress): Promise<void> {
     const server = createServer((socket) => this.#accept(socket))
     this.#servers.push(server)
     return new Promise((resolve, reject) => {
-      // Once it listens, errors are of single connections that the system could not give us.
-      server.on('error', (error) => reject(listenError(error, named)))
+      // Errors after listening concern single failed accepts, and are ignored.
+      server.on('error', (error) => reject(listenError(error, configured)))
       server.listen({ host, port, exclusive: true }, resolve)
     })
   }
@@ -73,11 +68,11 @@ export class Listener {
       return
     }
     this.#owner.accepted()
-    this.#room.enter(socket, address)
+    this.#admission.add(socket, address)
   }
 }
 
-async function resolveOwn(address: DataAddress, resolver: Resolver): Promise<readonly string[]> {
+async function resolveLocal(address: DataAddress, resolver: Resolver): Promise<readonly string[]> {
   try {
     return await resolver.resolve(address.host)
   } catch (cause) {

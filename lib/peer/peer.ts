@@ -1,10 +1,8 @@
 /**
- * The data connection of one member: listener, dialer and the one link, joined behind `PeerPort`.
+ * Implements `PeerPort` with a listener, a dialer and at most one link.
  *
- * Both members listen; `b` dials. A connection that has proved itself replaces the link that was
- * there, because a peer that dials anew has given the old one up, whether we have noticed or not.
- * What is decided here is which connection is the link, and what is told of the others; nothing
- * else.
+ * Both members listen, and `b` dials. A newly authenticated connection replaces the current link,
+ * because a peer that redials has abandoned the old one, even if this member has not noticed yet.
  */
 
 import { ClosedError } from '../api/errors.js'
@@ -28,52 +26,50 @@ import { Dialer } from './dialer.js'
 import type { HandshakeContext, HandshakeOutcome } from './handshake.js'
 import { Link, type LinkLimits, type LinkOwner } from './link.js'
 import { Listener } from './listener.js'
-import { Refusals } from './rejections.js'
+import { Refusals } from './refusals.js'
 import { SideConnections } from './side-connections.js'
-import { Security } from './tls.js'
+import { PreSharedKeys } from './tls.js'
 
-/** What the data connection needs to know. */
 export interface PeerOptions {
   readonly pair: string
   readonly self: MemberId
   readonly incarnation: Incarnation
-  /** What must match on both members, key by key. */
+  /** Settings that the handshake compares, key by key. */
   readonly settings: Readonly<Record<string, string>>
   /**
-   * One or two; the first is offered first, any is taken. Without one, connections are plain:
-   * loopback only, which the options see to.
+   * Up to two. The dialer offers them in order, and the listener accepts either. With none,
+   * connections are plain TCP, which option validation allows on loopback only.
    */
   readonly secrets: readonly string[]
-  /** Only with a secret, and on both members or on neither: the hello says so. */
+  /** Requires a secret. The hello announces it, so a mismatch between the members is refused. */
   readonly certificates?: Certificates | undefined
   /** The data addresses of this member; port 0 lets the system choose. */
   readonly listen: readonly DataAddress[]
-  /** The data addresses of the other member, dialled in this order where `self` is `b`. */
+  /** The peer's data addresses, which member `b` dials in this order. */
   readonly dial: readonly DataAddress[]
-  /** Longest packet body taken on a link. */
+  /** Maximum length of a packet body received on the link. */
   readonly maxPacketBytes: number
   readonly clock: ClockPort
   readonly paths?: Paths
-  /** 0 ≤ number < 1. */
+  /** Returns a number in [0, 1). */
   readonly random: () => number
   readonly limits?: Partial<LinkLimits>
-  /** Protocol versions spoken; by default those of `wire/hello.ts`. */
+  /** Supported protocol versions. Default: those in `wire/hello.ts`. */
   readonly protocol?: { readonly newest: number; readonly oldest: number }
 }
 
-// A mebibyte is some 4,000 frames of 256 bytes, about the bandwidth-delay product of 1 Gbit/s over
-// 8 ms: half of it idles such a line, far more only hides from the sender that it is ahead.
+// 1 MiB is about 4,000 frames of 256 bytes, or the bandwidth-delay product of 1 Gbit/s at 8 ms.
+// Less would leave such a network idle; much more would only delay backpressure.
 const highWaterBytes = 1_048_576
 
-// Answers and notices go out above the mark too. Twice the default bound on unacknowledged frames:
-// who has this much waiting has lost the other side.
+// Replies and notices are written above the high-water mark too, so a hard limit is needed. This is
+// twice the default limit on unacknowledged frames; a peer that far behind is not reading.
 const writeLimitBytes = 134_217_728
 
-// A link that lived shorter does not shorten the wait before the next: two processes that both
-// think they are member b would else replace one another hundreds of times a second.
-const lastingMs = 1_000
+// A shorter-lived link does not reset the backoff. Otherwise two processes that are both configured
+// as member `b` would replace each other's link hundreds of times per second.
+const stableLinkMs = 1_000
 
-/** The data connection of one member. */
 export class Peer implements PeerPort {
   readonly #options: PeerOptions
   readonly #limits: LinkLimits
@@ -97,18 +93,18 @@ export class Peer implements PeerPort {
   }
   #handlers: PeerHandlers | undefined
   #link: Link | undefined
-  #lastStranger: string | undefined
+  #lastUnauthenticated: string | undefined
   #secretInUse = 0
   #closing: Promise<void> | undefined
 
-  /** Throws a RangeError where a name or a setting is longer than a hello takes. */
+  /** @throws RangeError if the pair name or a setting is too long for a hello. */
   constructor(options: PeerOptions) {
     const { secrets, pair, clock, certificates } = options
     const { newest, oldest } = options.protocol ?? {
       newest: protocolVersion,
       oldest: oldestProtocolVersion,
     }
-    const own: Hello = {
+    const localHello: Hello = {
       protocol: newest,
       oldestProtocol: oldest,
       pair: options.pair,
@@ -119,12 +115,13 @@ export class Peer implements PeerPort {
         ...(certificates && certificateSetting(certificates.isRequired)),
       },
     }
-    encodeHello(own)
+    // Fail now, rather than in every handshake, if the hello exceeds its limits.
+    encodeHello(localHello)
     this.#options = options
     this.#limits = { highWaterBytes, writeLimitBytes, ...options.limits }
     this.#context = {
-      own,
-      security: secrets.length === 0 ? undefined : new Security(secrets, pair),
+      localHello,
+      preSharedKeys: secrets.length === 0 ? undefined : new PreSharedKeys(secrets, pair),
       certificates,
       clock,
     }
@@ -142,17 +139,17 @@ export class Peer implements PeerPort {
     return this.#listener.addresses
   }
 
-  /** The host that the last stranger came from, or the last who made place for another. */
+  /** The host of the most recent unauthenticated or evicted connection. */
   get lastUnauthenticated(): string | undefined {
-    return this.#lastStranger
+    return this.#lastUnauthenticated
   }
 
-  /** Which of the secrets the link was proved by that came up last, from 0. */
+  /** Index of the secret that authenticated the most recent link. */
   get secretInUse(): number {
     return this.#secretInUse
   }
 
-  /** What it knows of its own certificate, if it has one. */
+  /** The status of this member's certificate, if it has one. */
   get certificate(): CertificateStatus | undefined {
     return this.#options.certificates?.status
   }
@@ -198,19 +195,20 @@ export class Peer implements PeerPort {
       accepted: () => this.#counters.accepted++,
       evicted: (address) => {
         this.#counters.evicted++
-        this.#lastStranger = address
+        this.#lastUnauthenticated = address
       },
-      greeted: (outcome, address, hasHeard) => {
-        // Who connects and leaves without a word is a probe; who was evicted is counted as such.
-        const isStranger = outcome.kind === 'broken' && outcome.how !== 'given-up' && hasHeard
-        // Nobody dials the member that dials.
-        const isMisdialled = outcome.kind === 'welcome' && this.#dialer !== undefined
-        if (isStranger || isMisdialled) {
+      handshakeEnded: (outcome, address, hasReceivedData) => {
+        // A client that sent nothing is a health probe. Evictions have their own counter.
+        const isUnauthenticated =
+          outcome.kind === 'aborted' && outcome.cause !== 'cancelled' && hasReceivedData
+        // Member `b` only dials, so it never adopts an incoming connection.
+        const isMisdialled = outcome.kind === 'accepted' && this.#dialer !== undefined
+        if (isUnauthenticated || isMisdialled) {
           this.#counters.unauthenticated++
-          this.#lastStranger = address
+          this.#lastUnauthenticated = address
         }
-        if (isMisdialled) outcome.channel.destroy()
-        else this.#greeted(outcome, address)
+        if (isMisdialled) outcome.connection.destroy()
+        else this.#onHandshake(outcome, address)
       },
     })
   }
@@ -224,52 +222,52 @@ export class Peer implements PeerPort {
       context: this.#context,
       paths,
       owner: {
-        cut: () => this.#link?.close('its path is cut, and another one is not'),
+        pathFailed: () => this.#link?.close('its network path failed; switching to another'),
         dialled: () => this.#counters.dials++,
         failed: () => this.#counters.dialFailures++,
         unresolved: (message, address) =>
           this.#refusals.report({ code: 'ERR_HOTPAIR_ADDRESS', message, address }),
-        greeted: (outcome, address) => {
-          this.#refusals.answered(outcome, address)
-          this.#greeted(outcome, address)
+        handshakeEnded: (outcome, address) => {
+          this.#refusals.recordDial(outcome, address)
+          this.#onHandshake(outcome, address)
         },
       },
     })
   }
 
-  #greeted(outcome: HandshakeOutcome, address: string): void {
-    if (outcome.kind === 'welcome') this.#welcome(outcome)
+  #onHandshake(outcome: HandshakeOutcome, address: string): void {
+    if (outcome.kind === 'accepted') this.#onAccepted(outcome)
     else if (outcome.kind === 'refused') {
       this.#counters.refusals++
-      this.#refusals.report({ ...outcome.misfit, address })
+      this.#refusals.report({ ...outcome.refusal, address })
     }
   }
 
-  #welcome(outcome: Extract<HandshakeOutcome, { kind: 'welcome' }>): void {
-    const { channel, hello, ask, secret } = outcome
-    if (ask === undefined) this.#adopt(channel, hello, secret)
-    else this.#sides.arrived(channel, hello.incarnation, ask)
+  #onAccepted(outcome: Extract<HandshakeOutcome, { kind: 'accepted' }>): void {
+    const { connection, hello, requestNo, secretIndex } = outcome
+    if (requestNo === undefined) this.#adopt(connection, hello, secretIndex)
+    else this.#sides.arrived(connection, hello.incarnation, requestNo)
   }
 
-  #adopt(channel: PacketSocket, hello: Hello, secret: number): void {
+  #adopt(connection: PacketSocket, hello: Hello, secretIndex: number): void {
     const handlers = this.#handlers
     if (handlers === undefined || this.#closing !== undefined) {
-      channel.destroy()
+      connection.destroy()
       return
     }
     this.#link?.close('replaced')
-    channel.limit = this.#options.maxPacketBytes
+    connection.limit = this.#options.maxPacketBytes
     const { pair, member, incarnation, settings } = hello
-    const protocol = commonProtocol(this.#context.own, hello) ?? hello.protocol
+    const protocol = commonProtocol(this.#context.localHello, hello) ?? hello.protocol
     const link = new Link(
-      channel,
+      connection,
       { protocol, pair, member, incarnation, settings },
       { clock: this.#options.clock, limits: this.#limits, owner: this.#linkOwner(handlers) },
     )
     this.#link = link
-    this.#secretInUse = secret
+    this.#secretInUse = secretIndex
     this.#counters.links++
-    this.#refusals.forget()
+    this.#refusals.reset()
     handlers.linkUp(link)
   }
 
@@ -281,7 +279,7 @@ export class Peer implements PeerPort {
       },
       drained: (link) => handlers.drained(link),
       down: (link, reason) => this.#down(link, reason),
-      openSide: (link, wish) => this.#sides.wish(link, wish),
+      openSide: (link, request) => this.#sides.open(link, request),
       protocolFault: () => this.#counters.protocolFaults++,
     }
   }
@@ -289,9 +287,9 @@ export class Peer implements PeerPort {
   #down(link: Link, reason: string): void {
     this.#link = undefined
     this.#sides.linkDown()
-    const lived = elapsed(link.since, this.#options.clock.now())
-    // The dialer first, so that `dialNow` works within `linkDown`.
-    this.#dialer?.linkDown(lived >= lastingMs)
+    const uptime = elapsed(link.since, this.#options.clock.now())
+    // Notify the dialer first, so that the `linkDown` handler can call `dialNow`.
+    this.#dialer?.linkDown(uptime >= stableLinkMs)
     this.#handlers?.linkDown(link, reason)
   }
 }

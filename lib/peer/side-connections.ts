@@ -1,11 +1,11 @@
 /**
- * Side connections beside the link: one at a time is wished for, by both ends, and opened by the
- * member that dials.
+ * Side connections carry the pages of a shared state transfer next to the link
+ * (docs/PROTOCOL.md#19). Both members request one, one at a time, and the dialer opens it.
  *
- * The other end may be the quicker one: who is proved to be the peer of the link and comes before
- * he is wished for waits for a moment, one at most. Whoever is not wished for then, for another
- * load or of another incarnation, is closed. When both are met, the sender of the load stops
- * reading and says `ready`; by then nothing is under way that this layer would have to read.
+ * The connection may arrive before the local request, so one authenticated early connection is kept
+ * for a short time. It is closed if no request follows, or if the request number or incarnation
+ * differs. Once connection and request are matched, the sender stops reading packets and sends
+ * `ready`. No packet is in flight after that, so the raw socket can be handed over.
  */
 
 import { connect, type Socket } from 'node:net'
@@ -20,89 +20,93 @@ import { Handshake, type HandshakeContext } from './handshake.js'
 import type { Link } from './link.js'
 
 /**
- * Longest until a wish is fulfilled. A greeting is through in a second; the other end may be in the
- * middle of something that blocks it, and each failed load costs a wait before the next.
+ * Well above the handshake timeout, because the peer's event loop may be blocked, and a failed
+ * transfer costs a backoff.
  */
-const wishMs = millis(5_000)
+const requestTimeoutMs = millis(5_000)
 
-/** How long one who was not wished for is kept: a round trip, and a loaded machine. */
-const earlyMs = millis(2_000)
+/** How long an early connection is kept: a round trip plus slack for a busy machine. */
+const unclaimedTimeoutMs = millis(2_000)
+
+/** Write buffer of an open side connection: a few milliseconds at 10 Gbit/s. */
+const highWaterBytes = 4_194_304
 
 export interface SideConnectionsOwner {
   opened(): void
-  /** Somebody came who is not wished for. */
+  /** An authenticated connection was closed because it matched no request. */
   refused(): void
 }
 
-interface Wish extends SideRequest {
+interface PendingRequest extends SideRequest {
   readonly incarnation: Incarnation
   readonly deadline: Timer
 }
 
-interface Early {
-  readonly channel: PacketSocket
+interface EarlyConnection {
+  readonly connection: PacketSocket
   readonly incarnation: Incarnation
-  readonly ask: number
+  readonly requestNo: number
   readonly deadline: Timer
-  /** It has said so already. */
+  /** The peer has already sent `ready`. */
   isReady: boolean
 }
 
 export class SideConnections {
   readonly #context: HandshakeContext
-  readonly #isDialler: boolean
+  readonly #isDialer: boolean
   readonly #owner: SideConnectionsOwner
-  /** All that are not yet closed. */
+  /** Open sockets, which `close` destroys. */
   readonly #sockets = new Set<Socket>()
-  #wish: Wish | undefined
-  #early: Early | undefined
-  /** Ends what is under way for the wish. */
-  #giveUp: () => void = () => {}
+  #request: PendingRequest | undefined
+  #early: EarlyConnection | undefined
+  /** Aborts the connect, handshake or wait for `ready` of the current request. */
+  #cancelAttempt: () => void = () => {}
   #isClosed = false
 
-  constructor(context: HandshakeContext, isDialler: boolean, owner: SideConnectionsOwner) {
+  constructor(context: HandshakeContext, isDialer: boolean, owner: SideConnectionsOwner) {
     this.#context = context
-    this.#isDialler = isDialler
+    this.#isDialer = isDialer
     this.#owner = owner
   }
 
-  /** `PeerLink.openSide`. */
-  wish(link: Link, wish: SideRequest): () => void {
-    this.#drop()
+  /** Implements `PeerLink.openSide`. */
+  open(link: Link, request: SideRequest): () => void {
+    this.#cancelRequest()
     const { clock } = this.#context
-    const late = 'the side connection of the load did not come up in time'
-    const deadline = clock.setTimer(wishMs, () => this.#fail(mine, late))
+    const timedOut = 'the side connection for the state transfer timed out'
+    const deadline = clock.setTimer(requestTimeoutMs, () => this.#fail(pending, timedOut))
     const { incarnation } = link.hello
-    const mine: Wish = {
-      ask: wish.ask,
-      end: wish.end,
-      opened: (side) => wish.opened(side),
-      failed: (reason) => wish.failed(reason),
+    const pending: PendingRequest = {
+      ask: request.ask,
+      end: request.end,
+      opened: (side) => request.opened(side),
+      failed: (reason) => request.failed(reason),
       incarnation,
       deadline,
     }
-    this.#wish = mine
-    // Nothing is told within this call.
+    this.#request = pending
+    // Deferred because `openSide` must not invoke callbacks.
     clock.defer(() => {
-      if (this.#wish !== mine) return
-      if (this.#isDialler) this.#dial(link, mine)
-      else this.#meetEarly(mine)
+      if (this.#request !== pending) return
+      if (this.#isDialer) this.#dial(link, pending)
+      else this.#claimEarly(pending)
     })
     return () => {
-      if (this.#wish === mine) this.#drop()
+      if (this.#request === pending) this.#cancelRequest()
     }
   }
 
-  /** Somebody who is proved to be of the pair has come for the load `ask`. */
-  arrived(channel: PacketSocket, incarnation: Incarnation, ask: number): void {
-    const wish = this.#wish
-    if (this.#isClosed || this.#isDialler) return this.#refuse(channel)
-    if (wish !== undefined && isFor(wish, incarnation, ask)) return this.#meet(wish, channel)
+  /** Handles an incoming side connection that has completed the handshake. */
+  arrived(connection: PacketSocket, incarnation: Incarnation, requestNo: number): void {
+    const request = this.#request
+    if (this.#isClosed || this.#isDialer) return this.#refuse(connection)
+    if (request !== undefined && matches(request, incarnation, requestNo))
+      return this.#exchangeReady(request, connection)
     if (this.#early !== undefined) this.#refuseEarly()
-    const deadline = this.#context.clock.setTimer(earlyMs, () => this.#refuseEarly())
-    const early: Early = { channel, incarnation, ask, deadline, isReady: false }
+    const deadline = this.#context.clock.setTimer(unclaimedTimeoutMs, () => this.#refuseEarly())
+    const early: EarlyConnection = { connection, incarnation, requestNo, deadline, isReady: false }
     this.#early = early
-    channel.receiver = {
+    connection.receiver = {
       body: (body) => {
         early.isReady = isReady(body)
       },
@@ -115,60 +119,61 @@ export class SideConnections {
   }
 
   linkDown(): void {
-    this.#drop()
+    this.#cancelRequest()
   }
 
   close(): void {
     this.#isClosed = true
-    this.#drop()
+    this.#cancelRequest()
     this.#early?.deadline.clear()
-    this.#early?.channel.destroy()
+    this.#early?.connection.destroy()
     this.#early = undefined
     for (const socket of this.#sockets) socket.destroy()
   }
 
-  #meetEarly(wish: Wish): void {
+  #claimEarly(request: PendingRequest): void {
     const early = this.#early
     if (early === undefined) return
-    if (!isFor(wish, early.incarnation, early.ask)) return this.#refuseEarly()
+    if (!matches(request, early.incarnation, early.requestNo)) return this.#refuseEarly()
     this.#early = undefined
     early.deadline.clear()
-    if (early.isReady && wish.end === 'receiver') this.#open(wish, early.channel)
-    else this.#meet(wish, early.channel)
+    if (early.isReady && request.end === 'receiver') this.#openStream(request, early.connection)
+    else this.#exchangeReady(request, early.connection)
   }
 
-  #dial(link: Link, wish: Wish): void {
+  #dial(link: Link, request: PendingRequest): void {
     const { host, port } = link.remote
     const socket = connect({ host, port })
-    this.#keep(socket)
-    this.#giveUp = () => socket.destroy()
-    const away = 'the side connection of the load was not taken'
-    socket.once('close', () => this.#fail(wish, away))
-    // What is wrong shows when it closes.
+    this.#track(socket)
+    this.#cancelAttempt = () => socket.destroy()
+    const notAccepted = 'the peer did not accept the side connection for the state transfer'
+    socket.once('close', () => this.#fail(request, notAccepted))
+    // The close handler reports the failure.
     socket.on('error', () => {})
     socket.once('connect', () => {
-      if (this.#wish !== wish) return
-      const context: HandshakeContext = { ...this.#context, ask: wish.ask }
-      const greeting = new Handshake(socket, 'dialer', context, (outcome) => {
-        if (outcome.kind !== 'welcome') return this.#fail(wish, away)
-        if (this.#wish === wish && outcome.hello.incarnation === wish.incarnation) {
-          return this.#meet(wish, outcome.channel)
+      if (this.#request !== request) return
+      const context: HandshakeContext = { ...this.#context, requestNo: request.ask }
+      const handshake = new Handshake(socket, 'dialer', context, (outcome) => {
+        if (outcome.kind !== 'accepted') return this.#fail(request, notAccepted)
+        if (this.#request === request && outcome.hello.incarnation === request.incarnation) {
+          return this.#exchangeReady(request, outcome.connection)
         }
-        outcome.channel.destroy()
-        this.#fail(wish, 'another process answered where the link leads')
+        outcome.connection.destroy()
+        this.#fail(request, 'the side connection reached a different process than the data link')
       })
-      this.#giveUp = () => greeting.giveUp()
+      this.#cancelAttempt = () => handshake.cancel()
     })
   }
 
-  /** Both ends want it: who sends says that he is ready, who receives waits for that. */
-  #meet(wish: Wish, channel: PacketSocket): void {
-    this.#giveUp = () => channel.destroy()
-    if (wish.end === 'sender') return this.#open(wish, channel)
-    const ended = (): void => this.#fail(wish, 'the side connection of the load broke off')
-    channel.receiver = {
+  /** The sender opens at once, which sends `ready`. The receiver waits for that packet. */
+  #exchangeReady(request: PendingRequest, connection: PacketSocket): void {
+    this.#cancelAttempt = () => connection.destroy()
+    if (request.end === 'sender') return this.#openStream(request, connection)
+    const ended = (): void =>
+      this.#fail(request, 'the side connection for the state transfer was interrupted')
+    connection.receiver = {
       body: (body) => {
-        if (isReady(body)) this.#open(wish, channel)
+        if (isReady(body)) this.#openStream(request, connection)
         else ended()
       },
       fault: ended,
@@ -177,40 +182,40 @@ export class SideConnections {
     }
   }
 
-  #open(wish: Wish, channel: PacketSocket): void {
-    if (this.#wish !== wish) return channel.destroy()
-    const socket = channel.release()
-    this.#keep(socket)
+  #openStream(request: PendingRequest, connection: PacketSocket): void {
+    if (this.#request !== request) return connection.destroy()
+    const socket = connection.release()
+    this.#track(socket)
     const side = new SideSocket(socket)
-    if (wish.end === 'sender') side.write(encodeReady())
-    this.#wish = undefined
-    // It is the wisher's from here on, whatever becomes of the next wish.
-    this.#giveUp = () => {}
-    wish.deadline.clear()
+    if (request.end === 'sender') side.write(encodeReady())
+    this.#request = undefined
+    // The requester owns the socket now, so cancelling a later request must not close it.
+    this.#cancelAttempt = () => {}
+    request.deadline.clear()
     this.#owner.opened()
-    wish.opened(side)
+    request.opened(side)
   }
 
-  #keep(socket: Socket): void {
+  #track(socket: Socket): void {
     this.#sockets.add(socket)
     socket.once('close', () => this.#sockets.delete(socket))
   }
 
-  #fail(wish: Wish, reason: string): void {
-    if (this.#wish !== wish) return
-    this.#drop()
-    wish.failed(reason)
+  #fail(request: PendingRequest, reason: string): void {
+    if (this.#request !== request) return
+    this.#cancelRequest()
+    request.failed(reason)
   }
 
-  /** The wish is over, and nothing of it is left. */
-  #drop(): void {
-    const wish = this.#wish
-    if (wish === undefined) return
-    this.#wish = undefined
-    wish.deadline.clear()
-    const giveUp = this.#giveUp
-    this.#giveUp = () => {}
-    giveUp()
+  /** Ends the current request, if any, without calling its callbacks. */
+  #cancelRequest(): void {
+    const request = this.#request
+    if (request === undefined) return
+    this.#request = undefined
+    request.deadline.clear()
+    const cancelAttempt = this.#cancelAttempt
+    this.#cancelAttempt = () => {}
+    cancelAttempt()
   }
 
   #refuseEarly(): void {
@@ -218,37 +223,32 @@ export class SideConnections {
     if (early === undefined) return
     this.#early = undefined
     early.deadline.clear()
-    this.#refuse(early.channel)
+    this.#refuse(early.connection)
   }
 
-  #refuse(channel: PacketSocket): void {
+  #refuse(connection: PacketSocket): void {
     this.#owner.refused()
-    channel.destroy()
+    connection.destroy()
   }
 }
 
-function isFor(wish: Wish, incarnation: Incarnation, ask: number): boolean {
-  return wish.incarnation === incarnation && wish.ask === ask
+function matches(request: PendingRequest, incarnation: Incarnation, requestNo: number): boolean {
+  return request.incarnation === incarnation && request.ask === requestNo
 }
 
-/* MERGED side-socket.ts:
- * A socket that was proved to be the other member's, given away as the stream of one load.
+/**
+ * An authenticated socket as the byte stream of one state transfer.
  *
- * Of a plain TCP connection the descriptor can be had, so that a native thread moves the bytes:
- * this process then stops reading, before the other side is told that it may send. The platform has
- * no public way to either; where its inner one is not as expected, and through TLS, the bytes pass
- * through here.
+ * For plain TCP it exposes the file descriptor, so that a native thread can move the bytes. Node.js
+ * must then stop reading before the peer is allowed to send. Neither has a public API, so if the
+ * internals are not as expected, or with TLS, the bytes pass through JavaScript instead.
  */
-
-/** Bytes that may wait to be written: what a line of 10 Gbit/s takes in some milliseconds. */
-const highWaterBytes = 4_194_304
-
-export class SideSocket implements SideStream {
+class SideSocket implements SideStream {
   readonly descriptor: number | undefined
   readonly #socket: Socket
-  #isHeldBack = false
+  #needsDrain = false
 
-  /** Requires: `socket` is paused. */
+  /** `socket` must be paused. */
   constructor(socket: Socket) {
     this.#socket = socket
     this.descriptor = socket instanceof TLSSocket ? undefined : takeDescriptor(socket)
@@ -256,11 +256,11 @@ export class SideSocket implements SideStream {
 
   open(handlers: SideHandlers): void {
     const socket = this.#socket
-    let reason = 'the other side closed the connection'
+    let reason = 'the remote end closed the connection'
     socket.on('data', (bytes: Buffer) => handlers.data(bytes))
     socket.on('drain', () => {
-      if (!this.#isHeldBack) return
-      this.#isHeldBack = false
+      if (!this.#needsDrain) return
+      this.#needsDrain = false
       handlers.drained()
     })
     socket.on('error', (error: Error) => {
@@ -280,7 +280,7 @@ export class SideSocket implements SideStream {
   write(bytes: Uint8Array): boolean {
     this.#socket.write(bytes)
     const isAbove = this.#socket.writableLength > highWaterBytes && this.#socket.writableNeedDrain
-    this.#isHeldBack ||= isAbove
+    this.#needsDrain ||= isAbove
     return !isAbove
   }
 
@@ -298,7 +298,7 @@ export class SideSocket implements SideStream {
   }
 }
 
-/** Has the platform read no more from `socket`; its descriptor, or undefined if it will not. */
+/** Stops Node.js from reading `socket`. Returns its descriptor, or undefined if that fails. */
 function takeDescriptor(socket: Socket): number | undefined {
   const handle: unknown = Reflect.get(socket, '_handle')
   if (typeof handle !== 'object' || handle === null) return undefined
@@ -306,7 +306,7 @@ function takeDescriptor(socket: Socket): number | undefined {
   const readStop: unknown = Reflect.get(handle, 'readStop')
   if (typeof descriptor !== 'number' || descriptor < 0) return undefined
   if (typeof readStop !== 'function' || Reflect.apply(readStop, handle, []) !== 0) return undefined
-  // It would begin again by itself where it does not believe that it reads.
+  // Node.js would restart reading unless it believes that it is already reading.
   Reflect.set(handle, 'reading', true)
   return descriptor
 }

@@ -1,14 +1,14 @@
 /**
- * TLS 1.3 with the secret of the pair as an external pre-shared key: no certificates, no clocks,
- * forward secrecy.
+ * TLS 1.3 with an external pre-shared key (PSK) derived from the pair's secret. It gives forward
+ * secrecy and needs neither certificates nor synchronized clocks.
  *
- * The handshake proves the secret in both directions and cannot be replayed; who fails it learns
- * nothing but that somebody speaks TLS here. The key is derived with the name of the pair as salt,
- * so one secret used for two pairs gives two keys. Whoever answers with a certificate instead of
- * the key is refused, whoever signed it. There is no renegotiation and no early data.
+ * The handshake proves the secret in both directions and cannot be replayed. A client that fails it
+ * learns only that the port uses TLS. The pair name salts the key, so two pairs with one secret get
+ * different keys. A server that presents a certificate instead is refused, whoever signed it. There
+ * is no renegotiation and no early data.
  *
- * A member may have two secrets, while the pair goes from one to the other: the one that is dialled
- * takes either, and who dials offers the other one where the first is refused.
+ * During a rotation a member has two secrets. The listener accepts either, and the dialer offers
+ * the other one after a refusal.
  */
 
 import { hkdfSync, randomBytes } from 'node:crypto'
@@ -21,29 +21,36 @@ import {
   TLSSocket,
 } from 'node:tls'
 
-// Names the use of the key, and by a digest which key: that tells a listener with two of them which
-// one to take, and who listens on the wire that it is another one than before.
-const use = 'hotpair data 1'
+// Part of the wire protocol: the HKDF label of the key, and the prefix of its identity. The
+// identity ends in a digest by which a listener selects the key. It is sent in clear, so an
+// eavesdropper can see that the key has changed.
+const keyLabel = 'hotpair data 1'
 
-// The hash of the suite must be SHA-256, the one that an external key is bound to by default; of
-// the suites with it, AES is the one that processors have instructions for.
+// An external PSK is bound to SHA-256 by default, so the suite must use that hash. Of those suites,
+// AES has hardware support.
 const suite: SecureContextOptions = {
   minVersion: 'TLSv1.3',
   maxVersion: 'TLSv1.3',
   ciphers: 'TLS_AES_128_GCM_SHA256',
 }
 
-/** What a context of either end is made of: no authority is trusted, so only a key can pass. */
+/** Context options for both ends. No certificate authority is trusted, so only a PSK passes. */
 export const alone: SecureContextOptions = { ...suite, ca: [] }
 
-/** A secret as both ends of a connection use it. */
+// The listener's error when the client's key does not match. A replayed session has a valid binder
+// and fails later.
+const wrongBinder = 'ERR_SSL_BINDER_DOES_NOT_VERIFY'
+
+/** The alerts that the dialer receives for a wrong key. They differ between OpenSSL versions. */
+export const wrongSecretAlerts: RegExp = /ALERT_(ILLEGAL_PARAMETER|DECRYPT_ERROR)$/
+
 interface PairKey {
   readonly identity: string
   readonly psk: Buffer
 }
 
-/** Security by the secrets of the pair, one or two. */
-export class Security {
+/** The keys derived from a member's one or two secrets. */
+export class PreSharedKeys {
   readonly keys: readonly PairKey[]
   readonly context: SecureContext
   #offered = 0
@@ -53,97 +60,92 @@ export class Security {
     this.context = createSecureContext(alone)
   }
 
-  /** Which of the secrets is offered by who dials. */
+  /** Index of the key that the dialer offers. */
   get offered(): number {
     return this.#offered
   }
 
-  /** It was refused: the next one is offered. */
-  turn(): void {
+  /** Switches to the next key after a refusal. */
+  offerNext(): void {
     this.#offered = (this.#offered + 1) % this.keys.length
   }
 }
 
 function keyOf(secret: string, pair: string): PairKey {
-  const derive = (what: string, length: number): Buffer =>
-    Buffer.from(hkdfSync('sha256', secret, pair, what, length))
+  const derive = (label: string, length: number): Buffer =>
+    Buffer.from(hkdfSync('sha256', secret, pair, label, length))
   const name = derive('hotpair key name 1', 8).toString('hex')
-  return { identity: `${use} ${name}`, psk: derive(use, 32) }
+  return { identity: `${keyLabel} ${name}`, psk: derive(keyLabel, 32) }
 }
 
 /**
- * How securing a connection ends: the secured socket, or why not. `wrong-secret`: the other side
- * tried our kind of key and it was not ours; `ended`: the connection broke off; `not-ours`:
- * anything else.
+ * The secured socket, or the cause of failure. `wrong-secret`: the remote end used a hotpair key
+ * that does not match. `ended`: the connection closed. `not-ours`: any other failure.
  */
-export type SecureOutcome = TLSSocket | Unsecured
-type Unsecured = 'wrong-secret' | 'ended' | 'not-ours'
+export type SecureOutcome = TLSSocket | TlsFailure
+type TlsFailure = 'wrong-secret' | 'ended' | 'not-ours'
 
-/** A secured connection, and which of the own secrets has secured it, from 0. */
+/** A secured connection, and the index of the local secret that secured it. */
 export interface Secured {
   readonly socket: TLSSocket
-  readonly secret: number
+  readonly secretIndex: number
 }
 
-/** Secures `raw` as the side that was dialled. Calls `done` once. */
+/** Runs the server side of the TLS handshake on `raw`. Calls `done` once. */
 export function secureAsListener(
   raw: Socket,
-  security: Security,
-  done: (outcome: Secured | Unsecured) => void,
+  preSharedKeys: PreSharedKeys,
+  done: (outcome: Secured | TlsFailure) => void,
 ): void {
   let hasOfferedKey = false
-  let secret = 0
+  let secretIndex = 0
   const options = {
     isServer: true,
-    secureContext: security.context,
+    secureContext: preSharedKeys.context,
     pskCallback: (_: TLSSocket, offered: string): Buffer | null => {
-      hasOfferedKey = offered.startsWith(use)
-      secret = security.keys.findIndex(({ identity }) => identity === offered)
-      // A key that nobody has: it is refused as a wrong one of a known name would be.
-      return security.keys[secret]?.psk ?? (hasOfferedKey ? randomBytes(32) : null)
+      hasOfferedKey = offered.startsWith(keyLabel)
+      secretIndex = preSharedKeys.keys.findIndex(({ identity }) => identity === offered)
+      // An unknown hotpair identity gets a random key, so that it fails like a wrong key would.
+      return preSharedKeys.keys[secretIndex]?.psk ?? (hasOfferedKey ? randomBytes(32) : null)
     },
   }
   const isWrongSecret = (code: string): boolean => hasOfferedKey && code === wrongBinder
   settleSecure(new TLSSocket(raw, options), 'secure', isWrongSecret, (outcome) =>
-    done(typeof outcome === 'string' ? outcome : { socket: outcome, secret }),
+    done(typeof outcome === 'string' ? outcome : { socket: outcome, secretIndex }),
   )
 }
 
-/** Secures `raw` as the side that dials. Calls `done` once. */
+/** Runs the client side of the TLS handshake on `raw`. Calls `done` once. */
 export function secureAsDialer(
   raw: Socket,
-  security: Security,
-  done: (outcome: Secured | Unsecured) => void,
+  preSharedKeys: PreSharedKeys,
+  done: (outcome: Secured | TlsFailure) => void,
 ): void {
-  const secret = security.offered
-  const { identity, psk } = security.keys[secret] ?? noKey()
+  const secretIndex = preSharedKeys.offered
+  const { identity, psk } = preSharedKeys.keys[secretIndex] ?? throwNoKey()
   const socket = connect({
     socket: raw,
-    secureContext: security.context,
+    secureContext: preSharedKeys.context,
     pskCallback: () => ({ psk, identity }),
-    // Asked about certificates only, never when both have the key.
-    checkServerIdentity: () => new Error('a certificate was shown in place of the key of the pair'),
+    // Called only if the server presents a certificate, never in a PSK handshake.
+    checkServerIdentity: () => new Error('the server sent a certificate instead of using the PSK'),
   })
   const isWrongSecret = (code: string): boolean => wrongSecretAlerts.test(code)
   settleSecure(socket, 'secureConnect', isWrongSecret, (outcome) =>
-    done(typeof outcome === 'string' ? outcome : { socket: outcome, secret }),
+    done(typeof outcome === 'string' ? outcome : { socket: outcome, secretIndex }),
   )
 }
 
-function noKey(): never {
-  throw new Error('security without a secret')
+function throwNoKey(): never {
+  throw new Error('TLS requires at least one secret')
 }
 
-// What a listener finds whose key is another one than that of the name that was offered. A session
-// that is played back has the right one, and fails later.
-const wrongBinder = 'ERR_SSL_BINDER_DOES_NOT_VERIFY'
-/** By what a listener says that the binder of the key is wrong: one alert an OpenSSL version. */
-export const wrongSecretAlerts: RegExp = /ALERT_(ILLEGAL_PARAMETER|DECRYPT_ERROR)$/
-
-/** Waits until `socket` is secured or has failed. Calls `done` once. */
+/**
+ * Waits until the TLS handshake of `socket` has succeeded with a PSK or failed. Calls `done` once.
+ */
 export function settleSecure(
   socket: TLSSocket,
-  secured: 'secure' | 'secureConnect',
+  event: 'secure' | 'secureConnect',
   isWrongSecret: (code: string) => boolean,
   done: (outcome: SecureOutcome) => void,
 ): void {
@@ -153,9 +155,8 @@ export function settleSecure(
     isSettled = true
     done(outcome)
   }
-  socket.once(secured, () => {
-    // Both sides count an accepted external key as a session; without one, something else was
-    // agreed on.
+  socket.once(event, () => {
+    // An accepted PSK counts as a resumed session on both sides. Otherwise it was not used.
     once(socket.isSessionReused() ? socket : 'not-ours')
   })
   socket.on('error', ({ code = '' }: NodeJS.ErrnoException) => {

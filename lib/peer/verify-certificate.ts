@@ -1,68 +1,65 @@
 /**
- * Whether the certificate that was shown is that of the other member, and if not, why: in a
- * sentence that is true on both members, for each of them tells it.
+ * Checks that a certificate identifies the peer.
  *
- * The platform has judged authority, time, use and revocation when this is asked; what is added is
- * the name. Nothing that stands only in the options of this member goes into the sentence: it
- * reaches whoever has the secret.
+ * OpenSSL has already checked the chain, validity period, key usage and revocation; this adds the
+ * name check. Both members report the resulting message, so it names the member concerned. It must
+ * not reveal local options, because it is sent to anyone who has the secret.
  */
 
 import type { X509Certificate } from 'node:crypto'
 import type { TLSSocket } from 'node:tls'
 import { isForOneOf, namesIn, quoted, spanOf } from '../config/credentials.js'
 import type { MemberId } from '../util/branded.js'
-import type { Misfit } from '../wire/hello.js'
+import type { Refusal } from '../wire/hello.js'
 
-/** Who is expected at the other end. */
-export interface Expected {
+export interface ExpectedPeer {
   readonly member: MemberId
-  /** The certificate must be for one of them. */
+  /** The certificate must be valid for at least one of these. */
   readonly names: readonly string[]
 }
 
-/** Why `socket`, whose handshake is done, does not lead to that member; undefined: it does. */
-export function misfitOfCertificate(
+/** Returns the refusal, or undefined if `socket` leads to the peer. Call after its handshake. */
+export function verifyCertificate(
   socket: TLSSocket,
-  { member, names }: Expected,
-): Misfit | undefined {
+  { member, names }: ExpectedPeer,
+): Refusal | undefined {
   const certificate = socket.getPeerX509Certificate()
-  if (certificate === undefined) return misfit(`member ${quoted(member)} has shown none`)
+  if (certificate === undefined) return refusal(`member ${quoted(member)} presented no certificate`)
+  const subject = `the certificate of member ${quoted(member)}`
   if (!socket.authorized) {
-    // A code, though the types say that it is an error.
-    const why = reasonFor(String(socket.authorizationError), certificate)
-    return misfit(`that of member ${quoted(member)} ${why}`)
+    // `authorizationError` is a string code, although it is typed as an Error.
+    return refusal(`${subject} ${describeFailure(String(socket.authorizationError), certificate)}`)
   }
   if (isForOneOf(certificate, names)) return undefined
-  const shown = namesIn(certificate)
-  return misfit(`that of member ${quoted(member)} is for ${shown}, which is not that member`)
+  return refusal(`${subject} is for ${namesIn(certificate)}, which does not identify that member`)
 }
 
-function misfit(message: string): Misfit {
-  return { code: 'ERR_HOTPAIR_PEER_CERTIFICATE', message: `no valid certificate: ${message}` }
+function refusal(message: string): Refusal {
+  return { code: 'ERR_HOTPAIR_PEER_CERTIFICATE', message }
 }
 
-// Codes of OpenSSL's verification, as the platform hands them on.
-function reasonFor(code: string, certificate: X509Certificate): string {
+// `code` is an OpenSSL verification error, as Node.js names it.
+function describeFailure(code: string, certificate: X509Certificate): string {
   const { from, until } = spanOf(certificate)
-  const at = (moment: number): string => new Date(moment).toISOString()
+  const iso = (timeMs: number): string => new Date(timeMs).toISOString()
   switch (code) {
     case 'CERT_HAS_EXPIRED':
-      return `has ended, or an authority above it: it was valid until ${at(until)}`
+      return `or one of its issuers has expired (it is valid until ${iso(until)})`
     case 'CERT_NOT_YET_VALID':
-      return `is not valid yet, or an authority above it: it begins at ${at(from)}`
+      return `or one of its issuers is not valid yet (it is valid from ${iso(from)})`
     case 'CERT_REVOKED':
       return 'was revoked'
     case 'CRL_HAS_EXPIRED':
     case 'CRL_NOT_YET_VALID':
     case 'UNABLE_TO_GET_CRL':
-      return `cannot be looked up: no list of revoked certificates holds now (${code})`
+      return `cannot be checked: there is no current revocation list (${code})`
     case 'DEPTH_ZERO_SELF_SIGNED_CERT':
     case 'SELF_SIGNED_CERT_IN_CHAIN':
     case 'UNABLE_TO_GET_ISSUER_CERT':
     case 'UNABLE_TO_GET_ISSUER_CERT_LOCALLY':
     case 'UNABLE_TO_VERIFY_LEAF_SIGNATURE':
-      return `is of no authority that the other one trusts: ${quoted(certificate.issuer)} issued it`
+      return `was issued by ${quoted(certificate.issuer)}, which its peer does not trust`
     default:
-      return `does not hold: ${code}`
+      return `failed verification: ${code}`
   }
 }

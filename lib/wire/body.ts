@@ -1,31 +1,29 @@
 /**
- * Reads the fields of one packet body, in the order in which `PacketWriter` put them.
+ * Reads the fields of a packet body, in the order in which `PacketWriter` wrote them.
  *
- * What arrives may be cut short or made up. So no read throws: beyond the end, or over a bound, it
- * answers zero or nothing and the reader remembers; whoever decodes a message reads all its fields
- * in a straight line and asks once, at the end, whether it was whole. One reader serves many
- * bodies: `of` points it at the next one without an allocation. Pure: no I/O, no time.
+ * Input may be truncated or forged, so no read throws. A read past the end or over a limit returns
+ * zero or an empty value and marks the reader as broken. A decoder reads all its fields and checks
+ * `isComplete` once. `of` reuses the reader for the next body without allocating.
  */
 
 import { viewOf } from './view.js'
 
-const nothing = new Uint8Array(0)
+const empty = new Uint8Array(0)
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
-// Where eight bytes become a float or a bigint: a DataView for each body would cost more than the
-// copy.
-const word = new DataView(new ArrayBuffer(8))
+// Converts eight bytes to a float or bigint. Copying is cheaper than a DataView per body.
+const scratch = new DataView(new ArrayBuffer(8))
 
 /** A cursor over a body. */
 export class BodyReader {
-  #body: Uint8Array = nothing
+  #body: Uint8Array = empty
   #at = 0
   #isBroken = false
-  // The last text that was read, and its bytes.
-  #bytesOfText: Uint8Array = nothing
-  #text = ''
+  // The last string read, and its bytes.
+  #cachedBytes: Uint8Array = empty
+  #cachedText = ''
 
-  /** Begins at the first byte of `body`, the type. */
+  /** Resets the reader to the first byte of `body`. */
   of(body: Uint8Array): this {
     this.#body = body
     this.#at = 0
@@ -33,12 +31,12 @@ export class BodyReader {
     return this
   }
 
-  /** Whether every read so far found its bytes. */
+  /** Whether every read so far succeeded. */
   get isSound(): boolean {
     return !this.#isBroken
   }
 
-  /** Whether every read found its bytes and not one byte is left. */
+  /** Whether every read succeeded and the whole body was consumed. */
   get isComplete(): boolean {
     return !this.#isBroken && this.#at === this.#body.length
   }
@@ -66,19 +64,19 @@ export class BodyReader {
   }
 
   u64(): bigint {
-    this.#fillWord()
-    return word.getBigUint64(0, true)
+    this.#fillScratch()
+    return scratch.getBigUint64(0, true)
   }
 
   f64(): number {
-    this.#fillWord()
-    return word.getFloat64(0, true)
+    this.#fillScratch()
+    return scratch.getFloat64(0, true)
   }
 
   /** `count` bytes as a view of the body. */
   raw(count: number): Uint8Array {
     const at = this.#advance(count)
-    return this.#isBroken ? nothing : viewOf(this.#body, at, at + count)
+    return this.#isBroken ? empty : viewOf(this.#body, at, at + count)
   }
 
   /** A u32 length, at most `limit`, and that many bytes as a view of the body. */
@@ -86,38 +84,38 @@ export class BodyReader {
     return this.raw(this.#bounded(this.u32(), limit))
   }
 
-  /** A u16 length, at most `limit` bytes, and that much well-formed UTF-8. */
+  /** A u16 length, at most `limit`, and that many bytes of well-formed UTF-8. */
   string(limit: number): string {
     const length = this.#bounded(this.u16(), limit)
     const at = this.#advance(length)
     if (this.#isBroken || length === 0) return ''
-    // The name of a source comes with each of its frames, and most often it is the one before.
-    if (this.#isText(at, length)) return this.#text
-    this.#bytesOfText = this.#body.slice(at, at + length)
+    // Every frame carries its source name, which is usually the same as in the previous frame.
+    if (this.#isCached(at, length)) return this.#cachedText
+    this.#cachedBytes = this.#body.slice(at, at + length)
     try {
-      this.#text = utf8.decode(this.#bytesOfText)
+      this.#cachedText = utf8.decode(this.#cachedBytes)
     } catch {
       this.#isBroken = true
-      this.#bytesOfText = nothing
-      this.#text = ''
+      this.#cachedBytes = empty
+      this.#cachedText = ''
     }
-    return this.#text
+    return this.#cachedText
   }
 
-  /** All that is left, as a view of the body. */
+  /** The remaining bytes, as a view of the body. */
   rest(): Uint8Array {
     return this.raw(this.#body.length - this.#at)
   }
 
-  #isText(at: number, length: number): boolean {
-    const bytes = this.#bytesOfText
+  #isCached(at: number, length: number): boolean {
+    const bytes = this.#cachedBytes
     if (bytes.length !== length) return false
     for (let i = 0; i < length; i++) if (bytes[i] !== this.#body[at + i]) return false
     return true
   }
 
-  // Moves past `count` bytes and returns where they began. When they are not there, the place is
-  // the end, so that what is read there is nothing.
+  // Skips `count` bytes and returns their offset. If they are missing it returns the end of the
+  // body, where reads yield zero.
   #advance(count: number): number {
     const at = this.#at
     if (this.#isBroken || at + count > this.#body.length) {
@@ -134,8 +132,8 @@ export class BodyReader {
     return 0
   }
 
-  #fillWord(): void {
+  #fillScratch(): void {
     const at = this.#advance(8)
-    for (let i = 0; i < 8; i++) word.setUint8(i, this.#body[at + i] ?? 0)
+    for (let i = 0; i < 8; i++) scratch.setUint8(i, this.#body[at + i] ?? 0)
   }
 }

@@ -1,9 +1,9 @@
 /**
- * CRC-32C in plain TypeScript, four bytes at a time.
+ * CRC-32C in plain TypeScript (slicing-by-4).
  *
- * It serves records, of which few are written, the simulator, which runs without the addon, and the
- * tests as an oracle that shares nothing with the C++ one. It is some ten times slower than that
- * one and must not be used where an output is on its way. Pure.
+ * It serves records, journal reading, the simulator (which runs without the addon) and tests that
+ * need an independent reference. It is about ten times slower than the C++ version, so it must stay
+ * off the output path.
  */
 
 const polynomial = 0x82f63b78
@@ -11,34 +11,34 @@ const polynomial = 0x82f63b78
 const tableOf = (next: (byte: number) => number) =>
   Uint32Array.from({ length: 256 }, (_, byte) => next(byte))
 
-/** What a byte becomes when it is shifted out, and when one, two, three more follow it. */
-const last = tableOf((byte) => {
-  let sum = byte
-  for (let bit = 0; bit < 8; bit++) sum = (sum >>> 1) ^ (sum & 1 ? polynomial : 0)
-  return sum
+/** `tableN` holds the CRC of a byte that is followed by N zero bytes. */
+const table0 = tableOf((byte) => {
+  let crc = byte
+  for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (crc & 1 ? polynomial : 0)
+  return crc
 })
-const third = tableOf((byte) => shifted(at(last, byte)))
-const second = tableOf((byte) => shifted(at(third, byte)))
-const first = tableOf((byte) => shifted(at(second, byte)))
+const table1 = tableOf((byte) => shifted(at(table0, byte)))
+const table2 = tableOf((byte) => shifted(at(table1, byte)))
+const table3 = tableOf((byte) => shifted(at(table2, byte)))
 
 function at(table: Uint32Array, byte: number): number {
   return table[byte & 0xff] as number
 }
 
-function shifted(sum: number): number {
-  return (sum >>> 8) ^ at(last, sum)
+function shifted(crc: number): number {
+  return (crc >>> 8) ^ at(table0, crc)
 }
 
-/** The CRC-32C of `data`; `before` is that of the bytes in front of it. */
-export function crc32c(data: Uint8Array, before = 0): number {
+/** The CRC-32C of `data`. To continue a checksum, pass that of the preceding bytes. */
+export function crc32c(data: Uint8Array, previous = 0): number {
   const { length } = data
   const byte = (index: number) => data[index] as number
-  let sum = ~before
+  let crc = ~previous
   let index = 0
   for (; index + 4 <= length; index += 4) {
-    sum ^= byte(index) | (byte(index + 1) << 8) | (byte(index + 2) << 16) | (byte(index + 3) << 24)
-    sum = at(first, sum) ^ at(second, sum >>> 8) ^ at(third, sum >>> 16) ^ at(last, sum >>> 24)
+    crc ^= byte(index) | (byte(index + 1) << 8) | (byte(index + 2) << 16) | (byte(index + 3) << 24)
+    crc = at(table3, crc) ^ at(table2, crc >>> 8) ^ at(table1, crc >>> 16) ^ at(table0, crc >>> 24)
   }
-  for (; index < length; index += 1) sum = (sum >>> 8) ^ at(last, sum ^ byte(index))
-  return ~sum >>> 0
+  for (; index < length; index += 1) crc = (crc >>> 8) ^ at(table0, crc ^ byte(index))
+  return ~crc >>> 0
 }

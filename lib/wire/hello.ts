@@ -1,57 +1,56 @@
 /**
- * The hello: how two members find out, before anything else, whether they belong together.
+ * The handshake packets, and the compatibility check between two hellos.
  *
- * Each side says who it is and what must match; each judges what the other said. Both come to the
- * same finding, and every sentence is worded so that it is true on both sides: it names members,
- * never "we" and "they". Whoever refuses tells the other why, except one of another pair: that one
- * learns nothing. Pure: no I/O, no time; secrets are the matter of TLS, below.
+ * Each member sends its identity and settings and checks those of its peer. Both reach the same
+ * result and operators read it on both, so messages name the members and never say "we" or "they".
+ * Secrets are checked earlier, by TLS.
  *
- *     hello    u8 1 │ 8 bytes magic │ u16 protocol │ u16 oldest │ string pair │ u8 member
- *              │ u64 incarnation │ u16 count │ count × (string key, string value)
- *              │ from version 2 on: a second such list, of settings that version 1 lacks
- *              │ more, in a later version only
- *     refusal  u8 2 │ string code │ string message
- *     accept   u8 3                  the connection is the data link
- *     side     u8 4 │ u48 ask        it is the side connection of that load
- *     ready    u8 5                  the sender of the load reads no more packets here
- *     shown    u8 6 │ bytes          of the handshake by certificates, where members have them
- *     proof    u8 7 │ 32 bytes       that it was a handshake of the two ends of this connection
+ *     hello        u8 1 │ 8 bytes magic │ u16 protocol │ u16 oldest │ string pair │ u8 member
+ *                  │ u64 incarnation │ u16 count │ count × (string key, string value)
+ *                  │ since version 2: a second such list, of settings that version 1 lacks
+ *                  │ further fields, in later versions only
+ *     refusal      u8 2 │ string code │ string message
+ *     accept       u8 3                  the connection is the data link
+ *     side         u8 4 │ u48 ask        it is the side connection for that transfer request
+ *     ready        u8 5                  the sender of the transfer has stopped reading packets
+ *     certificate  u8 6 │ bytes          a fragment of the TLS handshake with certificates
+ *     proof        u8 7 │ 32 bytes       binds that handshake to this connection
  *
- * The layout of a hello is for ever: a later protocol may append to it and must change nothing
- * else, so that two versions can always tell each other that they do not fit.
+ * A later protocol version may only append to the hello, so that any two versions can at least
+ * report that they are incompatible.
  */
 
 import { type ErrorCode, errorCodes } from '../api/errors.js'
 import { type Incarnation, incarnationOf, type MemberId } from '../util/branded.js'
 import { BodyReader } from './body.js'
+import { members } from './fields.js'
 import {
-  handshakeBytes,
-  pairNameBytes,
-  refusalMessageBytes,
-  settingCount,
-  settingKeyBytes,
-  settingValueBytes,
+  maxHandshakeBytes,
+  maxPairNameBytes,
+  maxRefusalBytes,
+  maxSettingKeyBytes,
+  maxSettings,
+  maxSettingValueBytes,
 } from './limits.js'
 import { PacketWriter } from './packet.js'
-import { differencesOf, laterKeys, quote } from './settings.js'
+import { describeDifferences, laterKeys, quote } from './settings.js'
 
-/** The protocol version that this library speaks, and the oldest that it still understands. */
+/** The newest and the oldest protocol version that this library supports. */
 export const protocolVersion = 2
 export const oldestProtocolVersion = 1
 
-/** Types of the packets of this file. */
-export const helloType = 1
-export const refusalType = 2
-export const acceptType = 3
-export const sideType = 4
-export const readyType = 5
-export const shownType = 6
-export const proofType = 7
+const helloType = 1
+const refusalType = 2
+const acceptType = 3
+const sideType = 4
+const readyType = 5
+const certificateDataType = 6
+const proofType = 7
 
-/** Bytes of a proof: as many as a key of 256 bits. */
+/** The length of a channel binding proof: 256 bits. */
 export const proofBytes = 32
 
-/** What a member says about itself. */
+/** A member's identity and settings. */
 export interface Hello {
   readonly protocol: number
   readonly oldestProtocol: number
@@ -61,55 +60,56 @@ export interface Hello {
   readonly settings: Readonly<Record<string, string>>
 }
 
-/** Why two members do not fit. */
-export interface Misfit {
+/** Why a handshake was refused. */
+export interface Refusal {
   readonly code: ErrorCode
   readonly message: string
 }
 
 const magic = Buffer.from('hotpair\0')
-const members: readonly MemberId[] = ['a', 'b']
 
-/** One whole packet. Throws a RangeError where `hello` is over the bounds of `limits.ts`. */
+/** @throws RangeError if `hello` exceeds a limit in `limits.ts`. */
 export function encodeHello(hello: Hello): Uint8Array {
   const settings = Object.entries(hello.settings)
-  if (settings.length > settingCount) {
-    throw new RangeError(`a hello has at most ${settingCount} settings, not ${settings.length}`)
+  if (settings.length > maxSettings) {
+    throw new RangeError(`a hello has at most ${maxSettings} settings, not ${settings.length}`)
   }
-  const writer = new PacketWriter(handshakeBytes).begin(helloType).raw(magic)
+  const writer = new PacketWriter(maxHandshakeBytes).begin(helloType).raw(magic)
   writer.u16(hello.protocol).u16(hello.oldestProtocol)
-  writer.string(within(hello.pair, pairNameBytes))
+  writer.string(checkLength(hello.pair, maxPairNameBytes))
   writer.u8(members.indexOf(hello.member)).u64(hello.incarnation)
-  for (const isLater of hello.protocol < 2 ? [false] : [false, true]) {
-    const list = settings.filter(([key]) => laterKeys.includes(key) === isLater)
+  for (const isVersion2 of hello.protocol < 2 ? [false] : [false, true]) {
+    const list = settings.filter(([key]) => laterKeys.includes(key) === isVersion2)
     writer.u16(list.length)
     for (const [key, value] of list) {
-      writer.string(within(key, settingKeyBytes)).string(within(value, settingValueBytes))
+      writer
+        .string(checkLength(key, maxSettingKeyBytes))
+        .string(checkLength(value, maxSettingValueBytes))
     }
   }
   return writer.end().take()
 }
 
-function within(text: string, limit: number): string {
+function checkLength(text: string, limit: number): string {
   if (Buffer.byteLength(text) <= limit) return text
   throw new RangeError(`${JSON.stringify(text)} is longer than ${limit} bytes in UTF-8`)
 }
 
-/** The hello in `body`, or undefined when it is none. */
+/** Returns undefined if `body` is not a valid hello. */
 export function decodeHello(body: Uint8Array): Hello | undefined {
   const reader = new BodyReader().of(body)
   if (reader.u8() !== helloType || !magic.equals(reader.raw(magic.length))) return undefined
   const protocol = reader.u16()
   const oldestProtocol = reader.u16()
-  const pair = reader.string(pairNameBytes)
+  const pair = reader.string(maxPairNameBytes)
   const member = members[reader.u8()]
   const incarnation = reader.u64()
-  const first = decodeSettings(reader)
-  const later = protocol < 2 ? {} : decodeSettings(reader)
-  const known = Object.entries(later ?? {}).filter(([key]) => laterKeys.includes(key))
-  const settings = first && later && { ...first, ...Object.fromEntries(known) }
-  const isWhole = protocol > protocolVersion ? reader.isSound : reader.isComplete
-  if (!isWhole || settings === undefined || member === undefined || incarnation === 0n) {
+  const version1 = decodeSettings(reader)
+  const version2 = protocol < 2 ? {} : decodeSettings(reader)
+  const known = Object.entries(version2 ?? {}).filter(([key]) => laterKeys.includes(key))
+  const settings = version1 && version2 && { ...version1, ...Object.fromEntries(known) }
+  const isValid = protocol > protocolVersion ? reader.isSound : reader.isComplete
+  if (!isValid || settings === undefined || member === undefined || incarnation === 0n) {
     return undefined
   }
   if (oldestProtocol > protocol) return undefined
@@ -125,121 +125,128 @@ export function decodeHello(body: Uint8Array): Hello | undefined {
 
 function decodeSettings(reader: BodyReader): Readonly<Record<string, string>> | undefined {
   const count = reader.u16()
-  if (count > settingCount) return undefined
+  if (count > maxSettings) return undefined
   const settings = new Map<string, string>()
   for (let i = 0; i < count; i++) {
-    settings.set(reader.string(settingKeyBytes), reader.string(settingValueBytes))
+    settings.set(reader.string(maxSettingKeyBytes), reader.string(maxSettingValueBytes))
   }
   return settings.size === count ? Object.fromEntries(settings) : undefined
 }
 
-/** The newest version that both speak, or undefined. */
+/** The newest version that both support, or undefined. */
 export function commonProtocol(one: Hello, other: Hello): number | undefined {
   const newest = Math.min(one.protocol, other.protocol)
   return newest >= Math.max(one.oldestProtocol, other.oldestProtocol) ? newest : undefined
 }
 
 /**
- * Why `one` and `other` do not fit, or undefined when they do. The same on both sides but for the
- * order of members.
+ * Returns the refusal, or undefined if the members are compatible. Swapping the arguments changes
+ * at most the order in which the message names them.
  */
-export function misfitOf(one: Hello, other: Hello): Misfit | undefined {
+export function checkCompatibility(one: Hello, other: Hello): Refusal | undefined {
   if (one.pair !== other.pair) {
     return {
       code: 'ERR_HOTPAIR_PEER_PAIR',
-      message: `a member of pair ${quote(one.pair)} met one of pair ${quote(other.pair)}`,
+      message:
+        `members of different pairs connected: ${quote(one.pair)} and ${quote(other.pair)}; ` +
+        'check the addresses and pair names',
     }
   }
   if (commonProtocol(one, other) === undefined) {
     return {
       code: 'ERR_HOTPAIR_PEER_VERSION',
-      message: `no protocol version is common: ${versionsOf(one)}, ${versionsOf(other)}`,
+      message:
+        `no common protocol version: ${versionsOf(one)}, ${versionsOf(other)}; ` +
+        'upgrade the older member',
     }
   }
   if (one.member === other.member) {
     return {
       code: 'ERR_HOTPAIR_PEER_MEMBER',
-      message: `two members of pair ${quote(one.pair)} are both named ${quote(one.member)}`,
+      message:
+        `two members of pair ${quote(one.pair)} are both named ${quote(one.member)}; ` +
+        'one must be "a" and the other "b"',
     }
   }
-  const differences = differencesOf(one, other)
+  const differences = describeDifferences(one, other)
   if (differences.length === 0) return undefined
   return { code: 'ERR_HOTPAIR_PEER_SETTINGS', message: differences.join('; ') }
 }
 
 function versionsOf({ member, oldestProtocol, protocol }: Hello): string {
-  return `member ${quote(member)} speaks ${oldestProtocol} to ${protocol}`
+  return `member ${quote(member)} supports ${oldestProtocol} to ${protocol}`
 }
 
-/** One whole packet; a long message is cut. */
-export function encodeRefusal({ code, message }: Misfit): Uint8Array {
-  const bytes = Buffer.from(message).subarray(0, refusalMessageBytes)
-  const whole = bytes.toString().replace(/\uFFFD+$/, '')
-  return new PacketWriter(handshakeBytes).begin(refusalType).string(code).string(whole).end().take()
+/** Truncates a long message at a character boundary. */
+export function encodeRefusal({ code, message }: Refusal): Uint8Array {
+  const bytes = Buffer.from(message).subarray(0, maxRefusalBytes)
+  const truncated = bytes.toString().replace(/\uFFFD+$/, '')
+  return new PacketWriter(maxHandshakeBytes)
+    .begin(refusalType)
+    .string(code)
+    .string(truncated)
+    .end()
+    .take()
 }
 
-/** The refusal in `body`, or undefined when it is none. */
-export function decodeRefusal(body: Uint8Array): Misfit | undefined {
+/** Returns undefined if `body` is not a valid refusal. */
+export function decodeRefusal(body: Uint8Array): Refusal | undefined {
   const reader = new BodyReader().of(body)
   if (reader.u8() !== refusalType) return undefined
-  const code = reader.string(settingKeyBytes)
-  const message = reader.string(refusalMessageBytes)
-  return reader.isComplete && isMisfitCode(code) ? { code, message } : undefined
+  const code = reader.string(maxSettingKeyBytes)
+  const message = reader.string(maxRefusalBytes)
+  return reader.isComplete && isRefusalCode(code) ? { code, message } : undefined
 }
 
-function isMisfitCode(code: string): code is ErrorCode {
+function isRefusalCode(code: string): code is ErrorCode {
   return code.startsWith('ERR_HOTPAIR_PEER_') && Object.hasOwn(errorCodes, code)
 }
 
-/** One whole packet, by which the side that dialled says that the other's hello fits. */
+/** The dialer's last handshake packet on a connection that is to be the link. */
 export function encodeAccept(): Uint8Array {
-  return new PacketWriter(handshakeBytes).begin(acceptType).end().take()
+  return new PacketWriter(maxHandshakeBytes).begin(acceptType).end().take()
 }
 
-/** Whether `body` is one. */
 export function isAccept(body: Uint8Array): boolean {
   return body.length === 1 && body[0] === acceptType
 }
 
-/** One whole packet in place of an acceptance: the connection is for the load `ask`. */
-export function encodeSide(ask: number): Uint8Array {
-  return new PacketWriter(handshakeBytes).begin(sideType).u48(ask).end().take()
+/** Replaces `accept` on the side connection for a state transfer request. */
+export function encodeSide(requestNo: number): Uint8Array {
+  return new PacketWriter(maxHandshakeBytes).begin(sideType).u48(requestNo).end().take()
 }
 
-/** The load that `body` names, or undefined when it names none. */
+/** The request number, or undefined if `body` is not a valid `side` packet. */
 export function decodeSide(body: Uint8Array): number | undefined {
   const reader = new BodyReader().of(body)
   const isSide = reader.u8() === sideType
-  const ask = reader.u48()
-  return isSide && reader.isComplete ? ask : undefined
+  const requestNo = reader.u48()
+  return isSide && reader.isComplete ? requestNo : undefined
 }
 
-/** One whole packet, the last on a side connection: behind it come the bytes of the load. */
+/** The last packet on a side connection. The raw bytes of the transfer follow. */
 export function encodeReady(): Uint8Array {
-  return new PacketWriter(handshakeBytes).begin(readyType).end().take()
+  return new PacketWriter(maxHandshakeBytes).begin(readyType).end().take()
 }
 
-/** Whether `body` is one. */
 export function isReady(body: Uint8Array): boolean {
   return body.length === 1 && body[0] === readyType
 }
 
-/** One whole packet: what one side says in the handshake by certificates, as far as it has come. */
-export function encodeShown(bytes: Uint8Array): Uint8Array {
-  return new PacketWriter(handshakeBytes).begin(shownType).raw(bytes).end().take()
+export function encodeCertificateData(bytes: Uint8Array): Uint8Array {
+  return new PacketWriter(maxHandshakeBytes).begin(certificateDataType).raw(bytes).end().take()
 }
 
-/** What `body` has of that handshake, as a view of it, or undefined when it is none of it. */
-export function decodeShown(body: Uint8Array): Uint8Array | undefined {
-  return body[0] === shownType ? body.subarray(1) : undefined
+/** The TLS bytes as a view of `body`, or undefined for any other packet. */
+export function decodeCertificateData(body: Uint8Array): Uint8Array | undefined {
+  return body[0] === certificateDataType ? body.subarray(1) : undefined
 }
 
-/** One whole packet. */
 export function encodeProof(proof: Uint8Array): Uint8Array {
-  return new PacketWriter(handshakeBytes).begin(proofType).raw(proof).end().take()
+  return new PacketWriter(maxHandshakeBytes).begin(proofType).raw(proof).end().take()
 }
 
-/** The proof in `body`, as a view of it, or undefined when it is none. */
+/** The proof as a view of `body`, or undefined if it is not a valid proof packet. */
 export function decodeProof(body: Uint8Array): Uint8Array | undefined {
   return body[0] === proofType && body.length === 1 + proofBytes ? body.subarray(1) : undefined
 }

@@ -1,62 +1,62 @@
 /**
- * The entries of a journal, what a member has written down of the frames that it processed and of
- * what came of them: what they are and how they are written. `read-journal.ts` reads them.
+ * The journal format and its writer. A journal records the frames that a member processed and their
+ * results. `read-journal.ts` has the reader.
  *
  *     file   8 bytes magic │ u32 version │ blocks
- *     block  u32 length │ u32 CRC-32C of the body │ body: packets (`packet.ts`), one an entry
+ *     block  u32 length │ u32 CRC-32C of the body │ body: one packet (`packet.ts`) per entry
  *
- * The first entry is the head. A stretch begins with a state, whose image follows in parts, and
- * goes on frame by frame; outputs are listed in their order, some frames behind the one that
- * produced them. Fields stand in the order of the interfaces below. Pure: values to bytes.
+ * The first entry is the head. Each segment starts with a `begin` entry and the parts of its
+ * snapshot, and continues frame by frame. Outputs are listed in order, a few frames after the one
+ * that produced them. `writeEntry` defines the order of the fields.
  */
 
 import type { HistoryId, Incarnation, MemberId } from '../util/branded.js'
+import { historyToBytes, members } from './fields.js'
 import { type FrameKind, frameKinds, type SentNotice } from './message.js'
 import type { PacketWriter } from './packet.js'
-import { historyToBytes } from './presence.js'
 
-/** Raised when an older reader would misunderstand. */
+/** Increment this when an older reader would misread the format. */
 const version = 1
 
-/** What every journal of this version begins with. */
+/** The magic and version at the start of every journal file. */
 export const journalStart: Uint8Array = Buffer.concat([
   Buffer.from('hotpairj'),
   Uint8Array.of(version, 0, 0, 0),
 ])
 
-/** Whose journal it is, and the versions and bounds by which that member processed. */
+/** Identifies the member, and the versions and limits that it ran with. */
 export interface JournalHead {
   readonly type: 'head'
   readonly pair: string
   readonly member: MemberId
   readonly incarnation: Incarnation
-  /** When the file was begun, by the wall clock of its host: milliseconds since the epoch. */
+  /** When the file was created, in Unix milliseconds on the member's wall clock. */
   readonly begunAt: number
-  /** As the members compare them at the handshake. */
+  /** The settings of the member's hello. */
   readonly settings: Readonly<Record<string, string>>
 }
 
 /**
- * What is known of the state in which a stretch begins: its image follows in parts; it is what
- * `init()` makes; or it came from elsewhere and was not written down.
+ * The initial state of a segment, indexed by the byte on disk. `image`: a snapshot follows in
+ * parts. `init`: the result of `init()`. `unknown`: the state was not recorded.
  */
-export const beginnings = ['image', 'init', 'unknown'] as const
-export type SegmentCause = (typeof beginnings)[number]
+export const segmentCauses = ['image', 'init', 'unknown'] as const
+export type SegmentCause = (typeof segmentCauses)[number]
 
-/** A stretch begins: the next frame is `frameNo` + 1, or a later one. */
+/** Starts a segment. Its first frame is `frameNo` + 1 or later. */
 export interface JournalBegin {
   readonly type: 'begin'
   readonly state: SegmentCause
   readonly history: HistoryId
   readonly frameNo: number
-  /** In parts behind this entry. */
+  /** The size of the snapshot in the `part` entries that follow. */
   readonly imageBytes: number
 }
 
 /** A frame as it was processed. */
 export interface JournalFrame {
   readonly frameNo: number
-  /** Pair time in milliseconds since the epoch. */
+  /** Pair time in Unix milliseconds. */
   readonly stamp: number
   readonly kind: FrameKind
   readonly source: string
@@ -64,17 +64,16 @@ export interface JournalFrame {
   readonly data: Uint8Array
 }
 
-/** What came of it at once. */
+/** The immediate result of processing a frame. */
 export interface FrameOutcome {
-  /** It kept its number and was not processed. */
+  /** The frame kept its number, but `process` was not called. */
   readonly isSkipped: boolean
-  /** How many outputs it has produced: they are listed later. */
+  /** The outputs themselves follow in a later `outputs` entry. */
   readonly outputCount: number
-  /** The code of what went wrong; empty: nothing did. */
+  /** The error code, or empty if processing succeeded. */
   readonly fault: string
 }
 
-/** One output that was produced. */
 export interface JournalOutput extends SentNotice {
   readonly frameNo: number
 }
@@ -83,25 +82,25 @@ export type JournalEntry =
   | JournalHead
   | JournalBegin
   | { readonly type: 'part'; readonly bytes: Uint8Array }
-  /** The state goes on under another history, and each channel behind the number that it has. */
+  /** The state continues in another history, and each channel after the given output number. */
   | {
       readonly type: 'rename'
       readonly history: HistoryId
       readonly channels: readonly { readonly name: string; readonly number: number }[]
     }
   | ({ readonly type: 'frame' } & JournalFrame & FrameOutcome)
-  /** The name of a channel, before its first output of a stretch. */
+  /** Names a channel before its first output in a segment. */
   | { readonly type: 'channel'; readonly index: number; readonly name: string }
   | { readonly type: 'outputs'; readonly outputs: readonly JournalOutput[] }
-  /** Of the state and the timers after that frame. */
+  /** The digest of the state and timers after that frame. */
   | { readonly type: 'digest'; readonly frameNo: number; readonly digest: bigint }
-  /** Nothing more was written, and why; empty: the member was closed. */
+  /** Why recording stopped. The reason is empty if the member was closed. */
   | { readonly type: 'end'; readonly reason: string }
 
-/** The longest entry that its length can tell. */
+/** The largest entry that the u32 length can describe. */
 export const entryBytes = 0xffff_ffff
 
-/** Type bytes. Appended only. */
+/** Type bytes. Append only. */
 export const entryType = {
   head: 1,
   begin: 2,
@@ -114,78 +113,73 @@ export const entryType = {
   end: 9,
 } as const
 
-/** By the byte on disk. */
-export const members: readonly MemberId[] = ['a', 'b']
-
-/** Puts one entry into `to`. */
-export function writeEntry(to: PacketWriter, entry: JournalEntry): void {
-  to.begin(entryType[entry.type])
+export function writeEntry(writer: PacketWriter, entry: JournalEntry): void {
+  writer.begin(entryType[entry.type])
   switch (entry.type) {
     case 'head':
-      writeHead(to, entry)
+      writeHead(writer, entry)
       break
     case 'begin':
-      to.u8(beginnings.indexOf(entry.state)).raw(historyToBytes(entry.history))
-      to.u48(entry.frameNo).u48(entry.imageBytes)
+      writer.u8(segmentCauses.indexOf(entry.state)).raw(historyToBytes(entry.history))
+      writer.u48(entry.frameNo).u48(entry.imageBytes)
       break
     case 'part':
-      to.raw(entry.bytes)
+      writer.raw(entry.bytes)
       break
     case 'rename':
-      to.raw(historyToBytes(entry.history)).u16(entry.channels.length)
-      for (const { name, number } of entry.channels) to.string(name).u48(number)
+      writer.raw(historyToBytes(entry.history)).u16(entry.channels.length)
+      for (const { name, number } of entry.channels) writer.string(name).u48(number)
       break
     case 'frame':
-      writeFields(to, entry, entry)
+      writeFrameFields(writer, entry, entry)
       break
     case 'channel':
-      to.u16(entry.index).string(entry.name)
+      writer.u16(entry.index).string(entry.name)
       break
     case 'outputs':
-      to.u32(entry.outputs.length)
+      writer.u32(entry.outputs.length)
       for (const { frameNo, channel, number, bytes, digest } of entry.outputs)
-        to.u48(frameNo).u16(channel).u48(number).u32(bytes).u32(digest)
+        writer.u48(frameNo).u16(channel).u48(number).u32(bytes).u32(digest)
       break
     case 'digest':
-      to.u48(entry.frameNo).u64(entry.digest)
+      writer.u48(entry.frameNo).u64(entry.digest)
       break
     case 'end':
-      to.string(entry.reason)
+      writer.string(entry.reason)
       break
   }
-  to.end()
+  writer.end()
 }
 
-/** A frame, without an object around it: this is done for every input. */
+/** Writes a `frame` entry without allocating an entry object, since it runs for every input. */
 export function writeJournalFrame(
-  to: PacketWriter,
+  writer: PacketWriter,
   frame: JournalFrame,
   outcome: FrameOutcome,
 ): void {
-  to.begin(entryType.frame)
-  writeFields(to, frame, outcome)
-  to.end()
+  writer.begin(entryType.frame)
+  writeFrameFields(writer, frame, outcome)
+  writer.end()
 }
 
-function writeFields(to: PacketWriter, frame: JournalFrame, outcome: FrameOutcome): void {
-  to.u48(frame.frameNo).f64(frame.stamp).u8(frameKinds.indexOf(frame.kind))
-  to.u8(outcome.isSkipped ? 1 : 0)
-  to.u32(outcome.outputCount).string(outcome.fault)
-  to.string(frame.source).u48(frame.seq).raw(frame.data)
+function writeFrameFields(writer: PacketWriter, frame: JournalFrame, outcome: FrameOutcome): void {
+  writer.u48(frame.frameNo).f64(frame.stamp).u8(frameKinds.indexOf(frame.kind))
+  writer.u8(outcome.isSkipped ? 1 : 0)
+  writer.u32(outcome.outputCount).string(outcome.fault)
+  writer.string(frame.source).u48(frame.seq).raw(frame.data)
 }
 
-function writeHead(to: PacketWriter, head: JournalHead): void {
-  to.string(head.pair).u8(members.indexOf(head.member))
-  to.u64(head.incarnation).f64(head.begunAt)
+function writeHead(writer: PacketWriter, head: JournalHead): void {
+  writer.string(head.pair).u8(members.indexOf(head.member))
+  writer.u64(head.incarnation).f64(head.begunAt)
   const settings = Object.entries(head.settings)
-  to.u16(settings.length)
-  for (const [key, value] of settings) to.string(key).string(value)
+  writer.u16(settings.length)
+  for (const [key, value] of settings) writer.string(key).string(value)
 }
 
-/** Bytes before the body of each block. */
 export const blockHeaderBytes = 8
 
-/** What stands before a block: `digest` is the CRC-32C of its body. */
+/** `digest` is the CRC-32C of `body`. */
 export function blockHeader(body: Uint8Array, digest: number): Uint8Array {
   const header = Buffer.alloc(blockHeaderBytes)
   header.writeUInt32LE(body.length, 0)

@@ -1,66 +1,63 @@
 /**
- * Packets: how a stream of bytes is cut into messages, in both directions, at full speed.
- *
- * A packet is a length and a body; the first byte of the body is its type. What else is in a body
- * is not known here. TCP cuts where it likes, so the decoder takes any chunks; it copies only a
- * packet that lies across a border, keeps one such buffer and never more than its limit. The writer
- * collects all packets of one turn in a slab and hands them over in one piece: no allocation for
- * each packet.
+ * Length-prefixed framing of a byte stream. The first byte of a packet's body is its type.
  *
  *     0          4      5                      4 + length
  *     ├ u32 length ┼ type ┼ fields, little-endian ┤   1 ≤ length ≤ limit
  *
- * Faults of what arrives are values; only a mistake of our own code throws. Pure: no I/O, no time.
+ * The decoder accepts arbitrary chunks. It copies only a packet that spans chunks, into a single
+ * buffer bounded by the packet limit. The writer collects the packets of one event loop turn in a
+ * slab and returns them in one piece, without an allocation per packet.
+ *
+ * Invalid input is reported as a value. Only misuse by the caller throws.
  */
 
 import { viewOf } from './view.js'
 
-/** Bytes before the body of a packet. */
+/** The length prefix. */
 export const packetHeaderBytes = 4
 
-/** What is wrong with a stream; nothing after it can be understood. */
+/** A framing error, after which the rest of the stream cannot be decoded. */
 export type PacketFault = 'empty' | 'too-long'
 
-// A packet across chunks is put together in a buffer that begins this small and doubles as bytes
-// arrive, so that a length alone costs no memory. A larger one is dropped after use.
+// The initial size of the buffer for a packet that spans chunks. It doubles as bytes arrive, so a
+// forged length alone costs no memory. A buffer that has grown is dropped after use.
 const stagingBytes = 65_536
 
-const nothing = new Uint8Array(0)
+const empty = new Uint8Array(0)
 
-/** Cuts arriving chunks into packet bodies. */
+/** Splits a stream of chunks into packet bodies. */
 export class PacketDecoder {
   #limit: number
   #fault: PacketFault | undefined
   #isStopped = false
-  // The packet under way, header included, while it lies across chunks: the first #staged bytes of
-  // #staging.
-  #staging: Uint8Array = nothing
+  // The first #staged bytes hold the incomplete packet, header included.
+  #staging: Uint8Array = empty
   #staged = 0
 
   constructor(limit: number) {
     this.#limit = limit
   }
 
-  /** Longest body that is taken, from the next packet on. */
+  /** Sets the maximum body length, from the next packet on. */
   set limit(limit: number) {
     this.#limit = limit
   }
 
-  /** Bytes held for a packet that is not yet whole. */
+  /** Bytes buffered for an incomplete packet. */
   get heldBytes(): number {
     return this.#staged
   }
 
-  /** Nothing is taken any more, not even the rest of the chunk at hand. */
+  /** Stops decoding, including the rest of the current chunk. */
   stop(): void {
     this.#isStopped = true
-    this.#staging = nothing
+    this.#staging = empty
     this.#staged = 0
   }
 
   /**
-   * Takes the next chunk and calls `onBody` with each body that is whole. A body is a view, valid
-   * during its call only. Returns the fault that ended the stream, also on every later call.
+   * Calls `onBody` for each packet that `chunk` completes. A body is a view, valid only during that
+   * call. Returns the framing error, if any, and keeps returning it on later calls.
    */
   push(chunk: Uint8Array, onBody: (body: Uint8Array) => void): PacketFault | undefined {
     let at = this.#staged === 0 ? 0 : this.#finishStaged(chunk, onBody)
@@ -68,7 +65,7 @@ export class PacketDecoder {
       const left = chunk.length - at
       if (left < packetHeaderBytes) return this.#stage(chunk, at, chunk.length)
       const end = at + packetHeaderBytes + lengthAt(chunk, at)
-      if (!this.#admits(end - at - packetHeaderBytes)) break
+      if (!this.#checkLength(end - at - packetHeaderBytes)) break
       if (end > chunk.length) return this.#stage(chunk, at, chunk.length)
       onBody(viewOf(chunk, at + packetHeaderBytes, end))
       at = end
@@ -76,8 +73,7 @@ export class PacketDecoder {
     return this.#fault
   }
 
-  // Completes the staged packet from the front of `chunk`, as far as it goes. Returns where the
-  // next packet begins.
+  // Continues the staged packet with the start of `chunk`. Returns the offset of the next packet.
   #finishStaged(chunk: Uint8Array, onBody: (body: Uint8Array) => void): number {
     let at = 0
     if (this.#staged < packetHeaderBytes) {
@@ -86,19 +82,19 @@ export class PacketDecoder {
       if (this.#staged < packetHeaderBytes) return at
     }
     const length = lengthAt(this.#staging, 0)
-    if (!this.#admits(length)) return at
+    if (!this.#checkLength(length)) return at
     const missing = packetHeaderBytes + length - this.#staged
     const end = Math.min(at + missing, chunk.length)
     this.#stage(chunk, at, end)
     if (end - at < missing) return end
     const staging = this.#staging
     this.#staged = 0
-    if (staging.length > stagingBytes) this.#staging = nothing
+    if (staging.length > stagingBytes) this.#staging = empty
     onBody(staging.subarray(packetHeaderBytes, packetHeaderBytes + length))
     return end
   }
 
-  #admits(length: number): boolean {
+  #checkLength(length: number): boolean {
     if (length === 0) this.#fault = 'empty'
     else if (length > this.#limit) this.#fault = 'too-long'
     if (this.#fault !== undefined) this.stop()
@@ -123,37 +119,38 @@ function lengthAt(bytes: Uint8Array, at: number): number {
   return low + (bytes[at + 2] as number) * 0x1_0000 + (bytes[at + 3] as number) * 0x100_0000
 }
 
-// A slab is shared by many turns: 64 KiB hold some 240 frames of 256 bytes. Half of it would be
-// allocated twice as often; far more would keep much memory alive for one small packet that waits.
+// Many turns share a slab: 64 KiB holds about 240 frames of 256 bytes. Smaller slabs would be
+// allocated more often, and with larger ones a single queued packet would pin much memory.
 export const slabBytes = 65_536
 
-const freshSlab = () => Buffer.allocUnsafeSlow(slabBytes)
+const allocateSlab = () => Buffer.allocUnsafeSlow(slabBytes)
 
-/** Largest number that `u48` takes. */
+/** The largest value that `u48` accepts. */
 export const maxU48: number = 2 ** 48 - 1
 
 /**
- * Collects packets: `begin(type)`, fields in order, `end()`; then `take()` once a turn.
+ * Collects packets: call `begin(type)`, the fields in order and `end()`, then `take()` once per
+ * turn.
  *
- * Requires: fields only between `begin` and `end`, `take` only outside; anything else throws.
- * Guarantees: bytes handed over by `take` are never touched again.
+ * Writing a field outside a packet, or calling `take` inside one, throws. Bytes returned by `take`
+ * are never modified afterwards.
  */
 export class PacketWriter {
   readonly #limit: number
   readonly #nextSlab: () => Buffer
   #slab: Buffer = Buffer.alloc(0)
   #view: DataView = new DataView(this.#slab.buffer, this.#slab.byteOffset, 0)
-  // In the slab: [taken, open) are whole packets, [open, at) is the one under way; open is -1
-  // between packets.
+  // Slab offsets: [taken, open) holds complete packets and [open, at) the one being written. #open
+  // is -1 between packets.
   #taken = 0
   #open = -1
   #at = 0
 
   /**
-   * `limit` is the longest body that the other side takes. `nextSlab` gives `slabBytes` to write on
-   * when a slab is full: memory of before, where its owner knows that nobody reads it any more.
+   * `limit` is the maximum body length that the reader accepts. `nextSlab` supplies `slabBytes` of
+   * memory when a slab is full. It may recycle a slab that nothing reads any more.
    */
-  constructor(limit: number, nextSlab: () => Buffer = freshSlab) {
+  constructor(limit: number, nextSlab: () => Buffer = allocateSlab) {
     this.#limit = limit
     this.#nextSlab = nextSlab
   }
@@ -164,7 +161,7 @@ export class PacketWriter {
   }
 
   begin(type: number): this {
-    if (this.#open !== -1) throw new Error('a packet is already under way; end it first')
+    if (this.#open !== -1) throw new Error('a packet is already open; call end() first')
     this.#open = this.#at
     const at = this.#reserve(packetHeaderBytes + 1)
     this.#view.setUint8(at + packetHeaderBytes, type)
@@ -172,12 +169,12 @@ export class PacketWriter {
   }
 
   /**
-   * Closes the packet under way. A body over the limit is taken back and throws a RangeError; the
-   * packets before it stay.
+   * Completes the current packet. If its body exceeds the limit, discards it and throws a
+   * RangeError. Earlier packets are kept.
    */
   end(): this {
     const open = this.#open
-    if (open === -1) throw new Error('no packet is under way; begin one first')
+    if (open === -1) throw new Error('no packet is open; call begin() first')
     const length = this.#at - open - packetHeaderBytes
     this.#open = -1
     if (length > this.#limit) {
@@ -206,11 +203,11 @@ export class PacketWriter {
     return this
   }
 
-  /** A whole number from 0 to 2^48 - 1: numbers of frames, outputs and epochs. */
+  /** An integer from 0 to 2^48 - 1: frame numbers, output numbers and epochs. */
   u48(value: number): this {
     if (!(value >= 0 && value <= maxU48)) throw new RangeError(`${value} does not fit in 48 bits`)
     const at = this.#reserve(6)
-    // What does not fit into 32 bits is left out by setUint32 itself, faster than by a remainder.
+    // setUint32 discards the high bits itself, which is faster than a remainder.
     this.#view.setUint32(at, value, true)
     this.#view.setUint16(at + 4, value / 0x1_0000_0000, true)
     return this
@@ -228,7 +225,7 @@ export class PacketWriter {
     return this
   }
 
-  /** Bytes alone: their length must be known to the reader. */
+  /** Bytes without a length prefix. The reader must know their length. */
   raw(value: Uint8Array): this {
     const at = this.#reserve(value.length)
     this.#slab.set(value, at)
@@ -244,26 +241,26 @@ export class PacketWriter {
   string(value: string): this {
     if (value === '') return this.u16(0)
     const length = Buffer.byteLength(value)
-    if (length > 0xffff) throw new RangeError(`a text of ${length} bytes is over 65,535`)
+    if (length > 0xffff) throw new RangeError(`a string of ${length} bytes exceeds 65,535`)
     this.u16(length)
     const at = this.#reserve(length)
     this.#slab.write(value, at)
     return this
   }
 
-  /** Hands over all packets since the last call, in one piece; empty when there are none. */
+  /** Returns all packets since the last call as one view, which may be empty. */
   take(): Uint8Array {
-    if (this.#open !== -1) throw new Error('a packet is under way; end it first')
+    if (this.#open !== -1) throw new Error('a packet is still open; call end() first')
     const packets = this.#slab.subarray(this.#taken, this.#at)
     this.#taken = this.#at
     if (this.#slab.length > slabBytes) this.#adopt(Buffer.alloc(0))
     return packets
   }
 
-  // Makes room for `count` bytes and returns where they begin. The slab may be another one
-  // afterwards: callers reserve first and name #slab and #view after.
+  // Reserves `count` bytes and returns their offset. This may replace the slab, so callers must
+  // read #slab and #view afterwards.
   #reserve(count: number): number {
-    if (this.#open === -1) throw new Error('no packet is under way; begin one first')
+    if (this.#open === -1) throw new Error('no packet is open; call begin() first')
     if (this.#at + count > this.#slab.length) this.#grow(count)
     const at = this.#at
     this.#at = at + count

@@ -1,31 +1,27 @@
 /**
- * The presence blob of a beat: 128 bytes that the native side carries without looking inside.
+ * The presence in a heartbeat: 128 bytes that describe the sender's role. The addon carries them,
+ * and uses only the fields in native/heartbeat/presence_layout.hpp.
  *
- * ```
- *  0 u8 version (1)   1 u8 role   2 u8 mode   3 u8 flags (1 blank)   4 u32 zero
- *  8 u64 epoch       16 16 bytes history (zero: none)
- * 32 u64 draw        40 u64 draw echo
- * 48 u64 in sync     56 u64 renounced        64 u64 ask renounce     72 u64 settings
- * 80 u8 why it lost step (0: it did not)   81 u8 times in a row   82 u16 zero   84 u32 wait in ms
- * 88 u64 the reign that it has met (0: none)   96 u64 inputs taken alone
- * 104 u64 frames before that   112 u64 frames in all   120 u64 claimed
- * ```
- * Little-endian. What is reserved is written as zero and refused otherwise, so that a later version
- * can use it.
+ *       0 u8 version (1)   1 u8 role   2 u8 mode   3 u8 flags (1: empty member)   4 u32 zero
+ *       8 u64 epoch                       16 16 bytes history (zero: none)
+ *      32 u64 draw                        40 u64 draw echo
+ *      48 u64 in-sync incarnation         56 u64 epoch stepped down from
+ *      64 u64 step-down request (epoch)   72 u64 settings digest
+ *      80 u8 resync reason (0: none)      81 u8 consecutive resyncs   82 u16 zero
+ *      84 u32 resync delay in ms
+ *      88 u64 split brain: the peer's epoch (0: none)    96 u64 inputs accepted while solo
+ *     104 u64 frames before going solo   112 u64 frames in total
+ *     120 u64 claimed epoch
+ *
+ * Little-endian. Reserved bytes must be zero, so that a later version can use them.
  */
 
 import type { Mode, ResyncReason, Role, Weight } from '../api/events.js'
 import type { LostStep, Presence } from '../core/state.js'
-import {
-  type Epoch,
-  epochOf,
-  type HistoryId,
-  historyId,
-  incarnationOf,
-  millis,
-} from '../util/branded.js'
+import { incarnationOf, millis } from '../util/branded.js'
+import { epochAt, historyFromBytes, historyToBytes, safeIntegerAt } from './fields.js'
 
-/** Size of the blob; the addon's `facts.presenceBytes` is compared with it by a test. */
+/** A test compares this with the addon's `facts.presenceBytes`. */
 export const presenceBytes = 128
 
 const version = 1
@@ -43,17 +39,15 @@ const reasons: readonly (ResyncReason | undefined)[] = [
   'dropped',
   'refused',
 ]
-const flagBlank = 1
-const noHistory = '0'.repeat(32)
+const emptyFlag = 1
 
-/** The blob for `presence`. */
 export function encodePresence(presence: Presence): Uint8Array {
   const bytes = new Uint8Array(presenceBytes)
   const view = new DataView(bytes.buffer)
   view.setUint8(0, version)
   view.setUint8(1, roles.indexOf(presence.role))
   view.setUint8(2, modes.indexOf(presence.mode))
-  view.setUint8(3, presence.isBlank ? flagBlank : 0)
+  view.setUint8(3, presence.isBlank ? emptyFlag : 0)
   view.setBigUint64(8, BigInt(presence.epoch), true)
   bytes.set(historyToBytes(presence.history), 16)
   view.setBigUint64(32, presence.draw, true)
@@ -79,7 +73,7 @@ export function encodePresence(presence: Presence): Uint8Array {
   return bytes
 }
 
-/** What `bytes` say, or undefined when they are not a presence of this version. */
+/** Returns undefined if `bytes` is not a valid presence of this version. */
 export function decodePresence(bytes: Uint8Array): Presence | undefined {
   if (bytes.length !== presenceBytes) return undefined
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
@@ -87,7 +81,7 @@ export function decodePresence(bytes: Uint8Array): Presence | undefined {
   const flags = view.getUint8(3)
   const isReservedZero = view.getUint32(4) === 0 && view.getUint16(82) === 0
   if (view.getUint8(0) !== version || role === undefined || !isReservedZero) return undefined
-  if (view.getUint8(2) >= modes.length || flags > flagBlank) return undefined
+  if (view.getUint8(2) >= modes.length || flags > emptyFlag) return undefined
   const epoch = epochAt(view, 8)
   const renounced = epochAt(view, 56)
   const claimed = epochAt(view, 120)
@@ -95,15 +89,15 @@ export function decodePresence(bytes: Uint8Array): Presence | undefined {
   if (epoch === undefined || renounced === undefined) return undefined
   if (claimed === undefined || askRenounce === undefined) return undefined
   const hasLost = view.getUint8(80) > 0
-  const isLostFine = hasLost || (view.getUint8(81) === 0 && view.getUint32(84) === 0)
-  if (view.getUint8(80) >= reasons.length || !isLostFine) return undefined
+  const isLostValid = hasLost || (view.getUint8(81) === 0 && view.getUint32(84) === 0)
+  if (view.getUint8(80) >= reasons.length || !isLostValid) return undefined
   const weight = weightAt(view)
-  if (weight === 'wrong') return undefined
+  if (weight === 'invalid') return undefined
   const inSync = view.getBigUint64(48, true)
   return {
     role,
     mode: modes[view.getUint8(2)],
-    isBlank: flags === flagBlank,
+    isBlank: flags === emptyFlag,
     epoch,
     history: historyFromBytes(bytes.subarray(16, 32)),
     draw: view.getBigUint64(32, true),
@@ -124,37 +118,13 @@ function lostAt(view: DataView): LostStep | undefined {
   return { reason, inARow: view.getUint8(81), wait: millis(view.getUint32(84, true)) }
 }
 
-function weightAt(view: DataView): Weight | undefined | 'wrong' {
+function weightAt(view: DataView): Weight | undefined | 'invalid' {
   const against = epochAt(view, 88)
-  const alone = countAt(view, 96)
-  const from = countAt(view, 104)
-  const whole = countAt(view, 112)
-  if (against === undefined || alone === undefined) return 'wrong'
-  if (from === undefined || whole === undefined) return 'wrong'
+  const alone = safeIntegerAt(view, 96)
+  const from = safeIntegerAt(view, 104)
+  const whole = safeIntegerAt(view, 112)
+  if (against === undefined || alone === undefined) return 'invalid'
+  if (from === undefined || whole === undefined) return 'invalid'
   if (against > 0) return { against, alone, from, whole }
-  return alone === 0 && from === 0 && whole === 0 ? undefined : 'wrong'
-}
-
-/** 16 bytes of a history id; zeros for none. */
-export function historyToBytes(history: HistoryId | undefined): Uint8Array {
-  return Uint8Array.from({ length: 16 }, (_, index) =>
-    Number.parseInt((history ?? noHistory).slice(2 * index, 2 * index + 2), 16),
-  )
-}
-
-/** The history id of 16 bytes; undefined for zeros. */
-export function historyFromBytes(bytes: Uint8Array): HistoryId | undefined {
-  let digits = ''
-  for (const byte of bytes) digits += byte.toString(16).padStart(2, '0')
-  return digits === noHistory ? undefined : historyId(digits)
-}
-
-function epochAt(view: DataView, offset: number): Epoch | undefined {
-  const value = countAt(view, offset)
-  return value === undefined ? undefined : epochOf(value)
-}
-
-function countAt(view: DataView, offset: number): number | undefined {
-  const value = view.getBigUint64(offset, true)
-  return value > BigInt(Number.MAX_SAFE_INTEGER) ? undefined : Number(value)
+  return alone === 0 && from === 0 && whole === 0 ? undefined : 'invalid'
 }

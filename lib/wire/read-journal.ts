@@ -1,54 +1,54 @@
 /**
- * Reads a journal: bytes to entries, as far as they are whole.
+ * Decodes a journal up to its last intact block.
  *
- * A journal may end anywhere, for its writer was killed or the power was cut, and what lies behind
- * its end may be anything. So a block is taken only when its checksum is right, and all that comes
- * behind one that is not is nothing. Whoever reads files hands in what it has of them. Pure.
+ * A crash or power failure may end a journal anywhere and leave arbitrary bytes behind. Reading
+ * therefore stops at the first block with a wrong checksum. The caller supplies the I/O.
  */
 
-import { type HistoryId, incarnationOf } from '../util/branded.js'
+import { incarnationOf } from '../util/branded.js'
 import { BodyReader } from './body.js'
 import { crc32c } from './crc32c.js'
+import { members, readHistory } from './fields.js'
 import {
-  beginnings,
   blockHeaderBytes,
   entryType,
   type JournalEntry,
   type JournalOutput,
   journalStart,
-  members,
+  segmentCauses,
 } from './journal.js'
 import { sourceNameBytes } from './limits.js'
 import { frameKinds } from './message.js'
 import { PacketDecoder } from './packet.js'
-import { historyFromBytes } from './presence.js'
 
-/** Longest name or sentence, in bytes: a value of the settings, a reason. */
-const textBytes = 0xffff
+/** Strings are limited only by their u16 length. */
+const maxTextBytes = 0xffff
 
-/** Part of a file: `length` bytes from `at` on, or as many as there are. Never written again. */
+const sharedReader = new BodyReader()
+
+/** Reads up to `length` bytes at offset `at`. The returned bytes must not be overwritten later. */
 export type ReadAt = (at: number, length: number) => Uint8Array
 
-/** Why a file that begins with `start` cannot be read, in words; undefined: it can. */
+/** Why a file with this magic and version cannot be read, or undefined if it can. */
 export function refusalOf(start: Uint8Array): string | undefined {
-  const magic = journalStart.length - 4
-  if (!areSame(start.subarray(0, magic), journalStart.subarray(0, magic)))
-    return 'it is no journal of hotpair'
-  if (areSame(start, journalStart)) return undefined
-  const [found, known] = [start, journalStart].map((bytes) =>
-    new BodyReader().of(bytes.subarray(magic)).u32(),
+  const magicBytes = journalStart.length - 4
+  if (!areEqual(start.subarray(0, magicBytes), journalStart.subarray(0, magicBytes)))
+    return 'it is not a hotpair journal'
+  if (areEqual(start, journalStart)) return undefined
+  const [found, supported] = [start, journalStart].map((bytes) =>
+    new BodyReader().of(bytes.subarray(magicBytes)).u32(),
   )
-  return `it has version ${found} of its layout, known is ${known}`
+  return `it has format version ${found}, but only version ${supported} is supported`
 }
 
 /**
- * The entries of a file whose start is right, block by block. Returns where the last whole block
- * ends: what lies behind it is torn, damaged or not understood.
+ * Yields the entries of a file whose start has been checked. Returns the offset at which the last
+ * intact block ends. Anything after it is truncated, damaged or of an unknown format.
  */
 export function* entriesOf(read: ReadAt): Generator<JournalEntry, number> {
   let at = journalStart.length
   for (;;) {
-    const header = reader.of(read(at, blockHeaderBytes))
+    const header = sharedReader.of(read(at, blockHeaderBytes))
     const length = header.u32()
     const digest = header.u32()
     if (!header.isSound) return at
@@ -61,111 +61,110 @@ export function* entriesOf(read: ReadAt): Generator<JournalEntry, number> {
   }
 }
 
-/** Undefined when one of them is not understood, or there is none: a disk may leave zeros. */
+/** Undefined if an entry is invalid or the block is empty, as zeros left by a crash would be. */
 function readEntries(body: Uint8Array): readonly JournalEntry[] | undefined {
   const entries: (JournalEntry | undefined)[] = []
   const decoder = new PacketDecoder(body.length)
   const fault = decoder.push(body, (packet) => entries.push(readEntry(packet)))
   if (fault !== undefined || decoder.heldBytes > 0) return undefined
-  const known = entries.filter((entry) => entry !== undefined)
-  return known.length > 0 && known.length === entries.length ? known : undefined
+  const supported = entries.filter((entry) => entry !== undefined)
+  return supported.length > 0 && supported.length === entries.length ? supported : undefined
 }
 
-function areSame(one: Uint8Array, other: Uint8Array): boolean {
+function areEqual(one: Uint8Array, other: Uint8Array): boolean {
   return Buffer.compare(one, other) === 0
 }
 
-const reader = new BodyReader()
-
 function readEntry(packet: Uint8Array): JournalEntry | undefined {
-  const from = reader.of(packet)
-  const entry = readFields(from.u8(), from)
-  return entry !== undefined && from.isComplete ? entry : undefined
+  const reader = sharedReader.of(packet)
+  const entry = readFields(reader.u8(), reader)
+  return entry !== undefined && reader.isComplete ? entry : undefined
 }
 
-function readFields(type: number, from: BodyReader): JournalEntry | undefined {
+function readFields(type: number, reader: BodyReader): JournalEntry | undefined {
   switch (type) {
     case entryType.head:
-      return readHead(from)
+      return readHead(reader)
     case entryType.begin:
-      return readBegin(from)
+      return readBegin(reader)
     case entryType.part:
-      return { type: 'part', bytes: from.rest() }
+      return { type: 'part', bytes: reader.rest() }
     case entryType.rename:
-      return readRename(from)
+      return readRename(reader)
     case entryType.frame:
-      return readFrame(from)
+      return readFrame(reader)
     case entryType.channel:
-      return { type: 'channel', index: from.u16(), name: from.string(textBytes) }
+      return { type: 'channel', index: reader.u16(), name: reader.string(maxTextBytes) }
     case entryType.outputs:
-      return readOutputs(from)
+      return readOutputs(reader)
     case entryType.digest:
-      return { type: 'digest', frameNo: from.u48(), digest: from.u64() }
+      return { type: 'digest', frameNo: reader.u48(), digest: reader.u64() }
     case entryType.end:
-      return { type: 'end', reason: from.string(textBytes) }
+      return { type: 'end', reason: reader.string(maxTextBytes) }
     default:
       return undefined
   }
 }
 
-function readHead(from: BodyReader): JournalEntry | undefined {
-  const pair = from.string(textBytes)
-  const member = members[from.u8()]
-  const incarnation = from.u64()
-  const begunAt = from.f64()
-  const count = from.u16()
+function readHead(reader: BodyReader): JournalEntry | undefined {
+  const pair = reader.string(maxTextBytes)
+  const member = members[reader.u8()]
+  const incarnation = reader.u64()
+  const begunAt = reader.f64()
+  const count = reader.u16()
   const settings: [string, string][] = []
-  for (let index = 0; index < count && from.isSound; index += 1)
-    settings.push([from.string(textBytes), from.string(textBytes)])
+  for (let index = 0; index < count && reader.isSound; index += 1)
+    settings.push([reader.string(maxTextBytes), reader.string(maxTextBytes)])
   if (member === undefined || incarnation === 0n) return undefined
-  const who = { pair, member, incarnation: incarnationOf(incarnation) }
-  return { type: 'head', ...who, begunAt, settings: Object.fromEntries(settings) }
+  return {
+    type: 'head',
+    pair,
+    member,
+    incarnation: incarnationOf(incarnation),
+    begunAt,
+    settings: Object.fromEntries(settings),
+  }
 }
 
-function readBegin(from: BodyReader): JournalEntry | undefined {
-  const state = beginnings[from.u8()]
-  const history = readHistory(from)
-  const frameNo = from.u48()
-  const imageBytes = from.u48()
+function readBegin(reader: BodyReader): JournalEntry | undefined {
+  const state = segmentCauses[reader.u8()]
+  const history = readHistory(reader)
+  const frameNo = reader.u48()
+  const imageBytes = reader.u48()
   if (state === undefined || history === undefined) return undefined
   return { type: 'begin', state, history, frameNo, imageBytes }
 }
 
-function readRename(from: BodyReader): JournalEntry | undefined {
-  const history = readHistory(from)
-  const count = from.u16()
+function readRename(reader: BodyReader): JournalEntry | undefined {
+  const history = readHistory(reader)
+  const count = reader.u16()
   const channels: { name: string; number: number }[] = []
-  for (let index = 0; index < count && from.isSound; index += 1)
-    channels.push({ name: from.string(textBytes), number: from.u48() })
+  for (let index = 0; index < count && reader.isSound; index += 1)
+    channels.push({ name: reader.string(maxTextBytes), number: reader.u48() })
   return history && { type: 'rename', history, channels }
 }
 
-function readFrame(from: BodyReader): JournalEntry | undefined {
-  const frameNo = from.u48()
-  const stamp = from.f64()
-  const kind = frameKinds[from.u8()]
-  const skipped = from.u8()
-  const outputCount = from.u32()
-  const fault = from.string(textBytes)
-  const source = from.string(sourceNameBytes)
-  const seq = from.u48()
-  const data = from.rest()
+function readFrame(reader: BodyReader): JournalEntry | undefined {
+  const frameNo = reader.u48()
+  const stamp = reader.f64()
+  const kind = frameKinds[reader.u8()]
+  const skipped = reader.u8()
+  const outputCount = reader.u32()
+  const fault = reader.string(maxTextBytes)
+  const source = reader.string(sourceNameBytes)
+  const seq = reader.u48()
+  const data = reader.rest()
   if (kind === undefined || skipped > 1) return undefined
-  const outcome = { isSkipped: skipped === 1, outputCount, fault }
-  return { type: 'frame', frameNo, stamp, kind, ...outcome, source, seq, data }
+  const isSkipped = skipped === 1
+  return { type: 'frame', frameNo, stamp, kind, isSkipped, outputCount, fault, source, seq, data }
 }
 
-function readOutputs(from: BodyReader): JournalEntry {
-  const count = from.u32()
+function readOutputs(reader: BodyReader): JournalEntry {
+  const count = reader.u32()
   const outputs: JournalOutput[] = []
-  for (let index = 0; index < count && from.isSound; index += 1) {
-    const place = { frameNo: from.u48(), channel: from.u16(), number: from.u48() }
-    outputs.push({ ...place, bytes: from.u32(), digest: from.u32() })
+  for (let index = 0; index < count && reader.isSound; index += 1) {
+    const place = { frameNo: reader.u48(), channel: reader.u16(), number: reader.u48() }
+    outputs.push({ ...place, bytes: reader.u32(), digest: reader.u32() })
   }
   return { type: 'outputs', outputs }
-}
-
-function readHistory(from: BodyReader): HistoryId | undefined {
-  const bytes = from.raw(16)
-  return bytes.length === 16 ? historyFromBytes(bytes) : undefined
 }

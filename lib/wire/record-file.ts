@@ -1,30 +1,27 @@
 /**
- * A file that outlives the process which wrote it: of which kind, of which version, for which pair,
- * and whole.
+ * The envelope of a record file, which identifies its kind, version and pair and detects damage.
  *
- *     8 bytes magic │ u16 version │ string pair │ content │ u32 CRC-32C of all before it
+ *     8 bytes magic │ u16 version │ string pair │ content │ u32 CRC-32C of all preceding bytes
  *
- * Reading is total and guesses nothing: where there is no content to be had it says why, for
- * whoever finds such a file has to decide what becomes of it. Pure: no I/O, no time.
+ * Decoding never throws or repairs. It explains why a file is unusable, because an operator has to
+ * decide what to do with it.
  */
 
 import { BodyReader } from './body.js'
 import { crc32c } from './crc32c.js'
-import { pairNameBytes } from './limits.js'
+import { maxPairNameBytes } from './limits.js'
 
 const version = 1
 
-/** Who keeps it: the witness of a pair, or one of its members. */
-export type KeptBy = 'witness' | 'member'
+type FileOwner = 'witness' | 'member'
 
-const magics: Readonly<Record<KeptBy, Buffer>> = {
+const magics: Readonly<Record<FileOwner, Buffer>> = {
   witness: Buffer.from('hotpair\n'),
   member: Buffer.from('hotpairm'),
 }
 
-/** The file that keeps `content` for `pair`. */
-export function encodeKept(by: KeptBy, pair: string, content: Uint8Array): Uint8Array {
-  const magic = magics[by]
+export function encodeKept(owner: FileOwner, pair: string, content: Uint8Array): Uint8Array {
+  const magic = magics[owner]
   const name = Buffer.from(pair)
   const file = Buffer.alloc(magic.length + 4 + name.length + content.length + 4)
   magic.copy(file)
@@ -36,18 +33,19 @@ export function encodeKept(by: KeptBy, pair: string, content: Uint8Array): Uint8
   return file
 }
 
-/** What `file` keeps for `pair`, or in words why that cannot be told. */
-export function decodeKept(by: KeptBy, pair: string, file: Uint8Array): Uint8Array | string {
-  const magic = magics[by]
+/** Returns the content of `file`, or a string that says why it is unusable for `pair`. */
+export function decodeKept(owner: FileOwner, pair: string, file: Uint8Array): Uint8Array | string {
+  const magic = magics[owner]
   const reader = new BodyReader().of(file)
-  if (!magic.equals(reader.raw(magic.length))) return `it was not written by a ${by} of hotpair`
+  if (!magic.equals(reader.raw(magic.length))) return `it was not written by a hotpair ${owner}`
   const found = reader.u16()
-  if (found !== version) return `it has version ${found} of its layout, known is ${version}`
-  const name = reader.string(pairNameBytes)
+  if (found !== version)
+    return `it has format version ${found}, but only version ${version} is supported`
+  const name = reader.string(maxPairNameBytes)
   const rest = reader.rest()
-  const sum = new BodyReader().of(rest.subarray(-4)).u32()
-  if (!reader.isSound || rest.length < 4 || sum !== crc32c(file.subarray(0, -4)))
-    return 'it is cut short or damaged: its checksum is wrong'
+  const checksum = new BodyReader().of(rest.subarray(-4)).u32()
+  if (!reader.isSound || rest.length < 4 || checksum !== crc32c(file.subarray(0, -4)))
+    return 'it is truncated or damaged: its checksum is wrong'
   if (name !== pair) return `it belongs to pair ${JSON.stringify(name)}`
   return rest.slice(0, -4)
 }

@@ -1,6 +1,6 @@
 /**
- * The settings that a hello carries: what two members say of themselves, key by key, and what of it
- * may differ. Pure.
+ * The settings in a hello, and which of them may differ between members (docs/PROTOCOL.md#11). Keys
+ * and values are part of the wire protocol.
  */
 
 import type { MemberId } from '../util/branded.js'
@@ -13,78 +13,69 @@ interface Sender {
   readonly settings: Settings
 }
 
-/**
- * The setting by which members with certificates say so: `required`, or `offered` by one that lets
- * in a member without any.
- */
+/** Set by a member with a certificate: `required`, or `offered` if the peer may have none. */
 const certificateKey = 'certificate'
 
-/** The settings of a member that has one. */
 export function certificateSetting(isRequired: boolean): Settings {
   return { [certificateKey]: isRequired ? 'required' : 'offered' }
 }
 
 /**
- * Settings that may differ while a pair is upgraded: by them `process` may say other things on the
- * same frame. The first is the application's.
+ * Versions that may differ during an upgrade, although they can change the outputs of `process`.
+ * The application's version comes first.
  */
 export const versionKeys = ['appVersion', 'node', 'v8', 'icu', 'tz'] as const
 /** Settings added in protocol version 2. They are compared only if both members send them. */
 export const laterKeys: readonly string[] = ['locale']
 
-/** The setting of a member whose application takes part in that. */
 const migrateKey = 'migrate'
-/** That of a member which never rules. */
 const observeKey = 'observe'
 
-/** The settings of a member whose application takes states of other versions. */
+/** Set by a member whose application has `migrate`. */
 export const migrateSetting: Settings = { [migrateKey]: 'yes' }
 
-/** The settings of a member that only observes. */
+/** Set by an observer, which never becomes primary. */
 export const observeSetting: Settings = { [observeKey]: 'yes' }
 
 export function isObserver({ settings }: Pick<Sender, 'settings'>): boolean {
   return Object.hasOwn(settings, observeKey)
 }
 
-/** Whether the application of a member takes states of other versions. */
+/** Whether the member's application accepts state from other versions. */
 export function canMigrate({ settings }: Pick<Sender, 'settings'>): boolean {
   return Object.hasOwn(settings, migrateKey)
 }
 
-// One sentence for each key that differs, in the order of the keys, member a first.
-export function differencesOf(one: Sender, other: Sender): string[] {
-  const [a, b] = one.member === 'a' ? [one, other] : [other, one]
+/** One message per mismatched key, sorted by key. Member `a` is always named first. */
+export function describeDifferences(local: Sender, peer: Sender): string[] {
+  const [a, b] = local.member === 'a' ? [local, peer] : [peer, local]
   const keys = new Set([...Object.keys(a.settings), ...Object.keys(b.settings)])
   return [...keys]
     .sort()
-    .filter((key) => settingOf(a, key) !== settingOf(b, key) && !isFree(key, a, b))
+    .filter((key) => settingOf(a, key) !== settingOf(b, key) && !mayDiffer(key, a, b))
     .map((key) => `${key} is ${settingOf(a, key)} on a and ${settingOf(b, key)} on b`)
 }
 
-// What may differ: certificates while a pair goes over to them, versions while it is upgraded.
-function isFree(key: string, a: Sender, b: Sender): boolean {
+// Versions may differ during an upgrade, and certificates while they are being introduced.
+function mayDiffer(key: string, a: Sender, b: Sender): boolean {
   if (versionKeys.some((each) => each === key)) return canMigrate(a) || canMigrate(b)
   if (laterKeys.includes(key)) return [a, b].some(({ settings }) => !Object.hasOwn(settings, key))
   if (key === migrateKey || key === observeKey) return true
   return key === certificateKey && [a, b].some(({ settings }) => settings[key] === 'offered')
 }
 
-/**
- * Whether two members that fit must show each other certificates: one of them requires it, or both
- * have some.
- */
-export function mustShow(own: Sender, other: Sender): boolean {
-  const { [certificateKey]: ours } = own.settings
-  const { [certificateKey]: theirs } = other.settings
-  return ours === 'required' || (ours !== undefined && theirs !== undefined)
+/** Whether two compatible members exchange certificates: one requires them, or both have them. */
+export function needsCertificates(local: Sender, peer: Sender): boolean {
+  const { [certificateKey]: localMode } = local.settings
+  const { [certificateKey]: peerMode } = peer.settings
+  return localMode === 'required' || (localMode !== undefined && peerMode !== undefined)
 }
 
 function settingOf({ settings }: Sender, key: string): string {
   return Object.hasOwn(settings, key) ? quote(settings[key]) : 'not set'
 }
 
-// As JSON, so that nothing that came from outside can pass for anything but a value.
+/** Quotes as JSON, so that text from the network cannot pose as part of the message. */
 export function quote(text: string | undefined): string {
   return JSON.stringify(text)
 }

@@ -1,6 +1,6 @@
 /**
- * How many of a crowd are greeted: eight at once, then 400 a second, whoever comes. The others hold
- * a socket each, as long as there is a place.
+ * Admission control starts eight handshakes at once, then 400 per second. Other connections only
+ * hold a socket while a slot is free.
  */
 
 import { Socket } from 'node:net'
@@ -19,40 +19,43 @@ const own: Hello = {
   settings: {},
 }
 
-function roomOf() {
+function setUp() {
   const clock = new HandClock()
-  // Each greeting that was begun has ended when the room is closed.
-  const counts = { greeted: 0, evicted: 0 }
-  const room = new Admission(
-    { own, security: undefined, certificates: undefined, clock },
-    { greeted: () => (counts.greeted += 1), evicted: () => (counts.evicted += 1) },
+  // Closing ends every started handshake, so the count is then the number that were started.
+  const counts = { handshakes: 0, evicted: 0 }
+  const admission = new Admission(
+    { localHello: own, preSharedKeys: undefined, certificates: undefined, clock },
+    { handshakeEnded: () => (counts.handshakes += 1), evicted: () => (counts.evicted += 1) },
   )
-  /** So many come who never say anything. */
-  const knock = (count: number) => {
+  /** Adds `count` clients that never send anything. */
+  const connect = (count: number) => {
     const sockets = Array.from({ length: count }, () => new Socket())
-    for (const socket of sockets) room.enter(socket, '192.0.2.1')
+    for (const socket of sockets) admission.add(socket, '192.0.2.1')
     return sockets
   }
-  return { clock, counts, room, knock }
+  return { clock, counts, room: admission, knock: connect }
 }
 
-t.test('of a thousand that come at once eight cost a greeting, and eight a place', async (t) => {
-  const { counts, room, knock } = roomOf()
-  const sockets = knock(1_000)
-  t.equal(sockets.filter(({ destroyed }) => !destroyed).length, 8)
-  t.equal(counts.evicted, 992)
-  room.close()
-  t.equal(counts.greeted, 8)
-  t.ok(sockets.every(({ destroyed }) => destroyed))
-})
+t.test(
+  'a burst of 1,000 connections starts eight handshakes and keeps eight sockets',
+  async (t) => {
+    const { counts, room: admission, knock: connect } = setUp()
+    const sockets = connect(1_000)
+    t.equal(sockets.filter(({ destroyed }) => !destroyed).length, 8)
+    t.equal(counts.evicted, 992)
+    admission.close()
+    t.equal(counts.handshakes, 8)
+    t.ok(sockets.every(({ destroyed }) => destroyed))
+  },
+)
 
-t.test('a crowd without end is greeted 400 times a second', async (t) => {
-  const { clock, counts, room, knock } = roomOf()
-  knock(16)
+t.test('a continuous flood starts 400 handshakes per second', async (t) => {
+  const { clock, counts, room: admission, knock: connect } = setUp()
+  connect(16)
   for (let ms = 0; ms < 1_000; ms += 0.5) {
     clock.move(millis(0.5))
-    knock(1)
+    connect(1)
   }
-  room.close()
-  t.equal(counts.greeted, 8 + 400)
+  admission.close()
+  t.equal(counts.handshakes, 8 + 400)
 })

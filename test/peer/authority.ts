@@ -1,6 +1,6 @@
 /**
- * An authority for tests, by the `openssl` command as an operator would use it: certificates for
- * any name and time, and lists of those that were revoked.
+ * A certificate authority for tests. It runs `openssl` as an operator would, and issues
+ * certificates for any name and period, and revocation lists.
  */
 
 import { execFileSync } from 'node:child_process'
@@ -18,8 +18,8 @@ import type { Test } from 'tap'
 
 export const dayMs = 86_400_000
 
-/** What a certificate is to say. */
-export interface Wish {
+/** The contents of a certificate. */
+export interface CertificateSpec {
   /** As in `subjectAltName`. */
   readonly names?: string
   /** Milliseconds from now. */
@@ -40,88 +40,88 @@ export interface Paths {
 
 const newKey = '-nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256'
 
-/** `words` are the command and what has no value of its own. */
-function openssl(words: string, options: Readonly<Record<string, string>>): void {
+/** `command` holds the subcommand and its flags. */
+function openssl(command: string, options: Readonly<Record<string, string>>): void {
   const pairs = Object.entries(options).flatMap(([name, value]) => [`-${name}`, value])
-  execFileSync('openssl', [...words.split(' '), ...pairs], {
+  execFileSync('openssl', [...command.split(' '), ...pairs], {
     stdio: ['ignore', 'ignore', 'pipe'],
   })
 }
 
-/** As `openssl ca` wants to be told: `20260131235959Z`. */
-function written(fromNow: number): string {
+/** The time format of `openssl ca`: `20260131235959Z`. */
+function opensslTime(fromNow: number): string {
   const text = new Date(Date.now() + fromNow).toISOString()
   return `${text.slice(0, 19).replace(/[-:T]/g, '')}Z`
 }
 
 export class Authority {
   readonly folder: string
-  /** Who is to be trusted: this one, or the one that stands above it. */
+  /** The trust root: this authority or its parent. */
   readonly ca: string
   readonly #own: Omit<Paths, 'ca'>
-  readonly #above: Authority | undefined
+  readonly #parent: Authority | undefined
   readonly #config: string
   #count = 0
 
-  /** `name`: of the authority. `above`: who has signed it; by default it stands alone. */
-  constructor(t: Test, name = 'a test', above?: Authority) {
+  /** `parent` signs this authority. Without one it is self-signed. */
+  constructor(t: Test, name = 'a test', parent?: Authority) {
     this.folder = mkdtempSync(join(tmpdir(), 'hp-certificates-'))
     t.teardown(() => rmSync(this.folder, { recursive: true, force: true }))
-    this.#above = above
-    this.#own = above?.issue({ isAuthority: true }) ?? this.#signItself(name)
-    this.ca = above?.ca ?? this.#own.cert
+    this.#parent = parent
+    this.#own = parent?.issue({ isAuthority: true }) ?? this.#selfSign(name)
+    this.ca = parent?.ca ?? this.#own.cert
     this.#config = join(this.folder, 'ca.conf')
     writeFileSync(join(this.folder, 'index'), '')
     writeFileSync(this.#config, this.#configuration())
   }
 
-  /** Of 127.0.0.1 for a year, where nothing else is wished. */
-  issue(wish: Wish = {}): Paths {
-    const { names = 'IP:127.0.0.1', from = -dayMs, until = 365 * dayMs, use, isAuthority } = wish
+  /** By default for 127.0.0.1 and one year. */
+  issue(spec: CertificateSpec = {}): Paths {
+    const { names = 'IP:127.0.0.1', from = -dayMs, until = 365 * dayMs, use, isAuthority } = spec
     const count = `${++this.#count}`
     const file = (ending: string) => join(this.folder, `${count}.${ending}`)
-    const says = [
+    const extensions = [
       `basicConstraints=CA:${isAuthority === true ? 'TRUE' : 'FALSE'}`,
       ...(names === '' ? [] : [`subjectAltName=${names}`]),
       ...(use === undefined ? [] : [`extendedKeyUsage=${use}`]),
     ]
-    writeFileSync(file('ext'), says.join('\n'))
+    writeFileSync(file('ext'), extensions.join('\n'))
     const [cert, key, request] = [file('pem'), file('key'), file('csr')]
     openssl(`req ${newKey}`, { subj: `/CN=${count}`, keyout: key, out: request })
     openssl('ca -batch -notext', {
       config: this.#config,
       extfile: file('ext'),
-      startdate: written(from),
-      enddate: written(until),
+      startdate: opensslTime(from),
+      enddate: opensslTime(until),
       in: request,
       out: cert,
     })
-    // Between it and the one that is trusted stands this one.
-    if (this.#above !== undefined) appendFileSync(cert, readFileSync(this.#own.cert))
+    // An intermediate authority is part of the chain.
+    if (this.#parent !== undefined) appendFileSync(cert, readFileSync(this.#own.cert))
     return { cert, key, ca: this.ca }
   }
 
-  /** Takes it back, for the lists that are made from now on. */
+  /** Revokes the certificate in all later lists. */
   revoke({ cert }: Paths): void {
     openssl('ca', { config: this.#config, revoke: cert })
   }
 
-  /** The list of what was revoked, for `until` milliseconds from now. */
+  /** A revocation list that is valid until `until` milliseconds from now. */
   list(until = 30 * dayMs): string {
     const out = join(this.folder, `${++this.#count}.crl`)
-    const span = { crl_lastupdate: written(-dayMs), crl_nextupdate: written(until) }
+    const span = { crl_lastupdate: opensslTime(-dayMs), crl_nextupdate: opensslTime(until) }
     openssl('ca -gencrl', { config: this.#config, ...span, out })
     return out
   }
 
-  /** This one again, with the same key, for `days`. */
+  /** Renews the authority's certificate with the same key. */
   renewed(days: number): string {
     const out = join(this.folder, `${++this.#count}.pem`)
     openssl('x509', { in: this.#own.cert, signkey: this.#own.key, days: `${days}`, out })
     return out
   }
 
-  #signItself(name: string): Omit<Paths, 'ca'> {
+  #selfSign(name: string): Omit<Paths, 'ca'> {
     const [cert, key] = [join(this.folder, 'ca.pem'), join(this.folder, 'ca.key')]
     openssl(`req -x509 ${newKey}`, { subj: `/CN=${name}`, days: '3650', keyout: key, out: cert })
     return { cert, key }

@@ -1,6 +1,6 @@
 /**
- * Certificates beside the secret: who has both is let in, and nobody else; why not is told by both
- * members, in the same words.
+ * With certificates, a connection needs both a valid certificate and the secret. Both members
+ * report a refusal with the same message.
  */
 
 import { X509Certificate } from 'node:crypto'
@@ -10,18 +10,18 @@ import { createSecureContext, type SecureContextOptions } from 'node:tls'
 import t, { type Test } from 'tap'
 import type { CertificateOption } from '#lib/api/options.js'
 import { incarnationOf } from '#lib/util/branded.js'
-import { encodeAccept, encodeHello, encodeProof, encodeShown } from '#lib/wire/hello.js'
-import { Authority, dayMs, type Wish } from './authority.js'
-import { certified, sitBefore, withSecret } from './certified.js'
+import { encodeAccept, encodeCertificateData, encodeHello, encodeProof } from '#lib/wire/hello.js'
+import { Authority, type CertificateSpec, dayMs } from './authority.js'
+import { certified, startRelay, withSecret } from './certified.js'
 import {
+  connectRaw,
   dialAgain,
   dialling,
-  heardBy,
   openPair,
   Party,
   packetOf,
+  receivedBy,
   secret,
-  strangerTo,
   waitUntil,
 } from './party.js'
 
@@ -33,15 +33,15 @@ async function pairOf(t: Test, a: CertificateOption, b: CertificateOption) {
   return openPair(t, { a: certified('a', a), b: certified('b', b) })
 }
 
-/** Both tell the same, once, and no link was up. */
+/** Both members report the same refusal once, and no link comes up. */
 async function isRefused(t: Test, pair: { a: Party; b: Party }, message: RegExp): Promise<void> {
   const wanted = { code: 'ERR_HOTPAIR_PEER_CERTIFICATE', message }
-  const told = [await pair.a.untilRefused(), await pair.b.untilRefused()]
-  t.match(told, [wanted, wanted])
-  t.equal(told[0]?.message, told[1]?.message, 'in the same words')
+  const refusals = [await pair.a.untilRefused(), await pair.b.untilRefused()]
+  t.match(refusals, [wanted, wanted])
+  t.equal(refusals[0]?.message, refusals[1]?.message, 'in the same words')
   await dialAgain(pair.b, 2)
   t.strictSame(
-    [pair.a.story, pair.b.story],
+    [pair.a.summary, pair.b.summary],
     [[`refused: ${wanted.code}`], [`refused: ${wanted.code}`]],
   )
 }
@@ -53,11 +53,11 @@ t.test('two members with certificates of one authority are linked', async (t) =>
   await Promise.all([a.untilUp(), b.untilUp()])
   b.link.write(packetOf(Buffer.from('frame')))
   await a.until(({ bodies }) => bodies.length === 1)
-  t.same([a.story, b.story], [['up'], ['up']])
+  t.same([a.summary, b.summary], [['up'], ['up']])
   t.match(a.peer.counters(), { unauthenticated: 0, refusals: 0 })
 })
 
-t.test('an authority may stand between, and all of it may be as long as is allowed', async (t) => {
+t.test('an intermediate authority works, with chains of the maximum size', async (t) => {
   const between = new Authority(t, 'between', new Authority(t, 'above'))
   const others = Array.from({ length: 14 }, (_, index) => `${index}`.padEnd(60, 'x'))
   const ca = join(between.folder, 'all.pem')
@@ -75,14 +75,14 @@ t.test('an authority may stand between, and all of it may be as long as is allow
   await Promise.all([pair.a.untilUp(), pair.b.untilUp()])
 })
 
-for (const [what, wish, message] of [
-  ['that has ended', { from: -9 * dayMs, until: -dayMs }, /has ended.*valid until 20/],
-  ['that is not valid yet', { from: dayMs }, /not valid yet.*begins at 20/],
-] satisfies [string, Wish, RegExp][]) {
+for (const [what, spec, message] of [
+  ['that has expired', { from: -9 * dayMs, until: -dayMs }, /has expired.*valid until 20/],
+  ['that is not valid yet', { from: dayMs }, /not valid yet.*valid from 20/],
+] satisfies [string, CertificateSpec, RegExp][]) {
   for (const whose of ['a', 'b'] as const) {
     t.test(`a certificate ${what}, of ${whose}, is refused on both sides`, async (t) => {
       const authority = new Authority(t)
-      const [good, bad] = [authority.issue(), authority.issue(wish)]
+      const [good, bad] = [authority.issue(), authority.issue(spec)]
       const pair = await (whose === 'a' ? pairOf(t, bad, good) : pairOf(t, good, bad))
       await isRefused(t, pair, message)
       t.match(pair.a.refusals[0]?.message, `member "${whose}"`)
@@ -95,7 +95,7 @@ t.test('a certificate of another authority is refused', async (t) => {
   await isRefused(
     t,
     await pairOf(t, one.issue(), other.issue()),
-    /member "b" is of no authority that the other one trusts: "CN=another" issued it/,
+    /member "b" was issued by "CN=another", which its peer does not trust/,
   )
 })
 
@@ -109,25 +109,28 @@ for (const whose of ['a', 'b'] as const) {
     }
     const right = authority.issue()
     const pair = await (whose === 'a' ? pairOf(t, wrong, right) : pairOf(t, right, wrong))
-    await isRefused(t, pair, /is for "DNS:printer.example", which is not that member/)
+    await isRefused(t, pair, /is for "DNS:printer.example", which does not identify that member/)
   })
 }
 
-t.test('what no member would show is refused by name, too', async (t) => {
+t.test('a missing certificate and a wrong key usage are refused with their cause', async (t) => {
   const authority = new Authority(t)
   const a = authority.issue()
   const bytes = { ca: readFileSync(authority.ca), minVersion: 'TLSv1.3' } as const
-  const lawless = (member: 'a' | 'b', options: SecureContextOptions) => {
+  const unchecked = (member: 'a' | 'b', options: SecureContextOptions) => {
     const terms = [{ what: 'it', from: 0, until: Number.MAX_SAFE_INTEGER }]
     const first = { options, context: createSecureContext(options), terms }
     return certified(member, a, { first })
   }
-  const none = await openPair(t, { a: lawless('a', bytes), b: certified('b', a) })
-  await isRefused(t, none, /member "a" has shown none/)
+  const none = await openPair(t, { a: unchecked('a', bytes), b: certified('b', a) })
+  await isRefused(t, none, /member "a" presented no certificate/)
   const odd = authority.issue({ use: 'codeSigning' })
   const files = { cert: readFileSync(odd.cert), key: readFileSync(odd.key) }
-  const pair = await openPair(t, { a: certified('a', a), b: lawless('b', { ...bytes, ...files }) })
-  await isRefused(t, pair, /member "b" does not hold: INVALID_PURPOSE/)
+  const pair = await openPair(t, {
+    a: certified('a', a),
+    b: unchecked('b', { ...bytes, ...files }),
+  })
+  await isRefused(t, pair, /member "b" failed verification: INVALID_PURPOSE/)
 })
 
 t.test('a certificate that was revoked is refused, and one that was not is taken', async (t) => {
@@ -139,10 +142,14 @@ t.test('a certificate that was revoked is refused, and one that was not is taken
   await (await pairOf(t, a, good)).a.untilUp()
 })
 
-t.test('behind a list of the revoked that has ended nobody is known not to be', async (t) => {
+t.test('an expired revocation list refuses every certificate', async (t) => {
   const authority = new Authority(t)
   const a = { ...authority.issue(), crl: authority.list(-1_000) }
-  await isRefused(t, await pairOf(t, a, authority.issue()), /no list of revoked.*CRL_HAS_EXPIRED/)
+  await isRefused(
+    t,
+    await pairOf(t, a, authority.issue()),
+    /no current revocation list.*CRL_HAS_EXPIRED/,
+  )
 })
 
 t.test('a link that is up outlives its certificates; the next one is refused', async (t) => {
@@ -155,21 +162,21 @@ t.test('a link that is up outlives its certificates; the next one is refused', a
   await new Promise((later) => setTimeout(later, end - Date.now()))
   b.link.write(packetOf(Buffer.from('still here')))
   await a.until(({ bodies }) => bodies.length === 1)
-  t.same(a.story, ['up'])
+  t.same(a.summary, ['up'])
   a.link.close('a cable is pulled')
-  t.match(await a.untilRefused(), { message: /has ended/ })
-  t.match(await b.untilRefused(), { message: /has ended/ })
+  t.match(await a.untilRefused(), { message: /has expired/ })
+  t.match(await b.untilRefused(), { message: /has expired/ })
 })
 
-t.test('a valid certificate without the secret is that of a stranger', async (t) => {
+t.test('a valid certificate without the secret is refused', async (t) => {
   const authority = new Authority(t)
   const b = { ...certified('b', authority.issue()), secrets: ['another of enough letters'] }
   const pair = await openPair(t, { a: certified('a', authority.issue()), b })
   const wanted = { code: 'ERR_HOTPAIR_PEER_SECRET' }
   t.match([await pair.a.untilRefused(), await pair.b.untilRefused()], [wanted, wanted])
   const without = { ...certified('b', authority.issue()), secrets: [] }
-  const stranger = await new Party({ ...dialling(pair.a.port), ...without }).open(t)
-  await stranger.untilRefused()
+  const unauthenticated = await new Party({ ...dialling(pair.a.port), ...without }).open(t)
+  await unauthenticated.untilRefused()
   t.match(pair.a.peer.counters(), { links: 0 })
 })
 
@@ -194,11 +201,11 @@ for (const whose of ['a', 'b'] as const) {
   })
 }
 
-t.test('while a pair goes over to certificates, who has one shows it', async (t) => {
+t.test('while certificates are optional, they are checked if both members have one', async (t) => {
   const authority = new Authority(t)
   const none = { secrets: [secret], settings: {} }
-  const may = (member: 'a' | 'b', wish: Wish = {}) =>
-    certified(member, { ...authority.issue(wish), isRequired: false })
+  const may = (member: 'a' | 'b', spec: CertificateSpec = {}) =>
+    certified(member, { ...authority.issue(spec), isRequired: false })
   const must = (member: 'a' | 'b') => certified(member, authority.issue())
   for (const [what, a, b] of [
     ['offered, none', may('a'), none],
@@ -209,11 +216,11 @@ t.test('while a pair goes over to certificates, who has one shows it', async (t)
   ] as const) {
     const pair = await openPair(t, { a, b })
     await Promise.all([pair.a.untilUp(), pair.b.untilUp()])
-    t.same([pair.a.story, pair.b.story], [['up'], ['up']], what)
+    t.same([pair.a.summary, pair.b.summary], [['up'], ['up']], what)
   }
   const ended = { from: -9 * dayMs, until: -dayMs }
-  await isRefused(t, await openPair(t, { a: may('a'), b: may('b', ended) }), /has ended/)
-  await isRefused(t, await openPair(t, { a: may('a', ended), b: must('b') }), /has ended/)
+  await isRefused(t, await openPair(t, { a: may('a'), b: may('b', ended) }), /has expired/)
+  await isRefused(t, await openPair(t, { a: may('a', ended), b: must('b') }), /has expired/)
 })
 
 const helloOfB = encodeHello({
@@ -225,50 +232,47 @@ const helloOfB = encodeHello({
   settings: { certificate: 'required' },
 })
 
-t.test('who has the secret and no certificate is not let in, whatever he says', async (t) => {
+t.test('a client with the secret but no certificate is rejected, whatever it sends', async (t) => {
   const a = await new Party(certified('a', new Authority(t).issue())).open(t)
   const noise = Buffer.alloc(40, 22)
   const cases: [string, Uint8Array][] = [
-    ['that he has been accepted', encodeAccept()],
-    ['a proof that he made up', encodeProof(Buffer.alloc(32, 7))],
+    ['an accept packet', encodeAccept()],
+    ['a forged proof', encodeProof(Buffer.alloc(32, 7))],
     ['two of them', Buffer.concat([encodeProof(noise.subarray(8)), encodeProof(Buffer.alloc(32))])],
     ['a proof that is too short', packetOf(Buffer.alloc(31), 7)],
-    ['a handshake that is none', encodeShown(noise)],
-    ['one that he does not go on with', encodeShown(noise.subarray(0, 3))],
+    ['an invalid handshake', encodeCertificateData(noise)],
+    ['an incomplete one', encodeCertificateData(noise.subarray(0, 3))],
     [
       'one that does not end',
-      Buffer.concat([encodeShown(noise), packetOf(Buffer.alloc(16_383), 6)]),
+      Buffer.concat([encodeCertificateData(noise), packetOf(Buffer.alloc(16_383), 6)]),
     ],
   ]
   for (const [what, bytes] of cases) {
-    const socket = await withSecret(await strangerTo(t, a.port), 'dialer')
+    const socket = await withSecret(await connectRaw(t, a.port), 'dialer')
     socket.write(Buffer.concat([helloOfB, bytes]))
-    await heardBy(socket)
+    await receivedBy(socket)
     t.match(a.peer.counters(), { links: 0, sides: 0 }, what)
   }
   t.equal(a.peer.counters().unauthenticated, cases.length)
-  t.same(a.story, [])
+  t.same(a.summary, [])
 })
 
-t.test('somebody between the members who has the secret is found out', async (t) => {
+t.test('a man in the middle who has the secret is detected', async (t) => {
   const authority = new Authority(t)
   const options = { a: authority.issue(), b: authority.issue() }
   const a = await new Party(certified('a', options.a)).open(t)
-  const way = { ...dialling(await sitBefore(t, a.port)) }
+  const way = { ...dialling(await startRelay(t, a.port)) }
   const b = await new Party({ ...certified('b', options.b), ...way }).open(t)
-  await isRefused(t, { a, b }, /two connections: somebody who has the secret.*sits between/)
+  await isRefused(t, { a, b }, /different connections: .* that has the secret is between/)
 })
 
-t.test(
-  'where there are no certificates, he is not: so the test before this one tests',
-  async (t) => {
-    const a = await new Party({ secrets: [secret] }).open(t)
-    const way = dialling(await sitBefore(t, a.port))
-    const b = await new Party({ secrets: [secret], ...way }).open(t)
-    await Promise.all([a.untilUp(), b.untilUp()])
-    t.equal(a.peer.counters().links, 1)
-  },
-)
+t.test('control: without certificates the same relay goes undetected', async (t) => {
+  const a = await new Party({ secrets: [secret] }).open(t)
+  const way = dialling(await startRelay(t, a.port))
+  const b = await new Party({ secrets: [secret], ...way }).open(t)
+  await Promise.all([a.untilUp(), b.untilUp()])
+  t.equal(a.peer.counters().links, 1)
+})
 
 t.test('a pair goes from one secret to another with certificates, too', async (t) => {
   const authority = new Authority(t)

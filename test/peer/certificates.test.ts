@@ -1,6 +1,6 @@
 /**
- * The certificate of a member while it is open: a new one is in use soon, a broken one never, and
- * its end is told before it comes. In the time of a clock that is moved by hand.
+ * Reloading a member's certificate, in virtual time: a renewed one is used, an invalid one is not,
+ * and expiry is reported in advance.
  */
 
 import { copyFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -19,107 +19,107 @@ function setUp(t: Test, option: Paths & { readonly crl?: string }) {
   if (choice === undefined) throw new Error('there is no certificate')
   const clock = new HandClock()
   clock.wallMs = Date.now()
-  const told: string[] = []
-  const tell = ({ code, message }: Error & { code: string }) => told.push(`${code} ${message}`)
-  const certificates = new Certificates(choice, { other: 'a', clock, onFault: tell })
+  const faults: string[] = []
+  const onFault = ({ code, message }: Error & { code: string }) => faults.push(`${code} ${message}`)
+  const certificates = new Certificates(choice, { other: 'a', clock, onFault: onFault })
   let renewals = 0
   certificates.open(() => {
     renewals += 1
   })
   t.teardown(() => certificates.close())
-  /** Moves on by one look, and waits until it is done. */
-  const look = async (): Promise<void> => {
+  /** Advances by one poll interval and waits for the poll to finish. */
+  const poll = async (): Promise<void> => {
     clock.move(millis(5_000))
     await waitUntil(() => clock.delays.length === 1)
   }
-  return { certificates, clock, told, look, renewals: () => renewals }
+  return { certificates, clock, faults, poll, renewals: () => renewals }
 }
 
-t.test('a renewed certificate is in use at the next look', async (t) => {
+t.test('a renewed certificate is in use at the next poll', async (t) => {
   const authority = new Authority(t)
   const paths = authority.issue({ until: 40 * dayMs })
-  const { certificates, told, look, renewals } = setUp(t, paths)
-  await look()
+  const { certificates, faults, poll, renewals } = setUp(t, paths)
+  await poll()
   const before = certificates.current
-  await look()
+  await poll()
   t.equal(certificates.current, before, 'what has not changed is not read again')
-  t.equal(renewals(), 1, 'it may have changed before the first look')
+  t.equal(renewals(), 1, 'it may have changed before the first poll')
   replace(paths, authority.issue({ until: 90 * dayMs }))
-  await look()
+  await poll()
   t.not(certificates.current, before)
   t.equal(renewals(), 2, 'whoever was refused may try again')
   const days = (certificates.status.validUntil - Date.now()) / dayMs
   t.match(certificates.status, { path: paths.cert, isFailing: false })
   t.equal(Math.round(days), 90)
-  t.same(told, [])
+  t.same(faults, [])
 })
 
-t.test('what is copied file by file is no alarm; what stays broken is one, once', async (t) => {
+t.test('a failed reload is reported once, and only if it persists', async (t) => {
   const authority = new Authority(t)
   const paths = authority.issue()
-  const { certificates, told, look } = setUp(t, paths)
-  await look()
+  const { certificates, faults, poll } = setUp(t, paths)
+  await poll()
   const before = certificates.current
   const next = authority.issue()
   copyFileSync(next.cert, paths.cert)
-  await look()
+  await poll()
   t.ok(certificates.status.isFailing)
-  t.equal(certificates.current, before, 'the former one stays in use')
+  t.equal(certificates.current, before, 'the previous one stays in use')
   copyFileSync(next.key, paths.key)
-  await look()
+  await poll()
   t.notOk(certificates.status.isFailing)
-  t.same(told, [])
+  t.same(faults, [])
 
   const good = certificates.current
   rmSync(paths.key)
-  for (let looks = 0; looks < 12; looks += 1) await look()
-  t.same(told, [], 'not within the minute')
-  await look()
-  t.match(told, [/^ERR_HOTPAIR_CERTIFICATE .*former one stays in use: certificate.key.*ENOENT/])
+  for (let polls = 0; polls < 12; polls += 1) await poll()
+  t.same(faults, [], 'not within the minute')
+  await poll()
+  t.match(faults, [/^ERR_HOTPAIR_CERTIFICATE .*previous one stays in use: certificate.key.*ENOENT/])
   writeFileSync(paths.key, 'garbage')
-  for (let looks = 0; looks < 20; looks += 1) await look()
-  t.equal(told.length, 1)
+  for (let polls = 0; polls < 20; polls += 1) await poll()
+  t.equal(faults.length, 1)
   t.equal(certificates.current, good)
   copyFileSync(next.key, paths.key)
-  await look()
+  await poll()
   t.match(certificates.status, { isFailing: false })
 })
 
-t.test('its end is told in time, when it has come, and not twice', async (t) => {
+t.test('expiry is reported once in advance and once when it happens', async (t) => {
   const authority = new Authority(t)
-  const { clock, told, look } = setUp(t, authority.issue({ from: 0, until: 90 * dayMs }))
+  const { clock, faults, poll } = setUp(t, authority.issue({ from: 0, until: 90 * dayMs }))
   clock.wallMs += 71 * dayMs
-  await look()
-  t.same(told, [], 'with more than a fifth to go')
+  await poll()
+  t.same(faults, [], 'with more than a fifth to go')
   clock.wallMs += 2 * dayMs
-  await look()
-  await look()
-  t.match(told, [/^ERR_HOTPAIR_CERTIFICATE the certificate in .*\.pem ends at 20.*: renew it/])
+  await poll()
+  await poll()
+  t.match(faults, [/^ERR_HOTPAIR_CERTIFICATE the certificate in .*\.pem expires at 20.*: renew it/])
   clock.wallMs += 20 * dayMs
-  await look()
-  await look()
-  t.equal(told.length, 2)
-  t.match(told[1], /has ended at 20.*no data link comes up before it is renewed/)
+  await poll()
+  await poll()
+  t.equal(faults.length, 2)
+  t.match(faults[1], /expired at 20.*the data link cannot connect until it is renewed/)
 })
 
-t.test('so is that of an authority, of a list, and a beginning that is to come', async (t) => {
+t.test('an authority, a revocation list and a future start date are reported too', async (t) => {
   const authority = new Authority(t)
   const crl = authority.list(8 * dayMs)
-  const { clock, told, look } = setUp(t, { ...authority.issue({ from: dayMs }), crl })
-  await look()
-  t.match(told.pop(), /the certificate in .* does not hold before 20/)
+  const { clock, faults, poll } = setUp(t, { ...authority.issue({ from: dayMs }), crl })
+  await poll()
+  t.match(faults.pop(), /the certificate in .* is not valid before 20/)
   clock.wallMs += 7 * dayMs
-  await look()
-  t.match(told.pop(), /the list in .*\.crl ends at/)
+  await poll()
+  t.match(faults.pop(), /the list in .*\.crl expires at/)
   clock.wallMs += 3_640 * dayMs
-  await look()
-  t.match(told.pop(), /has ended/)
+  await poll()
+  t.match(faults.pop(), /expired at/)
 })
 
-t.test('after it is closed it looks no more', async (t) => {
-  const { certificates, clock, told } = setUp(t, new Authority(t).issue({ until: dayMs }))
+t.test('polling stops on close', async (t) => {
+  const { certificates, clock, faults } = setUp(t, new Authority(t).issue({ until: dayMs }))
   clock.move(millis(5_000))
   certificates.close()
   await new Promise((later) => setTimeout(later, 50))
-  t.same([told, clock.delays], [[], []])
+  t.same([faults, clock.delays], [[], []])
 })

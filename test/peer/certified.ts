@@ -1,6 +1,4 @@
-/**
- * Sides of a data connection that have certificates, and people who would like to have them.
- */
+/** Test helpers for links with certificates. */
 
 import { connect, createServer, type Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
@@ -9,7 +7,7 @@ import type { CertificateOption } from '#lib/api/options.js'
 import { type CertificateChoice, certificateOf } from '#lib/config/certificate.js'
 import { Certificates } from '#lib/peer/certificates.js'
 import type { PeerOptions } from '#lib/peer/peer.js'
-import { type Secured, Security, secureAsDialer, secureAsListener } from '#lib/peer/tls.js'
+import { PreSharedKeys, type Secured, secureAsDialer, secureAsListener } from '#lib/peer/tls.js'
 import { systemClock } from '#lib/runtime/clock.js'
 import type { MemberId } from '#lib/util/branded.js'
 import { secret } from './party.js'
@@ -17,7 +15,7 @@ import { secret } from './party.js'
 const address = { host: '127.0.0.1', port: 7_400 }
 const addresses = { self: [address], peer: [address] }
 
-/** What `openMember` makes of the option, as options of a `Party`; `changes`: what it would not. */
+/** `Party` options as `openMember` would build them. `changes` bypasses option validation. */
 export function certified(
   member: MemberId,
   option: CertificateOption,
@@ -31,11 +29,11 @@ export function certified(
   return { secrets: [secret], certificates }
 }
 
-/** What somebody opens who has the secret and is not the transport. */
+/** Secures a raw socket with the pair's secret, without using `Peer`. */
 export async function withSecret(socket: Socket, side: 'dialer' | 'listener'): Promise<TLSSocket> {
   const secureAs = side === 'dialer' ? secureAsDialer : secureAsListener
   const outcome = await new Promise<Secured | string>((done) => {
-    secureAs(socket, new Security([secret], 'line-4'), done)
+    secureAs(socket, new PreSharedKeys([secret], 'line-4'), done)
   })
   if (typeof outcome === 'string') throw new Error(`the secret did not open it: ${outcome}`)
   outcome.socket.on('error', () => {})
@@ -43,10 +41,9 @@ export async function withSecret(socket: Socket, side: 'dialer' | 'listener'): P
 }
 
 /**
- * Somebody who has the secret and sits before `port`: whoever connects to him is connected to it,
- * and he could read and change all that passes. Returns his port.
+ * Starts a relay to `port` that has the secret and terminates TLS on both sides. Returns its port.
  */
-export async function sitBefore(t: Test, port: number): Promise<number> {
+export async function startRelay(t: Test, port: number): Promise<number> {
   const open = new Set<Socket>()
   const server = createServer((near) => {
     const far = connect({ port, host: '127.0.0.1' })
@@ -68,6 +65,6 @@ export async function sitBefore(t: Test, port: number): Promise<number> {
     server.close()
   })
   const place = server.address()
-  if (place === null || typeof place === 'string') throw new Error('he has no port')
+  if (place === null || typeof place === 'string') throw new Error('the relay has no port')
   return place.port
 }

@@ -26,12 +26,15 @@ const own: Hello = {
 
 // A resolver that is answered by the test.
 class HandResolver extends Resolver {
-  readonly asked: { host: string; answer: (host: string) => void; fail: (error: Error) => void }[] =
-    []
+  readonly lookups: {
+    host: string
+    answer: (host: string) => void
+    fail: (error: Error) => void
+  }[] = []
 
   override resolve(host: string): Promise<readonly string[]> {
     return new Promise((resolve, reject) => {
-      this.asked.push({ host, answer: (found) => resolve([found]), fail: reject })
+      this.lookups.push({ host, answer: (found) => resolve([found]), fail: reject })
     })
   }
 }
@@ -44,22 +47,22 @@ function setUp(
   { more = [], heard = [] }: { more?: readonly string[]; heard?: readonly number[] } = {},
 ) {
   const clock = new HandClock()
-  const told: string[] = []
+  const events: string[] = []
   const dialer = new Dialer({
     addresses: [host, ...more].map((each) => ({ host: each, port })),
     resolver,
     random: () => 0.5,
-    context: { own, security: undefined, certificates: undefined, clock },
+    context: { localHello: own, preSharedKeys: undefined, certificates: undefined, clock },
     paths: { windowMs: 500, heard: () => [...heard] },
     owner: {
-      cut: () => told.push('cut'),
-      dialled: () => told.push('dialled'),
-      failed: () => told.push('failed'),
-      greeted: (outcome) => {
-        told.push(outcome.kind)
-        if (outcome.kind === 'welcome') outcome.channel.destroy()
+      pathFailed: () => events.push('cut'),
+      dialled: () => events.push('dialled'),
+      failed: () => events.push('failed'),
+      handshakeEnded: (outcome) => {
+        events.push(outcome.kind)
+        if (outcome.kind === 'accepted') outcome.connection.destroy()
       },
-      unresolved: (message) => told.push(message),
+      unresolved: (message) => events.push(message),
     },
   })
   t.teardown(() => dialer.stop())
@@ -69,7 +72,7 @@ function setUp(
     await waitUntil(() => clock.delays.length === 1 && (clock.delays[0] ?? 0) !== 1_000)
     return clock.delays[0] ?? 0
   }
-  return { clock, told, dialer, wait }
+  return { clock, events, dialer, wait }
 }
 
 // A listener that answers every connection with `bytes`.
@@ -86,7 +89,7 @@ async function answering(t: Test, bytes: Uint8Array): Promise<number> {
 }
 
 t.test('waits double up to a second, and begin anew after dialNow', async (t) => {
-  const { clock, told, dialer, wait } = setUp(t, await freePort())
+  const { clock, events, dialer, wait } = setUp(t, await freePort())
   dialer.dialNow()
   const waits: number[] = []
   for (let i = 0; i < 10; i++) {
@@ -95,23 +98,23 @@ t.test('waits double up to a second, and begin anew after dialNow', async (t) =>
   }
   t.strictSame(waits, [3.75, 7.5, 15, 30, 60, 120, 240, 480, 750, 750])
   await wait()
-  t.equal(told.length, 22)
+  t.equal(events.length, 22)
   dialer.dialNow()
   t.equal(await wait(), 3.75)
 })
 
 t.test('dialNow during a round makes the next one follow at once', async (t) => {
-  const { told, dialer, wait } = setUp(t, await freePort())
+  const { events, dialer, wait } = setUp(t, await freePort())
   dialer.dialNow()
   dialer.dialNow()
   dialer.dialNow()
   await wait()
-  t.strictSame(told, ['dialled', 'failed', 'dialled', 'failed'])
+  t.strictSame(events, ['dialled', 'failed', 'dialled', 'failed'])
 })
 
 t.test('one that was refused waits longer', async (t) => {
   const refusal = encodeRefusal({ code: 'ERR_HOTPAIR_PEER_SETTINGS', message: 'x' })
-  const { clock, told, dialer, wait } = setUp(t, await answering(t, refusal))
+  const { clock, events, dialer, wait } = setUp(t, await answering(t, refusal))
   dialer.dialNow()
   let longest = 0
   for (let i = 0; i < 12; i++) {
@@ -119,28 +122,28 @@ t.test('one that was refused waits longer', async (t) => {
     clock.move(millis(5_000))
   }
   t.equal(longest, 3_750)
-  t.equal(told[1], 'refused')
+  t.equal(events[1], 'refused')
 })
 
 t.test('a listener that accepts and says nothing is given up after a second', async (t) => {
-  const { clock, told, dialer, wait } = setUp(t, await answering(t, new Uint8Array()))
+  const { clock, events, dialer, wait } = setUp(t, await answering(t, new Uint8Array()))
   dialer.dialNow()
-  await waitUntil(() => told.length === 1 && clock.delays.length === 1)
-  while (told.length === 1) {
+  await waitUntil(() => events.length === 1 && clock.delays.length === 1)
+  while (events.length === 1) {
     clock.move(millis(1_000))
     await new Promise((turn) => setImmediate(turn))
   }
-  t.ok(['broken', 'failed'].includes(told[1] ?? ''))
+  t.ok(['aborted', 'failed'].includes(events[1] ?? ''))
   t.equal(await wait(), 3.75)
 })
 
 t.test('while a link is up nothing is dialled; a lasting one begins the waits anew', async (t) => {
-  const { clock, told, dialer, wait } = setUp(
+  const { clock, events, dialer, wait } = setUp(
     t,
     await answering(t, encodeHello({ ...own, member: 'a' })),
   )
   const linked = (count: number) =>
-    waitUntil(() => told.filter((x) => x === 'welcome').length === count)
+    waitUntil(() => events.filter((x) => x === 'accepted').length === count)
   dialer.dialNow()
   await linked(1)
   dialer.dialNow()
@@ -157,55 +160,55 @@ t.test('while a link is up nothing is dialled; a lasting one begins the waits an
   t.equal(await wait(), 3.75)
 })
 
-t.test('a name that cannot be resolved while running is told, and asked for again', async (t) => {
+t.test('a name that cannot be resolved while running is reported and retried', async (t) => {
   const resolver = new HandResolver()
   const port = await freePort()
-  const { clock, told, dialer, wait } = setUp(t, port, resolver, 'control-a')
+  const { clock, events, dialer, wait } = setUp(t, port, resolver, 'control-a')
   dialer.dialNow()
-  resolver.asked[0]?.fail(new Error('EAI_AGAIN'))
+  resolver.lookups[0]?.fail(new Error('EAI_AGAIN'))
   t.equal(await wait(), 3.75)
-  t.strictSame(told, [`the data address control-a:${port} cannot be resolved: EAI_AGAIN`])
+  t.strictSame(events, [`the data address control-a:${port} cannot be resolved: EAI_AGAIN`])
   clock.move(millis(10))
-  resolver.asked[1]?.answer('127.0.0.1')
-  await waitUntil(() => told.length === 3)
-  t.strictSame(told.slice(1), ['dialled', 'failed'])
+  resolver.lookups[1]?.answer('127.0.0.1')
+  await waitUntil(() => events.length === 3)
+  t.strictSame(events.slice(1), ['dialled', 'failed'])
 })
 
 t.test(
   'a resolver that does not answer is not waited for, and its late answer is dropped',
   async (t) => {
     const resolver = new HandResolver()
-    const { clock, told, dialer, wait } = setUp(t, await freePort(), resolver, 'control-a')
+    const { clock, events, dialer, wait } = setUp(t, await freePort(), resolver, 'control-a')
     dialer.dialNow()
     t.strictSame(clock.delays, [1_000])
     clock.move(millis(1_000))
     t.equal(await wait(), 3.75)
-    resolver.asked[0]?.answer('127.0.0.1')
+    resolver.lookups[0]?.answer('127.0.0.1')
     t.equal(await wait(), 3.75)
-    t.strictSame(told, [])
+    t.strictSame(events, [])
   },
 )
 
-t.test('a path on which no beat comes is left, and dialled last', async (t) => {
+t.test('a path on which no heartbeat arrives is left, and dialled last', async (t) => {
   const resolver = new HandResolver()
   const port = await answering(t, encodeHello({ ...own, member: 'a' }))
   const heard = [0, 0, 0]
   const links = { more: ['link-1', 'link-2'], heard }
-  const { clock, told, dialer, wait } = setUp(t, port, resolver, 'link-0', links)
+  const { clock, events, dialer, wait } = setUp(t, port, resolver, 'link-0', links)
   dialer.dialNow()
-  resolver.asked[0]?.answer('127.0.0.1')
-  await waitUntil(() => told.includes('welcome'))
+  resolver.lookups[0]?.answer('127.0.0.1')
+  await waitUntil(() => events.includes('accepted'))
   heard[1] = 10
   clock.move(millis(500))
-  t.equal(told.at(-1), 'cut')
+  t.equal(events.at(-1), 'cut')
   dialer.linkDown(false)
   await wait()
   clock.move(millis(10))
-  for (let asked = 1; asked <= 3; asked++) {
-    await waitUntil(() => resolver.asked.length > asked)
-    resolver.asked[asked]?.fail(new Error('EAI_AGAIN'))
+  for (let lookups = 1; lookups <= 3; lookups++) {
+    await waitUntil(() => resolver.lookups.length > lookups)
+    resolver.lookups[lookups]?.fail(new Error('EAI_AGAIN'))
   }
-  const dialled = resolver.asked.map(({ host }) => host)
+  const dialled = resolver.lookups.map(({ host }) => host)
   t.strictSame(dialled, ['link-0', 'link-1', 'link-2', 'link-0'])
 })
 
@@ -214,17 +217,17 @@ t.test('stopping ends every step, and nothing is dialled after it', async (t) =>
   const resolving = setUp(t, 1, resolver, 'control-a')
   resolving.dialer.dialNow()
   await resolving.dialer.stop()
-  resolver.asked[0]?.fail(new Error('late'))
-  t.strictSame([resolving.clock.delays, resolving.told], [[], []])
+  resolver.lookups[0]?.fail(new Error('late'))
+  t.strictSame([resolving.clock.delays, resolving.events], [[], []])
 
-  const greeting = setUp(t, await answering(t, new Uint8Array()))
-  greeting.dialer.dialNow()
-  await waitUntil(() => greeting.told.length === 1)
-  await greeting.dialer.stop()
-  greeting.dialer.dialNow()
-  greeting.dialer.linkDown(true)
-  t.strictSame(greeting.clock.delays, [])
-  t.notOk(greeting.told.includes('welcome'))
+  const inHandshake = setUp(t, await answering(t, new Uint8Array()))
+  inHandshake.dialer.dialNow()
+  await waitUntil(() => inHandshake.events.length === 1)
+  await inHandshake.dialer.stop()
+  inHandshake.dialer.dialNow()
+  inHandshake.dialer.linkDown(true)
+  t.strictSame(inHandshake.clock.delays, [])
+  t.notOk(inHandshake.events.includes('accepted'))
 })
 
 t.test('the waits of a back-off lie between half and the whole of their span', async (t) => {
@@ -235,7 +238,7 @@ t.test('the waits of a back-off lie between half and the whole of their span', a
   t.ok(high.next(longest) < 5 && high.next(longest) > 9.9)
 })
 
-t.test('a name that is being resolved is not asked for again', async (t) => {
+t.test('a name that is being resolved is not looked up twice', async (t) => {
   const resolver = new Resolver()
   const first = resolver.resolve('localhost')
   t.equal(resolver.resolve('localhost'), first)
@@ -250,7 +253,7 @@ t.test('addresses are written so that they can be read', async (t) => {
   t.equal(formatAddress({ host: 'control-a', port: 7_401 }), 'control-a:7401')
 })
 
-t.test('a socket that has met itself is known', async (t) => {
+t.test('a TCP self-connect is detected', async (t) => {
   const port = await freePort()
   const itself = connect({ host: '127.0.0.1', port, localPort: port })
   t.teardown(() => itself.destroy())

@@ -1,8 +1,7 @@
 /**
- * A member b in a process of its own, to be killed. It links to the port given and fills the
- * connection, so that its buffers have grown; at the first packet from the other side it writes its
- * last packets, says so in a file once the operating system has them all, and then stands still: it
- * never reads again.
+ * A member `b` in its own process, to be killed. It connects and fills the connection so that the
+ * socket buffers grow. On the first packet from its peer it writes its last packets, creates a file
+ * once the kernel has them all, and blocks forever.
  *
  * Arguments: port, secret or '-', file, number and size of the last packets.
  */
@@ -17,7 +16,7 @@ import { packetOf } from './party.js'
 const [port = '', secret = '', file = '', count = '', size = ''] = process.argv.slice(2)
 const warmingBytes = 16_000_000
 
-function standStill(): void {
+function block(): void {
   writeFileSync(file, 'written')
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)
 }
@@ -28,7 +27,7 @@ function writeLast(link: PeerLink): void {
   )
   link.write(Buffer.concat(packets))
   const watch = (): void => {
-    if (link.bufferedBytes === 0) standStill()
+    if (link.bufferedBytes === 0) block()
     else setImmediate(watch)
   }
   watch()

@@ -1,7 +1,4 @@
-/**
- * A clock that stands still until it is moved by hand; what happens at the end of a turn is left to
- * the real one.
- */
+/** A clock that advances only on `move`. End-of-turn callbacks use the real event loop. */
 
 import type { ClockPort } from '#lib/ports/clock.js'
 import { systemClock } from '#lib/runtime/clock.js'

@@ -1,6 +1,6 @@
 /**
- * One side of a data connection for tests: the real transport on loopback, with ports that the
- * system chose, and all that it told in the order in which it was told.
+ * One end of a data link for tests: the real transport on loopback, with an ordered log of its
+ * events.
  */
 
 import type { Socket } from 'node:net'
@@ -17,22 +17,20 @@ import { PacketWriter } from '#lib/wire/packet.js'
 export const secret = 'sixteen letters and more'
 export const anyPort: DataAddress = { host: '127.0.0.1', port: 0 }
 
-/** A step of a greeting has a second, which a busy machine may need for itself: here, three. */
-const patientClock: ClockPort = {
+/** Triples the handshake timeouts, which a busy machine might exceed. */
+const lenientClock: ClockPort = {
   ...systemClock,
   setTimer: (delay, fire) => systemClock.setTimer(delay < 1_000 ? delay : millis(3 * delay), fire),
 }
 
-/** One thing that the transport told. */
-export type Told =
+export type PeerEvent =
   | { what: 'up' | 'down'; link: PeerLink; reason: string }
   | { what: 'drained'; link: PeerLink }
   | { what: 'packet'; link: PeerLink; body: Buffer }
   | { what: 'refused'; refusal: PeerRefusal }
 
-/** One side. */
 export class Party {
-  readonly told: Told[] = []
+  readonly events: PeerEvent[] = []
   readonly peer: Peer
   /** Called with each packet after it was noted. */
   onPacket: (link: PeerLink, body: Buffer) => void = () => {}
@@ -48,7 +46,7 @@ export class Party {
       listen: [anyPort],
       dial: [],
       maxPacketBytes: 100_000,
-      clock: patientClock,
+      clock: lenientClock,
       random: () => 0.5,
       ...options,
     })
@@ -60,25 +58,25 @@ export class Party {
 
   /** The newest link. */
   get link(): PeerLink {
-    const up = this.told.findLast((told) => told.what === 'up')
+    const up = this.events.findLast((events) => events.what === 'up')
     if (up?.what !== 'up') throw new Error('no link was up')
     return up.link
   }
 
   get refusals(): PeerRefusal[] {
-    return this.told.flatMap((told) => (told.what === 'refused' ? [told.refusal] : []))
+    return this.events.flatMap((events) => (events.what === 'refused' ? [events.refusal] : []))
   }
 
   get bodies(): Buffer[] {
-    return this.told.flatMap((told) => (told.what === 'packet' ? [told.body] : []))
+    return this.events.flatMap((events) => (events.what === 'packet' ? [events.body] : []))
   }
 
   /** `up`, `down: reason`, … without the packets. */
-  get story(): string[] {
-    return this.told.flatMap((told) => {
-      if (told.what === 'packet') return []
-      if (told.what === 'refused') return [`refused: ${told.refusal.code}`]
-      return [told.what === 'down' ? `down: ${told.reason}` : told.what]
+  get summary(): string[] {
+    return this.events.flatMap((events) => {
+      if (events.what === 'packet') return []
+      if (events.what === 'refused') return [`refused: ${events.refusal.code}`]
+      return [events.what === 'down' ? `down: ${events.reason}` : events.what]
     })
   }
 
@@ -88,9 +86,9 @@ export class Party {
     return this
   }
 
-  /** Waits until `holds`; looks after each thing told. The test's own timeout is the guard. */
-  async until(holds: (party: this) => boolean): Promise<void> {
-    while (!holds(this)) {
+  /** Checks `condition` after each event. Only the test's timeout ends the wait otherwise. */
+  async until(condition: (party: this) => boolean): Promise<void> {
+    while (!condition(this)) {
       await new Promise<void>((wake) => {
         this.#wake = wake
       })
@@ -98,12 +96,12 @@ export class Party {
   }
 
   async untilUp(count = 1): Promise<PeerLink> {
-    await this.until(({ told }) => told.filter(({ what }) => what === 'up').length >= count)
+    await this.until(({ events }) => events.filter(({ what }) => what === 'up').length >= count)
     return this.link
   }
 
   async untilDown(count = 1): Promise<void> {
-    await this.until(({ told }) => told.filter(({ what }) => what === 'down').length >= count)
+    await this.until(({ events }) => events.filter(({ what }) => what === 'down').length >= count)
   }
 
   async untilRefused(count = 1): Promise<PeerRefusal | undefined> {
@@ -112,20 +110,20 @@ export class Party {
   }
 
   #handlers(): PeerHandlers {
-    const tell = (told: Told): void => {
-      this.told.push(told)
+    const record = (events: PeerEvent): void => {
+      this.events.push(events)
       this.#wake()
     }
     return {
-      linkUp: (link) => tell({ what: 'up', link, reason: '' }),
-      linkDown: (link, reason) => tell({ what: 'down', link, reason }),
-      drained: (link) => tell({ what: 'drained', link }),
+      linkUp: (link) => record({ what: 'up', link, reason: '' }),
+      linkDown: (link, reason) => record({ what: 'down', link, reason }),
+      drained: (link) => record({ what: 'drained', link }),
       packet: (link, body) => {
         const copy = Buffer.from(body)
-        tell({ what: 'packet', link, body: copy })
+        record({ what: 'packet', link, body: copy })
         this.onPacket(link, copy)
       },
-      refused: (refusal) => tell({ what: 'refused', refusal }),
+      refused: (refusal) => record({ what: 'refused', refusal }),
     }
   }
 }
@@ -150,8 +148,8 @@ export function packetOf(body: Uint8Array, type = 16): Uint8Array {
   return new PacketWriter(2 ** 31).begin(type).raw(body).end().take()
 }
 
-/** A plain connection of somebody who is not the transport. */
-export async function strangerTo(t: Test, port: number): Promise<Socket> {
+/** A plain TCP client that does not use `Peer`. */
+export async function connectRaw(t: Test, port: number): Promise<Socket> {
   const socket = connect({ host: '127.0.0.1', port, noDelay: true })
   t.teardown(() => socket.destroy())
   socket.on('error', () => {})
@@ -159,17 +157,17 @@ export async function strangerTo(t: Test, port: number): Promise<Socket> {
   return socket
 }
 
-/** All that the other side says until it closes. */
-export async function heardBy(socket: Socket): Promise<Buffer> {
+/** Everything received until the socket closes. */
+export async function receivedBy(socket: Socket): Promise<Buffer> {
   const chunks: Buffer[] = []
   socket.on('data', (chunk: Buffer) => chunks.push(chunk))
   if (!socket.closed) await new Promise((closed) => socket.once('close', closed))
   return Buffer.concat(chunks)
 }
 
-/** Waits until `holds`, looking once a turn. The test's own timeout is the guard. */
-export async function waitUntil(holds: () => boolean): Promise<void> {
-  while (!holds()) await new Promise((turn) => setImmediate(turn))
+/** Checks `condition` once per turn. Only the test's timeout ends the wait otherwise. */
+export async function waitUntil(condition: () => boolean): Promise<void> {
+  while (!condition()) await new Promise((turn) => setImmediate(turn))
 }
 
 /** Lets `party` dial `count` times more. */

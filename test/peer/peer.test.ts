@@ -15,21 +15,24 @@ for (const [name, both] of [
   ['plain', {}],
   ['with a secret', { secrets: [secret] }],
 ] as const) {
-  t.test(`${name}: each side learns who the other is, and packets go both ways`, async (t) => {
-    const { a, b } = await openPair(t, { both: { ...both, settings: { tz: 'UTC' } } })
-    const [atA, atB] = await Promise.all([a.untilUp(), b.untilUp()])
-    const same = { protocol: 2, pair: 'line-4', settings: { tz: 'UTC' } }
-    t.strictSame(atA.hello, { ...same, member: 'b', incarnation: 2n })
-    t.strictSame(atB.hello, { ...same, member: 'a', incarnation: 1n })
-    t.equal(atB.address, `127.0.0.1:${a.port}`)
-    t.ok(atA.write(packetOf(Buffer.from('to b'))))
-    t.ok(atB.write(packetOf(Buffer.alloc(90_000, 'to a'))))
-    await Promise.all([a.until((x) => x.bodies.length > 0), b.until((x) => x.bodies.length > 0)])
-    t.strictSame(b.bodies, [Buffer.from('\x10to b')])
-    t.equal(a.bodies[0]?.length, 90_001)
-    t.match(a.peer.counters(), { accepted: 1, links: 1, packetsReceived: 1, unauthenticated: 0 })
-    t.match(b.peer.counters(), { dials: 1, links: 1, packetsReceived: 1 })
-  })
+  t.test(
+    `${name}: each member learns the identity of its peer, and packets go both ways`,
+    async (t) => {
+      const { a, b } = await openPair(t, { both: { ...both, settings: { tz: 'UTC' } } })
+      const [atA, atB] = await Promise.all([a.untilUp(), b.untilUp()])
+      const same = { protocol: 2, pair: 'line-4', settings: { tz: 'UTC' } }
+      t.strictSame(atA.hello, { ...same, member: 'b', incarnation: 2n })
+      t.strictSame(atB.hello, { ...same, member: 'a', incarnation: 1n })
+      t.equal(atB.address, `127.0.0.1:${a.port}`)
+      t.ok(atA.write(packetOf(Buffer.from('to b'))))
+      t.ok(atB.write(packetOf(Buffer.alloc(90_000, 'to a'))))
+      await Promise.all([a.until((x) => x.bodies.length > 0), b.until((x) => x.bodies.length > 0)])
+      t.strictSame(b.bodies, [Buffer.from('\x10to b')])
+      t.equal(a.bodies[0]?.length, 90_001)
+      t.match(a.peer.counters(), { accepted: 1, links: 1, packetsReceived: 1, unauthenticated: 0 })
+      t.match(b.peer.counters(), { dials: 1, links: 1, packetsReceived: 1 })
+    },
+  )
 
   t.test(
     `${name}: closing one side takes the link down on both, after all was written`,
@@ -40,8 +43,8 @@ for (const [name, both] of [
       await a.peer.close()
       await b.untilDown()
       t.equal(b.bodies.length, 100)
-      t.strictSame(a.story, ['up', 'down: this member is closing'])
-      t.strictSame(b.story, ['up', 'down: the other side closed the connection'])
+      t.strictSame(a.summary, ['up', 'down: this member is closing'])
+      t.strictSame(b.summary, ['up', 'down: the remote end closed the connection'])
     },
   )
 
@@ -70,7 +73,7 @@ for (const [name, both] of [
   })
 }
 
-t.test('the addresses of the other member are dialled in turn', async (t) => {
+t.test('the addresses of the peer are dialled in turn', async (t) => {
   const dead = await freePort()
   const a = await new Party({ listen: [anyPort, anyPort] }).open(t)
   const ports = [dead, a.peer.addresses[1]?.port ?? 0]
@@ -117,7 +120,7 @@ t.test('a link that is dialled anew replaces the one that was there', async (t) 
   const [old] = await Promise.all([a.untilUp(), b.untilUp()])
   const other = await new Party({ ...dialling(a.port), incarnation: incarnationOf(9n) }).open(t)
   await Promise.all([a.untilUp(2), other.untilUp(), b.untilDown()])
-  t.strictSame(a.story.slice(0, 3), ['up', 'down: replaced', 'up'])
+  t.strictSame(a.summary.slice(0, 3), ['up', 'down: replaced', 'up'])
   t.equal(old.write(packetOf(Buffer.from('lost'))), true, 'and the old one takes nothing any more')
   t.equal(old.bufferedBytes, 0)
 })
@@ -150,12 +153,12 @@ t.test('a packet that breaks the protocol closes the link, and is counted', asyn
   const link = await b.untilUp()
   link.write(Buffer.concat([packetOf(Buffer.from('1')), packetOf(Buffer.from('2'))]))
   await Promise.all([a.untilDown(), b.untilDown()])
-  t.strictSame(a.story.slice(0, 2), ['up', 'down: frame 9 came after frame 7'])
+  t.strictSame(a.summary.slice(0, 2), ['up', 'down: frame 9 came after frame 7'])
   t.equal(a.bodies.length, 1, 'and no packet comes after it')
   t.equal(a.peer.counters().protocolFaults, 1)
 })
 
-t.test('a mistake of our own within a packet closes the link and is not swallowed', async (t) => {
+t.test('a local bug in the packet handler closes the link and is not swallowed', async (t) => {
   const { a } = await openPair(t)
   const link = await a.untilUp()
   if (!(link instanceof Link)) throw new Error('the transport makes its links from Link')
@@ -163,13 +166,13 @@ t.test('a mistake of our own within a packet closes the link and is not swallowe
     throw new TypeError('undefined is not a function')
   }
   t.throws(() => link.body(Uint8Array.of(16)), { name: 'TypeError' })
-  t.strictSame(a.story, ['up', 'down: undefined is not a function'])
+  t.strictSame(a.summary, ['up', 'down: undefined is not a function'])
   t.equal(a.peer.counters().protocolFaults, 0)
 })
 
 t.test('packets of a link that its protocol does not know close it', async (t) => {
   const cases: [Uint8Array, RegExp][] = [
-    [packetOf(Buffer.from('x'), 3), /type 3 out of place/],
+    [packetOf(Buffer.from('x'), 3), /unexpected packet of type 3/],
     [Uint8Array.of(0, 0, 0, 0), /an empty packet/],
     [packetOf(Buffer.alloc(100_000)), /over the limit/],
   ]
@@ -178,7 +181,7 @@ t.test('packets of a link that its protocol does not know close it', async (t) =
     await a.untilUp()
     ;(await b.untilUp()).write(bytes)
     await a.untilDown()
-    t.match(a.story[1], reason)
+    t.match(a.summary[1], reason)
     t.equal(a.peer.counters().protocolFaults, 1)
     await Promise.all([a.peer.close(), b.peer.close()])
   }
@@ -188,13 +191,13 @@ t.test('a link that the owner closes is down at once, and is dialled again', asy
   const { a, b } = await openPair(t)
   await Promise.all([a.untilUp(), b.untilUp()])
   b.link.close('another incarnation was heard')
-  t.strictSame(b.story, ['up', 'down: another incarnation was heard'])
+  t.strictSame(b.summary, ['up', 'down: another incarnation was heard'])
   b.link.close('twice')
   await Promise.all([a.untilUp(2), b.untilUp(2)])
-  t.equal(b.story.length, 3)
+  t.equal(b.summary.length, 3)
 })
 
-t.test('what is written while the other side does not read is bounded and told', async (t) => {
+t.test('writes signal backpressure while the peer does not read', async (t) => {
   const limits = { highWaterBytes: 200_000, writeLimitBytes: 100_000_000 }
   const { a, b } = await openPair(t, { b: { limits } })
   await Promise.all([a.untilUp(), b.untilUp()])
@@ -205,10 +208,10 @@ t.test('what is written while the other side does not read is bounded and told',
     count++
   }
   t.ok(b.link.bufferedBytes > limits.highWaterBytes)
-  await b.until(({ told }) => told.some(({ what }) => what === 'drained'))
+  await b.until(({ events }) => events.some(({ what }) => what === 'drained'))
   t.equal(b.link.bufferedBytes, 0)
   await a.until(({ bodies }) => bodies.length === count)
-  t.strictSame(b.story, ['up', 'drained'])
+  t.strictSame(b.summary, ['up', 'drained'])
 })
 
 t.test('a link that is written to beyond every bound is closed', async (t) => {
@@ -216,9 +219,9 @@ t.test('a link that is written to beyond every bound is closed', async (t) => {
   const { b } = await openPair(t, { b: { limits } })
   const link = await b.untilUp()
   for (let i = 0; i < 300; i++) link.write(packetOf(Buffer.alloc(99_000)))
-  t.strictSame(b.story, ['up'], 'nobody is told within write')
+  t.strictSame(b.summary, ['up'], 'write invokes no callback')
   await b.untilDown()
-  t.match(b.story[1], /over the limit of 20000000/)
+  t.match(b.summary[1], /over the limit of 20000000/)
 })
 
 t.test(
@@ -251,9 +254,10 @@ t.test('close is the same for everybody, at any time', async (t) => {
   const dialler = await new Party(dialling(await freePort())).open(t)
   await dialler.peer.close()
   dialler.peer.dialNow()
-  t.strictSame(dialler.story, [])
+  t.strictSame(dialler.summary, [])
 
   const { a, b } = await openPair(t, { both: { secrets: [secret] } })
   await Promise.all([a.peer.close(), b.peer.close()])
-  for (const { story } of [a, b]) t.ok(story.length === 0 || story.length === 2, `${story}`)
+  for (const { summary: story } of [a, b])
+    t.ok(story.length === 0 || story.length === 2, `${story}`)
 })

@@ -1,9 +1,9 @@
 /**
- * Takeover reads out what the dead peer's kernel had already handed to ours: every packet, although
- * the connection was reset, and although our own answers can no longer be written.
+ * A takeover reads every packet that the dead peer had already sent, even though the connection was
+ * reset and replies can no longer be written.
  *
- * The other member is a process that is killed while this one stands still, so that all of its last
- * packets wait in the kernel when the event loop comes back.
+ * The peer is a process that is killed while this one is blocked, so its last packets are waiting
+ * in the kernel when the event loop resumes.
  */
 
 import { spawn } from 'node:child_process'
@@ -22,10 +22,10 @@ const warmingPackets = 160
 // A TLS record of a long write: so much payload, so much on the wire.
 const record = { payload: 16_384, wire: 16_406 }
 
-// Holds up this process, event loop and all, until `holds`.
-function standStillUntil(holds: () => boolean): void {
-  const word = new Int32Array(new SharedArrayBuffer(4))
-  while (!holds()) Atomics.wait(word, 0, 0, 1)
+// Blocks this process until `condition` is true.
+function blockUntil(condition: () => boolean): void {
+  const cell = new Int32Array(new SharedArrayBuffer(4))
+  while (!condition()) Atomics.wait(cell, 0, 0, 1)
 }
 
 const isDead = (pid: number): boolean => / Z /.test(readFileSync(`/proc/${pid}/stat`, 'utf8'))
@@ -38,7 +38,7 @@ function unreadBytes(port: number): number {
   return Number.parseInt(unread, 16)
 }
 
-interface Bereaved {
+interface Survivor {
   readonly a: Party
   readonly link: PeerLink
   /** Packets that had arrived when the peer was killed, and perhaps a few more. */
@@ -46,31 +46,31 @@ interface Bereaved {
 }
 
 // A member whose peer has just been killed, with the last packets still unread.
-async function bereaved(
+async function afterPeerKilled(
   t: Test,
   options: { secret: string | undefined; hasUnreadAnswer: boolean },
-): Promise<Bereaved> {
+): Promise<Survivor> {
   const a = await new Party({ secrets: options.secret === undefined ? [] : [options.secret] }).open(
     t,
   )
   const file = join(tmpdir(), `hotpair-${process.pid}-${a.port}`)
   t.teardown(() => rmSync(file, { force: true }))
   const { count, size } = lastPackets
-  const words = [a.port, options.secret ?? '-', file, count, size].map(String)
-  const child = spawn(process.execPath, [doomed, ...words], { stdio: 'inherit' })
+  const args = [a.port, options.secret ?? '-', file, count, size].map(String)
+  const child = spawn(process.execPath, [doomed, ...args], { stdio: 'inherit' })
   t.teardown(() => child.kill('SIGKILL'))
   await a.until(({ bodies }) => bodies.length === warmingPackets)
   // From here to the end in the check phase of the loop: what is due comes next, and only then
   // reading.
   await new Promise((turn) => setImmediate(turn))
   a.link.write(packetOf(Buffer.from('now')))
-  standStillUntil(() => existsSync(file))
+  blockUntil(() => existsSync(file))
   if (options.hasUnreadAnswer) a.link.write(packetOf(Buffer.from('never read')))
   const unread = unreadBytes(a.port)
   child.kill('SIGKILL')
-  standStillUntil(() => isDead(child.pid ?? 0))
+  blockUntil(() => isDead(child.pid ?? 0))
   const { link } = a
-  a.told.length = 0
+  a.events.length = 0
   const wholeRecords = Math.floor(unread / record.wire) * record.payload
   const payload = options.secret === undefined ? unread : wholeRecords
   const arrivedCount = Math.floor(payload / (size + 5))
@@ -86,17 +86,17 @@ for (const [name, key] of [
     const how = hasUnreadAnswer ? 'a reset' : 'an end'
 
     t.test(`${name}: all that had arrived before ${how} is read out`, async (t) => {
-      const { a, link, arrivedCount } = await bereaved(t, { secret: key, hasUnreadAnswer })
+      const { a, link, arrivedCount } = await afterPeerKilled(t, { secret: key, hasUnreadAnswer })
       await link.readOut(1_000)
       t.ok(a.bodies.length >= arrivedCount, `${a.bodies.length} of ${arrivedCount}`)
-      t.equal(a.story.length, 1)
-      t.match(a.story[0], /^down: /)
+      t.equal(a.summary.length, 1)
+      t.match(a.summary[0], /^down: /)
       await link.readOut(1_000)
       t.pass('and reading out what is down is done at once')
     })
 
     t.test(`${name}: answers that cannot be written take nothing away, at ${how}`, async (t) => {
-      const { a, link, arrivedCount } = await bereaved(t, { secret: key, hasUnreadAnswer })
+      const { a, link, arrivedCount } = await afterPeerKilled(t, { secret: key, hasUnreadAnswer })
       a.onPacket = () => link.write(packetOf(Buffer.from('held')))
       link.write(packetOf(Buffer.from('still there?')))
       await a.untilDown()
@@ -105,11 +105,14 @@ for (const [name, key] of [
   }
 }
 
-t.test('one that stood still after a failed write still reads all that had arrived', async (t) => {
-  const { a, link, arrivedCount } = await bereaved(t, { secret: undefined, hasUnreadAnswer: true })
+t.test('a member that stalled after a failed write still reads all that had arrived', async (t) => {
+  const { a, link, arrivedCount } = await afterPeerKilled(t, {
+    secret: undefined,
+    hasUnreadAnswer: true,
+  })
   link.write(packetOf(Buffer.from('cannot be written')))
   const until = performance.now() + 300
-  standStillUntil(() => performance.now() > until)
+  blockUntil(() => performance.now() > until)
   await a.untilDown()
   t.ok(a.bodies.length >= arrivedCount, `${a.bodies.length} of ${arrivedCount}`)
 })
@@ -121,11 +124,11 @@ t.test(
     await Promise.all([a.untilUp(), b.untilUp()])
     for (let i = 0; i < 1_000; i++) b.link.write(packetOf(Buffer.alloc(5_000)))
     const done = a.link.readOut(1_000)
-    t.equal(a.link.readOut(1_000), done, 'asked twice, done once')
+    t.equal(a.link.readOut(1_000), done, 'called twice, done once')
     t.equal(a.link.write(packetOf(Buffer.from('x'))), true, 'and nothing is written any more')
     await done
     t.ok(a.bodies.length > 0)
-    t.strictSame(a.story, ['up', 'down: it was read out'])
+    t.strictSame(a.summary, ['up', 'down: closed for a takeover'])
     await b.untilDown()
     t.strictSame(b.bodies, [])
   },
@@ -135,14 +138,14 @@ t.test('a peer that never stops talking is read out no longer than was allowed',
   const { a, b } = await openPair(t)
   await Promise.all([a.untilUp(), b.untilUp()])
   const talk = (): void => {
-    if (b.story.length > 1) return
+    if (b.summary.length > 1) return
     b.link.write(packetOf(Buffer.alloc(50_000)))
     setImmediate(talk)
   }
   talk()
   await a.until(({ bodies }) => bodies.length > 0)
   await a.link.readOut(30)
-  t.match(a.story, ['up', /^down: it was read out/])
+  t.match(a.summary, ['up', /^down: closed for a takeover/])
 })
 
 t.test('a link that is closed while it is read out ends the wait', async (t) => {
@@ -151,11 +154,11 @@ t.test('a link that is closed while it is read out ends the wait', async (t) => 
   const done = a.link.readOut(1_000)
   a.link.close('no longer wanted')
   await done
-  t.strictSame(a.story, ['up', 'down: no longer wanted'])
+  t.strictSame(a.summary, ['up', 'down: no longer wanted'])
   b.link.close('gone')
   await b.link.readOut(1_000)
   t.strictSame(
-    b.story,
+    b.summary,
     ['up', 'down: gone'],
     'and of one that is down there is nothing to wait for',
   )

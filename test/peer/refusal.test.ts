@@ -1,6 +1,6 @@
 /**
- * Who is not let in: a member that does not fit is refused by name on both sides and once; the
- * member that refuses goes on; a stranger learns nothing.
+ * An incompatible member is refused, with the cause reported once on both sides. The refusing
+ * member keeps working, and an unauthenticated client learns nothing.
  */
 
 import { createServer } from 'node:net'
@@ -10,14 +10,14 @@ import type { PeerOptions } from '#lib/peer/peer.js'
 import { incarnationOf } from '#lib/util/branded.js'
 import { encodeHello, encodeRefusal, type Hello } from '#lib/wire/hello.js'
 import {
+  connectRaw,
   dialAgain,
   dialling,
-  heardBy,
   openPair,
   Party,
   packetOf,
+  receivedBy,
   secret,
-  strangerTo,
   waitUntil,
 } from './party.js'
 
@@ -73,7 +73,7 @@ for (const [name, both] of [
     t.match(await pair.a.untilRefused(), { ...wanted, address: '127.0.0.1' })
     t.match(await pair.b.untilRefused(), { ...wanted, address: `127.0.0.1:${pair.a.port}` })
     await dialAgain(pair.b, 3)
-    t.strictSame(pair.a.story, ['refused: ERR_HOTPAIR_PEER_SETTINGS'])
+    t.strictSame(pair.a.summary, ['refused: ERR_HOTPAIR_PEER_SETTINGS'])
     await pair.b.peer.close()
     await goesOn(t, pair.a, { ...both, ...a })
   })
@@ -82,7 +82,7 @@ for (const [name, both] of [
     const { a, b } = await openPair(t, { both, b: { protocol: { newest: 9, oldest: 8 } } })
     const wanted = {
       code: 'ERR_HOTPAIR_PEER_VERSION',
-      message: /"a" speaks 1 to 2.*"b" speaks 8 to 9/,
+      message: /"a" supports 1 to 2.*"b" supports 8 to 9/,
     }
     t.match(await a.untilRefused(), wanted)
     t.match(await b.untilRefused(), wanted)
@@ -104,7 +104,7 @@ for (const [name, both] of [
   })
 }
 
-t.test('plain: one of another pair is named to us and is told nothing', async (t) => {
+t.test('plain: a member of another pair is reported and gets no reply', async (t) => {
   const { a, b } = await openPair(t, { b: { pair: 'line-5' } })
   t.match(await a.untilRefused(), { code: 'ERR_HOTPAIR_PEER_PAIR', message: /"line-4".*"line-5"/ })
   t.match(await b.untilRefused(), {
@@ -122,7 +122,7 @@ for (const [name, b] of [
 ] as const) {
   t.test(`with a secret: one with ${name} is refused on both sides, once`, async (t) => {
     const pair = await openPair(t, { both: withSecret, b: { ...withSecret, ...b } })
-    const wanted = { code: 'ERR_HOTPAIR_PEER_SECRET', message: /secrets of the two sides differ/ }
+    const wanted = { code: 'ERR_HOTPAIR_PEER_SECRET', message: /different secrets or pair names/ }
     t.match(await pair.a.untilRefused(), wanted)
     t.match(await pair.b.untilRefused(), wanted)
     await dialAgain(pair.b, 3)
@@ -138,7 +138,7 @@ for (const [name, a, b] of [
   ['dials', {}, withSecret],
 ] as const) {
   t.test(
-    `a secret only on the member that ${name}: no link, and the other says what may be wrong`,
+    `a secret only on the member that ${name}: no link, and the dialer reports the likely cause`,
     async (t) => {
       const pair = await openPair(t, { a, b })
       t.match(await pair.b.untilRefused(), {
@@ -165,20 +165,24 @@ t.test('a certificate is no proof, whoever signed it', async (t) => {
   })
   const b = await new Party({ ...withSecret, ...dialling(port) }).open(t)
   t.match(await b.untilRefused(), { code: 'ERR_HOTPAIR_PEER_PROTOCOL' })
-  t.strictSame(b.story, ['refused: ERR_HOTPAIR_PEER_PROTOCOL'], `${secured} handshakes were tried`)
+  t.strictSame(
+    b.summary,
+    ['refused: ERR_HOTPAIR_PEER_PROTOCOL'],
+    `${secured} handshakes were tried`,
+  )
 })
 
-t.test('a stranger who speaks TLS without the key is turned away and told nothing', async (t) => {
+t.test('a TLS client without the key is closed without a reply', async (t) => {
   const a = await new Party(withSecret).open(t)
   const socket = connectTls({ host: '127.0.0.1', port: a.port, rejectUnauthorized: false })
   socket.on('error', () => {})
-  t.equal((await heardBy(socket)).length, 0)
+  t.equal((await receivedBy(socket)).length, 0)
   await waitUntil(() => a.peer.counters().unauthenticated === 1)
-  t.strictSame(a.story, [])
+  t.strictSame(a.summary, [])
   await goesOn(t, a, withSecret)
 })
 
-t.test('what a listener answers to a stranger: nothing', async (t) => {
+t.test('a listener sends nothing to an unauthenticated client', async (t) => {
   const a = await new Party().open(t)
   const hello = Buffer.from(encodeHello({ ...helloOfA, member: 'b', pair: 'line-5' }))
   const cases: [string, Uint8Array][] = [
@@ -190,9 +194,9 @@ t.test('what a listener answers to a stranger: nothing', async (t) => {
     ['a length over the bound', Uint8Array.of(1, 64, 0, 0)],
   ]
   for (const [name, bytes] of cases) {
-    const socket = await strangerTo(t, a.port)
+    const socket = await connectRaw(t, a.port)
     socket.write(bytes)
-    t.equal((await heardBy(socket)).toString(), '', name)
+    t.equal((await receivedBy(socket)).toString(), '', name)
   }
   t.match(a.peer.counters(), { links: 0, refusals: 1, unauthenticated: cases.length - 1 })
   await goesOn(t, a)
@@ -203,29 +207,29 @@ t.test(
   async (t) => {
     const a = await new Party().open(t)
     const hello = encodeHello({ ...helloOfA, member: 'b', incarnation: incarnationOf(2n) })
-    const broken = await strangerTo(t, a.port)
+    const broken = await connectRaw(t, a.port)
     broken.write(hello)
     await new Promise((answered) => broken.once('data', answered))
     broken.destroy()
-    const odd = await strangerTo(t, a.port)
+    const odd = await connectRaw(t, a.port)
     odd.write(Buffer.concat([hello, packetOf(Buffer.from('frame'))]))
-    await heardBy(odd)
-    const refusing = await strangerTo(t, a.port)
+    await receivedBy(odd)
+    const refusing = await connectRaw(t, a.port)
     refusing.write(hello)
-    refusing.write(encodeRefusal({ code: 'ERR_HOTPAIR_PEER_VERSION', message: 'later rules' }))
-    t.match(await a.untilRefused(), { code: 'ERR_HOTPAIR_PEER_VERSION', message: 'later rules' })
+    refusing.write(encodeRefusal({ code: 'ERR_HOTPAIR_PEER_VERSION', message: 'too new' }))
+    t.match(await a.untilRefused(), { code: 'ERR_HOTPAIR_PEER_VERSION', message: 'too new' })
     await waitUntil(() => a.peer.counters().unauthenticated === 2)
-    t.strictSame(a.story, ['refused: ERR_HOTPAIR_PEER_VERSION'])
+    t.strictSame(a.summary, ['refused: ERR_HOTPAIR_PEER_VERSION'])
   },
 )
 
 t.test('the member that dials is not dialled', async (t) => {
   const b = await new Party({ ...dialling(1), dial: [] }).open(t)
-  const socket = await strangerTo(t, b.port)
+  const socket = await connectRaw(t, b.port)
   socket.write(Buffer.concat([encodeHello(helloOfA), Uint8Array.of(1, 0, 0, 0, 3)]))
-  await heardBy(socket)
+  await receivedBy(socket)
   t.match(b.peer.counters(), { unauthenticated: 1, links: 0 })
-  t.strictSame(b.story, [])
+  t.strictSame(b.summary, [])
 })
 
 t.test('a dialler that meets garbage, a wrong answer or silence goes on dialling', async (t) => {
@@ -244,30 +248,30 @@ t.test('a dialler that meets garbage, a wrong answer or silence goes on dialling
   t.match(await b.untilRefused(), { code: 'ERR_HOTPAIR_PEER_PAIR' })
   await waitUntil(() => count === 3)
   await b.peer.close()
-  t.strictSame(b.story, ['refused: ERR_HOTPAIR_PEER_PAIR'], 'silence is given up with the member')
+  t.strictSame(b.summary, ['refused: ERR_HOTPAIR_PEER_PAIR'], 'silence is given up with the member')
 })
 
-t.test('of strangers that make up new faults, only so many are told', async (t) => {
+t.test('only a limited number of distinct refusals is reported', async (t) => {
   const a = await new Party().open(t)
   for (let i = 0; i < 20; i++) {
-    const socket = await strangerTo(t, a.port)
+    const socket = await connectRaw(t, a.port)
     socket.write(encodeHello({ ...helloOfA, pair: `line-${i + 10}` }))
-    await heardBy(socket)
+    await receivedBy(socket)
   }
   t.equal(a.refusals.length, 16)
   t.equal(a.peer.counters().refusals, 20)
   await goesOn(t, a)
-  await (await strangerTo(t, a.port)).end(encodeHello({ ...helloOfA, pair: 'line-5' }))
+  await (await connectRaw(t, a.port)).end(encodeHello({ ...helloOfA, pair: 'line-5' }))
   await a.untilRefused(17)
 })
 
-t.test('silent connectors make place for the member, and are closed', async (t) => {
+t.test('idle clients are evicted in favour of the peer', async (t) => {
   const a = await new Party().open(t)
-  const silent = await Promise.all(Array.from({ length: 50 }, () => strangerTo(t, a.port)))
+  const silent = await Promise.all(Array.from({ length: 50 }, () => connectRaw(t, a.port)))
   await waitUntil(() => a.peer.counters().accepted === 50)
   t.equal(a.peer.counters().evicted, 42)
   await goesOn(t, a)
-  await Promise.all(silent.map(heardBy))
-  t.pass('the last eight within the second that a greeting may take')
+  await Promise.all(silent.map(receivedBy))
+  t.pass('the last eight within the handshake timeout')
   t.match(a.peer.counters(), { unauthenticated: 0, links: 1 })
 })

@@ -1,5 +1,6 @@
 /**
- * Side connections: both ends wish for one and get it, whichever sends; nobody else does.
+ * A side connection opens when both members request it, whichever of them sends, and never
+ * otherwise.
  */
 
 import { readSync, writeSync } from 'node:fs'
@@ -11,27 +12,27 @@ import { encodeAccept, encodeHello, encodeSide, type Hello } from '#lib/wire/hel
 import { Authority } from './authority.js'
 import { certified } from './certified.js'
 import { HandClock } from './hand-clock.js'
-import { openPair, type Party, packetOf, secret, strangerTo, waitUntil } from './party.js'
+import { connectRaw, openPair, type Party, packetOf, secret, waitUntil } from './party.js'
 
-/** What became of one wish. */
+/** The outcome of one request. */
 interface End {
   side: SideStream | undefined
   failure: string | undefined
   readonly data: Buffer[]
   ended: string | undefined
-  takeBack: () => void
+  cancel: () => void
 }
 
-function wishAt(t: Test, party: Party, ask: number, end: SideRequest['end']): End {
+function requestSide(t: Test, party: Party, ask: number, end: SideRequest['end']): End {
   const at: End = {
     side: undefined,
     failure: undefined,
     data: [],
     ended: undefined,
-    takeBack: () => {},
+    cancel: () => {},
   }
   let isWithin = true
-  at.takeBack = party.link.openSide({
+  at.cancel = party.link.openSide({
     ask,
     end,
     opened: (side) => {
@@ -95,8 +96,8 @@ for (const [sender, receiver] of [
 ] as const) {
   t.test(`${sender} sends: each end gets the descriptor, and reads no byte itself`, async (t) => {
     const party = await linked(t)
-    const from = wishAt(t, party[sender], 7, 'sender')
-    const to = wishAt(t, party[receiver], 7, 'receiver')
+    const from = requestSide(t, party[sender], 7, 'sender')
+    const to = requestSide(t, party[receiver], 7, 'receiver')
     await waitUntil(() => from.side !== undefined && to.side !== undefined)
     const [near = -1, far = -1] = [from.side?.descriptor, to.side?.descriptor]
     t.ok(near >= 0 && far >= 0)
@@ -113,8 +114,8 @@ for (const [sender, receiver] of [
 
   t.test(`${sender} sends with a secret: the bytes pass through, with back-pressure`, async (t) => {
     const party = await linked(t, { secrets: [secret] })
-    const from = wishAt(t, party[sender], 7, 'sender')
-    const to = wishAt(t, party[receiver], 7, 'receiver')
+    const from = requestSide(t, party[sender], 7, 'sender')
+    const to = requestSide(t, party[receiver], 7, 'receiver')
     await waitUntil(() => from.side !== undefined && to.side !== undefined)
     t.equal(from.side?.descriptor, undefined)
     to.side?.write(Buffer.from('want'))
@@ -138,8 +139,8 @@ t.test('with certificates each side connection is proved by them anew', async (t
   const pair = { a: certified('a', options.a), b: certified('b', options.b) }
   const { a, b } = await openPair(t, pair)
   await Promise.all([a.untilUp(), b.untilUp()])
-  const near = wishAt(t, a, 1, 'sender')
-  const far = wishAt(t, b, 1, 'receiver')
+  const near = requestSide(t, a, 1, 'sender')
+  const far = requestSide(t, b, 1, 'receiver')
   await waitUntil(() => near.side !== undefined && far.side !== undefined)
   near.side?.write(Buffer.from('pages'))
   await waitUntil(() => far.data.length > 0)
@@ -147,52 +148,52 @@ t.test('with certificates each side connection is proved by them anew', async (t
   t.match(a.peer.counters(), { sides: 1, links: 1, unauthenticated: 0 })
 })
 
-t.test('who is early waits for the other, in either order', async (t) => {
+t.test('an early connection waits for the local request', async (t) => {
   const { a, b } = await linked(t)
-  const early = wishAt(t, b, 3, 'sender')
+  const early = requestSide(t, b, 3, 'sender')
   await waitUntil(() => early.side !== undefined)
-  const late = wishAt(t, a, 3, 'receiver')
+  const late = requestSide(t, a, 3, 'receiver')
   await waitUntil(() => late.side !== undefined)
   t.equal(a.peer.counters().unauthenticated, 0)
 })
 
-t.test('another load is not the one that is wished for', async (t) => {
+t.test('a connection for another request number is not used', async (t) => {
   const { a, b, expireUnclaimed } = await linkedInVirtualTime(t)
-  const of3 = wishAt(t, a, 3, 'receiver')
-  const of4 = wishAt(t, b, 4, 'receiver')
+  const of3 = requestSide(t, a, 3, 'receiver')
+  const of4 = requestSide(t, b, 4, 'receiver')
   await expireUnclaimed()
   await waitUntil(() => of4.failure !== undefined)
   t.equal(of3.side, undefined)
   t.ok(a.peer.counters().unauthenticated >= 1)
-  of3.takeBack()
+  of3.cancel()
 })
 
-t.test('a wish that is taken back is not fulfilled, and a later one is', async (t) => {
+t.test('a cancelled request gets no connection, and a later one does', async (t) => {
   const { a, b } = await linked(t)
-  wishAt(t, a, 1, 'sender').takeBack()
-  const gone = wishAt(t, b, 1, 'receiver')
-  gone.takeBack()
-  const near = wishAt(t, a, 2, 'sender')
-  const far = wishAt(t, b, 2, 'receiver')
+  requestSide(t, a, 1, 'sender').cancel()
+  const gone = requestSide(t, b, 1, 'receiver')
+  gone.cancel()
+  const near = requestSide(t, a, 2, 'sender')
+  const far = requestSide(t, b, 2, 'receiver')
   await waitUntil(() => near.side !== undefined && far.side !== undefined)
   t.equal(gone.side, undefined)
   t.equal(gone.failure, undefined)
 })
 
-t.test('an open side connection outlives a later wish that is taken back', async (t) => {
+t.test('an open side connection outlives a later request that is cancelled', async (t) => {
   const { a, b } = await linked(t, { secrets: [secret] })
-  const near = wishAt(t, a, 1, 'sender')
-  const far = wishAt(t, b, 1, 'receiver')
+  const near = requestSide(t, a, 1, 'sender')
+  const far = requestSide(t, b, 1, 'receiver')
   await waitUntil(() => near.side !== undefined && far.side !== undefined)
-  wishAt(t, a, 2, 'sender').takeBack()
+  requestSide(t, a, 2, 'sender').cancel()
   near.side?.write(Buffer.from('still here'))
   await waitUntil(() => far.data.length > 0 || far.ended !== undefined)
   t.equal(String(Buffer.concat(far.data)), 'still here')
 })
 
-t.test('a link that goes down takes the wish along, and tells nothing', async (t) => {
+t.test('a link that goes down cancels the request without a callback', async (t) => {
   const { a, b } = await linked(t)
-  const waiting = wishAt(t, a, 1, 'receiver')
+  const waiting = requestSide(t, a, 1, 'receiver')
   b.link.close('enough')
   await a.untilDown()
   await new Promise((turn) => setImmediate(turn))
@@ -201,14 +202,14 @@ t.test('a link that goes down takes the wish along, and tells nothing', async (t
 
 t.test('closing a member closes its side connections', async (t) => {
   const { a, b } = await linked(t, { secrets: [secret] })
-  const near = wishAt(t, a, 1, 'sender')
-  const far = wishAt(t, b, 1, 'receiver')
+  const near = requestSide(t, a, 1, 'sender')
+  const far = requestSide(t, b, 1, 'receiver')
   await waitUntil(() => near.side !== undefined && far.side !== undefined)
   await a.peer.close()
   await waitUntil(() => far.ended !== undefined)
 })
 
-/** Says what a member b of this incarnation would say. */
+/** Sends the hello of a member `b` with this incarnation, then `last`. */
 async function impostor(t: Test, a: Party, incarnation: bigint, last: Uint8Array) {
   const hello: Hello = {
     protocol: 1,
@@ -218,7 +219,7 @@ async function impostor(t: Test, a: Party, incarnation: bigint, last: Uint8Array
     incarnation: incarnationOf(incarnation),
     settings: {},
   }
-  const socket = await strangerTo(t, a.port)
+  const socket = await connectRaw(t, a.port)
   socket.write(encodeHello(hello))
   await new Promise((heard) => socket.once('data', heard))
   socket.write(last)
@@ -227,17 +228,17 @@ async function impostor(t: Test, a: Party, incarnation: bigint, last: Uint8Array
 
 t.test('another incarnation gets no pages, and is closed', async (t) => {
   const { a, expireUnclaimed } = await linkedInVirtualTime(t)
-  const wish = wishAt(t, a, 5, 'sender')
+  const request = requestSide(t, a, 5, 'sender')
   const socket = await impostor(t, a, 99n, encodeSide(5))
   await expireUnclaimed()
   await new Promise((closed) => socket.once('close', closed))
-  t.equal(wish.side, undefined)
+  t.equal(request.side, undefined)
   t.ok(a.peer.counters().unauthenticated >= 1)
   t.equal(a.peer.counters().links, 1, 'the link stays')
-  wish.takeBack()
+  request.cancel()
 })
 
-t.test('nobody wished for is kept for long, and only one at a time', async (t) => {
+t.test('only one unrequested connection is kept, and only briefly', async (t) => {
   const { a, expireUnclaimed } = await linkedInVirtualTime(t)
   const first = await impostor(t, a, 2n, encodeSide(5))
   const second = await impostor(t, a, 2n, encodeSide(6))

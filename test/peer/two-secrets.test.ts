@@ -1,6 +1,6 @@
 /**
- * Data links of a pair that goes from one secret to another: whoever has one in common with the
- * other side is let in, whichever he has first, and both know which one it was.
+ * Secret rotation: the link comes up if the members share a secret, in any order, and both know
+ * which one was used.
  */
 
 import t from 'tap'
@@ -17,7 +17,7 @@ for (const [a, b, used] of [
   [[old, next], [next, old], next],
   [[next, old], [next, old], next],
   [[next], [next, old], next],
-  // Out of order: b offers what a has no more, and then the other one.
+  // Out of order: b first offers a secret that a has dropped.
   [[next], [old, next], next],
   [[old], [next, old], old],
 ] as const) {
@@ -44,7 +44,7 @@ t.test('with none in common it is refused once, whatever was tried', async (t) =
     ['ERR_HOTPAIR_PEER_SECRET'],
   )
   t.same(
-    a.story.filter((each) => each === 'up'),
+    a.summary.filter((each) => each === 'up'),
     [],
   )
   await b.peer.close()

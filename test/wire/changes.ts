@@ -1,8 +1,9 @@
 /**
- * Bytes that were right once, with some changed, left out or put in: what a decoder is given of
- * whoever means no good, or of a bad disk.
+ * Mutations of valid input (changed, removed or inserted bytes), as an attacker or a bad disk would
+ * produce them.
  *
- * FUZZ_SECONDS: so long each, with a seed that fast-check prints; else some hundred runs.
+ * FUZZ_SECONDS runs each property that long, with a seed that fast-check prints. The default is a
+ * few hundred runs.
  */
 
 import fc from 'fast-check'

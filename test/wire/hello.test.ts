@@ -1,37 +1,37 @@
 /**
- * The hello: what is said comes back; what is cut, made up or over a bound is no hello; and two
- * members come to the same finding about each other, in the same words.
+ * Handshake packets round-trip, invalid ones are rejected, and both members reach the same
+ * compatibility result.
  */
 
 import fc from 'fast-check'
 import t from 'tap'
 import { incarnationOf } from '#lib/util/branded.js'
 import {
+  checkCompatibility,
   commonProtocol,
+  decodeCertificateData,
   decodeHello,
   decodeProof,
   decodeRefusal,
-  decodeShown,
   decodeSide,
   encodeAccept,
+  encodeCertificateData,
   encodeHello,
   encodeProof,
   encodeReady,
   encodeRefusal,
-  encodeShown,
   encodeSide,
   type Hello,
   isAccept,
   isReady,
-  misfitOf,
 } from '#lib/wire/hello.js'
-import { refusalMessageBytes, settingCount } from '#lib/wire/limits.js'
+import { maxRefusalBytes, maxSettings } from '#lib/wire/limits.js'
 import { packetHeaderBytes } from '#lib/wire/packet.js'
 import {
   certificateSetting,
   isObserver,
   migrateSetting,
-  mustShow,
+  needsCertificates,
   observeSetting,
 } from '#lib/wire/settings.js'
 
@@ -65,7 +65,7 @@ const anyHello = fc.record(
   { noNullPrototype: true },
 )
 
-t.test('what was said comes back', async (t) => {
+t.test('a hello round-trips', async (t) => {
   fc.assert(
     fc.property(anyHello, (hello) => {
       t.strictSame(decodeHello(bodyOf(encodeHello(hello))), hello)
@@ -119,8 +119,8 @@ t.test('locales must match, unless a member is too old to send one', async (t) =
   const sent = (changes) => decodeHello(bodyOf(encodeHello(helloOf(changes))))
   const a = sent({ protocol: 2, settings: { locale: 'sv-SE' } })
   const b = { member: 'b', settings: { locale: 'en-US' } }
-  t.equal(misfitOf(a, sent({ ...b, protocol: 2 }))?.code, 'ERR_HOTPAIR_PEER_SETTINGS')
-  t.equal(misfitOf(a, sent({ ...b, protocol: 1 })), undefined)
+  t.equal(checkCompatibility(a, sent({ ...b, protocol: 2 }))?.code, 'ERR_HOTPAIR_PEER_SETTINGS')
+  t.equal(checkCompatibility(a, sent({ ...b, protocol: 1 })), undefined)
   const body = bodyOf(encodeHello(helloOf({ protocol: 2 })))
   t.equal(decodeHello(body.fill(255, body.length - 2)), undefined, 'too many later settings')
 })
@@ -135,13 +135,13 @@ t.test('a key that means something to JavaScript is a key like any other', async
   const settings = Object.fromEntries([['__proto__', '1']])
   const back = decodeHello(bodyOf(encodeHello(helloOf({ settings }))))
   t.strictSame(Object.entries(back?.settings ?? {}), [['__proto__', '1']])
-  t.match(misfitOf(helloOf({ settings }), helloOf({ member: 'b', settings: {} })), {
+  t.match(checkCompatibility(helloOf({ settings }), helloOf({ member: 'b', settings: {} })), {
     message: '__proto__ is "1" on a and not set on b',
   })
 })
 
 t.test('a hello over its bounds cannot be sent', async (t) => {
-  const many = Object.fromEntries(Array.from({ length: settingCount + 1 }, (_, i) => [`${i}`, '']))
+  const many = Object.fromEntries(Array.from({ length: maxSettings + 1 }, (_, i) => [`${i}`, '']))
   const wrong: Partial<Hello>[] = [
     { pair: 'x'.repeat(257) },
     { settings: many },
@@ -155,8 +155,8 @@ t.test('a hello over its bounds cannot be sent', async (t) => {
 
 t.test('two members that fit find no fault', async (t) => {
   const [a, b] = [helloOf(), helloOf({ member: 'b', incarnation: incarnationOf(8n) })]
-  t.equal(misfitOf(a, b), undefined)
-  t.equal(misfitOf(b, a), undefined)
+  t.equal(checkCompatibility(a, b), undefined)
+  t.equal(checkCompatibility(b, a), undefined)
 })
 
 t.test('versions fit when the newest of one is understood by the other', async (t) => {
@@ -167,17 +167,21 @@ t.test('versions fit when the newest of one is understood by the other', async (
   t.equal(commonProtocol(versions(1, 1), versions(2, 3)), undefined)
 })
 
-t.test('each misfit has its code, and both sides find it in the same words', async (t) => {
+t.test('each incompatibility has its code, and the same one on both members', async (t) => {
   const a = helloOf()
   const b = helloOf({ member: 'b' })
   const cases: [Hello, string, RegExp][] = [
     [
       { ...b, protocol: 9, oldestProtocol: 8 },
       'ERR_HOTPAIR_PEER_VERSION',
-      /"a" speaks 1 to 1.*"b" speaks 8 to 9/,
+      /"a" supports 1 to 1.*"b" supports 8 to 9/,
     ],
     [{ ...b, member: 'a' }, 'ERR_HOTPAIR_PEER_MEMBER', /pair "line-4" are both named "a"/],
-    [{ ...b, pair: 'x\n' }, 'ERR_HOTPAIR_PEER_PAIR', /pair "line-4" met one of pair "x\\n"/],
+    [
+      { ...b, pair: 'x\n' },
+      'ERR_HOTPAIR_PEER_PAIR',
+      /different pairs connected: "line-4" and "x\\n"/,
+    ],
     [
       { ...b, settings: { heartbeatMs: '200', node: '20.1.0', tz: 'UTC' } },
       'ERR_HOTPAIR_PEER_SETTINGS',
@@ -185,17 +189,17 @@ t.test('each misfit has its code, and both sides find it in the same words', asy
     ],
   ]
   for (const [other, code, message] of cases) {
-    const found = misfitOf(a, other)
+    const found = checkCompatibility(a, other)
     t.match(found, { code, message })
-    t.equal(misfitOf(other, a)?.code, code)
+    t.equal(checkCompatibility(other, a)?.code, code)
   }
   const settings = { ...b, settings: {} }
-  t.strictSame(misfitOf(a, settings), misfitOf(settings, a))
+  t.strictSame(checkCompatibility(a, settings), checkCompatibility(settings, a))
 })
 
 t.test('certificates are shown where one member requires them or both have some', async (t) => {
-  const having = (member: 'a' | 'b', wish?: string): Hello =>
-    helloOf({ member, settings: wish ? certificateSetting(wish === 'required') : {} })
+  const having = (member: 'a' | 'b', mode?: string): Hello =>
+    helloOf({ member, settings: mode ? certificateSetting(mode === 'required') : {} })
   const rows: [string | undefined, string | undefined, boolean | string][] = [
     [undefined, undefined, false],
     ['offered', undefined, false],
@@ -207,32 +211,39 @@ t.test('certificates are shown where one member requires them or both have some'
   for (const [ofA, ofB, wanted] of rows) {
     const [a, b] = [having('a', ofA), having('b', ofB)]
     const what = `${ofA}, ${ofB}`
-    t.same([misfitOf(a, b)?.message ?? mustShow(a, b)], [wanted], what)
-    t.same([misfitOf(b, a)?.message ?? mustShow(b, a)], [wanted], `${what}: alike on both`)
+    t.same([checkCompatibility(a, b)?.message ?? needsCertificates(a, b)], [wanted], what)
+    t.same(
+      [checkCompatibility(b, a)?.message ?? needsCertificates(b, a)],
+      [wanted],
+      `${what}: alike on both`,
+    )
   }
-  t.ok(mustShow(having('a', 'required'), having('b')), 'whoever requires one never does without')
+  t.ok(
+    needsCertificates(having('a', 'required'), having('b')),
+    'whoever requires one never does without',
+  )
 })
 
-t.test('what is shown comes back, and so does its proof', async (t) => {
+t.test('certificate data and proofs round-trip', async (t) => {
   const bytes = Buffer.from('a part of a handshake')
-  const shown = bodyOf(encodeShown(bytes))
-  t.same(decodeShown(shown), bytes)
-  t.equal(decodeShown(bodyOf(encodeAccept())), undefined)
-  t.equal(decodeShown(new Uint8Array()), undefined)
+  const fragment = bodyOf(encodeCertificateData(bytes))
+  t.same(decodeCertificateData(fragment), bytes)
+  t.equal(decodeCertificateData(bodyOf(encodeAccept())), undefined)
+  t.equal(decodeCertificateData(new Uint8Array()), undefined)
   const proof = bodyOf(encodeProof(Buffer.alloc(32, 5)))
   t.same(decodeProof(proof), Buffer.alloc(32, 5))
   t.equal(decodeProof(proof.subarray(0, 32)), undefined)
   t.equal(decodeProof(Buffer.concat([proof, Buffer.from([0])])), undefined)
-  t.equal(decodeProof(shown), undefined)
+  t.equal(decodeProof(fragment), undefined)
 })
 
 t.test('a refusal comes back, cut where it is too long', async (t) => {
   const short = { code: 'ERR_HOTPAIR_PEER_MEMBER', message: 'both are a' } as const
   t.strictSame(decodeRefusal(bodyOf(encodeRefusal(short))), short)
-  const long = { ...short, message: 'é'.repeat(refusalMessageBytes) }
-  t.equal(decodeRefusal(bodyOf(encodeRefusal(long)))?.message.length, refusalMessageBytes / 2)
+  const long = { ...short, message: 'é'.repeat(maxRefusalBytes) }
+  t.equal(decodeRefusal(bodyOf(encodeRefusal(long)))?.message.length, maxRefusalBytes / 2)
   const odd = { ...short, message: `x${long.message}` }
-  t.equal(decodeRefusal(bodyOf(encodeRefusal(odd)))?.message.length, refusalMessageBytes / 2)
+  t.equal(decodeRefusal(bodyOf(encodeRefusal(odd)))?.message.length, maxRefusalBytes / 2)
 })
 
 t.test('a refusal that is cut, or has a code that no refusal has, is none', async (t) => {
@@ -253,9 +264,9 @@ t.test('an accept is one byte and nothing else', async (t) => {
   t.notOk(isAccept(new Uint8Array()))
 })
 
-t.test('a side connection names its load, and is told when to begin', (t) => {
-  const most = 2 ** 48 - 1
-  for (const ask of [0, 1, most]) t.equal(decodeSide(bodyOf(encodeSide(ask))), ask)
+t.test('side and ready packets round-trip, and invalid ones are rejected', (t) => {
+  const max = 2 ** 48 - 1
+  for (const ask of [0, 1, max]) t.equal(decodeSide(bodyOf(encodeSide(ask))), ask)
   const side = bodyOf(encodeSide(7))
   for (let length = 0; length < side.length; length += 1) {
     t.equal(decodeSide(side.subarray(0, length)), undefined, `${length} bytes`)
@@ -273,19 +284,19 @@ t.test('a side connection names its load, and is told when to begin', (t) => {
 t.test('versions may differ where one application can migrate, and nothing else may', async (t) => {
   const a = { node: '20.1.0', appVersion: '1', heartbeatMs: '100' }
   const b = { node: '22.2.0', appVersion: '2', heartbeatMs: '100' }
-  const misfit = (one: Hello['settings'], other: Hello['settings']) => {
-    return misfitOf(helloOf({ settings: one }), helloOf({ member: 'b', settings: other }))
+  const refusal = (one: Hello['settings'], other: Hello['settings']) => {
+    return checkCompatibility(helloOf({ settings: one }), helloOf({ member: 'b', settings: other }))
   }
-  t.match(misfit(a, b)?.message, 'appVersion is "1" on a and "2" on b; node is')
-  t.equal(misfit({ ...a, ...migrateSetting }, b), undefined)
-  t.equal(misfit(a, { ...b, ...migrateSetting }), undefined)
+  t.match(refusal(a, b)?.message, 'appVersion is "1" on a and "2" on b; node is')
+  t.equal(refusal({ ...a, ...migrateSetting }, b), undefined)
+  t.equal(refusal(a, { ...b, ...migrateSetting }), undefined)
   const slower = { ...b, ...migrateSetting, heartbeatMs: '200' }
-  t.equal(misfit(a, slower)?.message, 'heartbeatMs is "100" on a and "200" on b')
+  t.equal(refusal(a, slower)?.message, 'heartbeatMs is "100" on a and "200" on b')
 })
 
-t.test('one that observes fits everybody, and is known by its hello', async (t) => {
+t.test('an observer is compatible, and is recognized by its hello', async (t) => {
   const other = helloOf({ member: 'b' })
   const observer = helloOf({ settings: { ...other.settings, ...observeSetting } })
-  t.equal(misfitOf(observer, other), undefined)
+  t.equal(checkCompatibility(observer, other), undefined)
   t.same([observer, other].map(isObserver), [true, false])
 })

@@ -9,11 +9,11 @@ import t from 'tap'
 import { historyId, incarnationOf } from '#lib/util/branded.js'
 import { crc32c } from '#lib/wire/crc32c.js'
 import {
-  beginnings,
   blockHeader,
   blockHeaderBytes,
   type JournalEntry,
   journalStart,
+  segmentCauses,
   writeEntry,
   writeJournalFrame,
 } from '#lib/wire/journal.js'
@@ -56,7 +56,7 @@ const entry: fc.Arbitrary<JournalEntry> = fc.oneof(
   fc.record(
     {
       type: only('begin'),
-      state: fc.constantFrom(...beginnings),
+      state: fc.constantFrom(...segmentCauses),
       history,
       frameNo: u48,
       imageBytes: u48,
@@ -269,10 +269,10 @@ t.test('whatever the bytes, reading does not throw', async () => {
 
 t.test('what is no journal, or one of another version, is refused in words', async (t) => {
   t.equal(refusalOf(journalStart), undefined)
-  t.match(refusalOf(Buffer.from('hotpair\n    ')), /no journal of hotpair/)
-  t.match(refusalOf(new Uint8Array(0)), /no journal of hotpair/)
+  t.match(refusalOf(Buffer.from('hotpair\n    ')), /not a hotpair journal/)
+  t.match(refusalOf(new Uint8Array(0)), /not a hotpair journal/)
   const newer = Buffer.from(journalStart)
   newer[8] = 2
-  t.equal(refusalOf(newer), 'it has version 2 of its layout, known is 1')
+  t.equal(refusalOf(newer), 'it has format version 2, but only version 1 is supported')
   t.match(refusalOf(journalStart.subarray(0, 9)), /version 0/, 'cut in the middle of it')
 })

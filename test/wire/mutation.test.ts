@@ -1,8 +1,9 @@
 /**
- * Whatever reads bytes from outside, given bytes that were right once: some changed, some left out,
- * some put in. It fails in its declared way only, and looks at nothing before or behind them.
+ * Fuzzes every decoder of external input with mutations of valid bytes. Each may fail only in its
+ * declared way, and must not read outside its input.
  *
- * FUZZ_SECONDS: so long each, with a seed that fast-check prints; else some hundred runs.
+ * FUZZ_SECONDS runs each case that long, with a seed that fast-check prints. The default is a few
+ * hundred runs.
  */
 
 import { isDeepStrictEqual } from 'node:util'
@@ -212,7 +213,7 @@ const cases: readonly Case[] = [
   },
 ]
 
-type Outcome = { readonly is: unknown } | { readonly says: unknown }
+type Outcome = { readonly is: unknown } | { readonly message: unknown }
 
 /** What a decoder makes of `bytes` that stand amid others, which are all `around`. */
 function outcome({ decode, isDeclared }: Case, bytes: Uint8Array, around: number): Outcome {
@@ -222,7 +223,7 @@ function outcome({ decode, isDeclared }: Case, bytes: Uint8Array, around: number
     return { is: decode(memory.subarray(32, 32 + bytes.length)) }
   } catch (error) {
     if (!isDeclared?.(error)) throw error
-    return { says: error instanceof Error ? error.message : error }
+    return { message: error instanceof Error ? error.message : error }
   }
 }
 

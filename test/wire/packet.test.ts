@@ -226,7 +226,7 @@ t.test('misuse of the writer throws', async (t) => {
   t.throws(() => writer.u8(1), { message: /no packet/ })
   writer.begin(1)
   t.throws(() => writer.begin(1), { message: /already/ })
-  t.throws(() => writer.take(), { message: /under way/ })
+  t.throws(() => writer.take(), { message: /still open/ })
   t.throws(() => writer.u48(2 ** 48), { name: 'RangeError' })
   t.throws(() => writer.u48(-1), { name: 'RangeError' })
   t.throws(() => writer.u48(Number.NaN), { name: 'RangeError' })

@@ -1,6 +1,6 @@
 /**
- * The presence of a beat: 128 bytes that come back as they were, and are refused when one byte says
- * what this version does not know.
+ * The 128 bytes of a presence round-trip, and any value that this version does not know is
+ * rejected.
  */
 
 import { deepStrictEqual, strictEqual } from 'node:assert/strict'
@@ -9,13 +9,8 @@ import t from 'tap'
 import type { Mode, ResyncReason, Role } from '#lib/api/events.js'
 import type { Presence } from '#lib/core/state.js'
 import { epochOf, historyId, incarnationOf, millis } from '#lib/util/branded.js'
-import {
-  decodePresence,
-  encodePresence,
-  historyFromBytes,
-  historyToBytes,
-  presenceBytes,
-} from '#lib/wire/presence.js'
+import { historyFromBytes, historyToBytes } from '#lib/wire/fields.js'
+import { decodePresence, encodePresence, presenceBytes } from '#lib/wire/presence.js'
 
 const roles: readonly Role[] = ['starting', 'loading', 'standby', 'primary', 'fenced', 'stopped']
 const reasons: readonly ResyncReason[] = [
@@ -68,7 +63,7 @@ const presence: fc.Arbitrary<Presence> = fc.record(
     ),
     weight: fc.option(
       fc.record(
-        { against: epoch.filter((reign) => reign > 0), alone: count, from: count, whole: count },
+        { against: epoch.filter((value) => value > 0), alone: count, from: count, whole: count },
         plainObject,
       ),
       { nil: undefined },
@@ -96,7 +91,7 @@ const some: Presence = {
   settings: 77n,
 }
 
-t.test('what was said is heard', (t) => {
+t.test('a presence round-trips', (t) => {
   fc.assert(
     fc.property(presence, (said) => {
       const bytes = encodePresence(said)
@@ -176,7 +171,7 @@ t.test('reserved bytes are zero', (t) => {
   t.end()
 })
 
-t.test('why step was lost is a reason that this version knows', (t) => {
+t.test('an unknown resync reason is rejected', (t) => {
   for (let value = 1; value < 256; value += 1) {
     const isRefused = refusedWith((bytes) => bytes.fill(value, 80, 81))
     t.equal(isRefused, value > reasons.length, `reason ${value}`)
@@ -184,7 +179,7 @@ t.test('why step was lost is a reason that this version knows', (t) => {
   t.end()
 })
 
-t.test('what is weighed is weighed against somebody', (t) => {
+t.test('split-brain counters require the epoch of the peer', (t) => {
   for (const place of [96, 104, 112]) {
     t.ok(
       refusedWith((_, view) => view.setBigUint64(place, 1n, true)),
@@ -199,7 +194,7 @@ t.test('what is weighed is weighed against somebody', (t) => {
   t.end()
 })
 
-t.test('a reign above 2^53 - 1 is none', (t) => {
+t.test('an epoch above 2^53 - 1 is rejected', (t) => {
   for (const place of [8, 56, 64, 88]) {
     t.notOk(
       refusedWith((_, view) => view.setBigUint64(place, 2n ** 53n - 1n, true)),

@@ -1,6 +1,5 @@
 /**
- * What was kept is read again, whatever it is; a file that is torn, foreign or newer is refused in
- * words, by every length and every bit.
+ * Any content round-trips. A truncated, damaged, foreign or newer file is rejected with a reason.
  */
 
 import { deepStrictEqual } from 'node:assert/strict'
@@ -52,13 +51,16 @@ t.test('a torn, foreign, newer or empty file is refused in words', async (t) => 
     if (typeof decodeKept('witness', 'line-4', broken) !== 'string')
       t.fail(`bit ${bit} was not noticed`)
   }
-  t.match(decodeKept('witness', 'line-4', new Uint8Array(0)), /not written by a witness of hotpair/)
-  t.match(decodeKept('member', 'line-4', file), /not written by a member of hotpair/)
-  t.match(decodeKept('witness', 'line-4', file.subarray(0, 40)), /cut short or damaged/)
+  t.match(decodeKept('witness', 'line-4', new Uint8Array(0)), /not written by a hotpair witness/)
+  t.match(decodeKept('member', 'line-4', file), /not written by a hotpair member/)
+  t.match(decodeKept('witness', 'line-4', file.subarray(0, 40)), /truncated or damaged/)
   t.match(decodeKept('witness', 'line-5', file), /belongs to pair "line-4"/)
   const newer = Buffer.from(file)
   newer[8] = 2
-  t.match(decodeKept('witness', 'line-4', sealed(newer)), /version 2 of its layout, known is 1/)
+  t.match(
+    decodeKept('witness', 'line-4', sealed(newer)),
+    /format version 2, but only version 1 is supported/,
+  )
   t.equal(
     (
       decodeKept(

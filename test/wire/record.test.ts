@@ -183,7 +183,7 @@ t.test('what cannot be written is our own mistake', async (t) => {
   const inSync = Array.from({ length: maxHolders + 1 }, (_, index) => {
     return { member: 'a', incarnation: incarnationOf(BigInt(index + 1)) } as const
   })
-  t.throws(() => encodeRecord({ ...recordOf({}), inSync }), /at most 8 in sync, not 9/)
+  t.throws(() => encodeRecord({ ...recordOf({}), inSync }), /at most 8 in-sync members, not 9/)
   t.throws(() => encodeRecord({ ...recordOf({}), claim: 1n << 128n }), RangeError)
   t.throws(() => encodeRecord({ ...recordOf({}), claim: -1n }), RangeError)
 })

@@ -1,6 +1,6 @@
 /**
- * What member and witness say to each other comes back as it was said, and anything else is
- * nothing: no decoder throws, and none believes a code that no witness has.
+ * Witness messages round-trip. Decoders never throw, and reject invalid input and unknown error
+ * codes.
  */
 
 import { deepStrictEqual, strictEqual } from 'node:assert/strict'
@@ -59,7 +59,7 @@ const held = (message: object | undefined) =>
     ]),
   )
 
-t.test('what was said is heard, and only by the side that it is for', async () => {
+t.test('messages round-trip, and decode only in their own direction', async () => {
   fc.assert(
     fc.property(questions, (said) => {
       deepStrictEqual(held(decodeQuestion(bodyOf(said))), held(said))
