@@ -1,161 +1,130 @@
 /**
- * What a member has told, the newest thousand, numbered: for whoever comes later and asks what has
- * happened.
- *
- * Each entry is plain data, as it goes over HTTP. Numbers grow by one, so a reader sees what it has
- * missed. What the operator's own side does (a switchover that somebody asked for, callers with a
- * wrong token) is written down between the events of the pair.
+ * Keeps a member's latest events, interleaved with operator actions, for clients that ask later.
+ * Entries are plain JSON data and are numbered consecutively, so a reader can detect a gap.
  */
 
-import type { PairEvent, PairEvents, RoleEvent, TakeoverEvent } from '../api/events.js'
+import type { PairEvent, PairEvents } from '../api/events.js'
 import type { Member } from '../api/member.js'
 import type { MemberId } from '../util/branded.js'
 
-/** Entries that are kept. */
 export const maxEntries = 1_000
 
-/** Something that happened, as a line of JSON. */
+/** One event as `GET /events` returns it. */
 export interface Entry {
+  /** Counts from 1 at each start of the member. */
   readonly no: number
-  /** The member that tells it; an event may have a `member` of its own that it speaks of. */
+  /** The member that emitted the event. A `member` field, if any, is the event's subject. */
   readonly teller: MemberId
-  /** Wall clock of that member, in milliseconds since the epoch. */
+  /** That member's wall clock, in Unix milliseconds. */
   readonly at: number
-  /** An event of the pair by its name, or `operator`. */
+  /** The name of a pair event, or `operator` for an `OperatorAct`. */
   readonly type: PairEvent['type'] | 'operator'
   readonly [detail: string]: unknown
 }
 
-/** What an operator, or somebody who would be one, has done. */
+/** A switchover or forced promotion requested over HTTP, or a refused request. */
 export interface OperatorAct {
   readonly at: number
   readonly what: 'switchover' | 'force' | 'refused'
-  /** Who shall begin, where it is forced. */
+  /** For `force`: the member to promote. */
   readonly to?: MemberId
-  /** Of `refused`: how many were turned away since the last such entry; the rest is of the last. */
+  /** For `refused`: requests since the previous such entry. The other fields describe the last. */
   readonly count?: number
-  /** Who, as far as it is known, and why. */
+  /** The client's address, if known. */
   readonly by: string | undefined
   readonly reason: string | undefined
 }
 
-type Name = PairEvent['type']
+export type LoggedEvent = PairEvent | ({ readonly type: 'operator' } & OperatorAct)
 
-/** Every event of a member; the compiler sees to it that none is missing. */
-const names: Readonly<Record<Name, true>> = {
-  role: true,
-  mode: true,
-  verdict: true,
-  takeover: true,
-  observed: true,
-  skipped: true,
-  switchover: true,
-  reunion: true,
-  orphaned: true,
-  refused: true,
-  fault: true,
-  link: true,
-  unit: true,
-  arbiter: true,
-  resync: true,
-}
+/** Every event type of a member. As a mapped type, the list is checked for completeness. */
+export const eventTypes: readonly PairEvent['type'][] = Object.values({
+  role: 'role',
+  mode: 'mode',
+  verdict: 'verdict',
+  takeover: 'takeover',
+  observed: 'observed',
+  skipped: 'skipped',
+  switchover: 'switchover',
+  reunion: 'reunion',
+  orphaned: 'orphaned',
+  refused: 'refused',
+  fault: 'fault',
+  link: 'link',
+  unit: 'unit',
+  arbiter: 'arbiter',
+  resync: 'resync',
+} satisfies { [Type in PairEvent['type']]: Type })
 
 export class EventLog {
   readonly #member: Pick<Member<unknown>, 'on' | 'off'>
   readonly #id: MemberId
   readonly #listeners = new Set<(entry: Entry) => void>()
-  readonly #actListeners = new Set<(act: OperatorAct) => void>()
+  readonly #actionListeners = new Set<(action: OperatorAct) => void>()
+  readonly #latest: Partial<PairEvents> = {}
   #entries: Entry[] = []
   #last = 0
-  #role: RoleEvent | undefined
-  #takeover: TakeoverEvent | undefined
-  #resync: PairEvents['resync'] | undefined
-  #orphaned: PairEvents['orphaned'] | undefined
 
   constructor(member: Pick<Member<unknown>, 'on' | 'off'>, id: MemberId) {
     this.#member = member
     this.#id = id
-    for (const name of Object.keys(names)) if (isName(name)) member.on(name, this.#note)
+    for (const type of eventTypes) member.on(type, this.#onEvent)
   }
 
-  /** The last change of the role, since this chronicle was begun. */
-  get role(): RoleEvent | undefined {
-    return this.#role
+  /** The latest event of each type, even if its entry has been dropped. */
+  get latest(): Partial<PairEvents> {
+    return this.#latest
   }
 
-  /** The last takeover by this member, with the time of each phase. */
-  get takeover(): TakeoverEvent | undefined {
-    return this.#takeover
-  }
-
-  /** The last time that a member has lost step, as this one tells it. */
-  get resync(): PairEvents['resync'] | undefined {
-    return this.#resync
-  }
-
-  /** The last report of frames that only a former state of this member had. */
-  get orphaned(): PairEvents['orphaned'] | undefined {
-    return this.#orphaned
-  }
-
-  /** The number of the newest entry; 0 before any. */
+  /** The number of the newest entry, or 0. */
   get last(): number {
     return this.#last
   }
 
-  /** What came after entry `no`, as far as it is kept. */
+  /** The retained entries after entry `no`. */
   after(no: number): readonly Entry[] {
     return this.#entries.filter((entry) => entry.no > no)
   }
 
-  /** Calls `listener` with each new entry, until what is returned is called. */
+  /** Calls `listener` with each new entry until the returned function is called. */
   follow(listener: (entry: Entry) => void): () => void {
     this.#listeners.add(listener)
     return () => this.#listeners.delete(listener)
   }
 
-  /** Calls `listener` with whatever operators do from now on. */
-  followActs(listener: (act: OperatorAct) => void): void {
-    this.#actListeners.add(listener)
+  followActions(listener: (action: OperatorAct) => void): void {
+    this.#actionListeners.add(listener)
   }
 
-  /** Writes down what is no event of the pair. */
-  act(act: OperatorAct): void {
-    this.#write({ type: 'operator', ...act })
-    for (const listener of this.#actListeners) listener(act)
+  recordAction(action: OperatorAct): void {
+    this.#append({ type: 'operator', ...action })
+    for (const listener of this.#actionListeners) listener(action)
   }
 
   close(): void {
-    for (const name of Object.keys(names)) if (isName(name)) this.#member.off(name, this.#note)
+    for (const type of eventTypes) this.#member.off(type, this.#onEvent)
     this.#listeners.clear()
-    this.#actListeners.clear()
+    this.#actionListeners.clear()
   }
 
-  readonly #note = (event: PairEvents[Name]): void => {
-    if (event.type === 'role') this.#role = event
-    if (event.type === 'takeover') this.#takeover = event
-    if (event.type === 'resync') this.#resync = event
-    if (event.type === 'orphaned') this.#orphaned = event
-    this.#write(event)
+  readonly #onEvent = (event: PairEvent): void => {
+    Object.assign(this.#latest, { [event.type]: event })
+    this.#append(event)
   }
 
-  #write(event: PairEvent | ({ readonly type: 'operator' } & OperatorAct)): void {
+  #append(event: LoggedEvent): void {
     this.#last += 1
-    const entry: Entry = { no: this.#last, teller: this.#id, ...plain(event) }
+    const entry: Entry = { no: this.#last, teller: this.#id, ...withPlainError(event) }
     this.#entries.push(entry)
     if (this.#entries.length > maxEntries) this.#entries = this.#entries.slice(-maxEntries)
     for (const listener of this.#listeners) listener(entry)
   }
 }
 
-/** An error says its code and its sentence, and nothing of the machine. */
-function plain<Event extends object>(event: Event): Event {
+/** Reduces an error to its code and message, so that no stack trace is served. */
+function withPlainError<Event extends object>(event: Event): Event {
   if (!('error' in event) || !(event.error instanceof Error)) return event
   const { error } = event
   const code = 'code' in error ? String(error.code) : undefined
   return { ...event, error: { code, message: error.message } }
-}
-
-function isName(name: string): name is Name {
-  return Object.hasOwn(names, name)
 }

@@ -1,141 +1,88 @@
 /**
- * The events of a member as lines of the application's own log: any logger that is called like
- * pino's.
- *
- * Each event is one line, with a level by which a person may be woken: `error` where something was
- * lost or will not mend by itself, `warn` where the pair is less than whole or was, `info` for the
- * rest. Before them stands what this member cannot promise as it is configured. The logger is
- * called at once, so it must not wait for its disk.
+ * Writes a member's events to the application's logger, one line each. The logger is called
+ * synchronously, so it must not block on its disk.
  */
 
-import type { PairEvent, PairEvents } from '../api/events.js'
+import type { PairEvent } from '../api/events.js'
 import type { Member } from '../api/member.js'
 import { printable } from '../util/printable.js'
-import type { EventLog, OperatorAct } from './event-log.js'
+import { type EventLog, eventTypes } from './event-log.js'
+import { describeEvent } from './text/events.js'
 
-/** What is needed of a logger: pino, and whatever is called like it. */
+/** A logger with pino's call signature: the fields first, then the message. */
 export interface Logger {
   info(fields: object, message: string): void
   warn(fields: object, message: string): void
   error(fields: object, message: string): void
 }
 
-type Name = PairEvent['type']
-type Line = readonly [level: keyof Logger, message: string]
-type Lines = { readonly [Of in Name]: (event: PairEvents[Of]) => Line }
-
-/** The compiler sees to it that no event is missing. */
-const lines: Lines = {
-  role: ({ role, from, cause }) => [
-    role === 'fenced' ? 'warn' : 'info',
-    `this member is ${role}, after ${from}: ${cause}`,
-  ],
-  mode: ({ mode }) => {
-    if (mode === 'paired') return ['info', 'the standby is in sync and may take over']
-    return ['warn', mode === 'solo' ? 'this member rules alone' : 'this member rules and waits']
-  },
-  verdict: ({ verdict, silenceMs }) =>
-    verdict === 'alive'
-      ? ['info', 'the other member is alive']
-      : ['warn', `the other member is ${verdict}, after ${Math.round(silenceMs)} ms`],
-  takeover: ({ verdict, tookMs, inDoubt }) => [
-    'warn',
-    `took over within ${Math.round(tookMs)} ms (${verdict}), ${inDoubt.length} outputs in doubt`,
-  ],
-  observed: ({ verdict }) => [
-    'warn',
-    `a takeover would have happened now: the other member is ${verdict}`,
-  ],
-  skipped: ({ frameNo }) => [
-    'error',
-    `frame ${frameNo} was left out: the former primary hung in it`,
-  ],
-  switchover: ({ outcome, tookMs }) => [
-    outcome === 'done' || outcome === 'cancelled' ? 'info' : 'warn',
-    `a switchover has ended after ${Math.round(tookMs)} ms: ${outcome}`,
-  ],
-  reunion: ({ outcome }) => [
-    outcome === 'halts' ? 'error' : 'warn',
-    `both members had ruled apart; this one ${outcome}`,
-  ],
-  orphaned: ({ frameCount, lostCount }) => [
-    lostCount > 0 ? 'error' : 'warn',
-    `${frameCount} frames went with the former state of this member, ${lostCount} of them are lost`,
-  ],
-  refused: ({ message }) => ['warn', message],
-  fault: ({ error }) => ['error', error.message],
-  link: ({ up, address, reason }) =>
-    up
-      ? ['info', `the data link to ${address} is up`]
-      : ['warn', `the data link to ${address} is down: ${reason}`],
-  unit: ({ place, reason }) => [
-    place === 'process' ? 'info' : 'warn',
-    `the beats are sent by ${place === 'process' ? 'the unit' : 'the server'}: ${reason}`,
-  ],
-  arbiter: ({ isReachable, reason }) =>
-    isReachable ? ['info', 'the arbiter answers'] : ['warn', `the arbiter is away: ${reason}`],
-  resync: ({ member, reason }) => ['warn', `member ${member} has lost step and loads: ${reason}`],
-}
-
 /**
- * Writes each event of `member` to `logger` as one line, until what is returned is called. First
- * comes a warning for each of `status().limits`.
+ * Logs a warning for each of `status().limits`, then every event of `member` until the returned
+ * function is called.
  *
- * The fields are `pair`, `member`, `event` with its payload, and for a fault `err`.
+ * The level is `error` if something was lost or needs an operator, `warn` if the pair is or was
+ * degraded, and `info` otherwise. The fields are `pair`, `member`, `event` and, for a fault, `err`.
  */
 export function logTo<State>(member: Member<State>, logger: Logger): () => void {
   const { pair, member: self, limits } = member.status()
   for (const limit of limits) logger.warn({ pair, member: self }, limit)
-  const ends = Object.keys(lines)
-    .filter(isName)
-    .map((name) => follow(member, name, logger))
+  const write = (event: PairEvent) => {
+    const fields = { pair, member: self, ...fieldsOf(event) }
+    logger[levelOf(event)](fields, printable(describeEvent(event)))
+  }
+  for (const type of eventTypes) member.on(type, write)
   return () => {
-    for (const end of ends) end()
+    for (const type of eventTypes) member.off(type, write)
   }
 }
 
-const actions: Readonly<Record<OperatorAct['what'], string>> = {
-  switchover: 'asks for a switchover',
-  force: 'forces a member to rule',
-  refused: 'was turned away',
-}
-
-/** Writes whatever operators do to `logger` as one line, for as long as `chronicle` is open. */
-export function logActs(
+/** Logs every operator action as a warning until `eventLog` is closed. */
+export function logActions(
   eventLog: EventLog,
   member: Pick<Member<unknown>, 'status'>,
   logger: Logger,
 ): void {
   const { pair, member: self } = member.status()
-  eventLog.followActs((act) => {
-    const { what, by = 'somebody', count = 1, reason } = act
-    const many = count === 1 ? '' : `, the last of ${count}`
-    const says = `${by} ${actions[what]}${many}${reason === undefined ? '' : `: ${reason}`}`
-    logger.warn({ pair, member: self, event: { type: 'operator', ...act } }, printable(says))
+  eventLog.followActions((action) => {
+    const event = { type: 'operator', ...action } as const
+    logger.warn({ pair, member: self, event }, printable(describeEvent(event)))
   })
 }
 
-function follow<Of extends Name>(
-  member: Pick<Member<unknown>, 'status' | 'on' | 'off'>,
-  name: Of,
-  logger: Logger,
-): () => void {
-  const { pair, member: self } = member.status()
-  const write = (event: PairEvents[Of]) => {
-    const [level, message] = lines[name](event)
-    logger[level]({ pair, member: self, ...fieldsOf(event) }, printable(message))
+function levelOf(event: PairEvent): keyof Logger {
+  switch (event.type) {
+    case 'role':
+      return event.role === 'fenced' ? 'warn' : 'info'
+    case 'mode':
+      return event.mode === 'paired' ? 'info' : 'warn'
+    case 'verdict':
+      return event.verdict === 'alive' ? 'info' : 'warn'
+    case 'switchover':
+      return event.outcome === 'done' || event.outcome === 'cancelled' ? 'info' : 'warn'
+    case 'link':
+      return event.up ? 'info' : 'warn'
+    case 'unit':
+      return event.place === 'process' ? 'info' : 'warn'
+    case 'arbiter':
+      return event.isReachable ? 'info' : 'warn'
+    case 'reunion':
+      return event.outcome === 'halts' ? 'error' : 'warn'
+    case 'orphaned':
+      return event.lostCount > 0 ? 'error' : 'warn'
+    case 'takeover':
+    case 'observed':
+    case 'refused':
+    case 'resync':
+      return 'warn'
+    case 'skipped':
+    case 'fault':
+      return 'error'
   }
-  member.on(name, write)
-  return () => void member.off(name, write)
 }
 
-/** An error stands apart, where loggers look for it. */
+/** Moves a fault's error to `err`, where loggers look for it. */
 function fieldsOf(event: PairEvent): object {
   if (event.type !== 'fault') return { event }
   const { error: err, ...rest } = event
   return { event: rest, err }
-}
-
-function isName(name: string): name is Name {
-  return Object.hasOwn(lines, name)
 }

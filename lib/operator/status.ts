@@ -124,7 +124,7 @@ export function memberStatusOf(
   const { pair, role, mode, phase, epoch, history, readiness, peer, isLinked, counts } = status
   const { roundTripMs, unit, arbiter, record, secrets, certificate } = status
   const { refused, mixed, settings, limits, orphanedFrames } = status
-  const { role: last, takeover, orphaned, resync } = eventLog
+  const { role: last, takeover, orphaned, resync } = eventLog.latest
   // One that was told before this member came to its role speaks of another one.
   const change = last?.role === role ? last : undefined
   return {

@@ -1,6 +1,5 @@
 /**
- * The application's own log has who did what to the pair, and why: also when it is looked for long
- * after the member has ended.
+ * Operator actions reach the application's log, which outlives the member's event log.
  */
 
 import { type Logger, OperatorClient } from 'hotpair/operator'
@@ -8,7 +7,7 @@ import t from 'tap'
 import { soon } from '../member/support.js'
 import { openServedPair, token } from './support.js'
 
-t.test('a switchover and a stranger are lines with a name and a reason', async (t) => {
+t.test('a switchover and a refused request are logged with client and reason', async (t) => {
   const lines: unknown[] = []
   const at = (level: string) => (fields: object, message: string) => {
     lines.push({ level, message, ...fields })
@@ -22,6 +21,6 @@ t.test('a switchover and a stranger are lines with a name and a reason', async (
   await soon(ask(token), 'an answer')
   t.match(lines, [
     { level: 'warn', pair: 'test', member: 'a', event: { type: 'operator', what: 'refused' } },
-    { level: 'warn', message: / asks for a switchover: new fans$/ },
+    { level: 'warn', message: /^switchover requested by .*: new fans$/ },
   ])
 })

@@ -1,6 +1,5 @@
 /**
- * A logger that is handed in: what a real pair tells it, line by line, through a switchover, a
- * fault and the end of the other member.
+ * What `logTo` writes for a real pair during a switchover, a fault and the peer's exit.
  */
 
 import { PairError, type PairEvent } from 'hotpair'
@@ -17,9 +16,9 @@ interface Line {
 }
 
 /** Called like pino: fields first. */
-function keeping(lines: Line[]): Logger {
+function recordingLogger(lines: Line[]): Logger {
   const at = (level: string) => (fields: object, message: string) => {
-    // What is compared below is whether these are the fields.
+    // The assertions below check these fields.
     lines.push({ level, fields: fields as Line['fields'], message })
   }
   return { info: at('info'), warn: at('warn'), error: at('error') }
@@ -28,28 +27,38 @@ function keeping(lines: Line[]): Logger {
 t.test('each event of a pair is one line, with a level and a sentence', async (t) => {
   const { first, second } = await openPair(t, echo)
   const lines: Line[] = []
-  const stop = logTo(second, keeping(lines))
+  const stop = logTo(second, recordingLogger(lines))
   const roles = collect(second, 'role')
-  await soon(first.switchover(), 'the other member rules')
-  await soon(second.until('paired'), 'the pair is whole')
-  second.report(new PairError('ERR_HOTPAIR_DELIVER', 'the printer is out of paper'))
+  await soon(first.switchover(), 'the peer is primary')
+  await soon(second.until('paired'), 'the members are paired')
+  second.report(new PairError('ERR_HOTPAIR_DELIVER', 'the printer\nis out of paper'))
   await first.close()
-  await eventually(() => second.mode === 'solo', 'it rules alone')
+  await eventually(() => second.mode === 'solo', 'it runs without a standby')
   const isEndOfLink = ({ event }: Line['fields']) => event?.type === 'link' && !event.up
   await eventually(() => lines.some(({ fields }) => isEndOfLink(fields)), 'the link ends')
 
-  const said = lines.map(({ level, message }) => `${level}: ${message}`)
+  const logged = lines.map(({ level, message }) => `${level}: ${message}`)
   t.match(lines[0]?.fields, { pair: 'test', member: 'b' })
-  t.match(said[0], /^warn: arbiter 'none': two members .* may both rule$/, 'first what is not safe')
-  t.ok(said.includes('info: this member is primary, after standby: switchover'))
-  t.ok(said.includes('info: the standby is in sync and may take over'))
-  t.ok(said.includes('error: the printer is out of paper'))
-  t.ok(said.includes('warn: this member rules alone'))
-  t.ok(said.some((line) => /^warn: the data link to 127.0.0.1:\d+ is down: ./.test(line)))
+  t.equal(logged[0], `warn: ${second.status().limits[0]}`, 'the limits come first')
+  t.match(logged[0], /arbiter 'none'/)
+  for (const pattern of [
+    /^info: changed from standby to primary in epoch \d+: switchover$/,
+    /^info: paired with a standby that can take over in epoch \d+$/,
+    /^error: the printer\\nis out of paper \(ERR_HOTPAIR_DELIVER\)$/,
+    /^warn: running without a standby in epoch \d+$/,
+    /^warn: the data link to 127.0.0.1:\d+ is down: ./,
+  ]) {
+    t.ok(
+      logged.some((line) => pattern.test(line)),
+      String(pattern),
+    )
+  }
   const fault = lines.find(({ fields }) => fields.event?.type === 'fault')
   t.match(fault?.fields.err, { code: 'ERR_HOTPAIR_DELIVER' })
-  const told = lines.map(({ fields }) => fields.event).filter((event) => event?.type === 'role')
-  t.same(told, roles, 'the event itself is among the fields')
+  const roleEvents = lines
+    .map(({ fields }) => fields.event)
+    .filter((event) => event?.type === 'role')
+  t.same(roleEvents, roles, 'the event itself is among the fields')
 
   stop()
   const count = lines.length

@@ -122,7 +122,7 @@ interface Refused {
 }
 
 export class Refusals {
-  readonly #eventLog: Pick<EventLog, 'act'>
+  readonly #eventLog: Pick<EventLog, 'recordAction'>
   readonly #clock: ClockPort
   /** How long it is quiet after the next entry. */
   #quietMs = shortestQuietMs
@@ -133,7 +133,7 @@ export class Refusals {
   #last: Refused | undefined
   #lastAt: Instant
 
-  constructor(eventLog: Pick<EventLog, 'act'>, clock: ClockPort) {
+  constructor(eventLog: Pick<EventLog, 'recordAction'>, clock: ClockPort) {
     this.#eventLog = eventLog
     this.#clock = clock
     this.#lastAt = clock.now()
@@ -162,6 +162,6 @@ export class Refusals {
     this.#count = 0
     this.#timer = this.#clock.setTimer(this.#quietMs, () => this.#tell())
     this.#quietMs = millis(Math.min(2 * this.#quietMs, longestQuietMs))
-    this.#eventLog.act({ at: this.#clock.wall(), ...act })
+    this.#eventLog.recordAction({ at: this.#clock.wall(), ...act })
   }
 }

@@ -80,7 +80,7 @@ export async function forceHere(
     const says = `member ${to} would ${would}; ${lost}`
     return { ...answer, isDone: false, epoch: undefined, tookMs: undefined, says }
   }
-  eventLog.act({ at: clock.wall(), what: 'force', to, by, reason })
+  eventLog.recordAction({ at: clock.wall(), what: 'force', to, by, reason })
   const began = clock.now()
   const late = new AbortController()
   const timer = clock.setTimer(millis(deadlineMs), () => {
@@ -109,7 +109,7 @@ export async function forceThere(
   }
   if (!needsNoWord(seen)) refuseBeside(member.status(), seen.role)
   // That one sees only that this one asks.
-  if (isDryRun !== true) eventLog.act({ at: clock.wall(), what: 'force', to, by, reason })
+  if (isDryRun !== true) eventLog.recordAction({ at: clock.wall(), what: 'force', to, by, reason })
   return other.switchover(wish, limitMs)
 }
 

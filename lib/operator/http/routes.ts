@@ -376,7 +376,8 @@ const policy = [
 
 /** The file at `path`; undefined: there is none. `peer`: where the other member is asked. */
 export async function pageFile(path: string, peer?: URL): Promise<PageFile | undefined> {
-  const name = path === '/' ? 'index.html' : /^\/page\/([a-z0-9-]+\.[a-z]+)$/.exec(path)?.[1]
+  const name =
+    path === '/' ? 'page/index.html' : /^\/((?:page|text)\/[a-z0-9-]+\.[a-z]+)$/.exec(path)?.[1]
   const type = types[name?.split('.')[1] ?? '']
   if (name === undefined || type === undefined) return undefined
   const headers = {
@@ -385,7 +386,7 @@ export async function pageFile(path: string, peer?: URL): Promise<PageFile | und
     'referrer-policy': 'no-referrer',
   }
   try {
-    return { headers, bytes: await readFile(new URL(`../page/${name}`, import.meta.url)) }
+    return { headers, bytes: await readFile(new URL(`../${name}`, import.meta.url)) }
   } catch {
     return undefined
   }

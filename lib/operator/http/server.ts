@@ -13,7 +13,7 @@ import type { ClockPort } from '../../ports/clock.js'
 import { systemClock } from '../../runtime/clock.js'
 import { OperatorClient } from '../client.js'
 import { EventLog } from '../event-log.js'
-import { logActs } from '../log.js'
+import { logActions } from '../log.js'
 import { type OperatorOptions, type OperatorSettings, operatorSettings } from '../options.js'
 import type { Served } from '../status.js'
 import { Lately } from '../status.js'
@@ -63,7 +63,7 @@ export async function serveWith(
   settings: OperatorSettings,
   eventLog: EventLog,
 ): Promise<Operator> {
-  if (settings.logger) logActs(eventLog, member, settings.logger)
+  if (settings.logger) logActions(eventLog, member, settings.logger)
   const side = new OperatorSide(member, settings, { eventLog, clock: systemClock })
   await side.open()
   return side

@@ -64,7 +64,7 @@ export class Switching {
     }
     const at = this.#clock.wall()
     this.#running = askedFor(wish, by)
-    this.#eventLog.act({ at, what: 'switchover', by, reason: wish.reason })
+    this.#eventLog.recordAction({ at, what: 'switchover', by, reason: wish.reason })
     let shutAt: Instant | undefined
     const onRole = () => {
       shutAt = this.#clock.now()

@@ -3,11 +3,11 @@
  */
 
 import type { PairStatus } from '#lib/operator/status.js'
+import { count, duration } from '../text/format.js'
 import { Chart } from './chart.js'
 import { wall } from './clock.js'
 import { part } from './dom.js'
 import { Past } from './past.js'
-import { count, millis } from './words.js'
 
 type Sight = PairStatus['members']['a']
 
@@ -18,7 +18,7 @@ export class Charts {
   readonly #charts: readonly Chart[] = [
     new Chart(part(document, '#round-trip'), this.#roundTrip, {
       lines: ['a', 'b'],
-      write: (ms) => `${millis(ms)} ms`,
+      write: duration,
       least: 1,
     }),
     new Chart(part(document, '#behind'), this.#behind, {

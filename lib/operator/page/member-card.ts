@@ -4,10 +4,16 @@
  */
 
 import type { LinkStatus, MemberStatus, PairStatus, QueueStatus } from '#lib/operator/status.js'
+import { describeCause } from '../text/events.js'
+import {
+  capitalize as capital,
+  count,
+  duration,
+  roundMillis as millis,
+  sentence,
+} from '../text/format.js'
 import { timeOfDay, wall } from './clock.js'
 import { copyOf, fill, make, part, say, shape } from './dom.js'
-import { causeWords } from './sentences.js'
-import { capital, count, duration, millis, plain, sentence } from './words.js'
 
 type Sight = PairStatus['members']['a']
 
@@ -110,7 +116,7 @@ function originOf({ mode, phase, since, cause, verdict }: MemberStatus): string 
   const done = phase === undefined ? '' : phases[phase]
   const how = mode === undefined ? done : modes[mode]
   const when = since === undefined ? '' : ` since ${timeOfDay(since)}`
-  const why = cause === undefined ? '' : ` (${causeWords({ cause, verdict })})`
+  const why = cause === undefined ? '' : ` (${describeCause(cause, verdict)})`
   return `${how}${when}${why}`.trim()
 }
 
@@ -126,11 +132,11 @@ const phases = {
 /** `alive`, unless it says nothing for longer than beats should take. */
 function conditionOf({ condition, silentMs }: NonNullable<MemberStatus['peer']>): string {
   const isLate = condition === 'alive' && silentMs >= longSilenceMs
-  return isLate ? `silent for ${duration(silentMs)}` : plain(condition)
+  return isLate ? `silent for ${duration(silentMs)}` : condition
 }
 
 /** A member whose operator's side is gone may live all the same: the beats know. */
 function heardBy(other: Sight): string {
   if (!('role' in other) || other.peer === undefined) return ''
-  return `${plain(other.peer.condition)}, last heard ${duration(other.peer.silentMs)} ago`
+  return `${other.peer.condition}, last heard ${duration(other.peer.silentMs)} ago`
 }

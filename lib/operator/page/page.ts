@@ -3,6 +3,7 @@
  */
 
 import type { PairStatus } from '#lib/operator/status.js'
+import { sentence } from '../text/format.js'
 import { Charts } from './charts.js'
 import { timeOfDay, wall } from './clock.js'
 import type { Contact } from './contact.js'
@@ -10,7 +11,6 @@ import { fill, make, part, say, shape } from './dom.js'
 import { MemberCard } from './member-card.js'
 import { inWords, type Outlook } from './outlook.js'
 import { Said } from './said.js'
-import { sentence } from './words.js'
 
 export class Page {
   readonly #contact: Contact

@@ -4,10 +4,10 @@
  */
 
 import type { SwitchoverAnswer } from '#lib/operator/client.js'
+import { duration, sentence } from '../text/format.js'
 import { every, steady } from './clock.js'
 import type { Contact } from './contact.js'
 import { part, say } from './dom.js'
-import { duration, sentence } from './words.js'
 
 /** The members give up by themselves before that. */
 const longestMs = 30_000

@@ -1,123 +1,174 @@
 /**
- * Something that has happened, as one line: when, on which member, what, and what there is to know
- * about it. Pure.
+ * Describes events in English for the command line, the log and the status page.
+ *
+ * Events may come from a member of another release, so unknown types and values are shown as they
+ * are. Descriptions contain text from users and peers, unescaped: pass them through `printable`
+ * before writing them to a terminal or a log.
  */
 
-import type { RoleCause, Verdict } from '../../api/events.js'
-import { printable } from '../../util/printable.js'
-import type { Entry } from '../event-log.js'
-import { counted, dayAndTime, duration } from './format.js'
-
-type Told = Readonly<Record<string, unknown>>
-
-/** What each event says behind its name. */
-const sentences: Readonly<Record<Entry['type'], (told: Told) => string>> = {
-  role: ({ from, role, epoch, cause, verdict }) =>
-    `from ${from} to ${role} in reign ${epoch}: ${describeCause(cause, verdict)}`,
-  mode: ({ mode, epoch }) => `${mode} in reign ${epoch}`,
-  verdict: ({ verdict, silenceMs }) => {
-    if (verdict === 'alive') return 'the other member is alive'
-    return `the other member is ${verdict}, silent for ${time(silenceMs)}`
-  },
-  takeover: ({ epoch, frameNo, tookMs, inDoubt }) => {
-    const doubts = counted(Array.isArray(inDoubt) ? inDoubt.length : 0, 'output')
-    return `rules in reign ${epoch} from frame ${frameNo} on, after ${time(tookMs)}; in doubt: ${doubts}`
-  },
-  observed: ({ verdict, epoch }) =>
-    `would have taken reign ${epoch} over now: the other member is ${verdict}`,
-  skipped: ({ frameNo, kind, source, seq }) => `frame ${frameNo}: ${kind} ${seq} of '${source}'`,
-  switchover: ({ outcome, epoch, tookMs }) => `${outcome}: reign ${epoch}, after ${time(tookMs)}`,
-  reunion: ({ outcome, epoch }) => `this member ${outcome}, and has ended reign ${epoch}`,
-  orphaned: ({ frameCount, lostCount, path }) => {
-    const report = path === undefined ? 'there is no report' : `see ${path}`
-    return `${frameCount} frames gave way, ${lostCount} inputs are lost: ${report}`
-  },
-  refused: ({ code, message, address }) => `${address}: ${message} (${code})`,
-  fault: ({ error, frameNo, channel }) => {
-    const frame = frameNo === undefined ? '' : `, frame ${frameNo}`
-    return `${faultIn(error)}${frame}${channel === undefined ? '' : `, channel '${channel}'`}`
-  },
-  link: ({ up, address, reason }) => `${up ? 'up' : 'down'}, ${address}${because(reason)}`,
-  unit: ({ place, reason }) => `${place}${because(reason)}`,
-  arbiter: ({ isReachable, reason }) =>
-    `${isReachable ? 'answers' : 'does not answer'}${because(reason)}`,
-  resync: ({ member, reason, inARow, waitMs }) => {
-    const wait = waitMs === 0 ? '' : `, and waits for ${time(waitMs)}`
-    return `member ${member} has lost step (${reason}) and loads again, ${inARow} in a row${wait}`
-  },
-  operator: ({ what, to, by = 'somebody', count = 1, reason }) => {
-    if (what === 'refused') {
-      const many = count === 1 ? '' : `, the last of ${count}`
-      return `${by} was turned away${many}${because(reason)}`
-    }
-    const whom = to === undefined ? '' : ` of member ${to}`
-    return `${what}${whom} asked for by ${by}${because(reason)}`
-  },
-}
-
-/** The longest name, so that what follows stands below each other. */
-const width = Math.max(...Object.keys(sentences).map((name) => name.length))
-
-export function eventText(entry: Entry): string {
-  const { no: _, at, teller, type, ...told } = entry
-  // A later version may tell what this one has no words for.
-  const says = Object.hasOwn(sentences, type) ? sentences[type](told) : JSON.stringify(told)
-  const ms = String(Math.floor(at) % 1_000).padStart(3, '0')
-  return printable(`${dayAndTime(at)}.${ms}  ${teller}  ${type.padEnd(width)}  ${says}`)
-}
-
-function time(ms: unknown): string {
-  return duration(Number(ms))
-}
-
-function because(reason: unknown): string {
-  return reason === undefined ? '' : `: ${reason}`
-}
-
-function faultIn(error: unknown): string {
-  const { message, code }: { message?: unknown; code?: unknown } =
-    typeof error === 'object' && error !== null ? error : {}
-  return `${message}${code === undefined ? '' : ` (${code})`}`
-}
-
-/* MERGED causes.ts:
- * Why a member has the role that it has, in words that fit behind 'since …:'.
- */
+import type {
+  Mode,
+  ReunionOutcome,
+  RoleCause,
+  SwitchoverOutcome,
+  TakeoverEvent,
+} from '../../api/events.js'
+import type { Entry, LoggedEvent, OperatorAct } from '../event-log.js'
+import { counted, day, duration, exactTime } from './format.js'
 
 const causes: Readonly<Record<RoleCause, string>> = {
-  opened: 'it was opened',
-  'first-up': 'it was opened, and heard nobody',
-  'draw-won': 'both were blank, and the draw chose it',
-  'heard-primary': 'it heard the other one rule',
-  paired: 'it holds the whole state',
-  takeover: 'it took over, the other one having given the rule up',
-  renounced: 'it was asked to give its place up',
-  resync: 'it had lost step',
+  opened: 'the member was opened',
+  'first-up': 'no peer was found at startup',
+  'draw-won': 'both members started empty, and this one won the draw',
+  'heard-primary': 'the peer is primary',
+  paired: 'the state transfer completed',
+  takeover: 'takeover after the peer stepped down',
+  renounced: 'the member was asked to step down',
+  resync: 'the standby lost sync',
   switchover: 'switchover',
-  'higher-epoch': 'it heard of a later reign',
-  'peer-lost': 'the other one was lost',
-  'deliver-stuck': 'its deliveries did not settle',
-  closed: 'it was closed',
-  invariant: 'a rule of the pair was found broken',
-  suspect: 'it halted before the frame in which the other one hung',
-  forced: 'an operator forced it',
-  reunion: 'it met the other one, which had ruled too',
+  'higher-epoch': 'a later epoch exists',
+  'peer-lost': 'the peer was lost',
+  'deliver-stuck': 'deliveries did not settle',
+  closed: 'the member was closed',
+  invariant: 'an internal invariant was violated',
+  suspect: 'halted before the frame in which the peer hung',
+  forced: 'forced by an operator',
+  reunion: 'split-brain resolution',
 }
 
-const verdicts: Readonly<Record<Verdict, string>> = {
-  'process-gone': 'was gone',
-  unreachable: 'was not heard any more',
+/** Each completes "the peer ...". */
+const verdicts: Readonly<Record<TakeoverEvent['verdict'], string>> = {
+  'process-gone': 'exited',
+  unreachable: 'became unreachable',
   hung: 'hung',
+  renounced: 'stepped down',
 }
 
-/** A word that a later version has added is shown as it is. */
-export function describeCause(cause: unknown, verdict: unknown): string {
-  if (cause === 'takeover' && isKeyOf(verdicts, verdict)) {
-    return `it took over, the other one ${verdicts[verdict]}`
+const modes: Readonly<Record<Mode, string>> = {
+  solo: 'running without a standby',
+  paired: 'paired with a standby that can take over',
+  waiting: 'holding back new outputs',
+}
+
+const switchoverOutcomes: Readonly<Record<SwitchoverOutcome, string>> = {
+  done: 'completed',
+  'not-possible': 'not possible, nothing was changed',
+  timeout: 'rolled back, draining timed out',
+  cancelled: 'cancelled',
+  'standby-lost': 'rolled back, the standby was lost',
+  refused: 'reverted, the peer stepped down or was lost',
+  unknown: 'outcome unknown, the peer may or may not be primary',
+  closed: 'interrupted, the member was closed',
+}
+
+const splitBrainOutcomes: Readonly<Record<ReunionOutcome, string>> = {
+  'goes-on': 'stays primary',
+  yields: 'steps down',
+  halts: 'halts and waits for an operator',
+}
+
+type Descriptions = {
+  readonly [Type in LoggedEvent['type']]: (event: Extract<LoggedEvent, { type: Type }>) => string
+}
+
+const descriptions: Descriptions = {
+  role: ({ from, role, epoch, cause, verdict }) =>
+    `changed from ${from} to ${role} in epoch ${epoch}: ${describeCause(cause, verdict)}`,
+  mode: ({ mode, epoch }) => `${lookUp(modes, mode)} in epoch ${epoch}`,
+  verdict: ({ verdict, silenceMs }) =>
+    verdict === 'alive'
+      ? 'the peer is alive'
+      : `the peer ${lookUp(verdicts, verdict)}, detected after ${duration(silenceMs)}`,
+  takeover: describeTakeover,
+  observed: ({ verdict, epoch }) =>
+    `would have taken over from epoch ${epoch} now: the peer ${lookUp(verdicts, verdict)}`,
+  skipped: ({ frameNo, kind, source, seq }) =>
+    `skipped frame ${frameNo} (${kind} ${seq} of '${source}'), ` +
+    'in which the former primary hung or crashed',
+  switchover: ({ outcome, epoch, tookMs }) =>
+    `switchover ${lookUp(switchoverOutcomes, outcome)} (${duration(tookMs)}, epoch ${epoch})`,
+  reunion: ({ outcome, epoch }) =>
+    `split brain ended epoch ${epoch}: this member ${lookUp(splitBrainOutcomes, outcome)}`,
+  orphaned: ({ frameCount, lostCount, path }) =>
+    `discarded ${counted(frameCount, 'frame')} of a superseded state, ` +
+    `${counted(lostCount, 'input')} lost; ${path === undefined ? 'no report' : `see ${path}`}`,
+  refused: ({ code, message, address }) => `refused ${address}: ${message} (${code})`,
+  fault: ({ error, frameNo, channel }) =>
+    error.message +
+    (error.code === undefined ? '' : ` (${error.code})`) +
+    (frameNo === undefined ? '' : `, frame ${frameNo}`) +
+    (channel === undefined ? '' : `, channel '${channel}'`),
+  link: ({ up, address, reason }) =>
+    withReason(`the data link to ${address} is ${up ? 'up' : 'down'}`, reason),
+  unit: ({ place, reason }) =>
+    withReason(`the ${place === 'process' ? 'unit' : 'server'} process sends heartbeats`, reason),
+  arbiter: ({ isReachable, reason }) =>
+    withReason(`the arbiter is ${isReachable ? 'reachable' : 'unreachable'}`, reason),
+  resync: ({ member, reason, inARow, waitMs }) =>
+    `member ${member} lost sync (${reason}, ${inARow} in a row) and starts a new state transfer` +
+    (waitMs === 0 ? '' : ` in ${duration(waitMs)}`),
+  operator: describeAction,
+}
+
+const typeWidth = Math.max(...Object.keys(descriptions).map((type) => type.length))
+
+/** One row of a listing: time, member, event type and description, in aligned columns. */
+export function eventText(entry: Entry): string {
+  const { at, teller, type } = entry
+  const time = `${day(at)} ${exactTime(at)}`
+  return `${time}  ${teller}  ${type.padEnd(typeWidth)}  ${describeEvent(entry)}`
+}
+
+/** What happened, from the point of view of the member that emitted the event. */
+export function describeEvent(event: LoggedEvent | Entry): string {
+  if (!Object.hasOwn(descriptions, event.type)) {
+    const {
+      no: _no,
+      at: _at,
+      teller: _teller,
+      type: _type,
+      ...fields
+    }: Partial<Entry> = { ...event }
+    return JSON.stringify(fields)
   }
-  return isKeyOf(causes, cause) ? causes[cause] : String(cause)
+  // The table pairs each type with its function, which the compiler cannot follow.
+  const describe = descriptions[event.type] as (event: LoggedEvent | Entry) => string
+  return describe(event)
 }
 
-function isKeyOf<Words extends object>(words: Words, key: unknown): key is keyof Words {
-  return typeof key === 'string' && Object.hasOwn(words, key)
+/** Why a member has its role. */
+export function describeCause(cause: unknown, verdict: unknown): string {
+  return cause === 'takeover' && typeof verdict === 'string'
+    ? `takeover after the peer ${lookUp(verdicts, verdict)}`
+    : lookUp(causes, cause)
+}
+
+/** Leads with the whole outage. `tookMs` alone starts only when the failure is confirmed. */
+function describeTakeover(event: TakeoverEvent): string {
+  const { verdict, epoch, frameNo, tookMs, inDoubt, phases } = event
+  const detectionMs = phases.detectMs + phases.confirmMs
+  return (
+    `took over in ${duration(detectionMs + tookMs)} after the peer ${lookUp(verdicts, verdict)} ` +
+    `(${duration(detectionMs)} to detect and confirm, ${duration(tookMs)} to resume); ` +
+    `epoch ${epoch} follows frame ${frameNo}, ${counted(inDoubt.length, 'output')} in doubt`
+  )
+}
+
+function describeAction(action: OperatorAct): string {
+  const { what, to, by = 'an unknown client', count = 1, reason } = action
+  if (what === 'refused') {
+    const requests = count === 1 ? 'a request' : `${counted(count, 'request')}, the last`
+    return withReason(`refused ${requests} from ${by}`, reason)
+  }
+  const request = what === 'force' ? `forced promotion of member ${to}` : what
+  return withReason(`${request} requested by ${by}`, reason)
+}
+
+function withReason(text: string, reason: string | undefined): string {
+  return reason ? `${text}: ${reason}` : text
+}
+
+function lookUp(table: Readonly<Record<string, string>>, value: unknown): string {
+  const key = String(value)
+  return (Object.hasOwn(table, key) ? table[key] : undefined) ?? key
 }

@@ -1,16 +1,18 @@
 /**
- * Numbers, sizes and times as a person reads them: short, and with their units.
+ * Formats numbers, sizes and times for the command line, the log and the status page. The page
+ * loads this folder in a browser, so its files import only each other and types.
  */
 
 const grouped = new Intl.NumberFormat('en-US')
 
+/** '1,204,331'. */
 export function count(number: number): string {
   return grouped.format(number)
 }
 
 /** '1 frame', '2,000 frames'. */
-export function counted(number: number, what: string): string {
-  return `${count(number)} ${what}${number === 1 ? '' : 's'}`
+export function counted(number: number, noun: string): string {
+  return `${count(number)} ${noun}${number === 1 ? '' : 's'}`
 }
 
 export function size(bytes: number): string {
@@ -19,15 +21,15 @@ export function size(bytes: number): string {
   return bytes < 1e9 ? `${(bytes / 1e6).toFixed(1)} MB` : `${(bytes / 1e9).toFixed(1)} GB`
 }
 
-/** Of a share: '3 %', '0.4 %'. */
-export function percent(share: number): string {
-  return `${Number((100 * share).toFixed(share < 0.1 ? 1 : 0))} %`
+/** Formats a ratio from 0 to 1: '3 %', '0.4 %'. */
+export function percent(ratio: number): string {
+  return `${Number((100 * ratio).toFixed(ratio < 0.1 ? 1 : 0))} %`
 }
 
-/** Two units at most: '3 h 12 min'. */
+/** '0.12 ms', '120 ms', '1.2 s', '12 s', '3 h 12 min'. */
 export function duration(ms: number): string {
-  if (ms < 10) return `${Number(ms.toFixed(2))} ms`
-  if (ms < 1_000) return `${Math.round(ms)} ms`
+  if (ms < 1_000) return `${roundMillis(ms)} ms`
+  if (ms < 10_000) return `${Math.floor(ms / 100) / 10} s`
   const seconds = Math.floor(ms / 1_000)
   if (seconds < 60) return `${seconds} s`
   const minutes = Math.floor(seconds / 60)
@@ -37,11 +39,42 @@ export function duration(ms: number): string {
   return `${Math.floor(hours / 24)} d ${hours % 24} h`
 }
 
-/** By the clock on the wall where it is read, to the second: '2026-12-20 03:14:22'. */
+/** Keeps two decimals below 10 ms, and none above. */
+export function roundMillis(ms: number): number {
+  return ms < 10 ? Number(ms.toFixed(2)) : Math.round(ms)
+}
+
+/** Local date and time: '2026-12-20 03:14:22'. */
 export function dayAndTime(at: number): string {
+  return `${day(at)} ${timeOfDay(at)}`
+}
+
+/** Local date: '2026-12-20'. */
+export function day(at: number): string {
   const date = new Date(at)
-  const two = (part: number) => String(part).padStart(2, '0')
-  const day = [date.getFullYear(), two(date.getMonth() + 1), two(date.getDate())].join('-')
-  const time = [date.getHours(), date.getMinutes(), date.getSeconds()].map(two).join(':')
-  return `${day} ${time}`
+  return `${date.getFullYear()}-${twoDigits(date.getMonth() + 1)}-${twoDigits(date.getDate())}`
+}
+
+/** Local time: '03:14:22'. */
+export function timeOfDay(at: number): string {
+  const date = new Date(at)
+  return [date.getHours(), date.getMinutes(), date.getSeconds()].map(twoDigits).join(':')
+}
+
+/** Local time with milliseconds: '03:14:22.042'. */
+export function exactTime(at: number): string {
+  return `${timeOfDay(at)}.${String(Math.floor(at) % 1_000).padStart(3, '0')}`
+}
+
+export function capitalize(text: string): string {
+  return text.slice(0, 1).toUpperCase() + text.slice(1)
+}
+
+/** Turns a lower-case message into a sentence with a capital and a full stop. */
+export function sentence(text: string): string {
+  return /[.!?…]$/.test(text) ? capitalize(text) : `${capitalize(text)}.`
+}
+
+function twoDigits(value: number): string {
+  return String(value).padStart(2, '0')
 }

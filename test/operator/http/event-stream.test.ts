@@ -24,7 +24,7 @@ function chronicleOf(count: number): EventLog {
 }
 
 function tell(chronicle: EventLog): void {
-  chronicle.act({ at: 0, what: 'switchover', by: undefined, reason: long })
+  chronicle.recordAction({ at: 0, what: 'switchover', by: undefined, reason: long })
 }
 
 interface Streamed {

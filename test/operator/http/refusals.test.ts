@@ -14,7 +14,7 @@ const reason = 'a token is needed'
 function begun() {
   const clock = new HandClock()
   const acts: OperatorAct[] = []
-  const refusals = new Refusals({ act: (act) => acts.push(act) }, clock)
+  const refusals = new Refusals({ recordAction: (act) => acts.push(act) }, clock)
   return { clock, acts, refusals }
 }
 

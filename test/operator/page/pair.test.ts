@@ -76,7 +76,7 @@ t.test('a pair on the page', { skip }, async (t) => {
     await shown(page, stands, 'standby')
     await says(page, `#member-${stands} .role`, 'Standby')
     await says(page, '#answer', `Yes, member ${stands} would take over`)
-    await says(page, '#list', 'is paired')
+    await says(page, '#list', 'paired with a standby')
     const frame = `#member-${rules} [data-is=frame]`
     const before = (await page.textContent(frame)) ?? ''
     await page.locator(frame, { hasNotText: before }).waitFor()
@@ -91,7 +91,7 @@ t.test('a pair on the page', { skip }, async (t) => {
     for (const width of [320, 390, 768]) {
       const page = await openPage(t, browser, pages.a, { viewport: { width, height: 800 } })
       await page.waitForSelector('#round-trip canvas')
-      await says(page, '#list', 'is paired')
+      await says(page, '#list', 'paired with a standby')
       t.equal(await page.evaluate('document.documentElement.scrollWidth'), width, `${width} wide`)
       if (width === 390) await picture(page, 'phone')
     }
@@ -111,7 +111,7 @@ t.test('a pair on the page', { skip }, async (t) => {
     await page.click('#switchover >> text=Close')
     await shown(page, next, 'primary')
     await says(page, '#said', `Member ${next} is primary`.replace('Member b', 'member b'))
-    await says(page, '#list', 'to hand over: “new fans”')
+    await says(page, '#list', 'switchover requested by 127.0.0.1: new fans')
   })
 
   await t.test('switches over by the keyboard alone', async (t) => {

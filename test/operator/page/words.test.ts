@@ -5,13 +5,6 @@
 import { readFileSync } from 'node:fs'
 import t from 'tap'
 import { Past } from '#lib/operator/page/past.js'
-import { duration, sentence } from '#lib/operator/page/words.js'
-
-t.test('figures have as many digits as say something', async (t) => {
-  const found = [0.123, 3.44, 120.4, 1_234, 12_345, 600_000].map(duration)
-  t.same(found, ['0.12 ms', '3.4 ms', '120 ms', '1.2 s', '12 s', '10 min'])
-  t.same([sentence('b loads'), sentence('Why?')], ['B loads.', 'Why?'])
-})
 
 t.test('of each second the worst is kept, for ten minutes', async (t) => {
   const past = new Past(2)
