@@ -1,18 +1,17 @@
 /**
- * The receiver's helper, public as `hotpair/receiver`: what stands between the pair and the
- * application that takes its outputs.
+ * `hotpair/receiver`: deduplication and ordering for the program that receives a pair's outputs.
  *
- * A pair that takes over sends again what may not have arrived. Each output therefore has an
- * identity, (pair, history, channel, number), and a digest. By them this helper hands each output
- * on once and in order, and says when something is missing, late or contradictory. Behind it a
- * channel is the stream of one uninterrupted process.
+ * After a takeover, the new primary resends outputs that may not have arrived. Each output has an
+ * identity, (pair, history, channel, number), and a digest. A `Receiver` uses them to accept each
+ * output once and in order, and to detect missing, stale and conflicting outputs. Each channel then
+ * reads like the output of one uninterrupted process.
  *
- * Two rules for its user. Hand on first, then confirm: what is confirmed is never sent again. And
- * where outputs must survive the receiver too, keep `positions()` in the same transaction as the
- * effect of the output: a step forward is not undone when handing on fails.
+ * Process an output before you confirm it, because a confirmed output is never resent. To survive a
+ * restart of the receiver, store `positions()` in the same transaction as the output's effect.
+ * `take` advances the position at once, and does not undo that if your processing fails.
  *
- * It needs neither the rest of the library nor an addon, and opens no connection: how envelopes
- * travel, and from whom they are believed, is the receiver's own affair.
+ * This module does not load the native addon or open connections. Transporting envelopes and
+ * authenticating their sender are up to you.
  */
 
 export {

@@ -1,22 +1,21 @@
 /**
- * From a schema to where each field lies: in the order given, each aligned to its element, little
- * endian, up to a whole number of pages.
+ * Computes the memory layout of a shared state: fields in schema order, each aligned to its element
+ * size, little-endian, padded to whole pages.
  *
- * Both members must lay a state out alike to the byte, because it travels as bytes; so the layout
- * follows from the schema by rules that stand here and nowhere else, and the schema is compared at
- * the handshake. Pure.
+ * The state is transferred as raw bytes, so both members must compute exactly the same layout. This
+ * module alone defines it, and the handshake compares its digest.
  */
 
 import { ConfigError } from '../api/errors.js'
 
-/** Raised when equal schemas would be laid out otherwise than before. */
+/** Increment this whenever an unchanged schema gets a different layout. */
 const layoutVersion = 1
 
-/** Memory is moved by pages of this many bytes. */
+/** The unit in which a shared state is transferred. */
 export const pageBytes = 4_096
 
-/** Bytes of one element of each kind. */
-export const kindBytes = {
+/** The element size of each number type. */
+const kindBytes = {
   i8: 1,
   u8: 1,
   i16: 2,
@@ -29,86 +28,93 @@ export const kindBytes = {
   f64: 8,
 } as const
 
-/** What a number is kept as: `i` signed, `u` unsigned, `f` floating; of 64 bits a bigint. */
+/**
+ * A number type and its width in bits: `i` is a signed integer, `u` unsigned and `f`
+ * floating-point. `i64` and `u64` are read and written as `bigint`.
+ */
 export type NumberKind = keyof typeof kindBytes
 
-/** A list of `count` numbers of one kind: `{ f64: 1000 }`. */
+/** A fixed-length array of one number type, exposed as a typed array: `{ f64: 1000 }`. */
 export type ListField = {
   [Kind in NumberKind]: { readonly [Key in Kind]: number } & {
     readonly [Other in Exclude<NumberKind, Kind> | 'bytes']?: never
   }
 }[NumberKind]
 
-/** A byte string of fixed length: `{ bytes: 64 }`. */
+/** A fixed-length byte string, exposed as a `Uint8Array`: `{ bytes: 64 }`. */
 export type BytesField = { readonly bytes: number } & { readonly [Other in NumberKind]?: never }
 
-/** One field: a number, a list of numbers, a byte string. */
+/** A field of a shared state: a number, an array of numbers or a byte string. */
 export type Field = NumberKind | ListField | BytesField
 
-/** Fields by name. */
+/**
+ * The fields of a shared state by name: 1 to 1,000 fields, with names of 1 to 64 characters that
+ * are not properties of `Object.prototype`. Both members must list them in the same order.
+ */
 export type Schema = { readonly [Name in string]: Field }
 
-/** Where one field lies. */
-export interface Place {
+interface FieldLayout {
   readonly name: string
   readonly kind: NumberKind
   readonly isList: boolean
-  /** In bytes from the beginning. */
+  /** In bytes from the start of the state. */
   readonly offset: number
-  /** Elements; 1 of a number. */
+  /** The number of elements; 1 for a single number. */
   readonly count: number
 }
 
 export interface Layout {
-  readonly places: readonly Place[]
-  /** Whole pages. */
+  readonly fields: readonly FieldLayout[]
+  /** A multiple of `pageBytes`. */
   readonly bytes: number
-  /** The schema in one line: equal for equal layouts only. */
+  /** A canonical description that identifies the layout. Its hash is compared with the peer's. */
   readonly text: string
 }
 
-const mostFields = 1_000
-const mostNameLength = 64
-/** Longest state: what a length of an `ArrayBuffer` and a load may be. */
+const maxFields = 1_000
+const maxNameLength = 64
+/** 4 GiB, the limit of an `ArrayBuffer` and of a state transfer. */
 export const maxStateBytes: number = 4_096 * 1_048_576
 
-/** The layout of fields. Throws ConfigError. */
+/** Throws `ConfigError` if the schema is invalid. */
 export function layoutOf(schema: Schema): Layout {
   if (typeof schema !== 'object' || schema === null) {
-    throw wrong(`must be an object of fields, not ${String(schema)}`)
+    throw schemaError(`must be an object of fields, not ${String(schema)}`)
   }
   const names = Object.keys(schema)
-  if (names.length === 0 || names.length > mostFields) {
-    throw wrong(`must have 1 to ${mostFields} fields, not ${names.length}`)
+  if (names.length === 0 || names.length > maxFields) {
+    throw schemaError(`must have 1 to ${maxFields} fields, not ${names.length}`)
   }
-  const places: Place[] = []
+  const fields: FieldLayout[] = []
   let end = 0
   for (const name of names) {
-    const place = placeOf(name, schema[name], end)
-    places.push(place)
-    end = place.offset + place.count * kindBytes[place.kind]
+    const field = layOutField(name, schema[name], end)
+    fields.push(field)
+    end = field.offset + field.count * kindBytes[field.kind]
     if (end > maxStateBytes)
-      throw wrong(`must take at most ${maxStateBytes} bytes; ${name} ends beyond`)
+      throw schemaError(`must take at most ${maxStateBytes} bytes; field ${name} exceeds that`)
   }
-  const text = places.map(({ name, kind, isList, count }) =>
+  const text = fields.map(({ name, kind, isList, count }) =>
     [JSON.stringify(name), kind, isList ? count : ''].join(':'),
   )
-  return { places, bytes: wholePages(end), text: [layoutVersion, ...text].join(' ') }
+  return { fields, bytes: wholePages(end), text: [layoutVersion, ...text].join(' ') }
 }
 
-/** The layout of `bytes` without fields. Throws ConfigError. */
+/** The layout of a state without fields. Throws `ConfigError` if the size is invalid. */
 export function rawLayout(bytes: number): Layout {
   if (!Number.isSafeInteger(bytes) || bytes < 1 || bytes > maxStateBytes) {
-    throw wrong(`bytes must be a whole number from 1 to ${maxStateBytes}, not ${bytes}`)
+    throw schemaError(`bytes must be a whole number from 1 to ${maxStateBytes}, not ${bytes}`)
   }
-  return { places: [], bytes: wholePages(bytes), text: `${layoutVersion} raw:${bytes}` }
+  return { fields: [], bytes: wholePages(bytes), text: `${layoutVersion} raw:${bytes}` }
 }
 
-function placeOf(name: string, field: unknown, after: number): Place {
-  const where = `field ${JSON.stringify(name.slice(0, mostNameLength))}`
-  // Names of the prototype would be hidden by a field, or hide it.
-  if (name.length === 0 || name.length > mostNameLength || name in {}) {
-    throw wrong(`${where} must have a name of 1 to ${mostNameLength} characters of its own`)
+function layOutField(name: string, field: unknown, after: number): FieldLayout {
+  const where = `field ${JSON.stringify(name.slice(0, maxNameLength))}`
+  // A field must not shadow a property of `Object.prototype`.
+  if (name.length === 0 || name.length > maxNameLength || name in {}) {
+    throw schemaError(
+      `${where} must have a name of 1 to ${maxNameLength} characters that is not a property of Object.prototype`,
+    )
   }
   const { kind, count } = shapeOf(field, where)
   const element = kindBytes[kind]
@@ -127,10 +133,14 @@ function shapeOf(
   const count: unknown = entry?.[1]
   const kind = entry?.[0] === 'bytes' ? 'u8' : entry?.[0]
   if (entries.length !== 1 || !isKind(kind)) {
-    throw wrong(`${where} must be one of ${kinds}, a list such as { f64: 10 } or { bytes: 10 }`)
+    throw schemaError(
+      `${where} must be one of ${kinds}, a list such as { f64: 10 } or { bytes: 10 }`,
+    )
   }
   if (typeof count !== 'number' || !Number.isSafeInteger(count) || count < 1) {
-    throw wrong(`${where} must have a whole number of elements of at least 1, not ${count}`)
+    throw schemaError(
+      `${where} must have a length that is a whole number of at least 1, not ${count}`,
+    )
   }
   return { kind, count }
 }
@@ -143,6 +153,6 @@ function wholePages(bytes: number): number {
   return Math.ceil(bytes / pageBytes) * pageBytes
 }
 
-function wrong(what: string): ConfigError {
-  return new ConfigError('app.state', `the schema of a shared state: ${what}`)
+function schemaError(problem: string): ConfigError {
+  return new ConfigError('app.state', `invalid shared state schema: ${problem}`)
 }

@@ -1,9 +1,10 @@
 /**
- * `sharedState`: a state of fixed fields in shared memory, in place of one that `init` returns.
+ * `sharedState`: application state with a fixed layout in shared memory, as an alternative to a
+ * plain value returned by `init`.
  *
- * Such a state is loaded page by page by native threads while the program works on; one of plain
- * JavaScript values blocks the event loop for as long as it takes to serialize it. This class knows
- * the layout and makes the views; where the memory comes from and how it travels is not known here.
+ * Native threads transfer a shared state page by page while the application keeps running, whereas
+ * serializing a plain state blocks the event loop. This module only defines the layout and creates
+ * the views. It neither allocates nor transfers the memory.
  */
 
 import { createHash } from 'node:crypto'
@@ -33,44 +34,45 @@ interface ArrayOf {
 
 type NumberOf<Kind> = Kind extends 'i64' | 'u64' ? bigint : number
 
-type ListOf<Given> = {
-  [Kind in NumberKind]: Given extends { readonly [Key in Kind]: number } ? ArrayOf[Kind] : never
+type ListOf<Definition> = {
+  [Kind in NumberKind]: Definition extends { readonly [Key in Kind]: number }
+    ? ArrayOf[Kind]
+    : never
 }[NumberKind]
 
-type ViewOf<Given> = Given extends BytesField
+type ViewOf<Definition> = Definition extends BytesField
   ? ArrayOf['u8']
-  : Given extends ListField
-    ? ListOf<Given>
+  : Definition extends ListField
+    ? ListOf<Definition>
     : never
 
-type NumberName<Given extends Schema> = {
-  [Name in keyof Given]: Given[Name] extends NumberKind ? Name : never
-}[keyof Given]
+type NumberName<Definition extends Schema> = {
+  [Name in keyof Definition]: Definition[Name] extends NumberKind ? Name : never
+}[keyof Definition]
 
 /**
- * The state of a schema as `process` has it: numbers can be set, lists and byte strings are typed
- * arrays whose elements can.
+ * The state that `process` receives for a schema. Numbers are writable properties. Arrays and byte
+ * strings are typed arrays, which can be modified but not replaced.
  */
-export type StateOf<Given extends Schema> = {
-  -readonly [Name in NumberName<Given>]: NumberOf<Given[Name]>
+export type StateOf<Definition extends Schema> = {
+  -readonly [Name in NumberName<Definition>]: NumberOf<Definition[Name]>
 } & {
-  readonly [Name in Exclude<keyof Given, NumberName<Given>>]: ViewOf<Given[Name]>
+  readonly [Name in Exclude<keyof Definition, NumberName<Definition>>]: ViewOf<Definition[Name]>
 }
 
-/** The views of one region. */
-export interface SharedViews<State> {
+interface SharedViews<State> {
   readonly state: State
-  /** What must be done to equal states before their bytes are compared. */
+  /** Normalizes NaNs, so that equal states have equal bytes. Call it before a digest. */
   readonly canonicalise: () => void
 }
 
 const digestLength = 16
 
-/** The plan of a shared state: made by `sharedState`, given to `openMember` as `app.state`. */
+/** Describes a shared state. Create it with `sharedState` and pass it as `app.state`. */
 export class SharedState<State> {
-  /** Bytes of the region: whole pages. */
+  /** The size of the state in bytes, rounded up to whole pages of 4,096 bytes. */
   readonly bytes: number
-  /** Equal for equal layouts only: compared at the handshake. */
+  /** Identifies the layout. Members with different digests refuse to pair. */
   readonly digest: string
   readonly #open: (buffer: ArrayBuffer) => SharedViews<State>
 
@@ -81,21 +83,29 @@ export class SharedState<State> {
     this.#open = open
   }
 
-  /** The views of `buffer`, which has at least `bytes`. They are of no use when it is detached. */
+  /**
+   * Creates the state as views of `buffer`, which must be at least `bytes` long. The views become
+   * unusable when the buffer is detached.
+   */
   open(buffer: ArrayBuffer): SharedViews<State> {
     return this.#open(buffer)
   }
 }
 
 /**
- * A state in shared memory: fields by name, or so many bytes without any. All of it begins as
- * zeros.
+ * Defines a state in shared memory, either as named fields or, with `{ bytes: n }` alone, as a
+ * single `Uint8Array`. The memory is initially zero.
  *
- * @throws ConfigError when a field is of no known kind, a count is no whole number of at least 1,
- * there is no field, or all of them take more than 4 GiB.
+ * @example
+ * const state = sharedState({ count: 'u32', prices: { f64: 1000 }, name: { bytes: 64 } })
+ *
+ * @throws ConfigError `ERR_HOTPAIR_CONFIG` if a field has an invalid name or type, a length is not
+ * a whole number of at least 1, there are no fields or more than 1,000, or the state exceeds 4 GiB.
  */
 export function sharedState(schema: { readonly bytes: number }): SharedState<ArrayOf['u8']>
-export function sharedState<const Given extends Schema>(schema: Given): SharedState<StateOf<Given>>
+export function sharedState<const Definition extends Schema>(
+  schema: Definition,
+): SharedState<StateOf<Definition>>
 export function sharedState(schema: Schema | { readonly bytes: number }): SharedState<unknown> {
   if (isRaw(schema)) {
     const { bytes } = schema
@@ -113,6 +123,6 @@ export function sharedState(schema: Schema | { readonly bytes: number }): Shared
 }
 
 function isRaw(schema: Schema | { readonly bytes: number }): schema is { readonly bytes: number } {
-  // What a JavaScript program gives may be nothing at all: the layout refuses it.
+  // A JavaScript caller may pass null or undefined, which `layoutOf` then rejects.
   return typeof schema?.['bytes'] === 'number' && Object.keys(schema).length === 1
 }

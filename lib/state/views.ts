@@ -1,11 +1,10 @@
 /**
- * What a program sees of its shared state: numbers as properties, lists and byte strings as typed
- * arrays, all of them views of one memory without a copy.
+ * Exposes a shared state to the application without copying: numbers as properties, and arrays and
+ * byte strings as typed arrays.
  *
- * A number that is none has many bit patterns, and which of them arithmetic leaves behind depends
- * on whether the engine has compiled the line yet (measured: one in the interpreter, another in
- * optimised code). Two members with the same values would differ in their bytes; so one pattern is
- * put in place of all, at once in properties, and in lists before a digest.
+ * NaN has many bit patterns, and V8's interpreter and optimized code have been measured to produce
+ * different ones. Members with equal values could then differ in their bytes. NaNs are therefore
+ * normalized: in properties on every write, and in arrays before a digest.
  */
 
 import type { Layout } from './schema.js'
@@ -34,24 +33,23 @@ type SmallArray =
   | Uint32Array<ArrayBuffer>
 type AnyArray = FloatArray | BigArray | SmallArray
 
-export interface Views {
-  /** Each field by name. */
+interface Views {
   readonly properties: PropertyDescriptorMap
-  /** Puts one bit pattern in place of all that are no number. */
+  /** Normalizes the NaNs in all floating-point arrays. */
   readonly canonicalise: () => void
 }
 
-/** The views of `layout` in `buffer`, which is at least as long. */
+/** `buffer` must be at least `layout.bytes` long. */
 export function viewsOf(layout: Layout, buffer: ArrayBuffer): Views {
   const properties: PropertyDescriptorMap = {}
   const floats: FloatArray[] = []
-  for (const { name, kind, isList, offset, count } of layout.places) {
+  for (const { name, kind, isList, offset, count } of layout.fields) {
     const array = new arrays[kind](buffer, offset, count)
     if (isList && isFloat(array)) floats.push(array)
     properties[name] = { enumerable: true, ...(isList ? { value: array } : accessorsOf(array)) }
   }
   const canonicalise = () => {
-    for (const array of floats) putOneNaN(array)
+    for (const array of floats) normalizeNaNs(array)
   }
   return { properties, canonicalise }
 }
@@ -73,11 +71,11 @@ function accessorsOf(array: AnyArray): PropertyDescriptor {
 
 function setFloat(array: FloatArray, value: number): void {
   array[0] = value
-  // The literal is always stored as one pattern; the result of a sum is not.
+  // The constant always has the same bit pattern, unlike a computed NaN.
   if (Number.isNaN(value)) array[0] = Number.NaN
 }
 
-function putOneNaN(array: FloatArray): void {
+function normalizeNaNs(array: FloatArray): void {
   const { length } = array
   for (let at = 0; at < length; at += 1) {
     const value = array[at]

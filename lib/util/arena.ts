@@ -1,36 +1,34 @@
 /**
- * Copies of small pieces of bytes in shared slabs: for what a view costs, not what a buffer costs.
+ * Copies small byte arrays into shared slabs.
  *
- * An `ArrayBuffer` of its own for each frame and output is two allocations outside of the heap and
- * work for the collector; a view of a slab is one small object. A slab lives as long as any view of
- * it. So an arena is for pieces that are dropped about in the order in which they came: then what
- * stays in memory is what is held and two slabs, whatever the sizes. Bytes once handed out are
- * never written again.
+ * A separate `ArrayBuffer` for each frame and output costs two off-heap allocations and work for
+ * the garbage collector, whereas a view of a slab is one small object. A slab lives as long as any
+ * view of it, so an arena suits data that is released roughly in allocation order. Memory use is
+ * then the live data plus two slabs. The arena never overwrites bytes that it has handed out.
  */
 
-/** Some 120 frames of 256 bytes. Half is allocated twice as often; what is pinned is twice this. */
+/** About 120 frames of 256 bytes. A smaller slab is allocated more often; a larger pins more. */
 const slabBytes = 32_768
-/** Larger pieces get memory of their own, so that little of a slab is left over at its end. */
-const mostBytes = slabBytes / 8
-/** Each piece begins at a multiple of this, in bytes: any typed array can be laid over it. */
+/** Larger arrays get their own buffer, so that little is wasted at the end of a slab. */
+const maxSlabCopyBytes = slabBytes / 8
+/** Copies are aligned to this many bytes, so that any typed array can view them. */
 const alignment = 8
 
 export class Arena {
   #slab = new Uint8Array(0)
-  #at = 0
+  #offset = 0
 
-  /** A copy of `data`, which may change afterwards. */
   copy(data: Uint8Array): Uint8Array {
     const { length } = data
-    // No view of a slab, were it an empty one, can be made once somebody has transferred that.
-    if (length > mostBytes || length === 0) return new Uint8Array(data)
-    if (this.#at + length > this.#slab.length) {
+    // An empty copy avoids the slab, which may have been detached: even an empty view would throw.
+    if (length > maxSlabCopyBytes || length === 0) return new Uint8Array(data)
+    if (this.#offset + length > this.#slab.length) {
       this.#slab = new Uint8Array(slabBytes)
-      this.#at = 0
+      this.#offset = 0
     }
-    const at = this.#at
-    this.#at = at + Math.ceil(length / alignment) * alignment
-    this.#slab.set(data, at)
-    return new Uint8Array(this.#slab.buffer, at, length)
+    const offset = this.#offset
+    this.#offset = offset + Math.ceil(length / alignment) * alignment
+    this.#slab.set(data, offset)
+    return new Uint8Array(this.#slab.buffer, offset, length)
   }
 }

@@ -1,11 +1,10 @@
 /**
- * The units that must not be mixed, as branded numbers, each with one constructor that checks its
+ * Branded types for values that must not be mixed up, each with a constructor that checks its
  * range.
  *
- * This is the only place, beside the wire format, that casts. Points in time and durations are
- * different types: only `elapsed` makes one from two of the other. Frame numbers and epochs stay
- * `number`: at a thousand frames a second 2^53 lasts about 285,000 years, and an epoch drawn from
- * the wall clock in milliseconds stays below 2^53 until the year 287,396.
+ * Points in time and durations are different types; `after` and `elapsed` convert between them.
+ * Frame numbers and epochs need no `bigint`: at 1,000 frames per second, 2^53 lasts about 285,000
+ * years, and an epoch taken from the wall clock in milliseconds stays below 2^53 as long.
  */
 
 declare const brand: unique symbol
@@ -15,17 +14,15 @@ type Branded<Of, Name extends string> = Of & { readonly [brand]: Name }
 export type Millis = Branded<number, 'Millis'>
 /** A point on the monotonic clock, in milliseconds. Meaningless outside this process. */
 export type Instant = Branded<number, 'Instant'>
-/** The number of a reign: odd for member `a`, even for `b`; 0 before any. */
+/** The number of a primary's term: odd for member `a`, even for `b`, and 0 before the first. */
 export type Epoch = Branded<number, 'Epoch'>
 /** The position of a frame in its history, counted from 1; 0 before the first. */
 export type FrameNo = Branded<number, 'FrameNo'>
-/** The position of an output in its channel, counted from 1; 0 before the first. */
-export type OutputNo = Branded<number, 'OutputNo'>
 /** A number of bytes. */
 export type Bytes = Branded<number, 'Bytes'>
-/** One start of a server: random, 64 bits, never 0. */
+/** The ID of one start of a member: 64 random bits, never 0. */
 export type Incarnation = Branded<bigint, 'Incarnation'>
-/** An unbroken line of state: 128 random bits as 32 hexadecimal digits. */
+/** The ID of one continuous line of state: 128 random bits as 32 hexadecimal digits. */
 export type HistoryId = Branded<string, 'HistoryId'>
 /** The side of a pair. */
 export type MemberId = 'a' | 'b'
@@ -54,10 +51,6 @@ export function frameNo(value: number): FrameNo {
   return whole(value, 'a frame number') as FrameNo
 }
 
-export function outputNo(value: number): OutputNo {
-  return whole(value, 'an output number') as OutputNo
-}
-
 export function bytes(value: number): Bytes {
   return whole(value, 'a size in bytes') as Bytes
 }
@@ -74,24 +67,22 @@ export function historyId(value: string): HistoryId {
   return value as HistoryId
 }
 
-/** The point `by` after `from`. */
 export function after(from: Instant, by: Millis): Instant {
   return instant(from + by)
 }
 
-/** How long it is from `from` to `to`; 0 when `to` lies before. */
+/** The time from `from` to `to`, or 0 if `to` is earlier. */
 export function elapsed(from: Instant, to: Instant): Millis {
   return millis(Math.max(0, to - from))
 }
 
-/** The other side. */
 export function peerOf(member: MemberId): MemberId {
   return member === 'a' ? 'b' : 'a'
 }
 
 /**
- * The first epoch of `member` above `above`: odd for `a`, even for `b`, so that two members never
- * draw the same.
+ * The lowest epoch above `above` that belongs to `member`. Epochs are odd for `a` and even for `b`,
+ * so the members never choose the same one.
  */
 export function nextEpoch(above: Epoch, member: MemberId): Epoch {
   const next = above + 1

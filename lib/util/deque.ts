@@ -1,17 +1,17 @@
 /**
- * A first-in first-out list without the cost of `Array.shift`: a ring of slots.
+ * A queue in a ring buffer, which avoids the cost of `Array.shift`.
  *
- * As many slots as a power of two: it doubles when all are used and is halved when an eighth is, so
- * that what is in steady use allocates nothing. The memory is at most eight times what is held, or
- * that of `keptSlots`.
+ * The capacity is a power of two. It doubles when the queue is full and halves when less than an
+ * eighth is used, so a steady load allocates nothing. The capacity is at most eight times the
+ * length, or `minShrinkSlots`.
  */
 
-const firstSlots = 16
-/** Rings up to here are not made smaller: what has grown so far will do so again. */
-const keptSlots = 4_096
+const initialSlots = 16
+/** A ring of up to this size never shrinks, because it would probably grow again. */
+const minShrinkSlots = 4_096
 
 export class Deque<T> {
-  #slots: (T | undefined)[] = new Array<T | undefined>(firstSlots).fill(undefined)
+  #slots: (T | undefined)[] = new Array<T | undefined>(initialSlots).fill(undefined)
   #head = 0
   #length = 0
 
@@ -25,7 +25,7 @@ export class Deque<T> {
     this.#length += 1
   }
 
-  /** The element `index` places behind the first. */
+  /** The element at `index`, counted from the front. */
   at(index: number): T | undefined {
     if (index < 0 || index >= this.#length) return undefined
     return this.#slots[this.#slotOf(index)]
@@ -39,12 +39,12 @@ export class Deque<T> {
     return this.at(this.#length - 1)
   }
 
-  /** Puts `item` in front of the one at `index`, or last. */
+  /** Inserts `item` before the element at `index`, or at the end if there is none. */
   insert(index: number, item: T): void {
     this.push(item)
     const place = Math.min(index, this.#length - 1)
     if (place < this.#length / 2) {
-      // Those in front of it move, not those behind it: it is taken off the end again.
+      // The front part is shorter, so undo the push and move that part instead.
       this.#slots[this.#slotOf(this.#length - 1)] = undefined
       this.#head = this.#slotOf(this.#slots.length - 1)
       this.#move(0, place, 1)
@@ -59,12 +59,12 @@ export class Deque<T> {
     this.#head = this.#slotOf(1)
     this.#length -= 1
     const { length } = this.#slots
-    if (length > keptSlots && this.#length < length / 8) this.#resize(length / 2)
+    if (length > minShrinkSlots && this.#length < length / 8) this.#resize(length / 2)
     return item
   }
 
   clear(): void {
-    this.#slots = new Array<T | undefined>(firstSlots).fill(undefined)
+    this.#slots = new Array<T | undefined>(initialSlots).fill(undefined)
     this.#head = 0
     this.#length = 0
   }
@@ -80,7 +80,7 @@ export class Deque<T> {
     return (this.#head + index) & (this.#slots.length - 1)
   }
 
-  // Moves what lies between the two places by one: into `from`, on to `to`, in steps of `step`.
+  /** Shifts elements by one place towards `from`, overwriting it and freeing `to`. */
   #move(from: number, to: number, step: 1 | -1): void {
     for (let index = from; index !== to; index += step) {
       this.#slots[this.#slotOf(index)] = this.#slots[this.#slotOf(index + step)]

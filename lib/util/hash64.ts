@@ -1,13 +1,14 @@
 /**
- * A 64-bit digest of a sequence of 32-bit words, in plain JavaScript: two lanes of rotate, mix and
- * multiply.
+ * A 64-bit hash of a sequence of 32-bit words, computed in two lanes of rotate, mix and multiply.
  *
- * It finds accidents, not attackers. For a given state each step is a bijection of the word, so two
- * sequences of one length that differ in one word always differ at the end. All operations are on
- * 32-bit integers: every engine gives the same. Words are little-endian where they come from bytes.
+ * It is not cryptographic. Each step is a bijection of the word for a given state, so two sequences
+ * of equal length that differ in one word always hash differently. It uses only 32-bit integer
+ * operations, which every engine computes alike. Bytes are read as little-endian words.
  */
 
-/** Odd constants of golden ratio and murmur3: they spread a word over the upper bits. */
+/**
+ * Odd multipliers from the golden ratio and MurmurHash3, which spread a word over the upper bits.
+ */
 const firstFactor = 0x9e37_79b1
 const secondFactor = 0x85eb_ca6b
 
@@ -15,7 +16,7 @@ const scratch = new Float64Array(1)
 const halves = new Int32Array(scratch.buffer)
 
 export class Hash64 {
-  // Within 32 bits with a sign, which the engine keeps without an allocation.
+  // Signed 32-bit integers, which V8 stores without allocating.
   #first = 0x6a09_e667 | 0
   #second = 0xbb67_ae85 | 0
 
@@ -25,14 +26,14 @@ export class Hash64 {
     this.#second = imul((((this.#second << 11) | (this.#second >>> 21)) + word) | 0, secondFactor)
   }
 
-  /** The bits of a double as they are. */
+  /** Hashes the raw bits of a double. */
   double(value: number): void {
     scratch[0] = value
     this.word(halves[0] ?? 0)
     this.word(halves[1] ?? 0)
   }
 
-  /** Length and UTF-16 units, two a word. */
+  /** Hashes the length, then two UTF-16 code units per word. */
   text(text: string): void {
     const { imul } = Math
     const { length } = text
@@ -49,7 +50,7 @@ export class Hash64 {
     this.#second = second
   }
 
-  /** Length and bytes, four a word. */
+  /** Hashes the length, then four bytes per word. */
   bytes(bytes: Uint8Array): void {
     this.word(bytes.length)
     const { buffer, byteOffset, length } = bytes
@@ -77,20 +78,20 @@ export class Hash64 {
 
   /** The digest of all words so far. */
   digest(): bigint {
-    const high = mixed(this.#first)
-    const low = mixed(this.#second ^ high)
+    const high = finalize(this.#first)
+    const low = finalize(this.#second ^ high)
     return (BigInt((high + low) >>> 0) << 32n) | BigInt(low >>> 0)
   }
 }
 
-/** Up to four bytes from `at` on; what lies beyond the end is 0. */
+/** The four bytes at `at`, padded with zeros past the end. */
 function wordAt(bytes: Uint8Array, at: number): number {
   const low = (bytes[at] ?? 0) | ((bytes[at + 1] ?? 0) << 8)
   return low | ((bytes[at + 2] ?? 0) << 16) | ((bytes[at + 3] ?? 0) << 24)
 }
 
-/** The last step of murmur3: every bit of the word changes half of the others. */
-function mixed(word: number): number {
+/** MurmurHash3's finalizer: each input bit affects about half of the output bits. */
+function finalize(word: number): number {
   let mixing = word ^ (word >>> 16)
   mixing = Math.imul(mixing, secondFactor)
   mixing ^= mixing >>> 13

@@ -1,15 +1,13 @@
 /**
- * A binary heap: the least of many, by an order that the owner gives, without sorting them.
- *
- * Two elements of which neither is before the other come out in any order: whoever needs one says
- * so in `isBefore`.
+ * A binary min-heap ordered by `isBefore`. It is not stable: if the order of equal elements
+ * matters, `isBefore` must break the tie.
  */
 
 export class Heap<T> {
-  readonly #isBefore: (one: T, other: T) => boolean
+  readonly #isBefore: (a: T, b: T) => boolean
   readonly #items: T[] = []
 
-  constructor(isBefore: (one: T, other: T) => boolean) {
+  constructor(isBefore: (a: T, b: T) => boolean) {
     this.#isBefore = isBefore
   }
 
@@ -17,7 +15,7 @@ export class Heap<T> {
     return this.#items.length
   }
 
-  /** The least. */
+  /** The minimum. */
   get first(): T | undefined {
     return this.#items[0]
   }
@@ -35,7 +33,7 @@ export class Heap<T> {
     items[index] = item
   }
 
-  /** Takes the least out. */
+  /** Removes and returns the minimum. */
   shift(): T | undefined {
     const items = this.#items
     const first = items[0]
@@ -47,16 +45,16 @@ export class Heap<T> {
       const right = items[2 * index + 2]
       if (left === undefined) break
       const isRight = right !== undefined && this.#isBefore(right, left)
-      const least = isRight ? right : left
-      if (!this.#isBefore(least, last)) break
-      items[index] = least
+      const child = isRight ? right : left
+      if (!this.#isBefore(child, last)) break
+      items[index] = child
       index = 2 * index + (isRight ? 2 : 1)
     }
     items[index] = last
     return first
   }
 
-  /** Keeps what `isKept` says of, in one pass. */
+  /** Removes the elements for which `isKept` returns false. */
   filter(isKept: (item: T) => boolean): void {
     const kept = this.#items.filter(isKept)
     this.clear()

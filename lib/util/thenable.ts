@@ -1,7 +1,4 @@
-/**
- * Whether a function of the application has returned something to wait for: whatever `await` would
- * wait for, so that a promise of a library counts like one of the language.
- */
+/** Whether `await` would wait for `value`: a native promise, or one from a promise library. */
 
 export function isThenable(value: unknown): value is PromiseLike<unknown> {
   if (typeof value !== 'object' && typeof value !== 'function') return false

@@ -1,8 +1,8 @@
 /**
- * The binary form of an output: it survives the way there, and nothing damaged survives it.
+ * The envelope format: valid envelopes survive a round trip, and corrupt ones are rejected.
  *
- * The checksum is held to published vectors (RFC 3720, appendix B.4), so that a receiver written in
- * another language agrees; the form is held to one envelope written out byte by byte.
+ * The checksum is compared with published vectors (RFC 3720, appendix B.4), so that a receiver in
+ * another language agrees. The format is compared with one envelope written out byte by byte.
  */
 
 import fc from 'fast-check'

@@ -1,6 +1,6 @@
 /**
- * The receiver's helper: which verdict each envelope gets, and what stands behind the helper after
- * any mixture of repeats, late halves, takeovers and restarts of the receiver.
+ * The receiver: the verdict for each envelope, and the resulting stream after any mix of repeats,
+ * late outputs, takeovers and receiver restarts.
  */
 
 import fc from 'fast-check'
@@ -212,10 +212,10 @@ t.test('options, positions and envelopes out of bounds are refused', async (t) =
   t.throws(() => createReceiver().take(output(1, { firstOfEpoch: 2 })), envelope)
 })
 
-// What a pair may put on the wire: each reign sends on, in order, from at most what is confirmed,
-// with repeats; the connection of each former reign may still deliver a part of its own, late.
+// What a pair may send: each epoch sends in order, with repeats, starting no later than the first
+// unconfirmed output. Outputs of former epochs may still arrive late.
 interface Arrival {
-  readonly reign: number
+  readonly epoch: number
   readonly from: number
   readonly count: number
   readonly restarts: boolean
@@ -223,7 +223,7 @@ interface Arrival {
 
 t.test('behind the helper a channel is one stream, whatever arrives how often', async (t) => {
   const arrival = fc.record({
-    reign: fc.nat({ max: 4 }),
+    epoch: fc.nat({ max: 4 }),
     from: fc.nat({ max: 6 }),
     count: fc.nat({ max: 6 }),
     restarts: fc.boolean(),
@@ -233,12 +233,12 @@ t.test('behind the helper a channel is one stream, whatever arrives how often', 
     let receiver = createReceiver()
     const handedOn: number[] = []
     const firsts: number[] = []
-    for (const { reign, from, count, restarts } of arrivals) {
-      // A reign may only begin where everything before is confirmed, as the pair's notices say.
-      const first = firsts[reign] ?? Math.max(1, handedOn.length + 1 - from)
-      firsts[reign] = first
+    for (const { epoch, from, count, restarts } of arrivals) {
+      // An epoch starts only where all earlier outputs are confirmed, as the notices guarantee.
+      const first = firsts[epoch] ?? Math.max(1, handedOn.length + 1 - from)
+      firsts[epoch] = first
       for (let n = first + from; n < first + from + count; n++) {
-        const verdict = receiver.take(output(n, { epoch: reign, firstOfEpoch: first }))
+        const verdict = receiver.take(output(n, { epoch: epoch, firstOfEpoch: first }))
         seen[verdict.type]++
         if (verdict.type === 'new') handedOn.push(n)
         if (verdict.type === 'gap') t.equal(verdict.expected, handedOn.length + 1)

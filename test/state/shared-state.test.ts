@@ -16,7 +16,7 @@ t.test('fields lie in the order given, each aligned to its element', (t) => {
     list: { f32: 5 },
     big: 'u64',
   })
-  const places = layout.places.map(({ name, offset, count, isList }) => [
+  const places = layout.fields.map(({ name, offset, count, isList }) => [
     name,
     offset,
     count,
@@ -107,7 +107,7 @@ t.test('raw bytes are one view of their exact length', (t) => {
   t.end()
 })
 
-t.test('of a number that is none one pattern is kept, compiled or not', (t) => {
+t.test('NaN is stored as one bit pattern, in interpreted and optimized code', (t) => {
   const plan = sharedState({ one: 'f64', small: 'f32', list: { f64: 3 } })
   const buffer = new ArrayBuffer(plan.bytes)
   const { state, canonicalise } = plan.open(buffer)
@@ -158,9 +158,9 @@ t.test('what is wrong with a schema is named', (t) => {
     [{ a: { u8: 1, i8: 1 } }, /field "a"/],
     [{ a: { u8: 0 } }, /at least 1, not 0/],
     [{ a: { u8: 1.5 } }, /not 1.5/],
-    [{ a: { f64: 2 ** 40 } }, /at most 4294967296 bytes; a ends beyond/],
+    [{ a: { f64: 2 ** 40 } }, /at most 4294967296 bytes; field a exceeds that/],
     [{ '': 'u8' }, /a name of 1 to 64/],
-    [{ toString: 'u8' }, /of its own/],
+    [{ toString: 'u8' }, /not a property of Object.prototype/],
     [{ bytes: 0 }, /bytes must be/],
     [{ bytes: maxStateBytes + 1 }, /not 4294967297/],
   ]

@@ -6,36 +6,36 @@ import fc from 'fast-check'
 import t from 'tap'
 import { Heap } from '#lib/util/heap.js'
 
-type Deed = { readonly push: number } | 'shift' | 'drop odd ones' | 'clear'
+type Operation = { readonly push: number } | 'shift' | 'drop odd ones' | 'clear'
 
-const deeds = fc.array(
+const operations = fc.array(
   fc.oneof(
     { weight: 6, arbitrary: fc.record({ push: fc.integer({ min: 0, max: 50 }) }) },
-    { weight: 3, arbitrary: fc.constant<Deed>('shift') },
-    { weight: 1, arbitrary: fc.constantFrom<Deed>('drop odd ones', 'clear') },
+    { weight: 3, arbitrary: fc.constant<Operation>('shift') },
+    { weight: 1, arbitrary: fc.constantFrom<Operation>('drop odd ones', 'clear') },
   ),
   { maxLength: 200, size: 'max' },
 )
 
 const isEven = (value: number) => value % 2 === 0
 
-t.test('the least comes first, whatever came and went before', async () => {
+t.test('the minimum comes first, whatever came and went before', async () => {
   fc.assert(
-    fc.property(deeds, (all) => {
+    fc.property(operations, (all) => {
       const heap = new Heap<number>((one, other) => one < other)
       let list: number[] = []
-      for (const deed of all) {
-        if (deed === 'shift') {
+      for (const operation of all) {
+        if (operation === 'shift') {
           if (heap.shift() !== list.shift()) return false
-        } else if (deed === 'clear') {
+        } else if (operation === 'clear') {
           heap.clear()
           list = []
-        } else if (deed === 'drop odd ones') {
+        } else if (operation === 'drop odd ones') {
           heap.filter(isEven)
           list = list.filter(isEven)
         } else {
-          heap.push(deed.push)
-          list = [...list, deed.push].sort((one, other) => one - other)
+          heap.push(operation.push)
+          list = [...list, operation.push].sort((one, other) => one - other)
         }
         if (heap.first !== list[0] || heap.length !== list.length) return false
       }

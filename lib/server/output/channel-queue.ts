@@ -1,6 +1,6 @@
 /**
- * The outputs of one channel on their way out, as `Delivery` keeps them. Data only: when one is
- * begun and what its end means is decided there.
+ * The per-channel state of `Delivery`, and helpers for its outputs. `Delivery` decides when an
+ * output starts and what its result means.
  */
 
 import { markAsUntransferable } from 'node:worker_threads'
@@ -10,36 +10,39 @@ import type { Timer } from '../../ports/clock.js'
 import type { LaneMarks } from '../../ports/heartbeat.js'
 import { elapsed, type Instant } from '../../util/branded.js'
 import { Deque } from '../../util/deque.js'
-import type { Channel, OutputItem, SentOutput } from './channels.js'
+import type { Channel, OutputItem, PendingOutput } from './channels.js'
 import type { ReceiverQuery } from './receiver-query.js'
 
-const nothing = new Uint8Array(0)
+const noData = new Uint8Array(0)
+/** How often a channel's fault is reported again while its reason stays the same. */
+const faultRepeatMs = 60_000
 
 export interface ChannelQueue {
   readonly channel: Channel
   readonly items: Deque<OutputItem>
-  /** Items at the front of the queue that were begun at least once. */
+  /** How many items at the front have been started at least once. */
   begun: number
-  /** Last number whose notice the standby holds. */
-  noticed: number
+  /** The last output number whose notice the standby has acknowledged. */
+  ackedNotice: number
+  /** Retry rounds since the last success, which determine the backoff. */
   failures: number
-  /** What was told last of a failure since anything of it was delivered, and when. */
-  told: { readonly why: string; readonly at: Instant } | undefined
-  /** Number of the interval in which a delivery of it last ended by itself, well or not. */
-  settledIn: number
-  /** One has succeeded since this member began to rule. */
+  /** The last fault reported since a successful delivery, to suppress repeats. */
+  lastFault: { readonly reason: string; readonly at: Instant } | undefined
+  /** The timeout interval in which a delivery last succeeded or failed, other than by timeout. */
+  settledInterval: number
+  /** Whether a delivery has succeeded since this member became primary. */
   hasDelivered: boolean
   retry: Timer | undefined
-  /** Outputs at the front of the queue that the receiver is to be asked about first. */
-  toAsk: number
-  inquiry: ReceiverQuery | undefined
-  /** A `deliver` that resolves at once comes back here before its call has returned. */
+  /** How many items at the front are in doubt and need a receiver query first. */
+  queryCount: number
+  query: ReceiverQuery | undefined
+  /** Guards against reentry when `deliver` completes synchronously. */
   isPumping: boolean
-  /** The reign is over, or the channel began anew: late results mean nothing. */
-  isOver: boolean
+  /** The member is no longer primary, or the channel was reset. Late results are ignored. */
+  isClosed: boolean
 }
 
-/** What all outputs of a reign have in common. */
+/** The fields that all outputs of an epoch share. */
 export type EpochContext = Pick<Output, 'pair' | 'history' | 'epoch'>
 
 export function createChannelQueue(channel: Channel): ChannelQueue {
@@ -47,21 +50,21 @@ export function createChannelQueue(channel: Channel): ChannelQueue {
     channel,
     items: new Deque(),
     begun: 0,
-    noticed: channel.sent,
+    ackedNotice: channel.sent,
     failures: 0,
-    told: undefined,
-    settledIn: -1,
+    lastFault: undefined,
+    settledInterval: -1,
     hasDelivered: false,
     retry: undefined,
-    toAsk: 0,
-    inquiry: undefined,
+    queryCount: 0,
+    query: undefined,
     isPumping: false,
-    isOver: false,
+    isClosed: false,
   }
 }
 
-/** Field by field: this is done for every output, and a spread costs ten times as much. */
-export function waitingItem(owner: Channel, output: SentOutput, isRepeat: boolean): OutputItem {
+/** Runs for every output, so it copies field by field: a spread is ten times slower. */
+export function waitingItem(owner: Channel, output: PendingOutput, isRepeat: boolean): OutputItem {
   const { number, frameNo, digest, data } = output
   return {
     owner,
@@ -73,26 +76,30 @@ export function waitingItem(owner: Channel, output: SentOutput, isRepeat: boolea
     data,
     isRepeat,
     state: 'waiting',
-    begunIn: 0,
+    startInterval: 0,
   }
 }
 
-/** `item` is done with but for its number and digest: its bytes are let go. */
+/** Drops the item's reference to its data. Its number, size and digest remain. */
 export function letGo(item: OutputItem): void {
-  item.data = nothing
+  item.data = noData
 }
 
-/** What the application is given of `item`, an output of `lane`. */
-export function outputOf(lane: ChannelQueue, item: OutputItem, reign: EpochContext): Output {
-  // Transferred to another thread, it would be empty for a retry, and so would its neighbours be
-  // that share its memory.
+/** The `Output` that the application receives for `item`. */
+export function outputOf(
+  queue: ChannelQueue,
+  item: OutputItem,
+  epochContext: EpochContext,
+): Output {
+  // Transferring the buffer to another thread would empty it for a retry, and for the other outputs
+  // that share it.
   markAsUntransferable(item.data.buffer)
   return {
-    pair: reign.pair,
-    history: reign.history,
-    epoch: reign.epoch,
-    firstOfEpoch: lane.channel.firstOfEpoch,
-    channel: lane.channel.name,
+    pair: epochContext.pair,
+    history: epochContext.history,
+    epoch: epochContext.epoch,
+    firstOfEpoch: queue.channel.firstOfEpoch,
+    channel: queue.channel.name,
     number: item.number,
     digest: item.digest,
     data: item.data,
@@ -102,51 +109,50 @@ export function outputOf(lane: ChannelQueue, item: OutputItem, reign: EpochConte
 }
 
 /**
- * What a reign begins with in `channel`, whose `items` wait. What is in doubt since a former reign
- * is so for the heir of this one too, though this one may not come to it.
+ * A channel's delivery marks at the start of an epoch, given its pending `items`. Outputs inherited
+ * in doubt count as started: they remain in doubt for the next primary, even if this one never
+ * sends them.
  */
 export function marksOf({ sent }: Channel, items: readonly OutputItem[]): LaneMarks {
-  const doubtful = items.findLast(({ isRepeat }) => isRepeat)
-  return { begun: doubtful?.number ?? sent, sent }
+  const lastInDoubt = items.findLast(({ isRepeat }) => isRepeat)
+  return { begun: lastInDoubt?.number ?? sent, sent }
 }
 
-/** Takes the first of `lane` off if it is sent. */
-export function shiftSent(lane: ChannelQueue): OutputItem | undefined {
-  if (lane.items.first?.state !== 'sent') return undefined
-  lane.begun -= 1
-  return lane.items.shift()
+/** Removes and returns the first item if it has been sent. */
+export function shiftSent(queue: ChannelQueue): OutputItem | undefined {
+  if (queue.items.first?.state !== 'sent') return undefined
+  queue.begun -= 1
+  return queue.items.shift()
 }
 
-/** What is running in `lane` since before the interval `before`. */
-export function overdue(lane: ChannelQueue, before: number): readonly OutputItem[] {
-  const begun = [...lane.items].slice(0, lane.begun)
-  return begun.filter(({ state, begunIn }) => state === 'running' && begunIn < before)
+/** The running deliveries that started before the interval `before`. */
+export function timedOutItems(queue: ChannelQueue, before: number): readonly OutputItem[] {
+  const begun = [...queue.items].slice(0, queue.begun)
+  return begun.filter(({ state, startInterval }) => state === 'running' && startInterval < before)
 }
-
-/** As long as a receiver is away for one reason, that is told so often. */
-const againMs = 60_000
 
 /**
- * Why the delivery of `item` failed, in a sentence; undefined: that was told already. Each output
- * on its way fails anew at each try, some hundred times a second for a few channels.
+ * The fault to report for a failed delivery, or undefined if the same reason was reported recently.
+ * Without this limit, retries would report hundreds of faults per second.
  */
 export function deliverFault(
-  lane: ChannelQueue,
+  queue: ChannelQueue,
   item: OutputItem,
   cause: unknown,
   now: Instant,
 ): PairError | undefined {
-  const why = reasonOf(cause)
-  if (lane.told?.why === why && elapsed(lane.told.at, now) < againMs) return undefined
-  lane.told = { why, at: now }
+  const reason = reasonOf(cause)
+  if (queue.lastFault?.reason === reason && elapsed(queue.lastFault.at, now) < faultRepeatMs)
+    return undefined
+  queue.lastFault = { reason, at: now }
   return new PairError(
     'ERR_HOTPAIR_DELIVER',
-    `output ${item.number} of channel ${JSON.stringify(lane.channel.name)} could not be delivered: ${why}. It is tried again; its channel waits.`,
+    `output ${item.number} of channel ${JSON.stringify(queue.channel.name)} could not be delivered: ${reason}. It will be retried, and later outputs of the channel wait.`,
     { cause },
   )
 }
 
-export function firstFailed(lane: ChannelQueue): OutputItem | undefined {
-  for (const item of lane.items) if (item.state === 'failed') return item
+export function firstFailed(queue: ChannelQueue): OutputItem | undefined {
+  for (const item of queue.items) if (item.state === 'failed') return item
   return undefined
 }

@@ -1,10 +1,9 @@
 /**
- * The channels of one history: names, numbers, and which frame produced which output.
+ * The output channels of one history: their names, output numbers and pending outputs.
  *
- * Channels get their index in the order in which `process` first uses them, which is the same on
- * both members. Numbers are counted per channel from 1 without gaps: `pending` describes each
- * number in (sent, produced]. On a standby `sent` may be ahead of `produced`: the primary has
- * reported what is yet to be processed here.
+ * Channels are indexed in the order in which `process` first uses them, which is the same on both
+ * members. Each numbers its outputs from 1 without gaps. On a standby, `sent` may be ahead of
+ * `produced` when the primary has reported outputs of frames that are not yet processed here.
  */
 
 import type { ChannelNumber } from '../../ports/journal.js'
@@ -13,8 +12,8 @@ import { type HistoryId, historyId } from '../../util/branded.js'
 import { Deque } from '../../util/deque.js'
 import type { SentNotice } from '../../wire/message.js'
 
-/** One output that waits or is on its way. */
-export interface SentOutput {
+/** An output that has not been confirmed as sent. */
+export interface PendingOutput {
   readonly number: number
   readonly frameNo: number
   readonly digest: number
@@ -22,38 +21,37 @@ export interface SentOutput {
 }
 
 /**
- * One output from its number to the notice that it was sent: the record that the outbox is given,
- * what waits in its lane, and the notice are this one object. One for each of them would cost as
- * much as the delivery itself.
+ * An output from numbering to notice. One object serves as outbox record, delivery queue item and
+ * notice, because allocating three would cost as much as the delivery itself.
  */
-export interface OutputItem extends OutboxRecord, SentNotice, SentOutput {
+export interface OutputItem extends OutboxRecord, SentNotice, PendingOutput {
   readonly owner: Channel
-  /** Known once the outbox has taken it. */
+  /** Set when the output enters the outbox. */
   digest: number
-  /** Empty while only the outbox has the bytes, and once it is sent. */
+  /** Empty while only the outbox has the data, and after the output is sent. */
   data: Uint8Array
   isRepeat: boolean
   state: 'waiting' | 'running' | 'failed' | 'sent'
-  /** Number of the interval in which its last attempt began (`Intervals`). */
-  begunIn: number
+  /** The timeout interval in which the last attempt started; see `TimeoutIntervals`. */
+  startInterval: number
 }
 
 export interface Channel {
   readonly index: number
   readonly name: string
-  /** Last number produced here. */
+  /** The last output number that this member has put in the outbox. */
   produced: number
-  /** Last number known as sent, by this member or, on a standby, by notice. */
+  /** The last output number known to be sent. A standby learns it from notices. */
   sent: number
-  /** First number that the present reign sends. */
+  /** The first output number that the current epoch sends. */
   firstOfEpoch: number
-  /** Outputs numbered past `produced` that are not in the outbox yet. */
+  /** How many outputs are numbered after `produced` but not yet in the outbox. */
   waiting: number
-  /** Each output in (sent, produced]. On a standby its data is only in the outbox. */
+  /** The outputs in (sent, produced]. On a standby, their data is only in the outbox. */
   readonly pending: Deque<OutputItem>
 }
 
-/** What a load says of one channel. */
+/** Serialized in snapshots. */
 export interface ChannelEntry {
   readonly name: string
   readonly produced: number
@@ -65,36 +63,35 @@ const noSeries = historyId('0'.repeat(32))
 
 export class Channels {
   /**
-   * What the numbers count in, as receivers are told: the history, until a member takes over that
-   * runs another version of the application. Then a series of its own begins.
+   * The ID within which output numbers are unique, which receivers see as `Output.history`. It
+   * equals the history until a member with a different application version takes over.
    */
   series: HistoryId = noSeries
   readonly #byName = new Map<string, Channel>()
   readonly #list: Channel[] = []
-  readonly #most: number
-  /** The one that was asked for last, which is the next one too, mostly. */
-  #newest: Channel | undefined
+  readonly #maxChannels: number
+  /** Caches the last lookup, because consecutive outputs usually share a channel. */
+  #lastOpened: Channel | undefined
 
-  /** `most`: how many channels one history may have. */
-  constructor(most: number) {
-    this.#most = most
+  constructor(maxChannels: number) {
+    this.#maxChannels = maxChannels
   }
 
-  /** The channel `name`, new if there is room; undefined when there is none. */
+  /** Finds or creates a channel. Returns undefined if a new one would exceed the limit. */
   open(name: string): Channel | undefined {
-    if (this.#newest?.name === name) return this.#newest
+    if (this.#lastOpened?.name === name) return this.#lastOpened
     const known = this.#byName.get(name)
-    if (known === undefined && this.#list.length >= this.#most) return undefined
-    this.#newest = known ?? this.#add({ name, produced: 0, sent: 0, firstOfEpoch: 1 })
-    return this.#newest
+    if (known === undefined && this.#list.length >= this.#maxChannels) return undefined
+    this.#lastOpened = known ?? this.#add({ name, produced: 0, sent: 0, firstOfEpoch: 1 })
+    return this.#lastOpened
   }
 
-  /** Outputs known as sent, over all channels. */
+  /** The number of outputs known to be sent, over all channels. */
   get sentCount(): number {
     return this.#list.reduce((sum, { sent }) => sum + sent, 0)
   }
 
-  /** Outputs produced and not known as sent, or the reverse, over all channels. */
+  /** The distance between `produced` and `sent`, summed over all channels. */
   get pendingCount(): number {
     return this.#list.reduce((sum, { produced, sent }) => sum + Math.abs(produced - sent), 0)
   }
@@ -107,16 +104,13 @@ export class Channels {
     return this.#list[Symbol.iterator]()
   }
 
-  /** Counts one more output. */
+  /** Records that `output` has entered the outbox. */
   produce(channel: Channel, output: OutputItem): void {
     channel.produced += 1
     if (channel.produced > channel.sent) channel.pending.push(output)
   }
 
-  /**
-   * All up to `number` are sent. A number above `produced` is remembered and met when it is
-   * produced.
-   */
+  /** Marks the outputs up to `number` as sent, including any that are not yet produced here. */
   markSent(channel: Channel, number: number): void {
     while (channel.sent < number) {
       channel.sent += 1
@@ -124,7 +118,7 @@ export class Channels {
     }
   }
 
-  /** A new reign begins: it sends from the first number that is not known as sent. */
+  /** A new epoch sends from the first output that is not known to be sent. */
   beginEpoch(): void {
     for (const channel of this.#list) channel.firstOfEpoch = channel.sent + 1
   }
@@ -138,20 +132,20 @@ export class Channels {
     }))
   }
 
-  /** The last number that each channel has given away. */
+  /** The last output number assigned in each channel. */
   numbers(): ChannelNumber[] {
     return this.#list.map(({ name, produced, waiting }) => ({ name, number: produced + waiting }))
   }
 
   /**
-   * After a load: channels as listed, with `produced` set back to `sent`: the pending ones are
-   * produced anew.
+   * Replaces the channels. `produced` is set to `sent`, so the caller must add the pending outputs
+   * again.
    */
   reset(entries: readonly ChannelEntry[], series: HistoryId): void {
     this.series = series
     this.#byName.clear()
     this.#list.length = 0
-    this.#newest = undefined
+    this.#lastOpened = undefined
     for (const entry of entries) this.#add({ ...entry, produced: entry.sent })
   }
 

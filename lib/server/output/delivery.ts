@@ -1,13 +1,15 @@
 /**
- * Speaking to the outside: each output is begun in order, by channel, when the output rule and the
- * gate allow it.
+ * Calls the application's `deliver` for each output, in order within its channel.
  *
- * An output may leave when its frame and all before are held by whoever must hold them (`release`),
- * when the gate is open at that moment, and when it lies at most `inFlight` past the last notice
- * that the standby holds, so that after a death the other knows which ones are in doubt
- * (docs/PROTOCOL.md#5). *Sent* means that `deliver` has resolved. A failure holds its channel
- * alone: it is tried again with back-off, then what came behind it, in order. Nothing is ever
- * dropped here.
+ * An output starts when three conditions hold (docs/PROTOCOL.md#5):
+ *
+ * 1. Its frame is committed (`release`).
+ * 2. The gate is open.
+ * 3. It is at most `inFlight` past the last notice that the standby has acknowledged, so that the
+ *    standby knows which outputs are in doubt after a takeover.
+ *
+ * An output is *sent* once `deliver` has resolved. A failure pauses only its own channel: the
+ * output is retried with backoff, followed by later ones in order. No output is ever dropped.
  */
 
 import { setMaxListeners } from 'node:events'
@@ -24,402 +26,399 @@ import {
   type EpochContext,
   firstFailed,
   outputOf,
-  overdue,
   shiftSent,
+  timedOutItems,
 } from './channel-queue.js'
 import type { Channel, OutputItem } from './channels.js'
-import { type Answers, ReceiverQuery, type ReceiverQueryOptions } from './receiver-query.js'
+import { type QueryResult, ReceiverQuery, type ReceiverQueryOptions } from './receiver-query.js'
 
-/** First and longest pause before a failed delivery is tried again. */
-const firstRetryMs = 10
-const longestRetryMs = 1_000
+/** The backoff for failed deliveries doubles from the minimum to the maximum. */
+const minRetryMs = 10
+const maxRetryMs = 1_000
 
-export class Delivery {
-  /** A standby must know all but `inFlight` of what was begun. In force at once when it is set. */
-  isBoundByNotices = false
-  /** Outputs begun though they may have been sent before. Written here alone. */
-  repeatCount = 0
-  readonly #options: DeliveryOptions
-  readonly #lanes = new Map<number, ChannelQueue>()
-  #reign: EpochContext | undefined
-  #released = 0
-  /** There is a current one while the gate is open. */
-  readonly #intervals: Intervals
-
-  constructor(options: DeliveryOptions) {
-    this.#options = options
-    this.#intervals = new Intervals(options.clock, options.timeoutMs, () => {
-      for (const lane of this.#lanes.values()) this.#failOverdue(lane)
-    })
-  }
-
-  /** Outputs that wait or are on their way; `begun`: only those that were begun. */
-  count(of: 'pending' | 'begun'): number {
-    let sum = 0
-    for (const lane of this.#lanes.values()) sum += of === 'begun' ? lane.begun : lane.items.length
-    return sum
-  }
-
-  /** A reign begins, or goes on under another epoch. */
-  beginEpoch(history: HistoryId, epoch: number): void {
-    this.#reign = { pair: this.#options.pair, history, epoch }
-  }
-
-  /** Takes an output, the next in order of its channel. */
-  enqueue(item: OutputItem): void {
-    this.#lane(item.owner).items.push(item)
-  }
-
-  /** The first `count` outputs that wait in `channel` may have arrived: asked before any leaves. */
-  askFor(channel: Channel, count: number): void {
-    this.#lane(channel).toAsk = count
-  }
-
-  /** Outputs of frames up to `frameNo` may leave. */
-  release(frameNo: number): void {
-    this.#released = frameNo
-    for (const lane of this.#lanes.values()) this.#pump(lane)
-  }
-
-  /** The standby holds the notices of `channel` up to `number`. */
-  notice(channel: Channel, number: number): void {
-    const lane = this.#lane(channel)
-    if (number <= lane.noticed) return
-    lane.noticed = number
-    this.#pump(lane)
-  }
-
-  /** A standby that was given all notices so far joins: count from what is sent. */
-  noticeAll(): void {
-    for (const lane of this.#lanes.values()) lane.noticed = lane.channel.sent
-  }
-
-  /** What is not sent of `channel`, in order. */
-  pending(channel: Channel): readonly OutputItem[] {
-    return [...(this.#lanes.get(channel.index)?.items ?? [])]
-  }
-
-  /** The gate is open (again). */
-  open(): void {
-    if (this.#intervals.current) return
-    this.#intervals.open()
-    for (const lane of this.#lanes.values()) this.#pump(lane)
-  }
-
-  /** The gate is shut: running deliveries are told, nothing is begun. */
-  shut(): void {
-    this.#intervals.shut()
-  }
-
-  /**
-   * Forgets everything: this member rules no more. Late results of running deliveries mean nothing.
-   */
-  clear(): void {
-    this.shut()
-    for (const lane of this.#lanes.values()) {
-      lane.isOver = true
-      lane.retry?.clear()
-      lane.inquiry?.end()
-    }
-    this.#lanes.clear()
-    this.#reign = undefined
-    this.#released = 0
-  }
-
-  #lane(channel: Channel): ChannelQueue {
-    const known = this.#lanes.get(channel.index)
-    if (known?.channel === channel) return known
-    if (known) known.isOver = true
-    const lane = createChannelQueue(channel)
-    this.#lanes.set(channel.index, lane)
-    return lane
-  }
-
-  #pump(lane: ChannelQueue): void {
-    if (lane.isPumping) return
-    lane.isPumping = true
-    this.#beginAll(lane)
-    lane.isPumping = false
-  }
-
-  #beginAll(lane: ChannelQueue): void {
-    const { inFlight } = this.#options
-    if (lane.toAsk > 0) return this.#ask(lane)
-    while (lane.begun < lane.items.length && lane.retry === undefined && this.#intervals.current) {
-      const item = lane.items.at(lane.begun)
-      if (item === undefined || item.frameNo > this.#released) return
-      const base = this.isBoundByNotices ? lane.noticed : lane.channel.sent
-      if (item.number > base + inFlight) return
-      lane.begun += 1
-      if (this.#begin(lane, item)) continue
-      lane.begun -= 1
-      return
-    }
-  }
-
-  /** Nothing of the lane is begun before the receiver has answered, or its time is over. */
-  #ask(lane: ChannelQueue): void {
-    const { wasReceived, clock, askTimeoutMs, isGateOpen } = this.#options
-    const reign = this.#reign
-    const items = [...lane.items].slice(0, lane.toAsk)
-    const isReleased = items.every(({ frameNo }) => frameNo <= this.#released)
-    if (lane.inquiry || reign === undefined || !isReleased) return
-    if (this.#intervals.current === undefined || !isGateOpen()) return
-    const outputs = items.map((item) => this.#outputOf(lane, item, reign))
-    const options = { wasReceived, clock, timeoutMs: askTimeoutMs }
-    lane.inquiry = new ReceiverQuery(outputs, options, (answers) =>
-      this.#answered(lane, items, answers),
-    )
-  }
-
-  /** What the receiver has counts as sent; what it has not is begun again, in order. */
-  #answered(
-    lane: ChannelQueue,
-    items: readonly OutputItem[],
-    { received, unknown }: Answers,
-  ): void {
-    lane.inquiry = undefined
-    lane.toAsk = 0
-    lane.begun = items.length
-    for (const item of items) item.state = received.has(item.number) ? 'sent' : 'failed'
-    const first = firstFailed(lane)
-    if (first && unknown !== undefined)
-      this.#report(lane, first, `the receiver was asked, ${unknown}`)
-    this.#reportSent(lane)
-    this.#retry(lane)
-  }
-
-  /** False: the gate is shut, and nothing was begun. */
-  #begin(lane: ChannelQueue, item: OutputItem): boolean {
-    const { deliver, isGateOpen } = this.#options
-    const reign = this.#reign
-    const interval = this.#intervals.current
-    if (reign === undefined || interval === undefined) return false
-    const output = this.#outputOf(lane, item, reign)
-    item.begunIn = interval.number
-    // Asked last of all: a process that is stopped behind this line sends when it is woken.
-    if (!isGateOpen()) return false
-    item.state = 'running'
-    if (item.isRepeat) this.repeatCount += 1
-    this.#options.marks?.begun(lane.channel.index, item.number)
-    try {
-      const running: unknown = deliver(output, interval.context)
-      if (isThenable(running)) this.#await(running, lane, item, interval)
-      else this.#succeed(lane, item)
-    } catch (error) {
-      this.#refused(lane, item, error)
-    }
-    return true
-  }
-
-  #outputOf(lane: ChannelQueue, item: OutputItem, reign: EpochContext): Output {
-    if (item.data.length < item.bytes) this.#options.reload(item)
-    return outputOf(lane, item, reign)
-  }
-
-  #await(
-    running: PromiseLike<unknown>,
-    lane: ChannelQueue,
-    item: OutputItem,
-    interval: Interval,
-  ): void {
-    interval.running += 1
-    // A promise of the language is taken as it is; one of a library may settle twice, or throw.
-    Promise.resolve(running).then(
-      () => {
-        interval.running -= 1
-        this.#succeed(lane, item)
-      },
-      (error) => {
-        interval.running -= 1
-        // One that is overdue has failed already: that it stops when it is told to says nothing.
-        if (interval.number >= this.#intervals.firstInTime) this.#refused(lane, item, error)
-      },
-    )
-  }
-
-  #refused(lane: ChannelQueue, item: OutputItem, cause: unknown): void {
-    lane.settledIn = this.#intervals.number
-    this.#fail(lane, item, cause)
-  }
-
-  #succeed(lane: ChannelQueue, item: OutputItem): void {
-    if (lane.isOver || item.state === 'sent') return
-    item.state = 'sent'
-    lane.failures = 0
-    lane.told = undefined
-    lane.hasDelivered = true
-    lane.settledIn = this.#intervals.number
-    this.#reportSent(lane)
-    this.#pump(lane)
-  }
-
-  #reportSent(lane: ChannelQueue): void {
-    for (let sent = shiftSent(lane); sent; sent = shiftSent(lane)) {
-      this.#options.marks?.sent(lane.channel.index, sent.number)
-      this.#options.onSent(lane.channel, sent)
-    }
-  }
-
-  #fail(lane: ChannelQueue, item: OutputItem, cause: unknown): void {
-    if (lane.isOver || item.state !== 'running') return
-    item.state = 'failed'
-    // A delivery that was told to stop is no fault of its receiver.
-    if (this.#intervals.current) this.#report(lane, item, cause)
-    if (lane.retry) return
-    const delay = Math.min(longestRetryMs, firstRetryMs * 2 ** Math.min(lane.failures, 7))
-    lane.failures += 1
-    lane.retry = this.#options.clock.setTimer(millis(delay), () => this.#retry(lane))
-  }
-
-  #report(lane: ChannelQueue, item: OutputItem, cause: unknown): void {
-    const { clock, onFault } = this.#options
-    const fault = deliverFault(lane, item, cause, clock.now())
-    if (fault) onFault(fault, lane.channel.name, item.frameNo)
-  }
-
-  /**
-   * Everything of the lane that failed is begun again in order, marked as a repeat; then new ones.
-   */
-  #retry(lane: ChannelQueue): void {
-    lane.retry = undefined
-    if (lane.isOver) return
-    // One that succeeds at once leaves the queue: what failed is looked for anew each time, and
-    // nothing new is begun before it.
-    lane.isPumping = true
-    for (let item = firstFailed(lane); item && !lane.retry; item = firstFailed(lane)) {
-      item.isRepeat = true
-      if (!this.#begin(lane, item)) {
-        lane.retry = this.#options.clock.setTimer(millis(firstRetryMs), () => this.#retry(lane))
-      }
-    }
-    lane.isPumping = false
-    this.#pump(lane)
-  }
-
-  /** A `deliver` that does not settle counts as failed; stuck if nothing has ended since. */
-  #failOverdue(lane: ChannelQueue): void {
-    const { firstInTime, reason } = this.#intervals
-    const isStuck = lane.settledIn < firstInTime
-    const items = overdue(lane, firstInTime)
-    for (const item of items) this.#fail(lane, item, reason)
-    if (isStuck && items.length > 0) this.#options.onStuck(lane.hasDelivered)
-  }
-}
-
-/* MERGED delivery-options.ts:
- * What delivery needs of its owner: whom it calls, what it reports, and its bounds. Types only.
- */
+const intervalsPerTimeout = 4
 
 export interface DeliveryOptions {
   readonly pair: string
   readonly deliver: App<never>['deliver']
   readonly clock: ClockPort
-  /** Outputs that a channel may have begun past the last notice that the standby holds. */
+  /** Maximum unconfirmed outputs per channel. */
   readonly inFlight: number
   readonly timeoutMs: number
-  /** Asks the receiver, within `askTimeoutMs`; false for everything where it cannot be asked. */
+  /** Queries the receiver, within `askTimeoutMs`. Always false if the application has no query. */
   readonly wasReceived: ReceiverQueryOptions['wasReceived']
   readonly askTimeoutMs: number
-  /** Asked right before each `deliver`. */
+  /** Checked immediately before each `deliver`. */
   readonly isGateOpen: () => boolean
   readonly marks?: MarksPort | undefined
-  /** Fills in the data of an output whose bytes are only in the outbox. */
+  /** Fills in the data of an output that is stored only in the outbox. */
   readonly reload: (item: OutputItem) => void
-  /** `item` of `channel` is sent, and all before it: the owner counts it in `channel.sent`. */
+  /** `item` and all earlier outputs are sent. The callback must update `channel.sent`. */
   readonly onSent: (channel: Channel, item: OutputItem) => void
   readonly onFault: (error: PairError, channel: string, frameNo: number) => void
-  /** Nothing of a channel has settled for the timeout. */
+  /** No delivery of a channel has settled for `timeoutMs`. */
   readonly onStuck: (hasDelivered: boolean) => void
 }
 
-/* MERGED intervals.ts:
- * How long deliveries run, and when they are told to stop.
- *
- * Time is cut into intervals, some in the time that a delivery may take. Those that begin in one
- * interval share its signal and become overdue together, when the last of them has had its time:
- * so an output costs neither a timer nor a signal, nor a look at the clock, which would cost as
- * much as the rest. A delivery is overdue after `timeoutMs` at the earliest, and an interval later
- * at the latest.
- */
-
-/** Intervals in the time that a delivery may take. */
-const perTimeout = 4
-
-export interface Interval {
+/** A slice of time whose deliveries share a timeout; see `TimeoutIntervals`. */
+interface Interval {
   readonly number: number
   readonly abort: AbortController
-  /** What each `deliver` that is begun in it is given beside its output. */
+  /** The second argument of every `deliver` call that starts in this interval. */
   readonly context: { readonly signal: AbortSignal }
-  /** Promises of `deliver` that have not settled. */
+  /** How many of those calls have not settled. */
   running: number
 }
 
-export class Intervals {
-  /** Of the current interval, or of the last one before the gate was shut. Written here alone. */
+export class Delivery {
+  /** If true, `inFlight` counts from the last acknowledged notice, not the last sent output. */
+  isBoundByNotices = false
+  /** Deliveries started for outputs that may have been sent before. Read-only for other classes. */
+  repeatCount = 0
+  readonly #options: DeliveryOptions
+  readonly #queues = new Map<number, ChannelQueue>()
+  #epochContext: EpochContext | undefined
+  #releasedFrame = 0
+  /** Has a current interval exactly while delivery is open. */
+  readonly #intervals: TimeoutIntervals
+
+  constructor(options: DeliveryOptions) {
+    this.#options = options
+    this.#intervals = new TimeoutIntervals(options.clock, options.timeoutMs, () => {
+      for (const queue of this.#queues.values()) this.#failTimedOut(queue)
+    })
+  }
+
+  /** Counts the unsent outputs: all (`'pending'`), or only those already started (`'begun'`). */
+  count(of: 'pending' | 'begun'): number {
+    let sum = 0
+    for (const queue of this.#queues.values())
+      sum += of === 'begun' ? queue.begun : queue.items.length
+    return sum
+  }
+
+  /** Sets the history and epoch that outputs carry from now on. */
+  beginEpoch(history: HistoryId, epoch: number): void {
+    this.#epochContext = { pair: this.#options.pair, history, epoch }
+  }
+
+  /** Appends the next output of its channel. */
+  enqueue(item: OutputItem): void {
+    this.#queueOf(item.owner).items.push(item)
+  }
+
+  /** Queries the receiver about the first `count` outputs of `channel` before sending any. */
+  askFor(channel: Channel, count: number): void {
+    this.#queueOf(channel).queryCount = count
+  }
+
+  /** Allows the outputs of frames up to `frameNo` to start. */
+  release(frameNo: number): void {
+    this.#releasedFrame = frameNo
+    for (const queue of this.#queues.values()) this.#pump(queue)
+  }
+
+  /** The standby has acknowledged the notices of `channel` up to `number`. */
+  notice(channel: Channel, number: number): void {
+    const queue = this.#queueOf(channel)
+    if (number <= queue.ackedNotice) return
+    queue.ackedNotice = number
+    this.#pump(queue)
+  }
+
+  /** Counts all notices so far as acknowledged, because a new follower's snapshot covers them. */
+  noticeAll(): void {
+    for (const queue of this.#queues.values()) queue.ackedNotice = queue.channel.sent
+  }
+
+  /** The unsent outputs of `channel`, in order. */
+  pending(channel: Channel): readonly OutputItem[] {
+    return [...(this.#queues.get(channel.index)?.items ?? [])]
+  }
+
+  /** Starts or resumes delivery when the gate opens. */
+  open(): void {
+    if (this.#intervals.current) return
+    this.#intervals.open()
+    for (const queue of this.#queues.values()) this.#pump(queue)
+  }
+
+  /** Aborts running deliveries and starts no more, because the gate has closed. */
+  shut(): void {
+    this.#intervals.close()
+  }
+
+  /** Drops all queues when the member stops being primary. Late results are ignored. */
+  clear(): void {
+    this.shut()
+    for (const queue of this.#queues.values()) {
+      queue.isClosed = true
+      queue.retry?.clear()
+      queue.query?.cancel()
+    }
+    this.#queues.clear()
+    this.#epochContext = undefined
+    this.#releasedFrame = 0
+  }
+
+  #queueOf(channel: Channel): ChannelQueue {
+    const known = this.#queues.get(channel.index)
+    if (known?.channel === channel) return known
+    if (known) known.isClosed = true
+    const queue = createChannelQueue(channel)
+    this.#queues.set(channel.index, queue)
+    return queue
+  }
+
+  #pump(queue: ChannelQueue): void {
+    if (queue.isPumping) return
+    queue.isPumping = true
+    this.#beginAll(queue)
+    queue.isPumping = false
+  }
+
+  #beginAll(queue: ChannelQueue): void {
+    const { inFlight } = this.#options
+    if (queue.queryCount > 0) return this.#queryReceiver(queue)
+    while (
+      queue.begun < queue.items.length &&
+      queue.retry === undefined &&
+      this.#intervals.current
+    ) {
+      const item = queue.items.at(queue.begun)
+      if (item === undefined || item.frameNo > this.#releasedFrame) return
+      const base = this.isBoundByNotices ? queue.ackedNotice : queue.channel.sent
+      if (item.number > base + inFlight) return
+      queue.begun += 1
+      if (this.#begin(queue, item)) continue
+      queue.begun -= 1
+      return
+    }
+  }
+
+  /** No output of the channel starts until the receiver has answered or the query has timed out. */
+  #queryReceiver(queue: ChannelQueue): void {
+    const { wasReceived, clock, askTimeoutMs, isGateOpen } = this.#options
+    const epochContext = this.#epochContext
+    const items = [...queue.items].slice(0, queue.queryCount)
+    const isReleased = items.every(({ frameNo }) => frameNo <= this.#releasedFrame)
+    if (queue.query || epochContext === undefined || !isReleased) return
+    if (this.#intervals.current === undefined || !isGateOpen()) return
+    const outputs = items.map((item) => this.#outputOf(queue, item, epochContext))
+    const options = { wasReceived, clock, timeoutMs: askTimeoutMs }
+    queue.query = new ReceiverQuery(outputs, options, (result) =>
+      this.#onQueryDone(queue, items, result),
+    )
+  }
+
+  /** Outputs that the receiver has count as sent. The others are resent in order. */
+  #onQueryDone(
+    queue: ChannelQueue,
+    items: readonly OutputItem[],
+    { received, failure }: QueryResult,
+  ): void {
+    queue.query = undefined
+    queue.queryCount = 0
+    queue.begun = items.length
+    for (const item of items) item.state = received.has(item.number) ? 'sent' : 'failed'
+    const first = firstFailed(queue)
+    if (first && failure !== undefined) this.#report(queue, first, `wasReceived failed: ${failure}`)
+    this.#reportSent(queue)
+    this.#retry(queue)
+  }
+
+  /** Calls `deliver`. Returns false, without calling it, if the gate is closed. */
+  #begin(queue: ChannelQueue, item: OutputItem): boolean {
+    const { deliver, isGateOpen } = this.#options
+    const epochContext = this.#epochContext
+    const interval = this.#intervals.current
+    if (epochContext === undefined || interval === undefined) return false
+    const output = this.#outputOf(queue, item, epochContext)
+    item.startInterval = interval.number
+    // Check the gate as late as possible: a process suspended after this line still sends when it
+    // resumes.
+    if (!isGateOpen()) return false
+    item.state = 'running'
+    if (item.isRepeat) this.repeatCount += 1
+    this.#options.marks?.begun(queue.channel.index, item.number)
+    try {
+      const running: unknown = deliver(output, interval.context)
+      if (isThenable(running)) this.#await(running, queue, item, interval)
+      else this.#succeed(queue, item)
+    } catch (error) {
+      this.#onRejected(queue, item, error)
+    }
+    return true
+  }
+
+  #outputOf(queue: ChannelQueue, item: OutputItem, epochContext: EpochContext): Output {
+    if (item.data.length < item.bytes) this.#options.reload(item)
+    return outputOf(queue, item, epochContext)
+  }
+
+  #await(
+    running: PromiseLike<unknown>,
+    queue: ChannelQueue,
+    item: OutputItem,
+    interval: Interval,
+  ): void {
+    interval.running += 1
+    // `Promise.resolve` returns a native promise as is, and guards against a thenable that throws
+    // or settles twice.
+    Promise.resolve(running).then(
+      () => {
+        interval.running -= 1
+        this.#succeed(queue, item)
+      },
+      (error) => {
+        interval.running -= 1
+        // A delivery that timed out has already failed. Rejecting on abort is not progress.
+        if (interval.number >= this.#intervals.firstUnexpired) this.#onRejected(queue, item, error)
+      },
+    )
+  }
+
+  #onRejected(queue: ChannelQueue, item: OutputItem, cause: unknown): void {
+    queue.settledInterval = this.#intervals.number
+    this.#fail(queue, item, cause)
+  }
+
+  #succeed(queue: ChannelQueue, item: OutputItem): void {
+    if (queue.isClosed || item.state === 'sent') return
+    item.state = 'sent'
+    queue.failures = 0
+    queue.lastFault = undefined
+    queue.hasDelivered = true
+    queue.settledInterval = this.#intervals.number
+    this.#reportSent(queue)
+    this.#pump(queue)
+  }
+
+  #reportSent(queue: ChannelQueue): void {
+    for (let sent = shiftSent(queue); sent; sent = shiftSent(queue)) {
+      this.#options.marks?.sent(queue.channel.index, sent.number)
+      this.#options.onSent(queue.channel, sent)
+    }
+  }
+
+  #fail(queue: ChannelQueue, item: OutputItem, cause: unknown): void {
+    if (queue.isClosed || item.state !== 'running') return
+    item.state = 'failed'
+    // A delivery aborted by a closing gate is not the receiver's fault.
+    if (this.#intervals.current) this.#report(queue, item, cause)
+    if (queue.retry) return
+    const delay = Math.min(maxRetryMs, minRetryMs * 2 ** Math.min(queue.failures, 7))
+    queue.failures += 1
+    queue.retry = this.#options.clock.setTimer(millis(delay), () => this.#retry(queue))
+  }
+
+  #report(queue: ChannelQueue, item: OutputItem, cause: unknown): void {
+    const { clock, onFault } = this.#options
+    const fault = deliverFault(queue, item, cause, clock.now())
+    if (fault) onFault(fault, queue.channel.name, item.frameNo)
+  }
+
+  /** Restarts the channel's failed outputs in order, marked as repeats, and then new ones. */
+  #retry(queue: ChannelQueue): void {
+    queue.retry = undefined
+    if (queue.isClosed) return
+    // A synchronous success removes items from the queue, so search from the front each time.
+    // `isPumping` keeps new outputs from starting in between.
+    queue.isPumping = true
+    for (let item = firstFailed(queue); item && !queue.retry; item = firstFailed(queue)) {
+      item.isRepeat = true
+      if (!this.#begin(queue, item)) {
+        queue.retry = this.#options.clock.setTimer(millis(minRetryMs), () => this.#retry(queue))
+      }
+    }
+    queue.isPumping = false
+    this.#pump(queue)
+  }
+
+  /** Fails timed-out deliveries. The channel is stuck if nothing else settled in that time. */
+  #failTimedOut(queue: ChannelQueue): void {
+    const { firstUnexpired, reason } = this.#intervals
+    const isStuck = queue.settledInterval < firstUnexpired
+    const items = timedOutItems(queue, firstUnexpired)
+    for (const item of items) this.#fail(queue, item, reason)
+    if (isStuck && items.length > 0) this.#options.onStuck(queue.hasDelivered)
+  }
+}
+
+/**
+ * Times out and aborts deliveries in groups.
+ *
+ * A timer, a signal or even a clock reading per output would cost as much as the rest of the
+ * delivery. Instead, time is divided into intervals, and the deliveries that start in one interval
+ * share its abort signal and expire together. A delivery times out after at least `timeoutMs`, and
+ * at most one interval later.
+ */
+class TimeoutIntervals {
+  /** The number of the current interval, or of the last one while closed. */
   number = 0
-  /** In which deliveries begin; undefined while the gate is shut. Written here alone. */
+  /** The interval in which deliveries start. Undefined while closed. */
   current: Interval | undefined
-  /** Why a delivery is told to stop that is overdue. */
+  /** The abort reason for a delivery that timed out. */
   readonly reason: PairError
   readonly #clock: ClockPort
   readonly #timeoutMs: number
-  readonly #onOverdue: () => void
-  /** Those since the gate was opened that are not overdue, `current` last. */
+  readonly #onExpired: () => void
+  /** The intervals since `open` that have not expired, with `current` last. */
   #recent: Interval[] = []
   #timer: Timer | undefined
 
-  /** `onOverdue` is called when `firstInTime` has grown, before what is overdue is told to stop. */
-  constructor(clock: ClockPort, timeoutMs: number, onOverdue: () => void) {
+  /** `onExpired` is called whenever `firstUnexpired` grows, before deliveries are aborted. */
+  constructor(clock: ClockPort, timeoutMs: number, onExpired: () => void) {
     this.#clock = clock
     this.#timeoutMs = timeoutMs
-    this.#onOverdue = onOverdue
+    this.#onExpired = onExpired
     const text = `deliver did not settle within ${timeoutMs} ms`
     this.reason = new PairError('ERR_HOTPAIR_DELIVER', text)
   }
 
-  /** What still runs of an interval before this one is overdue. */
-  get firstInTime(): number {
-    return this.number - perTimeout
+  /** Deliveries still running from an earlier interval have timed out. */
+  get firstUnexpired(): number {
+    return this.number - intervalsPerTimeout
   }
 
-  /** Requires: no current interval. */
+  /** Must not be called while open. */
   open(): void {
     this.#begin()
-    this.#wait()
+    this.#scheduleNext()
   }
 
-  /** Whatever runs is told to stop. */
-  shut(): void {
+  /** Aborts all running deliveries. */
+  close(): void {
     if (this.current === undefined) return
     const recent = this.#recent
     this.current = undefined
     this.#recent = []
     this.#timer?.clear()
-    const reason = new PairError('ERR_HOTPAIR_DEMOTED', 'the gate of this member has closed')
+    const reason = new PairError('ERR_HOTPAIR_DEMOTED', 'this member is no longer allowed to send')
     for (const { abort } of recent) abort.abort(reason)
   }
 
   #begin(): void {
     const abort = new AbortController()
-    // It serves many deliveries: more listeners than the usual bound are no leak.
+    // Many deliveries share the signal, so many listeners do not indicate a leak.
     setMaxListeners(0, abort.signal)
     const context = Object.freeze({ signal: abort.signal })
     this.current = { number: this.number, abort, context, running: 0 }
     this.#recent.push(this.current)
   }
 
-  #wait(): void {
-    this.#timer = this.#clock.setTimer(millis(this.#timeoutMs / perTimeout), () => {
-      this.#wait()
+  #scheduleNext(): void {
+    this.#timer = this.#clock.setTimer(millis(this.#timeoutMs / intervalsPerTimeout), () => {
+      this.#scheduleNext()
       this.number += 1
       this.#begin()
       const [oldest] = this.#recent
-      const over = oldest && oldest.number < this.firstInTime ? this.#recent.shift() : undefined
-      this.#onOverdue()
-      // Where all have settled nobody is told: one may have left a listener behind that closes the
-      // connection, which is in use.
-      if (over && over.running > 0) over.abort.abort(this.reason)
+      const expired =
+        oldest && oldest.number < this.firstUnexpired ? this.#recent.shift() : undefined
+      this.#onExpired()
+      // Do not abort if all have settled: a leftover listener might close a connection that is
+      // still in use.
+      if (expired && expired.running > 0) expired.abort.abort(this.reason)
     })
   }
 }

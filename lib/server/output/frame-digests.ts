@@ -1,59 +1,58 @@
 /**
- * What frames have said here, a number a frame, and on which frames the channels have been answered
- * last: for a member that runs another version of the application (docs/PROTOCOL.md#24). Only such
- * a pair keeps them.
+ * Tracks a digest of each frame's outputs and, per channel, the frame of the last sent output. Used
+ * only while the members run different application versions (docs/PROTOCOL.md#24).
  */
 
 import { Deque } from '../../util/deque.js'
 import { type FrameWords, maxDigestFrames } from '../../wire/mixed-version.js'
 import type { OutputItem } from './channels.js'
 
-/** Odd constant of the golden ratio: it spreads a word over the upper bits. */
+/** An odd multiplier derived from the golden ratio, which spreads a word over the upper bits. */
 const factor = 0x9e37_79b1
 
 export class FrameDigests {
   readonly #frames = new Deque<{ readonly frameNo: number; digest: number }>()
   #from: number
-  /** By the name of the channel. */
-  readonly #answered = new Map<string, number>()
+  /** By channel name. */
+  readonly #lastSentFrame = new Map<string, number>()
 
-  /** Of frames behind `from`. */
+  /** Tracks the frames after `from`. */
   constructor(from: number) {
     this.#from = from
   }
 
-  /** Frames up to here were taken, or forgotten. */
+  /** The digests of frames up to this one have been taken or dropped. */
   get from(): number {
     return this.#from
   }
 
-  /** Outputs that have got their digests, in the order in which they were produced. */
+  /** Adds outputs whose digests are set, in the order in which they were produced. */
   add(items: readonly OutputItem[]): void {
     for (const { owner, frameNo, bytes, digest } of items) {
       if (frameNo <= this.#from) continue
       if (this.#frames.last?.frameNo !== frameNo) this.#frames.push({ frameNo, digest: 0 })
       const frame = this.#frames.last
-      if (frame !== undefined) frame.digest = mixed(frame.digest, owner.name, bytes ^ digest)
+      if (frame !== undefined) frame.digest = mix(frame.digest, owner.name, bytes ^ digest)
     }
     while (this.#frames.length > maxDigestFrames) {
       this.#from = this.#frames.shift()?.frameNo ?? this.#from
     }
   }
 
-  /** An output that `frameNo` has said in `channel` is sent. */
+  /** Records that an output of frame `frameNo` has been sent on `channel`. */
   answered(channel: string, frameNo: number): void {
-    this.#answered.set(channel, frameNo)
+    this.#lastSentFrame.set(channel, frameNo)
   }
 
-  /** The channels in which something is sent that `frameNo` or a later one has said. */
+  /** The channels that have sent an output of `frameNo` or later. Forgets all other channels. */
   answeredFrom(frameNo: number): ReadonlySet<string> {
-    for (const [channel, last] of this.#answered) {
-      if (last < frameNo) this.#answered.delete(channel)
+    for (const [channel, last] of this.#lastSentFrame) {
+      if (last < frameNo) this.#lastSentFrame.delete(channel)
     }
-    return new Set(this.#answered.keys())
+    return new Set(this.#lastSentFrame.keys())
   }
 
-  /** Takes those of frames up to `frameNo`. */
+  /** Removes and returns the digests of frames up to `frameNo`. */
   take(frameNo: number): readonly FrameWords[] {
     const taken: FrameWords[] = []
     for (let next = this.#frames.first; next && next.frameNo <= frameNo; ) {
@@ -66,8 +65,8 @@ export class FrameDigests {
   }
 }
 
-/** 32 bits of what was there and one more output, in their order. */
-function mixed(before: number, channel: string, word: number): number {
+/** Mixes one more output into a frame's 32-bit digest. The order of outputs matters. */
+function mix(before: number, channel: string, word: number): number {
   let digest = Math.imul(((before << 5) | (before >>> 27)) ^ word, factor)
   for (let at = 0; at < channel.length; at += 1) {
     digest = Math.imul(((digest << 5) | (digest >>> 27)) ^ channel.charCodeAt(at), factor)

@@ -1,10 +1,9 @@
 /**
- * The outputs of both roles: numbered by channel, kept in the outbox, reconciled with what was
- * sent.
+ * Numbers outputs per channel, stores them in the outbox and tracks which have been sent.
  *
- * A frame's outputs are collected, and the outbox is called once a batch. On a primary what comes
- * out of a batch goes to delivery; on a standby it stays in the outbox until the primary's notice
- * makes it vanish, or a takeover sends it. A notice that does not match is divergence.
+ * Outputs are collected and passed to the outbox in batches. The primary then delivers them. A
+ * standby keeps them until the primary's notice removes them or a takeover sends them. A notice
+ * that does not match the standby's own output is a divergence.
  */
 
 import { PairError } from '../../api/errors.js'
@@ -18,24 +17,30 @@ import {
   type ChannelEntry,
   Channels,
   type OutputItem,
-  type SentOutput,
+  type PendingOutput,
 } from './channels.js'
 import type { FrameDigests } from './frame-digests.js'
 
-/**
- * Bytes of outputs that are collected before the outbox is called, and given to it at once: large
- * enough to cross seldom.
- */
+/** The size of a batch for the outbox, large enough to make calls into native code rare. */
 const batchBytes = 1_048_576
-/** Bytes asked from the outbox at once when it is read out. */
+/** Bytes per read when listing the outbox. */
 const readBytes = 1_048_576
 /** Bytes read ahead for delivery. A backlog stays in the outbox until its turn. */
 const reloadBytes = 16_384
+/** Maximum size of an outbox entry beyond its data (native/outbox/entry_queue.hpp). */
+const maxOverheadBytes = 31
 
-export interface Divergence {
+/** An output as `process` produced it, before it is numbered. */
+export interface ProducedOutput {
+  readonly channel: string
+  readonly data: Uint8Array
+}
+
+/** An output for which the primary's notice does not match this member's result. */
+interface Divergence {
   readonly channel: string
   readonly number: number
-  /** The frame that produced the output here; undefined when none has. */
+  /** The frame that produced the output on this member, if any did. */
   readonly frameNo: number | undefined
 }
 
@@ -43,62 +48,59 @@ const none: readonly OutputItem[] = []
 
 export class Ledger {
   readonly channels: Channels
-  /** Kept while this is one of a mixed pair. */
+  /** Set only while the members run different application versions. */
   words: FrameDigests | undefined
   readonly #outbox: OutboxPort
   readonly #journal: JournalPort | undefined
-  readonly #waiting = new Entering()
-  /** Bytes in the outbox, unless it was called since they were asked for. */
+  readonly #waiting = new WaitingOutputs()
+  /** Caches `outbox.bytes`. Undefined after any call that may change it. */
   #outboxBytes: number | undefined
-  /** Bytes that were in the outbox when it had no room for the first that waits. */
-  #fullAt = Number.POSITIVE_INFINITY
-  /** Channels of which more is sent than the outbox was told. */
-  readonly #untold = new Set<Channel>()
+  /** The outbox's size when it last refused a single output. `flush` waits until it is smaller. */
+  #fullAtBytes = Number.POSITIVE_INFINITY
+  /** Channels whose `sent` has not yet been passed to the outbox. */
+  readonly #unsynced = new Set<Channel>()
   #addedBytes = 0
   #suppressedCount = 0
   #divergence: Divergence | undefined
 
-  constructor(outbox: OutboxPort, mostChannels: number, journal?: JournalPort) {
+  constructor(outbox: OutboxPort, maxChannels: number, journal?: JournalPort) {
     this.#outbox = outbox
     this.#journal = journal
-    this.channels = new Channels(mostChannels)
+    this.channels = new Channels(maxChannels)
   }
 
-  /** Bytes held, those that wait for room included. */
+  /** Bytes in the outbox, plus those waiting to enter it. */
   get bytes(): number {
     return this.#usedBytes() + this.#waiting.bytes
   }
 
-  /** Bytes of all outputs that were ever added. */
+  /** The total size of all outputs ever added. */
   get addedBytes(): number {
     return this.#addedBytes
   }
 
-  /** Outputs produced here that the other member has sent, since this was made. */
+  /** How many outputs were ever produced here and then suppressed because the peer sent them. */
   get suppressedCount(): number {
     return this.#suppressedCount
   }
 
-  /** Outputs wait because the outbox is full: no further frame should be taken. */
+  /** After a flush: outputs are waiting for room, so no further frame should be processed. */
   get isFull(): boolean {
     return this.#waiting.length > 0
   }
 
-  /** The first difference found since the last load. */
+  /** The first divergence since the last `reset`. */
   get divergence(): Divergence | undefined {
     return this.#divergence
   }
 
-  /** Whether a batch is large enough to be flushed before the turn ends. */
+  /** Whether the batch should be flushed before the end of the turn. */
   get isBatchLarge(): boolean {
     return this.#waiting.bytes >= batchBytes
   }
 
-  /**
-   * Numbers the outputs of `frameNo`. False when the frame opens more channels than there may be:
-   * none is taken.
-   */
-  add(frameNo: number, outputs: readonly Produced[]): boolean {
+  /** Numbers a frame's outputs. Adds none and returns false if they exceed the channel limit. */
+  add(frameNo: number, outputs: readonly ProducedOutput[]): boolean {
     for (const { channel } of outputs) if (!this.channels.open(channel)) return false
     for (const output of outputs) {
       const channel = this.channels.open(output.channel)
@@ -113,68 +115,66 @@ export class Ledger {
   }
 
   /**
-   * Hands what waits to the outbox, part by part; returns what it took, in order. What finds no
-   * room waits on, and costs nothing until some is made. A part is as large as what is free; where
-   * that lies in the blocks of other channels, it is halved until it fits, down to a single output.
+   * Moves waiting outputs into the outbox and returns them in order. Those that do not fit keep
+   * waiting, at no cost until room is freed. A batch starts as large as the free space. That space
+   * may lie in other channels' blocks, so a refused batch is halved, down to a single output.
    */
   flush(): readonly OutputItem[] {
     if (this.#waiting.length === 0) return none
-    const kept: (readonly OutputItem[])[] = []
-    let most = Number.POSITIVE_INFINITY
-    while (this.#waiting.length > 0 && this.#usedBytes() < this.#fullAt) {
+    const stored: (readonly OutputItem[])[] = []
+    let maxCount = Number.POSITIVE_INFINITY
+    while (this.#waiting.length > 0 && this.#usedBytes() < this.#fullAtBytes) {
       const free = this.#outbox.limitBytes - this.#usedBytes()
-      const part = this.#waiting.part(Math.min(free, batchBytes), most)
-      const { status, digests } = this.#outbox.produce(part)
+      const batch = this.#waiting.peek(Math.min(free, batchBytes), maxCount)
+      const { status, digests } = this.#outbox.produce(batch)
       if (status === 'gap') {
         throw new PairError('ERR_HOTPAIR_INVARIANT', 'outputs were numbered with a gap')
       }
       if (status === 'full') {
-        if (part.length === 1) this.#fullAt = this.#usedBytes()
-        most = Math.ceil(part.length / 2)
+        if (batch.length === 1) this.#fullAtBytes = this.#usedBytes()
+        maxCount = Math.ceil(batch.length / 2)
         continue
       }
-      this.#fullAt = Number.POSITIVE_INFINITY
+      this.#fullAtBytes = Number.POSITIVE_INFINITY
       this.#outboxBytes = undefined
       if (status !== 'ok') this.#noteDivergence()
-      this.#take(part, digests)
-      kept.push(part)
+      this.#onStored(batch, digests)
+      stored.push(batch)
     }
-    return kept.length === 1 ? (kept[0] ?? none) : kept.flat()
+    return stored.length === 1 ? (stored[0] ?? none) : stored.flat()
   }
 
-  /**
-   * The same on a member that does not rule: the outbox alone keeps the bytes. False: it is full.
-   */
+  /** Flushes on a follower, where only the outbox keeps the data. Returns false if it is full. */
   store(): boolean {
     for (const item of this.flush()) letGo(item)
     return !this.isFull
   }
 
-  /** What waits for room, in order, for a load that is taken meanwhile. */
+  /** The outputs that have not entered the outbox, in order. */
   get waiting(): Iterable<OutputItem> {
     return this.#waiting
   }
 
   /**
-   * This member has sent all of `channel` up to `number`. The outbox is told of many at once: what
-   * it forgets too late costs a little memory and nothing else.
+   * Marks the outputs of `channel` up to `number` as sent. The outbox is updated lazily, which only
+   * delays freeing some memory.
    */
   sent(channel: Channel, number: number): void {
     const last = this.words && channel.pending.at(number - channel.sent - 1)
     if (last) this.words?.answered(channel.name, last.frameNo)
     this.channels.markSent(channel, number)
-    this.#untold.add(channel)
+    this.#unsynced.add(channel)
   }
 
   /**
-   * The primary has sent these. Requires: every frame that the primary had processed by then is
-   * processed here. False when one of them differs from what was produced here.
+   * Applies the primary's notices. Returns false after a divergence. Every frame that the primary
+   * had processed when it sent them must have been processed here.
    */
   peerSent(notices: readonly SentNotice[]): boolean {
     this.#outboxBytes = undefined
     const { status } = this.#outbox.peerSent(notices)
-    // Notices that leave a number out, or find no room, cannot be compared with anything.
-    if (status === 'gap' || status === 'full') return this.#refuseNotices(notices)
+    // Notices that skip a number or do not fit cannot be compared.
+    if (status === 'gap' || status === 'full') return this.#rejectNotices(notices)
     if (status !== 'ok') this.#noteDivergence()
     for (const { channel: index, number } of notices) {
       const channel = this.channels.at(index)
@@ -188,15 +188,15 @@ export class Ledger {
     return this.#divergence === undefined
   }
 
-  /** The other member has sent what stands for this, of `channel` up to `number`. */
+  /** In a mixed-version pair: the peer has sent its equivalent of the outputs up to `number`. */
   suppress(channel: Channel, number: number): void {
     this.#suppressedCount += number - channel.sent
     this.sent(channel, number)
   }
 
-  /** What is not known as sent of `channel`, in order, with the data copied out of the outbox. */
-  *pending(channel: Channel): Generator<SentOutput> {
-    this.#tellSent()
+  /** The unsent outputs of `channel`, in order, with their data copied from the outbox. */
+  *pending(channel: Channel): Generator<PendingOutput> {
+    this.#syncSent()
     let number = channel.sent
     let index = 0
     for (;;) {
@@ -211,21 +211,21 @@ export class Ledger {
     }
   }
 
-  /** Copies the data of `item`, and of some pending outputs behind it, back from the outbox. */
+  /** Copies the data of `item`, and of the next few pending outputs, back from the outbox. */
   reload({ owner, number }: OutputItem): void {
-    this.#tellSent()
+    this.#syncSent()
     for (const record of this.#outbox.pending(owner.index, number, reloadBytes)) {
       const item = owner.pending.at(record.number - owner.sent - 1)
       if (item) item.data = record.data
     }
   }
 
-  /** Channels as listed, counted in `series`; what was pending is added anew by the caller. */
+  /** Replaces the channels and empties the outbox. The caller adds the pending outputs again. */
   reset(entries: readonly ChannelEntry[], series: HistoryId = this.channels.series): void {
     this.#outbox.clear()
     this.#waiting.clear()
-    this.#fullAt = Number.POSITIVE_INFINITY
-    this.#untold.clear()
+    this.#fullAtBytes = Number.POSITIVE_INFINITY
+    this.#unsynced.clear()
     this.#outboxBytes = undefined
     this.#divergence = undefined
     this.channels.reset(entries, series)
@@ -234,36 +234,35 @@ export class Ledger {
     }
   }
 
-  #tellSent(): void {
-    if (this.#untold.size === 0) return
-    for (const { index, sent } of this.#untold) this.#outbox.sent(index, sent)
-    this.#untold.clear()
+  #syncSent(): void {
+    if (this.#unsynced.size === 0) return
+    for (const { index, sent } of this.#unsynced) this.#outbox.sent(index, sent)
+    this.#unsynced.clear()
     this.#outboxBytes = undefined
   }
 
-  /** Bytes in the outbox, once it has been told all that is sent. */
   #usedBytes(): number {
-    this.#tellSent()
+    this.#syncSent()
     this.#outboxBytes ??= this.#outbox.bytes
     return this.#outboxBytes
   }
 
-  /** `part`, the first that wait, is in the outbox. */
-  #take(part: readonly OutputItem[], digests: Uint32Array): void {
-    this.#waiting.take(part)
-    for (let index = 0; index < part.length; index += 1) {
-      const item = part[index]
+  /** Records that `batch`, from the front of the waiting outputs, has entered the outbox. */
+  #onStored(batch: readonly OutputItem[], digests: Uint32Array): void {
+    this.#waiting.remove(batch)
+    for (let index = 0; index < batch.length; index += 1) {
+      const item = batch[index]
       if (item === undefined) break
       const { owner } = item
       item.digest = digests[index] ?? 0
       owner.waiting -= 1
       this.channels.produce(owner, item)
     }
-    this.#journal?.outputs(part)
-    this.words?.add(part)
+    this.#journal?.outputs(batch)
+    this.words?.add(batch)
   }
 
-  #refuseNotices(notices: readonly SentNotice[]): false {
+  #rejectNotices(notices: readonly SentNotice[]): false {
     const [first] = notices
     if (first) this.#diverge(first.channel, first.number)
     return false
@@ -274,14 +273,14 @@ export class Ledger {
     if (found !== undefined) this.#diverge(found.channel, found.number)
   }
 
-  /** The first one counts. */
+  /** Keeps only the first divergence. */
   #diverge(index: number, number: number): void {
     const channel = this.channels.at(index)
     const frameNo = channel && this.#frameOf(channel, number)
     this.#divergence ??= { channel: channel?.name ?? `#${index}`, number, frameNo }
   }
 
-  /** Which frame has produced an output that is not known as sent. */
+  /** The frame that produced an unsent output. */
   #frameOf(channel: Channel, number: number): number | undefined {
     if (number <= channel.sent) return undefined
     const pending = channel.pending.at(number - channel.sent - 1)
@@ -293,20 +292,14 @@ export class Ledger {
   }
 }
 
-/* MERGED entering.ts:
- * Outputs on their way into the outbox, in order: those of this turn, and what found no room
- * before.
- *
- * They are taken off part by part. A part costs what is in it, however many wait behind: a frame
- * may send a million small outputs, and room is made for a few at a time.
+/**
+ * A queue of the outputs that have not yet entered the outbox. Taking a batch costs time in
+ * proportion to the batch, not to the queue: a frame may produce a million small outputs, while
+ * room is freed for only a few at a time.
  */
-
-/** What an output takes in the outbox beside its bytes, at most (native/outbox/entry_queue.hpp). */
-const mostOverheadBytes = 31
-
-export class Entering {
+class WaitingOutputs {
   #items: OutputItem[] = []
-  /** Where the first one lies; those in front of it were taken. */
+  /** The index of the first item that is still waiting. */
   #first = 0
   #bytes = 0
 
@@ -314,7 +307,7 @@ export class Entering {
     return this.#items.length - this.#first
   }
 
-  /** Of their data alone. */
+  /** The total size of the data, without overhead. */
   get bytes(): number {
     return this.#bytes
   }
@@ -324,26 +317,26 @@ export class Entering {
     this.#bytes += item.bytes
   }
 
-  /** The first ones: at most `most`, and what `room` bytes of an outbox take, but at least one. */
-  part(room: number, most: number): readonly OutputItem[] {
+  /** The first items that fit `room` bytes of outbox: at most `maxCount`, and at least one. */
+  peek(room: number, maxCount: number): readonly OutputItem[] {
     const { length } = this
-    const isAll = length <= most && this.#bytes + length * mostOverheadBytes <= room
+    const isAll = length <= maxCount && this.#bytes + length * maxOverheadBytes <= room
     if (isAll && this.#first === 0) return this.#items
-    const end = this.#first + Math.min(length, most)
+    const end = this.#first + Math.min(length, maxCount)
     let at = this.#first
     for (let left = room; at < end; at += 1) {
-      left -= roomFor(this.#items[at]?.bytes ?? 0)
+      left -= entryBytes(this.#items[at]?.bytes ?? 0)
       if (left < 0 && at > this.#first) break
     }
     return this.#items.slice(this.#first, at)
   }
 
-  /** `part`, the first ones, are in the outbox. */
-  take(part: readonly OutputItem[]): void {
-    if (part === this.#items) return this.clear()
-    for (const { bytes } of part) this.#bytes -= bytes
-    this.#first += part.length
-    // Moved only when as many were taken as are left, so that each is moved once or so.
+  /** Removes `batch`, the result of `peek`. */
+  remove(batch: readonly OutputItem[]): void {
+    if (batch === this.#items) return this.clear()
+    for (const { bytes } of batch) this.#bytes -= bytes
+    this.#first += batch.length
+    // Compact only when half is consumed, so that the amortized cost per item is constant.
     if (2 * this.#first < this.#items.length) return
     this.#items = this.#items.slice(this.#first)
     this.#first = 0
@@ -363,13 +356,7 @@ export class Entering {
   }
 }
 
-/** A header of 16 bytes, and the data in units of 16. */
-function roomFor(bytes: number): number {
+/** An outbox entry has a 16-byte header, and its data is padded to a multiple of 16. */
+function entryBytes(bytes: number): number {
   return 16 + Math.ceil(bytes / 16) * 16
-}
-
-/** One output as the frame produced it. */
-export interface Produced {
-  readonly channel: string
-  readonly data: Uint8Array
 }

@@ -1,9 +1,8 @@
 /**
- * The question to a receiver which of some outputs it has: asked for all of them at once, within
- * one deadline.
+ * Asks the receiver which in-doubt outputs it already has, concurrently and with one deadline.
  *
- * Whatever is not answered with yes by then counts as not received, which is never wrong: it is
- * sent again under the same number. Nothing is told after `end`.
+ * Any output without a `true` answer by then counts as not received. That is safe, because it is
+ * resent under the same number.
  */
 
 import { reasonOf } from '../../api/errors.js'
@@ -17,60 +16,59 @@ export interface ReceiverQueryOptions {
   readonly timeoutMs: number
 }
 
-/** What came of it. */
-export interface Answers {
-  /** Numbers of the outputs that the receiver has. */
+export interface QueryResult {
+  /** The numbers of the outputs that the receiver has. */
   readonly received: ReadonlySet<number>
-  /** Why some were not answered; undefined when all were. */
-  readonly unknown: string | undefined
+  /** Why some answers are missing, or undefined if none is. */
+  readonly failure: string | undefined
 }
 
 export class ReceiverQuery {
   readonly #abort = new AbortController()
   readonly #received = new Set<number>()
-  readonly #limit: Timer
-  readonly #done: (answers: Answers) => void
-  #unknown: string | undefined
-  #open: number
-  #isOver = false
+  readonly #deadline: Timer
+  readonly #done: (result: QueryResult) => void
+  #failure: string | undefined
+  #outstanding: number
+  #isDone = false
 
-  /** Asks for each of `outputs`, which are of one channel; `done` is called once. */
+  /** All `outputs` belong to one channel. `done` is called once, unless `cancel` comes first. */
   constructor(
     outputs: readonly Output[],
     { wasReceived, clock, timeoutMs }: ReceiverQueryOptions,
-    done: (answers: Answers) => void,
+    done: (result: QueryResult) => void,
   ) {
     this.#done = done
-    this.#open = outputs.length
-    this.#limit = clock.setTimer(millis(timeoutMs), () => {
-      this.#unknown = `it did not answer within ${timeoutMs} ms`
+    this.#outstanding = outputs.length
+    this.#deadline = clock.setTimer(millis(timeoutMs), () => {
+      this.#failure = `no answer within ${timeoutMs} ms`
       this.#finish()
     })
-    for (const output of outputs) void this.#ask(output, wasReceived)
+    for (const output of outputs) void this.#query(output, wasReceived)
   }
 
-  /** Nobody waits for the answers any more. */
-  end(): void {
-    this.#isOver = true
-    this.#limit.clear()
+  /** Aborts the outstanding queries and ignores their answers. */
+  cancel(): void {
+    this.#isDone = true
+    this.#deadline.clear()
     this.#abort.abort()
   }
 
-  async #ask(output: Output, wasReceived: ReceiverQueryOptions['wasReceived']): Promise<void> {
+  async #query(output: Output, wasReceived: ReceiverQueryOptions['wasReceived']): Promise<void> {
     try {
       const answer: unknown = await wasReceived(output, { signal: this.#abort.signal })
       if (answer === true) this.#received.add(output.number)
-      else if (answer !== false) this.#unknown ??= 'its answer was neither true nor false'
+      else if (answer !== false) this.#failure ??= 'its answer was neither true nor false'
     } catch (error) {
-      this.#unknown ??= reasonOf(error)
+      this.#failure ??= reasonOf(error)
     }
-    this.#open -= 1
-    if (this.#open === 0) this.#finish()
+    this.#outstanding -= 1
+    if (this.#outstanding === 0) this.#finish()
   }
 
   #finish(): void {
-    if (this.#isOver) return
-    this.end()
-    this.#done({ received: new Set(this.#received), unknown: this.#unknown })
+    if (this.#isDone) return
+    this.cancel()
+    this.#done({ received: new Set(this.#received), failure: this.#failure })
   }
 }

@@ -1,10 +1,9 @@
 /**
- * The user's program and its state: one frame at a time, to completion, the same on both members.
+ * Runs the application's `process` function, one frame at a time and identically on both members.
  *
- * What `process` throws or wrongly returns is a fault of that frame: its outputs are dropped, what
- * it had changed stays, on both members alike (docs/PROTOCOL.md#14). The application never sees a
- * clock, a role or a peer here; what it sends is collected and handed back. What it is given is its
- * own.
+ * If `process` throws or returns a promise, the frame is a fault: its outputs are dropped and its
+ * state changes are kept (docs/PROTOCOL.md#14). The application sees no clock, role or peer here.
+ * Its outputs are collected and returned to the caller.
  */
 
 import { type ErrorCode, PairError, reasonOf } from '../../api/errors.js'
@@ -12,22 +11,43 @@ import type { App, Frame, ProcessContext } from '../../api/options.js'
 import { Arena } from '../../util/arena.js'
 import type { HistoryId } from '../../util/branded.js'
 import { isThenable } from '../../util/thenable.js'
-import type { Produced } from '../output/ledger.js'
+import type { ProducedOutput } from '../output/ledger.js'
 import type { LoggedFrame } from './frame-log.js'
-import { longestDelayMs, type Timers, timerDataBytes, timerNameLength } from './timers.js'
+import { maxDelayMs, maxTimerDataBytes, maxTimerNameLength, type Timers } from './timers.js'
 
-export interface Applied {
-  readonly outputs: readonly Produced[]
-  /** What went wrong; then there are no outputs. */
+const defaultChannel = 'default'
+/** In UTF-16 code units. The name is repeated in every snapshot and envelope. */
+export const maxChannelNameLength = 64
+/** Mixing rounds before the first random number. sfc32's author recommends 12 to 20. */
+const warmUpRounds = 16
+
+const noOutputs: readonly ProducedOutput[] = []
+const noData = new Uint8Array(0)
+
+/** Shared by the contexts of all frames. */
+interface ContextParts {
+  readonly timers: Timers
+  /** Maximum total size of one frame's outputs. */
+  readonly outputBytes: number
+  /** Holds the copies of outputs. */
+  readonly arena: Arena
+}
+
+/** The result of processing one frame. */
+export interface FrameResult {
+  readonly outputs: readonly ProducedOutput[]
+  /** If set, there are no outputs. */
   readonly fault: PairError | undefined
 }
 
 export class Application<State> {
   readonly #app: App<State>
   readonly #parts: ContextParts
-  /** Not that of the outputs: nothing that is kept here lies beside what the program may change. */
-  readonly #given = new Arena()
-  #held: { readonly state: State } | undefined
+  /**
+   * Separate from the arena for outputs, because `process` may overwrite the buffer of its input.
+   */
+  readonly #inputArena = new Arena()
+  #current: { readonly state: State } | undefined
   #history: HistoryId | undefined
 
   constructor(app: App<State>, parts: ContextParts) {
@@ -35,35 +55,40 @@ export class Application<State> {
     this.#parts = parts
   }
 
-  /** The state, once a history has begun here or was loaded. */
-  get held(): { readonly state: State } | undefined {
-    return this.#held
+  /** The state, or undefined before `begin`. */
+  get current(): { readonly state: State } | undefined {
+    return this.#current
   }
 
-  /** Begins `history` over `state`. */
+  get history(): HistoryId {
+    if (this.#history === undefined)
+      throw new PairError('ERR_HOTPAIR_INVARIANT', 'no history has been started')
+    return this.#history
+  }
+
   begin(history: HistoryId, state: State): void {
-    this.#held = { state }
+    this.#current = { state }
     this.#history = history
   }
 
-  /** Goes on with the present state under another history. */
-  rename(history: HistoryId): void {
+  /** Changes the history and keeps the state. */
+  setHistory(history: HistoryId): void {
     this.#history = history
   }
 
-  /** Requires: a state. */
-  apply(logged: LoggedFrame): Applied {
+  /** Calls `process`. Requires a state. */
+  apply(logged: LoggedFrame): FrameResult {
     const { history } = this
-    const held = this.#held
-    if (held === undefined)
-      throw new PairError('ERR_HOTPAIR_INVARIANT', 'there is no state to process on')
+    const current = this.#current
+    if (current === undefined)
+      throw new PairError('ERR_HOTPAIR_INVARIANT', 'cannot process a frame: there is no state')
     const frame = this.#frameOf(logged)
     const context = new FrameContext(frame, history, this.#parts)
     try {
-      const returned: unknown = this.#app.process(held.state, frame, context)
+      const returned: unknown = this.#app.process(current.state, frame, context)
       context.end()
       if (isThenable(returned)) {
-        // Whatever becomes of the promise is not ours; unhandled, it would end the process.
+        // An unhandled rejection would end the process.
         returned.then(undefined, () => {})
         return fault(
           frame,
@@ -78,67 +103,42 @@ export class Application<State> {
     }
   }
 
-  get history(): HistoryId {
-    if (this.#history === undefined)
-      throw new PairError('ERR_HOTPAIR_INVARIANT', 'no history has begun')
-    return this.#history
-  }
-
   #frameOf({ frameNo, stamp, kind, source, seq, data }: LoggedFrame): Frame {
-    const isNamed = kind === 'input' && source !== ''
+    const hasIdentity = kind === 'input' && source !== ''
     return {
       frameNo,
       now: stamp,
-      source: isNamed ? source : undefined,
-      seq: isNamed ? seq : undefined,
+      source: hasIdentity ? source : undefined,
+      seq: hasIdentity ? seq : undefined,
       timer: kind === 'timer' ? source : undefined,
-      // A copy, for the program may decode in place: the other member, the journal and whoever
-      // gives the input again need what has arrived.
-      data: this.#given.copy(data),
+      // `process` may decode in place, but the peer, the journal and a retrying sender need the
+      // original bytes.
+      data: this.#inputArena.copy(data),
     }
   }
 }
 
-function fault(frame: Frame, code: ErrorCode, what: string, cause?: unknown): Applied {
-  const error = new PairError(code, `process() of frame ${frame.frameNo} ${what}`, { cause })
+function fault(frame: Frame, code: ErrorCode, problem: string, cause?: unknown): FrameResult {
+  const error = new PairError(code, `process() of frame ${frame.frameNo} ${problem}`, { cause })
   return { outputs: noOutputs, fault: error }
 }
 
-/* MERGED frame-context.ts:
- * What `process` is given beside state and frame: the deterministic counterparts of clock,
- * randomness and timers, and the way out.
+/**
+ * The third argument of `process`: outputs, and deterministic time, randomness and timers. Results
+ * depend only on the history, the frame, the order of calls and replicated tables.
  *
- * Alike on both members by construction: everything here follows from the history, the frame, the
- * order of calls and replicated tables. Valid during its call only; what is wrong is thrown to the
- * program's face, and it may catch it.
+ * A context is valid only during its `process` call. Misuse throws, and the application may catch.
  */
-
-const defaultChannel = 'default'
-/** Longest channel name, in UTF-16 units: it travels in each load and envelope. */
-export const channelNameLength = 64
-
-/** What the contexts of all frames share. */
-export interface ContextParts {
-  readonly timers: Timers
-  /** Most bytes that the outputs of one frame have together. */
-  readonly outputBytes: number
-  /** Where outputs are copied. */
-  readonly arena: Arena
-}
-
-const noOutputs: readonly Produced[] = []
-const noData = new Uint8Array(0)
-
-export class FrameContext implements ProcessContext {
+class FrameContext implements ProcessContext {
   readonly frameNo: number
   readonly now: number
   readonly #history: HistoryId
   readonly #parts: ContextParts
   #random: FrameRandom | undefined
-  #outputs: Produced[] | undefined
-  /** Of all outputs of the frame. */
+  #outputs: ProducedOutput[] | undefined
+  /** Total size of the outputs so far. */
   #bytes = 0
-  #isOver = false
+  #isEnded = false
 
   constructor(frame: Frame, history: HistoryId, parts: ContextParts) {
     this.frameNo = frame.frameNo
@@ -147,12 +147,12 @@ export class FrameContext implements ProcessContext {
     this.#parts = parts
   }
 
-  get outputs(): readonly Produced[] {
+  get outputs(): readonly ProducedOutput[] {
     return this.#outputs ?? noOutputs
   }
 
   end(): void {
-    this.#isOver = true
+    this.#isEnded = true
   }
 
   random(): number {
@@ -164,50 +164,56 @@ export class FrameContext implements ProcessContext {
   }
 
   send(data: Uint8Array, options?: { readonly channel?: string }): void {
-    if (this.#isOver) {
+    if (this.#isEnded) {
       throw new PairError(
         'ERR_HOTPAIR_SEND_OUTSIDE',
-        `send() was called after process() of frame ${this.frameNo} had returned; the output was not taken`,
+        `send() was called after process() of frame ${this.frameNo} had returned; the output was dropped`,
       )
     }
-    // In JavaScript: a name by itself would be passed over, and the output go elsewhere.
+    // Without this check, `send(data, 'name')` would silently use the default channel.
     if (typeof options === 'string') {
-      throw new PairError('ERR_HOTPAIR_OUTPUT', 'a channel is given as send(data, { channel })')
+      throw new PairError('ERR_HOTPAIR_OUTPUT', 'pass the channel as send(data, { channel })')
     }
     const channel = options?.channel ?? defaultChannel
     if (!(data instanceof Uint8Array)) {
-      throw new PairError('ERR_HOTPAIR_OUTPUT', 'an output must be a Uint8Array (a Buffer is one)')
+      throw new PairError('ERR_HOTPAIR_OUTPUT', 'an output must be a Uint8Array or a Buffer')
     }
     const bytes = this.#bytes + data.length
     if (bytes > this.#parts.outputBytes) {
       throw new PairError(
         'ERR_HOTPAIR_OUTPUT',
-        `an output of ${data.length} bytes makes those of its frame ${bytes}, above the bound of ${this.#parts.outputBytes}`,
+        `an output of ${data.length} bytes brings its frame's total to ${bytes}, above the limit of ${this.#parts.outputBytes}; send less per frame, or raise limits.outboxBytes`,
       )
     }
-    if (typeof channel !== 'string' || channel.length < 1 || channel.length > channelNameLength) {
+    if (
+      typeof channel !== 'string' ||
+      channel.length < 1 ||
+      channel.length > maxChannelNameLength
+    ) {
       throw new PairError(
         'ERR_HOTPAIR_OUTPUT',
-        `a channel name has 1 to ${channelNameLength} characters`,
+        `a channel name must have 1 to ${maxChannelNameLength} characters`,
       )
     }
     this.#bytes = bytes
     this.#outputs ??= []
-    // A copy: the application may use its buffer again for the next frame of this turn.
+    // The application may reuse its buffer before the output is flushed.
     this.#outputs.push({ channel, data: this.#parts.arena.copy(data) })
   }
 
   setTimer(name: string, delayMs: number, data: Uint8Array = noData): void {
     this.#checkTimer(name)
-    if (!(delayMs >= 0 && delayMs <= longestDelayMs)) {
-      throw wrongTimer(`a delay is a number from 0 to ${longestDelayMs} ms, not ${String(delayMs)}`)
+    if (!(delayMs >= 0 && delayMs <= maxDelayMs)) {
+      throw timerError(`a timer delay must be 0 to ${maxDelayMs} ms, not ${String(delayMs)}`)
     }
-    if (!(data instanceof Uint8Array) || data.length > timerDataBytes) {
-      throw wrongTimer(`the data of a timer is a Uint8Array of at most ${timerDataBytes} bytes`)
+    if (!(data instanceof Uint8Array) || data.length > maxTimerDataBytes) {
+      throw timerError(`timer data must be a Uint8Array of at most ${maxTimerDataBytes} bytes`)
     }
     const due = this.now + Math.ceil(delayMs)
     if (this.#parts.timers.set(name, due, new Uint8Array(data))) return
-    throw wrongTimer(`${this.#parts.timers.size} timers are set, and limits.timers allows no more`)
+    throw timerError(
+      `${this.#parts.timers.size} timers are already set; clear some, or raise limits.timers`,
+    )
   }
 
   clearTimer(name: string): void {
@@ -216,13 +222,15 @@ export class FrameContext implements ProcessContext {
   }
 
   #checkTimer(name: string): void {
-    if (this.#isOver) {
-      throw wrongTimer(`process() of frame ${this.frameNo} had returned; nothing was changed`)
+    if (this.#isEnded) {
+      throw timerError(
+        `timers cannot be changed after process() of frame ${this.frameNo} has returned`,
+      )
     }
-    const isName = typeof name === 'string' && name.length >= 1 && name.length <= timerNameLength
-    // Half of a surrogate pair would come out of UTF-8 as another name on the other member.
+    const isName = typeof name === 'string' && name.length >= 1 && name.length <= maxTimerNameLength
+    // A lone surrogate does not survive UTF-8, so the peer would see a different name.
     if (isName && !/\p{Surrogate}/u.test(name)) return
-    throw wrongTimer(`the name of a timer has 1 to ${timerNameLength} well-formed characters`)
+    throw timerError(`a timer name must have 1 to ${maxTimerNameLength} well-formed characters`)
   }
 
   #generator(): FrameRandom {
@@ -231,25 +239,17 @@ export class FrameContext implements ProcessContext {
   }
 }
 
-function wrongTimer(why: string): PairError {
-  return new PairError('ERR_HOTPAIR_TIMER', why)
+function timerError(message: string): PairError {
+  return new PairError('ERR_HOTPAIR_TIMER', message)
 }
 
-/* MERGED random.ts:
- * Randomness that is alike on both members: a generator seeded by (history, frame), drawn from in
- * order.
- *
- * The generator is sfc32 (C. Doty-Humphrey, PractRand): 128 bits of state, passes PractRand and
- * BigCrush, and needs 32-bit integer operations only, so that it gives the same numbers in every
- * JavaScript engine. It is not for secrets: whoever knows the history id can compute it.
- */
-
 /**
- * Rounds that mix the seed before the first number is drawn; the author's recommendation for a
- * 128-bit seed is 12 to 20.
+ * A random generator seeded by history and frame number, so that both members draw the same values.
+ *
+ * The algorithm is sfc32 (C. Doty-Humphrey, PractRand). It has 128 bits of state, passes PractRand
+ * and BigCrush, and uses only 32-bit integer operations, which every JavaScript engine computes
+ * alike. It is unsuitable for secrets: anyone who knows the history ID can predict it.
  */
-const warmUpRounds = 16
-
 export class FrameRandom {
   readonly #state: [number, number, number, number]
 
@@ -266,7 +266,7 @@ export class FrameRandom {
     for (let round = 0; round < warmUpRounds; round += 1) this.#next()
   }
 
-  /** 0 ≤ number < 1 with 53 random bits. */
+  /** A number in [0, 1) with 53 random bits. */
   random(): number {
     const high = this.#next() >>> 5
     const low = this.#next() >>> 6

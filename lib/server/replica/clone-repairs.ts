@@ -1,18 +1,19 @@
 /**
- * Carries what `v8.serialize` loses: null prototypes, `Object.freeze` and its relatives, and the
+ * Preserves what `v8.serialize` loses: null prototypes, `Object.freeze` and its relatives, and the
  * `cause` of errors, which Node.js 20 writes in an order that later versions cannot read.
  *
- * The lists are serialized together with the state, so their entries are the state's own objects.
+ * The lists are serialized together with the state, so their entries refer to the state's own
+ * objects. Their keys are part of the snapshot format.
  */
 
 /** Objects that are not extensible. `closed`: neither frozen nor sealed. */
-export type Locked = Readonly<Record<'frozen' | 'sealed' | 'closed', object[]>>
+export type LockedObjects = Readonly<Record<'frozen' | 'sealed' | 'closed', object[]>>
 
 export interface Repairs {
   /** Objects with a null prototype. */
   readonly dictionaries: readonly object[]
   readonly causes: readonly (readonly [error: object, cause: unknown])[]
-  readonly locked: Locked
+  readonly locked: LockedObjects
 }
 
 /** Runs `serialize` while the errors have no `cause`. */

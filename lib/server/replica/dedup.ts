@@ -1,40 +1,58 @@
 /**
- * Who has sent what: the last number taken of each source. Part of the replicated state.
+ * The deduplication table: the last accepted sequence number of each source. It is part of the
+ * replicated state.
  *
- * A source is one run of a sender and counts without gaps. The next number is taken (a new source's
- * first as it comes), a known one is answered as accepted, a gap is refused. Both members make
- * the same changes in the same order, so the same source is archived on both when the bound is
- * reached: the one whose last frame is oldest. It is the first in a ring that is kept in the order
- * of last frames, so that a new source costs the same however many there are.
+ * A source numbers its inputs without gaps. The next number is accepted (any number from a new
+ * source), an earlier one is a duplicate, and a later one is a gap. When the table is full, the
+ * least recently used source moves to the archive. Both members make the same changes in the same
+ * order, so they evict the same source. A circular list in frame order makes eviction O(1).
  */
 
 import { PairError } from '../../api/errors.js'
 import { Hash64 } from '../../util/hash64.js'
 import type { LoggedFrame } from './frame-log.js'
 
-/** What is known of one source. */
+/** A checksum covers the input's length and this many bytes at each end. */
+const checksumSpan = 2_048
+
+/**
+ * An archive row, as serialized in snapshots: the upper half of the hash + 1 (0 marks a free row),
+ * the lower half, seq and checksum.
+ */
+const rowLength = 4
+const maxTables = 9
+const minTableSources = 4_096
+const maxTableSources = 131_072
+
+/** Serialized in snapshots. */
 export interface SourceEntry {
   readonly source: string
-  /** Last number taken. */
+  /** The last accepted sequence number. */
   readonly seq: number
-  /** The frame that took it. */
+  /** The frame of that input. */
   readonly frameNo: number
-  /** Checksums of its last and first input, to notice a reused number. 0 or absent: unknown. */
+  /** Checksums of the last and first input, to detect a reused number. 0 or absent if unknown. */
   readonly checksum?: number
   readonly firstSeq?: number
   readonly firstChecksum?: number
 }
 
-export type SourceVerdict =
+interface ArchivedSource {
+  readonly seq: number
+  /** The checksum of that input, or 0 if unknown. */
+  readonly checksum: number
+}
+
+type SourceVerdict =
   | { readonly type: 'next' }
   /**
-   * Taken before; `frameNo` is the frame of the source's newest input: when that is held, so is
-   * this one.
+   * A duplicate. `frameNo` is the frame of the source's newest input: once that is committed, so is
+   * the original.
    */
   | { readonly type: 'known'; readonly frameNo: number; readonly isNewest: boolean }
   | { readonly type: 'gap'; readonly expected: number }
 
-/** A source in the ring. One alone is its own neighbour. */
+/** A node of the circular list. An unlinked node points to itself. */
 class Entry implements SourceEntry {
   readonly source: string
   seq: number
@@ -42,7 +60,7 @@ class Entry implements SourceEntry {
   checksum: number
   readonly firstSeq: number
   firstChecksum: number
-  /** The last input, until `seal` has computed its checksum. */
+  /** The last input, until its checksum has been computed. */
   data: Uint8Array | undefined
   older: Entry = this
   newer: Entry = this
@@ -66,23 +84,22 @@ class Entry implements SourceEntry {
 
 export class DedupTable {
   readonly archive: SourceArchive
-  readonly #fault: (error: PairError) => void
-  readonly #unsealed: Entry[] = []
+  readonly #onFault: (error: PairError) => void
+  readonly #pendingChecksums: Entry[] = []
   readonly #entries = new Map<string, Entry>()
-  /** No source: where the ring begins and ends. The oldest is the next newer one. */
-  readonly #ends = new Entry({ source: '', seq: 0, frameNo: 0 })
-  /** The first number of each source that this member has held and given up. */
-  readonly #givenUp = new Map<string, number>()
-  readonly #most: number
+  /** The list's sentinel: `newer` is the oldest source, and `older` the newest. */
+  readonly #sentinel = new Entry({ source: '', seq: 0, frameNo: 0 })
+  /** Per source, the first sequence number that this member buffered and then discarded. */
+  readonly #discarded = new Map<string, number>()
+  readonly #maxSources: number
 
-  /** `most`: how many sources are remembered at once. */
-  constructor(most: number, fault: (error: PairError) => void = () => {}) {
-    this.#fault = fault
-    this.archive = new SourceArchive(most, (count) => {
+  constructor(maxSources: number, onFault: (error: PairError) => void = () => {}) {
+    this.#onFault = onFault
+    this.archive = new SourceArchive(maxSources, (count) => {
       const text = `the ${count} oldest sources were forgotten, so a late copy of their inputs would be processed again; use fewer source names, or raise limits.sources`
-      fault(new PairError('ERR_HOTPAIR_SOURCES_FORGOTTEN', text))
+      onFault(new PairError('ERR_HOTPAIR_SOURCES_FORGOTTEN', text))
     })
-    this.#most = most
+    this.#maxSources = maxSources
   }
 
   get size(): number {
@@ -95,11 +112,11 @@ export class DedupTable {
     if (last === undefined || seq === last.seq + 1) return { type: 'next' }
     if (seq > last.seq) return { type: 'gap', expected: last.seq + 1 }
     // An archived source's frame is not kept, but it is no later than that of the newest source.
-    const { frameNo } = entry ?? this.#ends.older
+    const { frameNo } = entry ?? this.#sentinel.older
     return { type: 'known', frameNo, isNewest: seq === entry?.seq }
   }
 
-  /** Emits a fault if a duplicate differs from the first or last input accepted under its number. */
+  /** Emits a fault if a duplicate of the source's first or last input has different data. */
   checkDuplicate(source: string, seq: number, data: Uint8Array): void {
     this.seal()
     const entry = this.#entries.get(source)
@@ -108,70 +125,70 @@ export class DedupTable {
     const expected = seq === last?.seq ? last.checksum : first
     if (expected === 0 || expected === checksumOf(data)) return
     const text = `source ${JSON.stringify(source)} sent different data under seq ${seq}; its inputs up to seq ${last?.seq} are dropped as duplicates. A restarted producer needs a new source name`
-    this.#fault(new PairError('ERR_HOTPAIR_SEQ_REUSED', text))
+    this.#onFault(new PairError('ERR_HOTPAIR_SEQ_REUSED', text))
   }
 
-  /** Computes the outstanding checksums: one for each source of a batch, not for each input. */
+  /** Computes the deferred checksums: one per source and batch instead of one per input. */
   seal(): void {
-    for (let entry = this.#unsealed.pop(); entry; entry = this.#unsealed.pop()) {
+    for (let entry = this.#pendingChecksums.pop(); entry; entry = this.#pendingChecksums.pop()) {
       entry.checksum = checksumOf(entry.data)
       entry.data = undefined
     }
   }
 
-  /** The input (source, seq) became frame `frameNo`. `data` must not change before `seal`. */
+  /** Records an input as frame `frameNo`. `data` must not change before `computeChecksums`. */
   take(source: string, seq: number, frameNo: number, data?: Uint8Array): void {
     const entry = this.#entries.get(source)
     if (entry === undefined) {
-      if (this.#entries.size >= this.#most) this.#evict(this.#ends.newer)
+      if (this.#entries.size >= this.#maxSources) this.#evict(this.#sentinel.newer)
       const checksum = checksumOf(data)
       this.#add(
         new Entry({ source, seq, frameNo, checksum, firstSeq: seq, firstChecksum: checksum }),
       )
       return
     }
-    if (data && entry.data === undefined) this.#unsealed.push(entry)
+    if (data && entry.data === undefined) this.#pendingChecksums.push(entry)
     entry.data = data
     entry.seq = seq
     entry.frameNo = frameNo
-    if (entry === this.#ends.older) return
-    leave(entry)
-    this.#join(entry)
+    if (entry === this.#sentinel.older) return
+    unlink(entry)
+    this.#link(entry)
   }
 
   /**
-   * These frames were held, in order, and will not be processed here. While the pair has them its
-   * table stays as it is.
+   * Notes that these buffered frames, given in order, will not be processed here. Their inputs
+   * still count as accepted, because the primary has them.
    */
   giveUp(frames: Iterable<LoggedFrame>): void {
     for (const { kind, source, seq } of frames) {
-      if (kind !== 'timer' && !this.#givenUp.has(source)) this.#givenUp.set(source, seq)
+      if (kind !== 'timer' && !this.#discarded.has(source)) this.#discarded.set(source, seq)
     }
   }
 
   /**
-   * This member goes on with what it has processed, up to the frame `last`: what was given up is
-   * not taken. Its senders are to give it again, or are told of the gap.
+   * Un-accepts the discarded inputs, because this member continues from its own state at frame
+   * `last`. Their senders must retry, or they will be refused with a gap.
    */
   takeBack(last: number): void {
-    if (this.#givenUp.size === 0) return
+    if (this.#discarded.size === 0) return
     this.seal()
-    for (const [source, seq] of this.#givenUp) {
+    for (const [source, seq] of this.#discarded) {
       const entry = this.#entries.get(source)
       if (entry && entry.seq >= seq)
         Object.assign(entry, { seq: seq - 1, frameNo: last, checksum: 0, firstChecksum: 0 })
       const archived = entry ? undefined : this.archive.get(source)
       if (archived && archived.seq >= seq) this.archive.set(source, { seq: seq - 1, checksum: 0 })
     }
-    // Also puts those in order whose last frame is another one now.
+    // Restores the frame order of the list.
     this.reset(this.list())
   }
 
-  /** For a load: in the order of their last frames. */
+  /** For a snapshot, ordered by last frame. */
   list(): SourceEntry[] {
     this.seal()
     const list: SourceEntry[] = []
-    for (let entry = this.#ends.newer; entry !== this.#ends; entry = entry.newer) {
+    for (let entry = this.#sentinel.newer; entry !== this.#sentinel; entry = entry.newer) {
       const { source, seq, frameNo, checksum, firstSeq, firstChecksum } = entry
       list.push(
         checksum === 0
@@ -182,48 +199,44 @@ export class DedupTable {
     return list
   }
 
-  /** Of one last frame, as all have when a history begins, those stay in the order given. */
+  /** Entries with equal frame numbers, as at the start of a history, keep the given order. */
   reset(entries: readonly SourceEntry[]): void {
     this.#entries.clear()
-    this.#givenUp.clear()
-    this.#ends.older = this.#ends
-    this.#ends.newer = this.#ends
-    const inOrder = [...entries].sort((one, other) => one.frameNo - other.frameNo)
+    this.#discarded.clear()
+    this.#sentinel.older = this.#sentinel
+    this.#sentinel.newer = this.#sentinel
+    const inOrder = [...entries].sort((a, b) => a.frameNo - b.frameNo)
     for (const entry of inOrder) this.#add(new Entry(entry))
   }
 
   #add(entry: Entry): void {
     this.#entries.set(entry.source, entry)
-    this.#join(entry)
+    this.#link(entry)
   }
 
   #evict(entry: Entry): void {
     this.#entries.delete(entry.source)
-    leave(entry)
+    unlink(entry)
     if (entry.data) this.seal()
     this.archive.set(entry.source, entry)
   }
 
-  /** `entry` has the newest frame. */
-  #join(entry: Entry): void {
-    const { older } = this.#ends
+  /** Links `entry` as the newest source. */
+  #link(entry: Entry): void {
+    const { older } = this.#sentinel
     entry.older = older
-    entry.newer = this.#ends
+    entry.newer = this.#sentinel
     older.newer = entry
-    this.#ends.older = entry
+    this.#sentinel.older = entry
   }
 }
 
-/** Its neighbours in the ring are each other's from here on. */
-function leave({ older, newer }: Entry): void {
+function unlink({ older, newer }: Entry): void {
   older.newer = newer
   newer.older = older
 }
 
-/** Bytes at each end of an input that enter its checksum, besides the length. */
-const checksumSpan = 2_048
-
-/** FNV-1a, cut to a positive small integer; 0 without data. */
+/** FNV-1a, truncated to a positive small integer. Returns 0 without data. */
 function checksumOf(data: Uint8Array | undefined): number {
   if (data === undefined) return 0
   const { length } = data
@@ -235,34 +248,21 @@ function checksumOf(data: Uint8Array | undefined): number {
   return hash >>> 2 || 1
 }
 
-/* MERGED source-archive.ts:
- * The last input of each source that no longer fits `limits.sources`, so that a late copy of it is
- * still recognized. Sources are kept by a 64-bit hash of their name, outside the JavaScript heap.
+/**
+ * The last input of each source that no longer fits `limits.sources`, so that a late duplicate is
+ * still recognized. Sources are keyed by a 64-bit hash of their name, outside the JavaScript heap.
  *
- * The archive is a queue of fixed-size hash tables. When the newest is full another is added and
+ * The archive is a queue of fixed-size hash tables. When the newest is full, another is added and
  * the oldest dropped, so nothing is ever rehashed.
  */
-
-export interface ArchivedSource {
-  readonly seq: number
-  /** Of that input; 0: unknown. */
-  readonly checksum: number
-}
-
-/** A row: upper half of the hash + 1 (0: the row is free), lower half, seq, checksum. */
-const rowLength = 4
-const maxTables = 9
-const minTableSources = 4_096
-const maxTableSources = 131_072
-
-export class SourceArchive {
+class SourceArchive {
   readonly #tableSources: number
   readonly #onForgotten: (count: number) => void
   /** Newest first. */
   #tables: Float64Array[] = []
   #newestCount = 0
 
-  /** Keeps at least 32 × `activeSources`, within 32,768 and 1,048,576. */
+  /** Keeps at least 32 × `activeSources` sources, clamped to between 32,768 and 1,048,576. */
   constructor(activeSources: number, onForgotten: (count: number) => void) {
     this.#tableSources = Math.min(maxTableSources, Math.max(minTableSources, 4 * activeSources))
     this.#onForgotten = onForgotten

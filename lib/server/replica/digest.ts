@@ -1,22 +1,21 @@
 /**
- * A 64-bit digest of the program's state over a canonical walk of its values: equal for equal
- * states, however the engine happens to hold them.
+ * The 64-bit state digest, and the check that a state survives a snapshot. Both use one traversal.
  *
- * Serialized bytes will not do: they differ for equal values (a number kept as an integer or as a
- * double, a text of one or of two bytes a character). Here every object gets a number when it is
- * first met; its own properties, in their order, are taken with primitives as values and objects by
- * number, and objects are walked in the order of their numbers. So shared references and cycles
- * count, depth costs no stack, and two states have the same digest if a program cannot tell them
- * apart, but for what docs/DETERMINISM.md lists. docs/PROTOCOL.md#16 has the rules.
+ * Hashing the serialized bytes would not work, because equal values can serialize differently: a
+ * number as an integer or a double, a string with one or two bytes per character. Instead, objects
+ * are numbered when first reached and traversed in that order. Their own properties are hashed in
+ * order, primitives by value and objects by number. Shared references and cycles therefore count,
+ * and depth needs no stack. States that a program cannot tell apart have the same digest;
+ * docs/DETERMINISM.md lists the exceptions, and docs/PROTOCOL.md#16 is the specification.
  */
 
 import { inspect, types } from 'node:util'
 import { PairError } from '../../api/errors.js'
 import { Hash64 } from '../../util/hash64.js'
-import type { Locked, Repairs } from './clone-repairs.js'
+import type { LockedObjects, Repairs } from './clone-repairs.js'
 import { requireHeap } from './heap-guard.js'
 
-/** What a value is. The numbers are part of the digest: appended only. */
+/** Type tags. Their values enter the digest, so never change one; only append. */
 const tag = {
   undefined: 1,
   null: 2,
@@ -43,8 +42,8 @@ const tag = {
   instance: 23,
 } as const
 
-/** Runs of holes are looked for one by one up to here; then the indexes that exist are listed. */
-const holesInRow = 1_024
+/** After this many consecutive holes, an array is traversed by its keys instead of by index. */
+const maxHoleRun = 1_024
 
 const errorNames = [
   'EvalError',
@@ -55,33 +54,42 @@ const errorNames = [
   'URIError',
 ]
 
-/** In place of a number of names: they are those of the object before. */
-const likeBefore = -1
+/** Hashed instead of the key count when an object has the same keys as the previous one. */
+const sameKeys = -1
 
 const noBytes = new Uint8Array(0)
 
-/** The digest of `value` and all that can be reached from it. Throws `ERR_HOTPAIR_NO_MEMORY`. */
-export function digestOf(value: unknown): bigint {
-  return new Walk().run(value)
-}
-
-/** The digest of a state that is to be sent, and what a load would change in it. */
-export function digestToSend(value: unknown): {
-  readonly digest: bigint
-  /** To be put behind "the state holds"; undefined: nothing would change. */
-  readonly objection: string | undefined
-  readonly repairs: Repairs
-} {
-  const faithful = new CloneSafetyCheck()
-  return { digest: new Walk(faithful).run(value), objection: faithful.objection, repairs: faithful }
-}
-
 const purpose = 'the state digest'
 const checkHeapEvery = 16_384
-/** The most entries that V8 allows in a Map. */
+/** V8's limit on the size of a Map. */
 const maxObjects = 2 ** 24
 
-/** The table of `count` objects doubles at each power of two; their list grows at other times. */
+/** `namedKeysOf` lists the keys of arrays up to this length directly. */
+const maxListedLength = 32
+const withoutElements = { maxArrayLength: 0, depth: 0, customInspect: false, breakLength: 1e9 }
+
+export type Bag = Readonly<Record<PropertyKey, unknown>>
+
+/** The digest of everything reachable from `value`. Throws `ERR_HOTPAIR_NO_MEMORY`. */
+export function digestOf(value: unknown): bigint {
+  return new DigestWalk().run(value)
+}
+
+/** Computes the digest and runs the clone-safety check in the same traversal. */
+export function digestAndCheck(value: unknown): {
+  readonly digest: bigint
+  /** Describes a value that a snapshot would change. Completes "the state holds …". */
+  readonly problem: string | undefined
+  readonly repairs: Repairs
+} {
+  const safety = new CloneSafetyCheck()
+  return { digest: new DigestWalk(safety).run(value), problem: safety.problem, repairs: safety }
+}
+
+/**
+ * Checks the heap before tracking more than `count` objects. The map doubles at each power of two;
+ * the array grows at other times.
+ */
 function requireRoom(count: number): void {
   if (count === maxObjects) {
     throw new PairError('ERR_HOTPAIR_NO_MEMORY', `too many objects for ${purpose}`)
@@ -90,20 +98,20 @@ function requireRoom(count: number): void {
   requireHeap(count * (doubles ? 72 : 16), purpose)
 }
 
-class Walk {
+class DigestWalk {
   readonly #hash = new Hash64()
-  /** By object: its number, counted from 0 in the order of `#met`. Half of the walk's cost. */
-  readonly #numbers = new Map<Bag, number>()
-  readonly #met: Bag[] = []
-  #walked = 0
-  readonly #faithful: CloneSafetyCheck | undefined
+  /** Each object's index in `#objects`. This map accounts for half of the traversal's cost. */
+  readonly #indexes = new Map<Bag, number>()
+  readonly #objects: Bag[] = []
+  #visited = 0
+  readonly #safety: CloneSafetyCheck | undefined
   /** Named properties of arrays: a transfer carries them, but they are not part of the digest. */
   readonly #extras: unknown[] = []
-  /** Names of the object before: rows of one kind come together, and say theirs once. */
-  #names: readonly string[] = []
+  /** The keys of the previous object. Runs of similar objects hash their keys only once. */
+  #previousKeys: readonly string[] = []
 
-  constructor(faithful?: CloneSafetyCheck) {
-    this.#faithful = faithful
+  constructor(safety?: CloneSafetyCheck) {
+    this.#safety = safety
   }
 
   run(value: unknown): bigint {
@@ -115,10 +123,10 @@ class Walk {
 
   #walk(value: unknown): void {
     this.#value(value)
-    // Walking one may meet more.
-    while (this.#walked < this.#met.length) {
-      const object = this.#met[this.#walked++]
-      if (this.#walked % checkHeapEvery === 0) requireHeap(0, purpose)
+    // Visiting an object may append more.
+    while (this.#visited < this.#objects.length) {
+      const object = this.#objects[this.#visited++]
+      if (this.#visited % checkHeapEvery === 0) requireHeap(0, purpose)
       if (object !== undefined) this.#object(object)
     }
   }
@@ -141,7 +149,7 @@ class Walk {
       case 'object':
         return isBag(value) ? this.#reference(value) : hash.word(tag.null)
       default:
-        // Functions and symbols: no load takes them.
+        // Functions and symbols, which cannot be in a snapshot.
         return hash.word(tag.other)
     }
   }
@@ -152,7 +160,7 @@ class Walk {
       hash.word(tag.whole)
       hash.word(value)
     } else if (Number.isNaN(value)) {
-      // Which of its bit patterns an engine writes is chance.
+      // The bit pattern of a NaN depends on the engine.
       hash.word(tag.notANumber)
     } else {
       hash.word(tag.double)
@@ -161,12 +169,12 @@ class Walk {
   }
 
   #reference(object: Bag): void {
-    let number = this.#numbers.get(object)
+    let number = this.#indexes.get(object)
     if (number === undefined) {
-      number = this.#met.length
+      number = this.#objects.length
       if (number > 0 && number % checkHeapEvery === 0) requireRoom(number)
-      this.#numbers.set(object, number)
-      this.#met.push(object)
+      this.#indexes.set(object, number)
+      this.#objects.push(object)
     }
     this.#hash.word(tag.object)
     this.#hash.word(number)
@@ -174,17 +182,17 @@ class Walk {
 
   #object(object: Bag): void {
     const prototype = Object.getPrototypeOf(object)
-    this.#faithful?.noteLock(object)
+    this.#safety?.recordLock(object)
     if (prototype === Object.prototype) return this.#properties(tag.plain, object)
-    if (prototype !== Array.prototype) this.#faithful?.look(object)
-    if (Array.isArray(object)) return this.#list(object)
+    if (prototype !== Array.prototype) this.#safety?.check(object)
+    if (Array.isArray(object)) return this.#array(object)
     if (ArrayBuffer.isView(object)) return this.#view(object)
     if (types.isMap(object)) return this.#map(object)
     if (types.isSet(object)) return this.#set(object)
-    return this.#rarer(object, prototype)
+    return this.#otherObject(object, prototype)
   }
 
-  #rarer(object: Bag, prototype: object | null): void {
+  #otherObject(object: Bag, prototype: object | null): void {
     const hash = this.#hash
     if (types.isDate(object)) {
       hash.word(tag.date)
@@ -205,30 +213,29 @@ class Walk {
       hash.word(tag.boxed)
       return this.#value(object.valueOf())
     }
-    // Without a prototype, or with that of another realm's literals, it is as plain as ours.
+    // Objects with a null prototype, and literals from another realm, count as plain.
     const isPlain = prototype === null || Object.getPrototypeOf(prototype) === null
     this.#properties(isPlain ? tag.plain : tag.instance, object)
   }
 
-  /** Own enumerable properties in their order. */
+  /** Hashes own enumerable properties in order. */
   #properties(kind: number, object: Bag): void {
     const hash = this.#hash
-    const names = Object.keys(object)
-    const isAlike = areAlike(names, this.#names)
-    this.#names = names
+    const keys = Object.keys(object)
+    const hasSameKeys = areSameKeys(keys, this.#previousKeys)
+    this.#previousKeys = keys
     hash.word(kind)
-    hash.word(isAlike ? likeBefore : names.length)
-    for (const name of names) {
-      if (!isAlike) hash.text(name)
+    hash.word(hasSameKeys ? sameKeys : keys.length)
+    for (const name of keys) {
+      if (!hasSameKeys) hash.text(name)
       this.#value(object[name])
     }
   }
 
-  #list(list: readonly unknown[]): void {
+  #array(list: readonly unknown[]): void {
     const hash = this.#hash
     const { length } = list
-    if (this.#faithful)
-      for (const key of namedKeysOf(list)) this.#extras.push(Reflect.get(list, key))
+    if (this.#safety) for (const key of namedKeysOf(list)) this.#extras.push(Reflect.get(list, key))
     hash.word(tag.list)
     hash.word(length | 0)
     let holes = 0
@@ -236,7 +243,7 @@ class Walk {
       const value = list[at]
       if (value === undefined && !Object.hasOwn(list, at)) {
         holes += 1
-        if (holes >= holesInRow) return this.#sparse(list, at + 1, holes)
+        if (holes >= maxHoleRun) return this.#sparse(list, at + 1, holes)
       } else {
         holes = this.#endHoles(holes)
         this.#value(value)
@@ -245,13 +252,13 @@ class Walk {
     this.#endHoles(holes)
   }
 
-  /** From index `from` on, behind a run of `before` holes, by the indexes that exist. */
+  /** Hashes the rest of a sparse array, from index `from`, which follows `before` holes. */
   #sparse(list: readonly unknown[], from: number, before: number): void {
     let next = from
     let holes = before
     for (const name of Object.keys(list)) {
       const at = Number(name)
-      // Behind the indexes come names, which are not elements.
+      // Named properties follow the indexes, and are not elements.
       if (!(at < list.length) || String(at) !== name) break
       if (at < from) continue
       this.#endHoles(holes + at - next)
@@ -262,7 +269,7 @@ class Walk {
     this.#endHoles(holes + list.length - next)
   }
 
-  /** Says how many holes there were, if any; the next run begins at 0. */
+  /** Hashes the length of a run of holes, if any. Returns the reset counter. */
   #endHoles(count: number): 0 {
     if (count > 0) {
       this.#hash.word(tag.holes)
@@ -286,17 +293,17 @@ class Walk {
     for (const value of set) this.#value(value)
   }
 
-  /** Name and message; the stack names files, whose places may differ from host to host. */
+  /** Omits the stack, whose file paths may differ between hosts. */
   #error(error: Error): void {
     const hash = this.#hash
     hash.word(tag.error)
-    // Of any other name nothing is left in a clone.
+    // A structured clone turns any other name into "Error".
     hash.text(errorNames.includes(error.name) ? error.name : 'Error')
     hash.text(String(error.message))
     this.#value(Object.hasOwn(error, 'cause') ? error.cause : undefined)
   }
 
-  /** The elements in view; of floating-point numbers all that are none count alike. */
+  /** Hashes the elements of a view. All NaNs are equal. */
   #view(view: ArrayBufferView): void {
     const hash = this.#hash
     hash.word(tag.view)
@@ -310,45 +317,42 @@ class Walk {
   }
 
   #bytes(buffer: ArrayBufferLike, from: number, length: number): void {
-    // A buffer that was transferred has no bytes, and no view of it can be made.
+    // Creating a view of a detached buffer would throw.
     this.#hash.bytes(length === 0 ? noBytes : new Uint8Array(buffer, from, length))
   }
 }
 
-/* MERGED faithful.ts:
- * What a load would change: values that a structured clone takes, and gives back otherwise.
+/**
+ * Finds values that a structured clone accepts but changes, and collects the repairable ones.
  *
- * A class instance comes back as a plain object, two views of one buffer as two buffers, a pattern
- * with its `lastIndex` at 0. The member that loads such a state processes the next frame
- * otherwise, and the pair comes apart later and far away. So a state is looked through before it is
- * sent, and the first such value is named.
+ * A class instance becomes a plain object, two views of one buffer get separate buffers, and a
+ * RegExp loses its `lastIndex`. A standby restored from such a state would diverge much later, with
+ * no visible cause, so the first such value is reported before the snapshot is sent.
  */
-
-/** Looks at each object of a state once; says what a load would change in it. */
 export class CloneSafetyCheck implements Repairs {
   readonly dictionaries: object[] = []
   readonly causes: [object, unknown][] = []
-  readonly locked: Locked = { frozen: [], sealed: [], closed: [] }
+  readonly locked: LockedObjects = { frozen: [], sealed: [], closed: [] }
 
-  /** Prototypes of the language itself, of any realm, and others. */
-  readonly #areBuiltIn = new Map<object | null, boolean>()
+  /** Caches `isBuiltInPrototype`. */
+  readonly #builtInCache = new Map<object | null, boolean>()
   readonly #ranges = new Map<ArrayBufferLike, [from: number, to: number][]>()
-  #objection: string | undefined
+  #problem: string | undefined
 
-  /** The first objection, to be put behind "the state holds": asked for when all was looked at. */
-  get objection(): string | undefined {
-    this.#objection ??= this.#overlap()
-    return this.#objection
+  /** The first problem found. Completes "the state holds …". Read it after the last `check`. */
+  get problem(): string | undefined {
+    this.#problem ??= this.#findOverlap()
+    return this.#problem
   }
 
-  /** Any object but a plain one and a list of our own realm. Returns the objection so far. */
-  look(object: Bag, checksOverlap = true): string | undefined {
-    this.#objection ??= this.#judge(object, checksOverlap)
-    return this.#objection
+  /** Returns the first problem so far. Callers skip this realm's plain objects and arrays. */
+  check(object: Bag, checksOverlap = true): string | undefined {
+    this.#problem ??= this.#findProblem(object, checksOverlap)
+    return this.#problem
   }
 
-  /** Takes heap for each locked object, so only a walk that checks for room may call it. */
-  noteLock(object: Bag): void {
+  /** Records a non-extensible object. This allocates, so the caller must watch the heap. */
+  recordLock(object: Bag): void {
     if (Object.isExtensible(object)) return
     const { frozen, sealed, closed } = this.locked
     // Freezing or sealing a typed array can throw.
@@ -357,7 +361,7 @@ export class CloneSafetyCheck implements Repairs {
     else sealed.push(object)
   }
 
-  #judge(object: Bag, checksOverlap: boolean): string | undefined {
+  #findProblem(object: Bag, checksOverlap: boolean): string | undefined {
     const prototype: object | null = Object.getPrototypeOf(object)
     if (!this.#isBuiltIn(prototype)) {
       return `an instance of the class ${nameOf(prototype)}, which would become a plain object`
@@ -365,9 +369,9 @@ export class CloneSafetyCheck implements Repairs {
     if (prototype === null) this.dictionaries.push(object)
     if (!checksOverlap) return undefined
     if (ArrayBuffer.isView(object)) {
-      return this.#note(object.buffer, object.byteOffset, object.byteLength)
+      return this.#recordRange(object.buffer, object.byteOffset, object.byteLength)
     }
-    if (types.isAnyArrayBuffer(object)) return this.#note(object, 0, object.byteLength)
+    if (types.isAnyArrayBuffer(object)) return this.#recordRange(object, 0, object.byteLength)
     if (
       Object.hasOwn(object, 'cause') &&
       types.isNativeError(object) &&
@@ -376,17 +380,17 @@ export class CloneSafetyCheck implements Repairs {
       this.causes.push([object, object.cause])
     }
     if (types.isRegExp(object) && object.lastIndex !== 0) {
-      return `the pattern ${String(object)} with a lastIndex of ${object.lastIndex}, which a load sets to 0`
+      return `the RegExp ${String(object)} with a lastIndex of ${object.lastIndex}, which a snapshot resets to 0`
     }
-    // Without a prototype, or with that of another realm's literals, it is a plain object.
+    // Objects with a null prototype, and literals from another realm, count as plain.
     if (prototype === null || Object.getPrototypeOf(prototype) === null) return undefined
     if (Array.isArray(object) || types.isBoxedPrimitive(object)) return undefined
     const [name] = Object.keys(object)
     if (name === undefined) return undefined
-    return `an object of ${nameOf(prototype)} with the property ${JSON.stringify(name)}, which a load leaves out`
+    return `an instance of ${nameOf(prototype)} with the property ${JSON.stringify(name)}, which a snapshot omits`
   }
 
-  #note(buffer: ArrayBufferLike, from: number, length: number): undefined {
+  #recordRange(buffer: ArrayBufferLike, from: number, length: number): undefined {
     if (length === 0) return
     const ranges = this.#ranges.get(buffer)
     if (ranges === undefined) this.#ranges.set(buffer, [[from, from + length]])
@@ -394,15 +398,15 @@ export class CloneSafetyCheck implements Repairs {
   }
 
   /**
-   * Two that share bytes would be apart after a load: writing to one would not change the other.
-   * Sorted once: thousands of small views lie in one slab.
+   * Finds views that share bytes, which they would not after a restore. Ranges are sorted once at
+   * the end, because one slab may hold thousands of small views.
    */
-  #overlap(): string | undefined {
+  #findOverlap(): string | undefined {
     for (const ranges of this.#ranges.values()) {
       let last = 0
-      for (const [from, to] of ranges.sort(([one], [other]) => one - other)) {
+      for (const [from, to] of ranges.sort(([a], [b]) => a - b)) {
         if (from < last) {
-          return 'two views of the same bytes of one ArrayBuffer, which a load takes apart'
+          return 'two views of the same bytes of one ArrayBuffer, which a snapshot would separate'
         }
         last = to
       }
@@ -411,50 +415,38 @@ export class CloneSafetyCheck implements Repairs {
   }
 
   #isBuiltIn(prototype: object | null): boolean {
-    const known = this.#areBuiltIn.get(prototype)
+    const known = this.#builtInCache.get(prototype)
     if (known !== undefined) return known
-    const isBuiltIn = isOfTheLanguage(prototype)
-    this.#areBuiltIn.set(prototype, isBuiltIn)
+    const isBuiltIn = isBuiltInPrototype(prototype)
+    this.#builtInCache.set(prototype, isBuiltIn)
     return isBuiltIn
   }
 }
 
-function isOfTheLanguage(prototype: object | null): boolean {
+function isBuiltInPrototype(prototype: object | null): boolean {
   if (prototype === null || prototype === Buffer.prototype) return true
-  const maker = prototype.constructor
-  if (typeof maker !== 'function' || maker.prototype !== prototype) {
-    // Literals of another realm end here too.
+  const ctor = prototype.constructor
+  if (typeof ctor !== 'function' || ctor.prototype !== prototype) {
+    // This includes the prototype of another realm's literals.
     return Object.getPrototypeOf(prototype) === null
   }
-  return /\{\s*\[native code\]\s*\}$/.test(Function.prototype.toString.call(maker))
+  return /\{\s*\[native code\]\s*\}$/.test(Function.prototype.toString.call(ctor))
 }
 
 function nameOf(prototype: object | null): string {
   const name: unknown = prototype?.constructor?.name
-  return typeof name === 'string' && name !== '' ? name : 'no name'
+  return typeof name === 'string' && name !== '' ? name : '(anonymous)'
 }
 
-/* MERGED values.ts:
- * Small looks at the values of a state, for those who walk it: the digest, and the check of what a
- * load would change.
- */
-
-/** Any object, by its properties. */
-export type Bag = Readonly<Record<PropertyKey, unknown>>
-
-/** Whether both name the same properties in the same order. */
-export function areAlike(names: readonly string[], others: readonly string[]): boolean {
-  if (names.length !== others.length) return false
-  for (let at = 0; at < names.length; at += 1) if (names[at] !== others[at]) return false
+function areSameKeys(keys: readonly string[], others: readonly string[]): boolean {
+  if (keys.length !== others.length) return false
+  for (let at = 0; at < keys.length; at += 1) if (keys[at] !== others[at]) return false
   return true
 }
 
-const maxListedLength = 32
-const withoutElements = { maxArrayLength: 0, depth: 0, customInspect: false, breakLength: 1e9 }
-
 /**
- * The string keys of an array or typed array that are not indexes. Listing keys takes time and heap
- * for each element, so `inspect`, which can skip elements, first rules them out in a long one.
+ * The string keys of an array or typed array that are not indexes. Listing keys costs time and heap
+ * per element, so a long array is first checked with `inspect`, which can skip the elements.
  */
 export function namedKeysOf(list: ArrayLike<unknown>): readonly string[] {
   const { length } = list
@@ -469,13 +461,13 @@ function isIndex(key: string, length: number): boolean {
   return index < length && String(index) === key
 }
 
-/** A plain loop: `some` calls back for each element, which costs ten times as much. */
-export function hasNaN(view: Float32Array | Float64Array): boolean {
+/** A plain loop, because `some` is ten times slower. */
+function hasNaN(view: Float32Array | Float64Array): boolean {
   for (let at = 0; at < view.length; at += 1) if (Number.isNaN(view[at])) return true
   return false
 }
 
-/** `Buffer` and the names of typed arrays: a load gives back the same. */
+/** The view's type name, which a snapshot preserves. */
 export function kindOf(view: ArrayBufferView): string {
   if (Buffer.isBuffer(view)) return 'Buffer'
   return types.isTypedArray(view) ? view[Symbol.toStringTag] : 'DataView'

@@ -1,50 +1,49 @@
 /**
- * Where each reign began in the line of frames that has made a state: it tells up to where two
- * members that ruled apart hold the same.
+ * Records the frame at which each epoch started, to find where two states diverged in a split
+ * brain.
  *
- * Places count from `init()` on, over all histories that were begun over the state since. A reign
- * bears a number of its own, so two lines that have one in common are one line up to the first
- * reign in which they part. The idea is that of Kafka's KIP-101.
+ * Positions count frames since `init()`, across all histories that continued the state. Epoch
+ * numbers are unique, so two states that share an epoch are identical until one of them leaves it.
+ * Kafka's leader epochs (KIP-101) work the same way.
  */
 
-/** One reign of a line. */
+/** Serialized in snapshots. */
 export interface EpochStart {
   readonly epoch: number
-  /** Frames before its first one. */
+  /** The number of frames before the epoch's first frame. */
   readonly at: number
 }
 
-/** The frames that have made one state. */
 export interface EpochHistory {
-  /** The newest reigns, in their order. */
-  readonly reigns: readonly EpochStart[]
-  /** How many there are. */
+  /** The most recent epochs, oldest first. */
+  readonly epochs: readonly EpochStart[]
+  /** The number of frames applied since `init()`. */
   readonly frames: number
 }
 
 /**
- * Reigns that are remembered. Members that rule apart begin few; two lines without any in common
- * are taken for different from their first frame on.
+ * Epochs to remember. Few start during a split brain. Two states without a remembered epoch in
+ * common are treated as different from their first frame.
  */
-const mostReigns = 64
+const maxEpochs = 64
 
-/** `reigns` and the one that begins after `frames` frames. */
-export function withEpoch({ reigns, frames }: EpochHistory, epoch: number): readonly EpochStart[] {
-  if (reigns.at(-1)?.epoch === epoch) return reigns
-  return [...reigns, { epoch, at: frames }].slice(-mostReigns)
+/** Returns `epochs` with `epoch` appended, starting after `frames` frames. */
+export function withEpoch({ epochs, frames }: EpochHistory, epoch: number): readonly EpochStart[] {
+  if (epochs.at(-1)?.epoch === epoch) return epochs
+  return [...epochs, { epoch, at: frames }].slice(-maxEpochs)
 }
 
-/** How many frames, from the first one on, both lines have in common. */
-export function commonFrames(one: EpochHistory, other: EpochHistory): number {
+/** The length of the common prefix of both frame sequences. */
+export function commonFrames(a: EpochHistory, b: EpochHistory): number {
   const isShared = ({ epoch, at }: EpochStart) =>
-    other.reigns.some((reign) => reign.epoch === epoch && reign.at === at)
-  const last = one.reigns.findLast(isShared)
+    b.epochs.some((start) => start.epoch === epoch && start.at === at)
+  const last = a.epochs.findLast(isShared)
   if (last === undefined) return 0
-  return Math.min(endOf(last, one), endOf(last, other))
+  return Math.min(endOf(last, a), endOf(last, b))
 }
 
-/** Up to where `line` follows the reign `epoch`. */
-function endOf({ epoch }: EpochStart, { reigns, frames }: EpochHistory): number {
-  const index = reigns.findIndex((reign) => reign.epoch === epoch)
-  return reigns[index + 1]?.at ?? frames
+/** The number of frames up to the end of `epoch`. */
+function endOf({ epoch }: EpochStart, { epochs, frames }: EpochHistory): number {
+  const index = epochs.findIndex((start) => start.epoch === epoch)
+  return epochs[index + 1]?.at ?? frames
 }

@@ -1,22 +1,22 @@
 /**
- * Frames in order and without gaps, bounded by whoever fills it: what a primary keeps until it is
- * acknowledged, and what a standby keeps until it may be processed.
+ * A queue of consecutive frames. The primary keeps frames in one until they are acknowledged, and
+ * the standby until it may process them. The owner enforces the size limit.
  */
 
 import { Deque } from '../../util/deque.js'
 import { frameOverheadBytes } from '../../wire/limits.js'
 import type { FrameKind } from '../../wire/message.js'
 
-/** One frame: a numbered input, or a timer of the program that was due. */
+/** A numbered input or expired timer. The field names are public in the `orphaned` event. */
 export interface LoggedFrame {
   readonly frameNo: number
-  /** Pair time in milliseconds since the epoch. */
+  /** Pair time, in milliseconds since the Unix epoch. */
   readonly stamp: number
-  /** `skip`: an input that keeps its number and is not processed. */
+  /** `skip` is an input that keeps its number but is not processed. */
   readonly kind: FrameKind
-  /** The source of an input, empty without (source, seq); the name of a timer. */
+  /** An input's source (empty if it has none), or a timer's name. */
   readonly source: string
-  /** The number of an input within its source; of a timer, which setting of it is due. */
+  /** An input's sequence number, or a timer's setting number. */
   readonly seq: number
   readonly data: Uint8Array
 }
@@ -25,17 +25,16 @@ export class FrameLog {
   readonly #frames = new Deque<LoggedFrame>()
   #bytes = 0
 
-  /** Frames held. */
   get length(): number {
     return this.#frames.length
   }
 
-  /** Bytes held, bookkeeping included. */
+  /** Total size, including a fixed overhead per frame. */
   get bytes(): number {
     return this.#bytes
   }
 
-  /** Pair time from the first to the last frame held, in milliseconds. */
+  /** Pair time between the first and the last frame. */
   get spanMs(): number {
     return (this.#frames.last?.stamp ?? 0) - (this.#frames.first?.stamp ?? 0)
   }
@@ -59,13 +58,12 @@ export class FrameLog {
     return this.#frames[Symbol.iterator]()
   }
 
-  /** The frame with that number, if it is held. */
   at(frameNo: number): LoggedFrame | undefined {
     const { first } = this.#frames
     return first === undefined ? undefined : this.#frames.at(frameNo - first.frameNo)
   }
 
-  /** Forgets all up to `frameNo`. */
+  /** Removes the frames up to and including `frameNo`. */
   trim(frameNo: number): void {
     while (this.#frames.first !== undefined && this.#frames.first.frameNo <= frameNo) this.shift()
   }

@@ -1,18 +1,15 @@
 /**
- * Pair time: the stamps of the frames, in milliseconds since the epoch, that never go back.
+ * Pair time: the timestamps of frames, in milliseconds since the Unix epoch. It never decreases.
  *
- * The first primary begins at its wall clock. A new primary goes on from the former one's stamps by
- * its own monotonic clock, wherever its wall clock stands, and then slews towards it, so that a
- * takeover between hosts whose clocks differ moves no timer (docs/PROTOCOL.md#14).
- * It reads no clock: both readings are arguments.
+ * The first primary starts from its wall clock. A new primary continues from the former one's
+ * timestamps on its own monotonic clock, and then slews towards its wall clock. A takeover between
+ * hosts with different clocks therefore shifts no timer (docs/PROTOCOL.md#14). The caller passes in
+ * all clock readings.
  */
 
 import type { Instant } from '../../util/branded.js'
 
-/**
- * 500 ppm, what adjtime(3) does: 5 s of difference are gone after some three hours, unnoticed by
- * anyone.
- */
+/** 500 ppm, as in adjtime(3): a difference of 5 s disappears in about three hours. */
 const slewPerMilli = 0.0005
 
 export class PairClock {
@@ -21,19 +18,19 @@ export class PairClock {
   #last = 0
   #lastReading = 0
 
-  /** The newest stamp given or seen. */
+  /** The latest timestamp issued or observed. */
   get last(): number {
     return this.#last
   }
 
-  /** The stamp for a frame that this member, ruling, numbers at this moment. Whole milliseconds. */
+  /** On the primary: the timestamp for a new frame, in whole milliseconds. */
   stamp(now: Instant, wall: number): number {
     const target = wall - now
     if (this.#offset === undefined) {
       this.#offset = target
     } else {
-      const most = Math.max(0, now - this.#lastReading) * slewPerMilli
-      this.#offset += Math.max(-most, Math.min(most, target - this.#offset))
+      const maxSlew = Math.max(0, now - this.#lastReading) * slewPerMilli
+      this.#offset += Math.max(-maxSlew, Math.min(maxSlew, target - this.#offset))
     }
     this.#lastReading = now
     this.#last = Math.max(this.#last, Math.floor(now + this.#offset))
@@ -48,14 +45,14 @@ export class PairClock {
     return Math.sign(offset) * Math.max(0, Math.abs(offset) - slewed)
   }
 
-  /** A frame of the ruling member arrived at `now` with `stamp`: this is where to go on from. */
+  /** On a follower: synchronizes to a frame from the primary that arrived at `now`. */
   observe(stamp: number, now: Instant): void {
     this.#offset = stamp - now
     this.#lastReading = now
     this.#last = Math.max(this.#last, stamp)
   }
 
-  /** After a load: goes on from `stamp`. */
+  /** Continues from the timestamp of a restored snapshot. */
   reset(stamp: number, now: Instant): void {
     this.#last = stamp
     this.#offset = stamp === 0 ? undefined : stamp - now

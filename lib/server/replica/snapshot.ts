@@ -1,10 +1,9 @@
 /**
- * What a load carries beside the application's state, all as of one frame (docs/PROTOCOL.md#4).
+ * The snapshot format: the metadata that accompanies the application's state (docs/PROTOCOL.md#4).
  *
- * The state alone is half of what a successor needs: without the deduplication table every retry
- * would be accepted twice, without timers and pair time nothing would fall due, without the pending
- * outputs they would be lost. What comes from the other member is checked field by field before it
- * is used.
+ * A new primary needs more than the state. Without the deduplication table it would accept retries
+ * twice, without timers and pair time no timer would fire, and without the pending outputs those
+ * would be lost. Metadata comes from the peer, so every field is validated.
  */
 
 import { DefaultDeserializer, deserialize, serialize } from 'node:v8'
@@ -27,43 +26,43 @@ export type SnapshotVersion = 5 | 6
 
 /** Pending outputs per batch of a backlog. Only one batch at a time is on the heap. */
 const batchLength = 4_096
-/** Heap that a pending output takes while a version 5 image is made. */
+/** Heap used per pending output while a version 5 snapshot is built. */
 const pendingHeapBytes = 256
 
-/** An output that the primary had produced and not sent when the load was taken. */
+/** An output that the primary had produced but not sent when it took the snapshot. */
 export interface PendingEntry {
   readonly channel: string
   readonly frameNo: number
   readonly data: Uint8Array
 }
 
+/** All keys, including nested ones, are serialized and must not change. */
 export interface SnapshotMeta {
   readonly history: HistoryId
   readonly epoch: number
   readonly frameNo: number
-  /** Of the histories before this one that have made the state too. */
+  /** How many frames were applied to this state in earlier histories. */
   readonly formerFrames: number
-  /** The newest ones, in their order. */
+  /** The epoch history: where the most recent epochs started, oldest first. */
   readonly reigns: readonly EpochStart[]
-  /** Pair time when the image was taken: that of the frame, or later. */
+  /** Pair time when the snapshot was taken: that of the last frame, or later. */
   readonly stamp: number
   readonly sources: readonly SourceEntry[]
   readonly channels: readonly ChannelEntry[]
-  /** What their numbers count in. */
+  /** The series in which outputs are numbered; see `Channels.series`. */
   readonly series: HistoryId
   readonly timers: TimerTable
-  /** Frames that were left out. */
   readonly skipped: readonly SkippedFrame[]
-  /** Of the state and the timers; compared when they have come out of the image. */
+  /** The digest of the state and the timers, verified after deserialization. */
   readonly digest: bigint | undefined
   readonly repairs?: Repairs
   /** The rows of the `SourceArchive`. */
   readonly archivedSources?: Float64Array
-  /** In order, per channel. */
+  /** In order within each channel. */
   readonly pending: Iterable<PendingEntry>
 }
 
-/** As it is put into an image. */
+/** Converts the metadata to the value that is serialized. */
 export function packMeta(meta: SnapshotMeta, maxVersion: SnapshotVersion = 6): unknown {
   const backlog: Uint8Array[] = []
   const pending: PendingEntry[] = []
@@ -76,36 +75,38 @@ export function packMeta(meta: SnapshotMeta, maxVersion: SnapshotVersion = 6): u
   return { version: 5, ...meta, pending, ...(isExtended ? { version: 6, backlog } : {}) }
 }
 
-/** As it came out of an image. Throws ERR_HOTPAIR_LOAD. */
+/** Validates deserialized metadata. Throws `ERR_HOTPAIR_LOAD`. */
 export function unpackMeta(value: unknown): SnapshotMeta {
-  const meta = record(value, 'meta')
+  const meta = asObject(value, 'meta')
   const isExtended = meta['version'] === 6
   if (meta['version'] !== 5 && !isExtended) {
-    throw bad(`it is of version ${String(meta['version'])}, this member reads 5 and 6`)
+    throw snapshotRejected(
+      `it has version ${String(meta['version'])}, but this member reads 5 and 6`,
+    )
   }
   return {
-    history: line(meta['history'], 'history'),
-    epoch: count(meta['epoch'], 'epoch'),
-    frameNo: count(meta['frameNo'], 'frameNo'),
-    formerFrames: count(meta['formerFrames'], 'formerFrames'),
-    reigns: list(meta['reigns'], 'reigns').map(unpackReign),
-    stamp: count(meta['stamp'], 'stamp'),
-    sources: list(meta['sources'], 'sources').map(unpackSource),
-    channels: list(meta['channels'], 'channels').map(unpackChannel),
-    series: line(meta['series'], 'series'),
+    history: asHistoryId(meta['history'], 'history'),
+    epoch: asCount(meta['epoch'], 'epoch'),
+    frameNo: asCount(meta['frameNo'], 'frameNo'),
+    formerFrames: asCount(meta['formerFrames'], 'formerFrames'),
+    reigns: asArray(meta['reigns'], 'epoch history').map(unpackEpochStart),
+    stamp: asCount(meta['stamp'], 'stamp'),
+    sources: asArray(meta['sources'], 'sources').map(unpackSource),
+    channels: asArray(meta['channels'], 'channels').map(unpackChannel),
+    series: asHistoryId(meta['series'], 'series'),
     timers: unpackTimers(meta['timers']),
-    skipped: list(meta['skipped'], 'skipped frames').map(unpackSkipped),
-    digest: isExtended && meta['digest'] === undefined ? undefined : digest(meta['digest']),
-    pending: behind(list(meta['backlog'] ?? [], 'backlog'), unpackBatch(meta['pending'])),
+    skipped: asArray(meta['skipped'], 'skipped frames').map(unpackSkipped),
+    digest: isExtended && meta['digest'] === undefined ? undefined : asDigest(meta['digest']),
+    pending: withBacklog(asArray(meta['backlog'] ?? [], 'backlog'), unpackBatch(meta['pending'])),
     ...('repairs' in meta && { repairs: unpackRepairs(meta['repairs']) }),
     ...('archivedSources' in meta && { archivedSources: unpackRows(meta['archivedSources']) }),
   }
 }
 
-/** The outputs of `backlog`, read batch by batch on each iteration, and then `rest`. */
-function behind(backlog: readonly unknown[], rest: PendingEntry[]): Iterable<PendingEntry> {
+/** The outputs of `backlog`, deserialized batch by batch on each iteration, followed by `rest`. */
+function withBacklog(backlog: readonly unknown[], rest: PendingEntry[]): Iterable<PendingEntry> {
   if (backlog.length === 0) return rest
-  const read = (batch: unknown) => unpackBatch(deserialize(bytes(batch, 'backlog')))
+  const read = (batch: unknown) => unpackBatch(deserialize(asBytes(batch, 'backlog')))
   // A damaged batch must fail now, before the state is replaced.
   for (const batch of backlog) read(batch)
   return {
@@ -117,169 +118,167 @@ function behind(backlog: readonly unknown[], rest: PendingEntry[]): Iterable<Pen
 }
 
 function unpackBatch(value: unknown): PendingEntry[] {
-  return list(value, 'pending').map(unpackPending)
+  return asArray(value, 'pending').map(unpackPending)
 }
 
 function unpackRepairs(value: unknown): Repairs {
-  const { dictionaries, causes, locked } = record(value, 'repairs')
-  const { frozen, sealed, closed } = record(locked, 'locked objects')
-  const objects = (from: unknown) => list(from, 'repairs').map((each) => record(each, 'repair'))
+  const { dictionaries, causes, locked } = asObject(value, 'repairs')
+  const { frozen, sealed, closed } = asObject(locked, 'locked objects')
+  const objects = (from: unknown) =>
+    asArray(from, 'repairs').map((each) => asObject(each, 'repair'))
   return {
     dictionaries: objects(dictionaries),
     locked: { frozen: objects(frozen), sealed: objects(sealed), closed: objects(closed) },
-    causes: list(causes, 'causes').map((each) => {
-      const [error, cause] = list(each, 'cause')
-      return [record(error, 'error'), cause]
+    causes: asArray(causes, 'causes').map((each) => {
+      const [error, cause] = asArray(each, 'cause')
+      return [asObject(error, 'error'), cause]
     }),
   }
 }
 
 function unpackRows(value: unknown): Float64Array {
-  if (!(value instanceof Float64Array)) throw bad('its archived sources are no Float64Array')
+  if (!(value instanceof Float64Array))
+    throw snapshotRejected('invalid archived sources: expected a Float64Array')
   return value
 }
 
-function unpackReign(value: unknown): EpochStart {
-  const entry = record(value, 'reign')
-  return { epoch: count(entry['epoch'], 'epoch'), at: count(entry['at'], 'place') }
+function unpackEpochStart(value: unknown): EpochStart {
+  const entry = asObject(value, 'epoch start')
+  return { epoch: asCount(entry['epoch'], 'epoch'), at: asCount(entry['at'], 'epoch position') }
 }
 
 function unpackSource(value: unknown): SourceEntry {
-  const entry = record(value, 'source')
+  const entry = asObject(value, 'source')
   return {
-    source: text(entry['source'], 'source name'),
-    seq: count(entry['seq'], 'seq'),
-    frameNo: count(entry['frameNo'], 'frameNo'),
+    source: asString(entry['source'], 'source name'),
+    seq: asCount(entry['seq'], 'seq'),
+    frameNo: asCount(entry['frameNo'], 'frameNo'),
     ...('checksum' in entry && {
-      checksum: count(entry['checksum'], 'checksum'),
-      firstSeq: count(entry['firstSeq'], 'seq'),
-      firstChecksum: count(entry['firstChecksum'], 'checksum'),
+      checksum: asCount(entry['checksum'], 'checksum'),
+      firstSeq: asCount(entry['firstSeq'], 'seq'),
+      firstChecksum: asCount(entry['firstChecksum'], 'checksum'),
     }),
   }
 }
 
 function unpackChannel(value: unknown): ChannelEntry {
-  const entry = record(value, 'channel')
+  const entry = asObject(value, 'channel')
   return {
-    name: text(entry['name'], 'channel name'),
-    produced: count(entry['produced'], 'produced'),
-    sent: count(entry['sent'], 'sent'),
-    firstOfEpoch: count(entry['firstOfEpoch'], 'firstOfEpoch'),
+    name: asString(entry['name'], 'channel name'),
+    produced: asCount(entry['produced'], 'produced'),
+    sent: asCount(entry['sent'], 'sent'),
+    firstOfEpoch: asCount(entry['firstOfEpoch'], 'firstOfEpoch'),
   }
 }
 
 function unpackSkipped(value: unknown): SkippedFrame {
-  const entry = record(value, 'skipped frame')
+  const entry = asObject(value, 'skipped frame')
   const kind = entry['kind']
-  if (kind !== 'input' && kind !== 'timer') throw bad('a skipped frame is of no kind')
+  if (kind !== 'input' && kind !== 'timer') throw snapshotRejected('invalid kind of skipped frame')
   return {
-    frameNo: frameNo(count(entry['frameNo'], 'frameNo')),
+    frameNo: frameNo(asCount(entry['frameNo'], 'frameNo')),
     kind,
-    source: text(entry['source'], 'source name'),
-    seq: count(entry['seq'], 'seq'),
+    source: asString(entry['source'], 'source name'),
+    seq: asCount(entry['seq'], 'seq'),
   }
 }
 
 function unpackTimers(value: unknown): TimerTable {
-  const table = record(value, 'table of timers')
+  const table = asObject(value, 'timer table')
   return {
-    settings: count(table['settings'], 'settings'),
-    entries: list(table['entries'], 'timers').map(unpackTimer),
+    settings: asCount(table['settings'], 'settings'),
+    entries: asArray(table['entries'], 'timers').map(unpackTimer),
   }
 }
 
 function unpackTimer(value: unknown): TimerEntry {
-  const entry = record(value, 'timer')
+  const entry = asObject(value, 'timer')
   return {
-    name: text(entry['name'], 'timer name'),
-    due: count(entry['due'], 'due'),
-    setting: count(entry['setting'], 'setting'),
-    data: bytes(entry['data'], 'timer'),
+    name: asString(entry['name'], 'timer name'),
+    due: asCount(entry['due'], 'due'),
+    setting: asCount(entry['setting'], 'setting'),
+    data: asBytes(entry['data'], 'timer'),
   }
 }
 
 function unpackPending(value: unknown): PendingEntry {
-  const entry = record(value, 'pending output')
+  const entry = asObject(value, 'pending output')
   return {
-    channel: text(entry['channel'], 'channel name'),
-    frameNo: count(entry['frameNo'], 'frameNo'),
-    data: bytes(entry['data'], 'pending output'),
+    channel: asString(entry['channel'], 'channel name'),
+    frameNo: asCount(entry['frameNo'], 'frameNo'),
+    data: asBytes(entry['data'], 'pending output'),
   }
 }
 
-function line(value: unknown, what: string): HistoryId {
-  const id = text(value, what)
-  if (!/^[0-9a-f]{32}$/.test(id)) throw bad(`its ${what} is no history id`)
+function asHistoryId(value: unknown, field: string): HistoryId {
+  const id = asString(value, field)
+  if (!/^[0-9a-f]{32}$/.test(id)) throw snapshotRejected(`invalid ${field}: expected a history ID`)
   return historyId(id)
 }
 
-function record(value: unknown, what: string): Readonly<Record<string, unknown>> {
-  if (!isBag(value)) throw bad(`its ${what} is no object`)
+function asObject(value: unknown, field: string): Readonly<Record<string, unknown>> {
+  if (!isBag(value)) throw snapshotRejected(`invalid ${field}: expected an object`)
   return value
 }
 
-function list(value: unknown, what: string): readonly unknown[] {
-  if (!Array.isArray(value)) throw bad(`its ${what} is no list`)
+function asArray(value: unknown, field: string): readonly unknown[] {
+  if (!Array.isArray(value)) throw snapshotRejected(`invalid ${field}: expected an array`)
   return value
 }
 
-function text(value: unknown, what: string): string {
-  if (typeof value !== 'string') throw bad(`its ${what} is no text`)
+function asString(value: unknown, field: string): string {
+  if (typeof value !== 'string') throw snapshotRejected(`invalid ${field}: expected a string`)
   return value
 }
 
-function bytes(value: unknown, what: string): Uint8Array {
-  if (!(value instanceof Uint8Array)) throw bad(`a ${what} has no bytes`)
+function asBytes(value: unknown, field: string): Uint8Array {
+  if (!(value instanceof Uint8Array)) throw snapshotRejected(`invalid ${field}: expected bytes`)
   return value
 }
 
-function digest(value: unknown): bigint {
-  if (typeof value !== 'bigint') throw bad('its digest is no whole number')
+function asDigest(value: unknown): bigint {
+  if (typeof value !== 'bigint') throw snapshotRejected('invalid digest: expected a bigint')
   return value
 }
 
-function count(value: unknown, what: string): number {
+function asCount(value: unknown, field: string): number {
   if (typeof value !== 'number' || !Number.isSafeInteger(value) || value < 0) {
-    throw bad(`its ${what} is no whole number`)
+    throw snapshotRejected(`invalid ${field}: expected a whole number`)
   }
   return value
 }
 
-function bad(why: string): PairError {
-  return new PairError('ERR_HOTPAIR_LOAD', `the load cannot be used: ${why}`)
+export function snapshotRejected(reason: string): PairError {
+  return new PairError('ERR_HOTPAIR_LOAD', `snapshot rejected: ${reason}`)
 }
 
-/* MERGED read-image.ts:
- * Reads what `v8.serialize` wrote, with each view over a buffer of its own.
- *
- * Read plainly, every typed array of the state would be a window on the one buffer of the image: a
- * program that looks at `bytes.buffer` would see other things than on the member where it was made,
- * and a single small array would keep the whole image in memory.
+/** Node.js documents this method for subclasses. It returns a view into the input buffer. */
+const readView: unknown = Reflect.get(DefaultDeserializer.prototype, '_readHostObject')
+
+/**
+ * Copies each view out of the snapshot. Otherwise an application that reads `view.buffer` would see
+ * different bytes on the two members, and one small array would keep the whole snapshot in memory.
  */
-
-/** As Node reads a view: a window on the image. Documented for those who extend the class. */
-const readWindow: unknown = Reflect.get(DefaultDeserializer.prototype, '_readHostObject')
-
-class ImageReader extends DefaultDeserializer {
-  /** Called by the engine for each view. */
+class SnapshotReader extends DefaultDeserializer {
+  /** V8 calls this for each typed array or DataView. */
   _readHostObject(): unknown {
-    if (typeof readWindow !== 'function')
-      throw new Error('this version of Node.js reads no typed arrays')
-    return apart(Reflect.apply(readWindow, this, []))
+    if (typeof readView !== 'function')
+      throw new Error('this version of Node.js cannot deserialize typed arrays')
+    return copyView(Reflect.apply(readView, this, []))
   }
 }
 
-/** Throws when `image` is not whole. */
-export function deserializeState(image: Uint8Array): unknown {
-  const reader = new ImageReader(image)
+/** Like `v8.deserialize`, but copies each view out of `snapshot`. Throws if that is truncated. */
+export function deserializeState(snapshot: Uint8Array): unknown {
+  const reader = new SnapshotReader(snapshot)
   reader.readHeader()
   return reader.readValue()
 }
 
-function apart(window: unknown): unknown {
-  if (!ArrayBuffer.isView(window)) return window
-  const bytes = new Uint8Array(window.buffer, window.byteOffset, window.byteLength)
-  if (Buffer.isBuffer(window)) return Buffer.from(bytes)
-  if (window instanceof DataView) return new DataView(bytes.slice().buffer)
-  return Reflect.construct(window.constructor, [bytes.slice().buffer])
+function copyView(view: unknown): unknown {
+  if (!ArrayBuffer.isView(view)) return view
+  const bytes = new Uint8Array(view.buffer, view.byteOffset, view.byteLength)
+  if (Buffer.isBuffer(view)) return Buffer.from(bytes)
+  if (view instanceof DataView) return new DataView(bytes.slice().buffer)
+  return Reflect.construct(view.constructor, [bytes.slice().buffer])
 }

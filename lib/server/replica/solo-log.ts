@@ -1,10 +1,10 @@
 /**
- * What a primary has taken in while nobody else held it: the newest of it, in bounded memory.
+ * A bounded log of the most recent frames that only this primary has, with their outputs.
  *
- * A primary that rules alone answers an input at once. If its state ever gives way to another one's
- * (docs/PROTOCOL.md#9), these frames and their outputs are all that can still be told of. The bytes
- * of an input are its sender's again once it is answered, so each is copied here; the mirror that
- * loads meanwhile is fed from the same copy.
+ * A solo primary accepts inputs at once. If its state is later replaced by the peer's
+ * (docs/PROTOCOL.md#9), these frames become orphans, and the log is all that can be reported of
+ * them. A sender may reuse its buffer once the input is accepted, so the log copies the data. A
+ * follower that is loading meanwhile is sent the same copy.
  */
 
 import type { Orphans } from '../../api/events.js'
@@ -15,180 +15,174 @@ import { commonFrames } from './epoch-history.js'
 import type { LoggedFrame } from './frame-log.js'
 import type { Replica } from './replica.js'
 
-/** What a frame or an output takes here beside its bytes, objects of the engine included. */
-const bookkeepingBytes = 256
+/** Estimated memory per frame or output in addition to its data. */
+const overheadBytes = 256
 
-/** An output of such a frame. */
-export interface SoloOutput {
+/** The field names are public in the `orphaned` event. */
+interface SoloOutput {
   readonly channel: string
   readonly number: number
   readonly data: Uint8Array
 }
 
-export interface SoloFrame {
-  /** How many frames have come before it since `init()`, in whatever history. */
-  readonly at: number
+interface SoloFrame {
+  /** The number of frames before this one since `init()`, across histories. */
+  readonly position: number
   readonly frame: LoggedFrame
-  readonly outputs: readonly SoloOutput[]
-}
-
-interface Kept extends SoloFrame {
   readonly outputs: SoloOutput[]
 }
 
 export class SoloLog {
-  readonly #mostBytes: number
+  readonly #maxBytes: number
   readonly #arena = new Arena()
-  readonly #frames = new Deque<Kept>()
+  readonly #frames = new Deque<SoloFrame>()
   #bytes = 0
-  #inputs = 0
-  #from = 0
-  #isCovered = true
-  /** Frames of the histories before this one. */
+  #inputCount = 0
+  #startFrames = 0
+  /** Logging is off while the peer has every frame. */
+  #isReplicated = true
+  /** How many frames were applied to the state in earlier histories. */
   #formerFrames = 0
-  #acceptedTo = Number.POSITIVE_INFINITY
+  #acceptedFrames = Number.POSITIVE_INFINITY
 
-  /** `mostBytes`: of frames and outputs that are kept; beyond, the oldest are forgotten. */
-  constructor(mostBytes: number) {
-    this.#mostBytes = mostBytes
+  /** Above `maxBytes` of frames and outputs, the oldest are dropped. */
+  constructor(maxBytes: number) {
+    this.#maxBytes = maxBytes
   }
 
-  /** Inputs numbered since this member began to rule alone, those that are forgotten too. */
+  /** Inputs numbered since this member went solo, including those dropped from the log. */
   get inputs(): number {
-    return this.#inputs
+    return this.#inputCount
   }
 
-  /** How many frames the state had then. */
+  /** The number of frames since `init()` when this member went solo. */
   get from(): number {
-    return this.#from
+    return this.#startFrames
   }
 
   /**
-   * How many frames of the state were accepted: those behind were numbered by a primary that lost
-   * its rule before.
+   * How many frames since `init()` were accepted. Later ones were numbered, but this member lost
+   * the primary role before it committed them.
    */
   get acceptedTo(): number {
-    return this.#acceptedTo
+    return this.#acceptedFrames
   }
 
   /**
-   * A reign begins behind `frames` frames, `formerFrames` of them of histories before this one:
-   * alone, or with a mirror that holds everything.
+   * Starts an epoch after `frames` frames, of which `formerFrames` belong to earlier histories.
+   * Unless `isSolo`, a standby has all of them.
    */
-  beginEpoch(frames: number, formerFrames: number, isAlone: boolean): void {
+  beginEpoch(frames: number, formerFrames: number, isSolo: boolean): void {
     this.#formerFrames = formerFrames
-    this.#acceptedTo = Number.POSITIVE_INFINITY
-    if (!isAlone) return
-    if (this.#isCovered) this.#from = frames
-    this.#isCovered = false
+    this.#acceptedFrames = Number.POSITIVE_INFINITY
+    if (!isSolo) return
+    if (this.#isReplicated) this.#startFrames = frames
+    this.#isReplicated = false
   }
 
   /**
-   * A mirror is fed no more that held everything but `frames`, perhaps these too. `items`: what
-   * waits for delivery, of these frames and others.
+   * Logs the frames that a standby had not acknowledged when replication to it stopped. `items`
+   * lists all outputs that await delivery, including those of other frames.
    */
   adopt(frames: Iterable<LoggedFrame>, items: () => readonly OutputItem[]): void {
-    if (!this.#isCovered) return
-    this.#isCovered = false
+    if (!this.#isReplicated) return
+    this.#isReplicated = false
     for (const frame of frames) this.keep(frame)
     this.note(items())
-    this.#inputs = 0
-    this.#isCovered = true
+    this.#inputCount = 0
+    this.#isReplicated = true
   }
 
-  /** This member rules no more, and has accepted its frames up to `frameNo`. */
+  /** This member is no longer primary, and has accepted the frames up to `frameNo`. */
   end(frameNo: number): void {
-    this.#acceptedTo = this.#formerFrames + frameNo
+    this.#acceptedFrames = this.#formerFrames + frameNo
   }
 
-  /** Another member holds everything, and will hold what comes. */
+  /** Empties the log and stops logging, because the peer has all frames and will get later ones. */
   cover(): void {
-    this.#isCovered = true
-    this.#acceptedTo = Number.POSITIVE_INFINITY
+    this.#isReplicated = true
+    this.#acceptedFrames = Number.POSITIVE_INFINITY
     this.#frames.clear()
     this.#bytes = 0
-    this.#inputs = 0
+    this.#inputCount = 0
   }
 
-  /** `frame`, which this primary has numbered; with bytes that do not change, where it is kept. */
+  /** Logs a newly numbered frame and returns the copy, or returns `frame` if logging is off. */
   keep(frame: LoggedFrame): LoggedFrame {
-    if (this.#isCovered) return frame
+    if (this.#isReplicated) return frame
     const { frameNo, stamp, kind, source, seq } = frame
-    const own = { frameNo, stamp, kind, source, seq, data: this.#arena.copy(frame.data) }
-    this.#frames.push({ at: this.#placeOf(frameNo), frame: own, outputs: [] })
-    if (kind === 'input') this.#inputs += 1
-    this.#grow(sizeOf(own))
-    return own
+    const copy = { frameNo, stamp, kind, source, seq, data: this.#arena.copy(frame.data) }
+    this.#frames.push({ position: this.#positionOf(frameNo), frame: copy, outputs: [] })
+    if (kind === 'input') this.#inputCount += 1
+    this.#grow(sizeOf(copy))
+    return copy
   }
 
-  /** `items` are outputs of this primary; returned as they are. */
+  /** Attaches outputs to their logged frames. Returns `items`. */
   note(items: readonly OutputItem[]): readonly OutputItem[] {
-    // Those without a frame were pending when this history began over another one.
-    for (const item of this.#isCovered ? [] : items) if (item.frameNo > 0) this.#produced(item)
+    // Outputs with frame number 0 were carried over from the previous history.
+    for (const item of this.#isReplicated ? [] : items) if (item.frameNo > 0) this.#addOutput(item)
     return items
   }
 
-  /** What is kept, in order. */
   list(): readonly SoloFrame[] {
     return [...this.#frames]
   }
 
-  #placeOf(frameNo: number): number {
+  #positionOf(frameNo: number): number {
     return this.#formerFrames + frameNo - 1
   }
 
-  #produced({ owner, number, frameNo, data }: OutputItem): void {
+  #addOutput({ owner, number, frameNo, data }: OutputItem): void {
     const { first } = this.#frames
-    const kept = first && this.#frames.at(this.#placeOf(frameNo) - first.at)
-    if (kept === undefined) return
-    kept.outputs.push({ channel: owner.name, number, data })
-    this.#grow(data.length + bookkeepingBytes)
+    const logged = first && this.#frames.at(this.#positionOf(frameNo) - first.position)
+    if (logged === undefined) return
+    logged.outputs.push({ channel: owner.name, number, data })
+    this.#grow(data.length + overheadBytes)
   }
 
   #grow(bytes: number): void {
     this.#bytes += bytes
-    while (this.#bytes > this.#mostBytes) {
+    while (this.#bytes > this.#maxBytes) {
       const oldest = this.#frames.shift()
       if (oldest === undefined) return
       this.#bytes -= sizeOf(oldest.frame)
-      for (const { data } of oldest.outputs) this.#bytes -= data.length + bookkeepingBytes
+      for (const { data } of oldest.outputs) this.#bytes -= data.length + overheadBytes
     }
   }
 }
 
 function sizeOf({ data, source }: LoggedFrame): number {
-  return data.length + source.length + bookkeepingBytes
+  return data.length + source.length + overheadBytes
 }
 
-/* MERGED orphans.ts:
- * What is lost when the state of one member gives way to that of another: frames that only the
- * former one had, and their outputs.
- *
- * That is nothing as long as both are of one line. After both have ruled apart, or when a history
- * has ended with work in it, it is told in full as far as it is still there, and counted beyond.
- */
-
 /**
- * Has `restore` put another state into `replica`, and returns what only the former one had;
- * undefined when that is nothing. What `restore` throws is thrown, and nothing has changed then.
+ * Runs `restore`, which replaces the state of `replica`, and returns the orphans: the accepted
+ * frames that only the former state had. They exist after a split brain, or when a history with
+ * work in it was abandoned. Frames still in the log are listed with their outputs, and the rest are
+ * counted.
+ *
+ * Returns undefined if nothing was lost. If `restore` throws, nothing has changed.
  */
 export function replaceState<State>(
   replica: Replica<State>,
-  alone: SoloLog,
+  soloLog: SoloLog,
   restore: () => void,
 ): Orphans | undefined {
-  const isBlank = replica.held === undefined
-  const { epochHistory: line } = replica
-  const history = isBlank ? undefined : replica.history
-  const sent = new Map(Array.from(replica.ledger.channels, (one) => [one.name, one.sent] as const))
+  const isEmpty = replica.held === undefined
+  const former = replica.epochHistory
+  const history = isEmpty ? undefined : replica.history
+  const sent = new Map(
+    Array.from(replica.ledger.channels, ({ name, sent }) => [name, sent] as const),
+  )
   restore()
-  const accepted = Math.min(line.frames, alone.acceptedTo)
-  const kept = alone.list()
-  alone.cover()
-  const common = commonFrames(line, replica.epochHistory)
-  const epoch = line.reigns.at(-1)?.epoch
+  const accepted = Math.min(former.frames, soloLog.acceptedTo)
+  const logged = soloLog.list()
+  soloLog.cover()
+  const common = commonFrames(former, replica.epochHistory)
+  const epoch = former.epochs.at(-1)?.epoch
   if (history === undefined || epoch === undefined || common >= accepted) return undefined
-  const frames = kept.filter(({ at }) => at >= common && at < accepted)
+  const frames = logged.filter(({ position }) => position >= common && position < accepted)
   return {
     history,
     epoch,
@@ -204,6 +198,7 @@ export function replaceState<State>(
   }
 }
 
+/** Whether the new state has also accepted this input. Undefined if the frame has no identity. */
 function isTaken<State>(
   { sources }: Replica<State>,
   { kind, source, seq }: LoggedFrame,

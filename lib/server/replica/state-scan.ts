@@ -1,5 +1,5 @@
 /**
- * Searches a state for values that a transfer would refuse or alter, and names their path.
+ * Searches a state for values that a state transfer would refuse or alter, and reports their path.
  *
  * The scan can pause between any two values while the state changes, and it needs little memory.
  * Instead of remembering every object, it remembers those on the current path at regular intervals.
@@ -14,7 +14,7 @@ import { type Bag, CloneSafetyCheck, isBag, namedKeysOf } from './digest.js'
 const markEvery = 256
 /** Typed arrays that are checked for overlap; each takes about 200 bytes of heap. */
 const maxViews = 20_000
-/** From this depth on, the serializer is asked at every hundredth level whether it can follow. */
+/** From this depth on, every hundredth level tests whether the serializer can nest that deeply. */
 const safeDepth = 1_000
 const maxPathLength = 120
 const errorKeys: readonly PropertyKey[] = ['stack', 'message', 'cause']
@@ -22,15 +22,15 @@ const errorKeys: readonly PropertyKey[] = ['stack', 'message', 'cause']
 interface Level {
   readonly object: Bag
   readonly children: IterableIterator<readonly [key: unknown, value: unknown]>
-  /** Of the child being visited. */
+  /** The key of the child being visited. */
   key: unknown
 }
 
 export class StateScan {
-  readonly values: CloneSafetyCheck = new CloneSafetyCheck()
+  readonly safety: CloneSafetyCheck = new CloneSafetyCheck()
   /** Estimated serialized size. Shared objects may be counted several times. */
   bytes = 0
-  /** The first value that fails a transfer. Reads on from "the state holds". */
+  /** The first value that fails a transfer. Completes "the state holds …". */
   refused: string | undefined
   /** The first value that a transfer would alter without failing. */
   altered: string | undefined
@@ -52,7 +52,7 @@ export class StateScan {
     for (let left = count; left > 0 && this.refused === undefined; left -= 1) {
       const level = path.at(-1)
       if (level === undefined) {
-        this.refused = this.values.objection
+        this.refused = this.safety.problem
         return true
       }
       const next = level.children.next()
@@ -103,7 +103,7 @@ export class StateScan {
     if (prototype === null && types.isModuleNamespaceObject(object)) this.#refuse('a module')
     if (prototype === Object.prototype) return this.#properties(object)
     if (ArrayBuffer.isView(object) || types.isArrayBuffer(object)) return this.#binary(object)
-    if (prototype !== Array.prototype) this.#refuse(this.values.look(object))
+    if (prototype !== Array.prototype) this.#refuse(this.safety.check(object))
     if (this.refused !== undefined) return undefined
     if (Array.isArray(object)) return this.#array(object)
     if (types.isNativeError(object)) return this.#error(object)
@@ -127,7 +127,7 @@ export class StateScan {
     const checksOverlap = this.#views <= maxViews
     // Visited twice, it would overlap itself.
     if (checksOverlap) this.#seen.add(object)
-    this.#refuse(this.values.look(object, checksOverlap))
+    this.#refuse(this.safety.check(object, checksOverlap))
     const [extra] = types.isTypedArray(object) ? extraKeysOf(object) : Reflect.ownKeys(object)
     if (extra !== undefined) this.#alter('a property on binary data', extra, this.#path)
   }
@@ -167,7 +167,7 @@ export class StateScan {
     if (what !== undefined) this.refused ??= `${what} (at ${pathOf(this.#path)})`
   }
 
-  /** `owner`: the path of the object with `key`; by default, the one whose children are visited. */
+  /** `owner` is the path of the object that has `key`. Default: the object being iterated. */
   #alter(what: string, key: PropertyKey, owner?: readonly Level[]): void {
     this.altered ??= `${what} (at ${pathOf([...(owner ?? this.#path.slice(0, -1)), { key }])})`
   }

@@ -1,9 +1,10 @@
 /**
- * What the program's state is kept in: a plain JavaScript value, or fields in a region.
+ * The two ways to store the application's state: a plain JavaScript value, or a shared state in a
+ * memory region.
  *
- * The two differ in how a history begins, in what is digested, and in what the image of a load
- * holds: a plain state travels in it whole; of a shared one it has the digest only, because its
- * bytes come by the side connection. What an image says is checked before anything is changed.
+ * They differ in initialization, digest and snapshot. The snapshot of a plain state contains the
+ * state. That of a shared state contains only its digest, because the pages use a side connection.
+ * A snapshot is fully validated before anything changes.
  */
 
 import { serialize } from 'node:v8'
@@ -12,68 +13,71 @@ import type { App, PlainApp, SharedApp } from '../../api/options.js'
 import type { RegionArrival, RegionPort } from '../../ports/region.js'
 import { isThenable } from '../../util/thenable.js'
 import { type Repairs, repair, withoutCauses } from './clone-repairs.js'
-import { digestOf, digestToSend } from './digest.js'
+import { digestAndCheck, digestOf } from './digest.js'
 import { ifHeapAllows } from './heap-guard.js'
 import {
   deserializeState,
   packMeta,
   type SnapshotMeta,
   type SnapshotVersion,
+  snapshotRejected,
   unpackMeta,
 } from './snapshot.js'
 import { StateScan } from './state-scan.js'
 import type { TimerTable } from './timers.js'
 
-/** Marks are numbers of 48 bits but 0: what two moments have in common by chance is found out. */
+/** A mark is a nonzero 48-bit number. If two marks collide, the full digest exposes it. */
 const markCount = 2n ** 48n - 1n
 
-/** What has come of a region, beside the one in use. */
+/** The pages received for a region, staged until they are installed. */
 export type Pages = Pick<RegionArrival, 'arrived' | 'install'>
 
-/** Where a shared state lies: what is needed of a region here. */
+/** The memory of a shared state. */
 export type StateMemory = Pick<RegionPort, 'buffer' | 'digest' | 'mark'>
 
-/** What came out of an image, found to be right. */
-export interface Restored<State> {
+/** The validated contents of a snapshot. */
+export interface RestoredSnapshot<State> {
   readonly meta: SnapshotMeta
   readonly state: State
 }
 
 export interface StateStore<State> {
-  /** An image holds the state itself. */
+  /** Whether a snapshot contains the state itself. */
   readonly isInSnapshot: boolean
-  /** The state with which a history begins. What the program throws is the caller's. */
-  begin(): State
-  /** Of the state and the timers. */
+  /** Creates the initial state. Throws `ERR_HOTPAIR_STATE` if the application's `init()` fails. */
+  init(): State
   digest(state: State | undefined, timers: TimerTable): bigint
-  /** Both members are equal at this moment, which is named by `moment` on both. */
-  mark(moment: unknown): void
-  /** For a load. Throws ERR_HOTPAIR_STATE when the state cannot be sent. */
-  image(
+  /**
+   * Marks a point at which both members have the same state, so that a later transfer can skip
+   * unchanged pages. Both must pass an equal `point`.
+   */
+  mark(point: unknown): void
+  /** Throws `ERR_HOTPAIR_STATE` if the state cannot be transferred. */
+  snapshot(
     meta: Omit<SnapshotMeta, 'digest'>,
     state: State | undefined,
     maxVersion?: SnapshotVersion,
   ): Uint8Array
   /**
-   * Takes all out of an image that `check` does not refuse, with the `pages` that came beside it;
-   * `fromVersion`: of the application that has made the state, where that is another one. Throws
-   * ERR_HOTPAIR_LOAD, ERR_HOTPAIR_STATE or ERR_HOTPAIR_MIGRATE, and nothing has changed.
+   * Restores a snapshot and, for a shared state, its `pages`. `check` may throw to reject it.
+   * `fromVersion` is the sender's application version, if that differs from this member's. Throws
+   * `ERR_HOTPAIR_LOAD`, `ERR_HOTPAIR_STATE` or `ERR_HOTPAIR_MIGRATE` without changing anything.
    */
   restore(
-    image: Uint8Array,
+    snapshot: Uint8Array,
     check: (meta: SnapshotMeta) => void,
     pages: Pages | undefined,
     fromVersion?: string,
-  ): Restored<State>
+  ): RestoredSnapshot<State>
 }
 
-/** `ofState`: what plain states are compared by. */
+/** `plainDigest` replaces the function by which plain states are compared. */
 export function createStateStore<State>(
   app: App<State>,
   region: StateMemory | undefined,
-  ofState?: typeof digestOf,
+  plainDigest?: typeof digestOf,
 ): StateStore<State> {
-  if (app.state === undefined) return new PlainStateStore(app, ofState)
+  if (app.state === undefined) return new PlainStateStore(app, plainDigest)
   if (region !== undefined) return new SharedStateStore(app, region)
   throw new PairError('ERR_HOTPAIR_INVARIANT', 'a shared state has no region')
 }
@@ -83,18 +87,15 @@ class PlainStateStore<State> implements StateStore<State> {
   readonly #app: PlainApp<State>
   readonly #digestOf: typeof digestOf
 
-  constructor(app: PlainApp<State>, ofState: typeof digestOf = digestOf) {
+  constructor(app: PlainApp<State>, plainDigest: typeof digestOf = digestOf) {
     this.#app = app
-    this.#digestOf = ofState
+    this.#digestOf = plainDigest
   }
 
-  begin(): State {
-    const state = initially(() => this.#app.init())
+  init(): State {
+    const state = callInit(() => this.#app.init())
     if (!isThenable(state)) return state
-    throw new PairError(
-      'ERR_HOTPAIR_STATE',
-      'init() has returned a promise; it must be synchronous',
-    )
+    throw new PairError('ERR_HOTPAIR_STATE', 'init() returned a promise; it must be synchronous')
   }
 
   digest(state: State | undefined, timers: TimerTable): bigint {
@@ -103,17 +104,18 @@ class PlainStateStore<State> implements StateStore<State> {
 
   mark(): void {}
 
-  image(
+  snapshot(
     meta: Omit<SnapshotMeta, 'digest'>,
     state: State | undefined,
     maxVersion: SnapshotVersion = 6,
   ): Uint8Array {
-    const walk = () => digestToSend([state, meta.timers])
+    const walk = () => digestAndCheck([state, meta.timers])
     // Without a digest, the checksums of the chunks still protect the transfer.
     const walked = maxVersion === 5 ? walk() : ifHeapAllows(walk)
-    const { objection, repairs: found } = walked ?? scanned(state)
-    if (objection !== undefined) {
-      throw new PairError('ERR_HOTPAIR_STATE', `the state holds ${objection}; no load is sent`)
+    const { problem, repairs: found } = walked ?? scanState(state)
+    if (problem !== undefined) {
+      const text = `cannot send a snapshot: the state holds ${problem}; store plain data instead`
+      throw new PairError('ERR_HOTPAIR_STATE', text)
     }
     const repairs = {
       dictionaries: found.dictionaries,
@@ -126,25 +128,25 @@ class PlainStateStore<State> implements StateStore<State> {
     } catch (error) {
       throw new PairError(
         'ERR_HOTPAIR_STATE',
-        `the state cannot be cloned for a load: ${reasonOf(error)}. Keep functions, sockets and class instances out of it.`,
+        `the state cannot be cloned for a snapshot: ${reasonOf(error)}. Keep functions, sockets and class instances out of it.`,
         { cause: error },
       )
     }
   }
 
   restore(
-    image: Uint8Array,
+    snapshot: Uint8Array,
     check: (meta: SnapshotMeta) => void,
     _pages: Pages | undefined,
     fromVersion?: string,
-  ): Restored<State> {
-    const [packed, state] = partsOf(image)
+  ): RestoredSnapshot<State> {
+    const [packed, state] = partsOf(snapshot)
     const meta = unpackMeta(packed)
     check(meta)
     if (meta.repairs) repair(meta.repairs)
     if (meta.digest !== undefined) {
       const digest = ifHeapAllows(() => digestOf([state, meta.timers]))
-      if (digest !== undefined && digest !== meta.digest) throw otherwise(meta)
+      if (digest !== undefined && digest !== meta.digest) throw digestMismatch(meta)
     }
     return { meta, state: fromVersion === undefined ? state : this.#migrate(state, fromVersion) }
   }
@@ -158,14 +160,15 @@ class PlainStateStore<State> implements StateStore<State> {
     try {
       migrated = this.#app.migrate(state, fromVersion)
     } catch (cause) {
-      const text = `app.migrate has refused ${from}: ${reasonOf(cause)}`
+      const text = `app.migrate failed for ${from}: ${reasonOf(cause)}`
       throw new PairError('ERR_HOTPAIR_MIGRATE', text, { cause })
     }
-    // Found now, and not when this member rules and nobody can be loaded from it.
-    const isNothing = migrated === undefined && state !== undefined
-    const wrong = isNothing ? 'nothing' : objectionTo(migrated)
-    if (wrong === undefined) return migrated
-    const text = `what app.migrate has made of ${from} cannot be used: it is, or holds, ${wrong}`
+    // Check now. Otherwise the problem would appear only when this member is primary and has to
+    // send a snapshot.
+    const isMissing = migrated === undefined && state !== undefined
+    const problem = isMissing ? 'undefined' : transferProblem(migrated)
+    if (problem === undefined) return migrated
+    const text = `app.migrate returned an unusable result for ${from}: it is or contains ${problem}`
     throw new PairError('ERR_HOTPAIR_MIGRATE', text)
   }
 }
@@ -176,7 +179,7 @@ class SharedStateStore<State> implements StateStore<State> {
   readonly #region: StateMemory
   readonly #state: State
   readonly #canonicalise: () => void
-  #isBlank = true
+  #isZeroed = true
 
   constructor(app: SharedApp<State>, region: StateMemory) {
     const { state, canonicalise } = app.state.open(region.buffer)
@@ -186,14 +189,14 @@ class SharedStateStore<State> implements StateStore<State> {
     this.#canonicalise = canonicalise
   }
 
-  begin(): State {
-    if (!this.#isBlank) new Uint8Array(this.#region.buffer).fill(0)
-    this.#isBlank = false
-    const returned: unknown = initially(() => this.#app.init?.(this.#state))
+  init(): State {
+    if (!this.#isZeroed) new Uint8Array(this.#region.buffer).fill(0)
+    this.#isZeroed = false
+    const returned: unknown = callInit(() => this.#app.init?.(this.#state))
     if (returned === undefined) return this.#state
     throw new PairError(
       'ERR_HOTPAIR_STATE',
-      'init() of a shared state must return nothing: it fills the state that it is given',
+      'init() of a shared state must return nothing; fill in the state that is passed to it',
     )
   }
 
@@ -202,11 +205,11 @@ class SharedStateStore<State> implements StateStore<State> {
     return digestOf([this.#region.digest(), timers])
   }
 
-  mark(moment: unknown): void {
-    this.#region.mark(Number(digestOf(moment) % markCount) + 1)
+  mark(point: unknown): void {
+    this.#region.mark(Number(digestOf(point) % markCount) + 1)
   }
 
-  image(
+  snapshot(
     meta: Omit<SnapshotMeta, 'digest'>,
     _state: unknown,
     maxVersion?: SnapshotVersion,
@@ -215,27 +218,27 @@ class SharedStateStore<State> implements StateStore<State> {
   }
 
   restore(
-    image: Uint8Array,
+    snapshot: Uint8Array,
     check: (meta: SnapshotMeta) => void,
     pages: Pages | undefined,
-  ): Restored<State> {
-    const [packed, digest] = partsOf(image)
-    if (!(packed instanceof Uint8Array) || typeof digest !== 'bigint') throw otherForm()
-    const meta = unpackMeta(read(packed))
+  ): RestoredSnapshot<State> {
+    const [packed, digest] = partsOf(snapshot)
+    if (!(packed instanceof Uint8Array) || typeof digest !== 'bigint') throw formatError()
+    const meta = unpackMeta(deserializeSnapshot(packed))
     check(meta)
-    if (digestOf([meta.timers]) !== meta.digest) throw otherwise(meta)
+    if (digestOf([meta.timers]) !== meta.digest) throw digestMismatch(meta)
     if (pages?.arrived !== digest) {
-      const what = pages?.arrived === undefined ? 'have not come' : 'came otherwise than they went'
-      throw new PairError('ERR_HOTPAIR_LOAD', `the load cannot be used: its pages ${what}`)
+      const what = pages?.arrived === undefined ? 'have not arrived' : 'do not match its digest'
+      throw snapshotRejected(`its pages ${what}`)
     }
     pages.install()
-    this.#isBlank = false
+    this.#isZeroed = false
     return { meta, state: this.#state }
   }
 }
 
-/** What `init` returns, or an error that names it: nobody else's code runs as a member begins. */
-function initially<Value>(init: () => Value): Value {
+/** Calls the application's `init()`, and names it in any error. */
+function callInit<Value>(init: () => Value): Value {
   try {
     return init()
   } catch (cause) {
@@ -243,48 +246,45 @@ function initially<Value>(init: () => Value): Value {
   }
 }
 
-/** Why nobody could load `state`, if so. */
-function objectionTo(state: unknown): string | undefined {
+/** Describes what would keep `state` from being transferred, if anything. */
+function transferProblem(state: unknown): string | undefined {
   return isThenable(state)
     ? 'a promise'
-    : (ifHeapAllows(() => digestToSend(state)) ?? scanned(state)).objection
+    : (ifHeapAllows(() => digestAndCheck(state)) ?? scanState(state)).problem
 }
 
-/** What `digestToSend` finds out besides the digest: slower, but in little memory. */
-function scanned(state: unknown): { objection: string | undefined; repairs: Repairs } {
+/** The clone-safety check without a digest: slower than `digestAndCheck`, but needs little memory. */
+function scanState(state: unknown): { problem: string | undefined; repairs: Repairs } {
   const scan = new StateScan(state)
   scan.advance(Number.POSITIVE_INFINITY)
-  return { objection: scan.refused, repairs: scan.values }
+  return { problem: scan.refused, repairs: scan.safety }
 }
 
-/** The image of a shared state, now that the digest of the region which was sent is known. */
-export function sealSnapshot(image: Uint8Array, digest: bigint): Uint8Array {
-  return serialize([image, digest])
+/** Completes the snapshot of a shared state with the digest of the pages that were sent. */
+export function sealSnapshot(snapshot: Uint8Array, digest: bigint): Uint8Array {
+  return serialize([snapshot, digest])
 }
 
-/** Its two parts, of whatever type: what they are is checked by who uses them. */
-function partsOf(image: Uint8Array) {
-  const parts = read(image)
-  if (!Array.isArray(parts) || parts.length !== 2) throw otherForm()
+/** A snapshot is an array of two values. The caller validates them. */
+function partsOf(snapshot: Uint8Array) {
+  const parts = deserializeSnapshot(snapshot)
+  if (!Array.isArray(parts) || parts.length !== 2) throw formatError()
   return parts
 }
 
-function read(image: Uint8Array): unknown {
+function deserializeSnapshot(snapshot: Uint8Array): unknown {
   try {
-    return deserializeState(image)
+    return deserializeState(snapshot)
   } catch (cause) {
-    const text = `the image of a load cannot be read: ${reasonOf(cause)}`
+    const text = `the snapshot cannot be deserialized: ${reasonOf(cause)}`
     throw new PairError('ERR_HOTPAIR_STATE', text, { cause })
   }
 }
 
-function otherForm(): PairError {
-  return new PairError('ERR_HOTPAIR_STATE', 'the image of a load has another form')
+function formatError(): PairError {
+  return new PairError('ERR_HOTPAIR_STATE', 'the snapshot has an unexpected format')
 }
 
-function otherwise({ frameNo }: SnapshotMeta): PairError {
-  return new PairError(
-    'ERR_HOTPAIR_LOAD',
-    `the load cannot be used: the state as of frame ${frameNo} came out of it otherwise than it went in`,
-  )
+function digestMismatch({ frameNo }: SnapshotMeta): PairError {
+  return snapshotRejected(`state digest mismatch at frame ${frameNo}`)
 }

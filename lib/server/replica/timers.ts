@@ -1,67 +1,62 @@
 /**
- * The timers of the program: part of the replicated state, alike on both members.
+ * The application's timers, which are part of the replicated state (docs/PROTOCOL.md#15).
  *
- * `process` sets and clears them; a primary makes a frame of each that is due by pair time, and
- * both members take it off the table when they process that frame. Each setting has a number, so
- * that a frame made for a setting which an earlier frame has cleared or replaced is passed over, on
- * both alike (docs/PROTOCOL.md#15). No clock is read here.
+ * `process` sets and clears timers. The primary creates a frame for each one that is due in pair
+ * time, and both members remove the timer when they process that frame. Every call of `set` gets a
+ * *setting* number, so that both ignore a frame whose timer was cleared or replaced in the
+ * meantime. This module reads no clock.
  */
 
 import { Heap } from '../../util/heap.js'
 
-/** One timer that is set. */
+/** The keys are serialized in snapshots and enter the state digest, as do those of `TimerTable`. */
 export interface TimerEntry {
   readonly name: string
-  /** Pair time, in milliseconds since the epoch, from which on it is due. */
+  /** The due time, in pair time. */
   readonly due: number
-  /** Which setting this is, counted from 1 within a history. */
+  /** The setting number, counted from 1. */
   readonly setting: number
   readonly data: Uint8Array
 }
 
-/** The table as it travels in a load. */
 export interface TimerTable {
   readonly settings: number
   readonly entries: readonly TimerEntry[]
 }
 
-/** Longest name, in UTF-16 units: it travels where the name of a source does. */
-export const timerNameLength = 64
-/**
- * Most bytes that a timer keeps. Ten thousand timers at the default bound are 40 MiB then; what is
- * larger belongs into the state.
- */
-export const timerDataBytes = 4_096
-/** Longest delay, in milliseconds: ten years. */
-export const longestDelayMs: number = 10 * 365 * 86_400_000
+/** In UTF-16 code units. A frame carries the name in its source field. */
+export const maxTimerNameLength = 64
+/** At the default limit of 10,000 timers, this allows 40 MiB. Larger data belongs in the state. */
+export const maxTimerDataBytes = 4_096
+/** Ten years. */
+export const maxDelayMs: number = 10 * 365 * 86_400_000
 
 export class Timers {
-  readonly #most: number
+  readonly #maxTimers: number
   readonly #table = new Map<string, TimerEntry>()
   /**
-   * The earliest first. Entries that are no longer in the table are dropped when they come up, or
-   * all at once when they outnumber the others.
+   * Ordered by due time. Entries that are no longer in the table are removed when they reach the
+   * top, or all at once when they outnumber the others.
    */
   readonly #heap = new Heap<TimerEntry>(isBefore)
   #settings = 0
 
-  /** `most`: how many may be set at once. */
-  constructor(most: number) {
-    this.#most = most
+  constructor(maxTimers: number) {
+    this.#maxTimers = maxTimers
   }
 
   get size(): number {
     return this.#table.size
   }
 
-  /** Settings so far: the number of the newest. */
+  /** The last setting number used. */
   get settings(): number {
     return this.#settings
   }
 
-  /** Sets `name` in place of a former setting. False when no further name may be set. */
+  /** Sets or replaces a timer. Returns false if a new name would exceed the limit. */
   set(name: string, due: number, data: Uint8Array): boolean {
-    if (!this.#table.has(name) && this.#table.size >= this.#most) return false
+    if (!this.#table.has(name) && this.#table.size >= this.#maxTimers) return false
     this.#settings += 1
     const entry: TimerEntry = { name, due, setting: this.#settings, data }
     this.#table.set(name, entry)
@@ -73,15 +68,15 @@ export class Timers {
     this.#table.delete(name)
   }
 
-  /** When the next one is due; undefined when none is set. */
+  /** The earliest due time, or undefined if no timer is set. */
   get earliest(): number | undefined {
     this.#dropStale()
     return this.#heap.first?.due
   }
 
   /**
-   * The next one that is due at `stamp`, in order of due time, then name. It is handed out once and
-   * stays in the table until its frame is processed.
+   * Returns the next timer that is due at `stamp`, by due time and then name. Each is returned
+   * once, and stays in the table until its frame is processed.
    */
   takeDue(stamp: number): TimerEntry | undefined {
     this.#dropStale()
@@ -89,21 +84,23 @@ export class Timers {
     return first === undefined || first.due > stamp ? undefined : this.#heap.shift()
   }
 
-  /** The setting of `name` that stands, if it is due at `stamp`. */
+  /** The timer `name`, if it is due at `stamp`. */
   due(name: string, stamp: number): TimerEntry | undefined {
     const entry = this.#table.get(name)
     return entry && entry.due <= stamp ? entry : undefined
   }
 
-  /** The frame of `setting` is processed. False when that setting does not stand any more. */
+  /**
+   * Removes a timer whose frame is being processed. Returns false if it was cleared or replaced.
+   */
   fire(name: string, setting: number): boolean {
     if (this.#table.get(name)?.setting !== setting) return false
     return this.#table.delete(name)
   }
 
-  /** For a load, in the order in which they were set. */
+  /** For snapshots and digests, in the order in which the timers were set. */
   list(): TimerTable {
-    const entries = [...this.#table.values()].sort((one, other) => one.setting - other.setting)
+    const entries = [...this.#table.values()].sort((a, b) => a.setting - b.setting)
     return { settings: this.#settings, entries }
   }
 
@@ -128,15 +125,15 @@ export class Timers {
   }
 
   #add(entry: TimerEntry): void {
-    // Twice the table and a little: a standby, which never takes from the heap, stays bounded too.
+    // A standby never takes from the heap, so only this keeps its size bounded.
     const isMostlyStale = this.#heap.length > 2 * this.#table.size + 64
     if (isMostlyStale) this.#heap.filter((each) => !this.#isStale(each))
     this.#heap.push(entry)
   }
 }
 
-/** By due time, then by name in the order of its UTF-16 units: alike wherever it is compared. */
-function isBefore(one: TimerEntry, other: TimerEntry): boolean {
-  if (one.due !== other.due) return one.due < other.due
-  return one.name < other.name
+/** By due time, then by name. Comparing UTF-16 code units is independent of the locale. */
+function isBefore(a: TimerEntry, b: TimerEntry): boolean {
+  if (a.due !== b.due) return a.due < b.due
+  return a.name < b.name
 }

@@ -1,6 +1,4 @@
-/**
- * Deliveries that fail, hang or answer strangely: retries, what is overdue, and what is forgotten.
- */
+/** Deliveries that fail, hang or return odd values: retries, timeouts and late results. */
 
 import { MessageChannel } from 'node:worker_threads'
 import t from 'tap'
@@ -8,7 +6,7 @@ import { waitingItem } from '#lib/server/output/channel-queue.js'
 import { millis } from '#lib/util/branded.js'
 import { Bench } from './delivery-fixture.js'
 
-t.test('a failure holds its channel alone, and is tried again with growing pauses', async (t) => {
+t.test('a failure pauses only its channel, and is retried with backoff', async (t) => {
   const bench = new Bench()
   bench.produce('x', 1, 2)
   bench.produce('y', 1, 1)
@@ -43,10 +41,10 @@ t.test('a failure holds its channel alone, and is tried again with growing pause
   t.strictSame(bench.sent, ['y 1', 'x 1', 'x 2'])
 })
 
-t.test('a receiver that is away is told of once, and again each minute', async (t) => {
+t.test('an unreachable receiver is reported once, and again each minute', async (t) => {
   const bench = new Bench()
-  let why = 'ECONNREFUSED'
-  bench.deliver = () => Promise.reject(new Error(why))
+  let reason = 'ECONNREFUSED'
+  bench.deliver = () => Promise.reject(new Error(reason))
   bench.produce('x', 1, 64)
   bench.delivery.open()
   bench.delivery.release(64)
@@ -54,7 +52,7 @@ t.test('a receiver that is away is told of once, and again each minute', async (
   t.equal(bench.faults.length, 1)
   await bench.clock.run(62_000)
   t.equal(bench.faults.length, 2, 'it lasts')
-  why = 'ETIMEDOUT'
+  reason = 'ETIMEDOUT'
   await bench.clock.run(64_000)
   t.match(bench.faults.slice(2), [{ message: /ETIMEDOUT/ }], 'for another reason')
   bench.deliver = ({ number }) => {
@@ -99,7 +97,7 @@ t.test('a receiver that throws within the call is a failure like another', async
   t.equal(tries, 4)
 })
 
-t.test('whatever is nothing to wait for is an end, as from JavaScript', async (t) => {
+t.test('any return value that is not a promise counts as success', async (t) => {
   const bench = new Bench()
   const returned: unknown[] = [true, 0, '', null, {}, () => {}]
   let calls = 0
@@ -180,7 +178,7 @@ t.test('one that does not settle in time has failed, and may settle late', async
 })
 
 t.test(
-  'what is overdue is told to stop, not before its time; that it does is no fault',
+  'a delivery is aborted after its timeout, and its rejection is not a second fault',
   async (t) => {
     const bench = new Bench()
     const aborted: string[] = []
@@ -203,11 +201,11 @@ t.test(
     t.strictSame(aborted, [])
     await bench.clock.run(2_400)
     t.strictSame(aborted, ['1 after 1250', '2 after 1001'], 'those of an interval together')
-    t.equal(bench.faults.length, 1, 'told once')
+    t.equal(bench.faults.length, 1, 'reported once')
     t.equal(bench.delivery.repeatCount, 2, 'and one more attempt, which goes on')
     await bench.clock.run(2_600)
     t.strictSame(aborted.slice(2), ['1 after 1240', '2 after 1240'], 'until it is overdue, too')
-    t.strictSame(bench.stuck, [false, false], 'to stop when it is told to is no sign of life')
+    t.strictSame(bench.stuck, [false, false], 'rejecting on abort is not progress')
   },
 )
 
@@ -234,11 +232,11 @@ t.test('a receiver that hangs never has more than inFlight deliveries that go on
   const bench = new Bench(64)
   let calls = 0
   let open = 0
-  let most = 0
+  let maxOpen = 0
   bench.deliver = (_, { signal }) => {
     calls += 1
     open += 1
-    most = Math.max(most, open)
+    maxOpen = Math.max(maxOpen, open)
     signal.addEventListener('abort', () => {
       open -= 1
     })
@@ -249,7 +247,7 @@ t.test('a receiver that hangs never has more than inFlight deliveries that go on
   bench.delivery.release(64)
   await bench.clock.run(60_000)
   t.ok(calls > 2_000, `${calls} attempts`)
-  t.equal(most, 64)
+  t.equal(maxOpen, 64)
   bench.delivery.shut()
   t.equal(open, 0)
 })
@@ -307,10 +305,10 @@ t.test('a channel of which nothing settles for a timeout is stuck', async (t) =>
   bench.produce('y', 3, 3)
   bench.delivery.release(3)
   await bench.clock.run(4_200)
-  t.strictSame(bench.stuck, [false, false, true], 'y has delivered in this reign')
+  t.strictSame(bench.stuck, [false, false, true], 'y has delivered in this epoch')
 })
 
-t.test('forgotten, late results mean nothing', async (t) => {
+t.test('late results are ignored after clear()', async (t) => {
   const bench = new Bench()
   bench.produce('x', 1, 2)
   bench.delivery.open()
@@ -325,7 +323,7 @@ t.test('forgotten, late results mean nothing', async (t) => {
   t.equal(bench.calls.length, 2, 'and nothing is tried again')
 })
 
-t.test('forgotten while a retry waits, it is not made', async (t) => {
+t.test('clear() cancels a scheduled retry', async (t) => {
   const bench = new Bench()
   bench.produce('x', 1, 1)
   bench.delivery.open()

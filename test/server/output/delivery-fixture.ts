@@ -1,6 +1,4 @@
-/**
- * A delivery by a clock of virtual time, whose receiver is the test.
- */
+/** A `Delivery` in virtual time, with the test as its receiver. */
 
 import type { PairError } from '#lib/api/errors.js'
 import type { App, Output } from '#lib/api/options.js'
@@ -31,7 +29,7 @@ export class Bench {
   isGateOpen = true
   /** Replaces the receiver. */
   deliver: App<never>['deliver'] | undefined
-  /** The receiver's answer; it has asked for none unless a test says otherwise. */
+  /** The receiver's answer to a query. By default it has received nothing. */
   wasReceived: (output: Output) => Promise<boolean> | boolean = () => false
   readonly delivery: Delivery
 

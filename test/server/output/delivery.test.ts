@@ -1,11 +1,9 @@
-/**
- * Delivery: order by channel, what may be begun, the bound by notices, and the gate.
- */
+/** Delivery: order within a channel, release, the `inFlight` limit and the gate. */
 
 import t from 'tap'
 import { Bench, history } from './delivery-fixture.js'
 
-t.test('an output says what a receiver needs to know it', async (t) => {
+t.test('an output carries its full identity', async (t) => {
   const bench = new Bench()
   bench.produce('x', 5, 5)
   bench.delivery.open()
@@ -88,10 +86,10 @@ t.test('with a standby, nothing is begun more than inFlight past the last notice
   bench.delivery.noticeAll()
   bench.delivery.isBoundByNotices = true
   bench.delivery.release(6)
-  t.strictSame(bench.begun, ['x 1', 'x 2', 'x 3', 'x 4'], 'a load brings all notices')
+  t.strictSame(bench.begun, ['x 1', 'x 2', 'x 3', 'x 4'], 'a snapshot covers all notices')
 })
 
-t.test('alone, what was sent is what counts', async (t) => {
+t.test('without a standby, inFlight counts from the last sent output', async (t) => {
   const bench = new Bench(2)
   bench.produce('x', 1, 4)
   bench.delivery.open()
@@ -113,7 +111,7 @@ t.test('ten thousand that resolve within their calls need no stack', (t) => {
   t.end()
 })
 
-t.test('a gate that shuts tells what runs, and what that throws is no fault', async (t) => {
+t.test('closing the gate aborts running deliveries without a fault', async (t) => {
   const bench = new Bench()
   bench.produce('x', 1, 2)
   bench.delivery.open()
@@ -134,7 +132,7 @@ t.test('a gate that shuts tells what runs, and what that throws is no fault', as
   t.match(bench.calls[2], { output: { number: 2, isRepeat: false } })
 })
 
-t.test('what is pending can be listed for a load', (t) => {
+t.test('pending outputs can be listed for a snapshot', (t) => {
   const bench = new Bench()
   bench.produce('x', 1, 3, true)
   const channel = bench.channels.open('x')

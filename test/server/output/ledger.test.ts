@@ -103,7 +103,7 @@ for (const [name, sent] of differing) {
     ledger.flush()
     t.equal(ledger.peerSent([sent]), false)
     t.match(ledger.divergence, { number: sent.number })
-    t.equal(ledger.peerSent([]), false, 'until the next load')
+    t.equal(ledger.peerSent([]), false, 'until the next reset')
     ledger.reset([])
     t.equal(ledger.divergence, undefined)
     t.end()
@@ -154,7 +154,7 @@ t.test('what a full outbox does not take waits, and is taken when there is room'
   t.strictSame(ledger.flush(), [], 'the next does not')
   t.equal(ledger.isFull, true)
   t.ok(ledger.bytes >= 12_000, 'what waits for room counts')
-  t.match([...ledger.waiting], [{ frameNo: 2 }], 'a load can carry it')
+  t.match([...ledger.waiting], [{ frameNo: 2 }], 'a snapshot can carry it')
   ledger.sent(first.owner, 2)
   t.match(ledger.flush(), [{ number: 3 }])
   t.equal(ledger.isFull, false)
@@ -205,7 +205,7 @@ t.test('a frame that opens too many channels sends nothing', (t) => {
   t.end()
 })
 
-t.test('after a load the numbers go on from what was sent', (t) => {
+t.test('after a reset, numbering continues from the last sent output', (t) => {
   const ledger = open()
   ledger.add(1, [output('old')])
   ledger.reset([{ name: 'x', produced: 9, sent: 7, firstOfEpoch: 2 }])
@@ -221,7 +221,7 @@ t.test('after a load the numbers go on from what was sent', (t) => {
   t.end()
 })
 
-t.test('a gap in our own numbers is a mistake of this library', (t) => {
+t.test('a gap in our own numbers violates an invariant', (t) => {
   const broken: OutboxPort = {
     ...openReferenceOutbox(8_192),
     limitBytes: 8_192,

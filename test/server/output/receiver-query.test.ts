@@ -1,12 +1,9 @@
-/**
- * What a takeover does where the receiver is asked what it has (`inDoubt: 'ask'`).
- */
+/** Querying the receiver about in-doubt outputs after a takeover (`inDoubt: 'ask'`). */
 
 import t from 'tap'
 import { Bench } from './delivery-fixture.js'
 
 /** Five outputs of x that a former primary may have begun, three of them to be asked about. */
-
 function inDoubt(): Bench {
   const bench = new Bench(8)
   bench.produce('x', 1, 5, true)
@@ -18,16 +15,16 @@ function inDoubt(): Bench {
 
 t.test('what the receiver has is not sent again, what it has not is, in order', async (t) => {
   const bench = inDoubt()
-  const asked: number[] = []
+  const queried: number[] = []
   bench.wasReceived = ({ number, isRepeat }) => {
     t.ok(isRepeat)
-    asked.push(number)
+    queried.push(number)
     return Promise.resolve(number !== 2)
   }
   bench.delivery.release(5)
-  t.strictSame(asked, [], 'nobody is asked behind a shut gate')
+  t.strictSame(queried, [], 'nobody is asked behind a shut gate')
   bench.delivery.open()
-  t.strictSame(asked, [1, 2, 3], 'all at once')
+  t.strictSame(queried, [1, 2, 3], 'all at once')
   t.strictSame(bench.begun, [], 'and nothing leaves before the answers')
   await bench.clock.run(1)
   t.strictSame(bench.sent, ['x 1'])
@@ -48,10 +45,10 @@ t.test('a receiver that does not answer in time has nothing', async (t) => {
   t.strictSame(bench.begun, [])
   await bench.clock.run(501)
   t.strictSame(bench.begun, ['x 2', 'x 3', 'x 4', 'x 5'])
-  t.match(bench.faults, [{ code: 'ERR_HOTPAIR_DELIVER', message: /asked.*within 500 ms/ }])
+  t.match(bench.faults, [{ code: 'ERR_HOTPAIR_DELIVER', message: /wasReceived.*within 500 ms/ }])
 })
 
-t.test('an asking that fails, a late answer and a strange one are no yes', async (t) => {
+t.test('a failed query, a late answer and an invalid answer count as not received', async (t) => {
   const bench = inDoubt()
   let late: (isReceived: boolean) => void = () => {}
   bench.wasReceived = ({ number }) => {
@@ -71,7 +68,7 @@ t.test('an asking that fails, a late answer and a strange one are no yes', async
   t.match(bench.faults, [{ message: /no such table|within 500 ms/ }])
 })
 
-t.test('an answer that is neither yes nor no is a no, and told', async (t) => {
+t.test('a non-boolean answer counts as not received, and is reported', async (t) => {
   const bench = inDoubt()
   // As from JavaScript: a count where a boolean is expected.
   bench.wasReceived = ({ number }) => (number === 1 ? (1 as never) : true)
@@ -82,7 +79,7 @@ t.test('an answer that is neither yes nor no is a no, and told', async (t) => {
   t.match(bench.faults, [{ code: 'ERR_HOTPAIR_DELIVER', message: /neither true nor false/ }])
 })
 
-t.test('forgotten while it asks, nothing comes of the answers', async (t) => {
+t.test('answers are ignored after clear()', async (t) => {
   const bench = inDoubt()
   bench.wasReceived = () => Promise.resolve(true)
   bench.delivery.open()

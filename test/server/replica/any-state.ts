@@ -1,9 +1,8 @@
 /**
- * Any state, reached by any operations: random values that a structured clone takes, and random
- * changes to them, as a function of a seed.
+ * Generates random cloneable states, and random changes to them, from a seed.
  *
- * Two states that get the same operations stay equal, whatever the engine makes of each, so a state
- * that went through a load can be compared with one that did not.
+ * Two states that get the same operations stay equal however the engine represents them, so a
+ * restored state can be compared with the original.
  */
 
 export type Random = (below: number) => number

@@ -1,10 +1,8 @@
-/**
- * The user's program: what it may do wrong is a fault of that frame, and never more.
- */
+/** Running `process`: whatever it does wrong is a fault of that frame only. */
 
 import t from 'tap'
 import type { App, Frame, ProcessContext } from '#lib/api/options.js'
-import { Application, channelNameLength } from '#lib/server/replica/application.js'
+import { Application, maxChannelNameLength } from '#lib/server/replica/application.js'
 import type { LoggedFrame } from '#lib/server/replica/frame-log.js'
 import { Timers } from '#lib/server/replica/timers.js'
 import { Arena } from '#lib/util/arena.js'
@@ -54,7 +52,7 @@ t.test('a frame changes the state and sends outputs, copied at once', (t) => {
     { channel: 'default', data: Uint8Array.of(1, 2, 3) },
     { channel: 'alarm', data: Uint8Array.of(120) },
   ])
-  t.strictSame(application.held, { state: { total: 1 } })
+  t.strictSame(application.current, { state: { total: 1 } })
   t.end()
 })
 
@@ -69,7 +67,7 @@ t.test('the program may change its input in place: what arrived stays as it was'
     const data = Buffer.from(arrived)
     for (const frameNo of [7, 8]) application.apply({ ...frame, frameNo, data })
     t.ok(arrived.equals(data), `${size} bytes`)
-    t.strictSame(application.held, { state: { total: 2 } })
+    t.strictSame(application.current, { state: { total: 2 } })
   }
   t.end()
 })
@@ -124,11 +122,11 @@ t.test('what it throws drops the outputs and keeps what was changed', (t) => {
     message: 'process() of frame 7 threw: out of range',
     cause: { message: 'out of range' },
   })
-  t.strictSame(application.held, { state: { total: 5 } })
+  t.strictSame(application.current, { state: { total: 5 } })
   t.end()
 })
 
-t.test('whatever it throws is said', (t) => {
+t.test('a thrown value that is not an Error is reported', (t) => {
   const application = running(() => {
     throw 'a word'
   })
@@ -166,11 +164,11 @@ t.test('send is refused once the frame is over', (t) => {
 
 const wrong: readonly [string, (ctx: ProcessContext) => void, RegExp][] = [
   ['what is no Uint8Array', (ctx) => ctx.send('text' as unknown as Uint8Array), /a Uint8Array/],
-  ['what is too large', (ctx) => ctx.send(new Uint8Array(101)), /101 bytes.*bound of 100/],
+  ['what is too large', (ctx) => ctx.send(new Uint8Array(101)), /101 bytes.*limit of 100/],
   ['a channel without a name', (ctx) => ctx.send(new Uint8Array(1), { channel: '' }), /1 to 64/],
   [
     'a channel of too long a name',
-    (ctx) => ctx.send(new Uint8Array(1), { channel: 'c'.repeat(channelNameLength + 1) }),
+    (ctx) => ctx.send(new Uint8Array(1), { channel: 'c'.repeat(maxChannelNameLength + 1) }),
     /1 to 64/,
   ],
   [
@@ -180,7 +178,7 @@ const wrong: readonly [string, (ctx: ProcessContext) => void, RegExp][] = [
   ],
 ]
 for (const [name, send, why] of wrong) {
-  t.test(`send refuses ${name}, to the application's face`, (t) => {
+  t.test(`send refuses ${name} with an error that the application can catch`, (t) => {
     let refused: unknown
     const application = running((_state, _frame, ctx) => {
       try {
@@ -188,7 +186,7 @@ for (const [name, send, why] of wrong) {
       } catch (error) {
         refused = error
       }
-      ctx.send(new Uint8Array(100), { channel: 'c'.repeat(channelNameLength) })
+      ctx.send(new Uint8Array(100), { channel: 'c'.repeat(maxChannelNameLength) })
     })
     const { outputs, fault } = application.apply(frame)
     t.match(refused, { code: 'ERR_HOTPAIR_OUTPUT', message: why })
@@ -198,14 +196,14 @@ for (const [name, send, why] of wrong) {
   })
 }
 
-t.test('without a state there is nothing to process on', (t) => {
+t.test('without a state no frame can be processed', (t) => {
   const application = new Application<Sum>(
     { init: () => ({ total: 0 }), process: () => {}, deliver: () => {} },
     { timers: new Timers(2), outputBytes: 100, arena: new Arena() },
   )
-  t.equal(application.held, undefined)
+  t.equal(application.current, undefined)
   t.throws(() => application.apply(frame), { code: 'ERR_HOTPAIR_INVARIANT' })
-  application.rename(history)
+  application.setHistory(history)
   t.throws(() => application.apply(frame), /no state/)
   t.end()
 })

@@ -1,6 +1,4 @@
-/**
- * Views that come out of an image: the same kind, the same bytes, and a buffer of their own.
- */
+/** Views restored from a snapshot have the same type and bytes, and their own buffer. */
 
 import { serialize } from 'node:v8'
 import t from 'tap'
@@ -23,7 +21,7 @@ const views: readonly ArrayBufferView[] = [
 ]
 
 t.test('each view comes back over a buffer of its own', (t) => {
-  // One byte before each: the windows on the image lie at odd places.
+  // A string before each view puts it at an unaligned offset in the snapshot.
   const read = deserializeState(serialize(views.map((view) => ['x', view]))) as [
     string,
     ArrayBufferView,
@@ -40,27 +38,27 @@ t.test('each view comes back over a buffer of its own', (t) => {
   t.end()
 })
 
-t.test('a Buffer comes back as one, and the image is let go', (t) => {
-  const image = serialize({ small: Buffer.from('small'), large: Buffer.alloc(10_000, 7) })
-  const read = deserializeState(image) as { small: Buffer; large: Buffer }
-  image.fill(0)
+t.test('a Buffer comes back as one, and does not refer to the snapshot', (t) => {
+  const snapshot = serialize({ small: Buffer.from('small'), large: Buffer.alloc(10_000, 7) })
+  const read = deserializeState(snapshot) as { small: Buffer; large: Buffer }
+  snapshot.fill(0)
   t.ok(Buffer.isBuffer(read.small) && Buffer.isBuffer(read.large))
   t.equal(read.small.toString(), 'small')
   t.ok(read.large.equals(Buffer.alloc(10_000, 7)))
   t.end()
 })
 
-t.test('one view that is there twice is one', (t) => {
+t.test('a view that is referenced twice keeps its identity', (t) => {
   const bytes = Uint8Array.of(1)
   const [first, second] = deserializeState(serialize([bytes, bytes])) as Uint8Array[]
   t.equal(first, second)
   t.end()
 })
 
-t.test('what is cut short or is no image is not read', (t) => {
-  const image = serialize({ bytes: new Uint8Array(100) })
-  for (let length = 0; length < image.length; length += 1) {
-    t.throws(() => deserializeState(image.subarray(0, length)))
+t.test('a truncated or invalid snapshot throws', (t) => {
+  const snapshot = serialize({ bytes: new Uint8Array(100) })
+  for (let length = 0; length < snapshot.length; length += 1) {
+    t.throws(() => deserializeState(snapshot.subarray(0, length)))
   }
   t.throws(() => deserializeState(Uint8Array.of(1, 2, 3)))
   t.end()

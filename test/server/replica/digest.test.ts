@@ -1,28 +1,26 @@
-/**
- * The digest of the state: equal for whatever a load gives back, different for whatever differs.
- */
+/** The state digest: unchanged by a snapshot and restore, and different for different states. */
 
 import { serialize } from 'node:v8'
 import t, { type Test } from 'tap'
-import { digestOf, digestToSend } from '#lib/server/replica/digest.js'
+import { digestAndCheck, digestOf } from '#lib/server/replica/digest.js'
 import { deserializeState } from '#lib/server/replica/snapshot.js'
 import { Hash64 } from '#lib/util/hash64.js'
 import { change, generator, grown, type State } from './any-state.js'
 
-const loaded = <T>(value: T): T => deserializeState(serialize(value)) as T
+const restored = <T>(value: T): T => deserializeState(serialize(value)) as T
 
-t.test('digest(state) is digest(load(snapshot(state))), whatever was done to it', (t) => {
+t.test('digest(state) is digest(restore(snapshot(state))), whatever was done to it', (t) => {
   let cases = 0
   for (let seed = 1; seed <= 600; seed += 1) {
     const random = generator(seed)
     const state: State = {}
     for (let round = 0; round < 20; round += 1) {
       for (let count = 0; count <= round; count += 1) change(state, random)
-      const { digest, objection } = digestToSend(state)
-      const after = digestOf(loaded(state))
+      const { digest, problem } = digestAndCheck(state)
+      const after = digestOf(restored(state))
       cases += 1
-      if (digest !== after || objection !== undefined) {
-        t.fail(`seed ${seed}, round ${round}: ${digest} ${after} ${objection}`)
+      if (digest !== after || problem !== undefined) {
+        t.fail(`seed ${seed}, round ${round}: ${digest} ${after} ${problem}`)
       }
     }
   }
@@ -30,10 +28,10 @@ t.test('digest(state) is digest(load(snapshot(state))), whatever was done to it'
   t.end()
 })
 
-t.test('a state that was loaded stays equal to the one that was not', (t) => {
+t.test('a restored state stays equal to the original', (t) => {
   for (let seed = 1; seed <= 300; seed += 1) {
     const first = grown(seed, 60)
-    const second = loaded(first)
+    const second = restored(first)
     const [one, other] = [generator(seed + 7), generator(seed + 7)]
     for (let count = 0; count < 40; count += 1) {
       change(first, one)
@@ -43,7 +41,7 @@ t.test('a state that was loaded stays equal to the one that was not', (t) => {
       }
     }
   }
-  t.pass('300 pairs, 40 operations each since the load')
+  t.pass('300 pairs, 40 operations each since the restore')
   t.end()
 })
 
@@ -70,7 +68,7 @@ t.test('different states have different digests', (t) => {
 /** A plain description that tells states apart, written down in another way than the digest. */
 function show(state: unknown): string {
   const seen = new Map<object, number>()
-  const tell = (value: unknown): string => {
+  const describe = (value: unknown): string => {
     if (Object.is(value, -0)) return '-0'
     if (typeof value === 'string') return JSON.stringify(value)
     if (typeof value === 'bigint') return `${value}n`
@@ -79,26 +77,27 @@ function show(state: unknown): string {
     if (number !== undefined) return `#${number}`
     seen.set(value, seen.size)
     if (Array.isArray(value)) {
-      const items = Object.keys(value).map((key) => `${key}:${tell(value[Number(key)])}`)
+      const items = Object.keys(value).map((key) => `${key}:${describe(value[Number(key)])}`)
       return `[${value.length};${items}]`
     }
-    if (value instanceof Map) return `Map(${[...value].map(([k, v]) => `${tell(k)}>${tell(v)}`)})`
-    if (value instanceof Set) return `Set(${[...value].map(tell)})`
+    if (value instanceof Map)
+      return `Map(${[...value].map(([k, v]) => `${describe(k)}>${describe(v)}`)})`
+    if (value instanceof Set) return `Set(${[...value].map(describe)})`
     if (value instanceof Date) return `Date(${value.getTime()})`
     if (value instanceof RegExp) return String(value)
-    if (value instanceof Error) return `${value.name}(${value.message},${tell(value.cause)})`
+    if (value instanceof Error) return `${value.name}(${value.message},${describe(value.cause)})`
     if (value instanceof ArrayBuffer) return `bytes(${new Uint8Array(value)})`
     if (value instanceof DataView) return `view(${new Uint8Array(value.buffer)})`
     if (ArrayBuffer.isView(value)) return `${value.constructor.name}(${Array.from(value as never)})`
     if (/Number|String|Boolean|BigInt/.test(value.constructor?.name)) {
-      return `boxed(${tell(value.valueOf())})`
+      return `boxed(${describe(value.valueOf())})`
     }
-    return `{${Object.entries(value).map(([key, each]) => `${JSON.stringify(key)}:${tell(each)}`)}}`
+    return `{${Object.entries(value).map(([key, each]) => `${JSON.stringify(key)}:${describe(each)}`)}}`
   }
-  return tell(state)
+  return describe(state)
 }
 
-t.test('the engine may hold the same value otherwise', (t) => {
+t.test('the digest is independent of the engine’s representation', (t) => {
   const doubles = [1.5, 1, 2]
   doubles[0] = 0
   const twoBytes = '€plain'.slice(1)
@@ -228,7 +227,7 @@ t.test('holes are counted, however they are found', (t) => {
     sparse(4_294_967_294),
     sparse(5, 4_294_967_294),
   ]
-  for (const list of all) t.equal(digestOf(list), digestOf(loaded(list)))
+  for (const list of all) t.equal(digestOf(list), digestOf(restored(list)))
   const longer = sparse(2_000)
   longer.length += 1
   t.equal(new Set([...all, longer].map(digestOf)).size, all.length + 1)
@@ -268,7 +267,7 @@ const bytes = new ArrayBuffer(8)
 const threeFrom = (from: number) => new Uint8Array(bytes, from, 3)
 const used = /a/g
 used.test('aa')
-const objections: readonly [string, unknown, RegExp][] = [
+const unsafeValues: readonly [string, unknown, RegExp][] = [
   ['an instance of a class', { deep: [new Account()] }, /class Account/],
   ['a class that extends one of the language', [new Registry()], /class Registry/],
   ['a list of a class', [new (class Row extends Array {})()], /class Row/],
@@ -279,14 +278,14 @@ const objections: readonly [string, unknown, RegExp][] = [
   ['a property on a map', Object.assign(new Map(), { note: 1 }), /Map.*"note"/],
   ['a property on an error', Object.assign(new Error('a'), { code: 'E' }), /Error.*"code"/],
 ]
-for (const [name, value, why] of objections) {
-  t.test(`${name} would come out of a load as something else, and is named`, (t) => {
-    t.match(digestToSend(value).objection, why)
+for (const [name, value, why] of unsafeValues) {
+  t.test(`${name} would be changed by a snapshot, and is reported`, (t) => {
+    t.match(digestAndCheck(value).problem, why)
     t.end()
   })
 }
 
-t.test('what only looks like that is no objection', (t: Test) => {
+t.test('similar but safe values are not reported', (t: Test) => {
   const parts = [new Uint8Array(bytes, 0, 4), new Uint8Array(bytes, 4), new Uint8Array(bytes, 4, 0)]
   const one = new Uint8Array(8)
   const fine = [parts, [one, one], Buffer.from('a'), Buffer.from('b'), Object('ab'), new Error('a')]
@@ -295,7 +294,7 @@ t.test('what only looks like that is no objection', (t: Test) => {
     Object.assign(Object.create(null), { a: 1 }),
     'a'.match(/a/g) ?? [],
   )
-  t.equal(digestToSend(fine).objection, undefined)
+  t.equal(digestAndCheck(fine).problem, undefined)
   t.end()
 })
 

@@ -1,7 +1,4 @@
-/**
- * What both members hold alike, as one: a new history over it, and what a full outbox keeps
- * waiting.
- */
+/** The replica as a whole: new histories, a full outbox, timer frames and skipped frames. */
 
 import t from 'tap'
 import type { App } from '#lib/api/options.js'
@@ -47,7 +44,7 @@ function frame(frameNo: number): LoggedFrame {
   return { frameNo, stamp: 1_000, ...origin, data: new Uint8Array(1) }
 }
 
-/** Sends all that there is, as a primary would; the numbers that the outputs carry, by channel. */
+/** Sends everything, as a primary would. Returns the counters in the outputs, by channel. */
 function sendAll(replica: Replica<unknown>): Record<string, number[]> {
   const sent: Record<string, number[]> = {}
   for (let round = 0; round < 100; round += 1) {
@@ -105,10 +102,10 @@ t.test('a frame of a timer reaches the program once', (t) => {
   t.end()
 })
 
-t.test('a frame that is left out keeps its number, and whoever loads knows of it', (t) => {
+t.test('a skipped frame keeps its number and is listed in snapshots', (t) => {
   const marks: number[] = []
   const blocks: string[] = []
-  const told: unknown[] = []
+  const reported: unknown[] = []
   const loop = {
     markFrame: (no: number) => marks.push(no),
     announceBlock: () => {
@@ -127,7 +124,7 @@ t.test('a frame that is left out keeps its number, and whoever loads knows of it
   const limits = { outboxBytes, sources: 4, channels: 4, timers: 4 }
   const events = {
     fault: (error: Error) => t.fail(error.message),
-    skipped: (one: unknown) => told.push(one),
+    skipped: (one: unknown) => reported.push(one),
   }
   const make = () => new Replica(app, openReferenceOutbox(outboxBytes), limits, loop, events)
   const replica = make()
@@ -135,17 +132,17 @@ t.test('a frame that is left out keeps its number, and whoever loads knows of it
   replica.apply(frame(1))
   replica.skip(frame(2))
   replica.apply(frame(3))
-  t.same(marks, [1, 0, 3, 0], 'the beat thread knows what is being processed')
+  t.same(marks, [1, 0, 3, 0], 'the heartbeat thread knows what is being processed')
   const due = replica.timers.list().entries[0]
   const timer: LoggedFrame = { ...frame(4), kind: 'timer', source: 't', seq: due?.setting ?? 0 }
   replica.skip(timer)
-  t.same(replica.timers.list().entries, [], 'a timer that is left out has fired')
+  t.same(replica.timers.list().entries, [], 'a skipped timer has fired')
   const skipped = [
     { frameNo: 2, kind: 'input', source: 's', seq: 2 },
     { frameNo: 4, kind: 'timer', source: 't', seq: due?.setting },
   ]
   t.same(replica.skipped, skipped)
-  t.same(told, skipped, 'and is told')
+  t.same(reported, skipped, 'and is reported')
   const other = make()
   other.restore(
     replica.snapshot(epochOf(1), () => []),
@@ -153,9 +150,9 @@ t.test('a frame that is left out keeps its number, and whoever loads knows of it
     instant(0),
   )
   t.same(other.held?.state, [1, 3])
-  t.same(other.skipped, skipped, 'a load carries the list')
-  t.equal(told.length, 2, 'and tells nobody')
-  t.same(blocks, ['begins', 'ends', 'begins', 'ends'], 'an image is an announced block')
+  t.same(other.skipped, skipped, 'a snapshot carries the list')
+  t.equal(reported.length, 2, 'without reporting it again')
+  t.same(blocks, ['begins', 'ends', 'begins', 'ends'], 'a snapshot is an announced block')
   other.rename(second)
   t.same(other.skipped, [], 'another history counts anew')
   t.end()

@@ -1,7 +1,4 @@
-/**
- * What a load carries beside the state: it comes back as it was, and no field of it is taken on
- * trust.
- */
+/** Snapshot metadata: it survives a round trip, and every field is validated. */
 
 import { deserialize, serialize } from 'node:v8'
 import t from 'tap'
@@ -24,12 +21,12 @@ const meta: SnapshotMeta = {
   pending: [{ channel: 'x', frameNo: 7, data: Uint8Array.of(1, 2) }],
 }
 
-t.test('it comes back as it was', (t) => {
+t.test('metadata survives a round trip', (t) => {
   t.strictSame(unpackMeta(deserialize(serialize(packMeta(meta)))), meta)
   t.end()
 })
 
-/** Values that no whole number, text, list or record of ours is. */
+/** Values that no metadata field accepts. */
 const garbage: readonly unknown[] = [undefined, null, -1, 1.5, Number.NaN, 2 ** 53, true, 7n, {}]
 
 /** Every way in which one field of `value`, however deep, is wrong. */
@@ -48,7 +45,7 @@ function* garbled(value: unknown, path: string): Generator<[string, unknown]> {
   }
 }
 
-t.test('every field is looked at before it is used', (t) => {
+t.test('every field is validated before it is used', (t) => {
   let count = 0
   for (const [where, value] of garbled(packMeta(meta), 'meta')) {
     count += 1
@@ -63,13 +60,16 @@ t.test('every field is looked at before it is used', (t) => {
   t.end()
 })
 
-t.test('what is wrong is said', (t) => {
+t.test('the error names the invalid field', (t) => {
   const packed = Object(packMeta(meta))
-  t.throws(() => unpackMeta({ ...packed, version: 1 }), /version 1, this member reads 5/)
-  t.throws(() => unpackMeta({ ...packed, history: 'no id' }), /history is no history id/)
-  t.throws(() => unpackMeta({ ...packed, sources: {} }), /sources is no list/)
-  t.throws(() => unpackMeta({ ...packed, frameNo: -1 }), /frameNo is no whole number/)
-  t.throws(() => unpackMeta({ ...packed, channels: [1] }), /channel is no object/)
-  t.throws(() => unpackMeta({ ...packed, pending: [{ channel: 'x', frameNo: 1 }] }), /no bytes/)
+  t.throws(() => unpackMeta({ ...packed, version: 1 }), /version 1, but this member reads 5/)
+  t.throws(() => unpackMeta({ ...packed, history: 'no id' }), /history: expected a history ID/)
+  t.throws(() => unpackMeta({ ...packed, sources: {} }), /sources: expected an array/)
+  t.throws(() => unpackMeta({ ...packed, frameNo: -1 }), /frameNo: expected a whole number/)
+  t.throws(() => unpackMeta({ ...packed, channels: [1] }), /channel: expected an object/)
+  t.throws(
+    () => unpackMeta({ ...packed, pending: [{ channel: 'x', frameNo: 1 }] }),
+    /expected bytes/,
+  )
   t.end()
 })

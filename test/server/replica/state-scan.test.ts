@@ -91,8 +91,8 @@ t.test('plain data passes, with cycles and heavy sharing', async (t) => {
 })
 
 t.test('frozen objects are not collected: the scan must fit in a nearly full heap', async (t) => {
-  const { values } = scan(Array.from({ length: 100 }, (_, id) => Object.freeze({ id })))
-  t.equal(values.locked.frozen.length, 0)
+  const { safety } = scan(Array.from({ length: 100 }, (_, id) => Object.freeze({ id })))
+  t.equal(safety.locked.frozen.length, 0)
 })
 
 t.test('a state that grows faster than it is scanned', async (t) => {

@@ -1,13 +1,10 @@
-/**
- * The timers of the program: the table that both members hold alike, and what `process` may do to
- * it.
- */
+/** The replicated timer table, and the timer functions available to `process`. */
 
 import t from 'tap'
 import type { App, ProcessContext } from '#lib/api/options.js'
 import { Application } from '#lib/server/replica/application.js'
 import type { LoggedFrame } from '#lib/server/replica/frame-log.js'
-import { longestDelayMs, type TimerEntry, Timers } from '#lib/server/replica/timers.js'
+import { maxDelayMs, type TimerEntry, Timers } from '#lib/server/replica/timers.js'
 import { Arena } from '#lib/util/arena.js'
 import { historyId } from '#lib/util/branded.js'
 
@@ -41,7 +38,7 @@ t.test('timers come in order of due time, then name, and not before', (t) => {
   t.end()
 })
 
-t.test('a frame of a setting that does not stand any more is passed over', (t) => {
+t.test('the frame of a cleared or replaced timer is ignored', (t) => {
   const timers = new Timers(10)
   timers.set('x', 10, nothing)
   const first = timers.takeDue(10)
@@ -72,7 +69,7 @@ t.test('above the bound no further name is set; a known one may be set again', (
   t.end()
 })
 
-t.test('the table goes through a load and counts on', (t) => {
+t.test('the table survives a snapshot and continues its numbering', (t) => {
   const timers = new Timers(10)
   timers.set('b', 20, Uint8Array.of(1))
   timers.set('a', 10, nothing)
@@ -183,7 +180,7 @@ const wrong: readonly [string, (ctx: ProcessContext) => void][] = [
   ['with a name that is no text', (ctx) => ctx.setTimer(7 as unknown as string, 1)],
   ['with a delay below 0', (ctx) => ctx.setTimer('x', -1)],
   ['with no number as its delay', (ctx) => ctx.setTimer('x', Number.NaN)],
-  ['beyond ten years', (ctx) => ctx.setTimer('x', longestDelayMs + 1)],
+  ['beyond ten years', (ctx) => ctx.setTimer('x', maxDelayMs + 1)],
   ['with too much data', (ctx) => ctx.setTimer('x', 1, new Uint8Array(4_097))],
   ['with data that is no bytes', (ctx) => ctx.setTimer('x', 1, 'text' as unknown as Uint8Array)],
   ['above the bound', (ctx) => ctx.setTimer('second', 1)],
@@ -204,7 +201,7 @@ for (const [name, act] of wrong) {
 t.test('the longest names, data and delays are taken', (t) => {
   const timers = new Timers(1)
   const set = (ctx: ProcessContext) =>
-    ctx.setTimer('\u{1f550}'.repeat(32), longestDelayMs, new Uint8Array(4_096))
+    ctx.setTimer('\u{1f550}'.repeat(32), maxDelayMs, new Uint8Array(4_096))
   t.equal(running(timers, set).apply(frame).fault, undefined)
   t.equal(timers.size, 1)
   t.end()
