@@ -1,10 +1,10 @@
 /**
- * The right by arbiter: its record is changed by compare-and-swap of the whole, by a member that is
- * in sync by it (docs/PROTOCOL.md#21).
+ * Arbitration: a member that is in sync according to the arbiter's record may replace that record
+ * by compare-and-swap (docs/PROTOCOL.md#21).
  *
- * One claim at a time, followed to its end: until the arbiter has answered it may come true, unless
- * it surely never got there. What may be claimed is decided from the record that was read last;
- * where another one is found, the claim is refused and the question is decided anew.
+ * A member has at most one claim pending and waits for its outcome, because an unanswered claim may
+ * still be applied unless it certainly never arrived. Claims are based on the record last read. If
+ * the arbiter holds a different one, it refuses the claim and the member decides again.
  */
 
 import { type Epoch, epochOf, type Millis, millis } from '../util/branded.js'
@@ -21,10 +21,11 @@ import type {
   State,
 } from './state.js'
 
-/** What is claimed at once. */
 export const noDelay: Millis = millis(0)
 
-/** Asks the arbiter to keep `record` in the place of what it keeps. */
+/**
+ * Claims `record`. Does nothing if a claim is pending or the arbiter's record is unread or lost.
+ */
 export function claim<Of extends State>(
   state: Of,
   purpose: ClaimPurpose,
@@ -44,21 +45,21 @@ export function claim<Of extends State>(
   }
 }
 
-/** Reads the arbiter where that was not done yet; what is wanted is decided when it is known. */
+/** Reads the arbiter's record if it is still unknown. The reply makes the member decide again. */
 export function readFirst<Of extends State>(state: Of): Transition<Of> {
   return state.kept === undefined
     ? { state, effects: [{ type: 'read-arbiter' }] }
     : { state, effects: [] }
 }
 
-/** The record that the arbiter keeps, if it was read and there is one. */
+/** The arbiter's record, if it has been read, exists and is not lost. */
 export function keptRecord({ kept }: State): ArbiterRecord | undefined {
   return typeof kept === 'object' ? kept : undefined
 }
 
 /**
- * Whether this member may change the record: it is in sync by it, or only the other one is and has
- * renounced it, which gave this one the rule.
+ * Whether this member may replace the record of its history: it is an unpaired primary, the record
+ * names it as in sync, or the record names only a peer that has stepped down from it.
  */
 export function mayClaim(state: State, config: CoreConfig): boolean {
   const kept = keptRecord(state)
@@ -67,7 +68,7 @@ export function mayClaim(state: State, config: CoreConfig): boolean {
   return isSole(state) || isNamed(kept, config) || isRenounced(kept, state.peer)
 }
 
-/** Others went on without this member, by the arbiter: what it holds is not all any more. */
+/** Whether the record shows a later epoch without this member, whose state may thus be outdated. */
 export function isSuperseded(state: State, config: CoreConfig): boolean {
   const kept = keptRecord(state)
   if (kept === undefined || !('epoch' in state) || kept.epoch <= state.epoch) return false
@@ -76,15 +77,15 @@ export function isSuperseded(state: State, config: CoreConfig): boolean {
 }
 
 /**
- * Rules, and nobody else has been in sync since it began to rule alone. A record of its history
- * that names only the other member was claimed before that one gave its place up, and granted too
- * late: whoever has given up uses no grant, and is in sync again by this member alone.
+ * An unpaired primary has had nobody else in sync since it went solo. If a record of its history
+ * names only the peer, that claim was made before the peer stepped down and granted too late. A
+ * member that has stepped down uses no grant, and only this primary can bring it back in sync.
  */
 function isSole(state: State): state is PrimaryState {
   return state.role === 'primary' && state.mode !== 'paired'
 }
 
-/** The arbiter keeps a reign above the own one that nobody rules. */
+/** Whether the record has a later epoch than this unpaired primary. Nobody uses that epoch. */
 export function isOutranked(state: PrimaryState): boolean {
   return isSole(state) && (keptRecord(state)?.epoch ?? 0) > state.epoch
 }
@@ -94,32 +95,32 @@ function isNamed({ inSync }: PairRecord, { self, incarnation }: CoreConfig): boo
 }
 
 /**
- * The other one, alone in the record, has given that reign up, as whoever is granted what it cannot
- * use any more does.
+ * Whether the record names only the peer, and the peer has stepped down from its epoch, as a member
+ * does when a grant comes too late.
  */
 function isRenounced({ inSync, epoch }: PairRecord, peer: PeerView | undefined): boolean {
   if (peer === undefined || peer.presence.renounced < epoch) return false
   return inSync.every((holder) => holder.incarnation === peer.incarnation)
 }
 
-/** Whether it gives its member a reign of its own. */
+/** Whether a claim with this purpose starts a new epoch with the claimant as primary. */
 export function isForEpoch({ type }: ClaimPurpose): boolean {
   return type !== 'pair' && type !== 'hand-over'
 }
 
-/** Whether it was made because the other one was found lost, which may be taken back. */
+/** Whether the claim was caused by losing the peer, which a heartbeat can still disprove. */
 export function isForLoss(pending: Claim | undefined): boolean {
   return pending?.purpose.type === 'take-over' || pending?.purpose.type === 'go-solo'
 }
 
-/** The reign that a pending claim may yet give; 0: none. */
+/** The epoch in which the pending claim would make this member primary, or 0. */
 export function claimedEpoch({ claim: pending }: State): Epoch {
   return pending && isForEpoch(pending.purpose) ? pending.record.epoch : epochOf(0)
 }
 
 /**
- * What is known of the arbiter after it has been read. A read may be older than an answer that came
- * before it; nothing goes back.
+ * Applies a read of the arbiter's record. An older record than the known one is ignored, because a
+ * read can be overtaken by a later reply.
  */
 export function noteKept<Of extends State>(
   state: Of,
@@ -133,15 +134,15 @@ export function noteKept<Of extends State>(
   return { ...state, kept, highest: epochOf(Math.max(state.highest, kept.epoch)) }
 }
 
-/** It names this member in its own reign or one above: what was lost has been brought back. */
+/** Whether a lost record is back: it names this member in its current epoch or a later one. */
 function isOwn(state: State, kept: ArbiterRecord | undefined, config: CoreConfig): boolean {
   if (kept === undefined || !('history' in state) || state.history !== kept.history) return false
   return kept.epoch >= state.epoch && isNamed(kept, config)
 }
 
 /**
- * What is known after a refusal. An arbiter that keeps less than it did when the claim was made has
- * lost what was entrusted to it; what came while the answer was on its way may be newer than that.
+ * Applies a refusal. An arbiter that holds an older record than the claim expected has lost data.
+ * The comparison is not with `state.kept`, which may have advanced while the reply was in transit.
  */
 export function noteFound<Of extends State>(
   state: Of,
@@ -154,8 +155,8 @@ export function noteFound<Of extends State>(
 }
 
 /**
- * Within a reign somebody may come into the record, in the place of a former self too, and nobody
- * who lives is left out.
+ * Orders records. Within one epoch, members are only added, or replace their own former
+ * incarnation; a live member is never removed.
  */
 function isOlder(one: PairRecord, other: PairRecord, config: CoreConfig): boolean {
   if (one.epoch !== other.epoch) return one.epoch < other.epoch

@@ -1,9 +1,9 @@
 /**
- * What the rules want done, as plain data. The runtime runs a list strictly in order.
+ * The actions that the core requests, as plain data.
  *
- * Order is meaning: a barrier (`BarrierEffect`) holds back everything after it until it is done, so
- * "recorded before visible" and "read out before taking over" are properties of the list, and tests
- * compare whole lists.
+ * The runtime executes them strictly in order, and a `BarrierEffect` delays all later effects until
+ * it completes. Guarantees such as "stored before announced" and "read the link before taking over"
+ * are therefore properties of the list, and tests compare whole lists.
  */
 
 import type {
@@ -20,44 +20,40 @@ import type { Epoch, HistoryId, Incarnation, MemberId, Millis } from '../util/br
 import type { TimerName } from './event.js'
 import type { ArbiterRecord, PairRecord, Presence } from './state.js'
 
-/** Done when its promise has settled; what follows waits. */
+/** An asynchronous effect. Later effects wait for its promise. */
 export type BarrierEffect =
-  /**
-   * The record is kept (durably, or at the arbiter, where there is one) before anything that rests
-   * on it.
-   */
+  /** Store the record in the member's folder, if it has one, before acting on it. */
   | { readonly type: 'store-record'; readonly record: PairRecord }
-  /** Read what the lost primary had already sent off the data link, then close that link. */
+  /** Read what the lost primary had already sent on the data link, then close the link. */
   | { readonly type: 'read-out' }
-  /** Let running deliveries settle and their notices reach the standby, within a deadline. */
+  /** Wait, up to a deadline, for running deliveries and for their notices to reach the standby. */
   | { readonly type: 'settle' }
 
-/** A history begins, and this member rules: from `init()`, or over the state that is there. */
+/** The start of a new history, with this member as primary. */
 export interface HistoryStart {
   readonly history: HistoryId
   readonly epoch: Epoch
+  /** Whether it starts from `init()` or from the state that the member holds. */
   readonly over: 'nothing' | 'state'
-  /** A frame that is held and left out. */
+  /** A buffered frame to skip. */
   readonly skip?: number
 }
 
-/** A frame inside which the former primary hung, and whether it is left out. */
+/** The frame in which the former primary hung, and whether to skip it. */
 export interface Suspect {
   readonly frameNo: number
   readonly isSkipped: boolean
 }
 
+/** A synchronous effect. */
 export type InstantEffect =
-  /** Say this in each beat from now on, and beat at once. */
+  /** Send a heartbeat now, and put `presence` in this and all later ones. */
   | { readonly type: 'announce'; readonly presence: Presence }
   | { readonly type: 'set-timer'; readonly name: TimerName; readonly delay: Millis }
   | { readonly type: 'clear-timer'; readonly name: TimerName }
-  /** Read what the arbiter keeps, however long it takes, and report it as `kept`. */
+  /** Read the arbiter's record, retrying without limit, and report `kept`. */
   | { readonly type: 'read-arbiter' }
-  /**
-   * After `delay` ask the arbiter to keep `next` if it keeps `expected`, until it has answered;
-   * report `granted` or `refused`.
-   */
+  /** After `delay`, swap `expected` for `next`, retrying until `granted` or `refused`. */
   | {
       readonly type: 'claim'
       readonly expected: ArbiterRecord | undefined
@@ -65,64 +61,65 @@ export type InstantEffect =
       readonly delay: Millis
     }
   /**
-   * What was claimed is not wanted any more: report `withdrawn` if it was surely not done and will
-   * not be. Else it is followed to its end.
+   * Cancel the pending claim and report `withdrawn` if it certainly has not been and will not be
+   * applied. Otherwise it runs to completion.
    */
   | { readonly type: 'withdraw-claim' }
   | ({ readonly type: 'begin' } & HistoryStart)
-  /** Ask the primary at the other end of the link for a load. */
+  /** Request a state transfer from the primary. */
   | { readonly type: 'ask-load' }
-  /** Give up the load under way and the tail collected for it. */
+  /** Abort the running transfer and discard the frames buffered for it. */
   | { readonly type: 'drop-load' }
-  /** Ask the primary to go on from what is held. */
+  /** Ask the primary to resume the stream after the last frame that this member holds. */
   | { readonly type: 'ask-resume' }
-  /** Send the state as of now, then every frame from here on. */
+  /** Send a snapshot, then every later frame. */
   | { readonly type: 'send-load'; readonly to: Incarnation }
-  /** Answer that no load can be had at the moment. */
+  /** Refuse the transfer request for now. */
   | { readonly type: 'postpone-load' }
-  /** Send again what the mirror lacks, and go on. */
+  /** Resend the frames that the standby lacks, and continue the stream. */
   | { readonly type: 'resume-feed'; readonly to: Incarnation }
   | { readonly type: 'refuse-resume' }
-  /** Stop feeding, say so over a link that stands, and forget what is kept for the mirror. */
+  /** End the stream, inform the follower if it is connected, and discard what was kept for it. */
   | { readonly type: 'drop-feed' }
-  /** Pairing: from now on release only what is acknowledged; report `covered` when that is all. */
+  /**
+   * Begin pairing: release only acknowledged outputs, and report `covered` once the follower has
+   * acknowledged everything accepted or released before.
+   */
   | { readonly type: 'hold' }
-  /** Pairing was given up: release everything again, in the same reign. */
+  /** Abandon pairing: release outputs without acknowledgement again, in the same epoch. */
   | { readonly type: 'release' }
-  /** Tell the mirror on the data stream that it is in sync. */
+  /** Send `in-sync` to the follower. */
   | { readonly type: 'tell-in-sync'; readonly epoch: Epoch }
-  /** Acknowledge nothing more in this reign. */
+  /** Acknowledge nothing more in this epoch. */
   | { readonly type: 'stop-acknowledging' }
-  /** Process what is held, reconcile the outbox, take what was held back, and deliver. */
+  /** Process buffered frames, reconcile the outbox, deliver, and accept buffered inputs. */
   | {
       readonly type: 'take-over'
       readonly epoch: Epoch
       readonly verdict: Verdict | 'renounced'
       readonly suspect: Suspect | undefined
     }
-  /** Go on to the frame before `frameNo`, no further, and tell the user why. */
+  /** Process the frames before `frameNo`, then stop and report the suspect frame. */
   | { readonly type: 'halt'; readonly frameNo: number }
-  /** Send unacknowledged from now on, in a new reign. */
+  /** Release outputs without acknowledgement, in a new epoch. */
   | { readonly type: 'go-solo'; readonly epoch: Epoch }
-  /** Number nothing from now on; report `drained` when all that was numbered is settled. */
+  /** Stop creating frames, and report `drained` once all existing ones are settled. */
   | { readonly type: 'hold-intake' }
-  /** Number what waits, and go on. */
+  /** Create frames again, starting with the waiting inputs. */
   | { readonly type: 'release-intake' }
-  /**
-   * Give up a primary's duties, tell the mirror that it rules in `epoch`, and follow it from there.
-   */
+  /** Stop acting as primary, send `hand-over`, and follow the peer in `epoch`. */
   | { readonly type: 'hand-over'; readonly former: Epoch; readonly epoch: Epoch }
-  /** Rule what was handed over, with `mirror` in sync from the first frame on. */
+  /** Become primary by hand-over, with `standby` in sync from the first frame. */
   | { readonly type: 'succeed'; readonly epoch: Epoch; readonly mirror: Incarnation }
-  /** Give up a primary's duties: nothing is accepted or delivered any more. */
+  /** Stop acting as primary: accept and deliver nothing more. */
   | { readonly type: 'demote' }
-  /** Count what this member holds, and report it as `weighed`. */
+  /** Count this member's work for split-brain resolution, and report `weighed`. */
   | { readonly type: 'weigh' }
   | { readonly type: 'open-gate' }
   | { readonly type: 'close-gate' }
-  /** Refuse inputs from now on. */
+  /** Refuse all further inputs. */
   | { readonly type: 'stop-intake' }
-  /** End everything. */
+  /** Cancel timers and arbiter requests, and end the member. */
   | { readonly type: 'stop' }
   | {
       readonly type: 'tell-role'
@@ -134,7 +131,7 @@ export type InstantEffect =
       readonly verdict: Verdict | undefined
     }
   | { readonly type: 'tell-mode'; readonly mode: Mode; readonly epoch: Epoch }
-  /** Tell the user that `member` has lost step; from the third time in a row on, as a fault too. */
+  /** Report that `member` has lost sync; from the third consecutive time also as a fault. */
   | {
       readonly type: 'tell-resync'
       readonly member: MemberId
@@ -142,7 +139,7 @@ export type InstantEffect =
       readonly inARow: number
       readonly wait: Millis
     }
-  /** Two that ruled apart have met: what became of this one, and what was compared. */
+  /** Report this member's outcome of a split brain, and the work that was compared. */
   | {
       readonly type: 'tell-reunion'
       readonly outcome: ReunionOutcome
@@ -150,7 +147,7 @@ export type InstantEffect =
       readonly own: Weight | undefined
       readonly other: Weight | undefined
     }
-  /** This member observes, and would have taken over the reign `epoch` now. */
+  /** Report that this observer would now have taken over from the primary of `epoch`. */
   | {
       readonly type: 'tell-observed'
       readonly verdict: Verdict | 'renounced'
@@ -171,7 +168,6 @@ export interface Transition<Of> {
   readonly effects: readonly Effect[]
 }
 
-/** The kinds of effect that hold back what follows. */
 const barriers: ReadonlySet<Effect['type']> = new Set(['store-record', 'read-out', 'settle'])
 
 export function isBarrier(effect: Effect): effect is BarrierEffect {

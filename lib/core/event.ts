@@ -1,111 +1,117 @@
 /**
- * Everything that can happen to the rules, as plain data.
+ * The inputs of the core, as plain data.
  *
- * Each event carries the time and the randomness that a decision may need: `step` asks nobody.
- * Events that speak of the other member carry its incarnation, so that a late one about a former
- * incarnation is recognised by one rule at the top of `step`.
+ * Each event carries the time and randomness that a decision may need, which keeps `step` pure.
+ * Events about the peer carry its incarnation, so that `step` can drop late ones about a former
+ * incarnation.
+ *
+ * Inputs are published on a diagnostics channel, so their `type` strings and fields are fixed.
  */
 
 import type { Weight } from '../api/events.js'
 import type { Epoch, HistoryId, Incarnation, Instant, Millis } from '../util/branded.js'
 import type { ArbiterRecord, Presence, Remembered } from './state.js'
 
-/** What every event has. */
+/** What the runtime adds to every input. */
 export interface Moment {
   readonly now: Instant
-  /**
-   * Wall clock in milliseconds since the epoch: only the first epoch of a history comes from it.
-   */
+  /** Unix time in milliseconds. Used only for the first epoch of a history. */
   readonly wall: number
   /** 128 random bits, fresh for each event. */
   readonly entropy: bigint
 }
 
-/** Why a mirror is no longer in step with its primary. */
+/** Why a follower has lost sync with its primary. */
 export type OutOfStep = 'gap' | 'divergence' | 'overflow' | 'lag' | 'state' | 'protocol'
 
 export type CoreInput =
-  /** The ports are open. */
+  /** The member's ports are open. `remembered` comes from its folder, if it has one. */
   | { readonly type: 'opened'; readonly remembered?: Remembered }
-  /** A fresh beat of the other says something new, or ends a silence. */
+  /** A heartbeat of the peer changed something or ended a silence. See `PeerView`. */
   | {
       readonly type: 'heard'
       readonly incarnation: Incarnation
       readonly presence: Presence
       readonly answered: bigint
     }
-  /** The detector's confirmed finding. */
+  /** The failure detector reached a verdict on the peer. */
   | {
       readonly type: 'found'
       readonly incarnation: Incarnation
       readonly verdict: 'process-gone' | 'unreachable'
     }
   /**
-   * Fresh beats say that the other's event loop has not come round for `hangAfter`. It rules on:
-   * this gives nobody a right (docs/PROTOCOL.md#8).
+   * The peer's heartbeats report that its event loop has stalled for `hangAfterMs`. The peer keeps
+   * its role: this alone permits no takeover (docs/PROTOCOL.md#8).
    */
   | {
       readonly type: 'hung'
       readonly incarnation: Incarnation
-      /** The frame inside which it hangs; 0: none is known. */
+      /** The frame that it hangs in, or 0 if unknown. */
       readonly frameNo: number
     }
-  /** Its event loop answers again. */
+  /** The peer's event loop is running again after `hung`. */
   | { readonly type: 'vouched'; readonly incarnation: Incarnation }
-  /** The own beat thread has renounced `epoch`, because the other one asked while it might. */
+  /**
+   * This member's heartbeat thread was armed and stepped down from `epoch` at the peer's request.
+   */
   | { readonly type: 'fenced'; readonly epoch: Epoch }
-  /** The own beat thread stood still so long that the gate expired; `seq`: its first beat since. */
+  /**
+   * This member's heartbeat thread stalled until the gate expired. `seq` is the sequence number of
+   * its first heartbeat since.
+   */
   | { readonly type: 'stalled'; readonly seq: bigint }
   | { readonly type: 'link-up'; readonly incarnation: Incarnation }
   | { readonly type: 'link-down'; readonly incarnation: Incarnation }
-  /** The other end of the link wants the whole state. */
-  /** `highest`: no reign up to that one is free, for whoever asks may have used it. */
+  /** The peer requests a state transfer. It may have used any epoch up to `highest`. */
   | {
       readonly type: 'load-asked'
       readonly incarnation: Incarnation
       readonly highest?: Epoch
     }
-  /** The other end of the link wants to go on following from `epoch` of `history`. */
+  /** The peer has reconnected and asks to keep following `epoch` of `history`. */
   | {
       readonly type: 'resume-asked'
       readonly incarnation: Incarnation
       readonly epoch: Epoch
       readonly history: HistoryId
     }
-  /** The primary will not let this member go on without a load. */
+  /** The primary refused to resume the stream, so a state transfer is needed. */
   | { readonly type: 'resume-refused'; readonly incarnation: Incarnation }
-  /** A load is in place: this member follows the tail. */
+  /** A snapshot is installed, and this member follows the frames after it. */
   | { readonly type: 'load-installed'; readonly epoch: Epoch; readonly history: HistoryId }
-  /** A load was refused, corrupt, or broke off. `isLasting`: a retry would fail the same way. */
+  /**
+   * A transfer was refused, corrupt or interrupted. `isLasting`: a retry would fail the same way.
+   */
   | { readonly type: 'load-failed'; readonly isLasting?: boolean }
-  /** The mirror holds nearly all: pairing may begin. */
+  /** The follower has nearly caught up, so pairing may begin. */
   | { readonly type: 'near'; readonly incarnation: Incarnation }
-  /** The mirror has acknowledged all that was accepted or released. */
+  /** The follower has acknowledged everything that was accepted or released. */
   | { readonly type: 'covered'; readonly incarnation: Incarnation }
-  /** The primary says on the data stream: you are in sync. */
+  /** The primary's `in-sync` message arrived on the data link. */
   | { readonly type: 'told-in-sync'; readonly incarnation: Incarnation; readonly epoch: Epoch }
-  /** This mirror cannot go on from what it has. */
+  /** This follower has lost sync and cannot continue from its state. */
   | { readonly type: 'out-of-step'; readonly reason: OutOfStep }
-  /** The mirror has acknowledged nothing for `ackTimeout` though something waits. */
+  /** The follower has left a frame or notice unacknowledged for `ackTimeoutMs`. */
   | { readonly type: 'ack-timeout' }
   /**
-   * Nothing of a channel has settled for `deliverTimeout`; `hasDelivered`: something of it has been
-   * delivered since this member began to rule.
+   * No delivery on some channel has settled for `deliverTimeoutMs`. `hasDelivered`: one has
+   * succeeded on that channel since this member became primary.
    */
   | { readonly type: 'stuck'; readonly hasDelivered: boolean }
   | { readonly type: 'timer'; readonly name: TimerName }
-  /** The user wants the other member to rule; given up when it is not drained in `deadline`. */
+  /** The user requests a switchover. It is abandoned unless `drained` follows within `deadline`. */
   | { readonly type: 'switchover-asked'; readonly deadline: Millis }
   | { readonly type: 'switchover-cancelled' }
-  /** The operator says that nobody else rules, or will. */
+  /** The operator asserts that no other member is or will become primary. */
   | { readonly type: 'force-asked' }
-  /** They take that back; what was claimed by then is followed to its end. */
+  /** The operator withdraws that assertion. A claim already made still runs to completion. */
   | { readonly type: 'force-cancelled' }
-  /** Intake is held, and all that was taken in is acknowledged, delivered and noticed. */
+  /** Input is paused, and all frames, outputs and notices are delivered and acknowledged. */
   | { readonly type: 'drained' }
   /**
-   * The primary hands its rule over on the data stream. `isExact`: this member holds just what that
-   * one says it holds, no less and no more, and has processed it.
+   * The primary's `hand-over` message arrived. `isExact`: this member holds exactly what the
+   * message describes, and has processed it.
    */
   | {
       readonly type: 'handed-over'
@@ -114,34 +120,37 @@ export type CoreInput =
       readonly epoch: Epoch
       readonly isExact: boolean
     }
-  /** What this member holds, counted after it has stopped ruling beside another one. */
+  /** The server has counted this member's work for split-brain resolution. */
   | ({ readonly type: 'weighed' } & Omit<Weight, 'against'>)
-  /** The arbiter was read, or says that its record has changed. */
+  /** The arbiter's record (`kept`) was read or has changed. */
   | { readonly type: 'kept'; readonly kept: ArbiterRecord | undefined }
-  /** The record of `claim` is the one that the arbiter keeps. */
+  /** The arbiter has stored the record of `claim`. */
   | { readonly type: 'granted'; readonly claim: bigint }
-  /** The arbiter keeps another record than the claim took for granted, and not the claimed one. */
+  /** The arbiter holds `found`, which is neither the expected nor the claimed record. */
   | {
       readonly type: 'refused'
       readonly claim: bigint
       readonly found: ArbiterRecord | undefined
     }
-  /** The arbiter has never heard of `claim`, and will not. */
+  /** `claim` never reached the arbiter, and never will. */
   | { readonly type: 'withdrawn'; readonly claim: bigint }
   | { readonly type: 'close-asked' }
-  /** An effect failed that the order of the list depends on, or an invariant broke. */
+  /** An effect failed, so that later ones cannot run in order, or an invariant was violated. */
   | { readonly type: 'broken' }
 
 /**
- * start: the start window; ask: ask for a load again; reopen: a solo primary's gate after a stall;
- * steady: the pair was whole for so long that earlier resyncs are forgotten; drain: the deadline of
- * a switchover; handover: the wait for a hand-over, or for what became of it.
+ * - `start`: the start window.
+ * - `ask`: the delay before the next transfer request.
+ * - `reopen`: how long an unpaired primary keeps its gate closed after a stall.
+ * - `steady`: the time in sync after which earlier resyncs are forgotten.
+ * - `drain`: the deadline of a switchover.
+ * - `handover`: the wait for a hand-over, or for its confirmation.
  */
 export type TimerName = 'start' | 'ask' | 'reopen' | 'steady' | 'drain' | 'handover'
 
 export type Event = CoreInput & Moment
 
-/** What the arbiter says: decided beside the roles, in `roles/answers.ts`. */
+/** The arbiter's replies, which `roles/arbiter-replies.ts` handles for all roles. */
 export type ArbiterEvent = Extract<Event, { type: 'kept' | 'granted' | 'refused' | 'withdrawn' }>
-/** What the roles decide. */
+/** The events that the handler of the current role receives. */
 export type RoleEvent = Exclude<Event, ArbiterEvent | { type: 'force-asked' | 'force-cancelled' }>

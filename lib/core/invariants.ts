@@ -1,13 +1,13 @@
 /**
- * What must hold in every state and across every transition, checked in tests and in production.
+ * The invariants of every state and transition, checked in tests and in production.
  *
- * Each is a sentence; the first that does not hold is returned, and the runtime then fences the
- * member: a pair that stops speaking can be repaired, one that speaks with two voices cannot.
+ * On a violation the runtime stops the member: an outage can be repaired, whereas conflicting
+ * outputs from two primaries cannot.
  */
 
 import type { CoreConfig, PrimaryState, State } from './state.js'
 
-/** The first rule that `to`, or the way from `from` to it, breaks; undefined when all hold. */
+/** Describes the first invariant that `to` or the transition violates; undefined if all hold. */
 export function brokenInvariant(from: State, to: State, config: CoreConfig): string | undefined {
   return brokenState(to, config) ?? brokenWay(from, to)
 }
@@ -56,9 +56,9 @@ function brokenWay(from: State, to: State): string | undefined {
     }
     return undefined
   }
-  // A reign that was handed over is heard of in the beats before it is taken.
+  // Heartbeats can announce a handed-over epoch before it is accepted, so it may equal `highest`.
   const isTaken = from.role === 'standby' && to.mode === 'paired' && to.epoch > from.epoch
-  // One that was claimed counts as seen since then.
+  // So may a claimed epoch, which raised `highest` when the claim was made.
   const isKnown = isTaken || from.claim?.record.epoch === to.epoch
   const isAbove = isKnown ? to.epoch >= from.highest : to.epoch > from.highest
   return isAbove ? undefined : 'a new reign is not above all that were seen'

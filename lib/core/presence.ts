@@ -1,7 +1,4 @@
-/**
- * What a member says of itself in its beats: a function of its state, so that no rule can forget to
- * say it.
- */
+/** Derives the content of a member's heartbeats from its state, so that the two cannot disagree. */
 
 import { type Epoch, epochOf } from '../util/branded.js'
 import { claimedEpoch } from './claims.js'
@@ -12,28 +9,25 @@ type HeardEvent = Extract<Event, { type: 'heard' }>
 
 const none: Epoch = epochOf(0)
 
-/** What a member that observes draws, and says in every role; no other one draws it. */
+/** The draw that marks an observer. It announces it in every role, and no other member draws it. */
 export const observersDraw = 1n
 
-/** Whether who says that only observes: it never rules, so nobody has to wait for it. */
+/** Whether the sender is an observer. It never becomes primary, so nobody waits for it. */
 export function observes({ draw }: Presence): boolean {
   return draw === observersDraw
 }
 
 /**
- * The reign that the beat thread may renounce on its own while `state` holds, 0 for none: both
- * members are in sync then, so the other one can go on (docs/PROTOCOL.md#8).
+ * The epoch from which the heartbeat thread may step down on its own, or 0. This is allowed only
+ * while both members are in sync, so that the peer can continue (docs/PROTOCOL.md#8).
  */
 export function renounceable(state: State): Epoch {
-  // A reign that was claimed goes with it, as the beats say: see `withClaims`.
+  // A pending claim is given up along with the epoch: see `extendStepDownToClaim`.
   if (state.role === 'standby') return state.epoch
   return state.role === 'primary' && state.mode === 'paired' ? state.epoch : none
 }
 
-/**
- * Whether this standby wants its primary to renounce: it hangs, says that this member is in sync,
- * and there is no reason to doubt that.
- */
+/** Whether the primary hangs while this standby is certain to be in sync with it. */
 function isPrimaryHung(state: StandbyState, config: CoreConfig): boolean {
   const { peer, distrustsBefore } = state
   if (peer?.incarnation !== state.primary || peer.condition !== 'alive') return false
@@ -42,14 +36,17 @@ function isPrimaryHung(state: StandbyState, config: CoreConfig): boolean {
   return role === 'primary' && epoch === state.epoch && inSync === config.incarnation
 }
 
-/** The reign in which this standby asks the other one to renounce. */
+/** The epoch from which this standby asks the peer to step down, or 0. */
 function askedBy(state: StandbyState, config: CoreConfig): Epoch {
   const { epoch, handover } = state
   if (handover?.phase === 'asked') return handover.former
   return isPrimaryHung(state, config) ? epoch : none
 }
 
-/** What a claim may yet give to `state`; what a fenced member wants itself it does not give up. */
+/**
+ * The claimed epoch to announce. A fenced member omits a claim that it made in order to resume:
+ * next to its step-down, the peer would read that claim as given up.
+ */
 function claimedBy(state: State): Epoch {
   const type = state.claim?.purpose.type
   const isWanted = state.role === 'fenced' && (type === 'take-back' || type === 'begin')
@@ -57,8 +54,8 @@ function claimedBy(state: State): Epoch {
 }
 
 /**
- * What is heard as it is meant: whoever has renounced its reign gives up what it has claimed in it,
- * too, also where a beat thread renounced for a server that is dead.
+ * Normalizes a heartbeat: a peer that stepped down from its epoch has also given up the epoch that
+ * it claimed. This holds even if a heartbeat thread stepped down for a dead server.
  */
 export function withClaims(heard: HeardEvent): HeardEvent {
   const { epoch, renounced, claimed } = heard.presence
@@ -66,7 +63,7 @@ export function withClaims(heard: HeardEvent): HeardEvent {
   return { ...heard, presence: { ...heard.presence, renounced: claimed } }
 }
 
-/** What the beats of a member in `state` say. */
+/** The content of the heartbeats of a member in `state`. */
 export function presenceOf(state: State, config: CoreConfig): Presence {
   const base = {
     role: state.role,
@@ -94,7 +91,7 @@ export function presenceOf(state: State, config: CoreConfig): Presence {
     case 'loading':
       return {
         ...base,
-        // Nobody waits for a state that will never rule.
+        // An observer never becomes primary, so the peer must not wait for its state.
         isBlank: !state.hasState || config.isObserver === true,
         epoch: state.epoch,
         history: state.history,

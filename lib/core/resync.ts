@@ -1,10 +1,9 @@
 /**
- * A standby that loses step: how often in a row, and how long it waits before it loads again.
+ * Back-off for a standby that repeatedly loses sync (docs/PROTOCOL.md#6).
  *
- * A load costs the primary a walk over its whole state, and whoever loses step again and again
- * (a program that is not deterministic, a member that is too slow) would make it load for ever. The
- * first two times it loads at once; from the third on it waits, longer each time, and both members
- * raise an alarm. The count begins anew when the pair was whole for ten windows.
+ * Each transfer makes the primary walk its whole state, and a nondeterministic application or a
+ * slow member would request transfers forever. The first two resyncs start at once. From the third,
+ * the standby waits increasingly long and both members raise a fault.
  */
 
 import type { ResyncReason } from '../api/events.js'
@@ -13,18 +12,18 @@ import type { Effect } from './effect.js'
 import type { Moment } from './event.js'
 import type { CoreConfig, LostStep, Presence } from './state.js'
 
-/** Times in a row from which on it waits, and the alarm is raised. */
+/** The number of consecutive resyncs at which the back-off and the fault begin. */
 export const resyncsToAlarm = 3
-/** More are not counted: the wait has long reached its bound. */
+/** The count stops here, long after the wait has reached its maximum. */
 const mostInARow = 100
-/** Windows that the first wait takes at most, half of it at least; each further one is doubled. */
+/** Upper bound of the first wait. It doubles with each further resync. */
 const firstWait = 1
-/** Windows that a wait takes at most: half a minute by default. */
+/** Upper bound of any wait: 30 s with the default window. */
 const longestWait = 60
-/** Windows after which a pair that stayed whole counts as sound: several loads of a usual state. */
+/** Time in sync that resets the count: enough for several transfers of a typical state. */
 const steadyWindows = 10
 
-/** A standby that lost step `before` times in a row does so again. */
+/** Describes the next resync of a standby that has had `previous` consecutive ones. */
 export function loseStep(
   reason: ResyncReason,
   before: number,
@@ -35,7 +34,7 @@ export function loseStep(
   return { reason, inARow, wait: waitOf(inARow, moment, config) }
 }
 
-/** Between a half and the whole of the bound, so that nothing else keeps time with it. */
+/** Jitters between half and all of the bound, to avoid falling in step with a periodic cause. */
 function waitOf(inARow: number, { entropy }: Moment, { window }: CoreConfig): Millis {
   if (inARow < resyncsToAlarm) return millis(0)
   const windows = Math.min(longestWait, firstWait * 2 ** (inARow - resyncsToAlarm))
@@ -43,7 +42,7 @@ function waitOf(inARow: number, { entropy }: Moment, { window }: CoreConfig): Mi
   return millis(Math.ceil(window * windows * (0.5 + share / 2)))
 }
 
-/** How long a member must be in sync until what it lost before is forgotten. */
+/** How long a standby must stay in sync until its resync count is reset. */
 export function steadyDelay({ window }: CoreConfig): Millis {
   return millis(steadyWindows * window)
 }
@@ -52,7 +51,7 @@ export function emitResync(member: MemberId, lost: LostStep): Effect {
   return { type: 'tell-resync', member, ...lost }
 }
 
-/** What a beat says of it that the one before, of the same incarnation, did not. */
+/** The resync that `now` reports, unless the same incarnation already reported it in `before`. */
 export function newlyLost(before: Presence | undefined, now: Presence): LostStep | undefined {
   const { lost } = now
   const known = before?.lost

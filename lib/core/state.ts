@@ -1,103 +1,118 @@
 /**
- * What a member knows when it decides: the whole state of the rules, and nothing else.
+ * The state and configuration of the core, the state machine that decides a member's role.
  *
- * The state is a union on `role`; a field exists only in the roles where it means something. It
- * holds no queue, socket, buffer or promise: frames and outputs live in `sync/` and `server/`,
- * which report what matters here as events. Everything is deeply read-only: `step` returns a new
- * state.
+ * `State` is a union on `role`, and a field exists only in the roles that use it. It is immutable
+ * and holds no queue, socket, buffer or promise: frames and outputs live in `server/`, which
+ * reports to the core through events.
+ *
+ * States are published on a diagnostics channel, so field names and string values are fixed. In
+ * them, "renounce" means step down, "load" means state transfer and "mirror" means follower. Epoch
+ * 0 always means none.
  */
 
 import type { Mode, ResyncReason, Role, Verdict, Weight } from '../api/events.js'
 import type { Epoch, HistoryId, Incarnation, Instant, MemberId, Millis } from '../util/branded.js'
 
-/** What each beat of a member says of it. The numbers of section "for show" travel beside it. */
+/** What a member announces in every heartbeat. Derived from its state by `presenceOf`. */
 export interface Presence {
   readonly role: Role
+  /** Set only by a primary, which announces `pairing` as `solo`. */
   readonly mode: Mode | undefined
-  /** Holds no state of any history. */
+  /** The member is empty: it holds no state that it could become primary with. */
   readonly isBlank: boolean
-  /** The reign that this member rules or follows; 0 before any. */
+  /** The epoch in which the member is, or last was, primary or follower. */
   readonly epoch: Epoch
+  /** The history of `epoch`; undefined while starting or stopped. */
   readonly history: HistoryId | undefined
-  /** This member's number in the draw between two blank members; 0 outside it. */
+  /**
+   * The member's number in the draw between two empty members; 0 unless it is starting. An observer
+   * always announces `observerDraw`.
+   */
   readonly draw: bigint
-  /** The other's number as heard; the draw is decided when both see their own echoed. */
+  /** The peer's `draw` as last received. A member decides only once its own number is echoed. */
   readonly drawEcho: bigint
-  /** "You, this incarnation, are in sync in my epoch." Undefined: nobody is. */
+  /** The standby that a paired primary confirms as in sync in `epoch`. */
   readonly inSync: Incarnation | undefined
-  /** The reign in which this member has given up sending or acknowledging, for good; 0: none. */
+  /**
+   * The epoch from which the member has stepped down: it will never again send or acknowledge in
+   * it. Above `epoch` if it also gave up an epoch that it claimed or was offered.
+   */
   readonly renounced: Epoch
-  /** A reign that may yet be granted; whoever renounces its own gives that up too. 0: none. */
+  /** An epoch that the arbiter may still grant. Stepping down from `epoch` gives it up too. */
   readonly claimed: Epoch
   /**
-   * "Renounce in this reign": asked by a primary whose standby acknowledges too late, or by a
-   * standby whose primary hangs; 0: not asked.
+   * The epoch from which the peer is asked to step down. Set by a primary whose standby
+   * acknowledges too late, or by a standby whose primary hangs or has not confirmed a hand-over.
    */
   readonly askRenounce: Epoch
-  /** Why this member, which loads, is no longer in sync; undefined where it never was. */
+  /** Why a loading member lost sync; undefined if it was not in sync before. */
   readonly lost: LostStep | undefined
-  /** What this member holds, after it has met the other one, which ruled apart from it. */
+  /** The work that the member reports for split-brain resolution. */
   readonly weight: Weight | undefined
-  /** Digest of all that must match in both; nobody rules or follows across a difference. */
+  /** Digest of the settings that must match. Members whose digests differ never pair. */
   readonly settings: bigint
 }
 
-/** Why a member that was in sync loads again, and how long it waits before it asks. */
+/** Why a former standby resynchronizes, and how long it waits first. */
 export interface LostStep {
   readonly reason: ResyncReason
-  /** 1 for the first time since the pair was last whole for a while. */
+  /** Consecutive resyncs including this one, from 1. Resets after a stable period in sync. */
   readonly inARow: number
-  /** Whole milliseconds. */
+  /** Back-off before the next transfer request, in whole milliseconds. */
   readonly wait: Millis
 }
 
-/** Each member's copy of who rules; changed before it is acted upon. */
+/** The pair's record (docs/PROTOCOL.md#3). It is stored before any action that depends on it. */
 export interface PairRecord {
   readonly history: HistoryId
   readonly epoch: Epoch
   readonly primary: MemberId
-  /** Who holds all that was accepted or released: the only ones that may take over. */
+  /** The incarnations that hold everything accepted or released. Only they may take over. */
   readonly inSync: readonly Holder[]
 }
 
-/** What a member knows of former reigns when it starts. */
+/** What a starting member reads from its folder (docs/PROTOCOL.md#22). */
 export interface Remembered {
   readonly record: PairRecord | undefined
-  /** No reign above it was ever used here. */
+  /** This member has never used an epoch above this one. */
   readonly highest: Epoch
 }
 
-/** The record as an arbiter keeps it. */
+/** The record as stored by an arbiter. */
 export interface ArbiterRecord extends PairRecord {
-  /** 128 random bits of the claim that wrote it: by them a lost answer is found when it is read. */
+  /**
+   * The 128-bit random ID of the claim that wrote it. It reveals the outcome if a reply is lost.
+   */
   readonly claim: bigint
 }
 
-/** What the arbiter was asked for and has not answered (docs/PROTOCOL.md#21). */
+/** An unanswered compare-and-swap at the arbiter (docs/PROTOCOL.md#21). */
 export interface Claim {
   readonly purpose: ClaimPurpose
+  /** The record to store. */
   readonly record: ArbiterRecord
-  /** What the arbiter kept when it was asked; undefined: nothing. */
+  /** The record to replace; undefined if the arbiter had none. */
   readonly expected: ArbiterRecord | undefined
-  /** By an operator's word, in the place of a record that is lost. */
+  /** Made by `force()` after the arbiter lost its record. If withdrawn, `kept` is `lost` again. */
   readonly isOverLost?: true
 }
 
-/** Why a history begins. */
+/** Why a new history begins. */
 export type BeginCause = 'draw-won' | 'first-up' | 'peer-lost' | 'forced'
 
+/** What the member does if the claim is granted. */
 export type ClaimPurpose =
-  /** A history, from `init()` or over the state that is there. */
+  /** Begin a new history, from `init()` or from the state that the member holds. */
   | { readonly type: 'begin'; readonly cause: BeginCause }
-  /** The reign of a primary that was found lost. */
+  /** Take over from a primary that is lost or has stepped down. */
   | { readonly type: 'take-over'; readonly verdict: Verdict | 'renounced' }
-  /** The own former reign, which nobody else will go on from. */
+  /** Resume as primary after being fenced, because the peer will not continue. */
   | { readonly type: 'take-back' }
-  /** To send unacknowledged again: the standby was found lost. */
+  /** Continue without a standby, in a new epoch. */
   | { readonly type: 'go-solo' }
-  /** To have `mirror` in sync. */
+  /** Record the follower (`mirror`) as in sync. */
   | { readonly type: 'pair'; readonly mirror: Incarnation }
-  /** To name the other one the primary. */
+  /** Record the peer as primary, for a switchover. */
   | { readonly type: 'hand-over' }
 
 /** One incarnation of one member. */
@@ -106,164 +121,192 @@ export interface Holder {
   readonly incarnation: Incarnation
 }
 
-/** The other member as last heard. */
+/** The peer as of its latest heartbeat and the latest verdict on it. */
 export interface PeerView {
   readonly incarnation: Incarnation
   readonly presence: Presence
-  /** The newest own beat that the other has heard: what it says is younger than that beat. */
+  /**
+   * The sequence number of the newest heartbeat of this member that the peer had received. It
+   * proves that `presence` is more recent than that heartbeat.
+   */
   readonly answered: bigint
-  /** A fresh heartbeat takes either verdict back: refusals can come from a firewall. */
+  /** A new heartbeat revokes either verdict, because a firewall can also refuse connections. */
   readonly condition: 'alive' | 'process-gone' | 'unreachable'
-  /** The highest reign that it has claimed, and may have used up. */
+  /** The highest epoch that this incarnation has claimed and so may have used up. */
   readonly claimed: Epoch
-  /** Set while its event loop hangs, though it lives: inside which frame, 0 where none is known. */
+  /** Set while the peer's event loop hangs: the frame that it hangs in, or 0 if unknown. */
   readonly hungIn: number | undefined
 }
 
-/** What a member knows in every role. */
+/** The fields of every role. */
 export interface Common {
-  /** The other member, once heard freshly. */
+  /** Undefined until the first valid heartbeat. Kept after a verdict. */
   readonly peer: PeerView | undefined
-  /** The incarnation at the other end of the data link, while it is up. */
+  /** The incarnation at the other end of the data link; undefined while the link is down. */
   readonly link: Incarnation | undefined
-  /** The newest record this member knows of: its own, or what it heard of a primary. */
+  /**
+   * The newest known record: written by this member, read from its folder, or derived from a
+   * primary's heartbeat. A primary's record names it as primary and in sync in its current epoch.
+   */
   readonly record: PairRecord | undefined
-  /** Highest reign ever seen; the next one lies above. */
+  /** The highest epoch seen or claimed. Never decreases; every new epoch lies above it. */
   readonly highest: Epoch
-  /** What `highest` became when the other one asked for a load: whatever began since is above. */
+  /**
+   * The value to which the peer's transfer request last raised `highest`. That only reserves
+   * numbers, so `highest` is evidence of a later epoch only if it is above this value.
+   */
   readonly highestAtAsk: Epoch
   /**
-   * What the arbiter keeps, as read last; nothing: no record yet; lost: less than it had, so it is
-   * asked no more; undefined: not read yet.
+   * The arbiter's record as last read. An older record never replaces a newer one.
+   *
+   * - `undefined`: not read yet.
+   * - `'nothing'`: the arbiter has no record yet.
+   * - `'lost'`: the arbiter went back to an older record or none, and receives no more claims.
    */
   readonly kept: ArbiterRecord | 'nothing' | 'lost' | undefined
-  /** Asked of the arbiter, not answered: it may come true at any time, and no time ends it. */
+  /** The pending claim, at most one. It may be granted at any time, so it never times out. */
   readonly claim: Claim | undefined
 }
 
-/** A member that an operator may force. */
+/** The fields of the roles to which `force()` can apply. */
 interface Forceable extends Common {
-  /** It was forced, and waits for what the arbiter keeps. */
+  /** `force()` was called, and the member is waiting for the arbiter's record. */
   readonly isForced?: boolean
 }
 
-/** Blank; looks for the other. */
+/** An empty member that is looking for its peer. */
 export interface StartingState extends Forceable {
   readonly role: 'starting'
-  /** listening: for the start window; drawing: both blank; waiting: for somebody to rule. */
+  /**
+   * - `listening`: the start window is running.
+   * - `drawing`: both members are empty and compare random numbers.
+   * - `waiting`: this member may not begin a history and waits for a primary.
+   */
   readonly phase: 'listening' | 'drawing' | 'waiting'
-  /** Own number in the draw, never 0. */
+  /** This member's number in the draw. Never 0, and `observerDraw` only for an observer. */
   readonly draw: bigint
 }
 
-/** Takes the state over from a primary. Never promotable. */
+/** A member that receives a state transfer. It never becomes primary from this role. */
 export interface LoadingState extends Common {
   readonly role: 'loading'
-  /** asking: no image yet; catching-up: the image is installed and the tail is being followed. */
+  /** `asking`: needs a snapshot. `catching-up`: has installed it and follows the later frames. */
   readonly phase: 'asking' | 'catching-up'
+  /** The primary that this member loads from. */
   readonly primary: Incarnation
-  /** The reign of that primary. */
+  /** That primary's epoch. */
   readonly epoch: Epoch
   readonly history: HistoryId
-  /** Holds a whole state, perhaps an older one: it is not blank. */
+  /** The member holds a complete state, possibly outdated, and so is not empty. */
   readonly hasState: boolean
-  /** The reign in which this member, formerly in sync, has renounced; 0: none. */
+  /** The epoch from which this member has stepped down. */
   readonly renounced: Epoch
-  /** Loads that failed, installed or not, since this member began to load: sets the back-off. */
+  /** Failed transfers, installed or not, since loading began. Determines the retry delay. */
   readonly failures: number
-  /** Why it is no longer in sync; undefined for a member that was not, or not with this primary. */
+  /** Why this member lost sync; undefined if it was never in sync with this primary. */
   readonly lost: LostStep | undefined
-  /** It has lost step too often and waits for its timer before it asks for a load. */
+  /** The resync back-off is running: no transfer is requested until the `ask` timer fires. */
   readonly isHeldOff: boolean
   /**
-   * Set after the beat thread stood still for a window: a word "in sync" on the data stream may be
-   * older than that. Goes along into `standby`; cleared by a beat of the same reign that answers
-   * this own beat.
+   * Set after a stall, because an `in-sync` message on the data link may predate it. Carried over
+   * to `StandbyState.distrustsBefore`, or cleared by a heartbeat of the same epoch that answers
+   * this sequence number.
    */
   readonly distrustsBefore: bigint | undefined
-  /** Of an observer: it holds what a standby would; told: it has said that it would take over. */
+  /**
+   * Only for an observer. `ready`: it holds what a standby would hold. `told`: it has reported that
+   * it would take over.
+   */
   readonly standsIn: 'ready' | 'told' | undefined
 }
 
-/** In sync with a primary: may take over. */
+/** A member that is in sync with a primary and may take over. */
 export interface StandbyState extends Forceable {
   readonly role: 'standby'
+  /** The primary that this member follows. */
   readonly primary: Incarnation
+  /** That primary's epoch. */
   readonly epoch: Epoch
   readonly history: HistoryId
-  /** How often in a row it has lost step before; 0 once the pair was whole for a while. */
+  /** Consecutive resyncs so far. The `steady` timer resets it to 0. */
   readonly resyncs: number
   /**
-   * Set while this member must not believe that it is in sync: its beat thread stood still for a
-   * window, and no beat that answers this own beat or a later one has said "you are in sync" since.
+   * Set after the heartbeat thread stalled for a window, to the sequence number of its first
+   * heartbeat since. The primary may have gone solo meanwhile, so this member does not rely on
+   * being in sync until a reply to that heartbeat, or a later one, confirms it.
    */
   readonly distrustsBefore: bigint | undefined
-  /**
-   * Set while this member, which ruled before and has named the other one the primary of `epoch`,
-   * has not heard it rule.
-   */
+  /** Set on a former primary from its hand-over until the peer announces itself as primary. */
   readonly handover: Handover | undefined
 }
 
-/** A reign that was given away by hand-over (docs/PROTOCOL.md#17). */
+/** A hand-over that the peer has not confirmed yet (docs/PROTOCOL.md#17). */
 export interface Handover {
-  /** The reign that this member ruled until then. */
+  /** The epoch in which this member was primary. */
   readonly former: Epoch
   /**
-   * sent: whether the other one has taken it is not known. asked: neither that nor its renunciation
-   * was heard for a window, so it is asked to renounce.
+   * `sent`: the outcome is unknown. `asked`: the peer neither confirmed nor stepped down within a
+   * window, and is now asked to step down from `former`.
    */
   readonly phase: 'sent' | 'asked'
-  /** When the switchover was asked for. */
+  /** When the switchover was requested. */
   readonly since: Instant
 }
 
-/** Rules. */
+/** The member that orders inputs and sends outputs. */
 export interface PrimaryState extends Forceable {
   readonly role: 'primary'
+  /** Odd for member `a`, even for `b`. Never decreases. */
   readonly epoch: Epoch
   readonly history: HistoryId
   /**
-   * solo: has the right to send unacknowledged. pairing: still has it and gives it up: releases
-   * only what is acknowledged, until all is. paired: the other is in sync; sends only what it
-   * acknowledged.
+   * - `solo`: releases outputs without acknowledgement.
+   * - `pairing`: releases only acknowledged outputs, but may still return to `solo` freely.
+   * - `paired`: the record names the standby as in sync. Going solo requires a new epoch.
    */
   readonly mode: 'solo' | 'pairing' | 'paired'
-  /** Who is being fed, always a member that was heard; defined in `pairing` and `paired`. */
-  readonly mirror: Incarnation | undefined
-  /** The other was asked to renounce in this reign. */
-  readonly hasAsked: boolean
-  /** The other one gave up its reign for this one, perhaps because its deliveries were stuck. */
-  readonly isGiven: boolean
   /**
-   * A planned switchover is under way since then: intake is held until all that was taken in is
-   * settled. Only in `paired`.
+   * The follower that receives the replication stream. Always defined in `pairing` and `paired`,
+   * and always an incarnation whose heartbeats have been received.
    */
+  readonly mirror: Incarnation | undefined
+  /** The standby has been asked to step down from this epoch. */
+  readonly hasAsked: boolean
+  /** This member took over because the peer stepped down, perhaps over stuck deliveries. */
+  readonly isGiven: boolean
+  /** When the running switchover began. Input is paused while it is set. Only in `paired`. */
   readonly switchingSince: Instant | undefined
-  /** As in standby: the gate stays shut until the other has answered, or (solo) for a window. */
+  /**
+   * Set after a stall, as in `StandbyState`. The gate stays closed until the peer answers this
+   * heartbeat or, unless paired, until a window has passed.
+   */
   readonly distrustsBefore: bigint | undefined
 }
 
-/** Holds a state and may not act: it renounced, or cannot know what the other did. */
+/** A member that holds state but may not act: it stepped down or cannot know what the peer did. */
 export interface FencedState extends Forceable {
   readonly role: 'fenced'
+  /** The epoch of the state that it holds. */
   readonly epoch: Epoch
   readonly history: HistoryId
+  /** The epoch from which it has stepped down. */
   readonly renounced: Epoch
-  /** It halted before a suspect frame: only an operator may have it go on, whatever `onLoss`. */
+  /** Halted by `onSuspect` or `reunion`. It does not resume on its own, regardless of `onLoss`. */
   readonly isHalted: boolean
-  /** The frame inside which the primary hung that it has followed, if it did. */
+  /** The frame in which its primary hung, if any. */
   readonly suspect?: number
-  /** The reign of the other one, which ruled too, until it is decided who goes on. */
+  /** The epoch of the rival primary, while a split brain is unresolved. */
   readonly met?: Epoch
-  /** Defined as soon as it is counted. */
+  /** This member's work in a split brain, once the server has counted it. */
   readonly weight?: Weight
 }
 
-/** Closed. Final. */
+/** A closed member. It never leaves this role. */
 export interface StoppedState extends Common {
   readonly role: 'stopped'
+  /** The last epoch in which it was primary or follower. */
   readonly epoch: Epoch
+  /** The epoch from which it stepped down, so that the peer can continue at once. */
   readonly renounced: Epoch
 }
 
@@ -275,24 +318,28 @@ export type State =
   | FencedState
   | StoppedState
 
-/** What the rules need to know of the options. */
+/** The options that the core depends on. */
 export interface CoreConfig {
   readonly self: MemberId
   readonly incarnation: Incarnation
-  /** It follows and never rules. */
+  /** The member only follows, and never becomes standby or primary. */
   readonly isObserver?: boolean
-  /** Digest of all that must match. */
+  /** Digest of the settings that must match. */
   readonly settings: bigint
+  /** How long a starting member listens for its peer before it may begin a history. */
   readonly startWindow: Millis
+  /** How long a member may be silent before its peer suspects it. */
   readonly window: Millis
-  /** Whether an arbiter gives the right to send unacknowledged; without one a verdict does. */
+  /** Whether a claim is needed to continue without a lost peer. Otherwise a verdict suffices. */
   readonly hasArbiter: boolean
-  /** How long a standby leaves a primary that may live the first claim. */
+  /** How long a standby delays its claim, so that a primary that is alive can claim first. */
   readonly headStart: Millis
+  /** Whether a member begins a new history when the newest state may be lost. */
   readonly onLoss: 'wait' | 'go'
-  /** What a takeover does with a frame inside which the former primary hung. */
+  /** What a takeover does with the frame in which the former primary hung. */
   readonly onSuspect: 'retry' | 'skip' | 'halt'
+  /** Whether a primary whose deliveries are stuck steps down in favour of its standby. */
   readonly onStuckDeliver: 'retry' | 'switch'
-  /** When two that ruled apart meet, and both have worked: the one with more goes on, or nobody. */
+  /** Resolves a split brain in which both did work: the one with more continues, or both halt. */
   readonly reunion: 'more-work' | 'halt'
 }

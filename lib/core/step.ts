@@ -1,9 +1,9 @@
 /**
- * The rules of the pair: `step(state, event, config)` returns the next state and what must be done.
+ * The role state machine: `step(state, event, config)` returns the next state and its effects.
  *
- * Pure and total: no clock, no randomness, no I/O, and it never throws for any event in any state.
- * Before a role sees an event, the rules that hold in every role are applied here: what is known of
- * the other member is brought up to date, and words of a former incarnation are dropped.
+ * It is pure and total: it uses no clock, randomness or I/O, and throws for no event in any state.
+ * Each step first updates what is known about the peer and drops events about a former incarnation.
+ * It then calls the handler of the current role in `roles/`, and finally announces what changed.
  */
 
 import { type Epoch, epochOf, type Incarnation, peerOf } from '../util/branded.js'
@@ -24,8 +24,8 @@ import type { CoreConfig, PeerView, Presence, StartingState, State, StoppedState
 import { announce, chain, common, emitRole, go, isAlive, noEpoch, stay } from './transition.js'
 
 /**
- * Highest reign that is believed. Each reign is above all that were heard, so one at the end of the
- * numbers would leave none to go on with; this leaves two billion.
+ * Larger epochs from the peer are ignored. Every new epoch must exceed all known ones, so a value
+ * near 2^53 would leave none to use. This limit leaves two billion per member.
  */
 const highestHeard = 2 ** 53 - 2 ** 32
 
@@ -45,6 +45,7 @@ export function initialState(draw: bigint): StartingState {
   }
 }
 
+/** Applies one event. The runtime stores the returned state and executes the effects in order. */
 export function step(state: State, said: Event, config: CoreConfig): Transition<State> {
   const event = said.type === 'heard' ? withClaims(said) : said
   if (event.type === 'close-asked' || event.type === 'broken')
@@ -79,9 +80,7 @@ function isAnswer(event: Event): event is ArbiterEvent {
   return ['kept', 'granted', 'refused', 'withdrawn'].includes(event.type)
 }
 
-/**
- * What is known of the other member after `event`; undefined when the event is about a former one.
- */
+/** Updates what is known about the peer. Returns undefined to drop a stale or repeated event. */
 function observe(state: State, event: Event, config: CoreConfig): Transition<State> | undefined {
   if (state.role === 'stopped') return stay(state)
   switch (event.type) {
@@ -115,13 +114,13 @@ function observe(state: State, event: Event, config: CoreConfig): Transition<Sta
   }
 }
 
-/** Reigns that are given from here on lie above what the other one may have used. */
+/** Raises `highest`, so that future epochs lie above any that the peer may have used. */
 function above(state: State, highest: Epoch | undefined): State {
   const isBelieved = highest !== undefined && highest <= highestHeard && highest > state.highest
   return isBelieved ? { ...state, highest, highestAtAsk: highest } : state
 }
 
-/** A member that is not heard is lost or was never known: how its loop does says nothing then. */
+/** Ignores hang reports about a peer that is lost or unknown, since they mean nothing then. */
 function noteHung(
   state: State,
   incarnation: Incarnation,
@@ -132,7 +131,10 @@ function noteHung(
   return stay({ ...state, peer: { ...peer, hungIn } })
 }
 
-/** A fresh beat. One of another incarnation proves the former gone (docs/PROTOCOL.md#2). */
+/**
+ * Applies a heartbeat. A new incarnation proves that the former one is gone (docs/PROTOCOL.md#2),
+ * so that verdict is processed first, as a step of its own.
+ */
 function hear(
   state: State,
   event: Extract<Event, { type: 'heard' }>,
@@ -157,6 +159,7 @@ function hear(
     const highest = Math.max(then.highest, event.presence.epoch, event.presence.renounced)
     const lost = newlyLost(isNewborn ? undefined : former?.presence, event.presence)
     const told = lost ? [emitResync(peerOf(config.self), lost)] : []
+    // The peer was only unreachable and is back, so a claim caused by its loss is obsolete.
     const isBack = then.peer?.condition === 'unreachable' && isForLoss(then.claim)
     const effects: Effect[] = isBack ? [...told, { type: 'withdraw-claim' }] : told
     return go({ ...then, peer, highest: epochOf(highest) }, ...effects)
@@ -169,10 +172,11 @@ function found(event: Event, incarnation: Incarnation): Event {
 }
 
 /**
- * Every change of what a member is stands in its beats: added here where a role did not say it
- * itself. What was said before the last change (a newborn proves its former self gone, and is heard
- * in the same step) is said anew. What is claimed is said before it is asked for: should this
- * process be killed between the two, its unit renounces what it has said.
+ * Adds an `announce` effect if the presence differs from the last one announced, so that no handler
+ * can forget it. A step can change it twice, when a heartbeat comes from a new incarnation.
+ *
+ * The announcement precedes any claim: if the process dies in between, its unit can then step down
+ * from the claimed epoch.
  */
 function sayWhatChanged(
   from: State,
@@ -205,10 +209,7 @@ function isSame(one: Presence, other: Presence): boolean {
   )
 }
 
-/**
- * The reign that a member which ends gives up, or had given up before; one that it has claimed and
- * may yet be granted, too.
- */
+/** The epoch from which a stopping member steps down, or already has, including a pending claim. */
 function renouncedBy(state: State): Epoch {
   const isActive = state.role === 'primary' || state.role === 'standby'
   const held = 'renounced' in state ? state.renounced : noEpoch
@@ -216,9 +217,8 @@ function renouncedBy(state: State): Epoch {
 }
 
 /**
- * The member ends. A primary or standby renounces its reign, so that the other may go on at once; a
- * primary first lets what is being delivered settle. After a broken invariant nothing is said but
- * the role.
+ * Stops the member. A primary or standby steps down, so that the peer can continue at once. A
+ * primary first waits for running deliveries, unless it stops because of an internal failure.
  */
 function stop(state: State, why: 'close-asked' | 'broken', config: CoreConfig): Transition<State> {
   if (state.role === 'stopped') return stay(state)

@@ -1,7 +1,4 @@
-/**
- * Small tools that every role file uses: staying, moving, and the sentences that several roles
- * share.
- */
+/** Constructors, predicates and transitions that several roles share. */
 
 import type { RoleCause, Verdict } from '../api/events.js'
 import {
@@ -30,17 +27,17 @@ import type {
 
 export const noEpoch: Epoch = epochOf(0)
 
-/** Nothing changes, and that is meant. */
+/** A transition without effects. */
 export function stay<Of extends State>(state: Of): Transition<Of> {
   return { state, effects: [] }
 }
 
-/** The state changes, perhaps with effects. */
+/** A transition to `state`, with `effects` in order. */
 export function go<Of extends State>(state: Of, ...effects: readonly Effect[]): Transition<Of> {
   return { state, effects }
 }
 
-/** `first`, then what `next` makes of its state. */
+/** Applies `next` to the state that `first` reached, and concatenates their effects. */
 export function chain<From extends State, To extends State>(
   first: Transition<From>,
   next: (state: From) => Transition<To>,
@@ -49,19 +46,17 @@ export function chain<From extends State, To extends State>(
   return { state: second.state, effects: [...first.effects, ...second.effects] }
 }
 
-/** What the type system excludes is a mistake of this library: it is said, never passed over. */
+/** Ends an exhaustive switch. Reaching it is a bug in this library. */
 export function assertNever(value: never): never {
   const found: unknown = value
   const isTagged = typeof found === 'object' && found !== null && 'type' in found
   throw new TypeError(`no case for ${String(isTagged ? found.type : found)}`)
 }
 
-/** Say in the beats what `state` means. */
 export function announce(state: State, config: CoreConfig): Effect {
   return { type: 'announce', presence: presenceOf(state, config) }
 }
 
-/** Tell the user that the role changed. */
 export function emitRole(from: State, to: State, cause: RoleCause, verdict?: Verdict): Effect {
   return {
     type: 'tell-role',
@@ -74,7 +69,7 @@ export function emitRole(from: State, to: State, cause: RoleCause, verdict?: Ver
   }
 }
 
-/** A number for the draw: the low 64 bits, never 0, nor that of a member which observes. */
+/** A 64-bit number for the draw. Never 0, and `observerDraw` only for an observer. */
 export function drawFrom(
   { entropy }: Pick<Moment, 'entropy'>,
   { isObserver }: Pick<CoreConfig, 'isObserver'>,
@@ -84,27 +79,27 @@ export function drawFrom(
   return draw > observersDraw ? draw : observersDraw + 1n
 }
 
-/** A history id from the event's randomness. */
 export function newHistory(moment: Moment): HistoryId {
   return historyId(BigInt.asUintN(128, moment.entropy).toString(16).padStart(32, '0'))
 }
 
-/** The fields of every state, as they are. */
+/** The fields that carry over into any new role. */
 export function common(state: State): Common {
   const { peer, link, record, highest, highestAtAsk, kept, claim } = state
   return { peer, link, record, highest, highestAtAsk, kept, claim }
 }
 
 /**
- * The next reign of this member: above all that were ever seen. Who does not rule may just have
- * been given the first one above, and not know it: that number is left out, so that no two reigns
- * bear the same (docs/PROTOCOL.md#17).
+ * The next epoch of this member's parity, above all known ones. A member that is not primary skips
+ * one: a hand-over that it has not seen may carry that number, and no two epochs may share one
+ * (docs/PROTOCOL.md#17).
  */
 export function nextOwnEpoch(state: State, config: CoreConfig): Epoch {
   const next = nextEpoch(state.highest, config.self)
   return state.role === 'primary' ? next : nextEpoch(next, config.self)
 }
 
+/** A record with this member as primary, and with it and `others` in sync. */
 export function recordOf(
   history: HistoryId,
   epoch: Epoch,
@@ -115,18 +110,18 @@ export function recordOf(
   return { history, epoch, primary: config.self, inSync: [self, ...others] }
 }
 
-/** A peer that is alive, rules, and agrees on all that must match: one to load from. */
+/** The peer, if it is a live primary with matching settings and so can be loaded from. */
 export function primaryPeer(state: State, config: CoreConfig): PeerView | undefined {
   const peer = state.peer
   if (peer?.condition !== 'alive' || peer.presence.role !== 'primary') return undefined
   const { settings, history, epoch, renounced } = peer.presence
   if (settings !== config.settings || history === undefined) return undefined
-  // Its beat thread has renounced this reign, and its event loop does not know it yet.
+  // Its heartbeat thread has stepped down, and its event loop has not noticed yet.
   if (renounced >= epoch) return undefined
   return peer
 }
 
-/** Begin to load from `peer`, a ruling one. */
+/** Starts a state transfer from `peer`, which must be a primary. */
 export function loadFrom(
   state: State,
   peer: PeerView,
@@ -137,7 +132,7 @@ export function loadFrom(
   const { epoch, history } = peer.presence
   if (history === undefined) return stay(state)
   const holder: Holder = { member: config.self === 'a' ? 'b' : 'a', incarnation: peer.incarnation }
-  // Another reign of the same primary: what made this member wait has not changed.
+  // A new epoch of the same primary does not remove the cause of a resync, so keep the back-off.
   const again = state.role === 'loading' && state.primary === peer.incarnation ? state : undefined
   const next: LoadingState = {
     ...common(state),
@@ -168,7 +163,7 @@ export function loadFrom(
   return { state: next, effects }
 }
 
-/** What ends a primary's duties, whatever it becomes. */
+/** The effects with which a primary gives up its role, to become fenced or to load. */
 export const standDown: readonly Effect[] = [
   { type: 'close-gate' },
   { type: 'clear-timer', name: 'reopen' },
@@ -176,15 +171,15 @@ export const standDown: readonly Effect[] = [
   { type: 'drop-feed' },
 ]
 
-/** Evidence only: the beats of the lost primary said that it hung, and inside which frame. */
+/** The frame in which the followed primary hung, only if its heartbeats named one. */
 export function hungFrame(state: State): number | undefined {
   if (!('primary' in state) || state.peer?.incarnation !== state.primary) return undefined
   return state.peer.hungIn || undefined
 }
 
 /**
- * Hold what is there and wait: for a ruling peer, or (policy `go`) for the start window. Whoever
- * followed one that hung inside a frame does not go on into it.
+ * Keeps the state and waits for a primary or, with `onLoss: 'go'`, for the start window. Remembers
+ * the frame in which the primary hung, so that `onSuspect` applies if this member continues.
  */
 export function fence(
   state: State,
@@ -210,35 +205,35 @@ export function fence(
 }
 
 /**
- * Whether whoever says `presence` has given up `epoch`: that very reign, or one above it that it
- * claimed in it and will not rule.
+ * Whether the sender of a presence has stepped down from `epoch`: directly, or by giving up a later
+ * epoch that it claimed or was offered while in `epoch`.
  */
 export function hasRenounced({ epoch: own, renounced }: Presence, epoch: Epoch): boolean {
   return renounced === epoch || (own === epoch && renounced > epoch)
 }
 
 /**
- * Whether whoever says `presence` gave up a reign above `epoch` that it had claimed: the arbiter's
- * record may name it alone, or will, so nobody goes on by its renunciation without a claim.
+ * Whether the sender of a presence gave up a claimed epoch above `epoch`. The arbiter's record may
+ * name only the sender, now or later, so its successor must claim despite the step-down.
  */
 export function hasClaimed({ epoch: own, renounced }: Presence, epoch: Epoch): boolean {
   return renounced > Math.max(own, epoch)
 }
 
-/** Whether the last thing known of `incarnation` is that it lives. */
+/** Whether `incarnation` is the current peer and no verdict stands against it. */
 export function isAlive(state: State, incarnation: Incarnation): boolean {
   const { peer } = state
   return peer?.incarnation === incarnation && peer.condition === 'alive'
 }
 
-/** Whether the beat that was heard last answers an own one that is younger than the last stall. */
+/** Whether the peer's latest heartbeat is certainly more recent than this member's last stall. */
 export function isFresh(state: State & { readonly distrustsBefore: bigint | undefined }): boolean {
   const { distrustsBefore, peer } = state
   if (distrustsBefore === undefined) return true
   return peer !== undefined && peer.answered >= distrustsBefore
 }
 
-/** A reign that begins alone, by right: nobody is fed, nobody else is in sync by its record. */
+/** The state of a new solo primary: no follower, and nobody else in sync in its record. */
 export function soloEpoch(
   state: State,
   history: HistoryId,

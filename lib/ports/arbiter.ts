@@ -1,10 +1,9 @@
 /**
- * The port to the arbiter: a third party that keeps the record of the pair and changes it by
- * comparing the whole of it.
+ * The port to the arbiter, a third party that stores the pair's record and updates it by
+ * compare-and-swap. Types only.
  *
- * It keeps and compares, and decides nothing: who may claim, when, and what a lost answer means are
- * matters of the rules. Implementations are in `lib/arbiter`; each passes the same contract test.
- * Must stay types only.
+ * The arbiter decides nothing: the core determines who may claim and when. The implementations in
+ * `lib/arbiter` all pass the same contract test.
  */
 
 import type { PairError } from '../api/errors.js'
@@ -13,59 +12,58 @@ import type { Instant } from '../util/branded.js'
 
 export type { ArbiterRecord } from '../core/state.js'
 
-/** How a swap ended that was answered. */
+/** The reply to a swap. */
 export type SwapOutcome =
   | { readonly isSwapped: true }
-  /** Nothing was changed. `found` is what was kept instead of `expected`. */
+  /** Nothing changed, because the arbiter holds `found` instead of `expected`. */
   | { readonly isSwapped: false; readonly found: ArbiterRecord | undefined }
 
-/** What a listener of `watch` is told. */
+/** What `watch` passes to its listener. */
 export type ArbiterNotice =
-  /** The record is another one than was told last; undefined: nothing was ever kept. */
+  /** The record differs from the last one reported; undefined if none was ever stored. */
   | { readonly kind: 'record'; readonly record: ArbiterRecord | undefined }
-  /** Whether the arbiter answers, and since when. */
+  /** Whether the arbiter is reachable, and since when. */
   | {
       readonly kind: 'reach'
       readonly isReachable: boolean
       readonly since: Instant
-      /** Why not, where it is not reachable. */
+      /** The cause, if it is unreachable. */
       readonly error: PairError | undefined
     }
 
 /**
  * The arbiter of one pair.
  *
- * Every failure is a PairError with one of these codes:
+ * Every failure is a `PairError` with one of these codes:
  *
- * - `ERR_HOTPAIR_ARBITER_UNREACHABLE`: it did not answer, and what was asked was surely not done.
- * - `ERR_HOTPAIR_ARBITER_UNKNOWN`: a swap was sent and its answer was lost: it may have been
- *   done, or may *still* be done for as long as the network and the arbiter hold it back. Read the
- *   record: if it bears the own `claim` the swap was done; if it is `expected` nothing is known
- *   yet, and the same swap may be asked for again; if it is any other, the swap was done and
- *   another one came after it, or it never was and never will be, for no claim is drawn twice.
- * - `ERR_HOTPAIR_ARBITER_REFUSED`: it answered and does not serve this member: wrong secret,
- *   pair, user or version. Asking again helps when somebody has mended that.
- * - `ERR_HOTPAIR_ARBITER_RECORD`: what it keeps cannot be read, or is not of this pair.
- * - `ERR_HOTPAIR_CLOSED`: after `close()`.
+ * - `ERR_HOTPAIR_ARBITER_UNREACHABLE`: no reply, and the request was certainly not applied.
+ * - `ERR_HOTPAIR_ARBITER_UNKNOWN`: a swap was sent and its reply was lost. It may have been
+ *   applied, or may still be for as long as the network or the arbiter delays it. Read the record
+ *   to find out. If it has this swap's `claim`, the swap succeeded. If it is `expected`, the
+ *   outcome is open and the same swap may be repeated. Otherwise the swap was either overwritten or
+ *   can never apply, because claim IDs are unique.
+ * - `ERR_HOTPAIR_ARBITER_REFUSED`: the arbiter rejects this member's secret, pair, user or version.
+ *   A retry helps only after that is corrected.
+ * - `ERR_HOTPAIR_ARBITER_RECORD`: the stored record is unreadable or belongs to another pair.
+ * - `ERR_HOTPAIR_CLOSED`: called after `close()`.
  *
- * A `signal` that aborts ends the wait, and the call rejects with its reason; an aborted swap is
- * one whose answer was lost. Each call ends by itself within the time-outs of the implementation.
+ * Aborting `signal` rejects the call with the signal's reason. An aborted swap counts as one whose
+ * reply was lost. Without a signal, every call still ends within the implementation's timeouts.
  */
 export interface ArbiterPort {
-  /** For people: which arbiter it is, as `witness 10.0.0.3:7500`. */
+  /** A display name, such as `witness 10.0.0.3:7500`. */
   readonly name: string
 
   /**
-   * The record as of a moment within this call (linearizable: it is never older than what any
-   * member was told before the call). Undefined: nothing was ever kept for this pair.
+   * Reads the record; undefined if none was ever stored. Linearizable: the result is never older
+   * than a record that any member received before the call.
    */
   read(signal?: AbortSignal): Promise<ArbiterRecord | undefined>
 
   /**
-   * Puts `next` in the place of `expected`, at once and durably, if the whole of what is kept
-   * equals `expected`; undefined: if nothing was ever kept.
-   *
-   * Guarantees: of all swaps from the same `expected`, by whomever, at most one is done.
+   * Atomically and durably stores `next` if the whole record equals `expected`, where undefined
+   * means that none was ever stored. Of all swaps from the same `expected`, by any member, at most
+   * one succeeds.
    */
   swap(
     expected: ArbiterRecord | undefined,
@@ -80,12 +78,12 @@ export interface ArbiterPort {
   probeWrite?(): Promise<unknown>
 
   /**
-   * Calls `listener` with what is seen from here on, beginning with what is found first; never
-   * during this call. From the first listener on the arbiter is looked at all the time. Records may
-   * be skipped, the newest comes. Returns what ends it.
+   * Reports the current state and later changes to `listener`, never synchronously. The arbiter is
+   * monitored continuously from the first listener on. Intermediate records may be skipped, but the
+   * newest is always reported. Returns a function that unsubscribes.
    */
   watch(listener: (sight: ArbiterNotice) => void): () => void
 
-  /** Ends everything that is under way; no listener is called afterwards. Idempotent. */
+  /** Aborts all pending calls. No listener is called afterwards. Idempotent. */
   close(): Promise<void>
 }

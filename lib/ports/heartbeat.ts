@@ -1,85 +1,83 @@
-/**
- * The port to the beat thread of one pair: what it shows, and what can be asked of it. Types only.
- */
+/** The port to a member's heartbeat thread. Types only. */
 
-/** One consistent look at the beat board. */
+/** A consistent reading of the heartbeat thread's state. */
 export interface HeartbeatState {
   readonly suspicion: 'unheard' | 'alive' | 'late' | 'suspect'
   /**
-   * Speaks of `peerIncarnation`. `hung`: its newest beat says that its event loop has not come
-   * round for `hangAfterMs`; a later beat that says less takes it back.
+   * The verdict on `peerIncarnation`. `hung` means that its latest heartbeat reports an event loop
+   * stall of at least `hangAfterMs`; a later heartbeat with a shorter stall revokes it.
    */
   readonly verdict: 'none' | 'process-gone' | 'unreachable' | 'hung'
-  /** Monotonic milliseconds, the clock of `performance.now()`'s origin aside; 0 before any. */
+  /** When the verdict was reached, on the clock of `monotonicMs`; 0 before any. */
   readonly verdictAtMs: number
-  /** The incarnation last heard freshly; 0n before. */
+  /** The sender of the latest valid heartbeat; 0n before any. */
   readonly peerIncarnation: bigint
-  /** Newest own beat that the other has heard. */
+  /** The sequence number of this member's newest heartbeat that the peer has received. */
   readonly answeredSeq: bigint
-  /** Newest own beat sent. */
+  /** The sequence number of this member's newest heartbeat. */
   readonly ownSeq: bigint
-  /** Monotonic milliseconds of the newest fresh beat. */
+  /** When the latest valid heartbeat arrived, on the same clock as `verdictAtMs`. */
   readonly heardAtMs: number
-  /** Now, on the same clock. */
+  /** The encoded `Presence` from that heartbeat. */
   readonly presence: Uint8Array
-  /** Times that the beat thread stood still for a window or longer. */
+  /** How often the heartbeat thread has stalled for a window or longer. */
   readonly stallCount: number
-  /** Times that the gate had expired when the beat thread came to renew it. */
+  /** How often the gate expired before the heartbeat thread renewed it. */
   readonly gateLapses: number
-  /** Packets refused because their sender bears this member's own name. */
+  /** Packets refused because the sender has this member's own ID. */
   readonly sameMember: number
   /** Packets refused for another reason. */
   readonly refused: number
-  /** Smoothed round trip in milliseconds; 0 before the first. */
+  /** Smoothed round-trip time; 0 before the first measurement. */
   readonly roundTripMs: number
   readonly linksUp: number
   /**
-   * Whole milliseconds for which the other's event loop has not come round, its wait for events
-   * not counted, as its newest beat says; 0 when it runs, and before any beat.
+   * The peer's event loop stall according to its latest heartbeat, in whole milliseconds. Idle time
+   * does not count. 0 while the loop runs, and before any heartbeat.
    */
   readonly peerLoopStallMs: number
-  /** The newest beat says that its loop stands in a block that it has announced. */
+  /** The peer's event loop is in an announced block. */
   readonly isPeerBusy: boolean
-  /** The frame in which its `process` stood when the newest beat left; 0 for none. */
+  /** The frame that the peer was processing when its latest heartbeat left, or 0. */
   readonly peerInFrame: number
-  /** The epoch that this member's beat thread gave up last; 0n before. Taken by `disarm`. */
+  /** The last epoch from which this member's heartbeat thread stepped down, or 0n. See `disarm`. */
   readonly renouncedNatively: bigint
 }
 
-/** Of one channel. */
+/** The delivery marks of one channel (docs/PROTOCOL.md#18). */
 export interface LaneMarks {
-  /** The last output that may have arrived: begun in this reign, or in doubt since another. */
+  /** The last output that may have arrived: started in this epoch, or inherited in doubt. */
   readonly begun: number
-  /** Up to which each one was sent. */
+  /** All outputs up to this number were delivered. */
   readonly sent: number
 }
 
-/** What the other member's unit has told of what it had sent when its server died. */
+/** The delivery marks that the peer's unit sent when its server died. */
 export interface PeerMarks {
   readonly incarnation: bigint
   readonly epoch: number
-  /** By the index of the channel. Of those beyond the list nothing was begun. */
+  /** Indexed by channel. No delivery was started on channels beyond the end of the list. */
   readonly lanes: readonly LaneMarks[]
 }
 
 /**
- * Where a primary writes down what it begins and has sent, for a unit that outlives it. Cheap: a
- * store or two each.
+ * Where a primary records its deliveries for a unit that outlives it. Each call costs one or two
+ * memory stores.
  */
 export interface MarksPort {
-  /** A reign begins, with these marks by channel, or goes on under another epoch. */
+  /** Starts an epoch with these marks per channel, on becoming primary or changing epoch. */
   beginEpoch(epoch: number, lanes: readonly LaneMarks[]): void
-  /** The output `number` of the channel with this index is about to be delivered. */
+  /** Output `number` of the channel with this index is about to be delivered. */
   begun(channel: number, number: number): void
-  /** All of it up to `number` is sent. */
+  /** All outputs of the channel up to `number` were delivered. */
   sent(channel: number, number: number): void
-  /** This member rules no more. */
+  /** This member is no longer primary. */
   end(): void
 }
 
 export interface HeartbeatPort {
   view(): HeartbeatState
-  /** Undefined while nothing was told. */
+  /** Undefined until the peer's unit has sent marks. */
   peerMarks(): PeerMarks | undefined
   announce(presence: Uint8Array): void
   probe(): void
@@ -88,21 +86,22 @@ export interface HeartbeatPort {
   closeGate(): void
   isGateOpen(): boolean
   /**
-   * From now on the beat thread may give up `epoch` when the other asks for it: as a standby at
-   * once, as a primary when its own event loop is found hung. 0n for none.
+   * Allows the heartbeat thread to step down from `epoch` when the peer requests it: on a standby
+   * at once, on a primary only if its event loop hangs. 0n allows nothing.
    */
   arm(epoch: bigint): void
   /**
-   * Takes that right back. Returns the epoch that the beat thread has given up since `arm`, 0n for
-   * none; until that was taken here the gate stays shut, whatever is asked of it.
+   * Revokes `arm`. Returns the epoch from which the thread has stepped down since then, or 0n.
+   * After a step-down, the gate cannot be opened until this call has collected it.
    */
   disarm(): bigint
   /**
-   * The event loop is about to stand still for at most `ms`, 0 to 600,000: until then beats say
-   * busy, and the age of the vouch counts from the end of it. 0 ends it now. The last call counts.
+   * Announces that the event loop will block for at most `ms` (0 to 600,000). Until then heartbeats
+   * report it as busy, and a stall counts only from the end. Each call replaces the previous one,
+   * and 0 ends the block.
    */
   announceBlock(ms: number): void
-  /** The frame that is being processed from now on; 0 when it is done. */
+  /** Marks the frame being processed, or 0 when it is done. */
   markFrame(frameNo: number): void
   close(): void
 }

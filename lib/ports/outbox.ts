@@ -1,11 +1,12 @@
 /**
- * The ports to the frame-diff outbox and to the snapshot serializer.
+ * The ports to the outbox, which compares both members' outputs, and to snapshot chunking. Types
+ * only.
  *
- * `lib/native` implements them in C++, `lib/testing` in plain TypeScript for the simulator and
- * as an oracle. Batches, never single outputs, go through. Must stay types only.
+ * `lib/native` implements them in C++. `lib/sim` has TypeScript versions for the simulator and as a
+ * test oracle. Outputs always cross the port in batches.
  */
 
-/** One output by channel index and number. */
+/** An output, identified by channel index and number. */
 export interface OutboxRecord {
   readonly channel: number
   readonly number: number
@@ -22,50 +23,51 @@ export interface OutboxSent {
 }
 
 /**
- * What became of a batch. `full`: the bound would be passed; `gap`: a number does not follow the
- * one before it in its channel; of both nothing was taken. `diverged`: all of it was taken, and one
- * output differs from what the other member has under its number (`divergence`).
+ * The result of adding a batch.
+ *
+ * - `full`: it would exceed the limit. Nothing was added.
+ * - `gap`: the numbers of a channel are not consecutive. Nothing was added.
+ * - `diverged`: all was added, but an output differs from the peer's. See `divergence`.
  */
 export type OutboxStatus = 'ok' | 'full' | 'gap' | 'diverged'
 
-/** Methods throw `ERR_HOTPAIR_CLOSED` after `close()`, and a RangeError on a wrong argument. */
+/** Methods throw `ERR_HOTPAIR_CLOSED` after `close()`, and a RangeError for an invalid argument. */
 export interface OutboxPort {
-  /** As given at open. */
   readonly limitBytes: number
-  /** Bytes held, bookkeeping included; never above the limit. */
+  /** Bytes in use, including bookkeeping. Never above `limitBytes`. */
   readonly bytes: number
   /**
-   * Adds outputs, in order by channel; `digests[i]` is the CRC-32C of the i-th, until the next call
-   * of `produce`. The data is copied.
-   * A batch whose records alone are larger than the limit is `full`, whatever it would free.
+   * Copies outputs into the outbox, in order per channel. `digests[i]` is the CRC-32C of
+   * `records[i]`, valid until the next call. A batch that by itself exceeds the limit is `full`,
+   * regardless of what it would free.
    */
   produce(records: readonly OutboxRecord[]): {
     readonly status: OutboxStatus
     readonly digests: Uint32Array
   }
-  /** The other member has sent these. Numbers that are known as sent are passed over. */
+  /** Records that the peer has sent these outputs. Those already known as sent are ignored. */
   peerSent(records: readonly OutboxSent[]): { readonly status: OutboxStatus }
-  /** This member has sent all of `channel` up to `number`, which was produced. */
+  /** Records that this member has sent `channel` up to `number`, which must have been produced. */
   sent(channel: number, number: number): void
-  /** The first difference since its channel was reset. */
+  /** The first output that differed, until its channel is reset. */
   divergence(): { readonly channel: number; readonly number: number } | undefined
   /**
-   * Pending outputs of `channel` from number `from` on, in order, about `mostBytes` at once and at
-   * least one if there is any; the data is copied.
+   * Copies pending outputs of `channel` in order, starting at number `from`. Returns about
+   * `maxBytes`, and at least one output if any is pending.
    */
   pending(channel: number, from: number, mostBytes: number): readonly OutboxRecord[]
   /**
-   * Begins `channel` anew, empty, at these counts; `produced` must not be above `sent`, for what
-   * is pending has to be produced again. What lies between is taken without comparison.
+   * Empties `channel` and sets its counters. `produced` must not exceed `sent`, because pending
+   * outputs have to be produced again. Outputs between the two are accepted without comparison.
    */
   reset(channel: number, produced: number, sent: number): void
-  /** Forgets everything. */
+  /** Empties all channels. */
   clear(): void
-  /** Gives its memory back. Idempotent. */
+  /** Frees the memory. Idempotent. */
   close(): void
 }
 
-/** What became of a chunk: `complete` when it was the last that was missing. */
+/** The result of adding a chunk: `complete` if it was the last one missing. */
 export type ChunkVerdict = 'ok' | 'complete' | 'corrupt' | 'overlap' | 'outside'
 
 export interface ChunkWriter {
@@ -76,14 +78,14 @@ export interface ChunkWriter {
 
 export interface ChunkReader {
   put(chunk: Uint8Array): ChunkVerdict
-  /** The whole image, once, after `complete`. */
+  /** Returns the snapshot. Call it once, after `complete`. */
   take(): Uint8Array
   close(): void
 }
 
 export interface SnapshotPort {
-  /** `image` must not change until the writer is closed. */
+  /** Splits `snapshot` into chunks. It must not be modified until the writer is closed. */
   cut(image: Uint8Array, chunkBytes: number): ChunkWriter
-  /** Throws ERR_HOTPAIR_NO_MEMORY. */
+  /** Allocates room to reassemble a snapshot. Throws `ERR_HOTPAIR_NO_MEMORY`. */
   stage(imageBytes: number): ChunkReader
 }

@@ -1,121 +1,113 @@
 /**
- * The port to the other member: one authenticated data link at a time, whole packets in both
- * directions.
+ * The port to the peer: one authenticated data link at a time, which carries whole packets in both
+ * directions without interpreting them. Types only.
  *
- * `lib/peer` implements it on TCP and TLS, `lib/testing` in memory. What stands behind a link has
- * proved the secret of the pair and agrees on version, pair and settings; what the packets mean is
- * not known here. Must stay types only.
+ * `lib/peer` implements it on TCP and TLS, and `lib/sim` in memory. The other end of a link has
+ * proved the pair's secret and agrees on version, pair and settings.
  */
 
 import type { ErrorCode } from '../api/errors.js'
 import type { Incarnation, MemberId } from '../util/branded.js'
 import type { SideStream } from './region.js'
 
-/** What the other member has said about itself, already found to fit. */
+/** The peer's side of the handshake, already validated. */
 export interface PeerHello {
-  /** The newest protocol version that both speak. */
+  /** The newest protocol version that both members support. */
   readonly protocol: number
   readonly pair: string
   readonly member: MemberId
   readonly incarnation: Incarnation
-  /** What must match on both members, key by key. */
+  /** The settings that must match on both members. */
   readonly settings: Readonly<Record<string, string>>
 }
 
-/** A side connection that is wanted beside a link, for the pages of one load. */
+/** A request for a side connection, which carries the pages of one shared state transfer. */
 export interface SideRequest {
-  /** The number of the load. */
+  /** The number of the transfer request. */
   readonly ask: number
   readonly end: 'sender' | 'receiver'
-  /** It is there, and the owner's. */
+  /** The connection is up, and the callee now owns it. */
   opened(side: SideStream): void
-  /** It did not come up in time, or was refused. */
+  /** The connection timed out or was refused. */
   failed(reason: string): void
 }
 
-/** One authenticated connection to the other member. */
+/** One authenticated connection to the peer. */
 export interface PeerLink {
-  /** `host:port` of the other side of this connection. */
+  /** The remote `host:port`. */
   readonly address: string
   readonly hello: PeerHello
   /**
-   * Takes whole packets (`PacketWriter.take`); ownership of `bytes` passes. False above the
-   * high-water mark: write no more than answers until `drained`. After the link is down it does
-   * nothing and says true.
+   * Writes whole packets (`PacketWriter.take`) and takes ownership of `bytes`. Returns false above
+   * the high-water mark: write only replies until `drained`. Once the link is down, it does nothing
+   * and returns true.
    */
   write(bytes: Uint8Array): boolean
-  /** Bytes taken and not yet in the hands of the operating system. */
+  /** Bytes written but not yet passed to the operating system. */
   readonly bufferedBytes: number
   /**
-   * Reads out what has already arrived: resolves when the connection has ended, or when one full
-   * turn of the event loop brought nothing more, or after `limitMs`; then the link is down. Packets
-   * keep coming to `packet` until then; nothing is written any more. Used at takeover. Never
-   * rejects.
+   * For a takeover: stops writing, passes the packets that have already arrived to `packet`, and
+   * closes the link. Resolves when the connection ends, a full event loop turn brings no data, or
+   * `limitMs` has passed. Never rejects.
    */
   readOut(limitMs: number): Promise<void>
   /**
-   * Opens a side connection to the same process: both ends wish for it, whichever of them dials.
-   * Takes the place of an earlier wish that was not fulfilled. Nothing is called within this call,
-   * after the link is down, or once what it returns was called, which takes the wish back.
+   * Opens a side connection to the same process. Both members must request it, whichever of them
+   * dials. Replaces an earlier pending request, and returns a function that cancels this one. The
+   * callbacks never run synchronously, after cancellation or after the link is down.
    */
   openSide(wish: SideRequest): () => void
   /**
-   * Takes the link down at once for this side; what was written is flushed behind it, for a short
-   * while. Idempotent.
+   * Closes the link at once on this side. Written data is still flushed for a short time.
+   * Idempotent.
    */
   close(reason: string): void
 }
 
-/** Why somebody was not let in; worded so that it is true on both members. */
+/** Why a connection was refused. The message is worded to be true on both members. */
 export interface PeerRefusal {
   readonly code: ErrorCode
   readonly message: string
   readonly address: string
 }
 
-/**
- * What the port tells its owner. All are called on the event loop, never during a call of `open`,
- * `dialNow` or `write`.
- */
+/** The port's callbacks. They run on the event loop, never inside `open`, `dialNow` or `write`. */
 export interface PeerHandlers {
-  /** A link is up. The former one, if any, has been reported down before. */
+  /** A link is up. Any previous link has already been reported down. */
   linkUp(link: PeerLink): void
   /**
-   * One whole packet, type byte first. `body` is valid during the call only. Throw
-   * `ERR_HOTPAIR_PEER_PROTOCOL` to have the link closed.
+   * One whole packet, type byte first. `body` is valid only during the call. Throw
+   * `ERR_HOTPAIR_PEER_PROTOCOL` to close the link.
    */
   packet(link: PeerLink, body: Uint8Array): void
-  /** All that was written has left; only after `write` has said false. */
+  /** The write buffer is empty. Called only after `write` has returned false. */
   drained(link: PeerLink): void
   /**
-   * Once for each `linkUp`; no packet of this link comes after it. Called within `close()` when
-   * that is the reason.
+   * Called once per `linkUp`, after the link's last packet. `PeerLink.close` calls it
+   * synchronously.
    */
   linkDown(link: PeerLink, reason: string): void
   /**
-   * Somebody was refused, or an address cannot be resolved: once, until it changes or a link was
-   * up.
+   * A connection was refused, or an address cannot be resolved. The same refusal is not repeated
+   * until a link has been up.
    */
   refused(refusal: PeerRefusal): void
 }
 
-/** What has happened since `open`, for status and metrics. */
+/** Counts since `open`, for status and metrics. */
 export interface PeerCounters {
   readonly dials: number
   readonly dialFailures: number
   readonly accepted: number
   /** Links that came up. */
   readonly links: number
-  /** Connections refused after they had spoken our protocol. */
+  /** Connections that used the hotpair protocol and were refused. */
   readonly refusals: number
-  /**
-   * Connections closed because they did not speak our protocol, or broke off in it, before they
-   * were let in.
-   */
+  /** Connections that used another protocol or ended during the handshake. */
   readonly unauthenticated: number
-  /** Connections that were not yet let in and made place for newer ones. */
+  /** Connections closed during the handshake to make room for newer ones. */
   readonly evicted: number
-  /** Links closed because the other member broke the protocol. */
+  /** Links closed because the peer violated the protocol. */
   readonly protocolFaults: number
   readonly packetsReceived: number
   /** Side connections that came up. */
@@ -125,19 +117,19 @@ export interface PeerCounters {
 /** The data connection of one member. */
 export interface PeerPort {
   /**
-   * Listens on this member's data addresses and, on member `b`, begins to dial. Rejects with
-   * `ERR_HOTPAIR_ADDRESS_IN_USE`, `ERR_HOTPAIR_ADDRESS` or `ERR_HOTPAIR_CLOSED`; nothing is left
-   * open then.
+   * Listens on this member's data addresses and, on member `b`, starts dialling. Rejects with
+   * `ERR_HOTPAIR_ADDRESS_IN_USE`, `ERR_HOTPAIR_ADDRESS` or `ERR_HOTPAIR_CLOSED`, leaving nothing
+   * open.
    */
   open(handlers: PeerHandlers): Promise<void>
   /**
-   * The other member is known to be there: dial at once and forget the back-off. Does nothing while
-   * a link is up or on the side that listens.
+   * Dials at once and resets the back-off, for when the peer is known to be up. Does nothing while
+   * a link is up, or on the listening member.
    */
   dialNow(): void
   counters(): PeerCounters
   /**
-   * Takes the link down, stops listening and dialling; resolves when every socket is closed.
+   * Closes the link and stops listening and dialling. Resolves when all sockets are closed.
    * Idempotent.
    */
   close(): Promise<void>

@@ -1,119 +1,126 @@
 /**
- * The port to a region: memory that holds the state of a program which asked for it shared, and the
- * loads that move it to the other member while it is written.
+ * The port to a region: the memory that holds a shared state, and its transfer to the peer while
+ * the application keeps writing (docs/PROTOCOL.md#19). Types only.
  *
- * `lib/native` implements it with threads of its own, `lib/testing` in plain TypeScript for the
- * simulator and as an oracle. Its bytes travel over a side connection, never through the data link.
- * Must stay types only.
+ * `lib/native` implements it with its own threads. `lib/sim` has a TypeScript version for the
+ * simulator and as a test oracle. Pages travel over a side connection, never the data link.
  */
 
 import type { PairError } from '../api/errors.js'
 import type { RegionProgress } from '../api/status.js'
 
-/** What the owner of a side stream hears, on the event loop and never within a call of it. */
+/** A side stream's callbacks. They run on the event loop, never inside a call to the stream. */
 export interface SideHandlers {
-  /** Bytes came. Valid during the call only. */
+  /** `bytes` is valid only during the call. */
   data(bytes: Uint8Array): void
-  /** All that was written has left; only after `write` has said false. */
+  /** The write buffer is empty. Called only after `write` has returned false. */
   drained(): void
-  /** Once, unless it was closed here: no byte follows. */
+  /** Called once, after the last data, unless this side closed the stream. */
   ended(reason: string): void
 }
 
 /**
- * A connection of its own to the other member, authenticated as the data link is. The receiver of a
- * load speaks first: nothing may be written at the sender's end before something has come.
+ * A separate connection to the peer, authenticated like the data link. The receiver of the transfer
+ * writes first: the sender must not write until data has arrived.
  */
 export interface SideStream {
   /**
-   * Of a plain TCP connection: its descriptor, from which this process reads nothing more, so that
-   * a duplicate of it is the whole stream; it stays open until `close`. Undefined: the bytes pass
-   * through `open` and `write` (TLS, the simulator).
+   * The descriptor of a plain TCP connection, open until `close`. This process no longer reads from
+   * it, so a duplicate receives the whole stream. Undefined with TLS and in the simulator, where
+   * data passes through `open` and `write`.
    */
   readonly descriptor: number | undefined
-  /** Begins to hear; once, and not where the descriptor is used. */
+  /** Starts reading. Call it once, and not if `descriptor` is used. */
   open(handlers: SideHandlers): void
-  /** Ownership of `bytes` passes. False above the high-water mark: write on when `drained`. */
+  /** Takes ownership of `bytes`. Returns false above the high-water mark: wait for `drained`. */
   write(bytes: Uint8Array): boolean
-  /** No `data` until `resume`, whatever comes. */
+  /** Suspends `data` calls until `resume`. */
   pause(): void
   resume(): void
-  /** Ends it at once; of a duplicate of the descriptor nothing is known here. Idempotent. */
+  /** Closes the stream at once, but not any duplicate of the descriptor. Idempotent. */
   close(): void
 }
 
-/** On the event loop, never within a call of the region. */
+/** A transfer's callbacks. They run on the event loop, never inside a call to the region. */
 export interface RegionHandlers {
-  /**
-   * So little is left that it may be held for: call `finish` between two frames. May come again.
-   */
+  /** Few enough pages remain to copy in one pause: call `finish` between two frames. May repeat. */
   nearly?(): void
-  /** Both ends agree that the receiver holds the region, by this digest. Once, and the last. */
+  /** Both members agree that the receiver holds the region with this digest. The final callback. */
   done(digest: bigint): void
-  /** It ended otherwise, `cancel` apart. Once, and the last. */
+  /** The transfer failed. The final callback; not called after `cancel`. */
   failed(error: PairError): void
 }
 
-/** A load on its way out. */
+/** An outgoing transfer. */
 export interface RegionSending {
   /**
-   * Takes what was written last; nobody writes the region meanwhile. `taken`: the load is of this
-   * moment, and the region may change again. Else it goes on and says `nearly` again.
+   * Copies the last modified pages, during which nobody may write to the region. `taken` means that
+   * the snapshot is of this moment and writing may resume. Otherwise the transfer continues and
+   * calls `nearlyDone` again.
    */
   finish(): 'taken' | 'not-yet' | 'too-much'
-  /** Ends it; no handler is called any more. Idempotent; after `done` it does nothing. */
+  /** Aborts the transfer; no callback follows. Idempotent, and does nothing after `done`. */
   cancel(): void
   progress(): RegionProgress
 }
 
-/** A load on its way in, beside the region in use. */
+/** An incoming transfer, staged next to the live region. */
 export interface RegionArrival {
   /**
-   * The digest of all that has come, once that is all of it. It may be there before `done` is
-   * called, and is when the sender's `done` was.
+   * The digest of the staged pages, once all have arrived. It may be set before `done` is called
+   * here, and is always set once the sender's `done` has been called.
    */
   readonly arrived: bigint | undefined
   /**
-   * Puts what has come in place of the region in use, at once. Requires: all has `arrived`, and
-   * neither this nor `cancel` was called.
+   * Replaces the live region with the staged pages in one step. Requires that `arrived` is set and
+   * that neither `install` nor `cancel` has been called.
    */
   install(): void
-  /** Ends it; what has come whole is kept for the next one. No handler is called any more. */
+  /** Aborts the transfer; no callback follows. Complete pages are kept for the next transfer. */
   cancel(): void
   progress(): RegionProgress
 }
 
 /**
- * What the receiver of a load holds already. `nothing`: what came of loads before is forgotten;
- * `digests`: pages of a load that broke off and, `withLive`, those of the region in use; `changed`:
- * the state of a `mark`, which the sender has too, but for what either has changed since.
+ * What the receiver of a transfer already holds.
+ *
+ * - `nothing`: pages of earlier transfers are discarded.
+ * - `digests`: pages of an interrupted transfer and, if `withLive`, those of the live region.
+ * - `changed`: the state at a `mark` that the sender shares, except pages that either has modified
+ *   since.
  */
 export type RegionBasis =
   | { readonly type: 'nothing' }
   | { readonly type: 'digests'; readonly withLive: boolean }
   | { readonly type: 'changed'; readonly mark: number }
 
-/** Methods throw `ERR_HOTPAIR_CLOSED` after `close()`. At most one load at a time, either way. */
+/**
+ * Methods throw `ERR_HOTPAIR_CLOSED` after `close()`. At most one transfer runs at a time, in
+ * either direction.
+ */
 export interface RegionPort {
-  /** The region in use: the same object all the time, of whole pages, detached by `close`. */
+  /** The live region, a whole number of pages. Always the same object; `close` detaches it. */
   readonly buffer: ArrayBuffer
-  /** How written pages are found. */
+  /** How modified pages are detected. */
   readonly way: 'write-protection' | 'shadow'
-  /** Why it is not write protection. */
+  /** Why write protection is not used. */
   readonly refusal: string | undefined
-  /** Of the bytes as they stand. Blocks; announces nothing. */
+  /** Hashes the current bytes. Blocks the event loop without announcing it. */
   digest(): bigint
   /**
-   * At this moment, which both sides call `n`, both are equal: what is changed from now on is
-   * noted. A later mark takes the place of an earlier one.
+   * Marks a moment, which both members call `n`, at which their regions are equal. Changes are
+   * tracked from then on. Replaces any earlier mark.
    */
   mark(n: number): void
-  /** The newest mark; undefined: none, or what was changed since is not known. */
+  /** The latest mark; undefined if there is none or the changes since are unknown. */
   readonly marked: number | undefined
-  /** Sends the region as the load `ask`. Whoever asked speaks first on `side`, which is taken. */
+  /** Sends the region for transfer number `request`. Takes ownership of `side`. */
   send(ask: number, side: SideStream, to: RegionHandlers): RegionSending
-  /** Receives the load `ask`. `side` is taken. Nobody writes the region until it has ended. */
+  /**
+   * Receives transfer number `request`. Takes ownership of `side`. Nobody may write to the region
+   * until the transfer has ended.
+   */
   receive(ask: number, side: SideStream, basis: RegionBasis, to: RegionHandlers): RegionArrival
-  /** Cancels what is under way, gives the memory back, detaches `buffer`. Idempotent. */
+  /** Cancels any transfer, frees the memory and detaches `buffer`. Idempotent. */
   close(): void
 }

@@ -1,8 +1,4 @@
-/**
- * The ports through which the runtime acts: everything outside the rules, as small interfaces.
- *
- * Each has a real implementation in its own room and a fake in `lib/testing`. Types only.
- */
+/** The interfaces through which the runtime executes the core's effects. Types only. */
 
 import type { PairEvent } from '../api/events.js'
 import type { CoreInput } from '../core/event.js'
@@ -11,42 +7,42 @@ import type { Epoch, Millis } from '../util/branded.js'
 import type { ClockPort } from './clock.js'
 import type { ServerPort } from './server.js'
 
-/** The system unit: beats, verdicts, the gate. It reports by events of the rules. */
+/** The unit: heartbeats, verdicts and the gate. It reports back by posting core inputs. */
 export interface UnitPort {
-  /** Say this in every beat from now on, and beat at once. */
+  /** Sends a heartbeat now, and puts `presence` in this and all later ones. */
   announce(presence: Presence): void
   openGate(): void
   closeGate(): void
   /**
-   * From now on the beat thread may renounce `epoch` on its own, when the other one asks and this
-   * event loop hangs or follows; 0 for none.
+   * Allows the heartbeat thread to step down from `epoch` on its own when the peer requests it: on
+   * a standby at once, on a primary only if its event loop hangs. 0 allows nothing.
    */
   arm(epoch: Epoch): void
-  /** Takes that right back. Returns the reign that was renounced meanwhile, 0 for none. */
+  /** Revokes `arm`. Returns the epoch from which the thread stepped down meanwhile, or 0. */
   disarm(): Epoch
-  /** Look at the other member more often: the rules wait for an answered beat. */
+  /** Polls the peer's heartbeats more often while the core awaits a reply after a stall. */
   watch(isAwaitingAnswer: boolean): void
 }
 
-/** Where this member keeps what it must know when it starts again. */
+/** Persists what a member must know after a restart (docs/PROTOCOL.md#22). */
 export interface StorePort {
   /**
-   * Resolves when a restarted member would do nothing that `record` forbids; undefined: it would
-   * not do so now.
+   * Resolves once a restarted member would do nothing that `record` forbids. Returns undefined if
+   * that already holds.
    */
   save(record: PairRecord): Promise<void> | undefined
-  /** The newest record and the highest reign that are known. Nobody waits for them. */
+  /** Stores the newest record and the highest known epoch in the background. */
   note(record: PairRecord | undefined, highest: Epoch): void
 }
 
-/** An event of the user's, without its time. */
+/** A `PairEvent` without its timestamp. */
 export type UntimedEvent = PairEvent extends infer One
   ? One extends PairEvent
     ? Omit<One, 'at'>
     : never
   : never
 
-/** What the rules have the arbiter asked. The answers come as events. */
+/** The core's requests to the arbiter. Replies arrive as core inputs. */
 export interface ArbiterRequestsPort {
   read(): void
   claim(expected: ArbiterRecord | undefined, next: ArbiterRecord, delay: Millis): void
@@ -61,14 +57,14 @@ export interface RuntimePorts {
   readonly unit: UnitPort
   readonly store: StorePort
   readonly server: ServerPort
-  /** Undefined: there is none, and the rules ask for none. */
+  /** Undefined without an arbiter, in which case the core makes no requests. */
   readonly arbiter: ArbiterRequestsPort | undefined
-  /** Tells the user. */
+  /** Emits an event to the user. */
   readonly emit: (event: UntimedEvent) => void
-  /** Every transition, for diagnostics. */
+  /** Called for every change of state, for diagnostics. */
   readonly trace: (from: State, happening: CoreInput, to: State) => void
-  /** The member has ended. */
+  /** Called when the member has stopped. */
   readonly stopped: () => void
-  /** A rule was found broken, or an effect failed. */
+  /** Called when an invariant is violated or an effect fails. */
   readonly failed: (error: unknown) => void
 }

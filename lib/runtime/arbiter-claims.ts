@@ -1,9 +1,10 @@
 /**
- * Carries questions to the arbiter and answers back to the rules, as long as it takes.
+ * Sends the core's reads and claims to the arbiter, retries until they are answered, and posts the
+ * replies as inputs.
  *
- * A claim is asked again until the arbiter has said what it keeps: one whose answer was lost may be
- * done already, or later, and asking for the same change again does no harm, for of all that expect
- * one record at most one is done. One that never left may be withdrawn. Decides nothing.
+ * A swap whose reply was lost may have been applied, or still may be. Repeating it is safe, because
+ * at most one swap from a given record succeeds. Only a claim that certainly never arrived can be
+ * withdrawn.
  */
 
 import { asPairError, isPairError } from '../api/errors.js'
@@ -13,7 +14,7 @@ import type { ArbiterNotice, ArbiterPort } from '../ports/arbiter.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { type Millis, millis } from '../util/branded.js'
 
-/** First and longest pause before an arbiter that did not answer is asked again. */
+/** Bounds of the exponential back-off between attempts. */
 const firstPauseMs = 20
 const longestPauseMs = 1_000
 
@@ -21,17 +22,16 @@ export interface ArbiterClaimsOptions {
   readonly arbiter: ArbiterPort
   readonly clock: ClockPort
   readonly post: (happening: CoreInput) => void
-  /** It answers again, or does not; told once for each change. */
+  /** Called once each time the arbiter becomes reachable or unreachable. */
   readonly reach: (sight: Extract<ArbiterNotice, { kind: 'reach' }>) => void
-  /** An attempt to write ended, with `error` if it failed. */
+  /** Called after a swap that succeeded, or with the `error` of one that failed. */
   readonly claimed?: (error?: unknown) => void
 }
 
-/** What was claimed last. */
 interface Asked {
-  /** Nobody wants it any more. */
+  /** The core has withdrawn the claim. */
   isUnwanted: boolean
-  /** It may have been done, or be done yet. */
+  /** An attempt may have been applied, or still may be. */
   isInDoubt: boolean
 }
 
@@ -47,7 +47,7 @@ export class ArbiterClaims {
     this.#options = options
   }
 
-  /** From here on the rules are told what the arbiter keeps. */
+  /** Starts watching the arbiter and posting changes of its record. */
   open(): void {
     const { arbiter, post, reach } = this.#options
     this.#unwatch = arbiter.watch((sight) => {
@@ -56,7 +56,7 @@ export class ArbiterClaims {
     })
   }
 
-  /** What was asked and not answered is left alone: it may still be done. Idempotent. */
+  /** Stops watching and retrying. An unanswered claim may still be applied. Idempotent. */
   close(): void {
     this.#unwatch?.()
     this.#unwatch = undefined
@@ -77,7 +77,7 @@ export class ArbiterClaims {
     )
   }
 
-  /** `delay`: before it is asked for the first time. */
+  /** Swaps `expected` for `next`. `delay` precedes the first attempt. */
   claim(expected: ArbiterRecord | undefined, next: ArbiterRecord, delay: Millis): void {
     const { arbiter, post, claimed } = this.#options
     const { claim } = next
@@ -106,12 +106,12 @@ export class ArbiterClaims {
     else this.#pause(delay, ask)
   }
 
-  /** The last claim is dropped before it is asked for again, if it has surely not been done. */
+  /** Drops the latest claim before its next attempt, unless an earlier attempt is in doubt. */
   withdraw(): void {
     if (this.#asked) this.#asked.isUnwanted = true
   }
 
-  /** Asks until there is an answer. */
+  /** Repeats `request` until it is answered, or until this object or the arbiter is closed. */
   #until<Answer>(
     ask: (signal: AbortSignal) => Promise<Answer>,
     answered: (answer: Answer) => void,
@@ -142,5 +142,5 @@ export class ArbiterClaims {
 }
 
 const closed = 'ERR_HOTPAIR_CLOSED'
-/** Surely not done: see `ArbiterPort`. */
+/** The only error after which a swap is known not to have been applied: see `ArbiterPort`. */
 const unreachable = 'ERR_HOTPAIR_ARBITER_UNREACHABLE'

@@ -1,25 +1,24 @@
 /**
- * The real clock behind `ClockPort`: the only place of the library that calls a timer or reads the
- * time.
+ * The system clock behind `ClockPort`. The rest of the library gets time and timers from here.
  *
- * Timers keep the process alive while they are set: whoever sets one clears it when it closes.
+ * A pending timer keeps the process alive, so its owner must clear it on close.
  */
 
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { type Instant, instant, type Millis } from '../util/branded.js'
 
-// Longest delay that the platform's timers keep; beyond, they fire at once. About 24.8 days.
+// About 24.8 days. Node.js fires a timer with a longer delay at once.
 const longestDelayMs = 2 ** 31 - 1
 
-// Looked up once: the global name is a getter, which costs as much again as reading the time.
+// Cached because the global is a getter, which costs as much as reading the time.
 const { performance: steady } = globalThis
 
-/** The clock on which the beat thread writes down its times, in milliseconds since the boot. */
+/** Milliseconds since boot, on the clock that the heartbeat thread uses for its timestamps. */
 export function monotonicMs(): number {
   return Number(process.hrtime.bigint()) / 1e6
 }
 
-/** A point of the wall clock as people and file names have it: 2026-08-01T03:15:00.000Z. */
+/** Formats Unix time in milliseconds as ISO 8601, such as 2026-08-01T03:15:00.000Z. */
 export function wallText(ms: number): string {
   return new Date(ms).toISOString()
 }
@@ -34,7 +33,6 @@ export function timeoutSignal(ms: number): AbortSignal {
   return AbortSignal.timeout(timerDelay(ms))
 }
 
-/** The clock of this process. */
 export const systemClock: ClockPort = {
   now(): Instant {
     return instant(steady.now())

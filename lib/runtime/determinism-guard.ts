@@ -1,12 +1,11 @@
 /**
- * The development trap: while `process` runs, calls that differ between the members are reported,
- * or thrown back.
+ * Patches globals to expose nondeterminism in an application's `process`.
  *
- * A clock read in `process` works in every test with one member and takes the pair apart in
- * production. With the trap on, the language's and Node's own sources of time, chance and later
- * work are replaced in this process by ones that look whether a frame is being processed; from
- * anywhere else they are passed through. It costs a look at each such call and is for development
- * only. What it cannot see: functions that were taken out of their objects before it was set.
+ * Reading a clock in `process` passes every test with one member, and makes a pair diverge in
+ * production. The `trap` option wraps the built-in sources of time, randomness and deferred work.
+ * The wrappers report or throw during a frame, and otherwise only forward the call. This adds a
+ * check to every such call, so it is meant for development. References to the original functions
+ * that were taken before the trap was set are not covered.
  */
 
 import crypto from 'node:crypto'
@@ -14,7 +13,7 @@ import { syncBuiltinESMExports } from 'node:module'
 import timers from 'node:timers'
 import { PairError } from '../api/errors.js'
 
-/** A trapped function: where it is found, as it is written, and what to do instead. */
+/** A function to wrap, `holder[name]`, with its name in messages and the advice to give. */
 interface Trapped {
   readonly holder: unknown
   readonly name: string
@@ -32,7 +31,9 @@ function trappedIn(holder: unknown, path: string, instead: string, names: string
   return names.split(' ').map((name) => ({ holder, name, shown: `${path}${name}()`, instead }))
 }
 
-/** Evaluated when a trap is set, for some of them are made when they are first looked at. */
+/**
+ * Evaluated only when the trap is set, because some of these globals are created on first access.
+ */
 function trapped(): readonly Trapped[] {
   const temporal: unknown = Reflect.get(globalThis, 'Temporal')
   const now: unknown = isHolder(temporal) ? Reflect.get(temporal, 'Now') : undefined
@@ -57,32 +58,32 @@ function trapped(): readonly Trapped[] {
   ]
 }
 
-/** Places of which reports are remembered, so that each is told once. */
+/** Limit on the call sites remembered in order to report each only once. */
 const mostSites = 1_000
 
-/** Where our own code lies: what it does during a frame is not the program's. */
+/** The URL of this library's code, whose calls during a frame are not the application's. */
 const ownPlace = (): string => new URL('..', import.meta.url).href
 
-/** One member that has set the trap. */
+/** One member's handle on the trap. */
 export interface TrapUser {
-  /** `process` begins with `frameNo`; 0: it has ended. */
+  /** Marks the start of `process` for `frameNo`, or its end with 0. */
   markFrame(frameNo: number): void
-  /** Takes the trap away when nobody else has set it. Idempotent. */
+  /** Restores the globals, unless another member still uses the trap. Idempotent. */
   close(): void
 }
 
 export interface TrapOptions {
   readonly mode: 'report' | 'throw'
-  /** Once for each place of a call; in mode `throw` nothing is reported but what is thrown. */
+  /** Called once per call site in mode `report`, and never in mode `throw`. */
   readonly report: (error: PairError, frameNo: number) => void
 }
 
-/** Sets the trap in this process, for one member. */
+/** Sets the trap in this process for one member. */
 export function setTrap(options: TrapOptions): TrapUser {
   return trap.join(options)
 }
 
-/** Whose `process` is running, and where it was caught before. */
+/** One member's options, reported call sites and current frame. */
 interface Current {
   readonly options: TrapOptions
   readonly sites: Set<string>
@@ -133,7 +134,7 @@ class Trap {
     this.#put(holder, name, new Proxy(original, { apply }))
   }
 
-  /** `new Date(7)` is fine; without arguments it is a clock. */
+  /** `new Date(7)` is deterministic. `new Date()` and `Date()` read the clock. */
   #replaceDate(): void {
     const original = Date
     const instead = 'use new Date(ctx.now)'
@@ -157,7 +158,7 @@ class Trap {
     const own = { enumerable: before?.enumerable ?? true, writable: true, configurable: true }
     Object.defineProperty(holder, name, { ...own, value: replacement })
     this.#undo.push(() => {
-      // Somebody else has put something over ours: it would be lost.
+      // Other code has patched it since, and restoring the original would undo that patch.
       if (Reflect.get(holder, name) !== replacement) return
       if (before) Object.defineProperty(holder, name, before)
       else Reflect.deleteProperty(holder, name)
@@ -167,7 +168,7 @@ class Trap {
   #look(shown: string, instead: string, below: (...list: never[]) => unknown): void {
     const current = this.#current
     if (current === undefined) return
-    // Whatever is called while this is told is not the program's.
+    // Calls made while reporting are not the application's.
     this.#current = undefined
     try {
       const call = `${shown}, which differs between the members: ${instead}`
@@ -178,7 +179,7 @@ class Trap {
   }
 
   #tell({ options, sites, frameNo }: Current, call: string, site: string): void {
-    // Node itself, or this library, on behalf of the program: not a call that it could leave out.
+    // Node.js or this library made the call, so the application cannot avoid it.
     if (site.includes('node:') || site.includes(ownPlace())) return
     if (options.mode === 'report' && (sites.has(site) || sites.size >= mostSites)) return
     sites.add(site)
@@ -189,14 +190,14 @@ class Trap {
   }
 }
 
-/** What is replaced is the process's, so the trap is one for all members in it. */
+/** Globals belong to the process, so all of its members share one trap. */
 const trap = new Trap()
 
 function isHolder(value: unknown): value is object {
   return (typeof value === 'object' && value !== null) || typeof value === 'function'
 }
 
-/** The place from which the function above `below` was called. */
+/** The source location that called `wrapper`. */
 function siteAbove(below: (...list: never[]) => unknown): string {
   const holder: { stack?: unknown } = {}
   Error.captureStackTrace(holder, below)
@@ -204,15 +205,12 @@ function siteAbove(below: (...list: never[]) => unknown): string {
   return first.replace(/^\s*at (?:.*\((.*)\)|)/, '$1').trim()
 }
 
-/* MERGED shifted-date.ts:
- * Puts the wall clock of this process off, for a replay: two runs that are to show what depends on
- * it must not read the same time by chance.
- *
- * Only what `Date` says is shifted. It cannot be taken back, and is for processes that do nothing
- * else.
- */
 
-/** From here on `Date` is `ms` ahead. */
+/**
+ * Moves `Date` ahead by `ms`, so that two replays cannot hide a dependence on the wall clock by
+ * reading the same time. Other clocks are unaffected. This cannot be undone, so use it only in a
+ * process dedicated to the replay.
+ */
 export function shiftDate(ms: number): void {
   const original = Date
   const read = original.now

@@ -1,7 +1,4 @@
-/**
- * Observability for tools: every transition of the rules on a diagnostics channel. Nothing is paid
- * when nobody listens.
- */
+/** Publishes the core's transitions on a diagnostics channel. It is free without subscribers. */
 
 import { channel } from 'node:diagnostics_channel'
 import type { CoreInput } from '../core/event.js'
@@ -9,7 +6,7 @@ import type { State } from '../core/state.js'
 
 const transitions = channel('hotpair:core:transition')
 
-/** Publishes `{ from, happening, to }` on `hotpair:core:transition`. */
+/** Publishes `{ from, happening, to }`, where the fixed key `happening` holds the input. */
 export function traceTransition(from: State, happening: CoreInput, to: State): void {
   if (transitions.hasSubscribers) transitions.publish({ from, happening, to })
 }

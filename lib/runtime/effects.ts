@@ -1,6 +1,4 @@
-/**
- * The effects that are the server's to carry out, each by the method of its name.
- */
+/** Translates effects into calls on the server, and into events and faults for the user. */
 
 import { PairError } from '../api/errors.js'
 import type { ResyncReason, Weighed, Weight } from '../api/events.js'
@@ -11,7 +9,7 @@ import { assertNever } from '../core/transition.js'
 import type { RuntimePorts } from '../ports/runtime.js'
 import type { ServerPort, TakeoverTimes } from '../ports/server.js'
 
-/** Effects that are the runtime's or the unit's. */
+/** The effects that `Runtime` dispatches itself. */
 type NotServed =
   | 'announce'
   | 'set-timer'
@@ -29,7 +27,7 @@ type NotServed =
   | 'tell-switchover'
   | 'tell-observed'
 
-/** Has `server` do what `effect` says. `state`: as it was decided last. */
+/** Executes `effect` on the server. `state` is the latest one, which may be newer than `effect`. */
 export function applyServerEffect(
   server: ServerPort,
   effect: Exclude<InstantEffect, { type: NotServed }>,
@@ -124,10 +122,6 @@ function feed(feeding: ServerPort['replicator'], effect: FeedEffect): void {
   }
 }
 
-/* MERGED tell-resync.ts:
- * A member that lost step, in the user's words: each time as an event, from the third time in a row
- * on as a fault too, because then the pair spends its time on loads instead of being whole.
- */
 
 const reasons: Readonly<Record<ResyncReason, string>> = {
   gap: 'frames were missing in the stream',
@@ -143,6 +137,10 @@ const reasons: Readonly<Record<ResyncReason, string>> = {
   refused: 'the primary would not let it go on after the link had broken',
 }
 
+/**
+ * Emits `resync`, and also a fault once the pair keeps transferring state instead of staying in
+ * sync.
+ */
 export function emitResync(
   { member, reason, inARow, wait }: Extract<Effect, { type: 'tell-resync' }>,
   tell: RuntimePorts['emit'],
@@ -154,11 +152,8 @@ export function emitResync(
   tell({ type: 'fault', error, frameNo: undefined, channel: undefined })
 }
 
-/* MERGED tell-reunion.ts:
- * Two members that ruled apart have met, in the user's words; where nobody goes on, as a fault too,
- * because a person has to decide.
- */
 
+/** Emits `reunion`, and also a fault if both members halt, because an operator must then act. */
 export function emitSplitBrain(
   { outcome, epoch, own, other }: Extract<Effect, { type: 'tell-reunion' }>,
   tell: RuntimePorts['emit'],

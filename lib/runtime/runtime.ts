@@ -1,15 +1,14 @@
 /**
- * The only caller of `step`: it gives each event its time and randomness, and runs the effects in
- * order.
+ * Drives the core: adds time and randomness to each input, calls `step` and executes the effects.
  *
- * One queue, run to completion: what happens during an effect is queued and decided afterwards. A
- * barrier effect holds back every effect after it until it is done, those of later events too; so
- * "recorded before visible" holds whatever happens meanwhile. In production too each transition is
- * checked against the invariants: a broken one fences this member, it is never passed over.
+ * Inputs are queued and run to completion, so one that an effect causes is handled afterwards. A
+ * barrier delays all later effects, including those of later inputs, so "stored before announced"
+ * always holds. Every transition is checked against the invariants, in production too, and a
+ * violation stops the member.
  *
- * While something is being decided or done the beat thread may renounce nothing: its right to is
- * taken back before each decision and given again after the last effect. What it had renounced by
- * then is decided first, so no decision is made against it (docs/PROTOCOL.md#8).
+ * The heartbeat thread must not step down while a decision is being made or executed. It is
+ * disarmed before each input and rearmed after the last effect. If it has already stepped down,
+ * that is handled first, so no decision contradicts it (docs/PROTOCOL.md#8).
  */
 
 import { PairError } from '../api/errors.js'
@@ -26,22 +25,19 @@ import type { TakeoverTimes } from '../ports/server.js'
 import { after, elapsed, instant, type Millis, millis } from '../util/branded.js'
 import { applyServerEffect, emitResync, emitSplitBrain } from './effects.js'
 
-/**
- * Longest that the read-out of a lost primary's connection may take: what has arrived is read
- * within one turn.
- */
+/** Limit for reading what remains on a lost primary's link. This normally takes one turn. */
 const readOutMs = 100
 
 /**
- * Parts in which a timer runs. With one, a member that slept through its whole start window would
- * rule the moment it wakes; with four it has three quarters of the window left to hear who rules.
+ * A timer runs in this many slices. With one, a member that was suspended for its whole start
+ * window would become primary on waking. With four, it still listens for three quarters of it.
  */
 const slices = 4
 
-/** What a busy event loop may be late without having slept. */
+/** Timer lateness that a busy event loop explains without a stall. */
 const usualLatenessMs = 5
 
-/** Longest that a closing primary waits for running deliveries. */
+/** How long a closing primary waits for running deliveries. */
 const settleMs = 2_000
 
 export class Runtime {
@@ -52,12 +48,13 @@ export class Runtime {
   readonly #timers = new Map<TimerName, Timer>()
   #state: State
   #isRunning = false
+  /** A barrier is pending: inputs are still decided, but their effects wait. */
   #isHeldBack = false
-  /** Of what is being done. */
+  /** The timestamps of the effects being executed, for the takeover report. */
   #times: TakeoverTimes = { decidedAt: instant(0), recordedAt: instant(0) }
   readonly #rules: typeof step
 
-  /** `rules`: what decides; a test may put something else in its place. */
+  /** Tests may replace `stepFunction`. */
   constructor(config: CoreConfig, ports: RuntimePorts, rules: typeof step = step) {
     this.config = config
     this.#ports = ports
@@ -69,7 +66,7 @@ export class Runtime {
     return this.#state
   }
 
-  /** Something has happened. Decided at once, or after what is being decided. */
+  /** Handles `input` synchronously, or queues it if called while another is being handled. */
   post(happening: CoreInput): void {
     this.#happenings.push(happening)
     if (!this.#isRunning) this.#run()
@@ -140,8 +137,7 @@ export class Runtime {
   }
 
   /**
-   * Order can no longer be kept: nothing that was decided is carried out, and this member stops
-   * speaking.
+   * Discards all pending effects, whose order can no longer be guaranteed, and stops the member.
    */
   #fail(): void {
     this.#effects.length = 0
@@ -229,8 +225,8 @@ export class Runtime {
   }
 
   /**
-   * A delay is time in which something may be heard. A slice that ends late was slept through, in
-   * part at least: what came meanwhile is still to be read, so it does not count.
+   * Timers measure time spent listening to the peer. A slice that ends late does not count, because
+   * the process stalled and messages from that time may still be unread.
    */
   #runSlices(name: TimerName, slice: Millis, left: number): void {
     const { clock } = this.#ports

@@ -1,6 +1,6 @@
 /**
- * What the arbiter says, in every role: a claim that it granted is acted upon, and what waited for
- * its end is decided anew (docs/PROTOCOL.md#21).
+ * Handles the arbiter's replies in every role: acts on a granted claim, and otherwise repeats the
+ * decision that was waiting for the reply (docs/PROTOCOL.md#21).
  */
 
 import { epochOf, type Incarnation } from '../../util/branded.js'
@@ -28,7 +28,8 @@ import { takeBack, takeOver } from './takeover.js'
 
 export function onAnswer(state: State, event: ArbiterEvent, config: CoreConfig): Transition<State> {
   if (event.type === 'kept') {
-    // A word that comes to nothing leaves a lost record lost: it may be given again.
+    // Only a `force()` that can proceed clears `lost`. Otherwise it stays, so that the operator can
+    // force again.
     const isForced = 'isForced' in state && state.isForced === true && mayBeForced(state)
     const before = isForced ? { ...state, kept: undefined } : state
     return reconsider(noteKept(before, event.kept, config), event, config)
@@ -44,19 +45,20 @@ export function onAnswer(state: State, event: ArbiterEvent, config: CoreConfig):
     return reconsider({ ...state, kept, claim: undefined }, event, config)
   }
   const refused = noteFound<State>({ ...state, claim: undefined }, claim, event.found, config)
-  // While it was asked for the switchover may have ended, and the other one with it.
+  // Retry through `onDrained`, which checks that the switchover is still running: it may have ended
+  // meanwhile, for example because the peer did.
   const isHandingOver = refused.role === 'primary' && claim.purpose.type === 'hand-over'
   const next = isHandingOver ? onDrained(refused, event, config) : stay(refused)
   return chain(next, (then) => reconsider(then, event, config))
 }
 
-/** What was claimed comes true; undefined: it came too late to be of use. */
+/** Acts on a granted claim. Returns undefined if the grant came too late to be used. */
 function use(
   state: State,
   { purpose, record }: Claim,
   config: CoreConfig,
 ): Transition<State> | undefined {
-  // Somebody has been heard above it: it is claimed again under a number of its own.
+  // A higher epoch has been seen since, so the member must claim again above it.
   if (record.epoch < state.highest && purpose.type !== 'pair') return undefined
   if ('renounced' in state && record.epoch <= state.renounced) return undefined
   switch (purpose.type) {
@@ -86,8 +88,8 @@ function use(
 }
 
 /**
- * It is of no use any more. Whoever does not rule gives up the reign that it was granted: the other
- * one, which may rule by this member's renunciation, is then named in its place.
+ * Discards an unusable grant. A loading or fenced member steps down from the granted epoch, so that
+ * the peer, which may already be primary after this member's step-down, can replace the record.
  */
 function passUp(
   state: State,
@@ -101,13 +103,13 @@ function passUp(
   return reconsider({ ...state, renounced }, event, config)
 }
 
-/** One whose gate is in doubt stays solo, as without an arbiter. */
+/** A primary that has not recovered from a stall stays unpaired, as in `onCovered`. */
 function isPairing(state: State, mirror: Incarnation): state is PrimaryState {
   if (state.role !== 'primary' || state.mirror !== mirror) return false
   return state.mode === 'pairing' && state.distrustsBefore === undefined
 }
 
-/** What this member would want of the arbiter, now that it may ask again or knows more. */
+/** Decides again whether to claim, now that the record has changed or no claim is pending. */
 function reconsider(state: State, event: ArbiterEvent, config: CoreConfig): Transition<State> {
   if ('isForced' in state && state.isForced) {
     const forced = claimForced(state, event, config)
@@ -140,7 +142,7 @@ function reconsiderAsStandby(
   config: CoreConfig,
 ): Transition<State> {
   const { peer, primary, handover } = state
-  // The other one may not want the rule that it was given: what it says next decides.
+  // After a hand-over the peer may still decline the role, so its next heartbeat decides.
   if (isSuperseded(state, config)) {
     return handover || isUnused(state, config) ? stay(state) : leftBehind(state, config)
   }
@@ -150,8 +152,9 @@ function reconsiderAsStandby(
 }
 
 /**
- * The arbiter has granted the primary a reign without this member, and that one still rules the one
- * before, with it: it may hang, and renounce both. When it does not, this member hears of it.
+ * Whether the primary was granted a solo epoch but still announces the previous one, with this
+ * standby in sync. It may be hung and step down from both. If it uses the grant, its heartbeats
+ * will show that.
  */
 function isUnused(state: StandbyState, config: CoreConfig): boolean {
   const { peer, primary } = state

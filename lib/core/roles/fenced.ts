@@ -1,7 +1,9 @@
 /**
- * A member that holds a state and may not act on it: it renounced, or slept while the other may
- * have ruled. It loads as soon as somebody rules; when nobody does, `onLoss` decides
- * (docs/PROTOCOL.md#8). A former primary goes on when its standby says that it has renounced too.
+ * The `fenced` role: the member holds state but may not act on it, because it stepped down or
+ * stalled while the peer may have been primary (docs/PROTOCOL.md#8).
+ *
+ * It loads as soon as there is a primary. If there is none, `onLoss` decides. A former primary
+ * resumes if its standby has stepped down too.
  */
 
 import { claim, keptRecord, mayClaim, readFirst } from '../claims.js'
@@ -86,7 +88,10 @@ export function onFenced(
   }
 }
 
-/** Nothing was accepted or sent that is not held here, and the other one will not go on. */
+/**
+ * Whether a former primary may resume: it holds everything that was accepted or sent, and the peer
+ * will not continue.
+ */
 export function isGivenBack(state: FencedState, config: CoreConfig): boolean {
   const { record, peer, epoch } = state
   if (config.onSuspect === 'halt' || state.isHalted) return false
@@ -100,33 +105,36 @@ export function isGivenBack(state: FencedState, config: CoreConfig): boolean {
 }
 
 /**
- * The standby of this member's own reign has renounced it, and was in none above. Both renounce
- * when the primary asks for it and then sleeps, or hangs, before it has heard the answer; or
- * because the arbiter has granted the standby a reign when that one had given its place up. A
- * standby that halted before a suspect frame looks the same from here.
+ * Whether this member's standby stepped down from their epoch without entering a later one.
+ *
+ * Both step down if the primary requests it and then stalls or hangs before the reply, or if the
+ * arbiter grants the standby an epoch after it has stepped down. A standby that halted before a
+ * suspect frame looks the same, which is why `mayResume` excludes `onSuspect: 'halt'`.
  */
 function isRenouncedByMirror(
   { epoch, highest, highestAtAsk }: FencedState,
   presence: Presence,
   { hasArbiter }: CoreConfig,
 ): boolean {
-  // A member with a folder may have used reigns up to a thousand above, before it was paired.
+  // Up to `highestAtAsk`, epochs were only reserved before pairing: a peer with a folder reserves
+  // up to 1,000.
   const isSeen = highest > epoch && highest > highestAtAsk
-  // What was seen above may be a claim: the arbiter knows what became of it.
+  // With an arbiter, a later epoch may be a mere claim, and the record shows its outcome.
   return (hasArbiter || !isSeen) && presence.epoch === epoch && hasRenounced(presence, epoch)
 }
 
 /**
- * This member has handed its reign over, and the other one, which was never told, holds the former
- * reign still and has given up the one that it was to rule.
+ * Whether this member's hand-over was lost: the peer still holds the former epoch's state and has
+ * stepped down from the offered epoch.
  */
 function isNeverTaken({ epoch, history }: FencedState, presence: Presence): boolean {
   return presence.history === history && presence.epoch < epoch && presence.renounced >= epoch
 }
 
 /**
- * With an arbiter its record must name this member first. A claim of the other one may have left it
- * out, or may do so yet: whoever is started in the place of that one would begin a new history.
+ * Resumes as primary. With an arbiter, the member claims first: a claim by the peer may have
+ * removed it from the record, or still may, and the peer's replacement would then begin a new
+ * history.
  */
 export function goBack(state: FencedState, event: Event, config: CoreConfig): Transition<State> {
   if (!config.hasArbiter) return takeBack(state, config)
@@ -135,17 +143,17 @@ export function goBack(state: FencedState, event: Event, config: CoreConfig): Tr
   return claim(state, { type: 'take-back' }, record, event)
 }
 
-/** Whoever halted before a suspect frame would go on into it. */
+/** A halted member never continues on its own: it might run into the suspect frame. */
 export function mayGoOn(state: FencedState, config: CoreConfig): boolean {
   return config.onLoss === 'go' && !state.isHalted
 }
 
-/** Policy `go`: a new history over what is there, because nothing proves that it is all. */
+/** Applies `onLoss: 'go'`. The history is new because nothing proves that the state is current. */
 function goOn(state: FencedState, event: Event, config: CoreConfig): Transition<State> {
   const { peer } = state
-  // One that rules with other settings cannot be loaded from; it rules all the same.
+  // A primary with different settings cannot be loaded from, but it is still a primary.
   if (peer?.condition === 'alive' && peer.presence.role === 'primary') return stay(state)
-  // One that stands by is in sync, and will rule.
+  // A standby is in sync and will take over.
   if (peer?.condition === 'alive' && peer.presence.role === 'standby') {
     return go(state, { type: 'set-timer', name: 'start', delay: config.startWindow })
   }
@@ -157,8 +165,8 @@ function goOn(state: FencedState, event: Event, config: CoreConfig): Transition<
 }
 
 /**
- * Rules alone, by `record`, over the state that is there, and what is held beside it: but for a
- * frame that hung the former primary, unless that is to be tried again.
+ * Becomes solo primary of a new history, from the held state and buffered frames. A suspect frame
+ * is skipped unless `onSuspect` is `'retry'`.
  */
 export function begin(
   state: FencedState,

@@ -1,13 +1,13 @@
 /**
- * An operator's word that nobody else rules or will (docs/PROTOCOL.md#23).
+ * `force()`: the operator asserts that no other member is or will become primary
+ * (docs/PROTOCOL.md#23).
  *
- * A member that waits begins a history of its own, whatever `onLoss` and the record say. One that
- * is in sync and waits only for a right, because the arbiter has lost its record and the other
- * member is gone, gets the right by that word: it takes over, or goes on alone, as ever.
+ * A starting or fenced member begins a new history, regardless of `onLoss` and the record. A
+ * standby or primary that is blocked only because the arbiter lost its record and the peer is gone
+ * takes over or goes solo as usual.
  *
- * The rules believe it as far as they cannot see the contrary: beside a member that lives and
- * rules, or may, nobody is forced. With an arbiter the record is changed first, from whatever it
- * keeps.
+ * The core refuses if it sees a live peer that is or may become primary. With an arbiter, the
+ * member first replaces whatever record the arbiter holds.
  */
 
 import { epochOf, nextEpoch } from '../../util/branded.js'
@@ -34,18 +34,17 @@ export function onForceAsked(state: State, event: Event, config: CoreConfig): Tr
   if (!mayBeForced(state)) return stay(state)
   if (!config.hasArbiter && isWaiting(state))
     return beginForced(state, recordOfForced(state, event, config), config)
-  // What it keeps is read anew. That it has lost its record is known until then, and if the word is
-  // taken back.
+  // Read the record again. `lost` is kept until the reply, so that it survives a cancellation.
   const kept = state.kept === 'lost' ? state.kept : undefined
   return go({ ...state, isForced: true, kept }, { type: 'read-arbiter' })
 }
 
-/** Whoever has waited for the arbiter in vain does not begin when it answers later. */
+/** Cancels a `force()` that is waiting for the arbiter, so that a late reply starts nothing. */
 export function takeForceBack(state: State): Transition<State> {
   return stay('isForced' in state && state.isForced ? { ...state, isForced: false } : state)
 }
 
-/** The arbiter was read for a member that was forced. */
+/** Makes the claim of a forced member, once the arbiter's record has been read. */
 export function claimForced(
   state: Waiting | InSync,
   event: Event,
@@ -57,7 +56,7 @@ export function claimForced(
     const record = recordOfForced(next, event, config)
     return claim(next, { type: 'begin', cause: 'forced' }, record, event)
   }
-  // Somebody else has gone on, by a word like this one: that is seen to as ever.
+  // Another forced member has already continued. The role's usual handling applies.
   if (isSuperseded(next, config)) return stay(next)
   const record = recordOf(next.history, nextOwnEpoch(next, config), config)
   const verdict = next.peer?.condition === 'unreachable' ? 'unreachable' : 'process-gone'
@@ -70,7 +69,7 @@ export function claimForced(
   return { state: { ...claiming, claim: overLost }, effects }
 }
 
-/** Over the state that is there, or from none. */
+/** Begins a new history from the held state, or from `init()` if there is none. */
 export function beginForced(
   state: Waiting,
   record: PairRecord,
@@ -89,24 +88,26 @@ function isInSync(state: State): state is InSync {
   return state.role === 'standby' || state.role === 'primary'
 }
 
-/** It waits, or would need a right that nobody gives, and hears nobody who holds anything. */
+/**
+ * Whether the member is waiting or blocked by a lost record, and no claim or peer is in the way.
+ */
 export function mayBeForced(state: State): boolean {
   const mayWant = isWaiting(state) || (isInSync(state) && state.kept === 'lost')
   return mayWant && state.claim === undefined && !isBesideHolder(state)
 }
 
-/** The other one rules, or may. */
+/** Whether a live peer holds state and is or may become primary. */
 function isBesideHolder({ peer, role }: State): boolean {
   if (peer?.condition !== 'alive' || peer.presence.isBlank) return false
   const { role: theirs } = peer.presence
-  // One that loads from this primary holds what that one has given it.
+  // A peer that loads from this primary holds nothing that the primary lacks.
   if (theirs === 'loading') return role !== 'primary'
-  // One that waits as well loads from whoever was forced.
+  // A fenced peer will load from the forced member.
   return theirs !== 'stopped' && theirs !== 'fenced'
 }
 
 function recordOfForced(state: Waiting, event: Event, config: CoreConfig): PairRecord {
-  // As any first reign: above what receivers may remember.
+  // Like any first epoch, it must exceed those that receivers may remember.
   const above = epochOf(Math.max(state.highest, Math.floor(event.wall)))
   const epoch =
     state.role === 'fenced' ? nextOwnEpoch(state, config) : nextEpoch(above, config.self)

@@ -1,19 +1,20 @@
 /**
- * Reigns that were given to a member by the other one: each numbered as one of its own
- * (docs/PROTOCOL.md#17). Asked by every role that may be given one, or may have missed it.
+ * Recognizes an epoch that the peer has offered to this member in a switchover
+ * (docs/PROTOCOL.md#17). Such an epoch has this member's parity. Used by every role that can
+ * receive or miss a hand-over.
  */
 
 import { type Epoch, nextEpoch, peerOf } from '../../util/branded.js'
 import type { CoreConfig, PeerView } from '../state.js'
 
-/** Whether `epoch` is one that this member would rule. */
+/** Whether `epoch` has this member's parity. */
 function isOwn(epoch: Epoch, config: CoreConfig): boolean {
   return nextEpoch(epoch, peerOf(config.self)) === epoch + 1
 }
 
 /**
- * The reign above `epoch` that the other one says it has given to this member: it stands by in it,
- * or did when it gave it up.
+ * The epoch above `epoch` that the peer has offered to this member, if any. The peer is standby in
+ * that epoch, or was until it stepped down.
  */
 export function grantedEpoch(
   peer: PeerView | undefined,
@@ -26,7 +27,9 @@ export function grantedEpoch(
   return isGiven ? presence.epoch : undefined
 }
 
-/** Whether `epoch` is a reign above `own` that was given to this member. */
+/**
+ * Whether `epoch`, received from the peer, is an offer: above `own` and of this member's parity.
+ */
 export function isNamedFor(epoch: Epoch, own: Epoch, config: CoreConfig): boolean {
   return epoch > own && isOwn(epoch, config)
 }

@@ -1,6 +1,6 @@
 /**
- * A member that takes the state over from a primary. It is never promotable: only the primary's
- * word on the data stream, after pairing, makes it a standby (docs/PROTOCOL.md#4).
+ * The `loading` role: the member receives a state transfer and cannot take over. Only the primary's
+ * `in-sync` message, sent after pairing, makes it a standby (docs/PROTOCOL.md#4).
  */
 
 import { epochOf, millis } from '../../util/branded.js'
@@ -43,12 +43,12 @@ export function onLoading(
         ? go(state, { type: 'clear-timer', name: 'ask' }, { type: 'ask-load' })
         : stay(state)
     case 'link-down':
-      // What is held was accepted: it is kept until another load is asked for.
+      // Buffered frames were accepted, so they are kept until the next transfer is requested.
       return go({ ...state, phase: 'asking' }, { type: 'stop-acknowledging' })
     case 'load-installed':
       return onInstalled(state, event, config)
     case 'out-of-step':
-      // Whoever loads may lag: it is not in sync before it has caught up.
+      // Lag is expected while catching up, and the member is not in sync yet.
       return event.reason === 'lag' ? stay(state) : askLater(state)
     case 'load-failed':
       return askLater(state, event.isLasting)
@@ -88,13 +88,14 @@ export function onLoading(
   }
 }
 
-/** Backs off exponentially: each attempt costs the primary a walk over its whole state. */
+/** Backs off exponentially, because each attempt makes the primary walk its whole state. */
 function askLater(state: LoadingState, isLasting = false): Transition<State> {
-  // It speaks of what was given up: nothing has been asked for since.
+  // During the resync back-off nothing is requested, so the failure is of an abandoned transfer.
   if (state.isHeldOff) return stay(state)
   const [first, max] = isLasting ? [4_000, 30_000] : [20, 2_000]
   const delay = millis(Math.min(max, first * 2 ** Math.min(state.failures, 10)))
-  // What was in place is given up; a load that was only asked for says nothing of it.
+  // An observer is no longer ready if its installed snapshot is dropped. A failed request changes
+  // nothing.
   const standsIn = state.phase === 'asking' ? state.standsIn : undefined
   return go(
     { ...state, phase: 'asking', failures: state.failures + 1, standsIn },
@@ -103,9 +104,7 @@ function askLater(state: LoadingState, isLasting = false): Transition<State> {
   )
 }
 
-/**
- * A load that is in place is followed, never asked for again: the word "in sync" may be on its way.
- */
+/** Never repeats the request once a snapshot is installed, because `in-sync` may be in transit. */
 function onAsk(state: LoadingState): Transition<State> {
   const next: LoadingState = { ...state, isHeldOff: false }
   const isWanted = state.phase === 'asking' && state.link === state.primary
@@ -113,8 +112,8 @@ function onAsk(state: LoadingState): Transition<State> {
 }
 
 /**
- * The data link can be quicker than the beats: the load of a reign that they have yet to speak of
- * is as good, since it comes from the same primary, which has proved who it is.
+ * The data link can overtake the heartbeats. A snapshot of an epoch that they have not announced
+ * yet is accepted, because it comes from the same authenticated primary.
  */
 function onInstalled(
   state: LoadingState,
@@ -141,10 +140,10 @@ function onHeard(state: LoadingState, event: Event, config: CoreConfig): Transit
     const isHung = ruling.hungIn !== undefined
     return isHung ? wouldTakeOver(trusting, 'hung', config) : go(trusting)
   }
-  // Said before the reign whose load is in place.
+  // This heartbeat predates the epoch of the installed snapshot.
   if (ruling.incarnation === state.primary && ruling.presence.epoch < state.epoch)
     return stay(state)
-  // Another reign of the same primary: the load under way belongs to a reign that has ended.
+  // The primary has a new epoch, so the running transfer belongs to one that has ended.
   const again = loadFrom(state, ruling, config, 'higher-epoch', state.renounced)
   const isHeldOff = again.state.role === 'loading' && again.state.isHeldOff
   const cleared: readonly Effect[] = isHeldOff ? [] : [{ type: 'clear-timer', name: 'ask' }]
@@ -153,9 +152,9 @@ function onHeard(state: LoadingState, event: Event, config: CoreConfig): Transit
 }
 
 /**
- * The primary says that it has given its rule to this member, which it gives only to one in sync:
- * its beats have overtaken that word on the data stream, and the hand-over behind it. If they are
- * lost, their sender asks to renounce.
+ * Whether the primary's heartbeats offer this member an epoch. Only a member in sync gets an offer,
+ * so they have overtaken `in-sync` and `hand-over` on the data link. If those messages are lost,
+ * the sender will request a step-down.
  */
 function isAheadOfItsWord({ phase, peer, epoch }: LoadingState, config: CoreConfig): boolean {
   if (phase !== 'catching-up' || peer === undefined) return false
@@ -164,16 +163,16 @@ function isAheadOfItsWord({ phase, peer, epoch }: LoadingState, config: CoreConf
   return isNamed && renounced < peer.presence.epoch && askRenounce !== epoch
 }
 
-/** The primary is gone, unreachable, or rules no more. */
+/** The primary is gone, unreachable or no longer primary. */
 function lost(state: LoadingState, event: Event, config: CoreConfig): Transition<State> {
   const goesOn = state.hasState && !config.isObserver
   const dropped: readonly Effect[] = [
     ...observed(state, event, config).effects,
-    // Whoever goes on processes what it holds.
+    // Keep the buffered frames if this member may later continue from its state.
     { type: goesOn ? 'stop-acknowledging' : 'drop-load' },
     { type: 'clear-timer', name: 'ask' },
   ]
-  // It may have given its rule to this member, which was in sync then and is not any more.
+  // Step down from any epoch that the primary offered while this member was still in sync.
   const named = grantedEpoch(state.peer, state.renounced, config) ?? state.renounced
   const then = goesOn
     ? fence(state, state, config, 'peer-lost', named)
@@ -181,7 +180,7 @@ function lost(state: LoadingState, event: Event, config: CoreConfig): Transition
   return { state: then.state, effects: [...dropped, ...then.effects] }
 }
 
-/** What a member that observes has to say of that. */
+/** Lets an observer report that a standby would take over now. */
 function observed(state: LoadingState, event: Event, config: CoreConfig): Transition<LoadingState> {
   if (event.type === 'found') return wouldTakeOver(state, event.verdict, config)
   const isRenounced = state.peer !== undefined && hasRenounced(state.peer.presence, state.epoch)
@@ -191,7 +190,7 @@ function observed(state: LoadingState, event: Event, config: CoreConfig): Transi
 function follow(state: LoadingState, config: CoreConfig): Transition<State> {
   const next: StandbyState = {
     ...common(state),
-    // Whoever is told that it is in sync stands in a record that was granted since.
+    // `in-sync` proves that the arbiter has since granted a record that names this member.
     kept: state.kept === 'lost' ? undefined : state.kept,
     role: 'standby',
     primary: state.primary,
@@ -202,8 +201,7 @@ function follow(state: LoadingState, config: CoreConfig): Transition<State> {
     handover: undefined,
   }
   const effects: Effect[] = [announce(next, config), emitRole(state, next, 'paired')]
-  // The record that was read last may be older than the one that names this member, and from an
-  // older one it could claim nothing.
+  // The record last read may predate the one that names this member, and would permit no claim.
   if (config.hasArbiter) effects.push({ type: 'read-arbiter' })
   if (next.resyncs > 0) {
     effects.push({ type: 'set-timer', name: 'steady', delay: steadyDelay(config) })

@@ -1,6 +1,6 @@
 /**
- * How a primary gets a standby: it feeds whoever loads, holds back what is not acknowledged, and
- * pairs when all is (docs/PROTOCOL.md#4).
+ * How a primary gains a standby: it streams to the loading member, holds back unacknowledged
+ * outputs, and pairs once everything is acknowledged (docs/PROTOCOL.md#4).
  */
 
 import { type Incarnation, peerOf } from '../../util/branded.js'
@@ -11,8 +11,8 @@ import type { CoreConfig, PairRecord, PrimaryState, State } from '../state.js'
 import { announce, go, recordOf, stay } from '../transition.js'
 
 /**
- * A solo primary whose gate is in doubt stays solo: were it paired, a verdict would give it no
- * right.
+ * Pairs with a follower that has caught up. A primary that has not recovered from a stall stays
+ * unpaired: once paired, a verdict would no longer allow it to go solo.
  */
 export function onCovered(
   state: PrimaryState,
@@ -27,7 +27,7 @@ export function onCovered(
     : pair(state, incarnation, config)
 }
 
-/** Paired only when the arbiter knows it: a standby that it does not name could not take over. */
+/** The arbiter must record the standby first, because otherwise it could not take over. */
 export function claimPair(
   state: PrimaryState,
   mirror: Incarnation,
@@ -38,7 +38,7 @@ export function claimPair(
   return claim(state, { type: 'pair', mirror }, recordWith(state, mirror, config), event)
 }
 
-/** Whoever loads was never told that it is in sync: the right to go on alone was never given up. */
+/** Drops a follower that never received `in-sync`. The primary may stay solo in the same epoch. */
 export function dropStandby(state: PrimaryState): Transition<PrimaryState> {
   const next: PrimaryState = { ...state, mode: 'solo', mirror: undefined }
   const drop: Effect = { type: 'drop-feed' }
@@ -49,7 +49,7 @@ export function feed(state: PrimaryState, to: Incarnation): Transition<State> {
   return go({ ...state, mirror: to }, { type: 'send-load', to })
 }
 
-/** All that was accepted or released is acknowledged: recorded first, told after. */
+/** Pairs. The record is stored before the follower learns that it is in sync. */
 export function pair(
   state: PrimaryState,
   mirror: Incarnation,
@@ -66,7 +66,7 @@ export function pair(
   )
 }
 
-/** Both in sync in this reign. */
+/** The record of the current epoch with both members in sync. */
 function recordWith(
   { history, epoch }: PrimaryState,
   mirror: Incarnation,

@@ -1,9 +1,9 @@
 /**
- * The member that rules: it feeds the other one, pairs with it, and goes on alone only by right.
+ * The `primary` role (docs/PROTOCOL.md#6).
  *
- * The right to send unacknowledged is never assumed: a solo primary has it by the record; a paired
- * one gets it back by the mirror's renunciation or (arbiter `none`) by a verdict, always in a new
- * reign (docs/PROTOCOL.md#6).
+ * A primary never assumes that it may send unacknowledged outputs. A solo primary may because its
+ * record names nobody else. A paired one goes solo, always in a new epoch, only after the standby
+ * steps down, the arbiter grants a claim or, without an arbiter, a verdict on the standby.
  */
 
 import type { RoleCause } from '../../api/events.js'
@@ -111,26 +111,27 @@ function onHeard(
 ): Transition<State> {
   const { presence, incarnation } = event
   const rival = rivalOf(state, config)
-  // One whose event loop hangs could not answer: it will say that it has met this one.
+  // A hung rival could not take part. When it recovers, it announces the split brain itself.
   if (rival !== undefined && rival.hungIn === undefined) return meet(state, rival, config)
-  // It has taken over what this member ruled, and holds all of it.
+  // A later primary that is no rival took over from this member and holds all of its state.
   const isAbove = presence.role === 'primary' && presence.epoch > state.epoch
   if (rival === undefined && isAbove) return yieldTo(state, config)
-  // It gave this member a reign that came to nothing, and would believe that it is in sync in it.
+  // The peer offered an epoch that was never used, and would consider itself in sync in it. Move
+  // above that epoch.
   const isNamedAbove = grantedEpoch(state.peer, state.epoch, config) !== undefined
   if (isNamedAbove && state.mode !== 'paired') return goSolo(state, config)
   const isOurs = incarnation === state.mirror
   if (state.mode === 'paired' && isOurs && hasRenounced(presence, state.epoch)) {
     if (config.hasArbiter && hasClaimed(presence, state.epoch))
       return onStandbyLost(state, event, config)
-    // It gave up this reign for good, so it cannot have ruled from it: a gate that was in doubt
-    // opens.
+    // The standby stepped down from this epoch for good, so it cannot have taken over. That also
+    // makes it safe to reopen the gate after a stall.
     return chain(goSolo(state, config), reopen)
   }
   if (state.distrustsBefore === undefined || !isFresh(state)) return stay(state)
   if (state.mode !== 'paired') return reopen(state)
   if (!isOurs) return stay(state)
-  // Whoever ruled above this reign stays above it, whatever it has become since.
+  // A peer that reached a later epoch has superseded this member, whatever its role is now.
   return presence.epoch > state.epoch ? giveUp(state, config, 'higher-epoch') : reopen(state)
 }
 
@@ -144,9 +145,9 @@ function onFound(
 }
 
 /**
- * Whether the rule may go to the other one because a receiver cannot be reached from here. It must
- * be able to take it at once; and a reign that was itself given is kept until a delivery of that
- * channel has succeeded in it, so that the roles do not go to and fro while a receiver is down.
+ * Whether to step down because a receiver is unreachable from this member. The standby must be able
+ * to take over at once. A primary that itself followed a step-down stays until a delivery on that
+ * channel has succeeded, so that the roles do not flap while the receiver is down.
  */
 function mayGiveAway(state: PrimaryState, hasDelivered: boolean, config: CoreConfig): boolean {
   const { peer, mirror, link, mode, distrustsBefore } = state
@@ -157,7 +158,9 @@ function mayGiveAway(state: PrimaryState, hasDelivered: boolean, config: CoreCon
   return role === 'standby' && epoch === state.epoch && peer.hungIn === undefined
 }
 
-/** Rules no more, for good, and loads from nobody: what the other did meanwhile cannot be known. */
+/**
+ * Steps down and becomes fenced, for when the peer's actions are unknown or it cannot be followed.
+ */
 export function giveUp(
   state: PrimaryState,
   config: CoreConfig,
@@ -167,7 +170,7 @@ export function giveUp(
   return { state: fenced.state, effects: [...standDown, ...fenced.effects] }
 }
 
-/** The gate has expired while this member stood still; what happened meanwhile is unknown. */
+/** The gate expired during a stall, in which the peer may have taken over. */
 function onStalled(state: PrimaryState, seq: bigint, config: CoreConfig): Transition<State> {
   const next: PrimaryState = { ...state, distrustsBefore: seq }
   if (state.mode === 'paired') return go(next, { type: 'close-gate' })
@@ -178,10 +181,11 @@ function onStalled(state: PrimaryState, seq: bigint, config: CoreConfig): Transi
   )
 }
 
+/** Reopens the gate if a stall had closed it. */
 export function reopen(state: PrimaryState): Transition<PrimaryState> {
   if (state.distrustsBefore === undefined) return stay(state)
   const effects: Effect[] = [{ type: 'clear-timer', name: 'reopen' }, { type: 'open-gate' }]
-  // `covered` may have come while it was too early to pair: asked for again.
+  // `covered` is ignored after a stall, so request it again.
   if (state.mode === 'pairing') effects.push({ type: 'hold' })
   return go({ ...state, distrustsBefore: undefined }, ...effects)
 }
@@ -197,13 +201,14 @@ function onLoadAsked(
   from: Incarnation,
   config: CoreConfig,
 ): Transition<State> {
-  // Whom the detector does not know it cannot find lost: fed only once its beats are heard.
+  // Stream only to a peer whose heartbeats arrive: the detector could not report the loss of any
+  // other.
   if (state.distrustsBefore !== undefined || !isAlive(state, from)) {
     return go(state, { type: 'postpone-load' })
   }
   if (state.mode === 'paired') {
-    // The mirror itself asks for a load: it has given up what it had, and says so on the
-    // authenticated stream. Another incarnation is believed only with the detector's word.
+    // The standby's own request, on the authenticated link, proves that it has given up its in-sync
+    // status. A request from another incarnation must wait for the verdict on the standby.
     if (state.mirror !== from || !isClaimKnown(state, config))
       return go(state, { type: 'postpone-load' })
     return chain(goSolo(state, config), (alone) => feed(alone, from))
@@ -212,15 +217,18 @@ function onLoadAsked(
   return chain(dropped, (alone) => feed(alone, from))
 }
 
-/** What the mirror has claimed stands in its beats, from the moment at which it loads. */
+/**
+ * With an arbiter, going solo without a claim is safe only if the standby made none. Its heartbeats
+ * show that reliably only once they report it as loading.
+ */
 function isClaimKnown({ peer, epoch }: PrimaryState, { hasArbiter }: CoreConfig): boolean {
   if (!hasArbiter) return true
   return peer?.presence.role === 'loading' && !hasClaimed(peer.presence, epoch)
 }
 
 /**
- * The mirror was found lost: by verdict alone, or by asking the arbiter, which knows whether the
- * other one did so first, even if this member stood still meanwhile.
+ * Handles the loss of the standby. Without an arbiter the verdict suffices. An arbiter knows
+ * whether the peer claimed first, so a claim is safe even after a stall.
  */
 export function onStandbyLost(
   state: PrimaryState,
@@ -229,14 +237,14 @@ export function onStandbyLost(
 ): Transition<State> {
   if (!config.hasArbiter) {
     if (state.distrustsBefore === undefined) return goSolo(state, config)
-    // Asleep while paired: the other may have ruled and died since. A verdict gives no right.
+    // During the stall the peer may have taken over and then died, so the verdict proves nothing.
     return giveUp(state, config, 'peer-lost')
   }
   if (isSuperseded(state, config)) return giveUp(state, config, 'higher-epoch')
   return claimAlone(state, event, config)
 }
 
-/** Asks for a reign of its own, alone. */
+/** Claims a new epoch with only this member in sync. */
 export function claimAlone(
   state: PrimaryState,
   event: Event,
@@ -248,8 +256,8 @@ export function claimAlone(
 }
 
 /**
- * By right: a renunciation, the verdict on the mirror, or the arbiter, which has given the reign
- * `granted`. A new reign in the same history.
+ * Goes solo in a new epoch of the same history. The caller must have a step-down, a verdict or the
+ * arbiter's grant of the epoch `granted`.
  */
 export function goSolo(
   state: PrimaryState,
@@ -280,7 +288,7 @@ export function goSolo(
 
 function yieldTo(state: PrimaryState, config: CoreConfig): Transition<State> {
   const ruling = primaryPeer(state, config)
-  // With other settings it cannot be loaded from; nobody rules across a mismatch.
+  // A primary with different settings cannot be loaded from, but this member must still step down.
   if (ruling === undefined) return giveUp(state, config, 'higher-epoch')
   const next = loadFrom(state, ruling, config, 'higher-epoch', state.epoch)
   return { state: next.state, effects: [...standDown, ...next.effects] }

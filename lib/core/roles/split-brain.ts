@@ -1,11 +1,11 @@
 /**
- * Two members that have ruled apart meet again: both stop, and one of them goes on
+ * Split-brain resolution: two primaries reconnect, both stop, and one continues
  * (docs/PROTOCOL.md#9).
  *
- * That can only be without an arbiter, after each was found lost by the other. What each has done
- * since is known to itself alone. So both give up their duties, count what they hold, and say it in
- * their beats; from the two counts both decide alike, without a further word. Whoever goes on does
- * so in a reign above both, and the other one loads from it.
+ * This happens only without an arbiter, after each reached a verdict on the other. Neither knows
+ * what its peer has done since. Both therefore become fenced, count their work and announce it in
+ * their heartbeats. Each computes the same result from the two counts, without further messages.
+ * The winner continues in an epoch above both, and the loser loads from it.
  */
 
 import type { ReunionOutcome, Weight } from '../../api/events.js'
@@ -18,8 +18,9 @@ import { takeBack } from './takeover.js'
 type Meeting = FencedState & { readonly met: Epoch }
 
 /**
- * The other one, if it rules alone as this member does, or did until it met this one. One that is
- * paired holds nothing that this one lacks: the lower reign yields.
+ * The peer, if both are solo primaries, or it was one until it detected this member. If either is
+ * paired there is no rival: a paired primary released nothing that its standby lacks, so the lower
+ * epoch simply yields.
  */
 export function rivalOf(state: PrimaryState, config: CoreConfig): PeerView | undefined {
   const { peer, mode, epoch } = state
@@ -30,7 +31,7 @@ export function rivalOf(state: PrimaryState, config: CoreConfig): PeerView | und
   return isRuling || presence.weight?.against === epoch ? peer : undefined
 }
 
-/** Stops, and counts what is held here. */
+/** Becomes fenced and has the server count this member's work. */
 export function meet(
   state: PrimaryState,
   { presence }: PeerView,
@@ -41,12 +42,11 @@ export function meet(
   return go(next, ...standDown, ...fenced.effects, { type: 'weigh' })
 }
 
-/** Whether it has met the other one, and is yet to learn who goes on. */
+/** Whether the member is in a split brain whose winner is not known yet. */
 export function isMeeting(state: FencedState): state is Meeting {
   return state.met !== undefined
 }
 
-/** It has counted what it holds. */
 export function onWeighed(
   state: Meeting,
   { alone, from, whole }: Omit<Weight, 'against'>,
@@ -55,7 +55,6 @@ export function onWeighed(
   return compare({ ...state, weight: { against: state.met, alone, from, whole } }, config)
 }
 
-/** The other one was heard. */
 export function onRivalHeard(state: Meeting, config: CoreConfig): Transition<State> {
   const ruling = primaryPeer(state, config)
   if (ruling !== undefined && ruling.presence.epoch > state.met) {
@@ -63,12 +62,12 @@ export function onRivalHeard(state: Meeting, config: CoreConfig): Transition<Sta
     return chain(go(state, told('yields', state)), () => loading)
   }
   const role = state.peer?.presence.role
-  // It rules until it has heard that this member has met it.
+  // The rival stays primary until it has detected the split brain too.
   if (role === 'primary') return stay(state)
   return role === 'fenced' ? compare(state, config) : goOn(state, config)
 }
 
-/** Decides as soon as both counts are known: the other one decides the same from the same two. */
+/** Picks the winner once both counts are known. The peer reaches the same result. */
 function compare(state: Meeting, config: CoreConfig): Transition<State> {
   const { weight, peer, history, epoch, met } = state
   const theirs = peer?.presence.weight
@@ -85,21 +84,21 @@ function compare(state: Meeting, config: CoreConfig): Transition<State> {
 }
 
 /**
- * What `one` has and `other` has not. Of the frames that were on their way when they parted, some
- * may have arrived: they are common as far as both began from them.
+ * The frames that `one` has and `other` lacks. Frames in flight at the partition are common to both
+ * as far as both had them when they went solo.
  */
 function workOf(one: Weight, other: Weight): number {
   return one.alone + Math.max(0, one.from - other.from)
 }
 
-/** What it has said stays in its beats, for the other one decides by it. */
+/** Ends the resolution, but keeps `weight` in the heartbeats because the peer still needs it. */
 function decided({ met: _, ...state }: Meeting): FencedState {
   return state
 }
 
 /**
- * This member has more, or the other one is lost, or hangs: whoever is left has the right by that
- * finding, as it had before they met.
+ * Resumes as primary because this member won, or because the rival is lost or hung. In that case
+ * the verdict allows it to run solo, as it did before they reconnected.
  */
 export function goOn(state: Meeting, config: CoreConfig): Transition<State> {
   return chain(go(state, told('goes-on', state)), () => takeBack(state, config, 'reunion'))

@@ -1,10 +1,11 @@
 /**
- * A member in sync: the only one that may take over, and only while it may believe that it is.
+ * The `standby` role: the only one that may take over, and only while certain to be in sync.
  *
- * Right to take over: the primary's renunciation, or (arbiter `none`) a verdict. A standby whose
- * own beat thread stood still for a window may have been left behind meanwhile; until a beat that
- * answers one of its own since then says "in sync", a verdict gives it no right (PROTOCOL-REVIEW
- * A11).
+ * A takeover requires the primary's step-down, the arbiter's grant or, without an arbiter, a
+ * verdict. After the standby's own heartbeat thread has stalled for a window, a verdict is not
+ * enough: the primary may have gone solo, released outputs and died meanwhile, and a takeover would
+ * lose that work. The standby first needs a reply to a later heartbeat that confirms it as in sync
+ * (docs/PROTOCOL.md#8).
  */
 
 import type { ResyncReason, RoleCause, Verdict } from '../../api/events.js'
@@ -58,13 +59,13 @@ export function onStandby(
       return event.epoch === state.epoch ? renounce(state, 'asked', event, config) : stay(state)
     case 'hung':
     case 'vouched':
-      // What follows from it stands in the beats: see `presenceOf`.
+      // `presenceOf` derives the step-down request from the peer's condition.
       return stay(state)
     case 'handed-over':
       return onHandedOver(state, event, config)
     case 'resume-asked':
-      // It stands by in a reign that this member does not rule: the hand-over was lost with its
-      // link.
+      // The peer is standby in an epoch that it offered to this member: the hand-over was lost with
+      // the previous link.
       return isNamedFor(event.epoch, state.epoch, config)
         ? refuse(state, event.epoch, config)
         : stay(state)
@@ -104,8 +105,7 @@ function onHeard(
     return onNamed(state, event, config)
   }
   if (presence.epoch > state.epoch) return leftBehind(state, config)
-  // Who renounces this very reign never went on alone from it. A word that may be older than our
-  // own stall waits for the next beat.
+  // A primary that steps down from this epoch never went solo from it, so this member is in sync.
   if (isGivenUp(state, presence)) return takeRenounced(state, event, config)
   if (presence.role !== 'primary') return stay(state)
   if (presence.askRenounce === state.epoch) return renounce(state, 'asked', event, config)
@@ -114,7 +114,7 @@ function onHeard(
   return trust(isTaken ? { ...state, handover: undefined } : state, isOurs)
 }
 
-/** By the other's word, once it is certainly younger than an own stall. */
+/** Takes over after a step-down. If the heartbeat may predate a stall, waits for the next one. */
 export function takeRenounced(
   state: StandbyState,
   event: Event,
@@ -127,22 +127,23 @@ export function takeRenounced(
   return isClaimed ? claimRule(state, verdict, event, config) : takeOver(state, verdict, config)
 }
 
-/** The reign was renounced, or, by one that has yet to take it, the place from which to take it. */
+/** Whether the peer stepped down from this epoch or, after a hand-over, from the former one. */
 export function isGivenUp({ epoch, handover }: StandbyState, presence: Presence): boolean {
   if (hasRenounced(presence, epoch)) return true
   return handover !== undefined && hasRenounced(presence, handover.former)
 }
 
+/** Ends the doubt after a stall, once a more recent heartbeat confirms this member as in sync. */
 function trust(state: StandbyState, isOurs: boolean): Transition<StandbyState> {
   const isTrusted = state.distrustsBefore !== undefined && isFresh(state) && isOurs
   return isTrusted ? go({ ...state, distrustsBefore: undefined }) : stay(state)
 }
 
 /**
- * The primary has given its rule to this member, which was not told so yet: beats can be quicker
- * than the data stream. Whether the hand-over still comes, or is lost and its sender lives, is
- * known when that one asks on a new link to resume, or asks to renounce; if it is found lost, this
- * member takes over. Renouncing sooner would leave nobody where that one has just died.
+ * The heartbeats offer an epoch whose `hand-over` has not arrived; they can overtake the data link.
+ * The member waits. If the message is lost and its sender is alive, the sender asks to resume on a
+ * new link or requests a step-down. If the sender is lost, this member takes over. Stepping down
+ * sooner would leave no primary if the sender has just died.
  */
 function onNamed(
   state: StandbyState,
@@ -151,16 +152,16 @@ function onNamed(
 ): Transition<State> {
   const { presence } = event
   if (presence.renounced >= presence.epoch) {
-    // Nothing was accepted since: whoever gave it away has given its own place up too.
+    // The peer also stepped down from the offered epoch, and nothing has been accepted since.
     return takeRenounced(state, event, config)
   }
   const isAsked = presence.askRenounce === state.epoch
   if (isAsked || state.distrustsBefore !== undefined) return refuse(state, presence.epoch, config)
-  // A verdict comes within one window, and before this.
+  // Two windows, so that a verdict, which takes at most one, comes first.
   return go(state, { type: 'set-timer', name: 'handover', delay: millis(2 * config.window) })
 }
 
-/** The hand-over of the reign that this member is named for has not come, and its sender lives. */
+/** Declines an offered epoch if its `hand-over` has not arrived although the sender is alive. */
 function missHandover(state: StandbyState, config: CoreConfig): Transition<State> {
   const { peer } = state
   const epoch = grantedEpoch(peer, state.epoch, config)
@@ -180,8 +181,8 @@ function onHandedOver(
 }
 
 /**
- * The other one was in a higher reign, without us: what is held here is no longer all that was
- * accepted or released, whether it still rules or not.
+ * The peer reached a later epoch without this member, which may therefore lack accepted inputs or
+ * released outputs, whether or not the peer is still primary.
  */
 export function leftBehind(state: StandbyState, config: CoreConfig): Transition<State> {
   const ruling = primaryPeer(state, config)
@@ -191,7 +192,7 @@ export function leftBehind(state: StandbyState, config: CoreConfig): Transition<
   return { state: next.state, effects: [{ type: 'stop-acknowledging' }, ...next.effects] }
 }
 
-/** The primary was found lost: by verdict alone, or by asking the arbiter. */
+/** Handles a verdict on the primary: claims, or takes over directly if there is no arbiter. */
 export function onLost(
   state: StandbyState,
   verdict: Verdict,
@@ -205,8 +206,8 @@ export function onLost(
 }
 
 /**
- * A member that stood still may claim all the same: the record names it only if nobody has gone on
- * without it. One that may live is left the first claim.
+ * Claims the primary role. This is safe even after a stall, because the record names this member
+ * only if nobody continued without it. A primary that may be alive gets a head start.
  */
 function claimRule(
   state: StandbyState,
@@ -222,13 +223,13 @@ function claimRule(
   return claim(state, { type: 'take-over', verdict }, record, event, delay)
 }
 
-/** What is held here may not be all: nothing more is acknowledged, nobody is loaded from yet. */
+/** Fences a standby whose state may be outdated and that has no primary to load from yet. */
 function fenceBehind(state: StandbyState, config: CoreConfig, cause: RoleCause): Transition<State> {
   const next = fence(state, state, config, cause, state.epoch)
   return { state: next.state, effects: [{ type: 'stop-acknowledging' }, ...next.effects] }
 }
 
-/** Give up acknowledging in this reign for good, say so, and load again, at once or later. */
+/** Steps down from this epoch and requests a new transfer, at once or after the back-off. */
 function renounce(
   state: StandbyState,
   reason: ResyncReason,

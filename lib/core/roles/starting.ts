@@ -1,9 +1,11 @@
 /**
- * A blank member: it looks for the other one, and begins a history only if nobody can hold one.
+ * The `starting` role: an empty member looks for its peer, and begins a history only if nobody else
+ * can hold one (docs/PROTOCOL.md#2).
  *
- * Hears a primary: loads. Hears a member with state: leaves the rule to it. Hears another blank
- * one: both draw a number, and the draw is decided when each has echoed both. Hears none for the
- * start window: first up is primary (docs/PROTOCOL.md#2).
+ * - If the peer is primary, the member loads from it.
+ * - If the peer holds state, the member waits for it to become primary.
+ * - If both are empty, each draws a number, and the higher wins once it has been echoed.
+ * - If no peer appears within the start window, the member becomes primary.
  */
 
 import { epochOf, nextEpoch } from '../../util/branded.js'
@@ -41,10 +43,10 @@ export function onStarting(
     case 'heard':
       return lookAround(state, event, config)
     case 'found':
-      // One that starts again and again would hold this member back for ever.
+      // An observer in a restart loop must not restart the start window forever.
       return state.peer && observes(state.peer.presence) ? stay(state) : listen(state, config)
     case 'stalled':
-      // A number that was echoed before this member stood still decides nothing any more.
+      // Draw again: an echo from before the stall must not decide the draw.
       return go({ ...state, draw: drawFrom(event, config) })
     case 'timer':
       return event.name === 'start' ? onStartWindow(state, event, config) : stay(state)
@@ -78,7 +80,7 @@ export function onStarting(
   }
 }
 
-/** A member that held no whole state looks for another one again. */
+/** Returns to `starting` after losing the primary, if there is no state to continue from. */
 export function startAgain(
   state: LoadingState,
   event: Event,
@@ -102,19 +104,19 @@ function opened(state: StartingState, config: CoreConfig): Transition<State> {
   return config.hasArbiter ? chain(then, readFirst) : then
 }
 
-/** What follows from the other member as it was heard last. */
+/** Decides what to do from the peer's latest heartbeat. */
 export function lookAround(
   state: StartingState,
   event: Event,
   config: CoreConfig,
 ): Transition<State> {
   const { peer } = state
-  // A claim that may come true is followed to its end first.
+  // A pending claim may still be granted, so its outcome comes first.
   if (peer?.condition !== 'alive' || state.claim !== undefined) return stay(state)
   const ruling = primaryPeer(state, config)
   if (ruling) return loadFrom(state, ruling, config, 'heard-primary', noEpoch)
   const { role, settings, draw, drawEcho } = peer.presence
-  // Its start may have proved gone whom this member waits for.
+  // The observer's new incarnation may prove that the member being waited for is gone.
   if (observes(peer.presence))
     return state.phase === 'waiting' ? listen(state, config) : stay(state)
   if (role === 'stopped') return stay(state)
@@ -129,7 +131,7 @@ function listen(state: StartingState, config: CoreConfig): Transition<StartingSt
   return go({ ...state, phase: 'listening' }, startTimer(config))
 }
 
-/** The other one rules, or will: until it is lost there is nothing to decide. */
+/** The peer is or may become primary, so there is nothing to decide until it is lost. */
 function wait(state: StartingState): Transition<State> {
   if (state.phase === 'waiting') return stay(state)
   return go({ ...state, phase: 'waiting' }, { type: 'clear-timer', name: 'start' })
@@ -138,16 +140,15 @@ function wait(state: StartingState): Transition<State> {
 function onStartWindow(state: StartingState, event: Event, config: CoreConfig): Transition<State> {
   const { peer } = state
   if (config.isObserver) return wait(state)
-  // A peer that draws will be decided by the draw; one that stopped, or observes, is as good as
-  // unheard.
+  // With a starting peer, the draw decides. A stopped peer or an observer counts as absent.
   const isUnheard = peer?.condition !== 'alive' || observes(peer.presence)
   if (!isUnheard && peer.presence.role !== 'stopped') return stay(state)
   return wantHistory(state, event, config, 'first-up')
 }
 
 /**
- * Where an arbiter keeps the record, nothing overrules it. Until it has been read, and while it is
- * asked, this member looks again after each start window.
+ * Begins or claims a new history if the record allows it. `onLoss` never overrides an arbiter.
+ * Until its record has been read, the member tries again after each start window.
  */
 function wantHistory(
   state: StartingState,
@@ -167,8 +168,8 @@ function wantHistory(
 }
 
 /**
- * The arbiter keeps less than this member's own folder, which names one that may hold the state:
- * what was entrusted to the arbiter is lost, and is no licence.
+ * Whether the member's folder has a newer record than the arbiter, naming a possible holder of the
+ * state. The arbiter has then lost data, and its record does not justify a new history.
  */
 function isWarned(state: StartingState, config: CoreConfig): boolean {
   const { record } = state
@@ -176,23 +177,25 @@ function isWarned(state: StartingState, config: CoreConfig): boolean {
   return !mayBegin(state, record, config)
 }
 
-/** Whether every holder of the recorded history is known to be gone: then a new one may begin. */
+/**
+ * Whether every in-sync incarnation in `record` is known to be gone, so a new history may begin.
+ */
 export function mayBegin(
   state: State,
   record: PairRecord | undefined,
   config: CoreConfig,
 ): boolean {
   const { peer } = state
-  // A member that was heard with a state, and cannot be heard any more, may rule.
+  // A peer that held state and is merely silent may be primary.
   const isGone = isPeerGone(state)
   if (peer && peer.condition !== 'alive' && !isGone && !peer.presence.isBlank) return false
   if (record === undefined) return true
   return record.inSync.every((holder) => {
-    // Whoever asks has not begun yet, or has given up what it held.
+    // This member has either just started or given up its in-sync status.
     if (holder.member === config.self) return true
     if (peer === undefined) return false
     if (peer.incarnation === holder.incarnation) return isGone
-    // The arbiter may name an incarnation that started after the peer was last heard.
+    // The arbiter may name an incarnation that started after the peer's last heartbeat.
     return peer.condition === 'alive' || state.role !== 'starting' || !config.hasArbiter
   })
 }
@@ -207,15 +210,15 @@ function isPeerGone({ role, peer }: State): boolean {
 }
 
 /**
- * A new history. Without a durable record the first reign comes from the wall clock, so that
- * receivers which remember an earlier history see a higher one (docs/PROTOCOL.md#3).
+ * The record of a new history. Its first epoch comes from the wall clock, so that even without a
+ * durable record, receivers see a higher epoch than in earlier histories (docs/PROTOCOL.md#3).
  */
 function recordOfNew(state: StartingState, event: Event, config: CoreConfig): PairRecord {
   const above = epochOf(Math.max(state.highest, Math.floor(event.wall)))
   return recordOf(newHistory(event), nextEpoch(above, config.self), config)
 }
 
-/** Rules alone, by `record`, from an empty state. */
+/** Becomes solo primary of a new history, starting from `init()`. */
 export function begin(
   state: StartingState,
   record: PairRecord,

@@ -1,11 +1,10 @@
 /**
- * The planned switchover: the primary gives its reign away, and the standby takes it
- * (docs/PROTOCOL.md#17).
+ * The planned switchover, on both members (docs/PROTOCOL.md#17).
  *
- * Until the hand-over is written the primary can go back, and does so whenever the way is not clear
- * any more. After that it never goes back on silence: the other one may rule. It rules again by the
- * other's renunciation or by a verdict, like any standby. So whoever hears that it is named the
- * primary of a reign that it will not rule must renounce that reign.
+ * Until it sends `hand-over`, the primary cancels whenever the standby stops being ready. After
+ * that, silence reverses nothing, because the peer may be primary. The former primary returns only
+ * like any standby, after a step-down or a verdict. A member must therefore step down from any
+ * offered epoch that it will not use.
  */
 
 import type { SwitchoverOutcome } from '../../api/events.js'
@@ -42,14 +41,14 @@ import {
 } from '../transition.js'
 import { isNamedFor } from './granted-epoch.js'
 
-/** Whether the rule may be given away: the other one is there, in sync, and takes part. */
+/** Whether the standby is alive, connected, certainly in sync and not asked to step down. */
 function isClear(state: PrimaryState): boolean {
   const { mode, mirror, link, distrustsBefore, hasAsked } = state
   const isThere = mirror !== undefined && link === mirror && isAlive(state, mirror)
   return mode === 'paired' && isThere && distrustsBefore === undefined && !hasAsked
 }
 
-/** Hold intake, so that what was taken in can be settled. */
+/** Pauses input, so that everything already accepted can drain. */
 export function beginSwitchover(
   state: PrimaryState,
   event: Extract<Event, { type: 'switchover-asked' }>,
@@ -64,19 +63,18 @@ export function beginSwitchover(
   )
 }
 
-/** Nothing is begun. */
 export function refuseSwitchover(state: State): Transition<State> {
   return go(state, tellSwitchover(state, 'not-possible', undefined))
 }
 
-/** Back to work; what ends with it is said by `endSwitchover`. */
+/** Cancels a running switchover. `endSwitchover` resumes input and reports the outcome. */
 export function giveSwitchoverUp(state: PrimaryState): Transition<State> {
   return state.switchingSince === undefined
     ? stay(state)
     : go({ ...state, switchingSince: undefined })
 }
 
-/** All is settled; an arbiter is told first, and until it has answered the primary can go back. */
+/** Hands over after draining. With an arbiter it claims first, and can cancel until the grant. */
 export function onDrained(
   state: PrimaryState,
   event: Event,
@@ -90,7 +88,7 @@ export function onDrained(
   return claim(state, { type: 'hand-over' }, record, event)
 }
 
-/** The other one rules, both hold all. */
+/** The record after the switchover: the peer is primary, and both members are in sync. */
 function recordOfHeir(
   { history, highest }: PrimaryState,
   { incarnation, claimed }: PeerView,
@@ -101,14 +99,14 @@ function recordOfHeir(
     { member: heir, incarnation },
     { member: config.self, incarnation: config.incarnation },
   ]
-  // It takes no reign below one that it has claimed.
+  // The peer accepts no epoch below one that it has claimed.
   const epoch = nextEpoch(epochOf(Math.max(highest, claimed)), heir)
   return { history, epoch, primary: heir, inSync }
 }
 
 /**
- * The record is kept: the rule is given away if everything is as it was when it was asked for.
- * Undefined: it is not, and both stay in sync by the record all the same.
+ * Hands over after the grant, if the switchover is still running with the same ready standby.
+ * Otherwise returns undefined, which is safe because the record names both members as in sync.
  */
 export function handOverGranted(
   state: PrimaryState,
@@ -123,8 +121,8 @@ export function handOverGranted(
 }
 
 /**
- * The gate is shut, the other one is recorded as the primary of a reign of its own, and told. From
- * here on this member is its standby, in sync from that reign's first frame on.
+ * Closes the gate, records the peer as primary of a new epoch and sends `hand-over`. This member is
+ * then the standby, in sync from the first frame of that epoch.
  */
 function handOver(
   state: PrimaryState,
@@ -159,9 +157,9 @@ function handOver(
 }
 
 /**
- * Nothing is heard of a reign that was given away: the other one is asked to renounce its place in
- * the former one, which its beat thread can do however stuck its event loop is. If it rules, it is
- * not there any more, and does not.
+ * The hand-over is unconfirmed after a window, so ask the peer to step down from the former epoch.
+ * Its heartbeat thread can do that even if its event loop hangs. A peer that has become primary has
+ * left that epoch and ignores the request.
  */
 export function askForHandover(state: StandbyState): Transition<State> {
   const { handover } = state
@@ -170,8 +168,8 @@ export function askForHandover(state: StandbyState): Transition<State> {
 }
 
 /**
- * What ends a switchover, whatever event it was and whatever the member becomes: intake goes on,
- * and whoever asked for it is told.
+ * Runs after every event. If the transition ended a switchover, or the standby is no longer ready,
+ * resumes input and reports the outcome.
  */
 export function endSwitchover(
   from: State,
@@ -183,14 +181,14 @@ export function endSwitchover(
   if (state.role === 'primary' && pendingSince(state) !== undefined && !isClear(state)) {
     return endSwitchover(from, { state: { ...state, switchingSince: undefined }, effects }, event)
   }
-  // Another incarnation of the standby ends it on the way to what that one says.
+  // The nested step for a new incarnation of the peer may have reported the outcome already.
   const isTold = effects.some((effect) => effect.type === 'tell-switchover')
   if (isTold || pendingSince(state) !== undefined) return { state, effects }
   const told = tellSwitchover(state, outcomeOf(from, state, event), elapsed(since, event.now))
   if (from.role !== 'primary') {
     return { state, effects: [{ type: 'clear-timer', name: 'handover' }, ...effects, told] }
   }
-  // A member that closes has to settle what it holds: intake goes on first.
+  // Resume input first, because a closing member must settle the inputs that it holds.
   const released: Effect[] = [{ type: 'clear-timer', name: 'drain' }, { type: 'release-intake' }]
   if (state.claim?.purpose.type === 'hand-over') released.push({ type: 'withdraw-claim' })
   return { state, effects: [...released, ...effects, told] }
@@ -222,7 +220,7 @@ function tellSwitchover(
   return { type: 'tell-switchover', outcome, epoch, tookMs: tookMs ?? 0 }
 }
 
-/** Whether a hand-over can be taken: this member is just where the other one says it is. */
+/** Whether this standby is exactly where the `hand-over` says, and has not stalled. */
 export function mayTake(
   state: StandbyState,
   event: Extract<Event, { type: 'handed-over' }>,
@@ -235,8 +233,8 @@ export function mayTake(
 }
 
 /**
- * Rules the reign that was handed over. It begins paired: the former primary holds all that this
- * member holds, and follows.
+ * Becomes primary by hand-over. It starts paired, because the former primary holds the same state
+ * and follows.
  */
 export function take(
   state: StandbyState,
@@ -275,10 +273,7 @@ export function take(
   )
 }
 
-/**
- * This member will never rule `epoch`, and says so: only then may the one that gave it away rule
- * again.
- */
+/** Steps down from the offered `epoch`, which allows the former primary to take the role back. */
 export function refuse(state: StandbyState, epoch: Epoch, config: CoreConfig): Transition<State> {
   const fenced = fence(state, state, config, 'renounced', epoch)
   const effects: readonly Effect[] = [
@@ -288,7 +283,7 @@ export function refuse(state: StandbyState, epoch: Epoch, config: CoreConfig): T
   return { state: fenced.state, effects: [...effects, ...fenced.effects] }
 }
 
-/** The same, of a member that has given its place up already. */
+/** Like `declineOffer`, for a member that has already stepped down from its own epoch. */
 export function renounceNamed<Of extends State & { readonly renounced: Epoch }>(
   state: Of,
   epoch: Epoch,

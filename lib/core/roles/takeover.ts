@@ -1,5 +1,6 @@
 /**
- * The takeover: a standby becomes primary, by whatever right (docs/PROTOCOL.md#7).
+ * The promotion of a standby or a fenced former primary (docs/PROTOCOL.md#7). The callers decide
+ * whether it is allowed.
  */
 
 import type { Verdict } from '../../api/events.js'
@@ -17,8 +18,8 @@ import {
 } from '../transition.js'
 
 /**
- * Stop acknowledging, record, announce, read out, open the gate, process, reconcile. `granted`: the
- * reign that the arbiter has given; without one it is the next of this member's own.
+ * Promotes a standby, or halts before a suspect frame. `granted` is the epoch that the arbiter
+ * granted, if any.
  */
 export function takeOver(
   state: StandbyState,
@@ -44,10 +45,7 @@ export function takeOver(
   )
 }
 
-/**
- * A former primary goes on with what it holds, in a reign of its own: in doubt is what had been
- * begun.
- */
+/** Resumes a former primary in a new epoch. Deliveries that it had started are in doubt. */
 export function takeBack(
   state: FencedState,
   config: CoreConfig,
@@ -77,7 +75,7 @@ function suspectOf(state: StandbyState, config: CoreConfig): Suspect | undefined
   return frameNo === undefined ? undefined : { frameNo, isSkipped: config.onSuspect === 'skip' }
 }
 
-/** Policy `halt`: nobody goes on into a frame that may hang whoever processes it. */
+/** Applies `onSuspect: 'halt'`: stops before a frame that might hang this member too. */
 function halt(state: StandbyState, frameNo: number, config: CoreConfig): Transition<State> {
   const next: FencedState = {
     ...common(state),
