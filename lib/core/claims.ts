@@ -9,7 +9,7 @@
 
 import { type Epoch, epochOf, type Millis, millis } from '../util/branded.js'
 import type { Transition } from './effect.js'
-import type { Moment } from './event.js'
+import type { EventContext } from './event.js'
 import type {
   ArbiterRecord,
   Claim,
@@ -30,13 +30,13 @@ export function claim<Of extends State>(
   state: Of,
   purpose: ClaimPurpose,
   record: PairRecord,
-  moment: Moment,
+  context: EventContext,
   delay: Millis = noDelay,
 ): Transition<Of> {
   const { kept } = state
   if (state.claim !== undefined || kept === undefined || kept === 'lost')
     return { state, effects: [] }
-  const next: ArbiterRecord = { ...record, claim: BigInt.asUintN(128, moment.entropy) }
+  const next: ArbiterRecord = { ...record, claim: BigInt.asUintN(128, context.entropy) }
   const highest = epochOf(Math.max(state.highest, record.epoch))
   const expected = keptRecord(state)
   return {
@@ -46,7 +46,7 @@ export function claim<Of extends State>(
 }
 
 /** Reads the arbiter's record if it is still unknown. The reply makes the member decide again. */
-export function readFirst<Of extends State>(state: Of): Transition<Of> {
+export function readIfUnknown<Of extends State>(state: Of): Transition<Of> {
   return state.kept === undefined
     ? { state, effects: [{ type: 'read-arbiter' }] }
     : { state, effects: [] }
@@ -65,15 +65,15 @@ export function mayClaim(state: State, config: CoreConfig): boolean {
   const kept = keptRecord(state)
   if (kept === undefined || state.claim !== undefined) return false
   if (!('history' in state) || state.history !== kept.history) return false
-  return isSole(state) || isNamed(kept, config) || isRenounced(kept, state.peer)
+  return isUnpairedPrimary(state) || namesSelf(kept, config) || isAbandoned(kept, state.peer)
 }
 
 /** Whether the record shows a later epoch without this member, whose state may thus be outdated. */
 export function isSuperseded(state: State, config: CoreConfig): boolean {
   const kept = keptRecord(state)
   if (kept === undefined || !('epoch' in state) || kept.epoch <= state.epoch) return false
-  if (isSole(state) && state.history === kept.history) return false
-  return !isNamed(kept, config) && !isRenounced(kept, state.peer)
+  if (isUnpairedPrimary(state) && state.history === kept.history) return false
+  return !namesSelf(kept, config) && !isAbandoned(kept, state.peer)
 }
 
 /**
@@ -81,16 +81,16 @@ export function isSuperseded(state: State, config: CoreConfig): boolean {
  * names only the peer, that claim was made before the peer stepped down and granted too late. A
  * member that has stepped down uses no grant, and only this primary can bring it back in sync.
  */
-function isSole(state: State): state is PrimaryState {
+function isUnpairedPrimary(state: State): state is PrimaryState {
   return state.role === 'primary' && state.mode !== 'paired'
 }
 
 /** Whether the record has a later epoch than this unpaired primary. Nobody uses that epoch. */
 export function isOutranked(state: PrimaryState): boolean {
-  return isSole(state) && (keptRecord(state)?.epoch ?? 0) > state.epoch
+  return isUnpairedPrimary(state) && (keptRecord(state)?.epoch ?? 0) > state.epoch
 }
 
-function isNamed({ inSync }: PairRecord, { self, incarnation }: CoreConfig): boolean {
+function namesSelf({ inSync }: PairRecord, { self, incarnation }: CoreConfig): boolean {
   return inSync.some((holder) => holder.member === self && holder.incarnation === incarnation)
 }
 
@@ -98,60 +98,60 @@ function isNamed({ inSync }: PairRecord, { self, incarnation }: CoreConfig): boo
  * Whether the record names only the peer, and the peer has stepped down from its epoch, as a member
  * does when a grant comes too late.
  */
-function isRenounced({ inSync, epoch }: PairRecord, peer: PeerView | undefined): boolean {
+function isAbandoned({ inSync, epoch }: PairRecord, peer: PeerView | undefined): boolean {
   if (peer === undefined || peer.presence.renounced < epoch) return false
   return inSync.every((holder) => holder.incarnation === peer.incarnation)
 }
 
 /** Whether a claim with this purpose starts a new epoch with the claimant as primary. */
-export function isForEpoch({ type }: ClaimPurpose): boolean {
+export function startsEpoch({ type }: ClaimPurpose): boolean {
   return type !== 'pair' && type !== 'hand-over'
 }
 
 /** Whether the claim was caused by losing the peer, which a heartbeat can still disprove. */
-export function isForLoss(pending: Claim | undefined): boolean {
+export function isForLostPeer(pending: Claim | undefined): boolean {
   return pending?.purpose.type === 'take-over' || pending?.purpose.type === 'go-solo'
 }
 
 /** The epoch in which the pending claim would make this member primary, or 0. */
 export function claimedEpoch({ claim: pending }: State): Epoch {
-  return pending && isForEpoch(pending.purpose) ? pending.record.epoch : epochOf(0)
+  return pending && startsEpoch(pending.purpose) ? pending.record.epoch : epochOf(0)
 }
 
 /**
  * Applies a read of the arbiter's record. An older record than the known one is ignored, because a
  * read can be overtaken by a later reply.
  */
-export function noteKept<Of extends State>(
+export function applyRead<Of extends State>(
   state: Of,
   kept: ArbiterRecord | undefined,
   config: CoreConfig,
 ): Of {
   const known = keptRecord(state)
-  if (state.kept === 'lost' && !isOwn(state, kept, config)) return state
+  if (state.kept === 'lost' && !isRestored(state, kept, config)) return state
   if (kept === undefined) return known ? state : { ...state, kept: 'nothing' }
   if (known !== undefined && isOlder(kept, known, config)) return state
   return { ...state, kept, highest: epochOf(Math.max(state.highest, kept.epoch)) }
 }
 
 /** Whether a lost record is back: it names this member in its current epoch or a later one. */
-function isOwn(state: State, kept: ArbiterRecord | undefined, config: CoreConfig): boolean {
+function isRestored(state: State, kept: ArbiterRecord | undefined, config: CoreConfig): boolean {
   if (kept === undefined || !('history' in state) || state.history !== kept.history) return false
-  return kept.epoch >= state.epoch && isNamed(kept, config)
+  return kept.epoch >= state.epoch && namesSelf(kept, config)
 }
 
 /**
  * Applies a refusal. An arbiter that holds an older record than the claim expected has lost data.
  * The comparison is not with `state.kept`, which may have advanced while the reply was in transit.
  */
-export function noteFound<Of extends State>(
+export function applyRefusal<Of extends State>(
   state: Of,
   { expected }: Claim,
   found: ArbiterRecord | undefined,
   config: CoreConfig,
 ): Of {
-  const isLess = expected && (found === undefined || isOlder(found, expected, config))
-  return isLess ? { ...state, kept: 'lost' } : noteKept(state, found, config)
+  const hasRegressed = expected && (found === undefined || isOlder(found, expected, config))
+  return hasRegressed ? { ...state, kept: 'lost' } : applyRead(state, found, config)
 }
 
 /**
@@ -160,6 +160,6 @@ export function noteFound<Of extends State>(
  */
 function isOlder(one: PairRecord, other: PairRecord, config: CoreConfig): boolean {
   if (one.epoch !== other.epoch) return one.epoch < other.epoch
-  if (isNamed(one, config) !== isNamed(other, config)) return isNamed(other, config)
+  if (namesSelf(one, config) !== namesSelf(other, config)) return namesSelf(other, config)
   return one.inSync.length < other.inSync.length
 }

@@ -77,19 +77,19 @@ export type InstantEffect =
   /** Refuse the transfer request for now. */
   | { readonly type: 'postpone-load' }
   /** Resend the frames that the standby lacks, and continue the stream. */
-  | { readonly type: 'resume-feed'; readonly to: Incarnation }
+  | { readonly type: 'resume-stream'; readonly to: Incarnation }
   | { readonly type: 'refuse-resume' }
   /** End the stream, inform the follower if it is connected, and discard what was kept for it. */
-  | { readonly type: 'drop-feed' }
+  | { readonly type: 'drop-stream' }
   /**
    * Begin pairing: release only acknowledged outputs, and report `covered` once the follower has
    * acknowledged everything accepted or released before.
    */
-  | { readonly type: 'hold' }
+  | { readonly type: 'hold-outputs' }
   /** Abandon pairing: release outputs without acknowledgement again, in the same epoch. */
-  | { readonly type: 'release' }
+  | { readonly type: 'release-outputs' }
   /** Send `in-sync` to the follower. */
-  | { readonly type: 'tell-in-sync'; readonly epoch: Epoch }
+  | { readonly type: 'send-in-sync'; readonly epoch: Epoch }
   /** Acknowledge nothing more in this epoch. */
   | { readonly type: 'stop-acknowledging' }
   /** Process buffered frames, reconcile the outbox, deliver, and accept buffered inputs. */
@@ -104,25 +104,25 @@ export type InstantEffect =
   /** Release outputs without acknowledgement, in a new epoch. */
   | { readonly type: 'go-solo'; readonly epoch: Epoch }
   /** Stop creating frames, and report `drained` once all existing ones are settled. */
-  | { readonly type: 'hold-intake' }
+  | { readonly type: 'pause-input' }
   /** Create frames again, starting with the waiting inputs. */
-  | { readonly type: 'release-intake' }
+  | { readonly type: 'resume-input' }
   /** Stop acting as primary, send `hand-over`, and follow the peer in `epoch`. */
   | { readonly type: 'hand-over'; readonly former: Epoch; readonly epoch: Epoch }
   /** Become primary by hand-over, with `standby` in sync from the first frame. */
-  | { readonly type: 'succeed'; readonly epoch: Epoch; readonly mirror: Incarnation }
+  | { readonly type: 'accept-hand-over'; readonly epoch: Epoch; readonly standby: Incarnation }
   /** Stop acting as primary: accept and deliver nothing more. */
   | { readonly type: 'demote' }
   /** Count this member's work for split-brain resolution, and report `weighed`. */
-  | { readonly type: 'weigh' }
+  | { readonly type: 'count-work' }
   | { readonly type: 'open-gate' }
   | { readonly type: 'close-gate' }
   /** Refuse all further inputs. */
-  | { readonly type: 'stop-intake' }
+  | { readonly type: 'stop-input' }
   /** Cancel timers and arbiter requests, and end the member. */
   | { readonly type: 'stop' }
   | {
-      readonly type: 'tell-role'
+      readonly type: 'emit-role'
       readonly role: Role
       readonly from: Role
       readonly epoch: Epoch
@@ -130,10 +130,10 @@ export type InstantEffect =
       readonly cause: RoleCause
       readonly verdict: Verdict | undefined
     }
-  | { readonly type: 'tell-mode'; readonly mode: Mode; readonly epoch: Epoch }
+  | { readonly type: 'emit-mode'; readonly mode: Mode; readonly epoch: Epoch }
   /** Report that `member` has lost sync; from the third consecutive time also as a fault. */
   | {
-      readonly type: 'tell-resync'
+      readonly type: 'emit-resync'
       readonly member: MemberId
       readonly reason: ResyncReason
       readonly inARow: number
@@ -141,7 +141,7 @@ export type InstantEffect =
     }
   /** Report this member's outcome of a split brain, and the work that was compared. */
   | {
-      readonly type: 'tell-reunion'
+      readonly type: 'emit-split-brain'
       readonly outcome: ReunionOutcome
       readonly epoch: Epoch
       readonly own: Weight | undefined
@@ -149,12 +149,12 @@ export type InstantEffect =
     }
   /** Report that this observer would now have taken over from the primary of `epoch`. */
   | {
-      readonly type: 'tell-observed'
+      readonly type: 'emit-observed'
       readonly verdict: Verdict | 'renounced'
       readonly epoch: Epoch
     }
   | {
-      readonly type: 'tell-switchover'
+      readonly type: 'emit-switchover'
       readonly outcome: SwitchoverOutcome
       readonly epoch: Epoch
       readonly tookMs: number

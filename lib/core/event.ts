@@ -13,7 +13,7 @@ import type { Epoch, HistoryId, Incarnation, Instant, Millis } from '../util/bra
 import type { ArbiterRecord, Presence, Remembered } from './state.js'
 
 /** What the runtime adds to every input. */
-export interface Moment {
+export interface EventContext {
   readonly now: Instant
   /** Unix time in milliseconds. Used only for the first epoch of a history. */
   readonly wall: number
@@ -148,7 +148,7 @@ export type CoreInput =
  */
 export type TimerName = 'start' | 'ask' | 'reopen' | 'steady' | 'drain' | 'handover'
 
-export type Event = CoreInput & Moment
+export type Event = CoreInput & EventContext
 
 /** The arbiter's replies, which `roles/arbiter-replies.ts` handles for all roles. */
 export type ArbiterEvent = Extract<Event, { type: 'kept' | 'granted' | 'refused' | 'withdrawn' }>

@@ -9,15 +9,15 @@ import type { CoreConfig, PrimaryState, State } from './state.js'
 
 /** Describes the first invariant that `to` or the transition violates; undefined if all hold. */
 export function brokenInvariant(from: State, to: State, config: CoreConfig): string | undefined {
-  return brokenState(to, config) ?? brokenWay(from, to)
+  return brokenState(to, config) ?? brokenTransition(from, to)
 }
 
 function brokenState(state: State, config: CoreConfig): string | undefined {
   if ('epoch' in state && state.epoch > state.highest && state.role !== 'stopped') {
-    return 'a reign is above the highest that was ever seen'
+    return 'the epoch is above the highest known epoch'
   }
-  const mayRule = state.role === 'primary' || state.role === 'standby'
-  if (mayRule && config.isObserver) return 'a member that observes may rule'
+  const isActive = state.role === 'primary' || state.role === 'standby'
+  if (isActive && config.isObserver) return 'an observer is primary or standby'
   if (state.role !== 'primary') return undefined
   return brokenPrimary(state, config)
 }
@@ -25,41 +25,44 @@ function brokenState(state: State, config: CoreConfig): string | undefined {
 function brokenPrimary(state: PrimaryState, config: CoreConfig): string | undefined {
   const { record } = state
   if ((state.epoch % 2 === 1) !== (config.self === 'a'))
-    return "a primary's reign has the other member's parity"
-  if (record === undefined) return 'a primary rules without a record'
+    return "the primary's epoch has the peer's parity"
+  if (record === undefined) return 'the primary has no record'
   if (
     record.epoch !== state.epoch ||
     record.history !== state.history ||
     record.primary !== config.self
   ) {
-    return "a primary's record speaks of another reign"
+    return "the primary's record names another epoch, history or primary"
   }
   if (!record.inSync.some((holder) => holder.incarnation === config.incarnation)) {
-    return 'a primary is not in sync by its own record'
+    return "the primary's record does not name it as in sync"
   }
   const isPaired = state.mode === 'paired'
-  if (isPaired !== record.inSync.length > 1) return 'paired and recorded in sync do not agree'
-  if (state.mode !== 'solo' && state.mirror === undefined) return 'pairing or paired with nobody'
-  if (!isPaired && state.switchingSince !== undefined) return 'a switchover without a standby'
+  if (isPaired !== record.inSync.length > 1)
+    return 'the mode and the record disagree about the standby'
+  if (state.mode !== 'solo' && state.mirror === undefined)
+    return 'the primary is pairing or paired without a follower'
+  if (!isPaired && state.switchingSince !== undefined)
+    return 'a switchover is running without a standby'
   return undefined
 }
 
-function brokenWay(from: State, to: State): string | undefined {
-  if (to.highest < from.highest) return 'the highest reign went back'
-  if (from.role === 'stopped' && to.role !== 'stopped') return 'a stopped member came back'
-  if (from.role === 'loading' && to.role === 'primary') return 'a member that was loading rules'
+function brokenTransition(from: State, to: State): string | undefined {
+  if (to.highest < from.highest) return 'the highest known epoch decreased'
+  if (from.role === 'stopped' && to.role !== 'stopped') return 'a stopped member changed its role'
+  if (from.role === 'loading' && to.role === 'primary') return 'a loading member became primary'
   if (to.role !== 'primary') return undefined
   if (from.role === 'primary') {
-    if (to.epoch < from.epoch) return 'a reign went back'
+    if (to.epoch < from.epoch) return "the primary's epoch decreased"
     if (from.mode === 'paired' && to.mode === 'solo' && to.epoch === from.epoch) {
-      return 'a paired primary went solo without a new reign'
+      return 'a paired primary went solo without a new epoch'
     }
     return undefined
   }
   // Heartbeats can announce a handed-over epoch before it is accepted, so it may equal `highest`.
-  const isTaken = from.role === 'standby' && to.mode === 'paired' && to.epoch > from.epoch
+  const isHandedOver = from.role === 'standby' && to.mode === 'paired' && to.epoch > from.epoch
   // So may a claimed epoch, which raised `highest` when the claim was made.
-  const isKnown = isTaken || from.claim?.record.epoch === to.epoch
+  const isKnown = isHandedOver || from.claim?.record.epoch === to.epoch
   const isAbove = isKnown ? to.epoch >= from.highest : to.epoch > from.highest
-  return isAbove ? undefined : 'a new reign is not above all that were seen'
+  return isAbove ? undefined : 'the new epoch is not above all known epochs'
 }

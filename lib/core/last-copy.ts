@@ -1,6 +1,6 @@
 /** Whether closing a member would discard the only current copy of the state. */
 
-import { observes } from './presence.js'
+import { isFromObserver } from './presence.js'
 import type { CoreConfig, State } from './state.js'
 
 export function holdsLastCopy(state: State): boolean {
@@ -15,5 +15,9 @@ export function isPeerJoining(state: State, config: CoreConfig): boolean {
   const { role, peer } = state
   if (role !== 'primary' || peer?.condition !== 'alive' || !holdsLastCopy(state)) return false
   const { presence } = peer
-  return presence.role !== 'stopped' && presence.settings === config.settings && !observes(presence)
+  return (
+    presence.role !== 'stopped' &&
+    presence.settings === config.settings &&
+    !isFromObserver(presence)
+  )
 }

@@ -10,18 +10,18 @@ type HeardEvent = Extract<Event, { type: 'heard' }>
 const none: Epoch = epochOf(0)
 
 /** The draw that marks an observer. It announces it in every role, and no other member draws it. */
-export const observersDraw = 1n
+export const observerDraw = 1n
 
 /** Whether the sender is an observer. It never becomes primary, so nobody waits for it. */
-export function observes({ draw }: Presence): boolean {
-  return draw === observersDraw
+export function isFromObserver({ draw }: Presence): boolean {
+  return draw === observerDraw
 }
 
 /**
  * The epoch from which the heartbeat thread may step down on its own, or 0. This is allowed only
  * while both members are in sync, so that the peer can continue (docs/PROTOCOL.md#8).
  */
-export function renounceable(state: State): Epoch {
+export function armedEpoch(state: State): Epoch {
   // A pending claim is given up along with the epoch: see `extendStepDownToClaim`.
   if (state.role === 'standby') return state.epoch
   return state.role === 'primary' && state.mode === 'paired' ? state.epoch : none
@@ -37,7 +37,7 @@ function isPrimaryHung(state: StandbyState, config: CoreConfig): boolean {
 }
 
 /** The epoch from which this standby asks the peer to step down, or 0. */
-function askedBy(state: StandbyState, config: CoreConfig): Epoch {
+function requestedStepDown(state: StandbyState, config: CoreConfig): Epoch {
   const { epoch, handover } = state
   if (handover?.phase === 'asked') return handover.former
   return isPrimaryHung(state, config) ? epoch : none
@@ -47,17 +47,17 @@ function askedBy(state: StandbyState, config: CoreConfig): Epoch {
  * The claimed epoch to announce. A fenced member omits a claim that it made in order to resume:
  * next to its step-down, the peer would read that claim as given up.
  */
-function claimedBy(state: State): Epoch {
+function announcedClaim(state: State): Epoch {
   const type = state.claim?.purpose.type
-  const isWanted = state.role === 'fenced' && (type === 'take-back' || type === 'begin')
-  return isWanted ? none : claimedEpoch(state)
+  const isResuming = state.role === 'fenced' && (type === 'take-back' || type === 'begin')
+  return isResuming ? none : claimedEpoch(state)
 }
 
 /**
  * Normalizes a heartbeat: a peer that stepped down from its epoch has also given up the epoch that
  * it claimed. This holds even if a heartbeat thread stepped down for a dead server.
  */
-export function withClaims(heard: HeardEvent): HeardEvent {
+export function extendStepDownToClaim(heard: HeardEvent): HeardEvent {
   const { epoch, renounced, claimed } = heard.presence
   if (renounced === none || renounced !== epoch || claimed <= epoch) return heard
   return { ...heard, presence: { ...heard.presence, renounced: claimed } }
@@ -71,11 +71,11 @@ export function presenceOf(state: State, config: CoreConfig): Presence {
     isBlank: true,
     epoch: none,
     history: undefined,
-    draw: config.isObserver ? observersDraw : 0n,
+    draw: config.isObserver ? observerDraw : 0n,
     drawEcho: 0n,
     inSync: undefined,
     renounced: none,
-    claimed: claimedBy(state),
+    claimed: announcedClaim(state),
     askRenounce: none,
     lost: undefined,
     weight: undefined,
@@ -104,7 +104,7 @@ export function presenceOf(state: State, config: CoreConfig): Presence {
         isBlank: false,
         epoch: state.epoch,
         history: state.history,
-        askRenounce: askedBy(state, config),
+        askRenounce: requestedStepDown(state, config),
       }
     case 'primary':
       return {

@@ -9,37 +9,37 @@
 import type { ResyncReason } from '../api/events.js'
 import { type MemberId, type Millis, millis } from '../util/branded.js'
 import type { Effect } from './effect.js'
-import type { Moment } from './event.js'
+import type { EventContext } from './event.js'
 import type { CoreConfig, LostStep, Presence } from './state.js'
 
 /** The number of consecutive resyncs at which the back-off and the fault begin. */
-export const resyncsToAlarm = 3
+export const resyncFaultThreshold = 3
 /** The count stops here, long after the wait has reached its maximum. */
-const mostInARow = 100
+const maxInARow = 100
 /** Upper bound of the first wait. It doubles with each further resync. */
-const firstWait = 1
+const firstWaitWindows = 1
 /** Upper bound of any wait: 30 s with the default window. */
-const longestWait = 60
+const maxWaitWindows = 60
 /** Time in sync that resets the count: enough for several transfers of a typical state. */
 const steadyWindows = 10
 
 /** Describes the next resync of a standby that has had `previous` consecutive ones. */
-export function loseStep(
+export function nextResync(
   reason: ResyncReason,
-  before: number,
-  moment: Moment,
+  previous: number,
+  context: EventContext,
   config: CoreConfig,
 ): LostStep {
-  const inARow = Math.min(mostInARow, before + 1)
-  return { reason, inARow, wait: waitOf(inARow, moment, config) }
+  const inARow = Math.min(maxInARow, previous + 1)
+  return { reason, inARow, wait: backOff(inARow, context, config) }
 }
 
 /** Jitters between half and all of the bound, to avoid falling in step with a periodic cause. */
-function waitOf(inARow: number, { entropy }: Moment, { window }: CoreConfig): Millis {
-  if (inARow < resyncsToAlarm) return millis(0)
-  const windows = Math.min(longestWait, firstWait * 2 ** (inARow - resyncsToAlarm))
-  const share = Number(BigInt.asUintN(32, entropy)) / 2 ** 32
-  return millis(Math.ceil(window * windows * (0.5 + share / 2)))
+function backOff(inARow: number, { entropy }: EventContext, { window }: CoreConfig): Millis {
+  if (inARow < resyncFaultThreshold) return millis(0)
+  const windows = Math.min(maxWaitWindows, firstWaitWindows * 2 ** (inARow - resyncFaultThreshold))
+  const jitter = Number(BigInt.asUintN(32, entropy)) / 2 ** 32
+  return millis(Math.ceil(window * windows * (0.5 + jitter / 2)))
 }
 
 /** How long a standby must stay in sync until its resync count is reset. */
@@ -48,11 +48,11 @@ export function steadyDelay({ window }: CoreConfig): Millis {
 }
 
 export function emitResync(member: MemberId, lost: LostStep): Effect {
-  return { type: 'tell-resync', member, ...lost }
+  return { type: 'emit-resync', member, ...lost }
 }
 
 /** The resync that `now` reports, unless the same incarnation already reported it in `before`. */
-export function newlyLost(before: Presence | undefined, now: Presence): LostStep | undefined {
+export function newResync(before: Presence | undefined, now: Presence): LostStep | undefined {
   const { lost } = now
   const known = before?.lost
   return lost?.inARow === known?.inARow && lost?.reason === known?.reason ? undefined : lost

@@ -98,7 +98,7 @@ export interface Claim {
 }
 
 /** Why a new history begins. */
-export type BeginCause = 'draw-won' | 'first-up' | 'peer-lost' | 'forced'
+type BeginCause = 'draw-won' | 'first-up' | 'peer-lost' | 'forced'
 
 /** What the member does if the claim is granted. */
 export type ClaimPurpose =
@@ -139,7 +139,7 @@ export interface PeerView {
 }
 
 /** The fields of every role. */
-export interface Common {
+export interface CommonState {
   /** Undefined until the first valid heartbeat. Kept after a verdict. */
   readonly peer: PeerView | undefined
   /** The incarnation at the other end of the data link; undefined while the link is down. */
@@ -169,13 +169,13 @@ export interface Common {
 }
 
 /** The fields of the roles to which `force()` can apply. */
-interface Forceable extends Common {
+interface ForceableState extends CommonState {
   /** `force()` was called, and the member is waiting for the arbiter's record. */
   readonly isForced?: boolean
 }
 
 /** An empty member that is looking for its peer. */
-export interface StartingState extends Forceable {
+export interface StartingState extends ForceableState {
   readonly role: 'starting'
   /**
    * - `listening`: the start window is running.
@@ -188,7 +188,7 @@ export interface StartingState extends Forceable {
 }
 
 /** A member that receives a state transfer. It never becomes primary from this role. */
-export interface LoadingState extends Common {
+export interface LoadingState extends CommonState {
   readonly role: 'loading'
   /** `asking`: needs a snapshot. `catching-up`: has installed it and follows the later frames. */
   readonly phase: 'asking' | 'catching-up'
@@ -221,7 +221,7 @@ export interface LoadingState extends Common {
 }
 
 /** A member that is in sync with a primary and may take over. */
-export interface StandbyState extends Forceable {
+export interface StandbyState extends ForceableState {
   readonly role: 'standby'
   /** The primary that this member follows. */
   readonly primary: Incarnation
@@ -241,7 +241,7 @@ export interface StandbyState extends Forceable {
 }
 
 /** A hand-over that the peer has not confirmed yet (docs/PROTOCOL.md#17). */
-export interface Handover {
+interface Handover {
   /** The epoch in which this member was primary. */
   readonly former: Epoch
   /**
@@ -254,7 +254,7 @@ export interface Handover {
 }
 
 /** The member that orders inputs and sends outputs. */
-export interface PrimaryState extends Forceable {
+export interface PrimaryState extends ForceableState {
   readonly role: 'primary'
   /** Odd for member `a`, even for `b`. Never decreases. */
   readonly epoch: Epoch
@@ -284,7 +284,7 @@ export interface PrimaryState extends Forceable {
 }
 
 /** A member that holds state but may not act: it stepped down or cannot know what the peer did. */
-export interface FencedState extends Forceable {
+export interface FencedState extends ForceableState {
   readonly role: 'fenced'
   /** The epoch of the state that it holds. */
   readonly epoch: Epoch
@@ -302,7 +302,7 @@ export interface FencedState extends Forceable {
 }
 
 /** A closed member. It never leaves this role. */
-export interface StoppedState extends Common {
+export interface StoppedState extends CommonState {
   readonly role: 'stopped'
   /** The last epoch in which it was primary or follower. */
   readonly epoch: Epoch

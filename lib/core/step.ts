@@ -7,27 +7,36 @@
  */
 
 import { type Epoch, epochOf, type Incarnation, peerOf } from '../util/branded.js'
-import { claimedEpoch, isForLoss } from './claims.js'
+import { claimedEpoch, isForLostPeer } from './claims.js'
 import type { Effect, Transition } from './effect.js'
 import type { ArbiterEvent, Event } from './event.js'
-import { presenceOf, withClaims } from './presence.js'
-import { emitResync, newlyLost } from './resync.js'
-import { onAnswer } from './roles/arbiter-replies.js'
+import { extendStepDownToClaim, presenceOf } from './presence.js'
+import { emitResync, newResync } from './resync.js'
+import { onArbiterEvent } from './roles/arbiter-replies.js'
 import { onFenced } from './roles/fenced.js'
-import { onForceAsked, takeForceBack } from './roles/force.js'
+import { cancelForce, onForceAsked } from './roles/force.js'
 import { onLoading } from './roles/loading.js'
 import { onPrimary } from './roles/primary.js'
 import { onStandby } from './roles/standby.js'
 import { onStarting } from './roles/starting.js'
 import { endSwitchover } from './roles/switchover.js'
 import type { CoreConfig, PeerView, Presence, StartingState, State, StoppedState } from './state.js'
-import { announce, chain, common, emitRole, go, isAlive, noEpoch, stay } from './transition.js'
+import {
+  announce,
+  chain,
+  commonFields,
+  emitRole,
+  go,
+  isAlive,
+  noEpoch,
+  stay,
+} from './transition.js'
 
 /**
  * Larger epochs from the peer are ignored. Every new epoch must exceed all known ones, so a value
  * near 2^53 would leave none to use. This limit leaves two billion per member.
  */
-const highestHeard = 2 ** 53 - 2 ** 32
+const maxPeerEpoch = 2 ** 53 - 2 ** 32
 
 /** The state in which a member starts, before `opened`. */
 export function initialState(draw: bigint): StartingState {
@@ -46,20 +55,20 @@ export function initialState(draw: bigint): StartingState {
 }
 
 /** Applies one event. The runtime stores the returned state and executes the effects in order. */
-export function step(state: State, said: Event, config: CoreConfig): Transition<State> {
-  const event = said.type === 'heard' ? withClaims(said) : said
+export function step(state: State, received: Event, config: CoreConfig): Transition<State> {
+  const event = received.type === 'heard' ? extendStepDownToClaim(received) : received
   if (event.type === 'close-asked' || event.type === 'broken')
     return endSwitchover(state, stop(state, event.type, config), event)
-  const known = observe(state, event, config)
-  if (known === undefined) return stay(state)
-  const decided = chain(known, (seen) => decide(seen, event, config))
-  return sayWhatChanged(state, endSwitchover(state, decided, event), config)
+  const observed = updatePeer(state, event, config)
+  if (observed === undefined) return stay(state)
+  const decided = chain(observed, (updated) => decide(updated, event, config))
+  return announceChanges(state, endSwitchover(state, decided, event), config)
 }
 
 function decide(state: State, event: Event, config: CoreConfig): Transition<State> {
-  if (isAnswer(event)) return onAnswer(state, event, config)
+  if (isArbiterEvent(event)) return onArbiterEvent(state, event, config)
   if (event.type === 'force-asked') return onForceAsked(state, event, config)
-  if (event.type === 'force-cancelled') return takeForceBack(state)
+  if (event.type === 'force-cancelled') return cancelForce(state)
   switch (state.role) {
     case 'starting':
       return onStarting(state, event, config)
@@ -76,16 +85,16 @@ function decide(state: State, event: Event, config: CoreConfig): Transition<Stat
   }
 }
 
-function isAnswer(event: Event): event is ArbiterEvent {
+function isArbiterEvent(event: Event): event is ArbiterEvent {
   return ['kept', 'granted', 'refused', 'withdrawn'].includes(event.type)
 }
 
 /** Updates what is known about the peer. Returns undefined to drop a stale or repeated event. */
-function observe(state: State, event: Event, config: CoreConfig): Transition<State> | undefined {
+function updatePeer(state: State, event: Event, config: CoreConfig): Transition<State> | undefined {
   if (state.role === 'stopped') return stay(state)
   switch (event.type) {
     case 'heard':
-      return hear(state, event, config)
+      return onHeartbeat(state, event, config)
     case 'found': {
       const { peer } = state
       if (peer?.incarnation !== event.incarnation || peer.condition === 'process-gone')
@@ -101,7 +110,7 @@ function observe(state: State, event: Event, config: CoreConfig): Transition<Sta
     case 'link-down':
       return state.link === event.incarnation ? stay({ ...state, link: undefined }) : undefined
     case 'load-asked':
-      return state.link === event.incarnation ? stay(above(state, event.highest)) : undefined
+      return state.link === event.incarnation ? stay(raiseHighest(state, event.highest)) : undefined
     case 'resume-asked':
     case 'resume-refused':
     case 'near':
@@ -115,9 +124,9 @@ function observe(state: State, event: Event, config: CoreConfig): Transition<Sta
 }
 
 /** Raises `highest`, so that future epochs lie above any that the peer may have used. */
-function above(state: State, highest: Epoch | undefined): State {
-  const isBelieved = highest !== undefined && highest <= highestHeard && highest > state.highest
-  return isBelieved ? { ...state, highest, highestAtAsk: highest } : state
+function raiseHighest(state: State, highest: Epoch | undefined): State {
+  const shouldRaise = highest !== undefined && highest <= maxPeerEpoch && highest > state.highest
+  return shouldRaise ? { ...state, highest, highestAtAsk: highest } : state
 }
 
 /** Ignores hang reports about a peer that is lost or unknown, since they mean nothing then. */
@@ -135,38 +144,40 @@ function noteHung(
  * Applies a heartbeat. A new incarnation proves that the former one is gone (docs/PROTOCOL.md#2),
  * so that verdict is processed first, as a step of its own.
  */
-function hear(
+function onHeartbeat(
   state: State,
   event: Extract<Event, { type: 'heard' }>,
   config: CoreConfig,
 ): Transition<State> | undefined {
-  if (Math.max(event.presence.epoch, event.presence.renounced) > highestHeard) return undefined
+  if (Math.max(event.presence.epoch, event.presence.renounced) > maxPeerEpoch) return undefined
   const former = state.peer
-  const isNewborn = former !== undefined && former.incarnation !== event.incarnation
+  const isNewIncarnation = former !== undefined && former.incarnation !== event.incarnation
   const before =
-    isNewborn && former.condition !== 'process-gone'
-      ? step(state, found(event, former.incarnation), config)
+    isNewIncarnation && former.condition !== 'process-gone'
+      ? step(state, processGone(event, former.incarnation), config)
       : stay(state)
-  return chain(before, (then) => {
+  return chain(before, (current) => {
     const peer: PeerView = {
       incarnation: event.incarnation,
       presence: event.presence,
       answered: event.answered,
       condition: 'alive',
-      claimed: epochOf(Math.max(isNewborn ? 0 : (former?.claimed ?? 0), event.presence.claimed)),
-      hungIn: isAlive(then, event.incarnation) ? then.peer?.hungIn : undefined,
+      claimed: epochOf(
+        Math.max(isNewIncarnation ? 0 : (former?.claimed ?? 0), event.presence.claimed),
+      ),
+      hungIn: isAlive(current, event.incarnation) ? current.peer?.hungIn : undefined,
     }
-    const highest = Math.max(then.highest, event.presence.epoch, event.presence.renounced)
-    const lost = newlyLost(isNewborn ? undefined : former?.presence, event.presence)
-    const told = lost ? [emitResync(peerOf(config.self), lost)] : []
+    const highest = Math.max(current.highest, event.presence.epoch, event.presence.renounced)
+    const lost = newResync(isNewIncarnation ? undefined : former?.presence, event.presence)
+    const resync = lost ? [emitResync(peerOf(config.self), lost)] : []
     // The peer was only unreachable and is back, so a claim caused by its loss is obsolete.
-    const isBack = then.peer?.condition === 'unreachable' && isForLoss(then.claim)
-    const effects: Effect[] = isBack ? [...told, { type: 'withdraw-claim' }] : told
-    return go({ ...then, peer, highest: epochOf(highest) }, ...effects)
+    const isBack = current.peer?.condition === 'unreachable' && isForLostPeer(current.claim)
+    const effects: Effect[] = isBack ? [...resync, { type: 'withdraw-claim' }] : resync
+    return go({ ...current, peer, highest: epochOf(highest) }, ...effects)
   })
 }
 
-function found(event: Event, incarnation: Incarnation): Event {
+function processGone(event: Event, incarnation: Incarnation): Event {
   const { now, wall, entropy } = event
   return { type: 'found', incarnation, verdict: 'process-gone', now, wall, entropy }
 }
@@ -178,20 +189,21 @@ function found(event: Event, incarnation: Incarnation): Event {
  * The announcement precedes any claim: if the process dies in between, its unit can then step down
  * from the claimed epoch.
  */
-function sayWhatChanged(
+function announceChanges(
   from: State,
   { state, effects }: Transition<State>,
   config: CoreConfig,
 ): Transition<State> {
-  const before = effects.findLast((effect) => effect.type === 'announce')
-  const said = before?.presence ?? presenceOf(from, config)
-  if (from === state || isSame(said, presenceOf(state, config))) return { state, effects }
-  const asked = effects.findIndex((effect) => effect.type === 'claim')
-  const at = asked < 0 ? effects.length : asked
+  const lastAnnounce = effects.findLast((effect) => effect.type === 'announce')
+  const announced = lastAnnounce?.presence ?? presenceOf(from, config)
+  if (from === state || isSamePresence(announced, presenceOf(state, config)))
+    return { state, effects }
+  const claimIndex = effects.findIndex((effect) => effect.type === 'claim')
+  const at = claimIndex < 0 ? effects.length : claimIndex
   return { state, effects: effects.toSpliced(at, 0, announce(state, config)) }
 }
 
-function isSame(one: Presence, other: Presence): boolean {
+function isSamePresence(one: Presence, other: Presence): boolean {
   return (
     one.role === other.role &&
     one.mode === other.mode &&
@@ -210,32 +222,36 @@ function isSame(one: Presence, other: Presence): boolean {
 }
 
 /** The epoch from which a stopping member steps down, or already has, including a pending claim. */
-function renouncedBy(state: State): Epoch {
+function finalStepDown(state: State): Epoch {
   const isActive = state.role === 'primary' || state.role === 'standby'
-  const held = 'renounced' in state ? state.renounced : noEpoch
-  return epochOf(Math.max(isActive ? state.epoch : held, claimedEpoch(state)))
+  const earlier = 'renounced' in state ? state.renounced : noEpoch
+  return epochOf(Math.max(isActive ? state.epoch : earlier, claimedEpoch(state)))
 }
 
 /**
  * Stops the member. A primary or standby steps down, so that the peer can continue at once. A
  * primary first waits for running deliveries, unless it stops because of an internal failure.
  */
-function stop(state: State, why: 'close-asked' | 'broken', config: CoreConfig): Transition<State> {
+function stop(
+  state: State,
+  trigger: 'close-asked' | 'broken',
+  config: CoreConfig,
+): Transition<State> {
   if (state.role === 'stopped') return stay(state)
   const next: StoppedState = {
-    ...common(state),
+    ...commonFields(state),
     role: 'stopped',
     epoch: 'epoch' in state ? state.epoch : noEpoch,
-    renounced: renouncedBy(state),
+    renounced: finalStepDown(state),
   }
-  const effects: Effect[] = [{ type: 'stop-intake' }]
-  if (state.role === 'primary' && why === 'close-asked') effects.push({ type: 'settle' })
+  const effects: Effect[] = [{ type: 'stop-input' }]
+  if (state.role === 'primary' && trigger === 'close-asked') effects.push({ type: 'settle' })
   effects.push({ type: 'close-gate' })
   if (state.role === 'primary') effects.push({ type: 'demote' })
   if (state.role === 'standby') effects.push({ type: 'stop-acknowledging' })
   effects.push(
     announce(next, config),
-    emitRole(state, next, why === 'broken' ? 'invariant' : 'closed'),
+    emitRole(state, next, trigger === 'broken' ? 'invariant' : 'closed'),
     { type: 'stop' },
   )
   return { state: next, effects }

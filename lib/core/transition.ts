@@ -10,10 +10,10 @@ import {
   nextEpoch,
 } from '../util/branded.js'
 import type { Effect, Transition } from './effect.js'
-import type { Moment } from './event.js'
-import { observersDraw, presenceOf } from './presence.js'
+import type { EventContext } from './event.js'
+import { observerDraw, presenceOf } from './presence.js'
 import type {
-  Common,
+  CommonState,
   CoreConfig,
   FencedState,
   Holder,
@@ -59,7 +59,7 @@ export function announce(state: State, config: CoreConfig): Effect {
 
 export function emitRole(from: State, to: State, cause: RoleCause, verdict?: Verdict): Effect {
   return {
-    type: 'tell-role',
+    type: 'emit-role',
     role: to.role,
     from: from.role,
     epoch: 'epoch' in to ? to.epoch : noEpoch,
@@ -71,20 +71,20 @@ export function emitRole(from: State, to: State, cause: RoleCause, verdict?: Ver
 
 /** A 64-bit number for the draw. Never 0, and `observerDraw` only for an observer. */
 export function drawFrom(
-  { entropy }: Pick<Moment, 'entropy'>,
+  { entropy }: Pick<EventContext, 'entropy'>,
   { isObserver }: Pick<CoreConfig, 'isObserver'>,
 ): bigint {
-  if (isObserver) return observersDraw
+  if (isObserver) return observerDraw
   const draw = BigInt.asUintN(64, entropy)
-  return draw > observersDraw ? draw : observersDraw + 1n
+  return draw > observerDraw ? draw : observerDraw + 1n
 }
 
-export function newHistory(moment: Moment): HistoryId {
-  return historyId(BigInt.asUintN(128, moment.entropy).toString(16).padStart(32, '0'))
+export function newHistory(context: EventContext): HistoryId {
+  return historyId(BigInt.asUintN(128, context.entropy).toString(16).padStart(32, '0'))
 }
 
 /** The fields that carry over into any new role. */
-export function common(state: State): Common {
+export function commonFields(state: State): CommonState {
   const { peer, link, record, highest, highestAtAsk, kept, claim } = state
   return { peer, link, record, highest, highestAtAsk, kept, claim }
 }
@@ -133,9 +133,10 @@ export function loadFrom(
   if (history === undefined) return stay(state)
   const holder: Holder = { member: config.self === 'a' ? 'b' : 'a', incarnation: peer.incarnation }
   // A new epoch of the same primary does not remove the cause of a resync, so keep the back-off.
-  const again = state.role === 'loading' && state.primary === peer.incarnation ? state : undefined
+  const previous =
+    state.role === 'loading' && state.primary === peer.incarnation ? state : undefined
   const next: LoadingState = {
-    ...common(state),
+    ...commonFields(state),
     role: 'loading',
     phase: 'asking',
     primary: peer.incarnation,
@@ -148,8 +149,8 @@ export function loadFrom(
       (state.role === 'loading' && state.hasState),
     renounced,
     failures: 0,
-    lost: again?.lost,
-    isHeldOff: again?.isHeldOff ?? false,
+    lost: previous?.lost,
+    isHeldOff: previous?.isHeldOff ?? false,
     distrustsBefore: undefined,
     standsIn: undefined,
     record: { history, epoch, primary: holder.member, inSync: [holder] },
@@ -164,11 +165,11 @@ export function loadFrom(
 }
 
 /** The effects with which a primary gives up its role, to become fenced or to load. */
-export const standDown: readonly Effect[] = [
+export const demotion: readonly Effect[] = [
   { type: 'close-gate' },
   { type: 'clear-timer', name: 'reopen' },
   { type: 'demote' },
-  { type: 'drop-feed' },
+  { type: 'drop-stream' },
 ]
 
 /** The frame in which the followed primary hung, only if its heartbeats named one. */
@@ -190,7 +191,7 @@ export function fence(
 ): Transition<FencedState> {
   const suspect = hungFrame(state)
   const next: FencedState = {
-    ...common(state),
+    ...commonFields(state),
     role: 'fenced',
     epoch: held.epoch,
     history: held.history,
@@ -208,7 +209,7 @@ export function fence(
  * Whether the sender of a presence has stepped down from `epoch`: directly, or by giving up a later
  * epoch that it claimed or was offered while in `epoch`.
  */
-export function hasRenounced({ epoch: own, renounced }: Presence, epoch: Epoch): boolean {
+export function hasSteppedDown({ epoch: own, renounced }: Presence, epoch: Epoch): boolean {
   return renounced === epoch || (own === epoch && renounced > epoch)
 }
 
@@ -216,7 +217,7 @@ export function hasRenounced({ epoch: own, renounced }: Presence, epoch: Epoch):
  * Whether the sender of a presence gave up a claimed epoch above `epoch`. The arbiter's record may
  * name only the sender, now or later, so its successor must claim despite the step-down.
  */
-export function hasClaimed({ epoch: own, renounced }: Presence, epoch: Epoch): boolean {
+export function hasAbandonedClaim({ epoch: own, renounced }: Presence, epoch: Epoch): boolean {
   return renounced > Math.max(own, epoch)
 }
 
@@ -234,14 +235,14 @@ export function isFresh(state: State & { readonly distrustsBefore: bigint | unde
 }
 
 /** The state of a new solo primary: no follower, and nobody else in sync in its record. */
-export function soloEpoch(
+export function soloPrimary(
   state: State,
   history: HistoryId,
   epoch: Epoch,
   config: CoreConfig,
 ): PrimaryState & { readonly record: PairRecord } {
   return {
-    ...common(state),
+    ...commonFields(state),
     role: 'primary',
     epoch,
     history,

@@ -82,7 +82,7 @@ export interface ArbiterPort {
    * monitored continuously from the first listener on. Intermediate records may be skipped, but the
    * newest is always reported. Returns a function that unsubscribes.
    */
-  watch(listener: (sight: ArbiterNotice) => void): () => void
+  watch(listener: (notice: ArbiterNotice) => void): () => void
 
   /** Aborts all pending calls. No listener is called afterwards. Idempotent. */
   close(): Promise<void>

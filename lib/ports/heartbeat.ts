@@ -66,7 +66,7 @@ export interface PeerMarks {
  */
 export interface MarksPort {
   /** Starts an epoch with these marks per channel, on becoming primary or changing epoch. */
-  beginEpoch(epoch: number, lanes: readonly LaneMarks[]): void
+  beginEpoch(epoch: number, channels: readonly LaneMarks[]): void
   /** Output `number` of the channel with this index is about to be delivered. */
   begun(channel: number, number: number): void
   /** All outputs of the channel up to `number` were delivered. */

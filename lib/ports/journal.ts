@@ -24,9 +24,9 @@ export interface JournalPort {
   readonly isFull: boolean
   /** Begins a segment after the frame `at`. The caller must not modify `snapshot` afterwards. */
   begin(
-    state: SegmentCause,
+    cause: SegmentCause,
     at: { readonly history: HistoryId; readonly frameNo: number },
-    image?: Uint8Array,
+    snapshot?: Uint8Array,
   ): void
   /**
    * Records that the state continues under a new history, with outputs numbered after `channels`.

@@ -55,7 +55,7 @@ export interface OutboxPort {
    * Copies pending outputs of `channel` in order, starting at number `from`. Returns about
    * `maxBytes`, and at least one output if any is pending.
    */
-  pending(channel: number, from: number, mostBytes: number): readonly OutboxRecord[]
+  pending(channel: number, from: number, maxBytes: number): readonly OutboxRecord[]
   /**
    * Empties `channel` and sets its counters. `produced` must not exceed `sent`, because pending
    * outputs have to be produced again. Outputs between the two are accepted without comparison.
@@ -85,7 +85,7 @@ export interface ChunkReader {
 
 export interface SnapshotPort {
   /** Splits `snapshot` into chunks. It must not be modified until the writer is closed. */
-  cut(image: Uint8Array, chunkBytes: number): ChunkWriter
+  cut(snapshot: Uint8Array, chunkBytes: number): ChunkWriter
   /** Allocates room to reassemble a snapshot. Throws `ERR_HOTPAIR_NO_MEMORY`. */
-  stage(imageBytes: number): ChunkReader
+  stage(snapshotBytes: number): ChunkReader
 }

@@ -56,7 +56,7 @@ export interface PeerLink {
    * dials. Replaces an earlier pending request, and returns a function that cancels this one. The
    * callbacks never run synchronously, after cancellation or after the link is down.
    */
-  openSide(wish: SideRequest): () => void
+  openSide(request: SideRequest): () => void
   /**
    * Closes the link at once on this side. Written data is still flushed for a short time.
    * Idempotent.

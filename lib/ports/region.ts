@@ -56,7 +56,7 @@ export interface RegionSending {
   /**
    * Copies the last modified pages, during which nobody may write to the region. `taken` means that
    * the snapshot is of this moment and writing may resume. Otherwise the transfer continues and
-   * calls `nearlyDone` again.
+   * calls `nearly` again.
    */
   finish(): 'taken' | 'not-yet' | 'too-much'
   /** Aborts the transfer; no callback follows. Idempotent, and does nothing after `done`. */
@@ -115,12 +115,17 @@ export interface RegionPort {
   /** The latest mark; undefined if there is none or the changes since are unknown. */
   readonly marked: number | undefined
   /** Sends the region for transfer number `request`. Takes ownership of `side`. */
-  send(ask: number, side: SideStream, to: RegionHandlers): RegionSending
+  send(request: number, side: SideStream, handlers: RegionHandlers): RegionSending
   /**
    * Receives transfer number `request`. Takes ownership of `side`. Nobody may write to the region
    * until the transfer has ended.
    */
-  receive(ask: number, side: SideStream, basis: RegionBasis, to: RegionHandlers): RegionArrival
+  receive(
+    request: number,
+    side: SideStream,
+    basis: RegionBasis,
+    handlers: RegionHandlers,
+  ): RegionArrival
   /** Cancels any transfer, frees the memory and detaches `buffer`. Idempotent. */
   close(): void
 }

@@ -43,7 +43,7 @@ export type UntimedEvent = PairEvent extends infer One
   : never
 
 /** The core's requests to the arbiter. Replies arrive as core inputs. */
-export interface ArbiterRequestsPort {
+interface ArbiterRequestsPort {
   read(): void
   claim(expected: ArbiterRecord | undefined, next: ArbiterRecord, delay: Millis): void
   withdraw(): void
@@ -62,7 +62,7 @@ export interface RuntimePorts {
   /** Emits an event to the user. */
   readonly emit: (event: UntimedEvent) => void
   /** Called for every change of state, for diagnostics. */
-  readonly trace: (from: State, happening: CoreInput, to: State) => void
+  readonly trace: (from: State, input: CoreInput, to: State) => void
   /** Called when the member has stopped. */
   readonly stopped: () => void
   /** Called when an invariant is violated or an effect fails. */

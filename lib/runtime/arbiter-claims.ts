@@ -15,33 +15,33 @@ import type { ClockPort, Timer } from '../ports/clock.js'
 import { type Millis, millis } from '../util/branded.js'
 
 /** Bounds of the exponential back-off between attempts. */
-const firstPauseMs = 20
-const longestPauseMs = 1_000
+const minBackOffMs = 20
+const maxBackOffMs = 1_000
 
 export interface ArbiterClaimsOptions {
   readonly arbiter: ArbiterPort
   readonly clock: ClockPort
-  readonly post: (happening: CoreInput) => void
-  /** Called once each time the arbiter becomes reachable or unreachable. */
-  readonly reach: (sight: Extract<ArbiterNotice, { kind: 'reach' }>) => void
+  readonly post: (input: CoreInput) => void
+  /** Called once for each change of the arbiter's reachability. */
+  readonly reach: (notice: Extract<ArbiterNotice, { kind: 'reach' }>) => void
   /** Called after a swap that succeeded, or with the `error` of one that failed. */
   readonly claimed?: (error?: unknown) => void
 }
 
-interface Asked {
+interface PendingClaim {
   /** The core has withdrawn the claim. */
-  isUnwanted: boolean
+  isWithdrawn: boolean
   /** An attempt may have been applied, or still may be. */
   isInDoubt: boolean
 }
 
 export class ArbiterClaims {
   readonly #options: ArbiterClaimsOptions
-  readonly #ending = new AbortController()
-  readonly #pauses = new Set<Timer>()
+  readonly #closing = new AbortController()
+  readonly #timers = new Set<Timer>()
   #unwatch: (() => void) | undefined
   #isReading = false
-  #asked: Asked | undefined
+  #lastClaim: PendingClaim | undefined
 
   constructor(options: ArbiterClaimsOptions) {
     this.#options = options
@@ -50,9 +50,9 @@ export class ArbiterClaims {
   /** Starts watching the arbiter and posting changes of its record. */
   open(): void {
     const { arbiter, post, reach } = this.#options
-    this.#unwatch = arbiter.watch((sight) => {
-      if (sight.kind === 'reach') reach(sight)
-      else post({ type: 'kept', kept: sight.record })
+    this.#unwatch = arbiter.watch((notice) => {
+      if (notice.kind === 'reach') reach(notice)
+      else post({ type: 'kept', kept: notice.record })
     })
   }
 
@@ -60,15 +60,15 @@ export class ArbiterClaims {
   close(): void {
     this.#unwatch?.()
     this.#unwatch = undefined
-    this.#ending.abort()
-    for (const pause of this.#pauses) pause.clear()
-    this.#pauses.clear()
+    this.#closing.abort()
+    for (const timer of this.#timers) timer.clear()
+    this.#timers.clear()
   }
 
   read(): void {
     if (this.#isReading) return
     this.#isReading = true
-    this.#until(
+    this.#retry(
       (signal) => this.#options.arbiter.read(signal),
       (kept) => {
         this.#isReading = false
@@ -81,66 +81,64 @@ export class ArbiterClaims {
   claim(expected: ArbiterRecord | undefined, next: ArbiterRecord, delay: Millis): void {
     const { arbiter, post, claimed } = this.#options
     const { claim } = next
-    const asked: Asked = { isUnwanted: false, isInDoubt: false }
-    this.#asked = asked
+    const pending: PendingClaim = { isWithdrawn: false, isInDoubt: false }
+    this.#lastClaim = pending
     const swap = async (signal: AbortSignal) => {
-      if (asked.isUnwanted && !asked.isInDoubt) return undefined
+      if (pending.isWithdrawn && !pending.isInDoubt) return undefined
       try {
         const outcome = await arbiter.swap(expected, next, signal)
         if (outcome.isSwapped) claimed?.()
         return outcome
       } catch (error) {
         claimed?.(error)
-        asked.isInDoubt ||= !isPairError(error) || error.code !== unreachable
+        // Only this code proves that the swap was not applied: see `ArbiterPort`.
+        pending.isInDoubt ||=
+          !isPairError(error) || error.code !== 'ERR_HOTPAIR_ARBITER_UNREACHABLE'
         throw error
       }
     }
-    const ask = () =>
-      this.#until(swap, (outcome) => {
+    const start = () =>
+      this.#retry(swap, (outcome) => {
         if (outcome === undefined) return post({ type: 'withdrawn', claim })
         const isOurs = outcome.isSwapped || outcome.found?.claim === claim
         if (isOurs) post({ type: 'granted', claim })
         else post({ type: 'refused', claim, found: outcome.found })
       })
-    if (delay === 0) ask()
-    else this.#pause(delay, ask)
+    if (delay === 0) start()
+    else this.#after(delay, start)
   }
 
   /** Drops the latest claim before its next attempt, unless an earlier attempt is in doubt. */
   withdraw(): void {
-    if (this.#asked) this.#asked.isUnwanted = true
+    if (this.#lastClaim) this.#lastClaim.isWithdrawn = true
   }
 
   /** Repeats `request` until it is answered, or until this object or the arbiter is closed. */
-  #until<Answer>(
-    ask: (signal: AbortSignal) => Promise<Answer>,
-    answered: (answer: Answer) => void,
-    pauseMs: number = firstPauseMs,
+  #retry<Reply>(
+    request: (signal: AbortSignal) => Promise<Reply>,
+    onReply: (reply: Reply) => void,
+    backOffMs: number = minBackOffMs,
   ): void {
-    const { signal } = this.#ending
+    const { signal } = this.#closing
     if (signal.aborted) return
-    ask(signal).then(
-      (answer) => {
-        if (!signal.aborted) answered(answer)
+    request(signal).then(
+      (reply) => {
+        if (!signal.aborted) onReply(reply)
       },
       (error: unknown) => {
-        if (signal.aborted || asPairError(error, 'ERR_HOTPAIR_ARBITER_UNKNOWN').code === closed)
-          return
-        const next = Math.min(longestPauseMs, 2 * pauseMs)
-        this.#pause(millis(pauseMs), () => this.#until(ask, answered, next))
+        if (signal.aborted) return
+        if (asPairError(error, 'ERR_HOTPAIR_ARBITER_UNKNOWN').code === 'ERR_HOTPAIR_CLOSED') return
+        const next = Math.min(maxBackOffMs, 2 * backOffMs)
+        this.#after(millis(backOffMs), () => this.#retry(request, onReply, next))
       },
     )
   }
 
-  #pause(delay: Millis, then: () => void): void {
-    const pause = this.#options.clock.setTimer(delay, () => {
-      this.#pauses.delete(pause)
-      then()
+  #after(delay: Millis, run: () => void): void {
+    const timer = this.#options.clock.setTimer(delay, () => {
+      this.#timers.delete(timer)
+      run()
     })
-    this.#pauses.add(pause)
+    this.#timers.add(timer)
   }
 }
-
-const closed = 'ERR_HOTPAIR_CLOSED'
-/** The only error after which a swap is known not to have been applied: see `ArbiterPort`. */
-const unreachable = 'ERR_HOTPAIR_ARBITER_UNREACHABLE'

@@ -8,10 +8,10 @@ import type { ClockPort, Timer } from '../ports/clock.js'
 import { type Instant, instant, type Millis } from '../util/branded.js'
 
 // About 24.8 days. Node.js fires a timer with a longer delay at once.
-const longestDelayMs = 2 ** 31 - 1
+const maxDelayMs = 2 ** 31 - 1
 
 // Cached because the global is a getter, which costs as much as reading the time.
-const { performance: steady } = globalThis
+const { performance: monotonic } = globalThis
 
 /** Milliseconds since boot, on the clock that the heartbeat thread uses for its timestamps. */
 export function monotonicMs(): number {
@@ -25,7 +25,7 @@ export function wallText(ms: number): string {
 
 /** Rounds up: `setTimeout` drops a fraction and fires early, and `AbortSignal.timeout` throws. */
 function timerDelay(ms: number): number {
-  return Math.min(Math.ceil(ms), longestDelayMs)
+  return Math.min(Math.ceil(ms), maxDelayMs)
 }
 
 /** `AbortSignal.timeout` for a delay that may be fractional or very long. */
@@ -35,7 +35,7 @@ export function timeoutSignal(ms: number): AbortSignal {
 
 export const systemClock: ClockPort = {
   now(): Instant {
-    return instant(steady.now())
+    return instant(monotonic.now())
   },
   wall(): number {
     return Date.now()

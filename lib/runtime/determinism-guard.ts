@@ -14,55 +14,60 @@ import timers from 'node:timers'
 import { PairError } from '../api/errors.js'
 
 /** A function to wrap, `holder[name]`, with its name in messages and the advice to give. */
-interface Trapped {
+interface TrapTarget {
   readonly holder: unknown
   readonly name: string
-  readonly shown: string
-  readonly instead: string
+  readonly label: string
+  readonly advice: string
 }
 
-const onTime = 'use ctx.now'
-const onChance = 'use ctx.random() or ctx.uuid()'
-const onTimers = 'use ctx.setTimer()'
-const onLater = 'what runs later changes the state outside of a frame; do it in process() itself'
-const onInput = 'ask outside of process() and give the answer back by receive()'
+const timeAdvice = 'use ctx.now'
+const randomAdvice = 'use ctx.random() or ctx.uuid()'
+const timerAdvice = 'use ctx.setTimer()'
+const deferAdvice = 'deferred code changes the state outside a frame; do the work in process()'
+const ioAdvice = 'make the request outside process() and pass the result to receive()'
 
-function trappedIn(holder: unknown, path: string, instead: string, names: string): Trapped[] {
-  return names.split(' ').map((name) => ({ holder, name, shown: `${path}${name}()`, instead }))
+function targetsIn(holder: unknown, path: string, advice: string, names: string): TrapTarget[] {
+  return names.split(' ').map((name) => ({ holder, name, label: `${path}${name}()`, advice }))
 }
 
 /**
  * Evaluated only when the trap is set, because some of these globals are created on first access.
  */
-function trapped(): readonly Trapped[] {
+function trapTargets(): readonly TrapTarget[] {
   const temporal: unknown = Reflect.get(globalThis, 'Temporal')
-  const now: unknown = isHolder(temporal) ? Reflect.get(temporal, 'Now') : undefined
-  const ofTemporal =
+  const now: unknown = isObject(temporal) ? Reflect.get(temporal, 'Now') : undefined
+  const temporalNames =
     'instant plainDateISO plainDateTimeISO plainTimeISO zonedDateTimeISO timeZoneId'
-  const ofCrypto = 'randomUUID getRandomValues'
-  const later = 'setTimeout setInterval setImmediate'
+  const cryptoNames = 'randomUUID getRandomValues'
+  const timerNames = 'setTimeout setInterval setImmediate'
   return [
-    ...trappedIn(Date, 'Date.', onTime, 'now'),
-    ...trappedIn(performance, 'performance.', onTime, 'now'),
-    ...trappedIn(process, 'process.', onTime, 'hrtime'),
-    ...trappedIn(process.hrtime, 'process.hrtime.', onTime, 'bigint'),
-    ...trappedIn(now, 'Temporal.Now.', onTime, ofTemporal),
-    ...trappedIn(Math, 'Math.', onChance, 'random'),
-    ...trappedIn(globalThis.crypto, 'crypto.', onChance, ofCrypto),
-    ...trappedIn(crypto, 'crypto.', onChance, `${ofCrypto} randomBytes randomInt randomFillSync`),
-    ...trappedIn(globalThis, '', onTimers, later),
-    ...trappedIn(timers, '', onTimers, later),
-    ...trappedIn(globalThis, '', onLater, 'queueMicrotask'),
-    ...trappedIn(process, 'process.', onLater, 'nextTick'),
-    ...trappedIn(globalThis, '', onInput, 'fetch'),
+    ...targetsIn(Date, 'Date.', timeAdvice, 'now'),
+    ...targetsIn(performance, 'performance.', timeAdvice, 'now'),
+    ...targetsIn(process, 'process.', timeAdvice, 'hrtime'),
+    ...targetsIn(process.hrtime, 'process.hrtime.', timeAdvice, 'bigint'),
+    ...targetsIn(now, 'Temporal.Now.', timeAdvice, temporalNames),
+    ...targetsIn(Math, 'Math.', randomAdvice, 'random'),
+    ...targetsIn(globalThis.crypto, 'crypto.', randomAdvice, cryptoNames),
+    ...targetsIn(
+      crypto,
+      'crypto.',
+      randomAdvice,
+      `${cryptoNames} randomBytes randomInt randomFillSync`,
+    ),
+    ...targetsIn(globalThis, '', timerAdvice, timerNames),
+    ...targetsIn(timers, '', timerAdvice, timerNames),
+    ...targetsIn(globalThis, '', deferAdvice, 'queueMicrotask'),
+    ...targetsIn(process, 'process.', deferAdvice, 'nextTick'),
+    ...targetsIn(globalThis, '', ioAdvice, 'fetch'),
   ]
 }
 
 /** Limit on the call sites remembered in order to report each only once. */
-const mostSites = 1_000
+const maxSites = 1_000
 
 /** The URL of this library's code, whose calls during a frame are not the application's. */
-const ownPlace = (): string => new URL('..', import.meta.url).href
+const libraryUrl = (): string => new URL('..', import.meta.url).href
 
 /** One member's handle on the trap. */
 export interface TrapUser {
@@ -84,7 +89,7 @@ export function setTrap(options: TrapOptions): TrapUser {
 }
 
 /** One member's options, reported call sites and current frame. */
-interface Current {
+interface MemberContext {
   readonly options: TrapOptions
   readonly sites: Set<string>
   frameNo: number
@@ -93,10 +98,10 @@ interface Current {
 class Trap {
   readonly #users = new Set<TrapUser>()
   readonly #undo: (() => void)[] = []
-  #current: Current | undefined
+  #current: MemberContext | undefined
 
   join(options: TrapOptions): TrapUser {
-    const frame: Current = { options, sites: new Set(), frameNo: 0 }
+    const frame: MemberContext = { options, sites: new Set(), frameNo: 0 }
     const user: TrapUser = {
       markFrame: (frameNo) => {
         frame.frameNo = frameNo
@@ -112,7 +117,7 @@ class Trap {
   }
 
   #install(): void {
-    for (const one of trapped()) this.#replace(one)
+    for (const target of trapTargets()) this.#replace(target)
     this.#replaceDate()
     syncBuiltinESMExports()
   }
@@ -123,36 +128,36 @@ class Trap {
     syncBuiltinESMExports()
   }
 
-  #replace({ holder, name, shown, instead }: Trapped): void {
-    if (!isHolder(holder)) return
+  #replace({ holder, name, label, advice }: TrapTarget): void {
+    if (!isObject(holder)) return
     const original: unknown = Reflect.get(holder, name)
     if (typeof original !== 'function') return
-    const apply = (target: typeof original, self: unknown, list: unknown[]): unknown => {
-      this.#look(shown, instead, apply)
-      return Reflect.apply(target, self, list)
+    const apply = (target: typeof original, self: unknown, args: unknown[]): unknown => {
+      this.#check(label, advice, apply)
+      return Reflect.apply(target, self, args)
     }
-    this.#put(holder, name, new Proxy(original, { apply }))
+    this.#patch(holder, name, new Proxy(original, { apply }))
   }
 
   /** `new Date(7)` is deterministic. `new Date()` and `Date()` read the clock. */
   #replaceDate(): void {
     const original = Date
-    const instead = 'use new Date(ctx.now)'
-    const construct = (target: typeof original, list: unknown[], maker: unknown): object => {
-      if (list.length === 0) this.#look('new Date()', instead, construct)
-      const isSubclass = maker !== replaced && typeof maker === 'function'
-      return Reflect.construct(target, list, isSubclass ? maker : target)
+    const advice = 'use new Date(ctx.now)'
+    const construct = (target: typeof original, args: unknown[], newTarget: unknown): object => {
+      if (args.length === 0) this.#check('new Date()', advice, construct)
+      const isSubclass = newTarget !== replaced && typeof newTarget === 'function'
+      return Reflect.construct(target, args, isSubclass ? newTarget : target)
     }
     const apply = (target: typeof original): unknown => {
-      this.#look('Date()', instead, apply)
+      this.#check('Date()', advice, apply)
       return target()
     }
     const replaced = new Proxy(original, { construct, apply })
-    this.#put(globalThis, 'Date', replaced)
-    this.#put(original.prototype, 'constructor', replaced)
+    this.#patch(globalThis, 'Date', replaced)
+    this.#patch(original.prototype, 'constructor', replaced)
   }
 
-  #put(holder: object, name: string, replacement: unknown): void {
+  #patch(holder: object, name: string, replacement: unknown): void {
     const before = Object.getOwnPropertyDescriptor(holder, name)
     if (before?.configurable === false || (before && !('value' in before))) return
     const own = { enumerable: before?.enumerable ?? true, writable: true, configurable: true }
@@ -165,23 +170,23 @@ class Trap {
     })
   }
 
-  #look(shown: string, instead: string, below: (...list: never[]) => unknown): void {
+  #check(label: string, advice: string, wrapper: (...args: never[]) => unknown): void {
     const current = this.#current
     if (current === undefined) return
     // Calls made while reporting are not the application's.
     this.#current = undefined
     try {
-      const call = `${shown}, which differs between the members: ${instead}`
-      this.#tell(current, call, siteAbove(below))
+      const call = `${label}, which differs between the members: ${advice}`
+      this.#report(current, call, callerOf(wrapper))
     } finally {
       this.#current = current
     }
   }
 
-  #tell({ options, sites, frameNo }: Current, call: string, site: string): void {
+  #report({ options, sites, frameNo }: MemberContext, call: string, site: string): void {
     // Node.js or this library made the call, so the application cannot avoid it.
-    if (site.includes('node:') || site.includes(ownPlace())) return
-    if (options.mode === 'report' && (sites.has(site) || sites.size >= mostSites)) return
+    if (site.includes('node:') || site.includes(libraryUrl())) return
+    if (options.mode === 'report' && (sites.has(site) || sites.size >= maxSites)) return
     sites.add(site)
     const text = `process() of frame ${frameNo} called ${call} (at ${site})`
     const error = new PairError('ERR_HOTPAIR_NONDETERMINISM', text)
@@ -193,18 +198,17 @@ class Trap {
 /** Globals belong to the process, so all of its members share one trap. */
 const trap = new Trap()
 
-function isHolder(value: unknown): value is object {
+function isObject(value: unknown): value is object {
   return (typeof value === 'object' && value !== null) || typeof value === 'function'
 }
 
 /** The source location that called `wrapper`. */
-function siteAbove(below: (...list: never[]) => unknown): string {
+function callerOf(wrapper: (...args: never[]) => unknown): string {
   const holder: { stack?: unknown } = {}
-  Error.captureStackTrace(holder, below)
+  Error.captureStackTrace(holder, wrapper)
   const [, first = ''] = String(holder.stack).split('\n')
   return first.replace(/^\s*at (?:.*\((.*)\)|)/, '$1').trim()
 }
-
 
 /**
  * Moves `Date` ahead by `ms`, so that two replays cannot hide a dependence on the wall clock by
@@ -216,8 +220,8 @@ export function shiftDate(ms: number): void {
   const read = original.now
   const now = () => read() + ms
   const shifted: typeof Date = new Proxy(original, {
-    construct(target, list, maker) {
-      return Reflect.construct(target, list.length === 0 ? [now()] : list, maker)
+    construct(target, args, newTarget) {
+      return Reflect.construct(target, args.length === 0 ? [now()] : args, newTarget)
     },
     apply: (target) => new target(now()).toString(),
   })

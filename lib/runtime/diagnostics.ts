@@ -7,6 +7,6 @@ import type { State } from '../core/state.js'
 const transitions = channel('hotpair:core:transition')
 
 /** Publishes `{ from, happening, to }`, where the fixed key `happening` holds the input. */
-export function traceTransition(from: State, happening: CoreInput, to: State): void {
-  if (transitions.hasSubscribers) transitions.publish({ from, happening, to })
+export function traceTransition(from: State, input: CoreInput, to: State): void {
+  if (transitions.hasSubscribers) transitions.publish({ from, happening: input, to })
 }

@@ -3,14 +3,26 @@
 import { PairError } from '../api/errors.js'
 import type { ResyncReason, Weighed, Weight } from '../api/events.js'
 import type { Effect, InstantEffect } from '../core/effect.js'
-import { resyncsToAlarm } from '../core/resync.js'
+import { resyncFaultThreshold } from '../core/resync.js'
 import type { State } from '../core/state.js'
 import { assertNever } from '../core/transition.js'
 import type { RuntimePorts } from '../ports/runtime.js'
 import type { ServerPort, TakeoverTimes } from '../ports/server.js'
 
+const resyncReasons: Readonly<Record<ResyncReason, string>> = {
+  gap: 'frames were missing from the stream',
+  divergence: 'an output differed between the members; look for clocks, randomness or I/O',
+  overflow: 'its outbox was full; raise limits.outboxBytes, or check why the primary sends slowly',
+  lag: 'it was too slow and had more unprocessed frames than limits.lagFrames',
+  state: 'it could not restore the state',
+  protocol: 'a message violated the protocol',
+  asked: 'it acknowledged nothing within ackTimeoutMs; it is too slow, or its event loop stalled',
+  dropped: 'the primary stopped replicating to it',
+  refused: 'the primary refused to resume replication after a reconnect',
+}
+
 /** The effects that `Runtime` dispatches itself. */
-type NotServed =
+type RuntimeEffectType =
   | 'announce'
   | 'set-timer'
   | 'clear-timer'
@@ -20,17 +32,17 @@ type NotServed =
   | 'read-arbiter'
   | 'claim'
   | 'withdraw-claim'
-  | 'tell-role'
-  | 'tell-mode'
-  | 'tell-resync'
-  | 'tell-reunion'
-  | 'tell-switchover'
-  | 'tell-observed'
+  | 'emit-role'
+  | 'emit-mode'
+  | 'emit-resync'
+  | 'emit-split-brain'
+  | 'emit-switchover'
+  | 'emit-observed'
 
 /** Executes `effect` on the server. `state` is the latest one, which may be newer than `effect`. */
 export function applyServerEffect(
   server: ServerPort,
-  effect: Exclude<InstantEffect, { type: NotServed }>,
+  effect: Exclude<InstantEffect, { type: RuntimeEffectType }>,
   state: State,
   times: TakeoverTimes,
 ): void {
@@ -45,96 +57,84 @@ export function applyServerEffect(
       return server.goSolo(effect.epoch)
     case 'demote':
       return server.demote()
-    case 'weigh':
+    case 'count-work':
       return server.weigh()
-    case 'stop-intake':
+    case 'stop-input':
       return server.stopIntake()
-    case 'hold-intake':
+    case 'pause-input':
       return server.switchover.holdIntake()
-    case 'release-intake':
+    case 'resume-input':
       return server.switchover.releaseIntake()
     case 'hand-over':
       return server.switchover.handOver(effect.former, effect.epoch)
-    case 'succeed':
-      return server.switchover.succeed(effect.epoch, effect.mirror)
+    case 'accept-hand-over':
+      return server.switchover.succeed(effect.epoch, effect.standby)
     case 'ask-load':
     case 'drop-load':
     case 'ask-resume':
     case 'stop-acknowledging':
-      return follow(server.standby, effect.type, state)
+      return applyStandbyEffect(server.standby, effect.type, state)
     default:
-      return feed(server.replicator, effect)
+      return applyReplicatorEffect(server.replicator, effect)
   }
 }
 
-function follow(
-  following: ServerPort['standby'],
-  what: 'ask-load' | 'drop-load' | 'ask-resume' | 'stop-acknowledging',
+function applyStandbyEffect(
+  standby: ServerPort['standby'],
+  type: 'ask-load' | 'drop-load' | 'ask-resume' | 'stop-acknowledging',
   state: State,
 ): void {
-  switch (what) {
+  switch (type) {
     case 'ask-load':
-      return following.askLoad(state.highest)
+      return standby.askLoad(state.highest)
     case 'drop-load':
-      return following.dropLoad()
+      return standby.dropLoad()
     case 'stop-acknowledging':
-      return following.stopAcknowledging()
+      return standby.stopAcknowledging()
     case 'ask-resume':
-      if (state.role === 'standby') following.askResume(state.epoch, state.history)
+      if (state.role === 'standby') standby.askResume(state.epoch, state.history)
   }
 }
 
-type FeedEffect = Extract<
+type ReplicatorEffect = Extract<
   InstantEffect,
   {
     type:
       | 'send-load'
       | 'postpone-load'
-      | 'resume-feed'
+      | 'resume-stream'
       | 'refuse-resume'
-      | 'drop-feed'
-      | 'hold'
-      | 'release'
-      | 'tell-in-sync'
+      | 'drop-stream'
+      | 'hold-outputs'
+      | 'release-outputs'
+      | 'send-in-sync'
   }
 >
 
-function feed(feeding: ServerPort['replicator'], effect: FeedEffect): void {
+function applyReplicatorEffect(
+  replicator: ServerPort['replicator'],
+  effect: ReplicatorEffect,
+): void {
   switch (effect.type) {
     case 'send-load':
-      return feeding.sendLoad(effect.to)
+      return replicator.sendLoad(effect.to)
     case 'postpone-load':
-      return feeding.postponeLoad()
-    case 'resume-feed':
-      return feeding.resumeStream(effect.to)
+      return replicator.postponeLoad()
+    case 'resume-stream':
+      return replicator.resumeStream(effect.to)
     case 'refuse-resume':
-      return feeding.refuseResume()
-    case 'drop-feed':
-      return feeding.dropStream()
-    case 'hold':
-      return feeding.hold()
-    case 'release':
-      return feeding.release()
-    case 'tell-in-sync':
-      return feeding.sendInSync(effect.epoch)
+      return replicator.refuseResume()
+    case 'drop-stream':
+      return replicator.dropStream()
+    case 'hold-outputs':
+      return replicator.hold()
+    case 'release-outputs':
+      return replicator.release()
+    case 'send-in-sync':
+      return replicator.sendInSync(effect.epoch)
     default:
       return assertNever(effect)
   }
-}
-
-
-const reasons: Readonly<Record<ResyncReason, string>> = {
-  gap: 'frames were missing in the stream',
-  divergence: 'an output differed between the members: look for a clock, randomness or I/O',
-  overflow:
-    'its outbox was full: raise limits.outboxBytes, or look why the primary sends so slowly',
-  lag: 'it held more unprocessed frames than limits.lagFrames: it is too slow',
-  state: 'its state could not be taken over',
-  protocol: 'the protocol was broken',
-  asked:
-    'it acknowledged nothing within ackTimeoutMs: it is too slow, or its event loop stood still',
-  dropped: 'the primary fed it no more',
-  refused: 'the primary would not let it go on after the link had broken',
 }
 
 /**
@@ -142,29 +142,33 @@ const reasons: Readonly<Record<ResyncReason, string>> = {
  * sync.
  */
 export function emitResync(
-  { member, reason, inARow, wait }: Extract<Effect, { type: 'tell-resync' }>,
-  tell: RuntimePorts['emit'],
+  { member, reason, inARow, wait }: Extract<Effect, { type: 'emit-resync' }>,
+  emit: RuntimePorts['emit'],
 ): void {
-  tell({ type: 'resync', member, reason, inARow, waitMs: wait })
-  if (inARow < resyncsToAlarm) return
-  const text = `member ${member} has lost step ${inARow} times in a row and waits ${Math.ceil(wait)} ms before it loads again; this time ${reasons[reason]}`
+  emit({ type: 'resync', member, reason, inARow, waitMs: wait })
+  if (inARow < resyncFaultThreshold) return
+  const text =
+    `member ${member} has lost sync ${inARow} times in a row and waits ${Math.ceil(wait)} ms ` +
+    `before the next state transfer; this time ${resyncReasons[reason]}`
   const error = new PairError('ERR_HOTPAIR_RESYNC', text)
-  tell({ type: 'fault', error, frameNo: undefined, channel: undefined })
+  emit({ type: 'fault', error, frameNo: undefined, channel: undefined })
 }
-
 
 /** Emits `reunion`, and also a fault if both members halt, because an operator must then act. */
 export function emitSplitBrain(
-  { outcome, epoch, own, other }: Extract<Effect, { type: 'tell-reunion' }>,
-  tell: RuntimePorts['emit'],
+  { outcome, epoch, own, other }: Extract<Effect, { type: 'emit-split-brain' }>,
+  emit: RuntimePorts['emit'],
 ): void {
-  tell({ type: 'reunion', outcome, epoch, own: weighed(own), other: weighed(other) })
+  emit({ type: 'reunion', outcome, epoch, own: publicWeight(own), other: publicWeight(other) })
   if (outcome !== 'halts') return
-  const text = `both members ruled apart and have accepted inputs (${own?.alone} here, ${other?.alone} on the other one); as reunion 'halt' has it, nobody rules until an operator calls force() on the member whose state is to stay`
+  const text =
+    `split brain: both members accepted inputs as primary (${own?.alone} here, ` +
+    `${other?.alone} on the peer) and halted because reunion is 'halt'; ` +
+    'call force() on the member whose state should be kept'
   const error = new PairError('ERR_HOTPAIR_REUNION', text)
-  tell({ type: 'fault', error, frameNo: undefined, channel: undefined })
+  emit({ type: 'fault', error, frameNo: undefined, channel: undefined })
 }
 
-function weighed(weight: Weight | undefined): Weighed | undefined {
+function publicWeight(weight: Weight | undefined): Weighed | undefined {
   return weight && { alone: weight.alone, whole: weight.whole }
 }

@@ -15,7 +15,7 @@ import { PairError } from '../api/errors.js'
 import { type BarrierEffect, type Effect, type InstantEffect, isBarrier } from '../core/effect.js'
 import type { CoreInput, Event, TimerName } from '../core/event.js'
 import { brokenInvariant } from '../core/invariants.js'
-import { renounceable } from '../core/presence.js'
+import { armedEpoch } from '../core/presence.js'
 import type { CoreConfig, State } from '../core/state.js'
 import { initialState, step } from '../core/step.js'
 import { drawFrom } from '../core/transition.js'
@@ -32,10 +32,10 @@ const readOutMs = 100
  * A timer runs in this many slices. With one, a member that was suspended for its whole start
  * window would become primary on waking. With four, it still listens for three quarters of it.
  */
-const slices = 4
+const timerSlices = 4
 
 /** Timer lateness that a busy event loop explains without a stall. */
-const usualLatenessMs = 5
+const toleratedLatenessMs = 5
 
 /** How long a closing primary waits for running deliveries. */
 const settleMs = 2_000
@@ -43,22 +43,22 @@ const settleMs = 2_000
 export class Runtime {
   readonly config: CoreConfig
   readonly #ports: RuntimePorts
-  readonly #happenings: CoreInput[] = []
+  readonly #inputs: CoreInput[] = []
   readonly #effects: Effect[] = []
   readonly #timers = new Map<TimerName, Timer>()
   #state: State
   #isRunning = false
   /** A barrier is pending: inputs are still decided, but their effects wait. */
-  #isHeldBack = false
+  #isAtBarrier = false
   /** The timestamps of the effects being executed, for the takeover report. */
   #times: TakeoverTimes = { decidedAt: instant(0), recordedAt: instant(0) }
-  readonly #rules: typeof step
+  readonly #step: typeof step
 
   /** Tests may replace `stepFunction`. */
-  constructor(config: CoreConfig, ports: RuntimePorts, rules: typeof step = step) {
+  constructor(config: CoreConfig, ports: RuntimePorts, stepFunction: typeof step = step) {
     this.config = config
     this.#ports = ports
-    this.#rules = rules
+    this.#step = stepFunction
     this.#state = initialState(drawFrom({ entropy: ports.entropy() }, config))
   }
 
@@ -67,48 +67,48 @@ export class Runtime {
   }
 
   /** Handles `input` synchronously, or queues it if called while another is being handled. */
-  post(happening: CoreInput): void {
-    this.#happenings.push(happening)
+  post(input: CoreInput): void {
+    this.#inputs.push(input)
     if (!this.#isRunning) this.#run()
   }
 
   #run(): void {
     this.#isRunning = true
     for (;;) {
-      if (!this.#isHeldBack && this.#effects.length > 0) {
-        this.#perform()
+      if (!this.#isAtBarrier && this.#effects.length > 0) {
+        this.#runNextEffect()
         continue
       }
-      if (this.#happenings.length > 0) this.#disarm()
-      const happening = this.#happenings.shift()
-      if (happening === undefined) break
-      this.#decide(happening)
+      if (this.#inputs.length > 0) this.#disarm()
+      const input = this.#inputs.shift()
+      if (input === undefined) break
+      this.#decide(input)
     }
-    if (!this.#isHeldBack) this.#ports.unit.arm(renounceable(this.#state))
+    if (!this.#isAtBarrier) this.#ports.unit.arm(armedEpoch(this.#state))
     this.#isRunning = false
   }
 
   #disarm(): void {
     const epoch = this.#ports.unit.disarm()
-    if (epoch !== 0) this.#happenings.unshift({ type: 'fenced', epoch })
+    if (epoch !== 0) this.#inputs.unshift({ type: 'fenced', epoch })
   }
 
-  #decide(happening: CoreInput): void {
+  #decide(input: CoreInput): void {
     const { clock, entropy, trace, unit, store, failed } = this.#ports
     const event: Event = {
-      ...happening,
+      ...input,
       now: clock.now(),
       wall: clock.wall(),
       entropy: entropy(),
     }
     const from = this.#state
-    const { state, effects } = this.#rules(from, event, this.config)
+    const { state, effects } = this.#step(from, event, this.config)
     const broken = brokenInvariant(from, state, this.config)
-    if (broken !== undefined && happening.type !== 'broken') {
+    if (broken !== undefined && input.type !== 'broken') {
       failed(
         new PairError(
           'ERR_HOTPAIR_INVARIANT',
-          `${broken} (${from.role} to ${state.role} by ${event.type})`,
+          `${broken} (${from.role} to ${state.role} on ${event.type})`,
         ),
       )
       this.#fail()
@@ -118,51 +118,49 @@ export class Runtime {
     if (this.#effects.length === 0) this.#times = { decidedAt: event.now, recordedAt: event.now }
     this.#effects.push(...effects)
     if (state !== from) {
-      trace(from, happening, state)
+      trace(from, input, state)
       store.note(state.record, state.highest)
     }
     unit.watch('distrustsBefore' in state && state.distrustsBefore !== undefined)
   }
 
-  #perform(): void {
+  #runNextEffect(): void {
     const effect = this.#effects.shift()
     if (effect === undefined) return
     try {
-      if (isBarrier(effect)) this.#holdBack(effect)
-      else this.#act(effect)
+      if (isBarrier(effect)) this.#enterBarrier(effect)
+      else this.#execute(effect)
     } catch (error) {
       this.#ports.failed(error)
       this.#fail()
     }
   }
 
-  /**
-   * Discards all pending effects, whose order can no longer be guaranteed, and stops the member.
-   */
+  /** Discards the pending effects, whose order is no longer guaranteed, and stops the member. */
   #fail(): void {
     this.#effects.length = 0
-    this.#isHeldBack = false
-    this.#happenings.unshift({ type: 'broken' })
+    this.#isAtBarrier = false
+    this.#inputs.unshift({ type: 'broken' })
   }
 
-  #holdBack(effect: BarrierEffect): void {
-    const done = this.#await(effect)
+  #enterBarrier(effect: BarrierEffect): void {
+    const done = this.#startBarrier(effect)
     if (done === undefined) return
-    this.#isHeldBack = true
-    const goOn = () => {
-      this.#isHeldBack = false
+    this.#isAtBarrier = true
+    const proceed = () => {
+      this.#isAtBarrier = false
       const recordedAt = this.#ports.clock.now()
       if (effect.type === 'store-record') this.#times = { ...this.#times, recordedAt }
       if (!this.#isRunning) this.#run()
     }
-    done.then(goOn, (error) => {
+    done.then(proceed, (error) => {
       this.#ports.failed(error)
       this.#fail()
       if (!this.#isRunning) this.#run()
     })
   }
 
-  #await(effect: BarrierEffect): Promise<void> | undefined {
+  #startBarrier(effect: BarrierEffect): Promise<void> | undefined {
     switch (effect.type) {
       case 'store-record':
         return this.#ports.store.save(effect.record)
@@ -173,8 +171,8 @@ export class Runtime {
     }
   }
 
-  #act(effect: InstantEffect): void {
-    const { server, unit, emit: tell } = this.#ports
+  #execute(effect: InstantEffect): void {
+    const { server, unit, emit } = this.#ports
     switch (effect.type) {
       case 'announce':
         return unit.announce(effect.presence)
@@ -198,21 +196,21 @@ export class Runtime {
         this.#ports.arbiter?.close()
         for (const name of [...this.#timers.keys()]) this.#clearTimer(name)
         return this.#ports.stopped()
-      case 'tell-role': {
+      case 'emit-role': {
         const { role, from, epoch, history, cause, verdict } = effect
-        return tell({ type: 'role', role, from, epoch, history, cause, verdict })
+        return emit({ type: 'role', role, from, epoch, history, cause, verdict })
       }
-      case 'tell-mode':
-        return tell({ type: 'mode', mode: effect.mode, epoch: effect.epoch })
-      case 'tell-resync':
-        return emitResync(effect, tell)
-      case 'tell-reunion':
-        return emitSplitBrain(effect, tell)
-      case 'tell-observed':
-        return tell({ type: 'observed', verdict: effect.verdict, epoch: effect.epoch })
-      case 'tell-switchover': {
+      case 'emit-mode':
+        return emit({ type: 'mode', mode: effect.mode, epoch: effect.epoch })
+      case 'emit-resync':
+        return emitResync(effect, emit)
+      case 'emit-split-brain':
+        return emitSplitBrain(effect, emit)
+      case 'emit-observed':
+        return emit({ type: 'observed', verdict: effect.verdict, epoch: effect.epoch })
+      case 'emit-switchover': {
         const { outcome, epoch, tookMs } = effect
-        return tell({ type: 'switchover', outcome, epoch, tookMs })
+        return emit({ type: 'switchover', outcome, epoch, tookMs })
       }
       default:
         return applyServerEffect(server, effect, this.#state, this.#times)
@@ -221,7 +219,7 @@ export class Runtime {
 
   #setTimer(name: TimerName, { delay }: Extract<Effect, { type: 'set-timer' }>): void {
     this.#clearTimer(name)
-    this.#runSlices(name, millis(delay / slices), slices)
+    this.#runSlices(name, millis(delay / timerSlices), timerSlices)
   }
 
   /**
@@ -232,7 +230,7 @@ export class Runtime {
     const { clock } = this.#ports
     const due = after(clock.now(), slice)
     const timer = clock.setTimer(slice, () => {
-      const isLate = elapsed(due, clock.now()) > Math.max(slice / 2, usualLatenessMs)
+      const isLate = elapsed(due, clock.now()) > Math.max(slice / 2, toleratedLatenessMs)
       const stillLeft = isLate ? left : left - 1
       if (stillLeft > 0) return this.#runSlices(name, slice, stillLeft)
       this.#timers.delete(name)

@@ -1,6 +1,6 @@
 /**
- * The right by an arbiter where things come late, twice or to somebody who cannot use them: grants,
- * refusals and records, in every role.
+ * Arbitration in every role, when grants, refusals and records come late, twice or to a member that
+ * cannot use them.
  */
 
 import t from 'tap'
@@ -30,8 +30,8 @@ import {
   peer,
   presence,
   primary,
+  primaryPresence,
   reign,
-  rulingPresence,
   self,
   standby,
   starting,
@@ -43,13 +43,13 @@ const asB: CoreConfig = { ...b, hasArbiter: true, headStart }
 const ofA = { member: 'a', incarnation: self } as const
 const ofB = { member: 'b', incarnation: other } as const
 
-/** What the arbiter keeps of this member's own reign as a, alone or with b in sync. */
+/** The arbiter's record of this member's epoch as a, solo or with b in sync. */
 const alone: ArbiterRecord = {
   ...{ history, epoch: reign, primary: 'a', claim: 7n },
   inSync: [ofA],
 }
 const both: ArbiterRecord = { ...alone, inSync: [ofA, ofB] }
-/** Of the other one's reign as a, in which this member, b, is in sync. */
+/** The record of the peer's epoch as a, in which this member, b, is in sync. */
 const theirs: ArbiterRecord = {
   ...alone,
   inSync: [
@@ -57,7 +57,7 @@ const theirs: ArbiterRecord = {
     { member: 'b', incarnation: self },
   ],
 }
-/** Member a, which is the other one here, went on alone. */
+/** Member a, here the peer, went solo. */
 const outrun: ArbiterRecord = {
   ...{ history, epoch: epochOf(reign + 2), primary: 'a', claim: 8n },
   inSync: [{ member: 'a', incarnation: other }],
@@ -106,7 +106,7 @@ t.test('a hand-over that is refused is claimed again, or given up', async (t) =>
   t.equal(again.state.claim?.purpose.type, 'hand-over')
   const lost = decide(state, refused(undefined), asA)
   t.match(lost.state, { role: 'primary', mode: 'paired', switchingSince: undefined })
-  t.ok(names(lost.effects).includes('tell-switchover'))
+  t.ok(names(lost.effects).includes('emit-switchover'))
   const { state: bereft, effects } = decide(state, gone, asA)
   t.ok(names(effects).includes('withdraw-claim'), 'if it never got there')
   t.match(bereft, { switchingSince: undefined, claim: { purpose: { type: 'hand-over' } } })
@@ -120,10 +120,10 @@ t.test('nothing is handed over where nothing could be recorded', async (t) => {
   const asked: CoreInput = { type: 'switchover-asked', deadline: millis(100) }
   const { state, effects } = decide(primary({ mode: 'paired' }), asked, asA)
   t.match(state, { switchingSince: undefined })
-  t.match(effects, [{ type: 'tell-switchover', outcome: 'not-possible' }])
+  t.match(effects, [{ type: 'emit-switchover', outcome: 'not-possible' }])
 })
 
-t.test('a paired primary has its mirror recorded where the record does not name it', async (t) => {
+t.test('a paired primary claims for its standby if the record does not name it', async (t) => {
   const paired = primary({ mode: 'paired' })
   const claimed = decide(paired, kept(alone), asA)
   t.equal(claimed.state.claim?.purpose.type, 'pair')
@@ -131,27 +131,27 @@ t.test('a paired primary has its mirror recorded where the record does not name 
   t.strictSame(decide(claimed.state, kept(alone), asA).effects, [], 'and once')
 })
 
-t.test('a mirror that holds all is told when the record has been read', async (t) => {
+t.test('a follower that has caught up is paired once the record has been read', async (t) => {
   const covered: CoreInput = { type: 'covered', incarnation: other }
   const { effects } = decide(primary({ mode: 'pairing' }), covered, asA)
   t.strictSame(effects, [{ type: 'read-arbiter' }])
 })
 
-t.test('whoever finds the other lost, and itself left behind, does not rule', async (t) => {
+t.test('a superseded member that loses its peer does not act as primary', async (t) => {
   const following = decide(standby({ kept: outrun }), gone, asB)
   t.equal(following.state.role, 'fenced')
   const stolen: ArbiterRecord = { ...outrun, primary: 'b', inSync: [ofB] }
   t.equal(decide(primary({ mode: 'paired', kept: stolen }), gone, asA).state.role, 'fenced')
 })
 
-t.test('over a reign that was renounced the other one claims', async (t) => {
-  const word = rulingPresence({ role: 'loading', renounced: outrun.epoch })
-  const from = standby({ kept: outrun, peer: peer(word, { condition: 'unreachable' }) })
+t.test('a member claims over an epoch from which its peer has stepped down', async (t) => {
+  const peerPresence = primaryPresence({ role: 'loading', renounced: outrun.epoch })
+  const from = standby({ kept: outrun, peer: peer(peerPresence, { condition: 'unreachable' }) })
   const { effects } = decide(from, kept(outrun), asB)
   t.match(effects, [{ type: 'announce' }, { type: 'claim', expected: outrun }])
 })
 
-t.test('one that has handed over waits for the word of whoever was granted more', async (t) => {
+t.test('after a hand-over, a member waits to hear from a peer with a later grant', async (t) => {
   const handover = { former: epochOf(reign - 1), phase: 'sent', since: instant(1) } as const
   const waiting = standby({ kept: theirs, handover })
   t.equal(decide(waiting, kept(outrun), asB).state.role, 'standby')
@@ -161,13 +161,13 @@ t.test('one that has handed over waits for the word of whoever was granted more'
 t.test(
   'one whose primary was granted more, and hangs before it uses that, keeps its place',
   async (t) => {
-    const said = rulingPresence({ inSync: self, claimed: outrun.epoch })
-    const from = standby({ kept: theirs, peer: peer(said, { hungIn: 0 }) })
+    const announced = primaryPresence({ inSync: self, claimed: outrun.epoch })
+    const from = standby({ kept: theirs, peer: peer(announced, { hungIn: 0 }) })
     const { state } = decide(from, kept(outrun), asB)
     t.equal(state.role, 'standby')
-    const gaveUp = heard({ ...said, renounced: reign })
+    const gaveUp = heard({ ...announced, renounced: reign })
     t.match(decide(state, gaveUp, asB).state.claim, { purpose: { type: 'take-over' } })
-    const solo = heard(rulingPresence({ epoch: outrun.epoch, inSync: undefined }))
+    const solo = heard(primaryPresence({ epoch: outrun.epoch, inSync: undefined }))
     t.equal(decide(state, solo, asB).state.role, 'loading', 'if it is used, that is heard')
   },
 )
@@ -180,7 +180,7 @@ t.test('a newborn in the place of the primary proves it gone', async (t) => {
 
 t.test('before a suspect frame it halts, and claims nothing', async (t) => {
   const halting: CoreConfig = { ...asB, onSuspect: 'halt' }
-  const hung = standby({ kept: theirs, peer: peer(rulingPresence(), { hungIn: 51 }) })
+  const hung = standby({ kept: theirs, peer: peer(primaryPresence(), { hungIn: 51 }) })
   const { state, effects } = decide(hung, gone, halting)
   t.equal(state.role, 'fenced')
   t.notOk(names(effects).includes('claim'))
@@ -188,7 +188,7 @@ t.test('before a suspect frame it halts, and claims nothing', async (t) => {
   t.ok(names(sound.effects).includes('claim'), 'no frame is suspect')
 })
 
-t.test('a blank member claims once, whatever time passes', async (t) => {
+t.test('an empty member claims only once, however long it waits', async (t) => {
   const timer: CoreInput = { type: 'timer', name: 'start' }
   const first = decide(starting({ kept: 'nothing' }), timer, asB)
   t.equal(first.state.claim?.purpose.type, 'begin')
@@ -211,24 +211,32 @@ t.test('a primary that a late grant has fenced goes on when that is given up', a
     peer: peer(followingPresence({ role: 'loading' })),
   })
   const silent = followingPresence({ role: 'loading', renounced: reign })
-  t.equal(decide(from, heard(silent), asA).state.role, 'fenced', 'it may rule there')
-  const word = followingPresence({ role: 'loading', renounced: late.epoch })
-  const claimed = decide(from, heard(word), asA)
+  t.equal(
+    decide(from, heard(silent), asA).state.role,
+    'fenced',
+    'the peer may be primary in that epoch',
+  )
+  const peerPresence = followingPresence({ role: 'loading', renounced: late.epoch })
+  const claimed = decide(from, heard(peerPresence), asA)
   t.match(claimed.state, { role: 'fenced' }, 'a newborn in the place of b would begin anew')
   t.match(claimed.effects, [{ type: 'claim', expected: late }])
   const again = decide(claimed.state, refused({ ...late, claim: 9n }), asA)
   t.match(again.effects, [{ type: 'claim', expected: { claim: 9n } }])
   t.match(decide(again.state, granted, asA).state, { role: 'primary', mode: 'solo' })
   const taken = loading({ kept: late, claim: again.state.claim })
-  t.match(decide(taken, granted, asA).state, { role: 'loading' }, 'somebody rules meanwhile')
+  t.match(
+    decide(taken, granted, asA).state,
+    { role: 'loading' },
+    'the peer becomes primary meanwhile',
+  )
 })
 
-t.test('whoever gives its reign up gives up what it has claimed in it, too', async (t) => {
+t.test('stepping down also gives up the pending claim', async (t) => {
   const claim = claimOf({ type: 'take-over', verdict: 'unreachable' }, reign + 3)
   const left = decide(standby({ kept: theirs, claim }), { type: 'load-failed' }, asB)
   t.match(left.state, { role: 'loading', renounced: reign })
-  const said = left.effects.findLast((effect) => effect.type === 'announce')?.presence
-  t.match(said, { renounced: reign, claimed: reign + 3 })
+  const announced = left.effects.findLast((effect) => effect.type === 'announce')?.presence
+  t.match(announced, { renounced: reign, claimed: reign + 3 })
   const over = decide(left.state, refused(outrun), asB)
   t.match(over.effects, [{ type: 'announce', presence: { claimed: 0 } }], 'until it is refused')
   const back = fenced({ kept: theirs, claim, renounced: epochOf(reign + 3) })
@@ -240,12 +248,12 @@ t.test('whoever gives its reign up gives up what it has claimed in it, too', asy
   t.match(late.state, { role: 'fenced', claim: undefined }, 'and does not use it')
 })
 
-t.test('who claims its first reign has none to give up', async (t) => {
-  const said = presence({ role: 'starting', claimed: epochOf(reign + 3) })
-  t.match(decide(starting(), heard(said), asB).state.peer?.presence, { renounced: 0 })
+t.test('a member that claims its first epoch has none to step down from', async (t) => {
+  const announced = presence({ role: 'starting', claimed: epochOf(reign + 3) })
+  t.match(decide(starting(), heard(announced), asB).state.peer?.presence, { renounced: 0 })
 })
 
-t.test('nobody goes on alone by such a renunciation before the arbiter names it', async (t) => {
+t.test('such a step-down lets nobody continue before the arbiter names it', async (t) => {
   const claimed = { role: 'loading', renounced: epochOf(reign + 3) } as const
   const paired = primary({ mode: 'paired', kept: both })
   const first = decide(paired, heard(followingPresence(claimed)), asA)
@@ -255,7 +263,7 @@ t.test('nobody goes on alone by such a renunciation before the arbiter names it'
   t.match(
     again.effects,
     [{ type: 'announce' }, { type: 'claim', expected: found }],
-    'over what the other one was granted',
+    'over the record that the peer was granted',
   )
   t.match(decide(again.state, granted, asA).state, { mode: 'solo' })
 
@@ -264,7 +272,7 @@ t.test('nobody goes on alone by such a renunciation before the arbiter names it'
   t.match(bereft.state, { mode: 'paired', claim: { purpose: { type: 'go-solo' } } }, 'by its unit')
 
   const following = standby({ kept: theirs })
-  const asked = decide(following, heard(rulingPresence({ ...claimed, inSync: undefined })), asB)
+  const asked = decide(following, heard(primaryPresence({ ...claimed, inSync: undefined })), asB)
   t.match(asked.state, { role: 'standby', claim: { purpose: { verdict: 'renounced' } } })
   t.match(asked.effects, [{ type: 'announce' }, { type: 'claim', delay: 0 }])
   const anew = decide(asked.state, refused({ ...theirs, claim: 9n }), asB)
@@ -272,17 +280,20 @@ t.test('nobody goes on alone by such a renunciation before the arbiter names it'
   t.match(decide(anew.state, granted, asB).state, { role: 'primary', mode: 'solo' })
 })
 
-t.test('what a mirror has claimed stands in its beats, not in its ask for a load', async (t) => {
-  const asking: CoreInput = { type: 'load-asked', incarnation: other }
-  const after = (said: Presence) =>
-    decide(primary({ mode: 'paired', kept: both, peer: peer(said) }), asking, asA)
-  const unheard = after(followingPresence())
-  t.match(unheard.state, { mode: 'paired' })
-  t.strictSame(unheard.effects, [{ type: 'postpone-load' }])
-  const claimed = followingPresence({ role: 'loading', renounced: epochOf(reign + 3) })
-  t.strictSame(after(claimed).effects, [{ type: 'postpone-load' }])
-  t.match(after(followingPresence({ role: 'loading' })).state, { mode: 'solo' }, 'it has none')
-})
+t.test(
+  'a transfer request does not show what the standby has claimed, its heartbeats do',
+  async (t) => {
+    const asking: CoreInput = { type: 'load-asked', incarnation: other }
+    const after = (announced: Presence) =>
+      decide(primary({ mode: 'paired', kept: both, peer: peer(announced) }), asking, asA)
+    const unheard = after(followingPresence())
+    t.match(unheard.state, { mode: 'paired' })
+    t.strictSame(unheard.effects, [{ type: 'postpone-load' }])
+    const claimed = followingPresence({ role: 'loading', renounced: epochOf(reign + 3) })
+    t.strictSame(after(claimed).effects, [{ type: 'postpone-load' }])
+    t.match(after(followingPresence({ role: 'loading' })).state, { mode: 'solo' }, 'it has none')
+  },
+)
 
 t.test('what cannot be known or claimed is left alone', async (t) => {
   const timer: CoreInput = { type: 'timer', name: 'start' }
@@ -305,7 +316,7 @@ t.test('what cannot be known or claimed is left alone', async (t) => {
   t.strictSame(effects, [{ type: 'read-arbiter' }])
 })
 
-t.test('a blank member reads first, and begins when that is granted', async (t) => {
+t.test('an empty member reads first, and begins after the grant', async (t) => {
   const opened = decide(starting(), { type: 'opened' }, asB)
   t.strictSame(names(opened.effects), ['announce', 'set-timer', 'read-arbiter'])
   const claim = claimOf({ type: 'begin', cause: 'first-up' }, reign + 4)
@@ -331,21 +342,27 @@ t.test('a history that was claimed begins, if its member still may', async (t) =
   const over = decide(fenced({ kept: both, claim: { ...lossOf, record: own } }), granted, asA)
   t.match(over.state, { role: 'primary', mode: 'solo' })
   const forced = claimOf({ type: 'begin', cause: 'forced' }, reign + 4)
-  const ruled = fenced({ kept: both, claim: forced, peer: peer(rulingPresence()) })
-  t.equal(decide(ruled, granted, asA).state.role, 'fenced', 'one that began to rule meanwhile')
+  const besidePrimary = fenced({ kept: both, claim: forced, peer: peer(primaryPresence()) })
+  t.equal(
+    decide(besidePrimary, granted, asA).state.role,
+    'fenced',
+    'a peer that became primary meanwhile',
+  )
 })
 
-t.test('a blank member looks around when the record is read', async (t) => {
+t.test('an empty member decides again when the record has been read', async (t) => {
   const claim = claimOf({ type: 'begin', cause: 'first-up' }, reign + 4)
   t.strictSame(decide(starting({ kept: theirs, claim }), kept(theirs), asB).effects, [])
   const open = decide(starting(), kept(theirs), asB)
   t.match(open.effects, [{ type: 'set-timer', name: 'start' }])
-  const ruling = decide(starting({ peer: peer(rulingPresence()) }), kept(theirs), asB)
-  t.equal(ruling.state.role, 'loading')
+  const withPrimary = decide(starting({ peer: peer(primaryPresence()) }), kept(theirs), asB)
+  t.equal(withPrimary.state.role, 'loading')
 })
 
 t.test('a primary does what the record was missing for', async (t) => {
-  t.strictSame(decide(primary({ mode: 'pairing' }), kept(alone), asA).effects, [{ type: 'hold' }])
+  t.strictSame(decide(primary({ mode: 'pairing' }), kept(alone), asA).effects, [
+    { type: 'hold-outputs' },
+  ])
   const left = decide(primary({ mode: 'paired', peer: lost() }), kept(both), asA)
   t.equal(left.state.claim?.purpose.type, 'go-solo')
 })

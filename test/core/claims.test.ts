@@ -1,12 +1,12 @@
 /**
- * The right by an arbiter: who claims what and when, what comes of an answer in every role, and
- * what is not decided while a claim may still come true.
+ * Arbitration: who claims what and when, how each role handles the reply, and what waits while a
+ * claim is pending.
  */
 
 import t from 'tap'
 import type { Effect } from '#lib/core/effect.js'
 import type { CoreInput } from '#lib/core/event.js'
-import { renounceable } from '#lib/core/presence.js'
+import { armedEpoch } from '#lib/core/presence.js'
 import type {
   ArbiterRecord,
   Claim,
@@ -32,8 +32,8 @@ import {
   peer,
   presence,
   primary,
+  primaryPresence,
   reign,
-  rulingPresence,
   self,
   standby,
   starting,
@@ -44,7 +44,7 @@ const asA: CoreConfig = { ...a, hasArbiter: true, headStart }
 const asB: CoreConfig = { ...b, hasArbiter: true, headStart }
 const earlier = 7n
 
-/** What the arbiter keeps of member a's reign, in which b is in sync; `self` is b. */
+/** The arbiter's record of member a's epoch, in which b is in sync; `self` is b. */
 const keptByB: ArbiterRecord = {
   ...{ history, epoch: reign, primary: 'a', claim: earlier },
   inSync: [
@@ -104,7 +104,7 @@ const takeOver = claimOf(
 )
 const claiming = standby({
   ...{ kept: keptByB, claim: takeOver, highest: takeOver.record.epoch },
-  peer: peer(rulingPresence(), { condition: 'unreachable' }),
+  peer: peer(primaryPresence(), { condition: 'unreachable' }),
 })
 
 t.test('a standby claims what it would take over by a verdict alone', (t) => {
@@ -125,7 +125,7 @@ t.test('a primary that may live is left the first claim', (t) => {
   t.end()
 })
 
-t.test('one that stood still may claim: the record says whether it was left behind', (t) => {
+t.test('a stalled standby may claim: the record shows whether it was superseded', (t) => {
   const { effects } = decide(standby({ kept: keptByB, distrustsBefore: 9n }), gone, asB)
   t.ok(asked(effects))
   t.end()
@@ -139,22 +139,22 @@ t.test('what is not read yet is read first', (t) => {
   t.end()
 })
 
-t.test('whoever is in sync reads the record that says so, before it needs it', (t) => {
+t.test('a new standby reads the record that names it before it needs it', (t) => {
   const before: ArbiterRecord = { ...keptByB, inSync: keptByB.inSync.slice(0, 1) }
   const following = loading({ phase: 'catching-up', hasState: true, kept: before })
-  const told: CoreInput = { type: 'told-in-sync', incarnation: other, epoch: reign }
-  const { state, effects } = decide(following, told, asB)
+  const notified: CoreInput = { type: 'told-in-sync', incarnation: other, epoch: reign }
+  const { state, effects } = decide(following, notified, asB)
   t.equal(state.role, 'standby')
   t.strictSame(effects.at(-1), { type: 'read-arbiter' })
   const early = decide(state, gone, asB)
   t.equal(asked(early.effects), undefined, 'by the older one it may claim nothing')
   const then = decide(early.state, { type: 'kept', kept: keptByB }, asB)
   t.strictSame(then.state.claim?.purpose, { type: 'take-over', verdict: 'process-gone' })
-  t.notOk(names(decide(following, told, b).effects).includes('read-arbiter'), 'if there is one')
+  t.notOk(names(decide(following, notified, b).effects).includes('read-arbiter'), 'if there is one')
   t.end()
 })
 
-t.test('a claim that is granted is a takeover in the reign that was claimed', (t) => {
+t.test('a granted claim leads to a takeover in the claimed epoch', (t) => {
   const { state, effects } = decide(claiming, granted(takeOver), asB)
   t.match(state, { role: 'primary', mode: 'solo', epoch: takeOver.record.epoch })
   t.strictSame(state.kept, takeOver.record)
@@ -164,7 +164,7 @@ t.test('a claim that is granted is a takeover in the reign that was claimed', (t
 })
 
 t.test('it is one too where the primary is heard again meanwhile', (t) => {
-  const back = decide(claiming, heard(rulingPresence()), asB)
+  const back = decide(claiming, heard(primaryPresence()), asB)
   t.equal(back.state.role, 'standby')
   t.ok(back.state.claim, 'the claim may come true')
   t.equal(decide(back.state, granted(takeOver), asB).state.role, 'primary')
@@ -181,7 +181,7 @@ t.test('refused because another record is kept, it claims again from that', (t) 
   t.end()
 })
 
-t.test('whoever is not in sync by the record does not rule', (t) => {
+t.test('a member that the record does not name as in sync is not primary', (t) => {
   const outrun: ArbiterRecord = {
     ...{ history, epoch: epochOf(103), primary: 'a', claim: 8n },
     inSync: [{ member: 'a', incarnation: other }],
@@ -189,14 +189,14 @@ t.test('whoever is not in sync by the record does not rule', (t) => {
   const late = decide(claiming, refused(takeOver, outrun), asB)
   t.equal(late.state.role, 'fenced')
   t.equal(asked(late.effects), undefined)
-  const told = decide(inSync, { type: 'kept', kept: outrun }, asB)
-  t.not(told.state.role, 'standby', 'nor stands by, once it has read it')
-  const ruling = primary({ mode: 'paired', kept: keptByA })
+  const notified = decide(inSync, { type: 'kept', kept: outrun }, asB)
+  t.not(notified.state.role, 'standby', 'nor stands by, once it has read it')
+  const asPrimary = primary({ mode: 'paired', kept: keptByA })
   const superseded: ArbiterRecord = {
     ...{ history, epoch: epochOf(104), primary: 'b', claim: 8n },
     inSync: [{ member: 'b', incarnation: other }],
   }
-  const yielded = decide(ruling, { type: 'kept', kept: superseded }, asA)
+  const yielded = decide(asPrimary, { type: 'kept', kept: superseded }, asA)
   t.equal(yielded.state.role, 'fenced')
   t.equal(names(yielded.effects)[0], 'close-gate')
   t.end()
@@ -207,9 +207,9 @@ t.test('an arbiter that keeps less than it did is not asked any more', (t) => {
     const { state, effects } = decide(claiming, refused(takeOver, found), asB)
     t.equal(state.kept, 'lost')
     t.equal(asked(effects), undefined)
-    const after = decide({ ...state, peer: peer(rulingPresence()) }, gone, asB)
+    const after = decide({ ...state, peer: peer(primaryPresence()) }, gone, asB)
     t.equal(asked(after.effects), undefined)
-    t.equal(after.state.role, 'standby', 'and nobody rules by it')
+    t.equal(after.state.role, 'standby', 'and nobody becomes primary by it')
   }
   t.end()
 })
@@ -240,7 +240,7 @@ t.test('a primary whose standby is lost goes solo when that is granted', (t) => 
   t.end()
 })
 
-t.test('one that stood still does too, and its gate opens', (t) => {
+t.test('a stalled primary does too, and its gate opens', (t) => {
   const { state } = decide({ ...paired, distrustsBefore: 5n }, gone, asA)
   const then = decide(state, granted(pending(state)), asA)
   t.match(then.state, { role: 'primary', mode: 'solo' })
@@ -248,20 +248,23 @@ t.test('one that stood still does too, and its gate opens', (t) => {
   t.end()
 })
 
-t.test('whoever hangs with a claim under way renounces both, and is claimed over', (t) => {
-  t.equal(renounceable(claiming), reign)
-  const hung = rulingPresence({ renounced: reign, claimed: epochOf(103) })
-  const { state, effects } = decide(inSync, heard(hung), asB)
-  t.equal(state.role, 'standby', 'the record may come to name that one alone')
-  t.ok(asked(effects))
-  const woken = decide(claiming, { type: 'fenced', epoch: reign }, asB)
-  const late = decide(woken.state, granted(takeOver), asB)
-  t.match(late.state, { role: 'loading', renounced: takeOver.record.epoch })
-  t.end()
-})
+t.test(
+  'a member that hangs with a pending claim gives up both epochs, and the peer claims',
+  (t) => {
+    t.equal(armedEpoch(claiming), reign)
+    const hung = primaryPresence({ renounced: reign, claimed: epochOf(103) })
+    const { state, effects } = decide(inSync, heard(hung), asB)
+    t.equal(state.role, 'standby', 'the record may come to name that one alone')
+    t.ok(asked(effects))
+    const woken = decide(claiming, { type: 'fenced', epoch: reign }, asB)
+    const late = decide(woken.state, granted(takeOver), asB)
+    t.match(late.state, { role: 'loading', renounced: takeOver.record.epoch })
+    t.end()
+  },
+)
 
 t.test('what was claimed of a silence that is over is withdrawn, if it never left', (t) => {
-  const back = decide(claiming, heard(rulingPresence()), asB)
+  const back = decide(claiming, heard(primaryPresence()), asB)
   t.ok(names(back.effects).includes('withdraw-claim'))
   const withdrawn: CoreInput = { type: 'withdrawn', claim: takeOver.record.claim }
   const { state, effects } = decide(back.state, withdrawn, asB)
@@ -271,13 +274,13 @@ t.test('what was claimed of a silence that is over is withdrawn, if it never lef
   const alone = decide(paired, unheard, asA).state
   const heardAgain = decide(alone, heard(followingPresence()), asA)
   t.ok(names(heardAgain.effects).includes('withdraw-claim'))
-  t.notOk(names(decide(inSync, heard(rulingPresence()), asB).effects).includes('withdraw-claim'))
+  t.notOk(names(decide(inSync, heard(primaryPresence()), asB).effects).includes('withdraw-claim'))
   t.end()
 })
 
-t.test('a renunciation gives the right with the arbiter away', (t) => {
-  const word = rulingPresence({ renounced: reign })
-  const taken = decide(standby({ kept: undefined }), heard(word), asB)
+t.test('a step-down permits a takeover while the arbiter is unreachable', (t) => {
+  const peerPresence = primaryPresence({ renounced: reign })
+  const taken = decide(standby({ kept: undefined }), heard(peerPresence), asB)
   t.match(taken.state, { role: 'primary', mode: 'solo' })
   t.equal(asked(taken.effects), undefined)
   const left = decide(
@@ -289,7 +292,7 @@ t.test('a renunciation gives the right with the arbiter away', (t) => {
   t.end()
 })
 
-t.test('a mirror that holds all is told so when the arbiter knows it', (t) => {
+t.test('a follower that has caught up receives in-sync after the grant', (t) => {
   const pairing = primary({ mode: 'pairing', kept: alone })
   const { state, effects } = decide(pairing, { type: 'covered', incarnation: other }, asA)
   t.match(state, { mode: 'pairing' })
@@ -297,7 +300,7 @@ t.test('a mirror that holds all is told so when the arbiter knows it', (t) => {
   t.strictSame(asked(effects)?.next.inSync, keptByA.inSync)
   const then = decide(state, granted(pending(state)), asA)
   t.match(then.state, { mode: 'paired' })
-  t.ok(names(then.effects).includes('tell-in-sync'))
+  t.ok(names(then.effects).includes('send-in-sync'))
   t.end()
 })
 
@@ -308,11 +311,11 @@ t.test('a pairing that was given up meanwhile is not told', (t) => {
   const dropped = decide(state, { type: 'link-down', incarnation: other }, asA)
   const then = decide(dropped.state, granted(claim), asA)
   t.match(then.state, { mode: 'solo', kept: claim.record })
-  t.notOk(names(then.effects).includes('tell-in-sync'))
+  t.notOk(names(then.effects).includes('send-in-sync'))
   t.end()
 })
 
-t.test('what is granted to one that cannot use it any more is renounced', (t) => {
+t.test('a member steps down from a grant that it can no longer use', (t) => {
   const lost = loading({ hasState: true, kept: keptByB, claim: takeOver, renounced: reign })
   const { state } = decide(lost, granted(takeOver), asB)
   t.match(state, { role: 'loading', renounced: takeOver.record.epoch })
@@ -321,7 +324,7 @@ t.test('what is granted to one that cannot use it any more is renounced', (t) =>
   t.end()
 })
 
-t.test('a primary that rules alone stays, and claims above a grant that came too late', (t) => {
+t.test('a solo primary stays, and claims above a grant that came too late', (t) => {
   const stolen: ArbiterRecord = {
     ...{ history, epoch: epochOf(104), primary: 'b', claim: 8n },
     inSync: [{ member: 'b', incarnation: other }],
@@ -329,8 +332,8 @@ t.test('a primary that rules alone stays, and claims above a grant that came too
   const epoch = epochOf(103)
   const record = { history, epoch, primary: 'a', inSync: alone.inSync } as const
   for (const mode of ['solo', 'pairing'] as const) {
-    const ruling = primary({ epoch, record, highest: epoch, mode, kept: alone })
-    const seen = decide(ruling, { type: 'kept', kept: stolen }, asA)
+    const asPrimary = primary({ epoch, record, highest: epoch, mode, kept: alone })
+    const seen = decide(asPrimary, { type: 'kept', kept: stolen }, asA)
     const { next, expected } = asked(seen.effects) ?? {}
     t.same(expected, stolen)
     t.match(next, { primary: 'a', inSync: alone.inSync })
@@ -341,22 +344,22 @@ t.test('a primary that rules alone stays, and claims above a grant that came too
   const paired = primary({ mode: 'paired', kept: keptByA })
   t.equal(decide(paired, { type: 'kept', kept: stolen }, asA).state.role, 'fenced')
   const elsewhere = { ...stolen, history: historyId('f'.repeat(32)) }
-  const ruling = primary({ epoch, record, highest: epoch, mode: 'solo', kept: alone })
-  t.equal(decide(ruling, { type: 'kept', kept: elsewhere }, asA).state.role, 'fenced')
+  const asPrimary = primary({ epoch, record, highest: epoch, mode: 'solo', kept: alone })
+  t.equal(decide(asPrimary, { type: 'kept', kept: elsewhere }, asA).state.role, 'fenced')
   t.end()
 })
 
 t.test('what was known never goes back', (t) => {
   const solo = { ...keptByB, inSync: keptByB.inSync.slice(0, 1) }
   const reordered = decide(standby({ kept: keptByB }), { type: 'kept', kept: solo }, asB)
-  t.same(reordered.state.kept, keptByB, 'within a reign nobody is left out')
+  t.same(reordered.state.kept, keptByB, 'within an epoch nobody is removed from the record')
   const newer = { ...keptByB, epoch: epochOf(keptByB.epoch + 2) }
   const late = decide({ ...claiming, kept: newer }, refused(takeOver, keptByB), asB)
   t.same(late.state.kept, newer, 'an answer that was on its way is no loss')
   t.end()
 })
 
-t.test('a blank member begins when all that the record names are gone', (t) => {
+t.test('an empty member begins when everyone in the record is gone', (t) => {
   const due: CoreInput = { type: 'timer', name: 'start' }
   const begins = (from: State) => asked(decide(from, due, asA).effects)
   t.equal(begins(starting()), undefined, 'not before it was read')
@@ -364,7 +367,7 @@ t.test('a blank member begins when all that the record names are gone', (t) => {
   const former = { ...alone, inSync: [{ member: 'a', incarnation: newborn }] } as const
   t.ok(begins(starting({ kept: former })), 'its former self was alone')
   const held = { ...alone, inSync: [{ member: 'b', incarnation: other }] } as const
-  t.equal(begins(starting({ kept: held })), undefined, 'the other one may live')
+  t.equal(begins(starting({ kept: held })), undefined, 'the peer may be alive')
   const goer = { ...asA, onLoss: 'go' } as const
   t.equal(asked(decide(starting({ kept: held }), due, goer).effects), undefined, 'whatever onLoss')
   const dead = peer(presence({ role: 'primary', isBlank: false }), { condition: 'process-gone' })
@@ -378,7 +381,7 @@ t.test('a blank member begins when all that the record names are gone', (t) => {
   t.end()
 })
 
-t.test('a switchover is recorded before the rule is given away', (t) => {
+t.test('a switchover is recorded before the hand-over', (t) => {
   const switching = primary({ mode: 'paired', kept: keptByA, switchingSince: instant(0) })
   const { state, effects } = decide(switching, { type: 'drained' }, asA)
   t.match(state, { role: 'primary' })

@@ -1,6 +1,6 @@
 /**
- * An operator's override: who may be forced, what becomes of the record, and that nobody is forced
- * beside a member that rules or may.
+ * `force()`: who may be forced, what happens to the record, and that it is refused beside a peer
+ * that is or may become primary.
  */
 
 import t from 'tap'
@@ -23,8 +23,8 @@ import {
   peer,
   presence,
   primary,
+  primaryPresence,
   reign,
-  rulingPresence,
   standby,
   starting,
 } from './states.js'
@@ -39,7 +39,7 @@ const kept: ArbiterRecord = { ...theirs, claim: 9n }
 const waiting = starting({ phase: 'waiting', record: theirs, highest: reign })
 
 function roleOf(effects: readonly Effect[]): unknown {
-  return effects.find(({ type }) => type === 'tell-role')
+  return effects.find(({ type }) => type === 'emit-role')
 }
 
 t.test('one that waits beside a record begins a history, over what it holds', async (t) => {
@@ -62,11 +62,11 @@ t.test('one that waits beside a record begins a history, over what it holds', as
   }
 })
 
-t.test('beside one that lives and rules, or may, nobody is forced', async (t) => {
+t.test('force is refused beside a live peer that is or may become primary', async (t) => {
   const states: readonly State[] = [
-    starting({ peer: peer(rulingPresence()) }),
+    starting({ peer: peer(primaryPresence()) }),
     starting({ peer: peer(followingPresence()) }),
-    fenced({ peer: peer(rulingPresence()) }),
+    fenced({ peer: peer(primaryPresence()) }),
     fenced({ peer: peer(presence({ role: 'loading', isBlank: false, epoch: reign, history })) }),
     starting({
       kept: 'nothing',
@@ -82,8 +82,8 @@ t.test('beside one that lives and rules, or may, nobody is forced', async (t) =>
   }
 })
 
-t.test('beside one that is lost, blank, or waits as well, it is', async (t) => {
-  const lost = peer(rulingPresence(), { condition: 'unreachable' })
+t.test('it is allowed beside a peer that is lost, empty or also waiting', async (t) => {
+  const lost = peer(primaryPresence(), { condition: 'unreachable' })
   const blank = peer(presence({ role: 'starting', isBlank: true }))
   const waits = peer(presence({ role: 'fenced', isBlank: false, epoch: reign, history }))
   const left = peer(presence({ role: 'stopped', isBlank: false }))
@@ -94,7 +94,7 @@ t.test('beside one that is lost, blank, or waits as well, it is', async (t) => {
 })
 
 t.test('one that needs a right which a lost record cannot give is forced too', async (t) => {
-  const gone = peer(rulingPresence(), { condition: 'process-gone' })
+  const gone = peer(primaryPresence(), { condition: 'process-gone' })
   const there = peer(followingPresence())
   const isUnheard = { ...there, condition: 'unreachable' } as const
   const loads = peer(presence({ role: 'loading', isBlank: false, epoch: reign, history }))
@@ -134,7 +134,7 @@ t.test('one that needs a right which a lost record cannot give is forced too', a
     t.notOk(beaten.effects.some(({ type }) => type === 'claim'))
     t.equal(beaten.state.role, 'fenced', 'and this one gives way')
   }
-  t.notOk(mayBeForced(standby({ peer: peer(rulingPresence()), kept: 'lost' })), 'a whole pair')
+  t.notOk(mayBeForced(standby({ peer: peer(primaryPresence()), kept: 'lost' })), 'a whole pair')
   t.notOk(mayBeForced(primary({ mode: 'paired', peer: there, kept: 'lost' })), 'a whole pair')
 })
 
@@ -147,31 +147,31 @@ t.test('who takes it back before the arbiter has answered is not surprised later
     t.notOk(read.effects.some(({ type }) => type === 'claim'))
   }
   t.strictSame(decide(standby(), { type: 'force-cancelled' }, b).effects, [])
-  const gone = peer(rulingPresence(), { condition: 'process-gone' })
+  const gone = peer(primaryPresence(), { condition: 'process-gone' })
   const asked = decide(standby({ peer: gone, kept: 'lost' }), forced, asB)
   const back = decide(asked.state, { type: 'force-cancelled' }, asB)
   const read = decide(back.state, { type: 'kept', kept: undefined }, asB)
   t.ok(mayBeForced(read.state), 'and may be asked again')
 })
 
-t.test('a record stays lost where the other one is heard before it was written', async (t) => {
-  const unheard = peer(rulingPresence(), { condition: 'unreachable' })
+t.test('a record stays lost if the peer appears before it is rewritten', async (t) => {
+  const unheard = peer(primaryPresence(), { condition: 'unreachable' })
   const read: CoreInput = { type: 'kept', kept: undefined }
-  const back = heard(rulingPresence())
+  const back = heard(primaryPresence())
   const orders: readonly (readonly CoreInput[])[] = [
     [forced, back, read],
     [forced, read, back, { type: 'withdrawn', claim: entropy }],
   ]
   for (const order of orders) {
     let state: State = standby({ peer: unheard, kept: 'lost' })
-    for (const happening of order) state = decide(state, happening, asB).state
+    for (const input of order) state = decide(state, input, asB).state
     t.match(state, { role: 'standby', kept: 'lost', isForced: false })
     t.ok(mayBeForced({ ...state, peer: unheard }), 'at the next loss it can be forced again')
   }
 })
 
-t.test('one that begins to rule meanwhile ends it', async (t) => {
-  const from = { ...waiting, isForced: true, peer: peer(rulingPresence()) }
+t.test('a peer that becomes primary meanwhile ends the attempt', async (t) => {
+  const from = { ...waiting, isForced: true, peer: peer(primaryPresence()) }
   const { state, effects } = decide(from, { type: 'kept', kept }, asB)
   t.match(state, { role: 'starting', isForced: false })
   t.strictSame(effects, [])

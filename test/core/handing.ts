@@ -1,16 +1,13 @@
-/**
- * The planned switchover in the world of two members, as their servers carry it out.
- */
+/** The servers' part of a switchover, in the two-member model. */
 
 import type { Effect } from '#lib/core/effect.js'
 import type { CoreInput } from '#lib/core/event.js'
 import { epochOf, type Incarnation } from '#lib/util/branded.js'
 import { type Packet, push, type Side, sideOf, type World } from './world.js'
-import { rule } from './world-rules.js'
+import { promote } from './world-rules.js'
 
-/** `side` rules no more. */
-export function endRule(side: Side): void {
-  side.ruling = undefined
+export function demote(side: Side): void {
+  side.primaryEpoch = undefined
   side.feed = undefined
   side.isHolding = false
 }
@@ -21,14 +18,14 @@ export function handOver(
   { former, epoch }: Extract<Effect, { type: 'hand-over' }>,
 ): void {
   const side = sideOf(world, index)
-  endRule(side)
+  demote(side)
   side.follow = { epoch, mayAcknowledge: true }
   side.awaited = undefined
   const { log, asked } = side
   push(world, index, { type: 'hand-over', former, epoch, frames: log.length, ask: asked })
 }
 
-/** What the rules of `side` are told when it reads a hand-over. */
+/** The core input for a `hand-over` that `side` reads. */
 export function handedOver(
   side: Side,
   incarnation: Incarnation,
@@ -36,24 +33,27 @@ export function handedOver(
 ): CoreInput {
   side.askOfFormer = ask
   const isExact = side.follow?.epoch === former && side.log.length === frames
-  const reigns = { former: epochOf(former), epoch: epochOf(epoch) }
-  return { type: 'handed-over', incarnation, ...reigns, isExact }
+  const epochs = { former: epochOf(former), epoch: epochOf(epoch) }
+  return { type: 'handed-over', incarnation, ...epochs, isExact }
 }
 
 export function succeed(
   world: World,
   index: number,
-  { epoch, mirror }: Extract<Effect, { type: 'succeed' }>,
+  { epoch, standby }: Extract<Effect, { type: 'accept-hand-over' }>,
 ): void {
   const side = sideOf(world, index)
   const frames = side.log.length
-  const basis = { to: mirror, ask: side.askOfFormer, epoch }
+  const basis = { to: standby, ask: side.askOfFormer, epoch }
   side.feed = { ...basis, sent: frames, acked: frames, isNear: true, barrier: undefined }
-  rule(world, side, epoch, 'acknowledged')
-  if (side.link === mirror) push(world, index, { type: 'resume', epoch, frames })
+  promote(world, side, epoch, 'acknowledged')
+  if (side.link === standby) push(world, index, { type: 'resume', epoch, frames })
 }
 
-/** Who has given its rule away does not miss it: it asks. A verdict comes before the other does. */
+/**
+ * Whether the `handover` timer may fire. A former primary uses it to request a step-down. For the
+ * receiver of an offer, the verdict on a dead sender comes first.
+ */
 export function mayMissHandover({ state }: Side, twin: Side): boolean {
   return twin.life !== 'dead' || (state.role === 'standby' && state.handover !== undefined)
 }

@@ -1,11 +1,11 @@
 /**
- * The rules of a member that lives and hangs: who asks, who renounces, who goes on, and what
- * becomes of the frame inside which it hung.
+ * A live member that hangs: who requests a step-down, who complies, who continues, and what happens
+ * to the suspect frame.
  */
 
 import t from 'tap'
 import type { Effect } from '#lib/core/effect.js'
-import { presenceOf, renounceable } from '#lib/core/presence.js'
+import { armedEpoch, presenceOf } from '#lib/core/presence.js'
 import type { FencedState, LoadingState, PrimaryState, StandbyState } from '#lib/core/state.js'
 import { epochOf, incarnationOf, millis } from '#lib/util/branded.js'
 import {
@@ -21,33 +21,33 @@ import {
   ignored,
   loading,
   newborn,
-  noReign,
+  noEpoch,
   other,
   peer,
   presence,
   primary,
+  primaryPresence,
   recordOf,
   reign,
-  roleTold,
-  rule,
-  rulingPresence,
+  roleEmitted,
   self,
   standby,
   starting,
   stopped,
+  transition,
   unasked,
 } from './states.js'
 
 const next = epochOf(104)
-const gaveUp = rulingPresence({ renounced: reign })
+const gaveUp = primaryPresence({ renounced: reign })
 const hangs = { type: 'hung', incarnation: other, frameNo: 7 } as const
 const answers = { type: 'vouched', incarnation: other } as const
 
 function hung(frameNo = 7, over: Partial<StandbyState> = {}): StandbyState {
-  return standby({ peer: peer(rulingPresence(), { hungIn: frameNo }), ...over })
+  return standby({ peer: peer(primaryPresence(), { hungIn: frameNo }), ...over })
 }
 
-rule('a standby asks a primary that hangs to renounce: it says so at once', {
+transition('a standby asks a hung primary to step down at once', {
   from: standby(),
   event: hangs,
   as: b,
@@ -55,13 +55,13 @@ rule('a standby asks a primary that hangs to renounce: it says so at once', {
   effects: [announce(hung(), b)],
 })
 
-t.test('what it says is the ask, for its own reign', (t) => {
+t.test('it announces the request for its own epoch', (t) => {
   t.equal(presenceOf(hung(), b).askRenounce, reign)
-  t.equal(presenceOf(standby(), b).askRenounce, noReign, 'not without a finding')
+  t.equal(presenceOf(standby(), b).askRenounce, noEpoch, 'not without a finding')
   t.end()
 })
 
-rule('it takes that back when the primary is alive again', {
+transition('it takes that back when the primary is alive again', {
   from: hung(),
   event: answers,
   as: b,
@@ -69,7 +69,7 @@ rule('it takes that back when the primary is alive again', {
   effects: [announce(standby(), b)],
 })
 
-rule('another frame is other evidence, and nothing new to say', {
+transition('another frame is other evidence, and nothing new to say', {
   from: hung(7),
   event: { ...hangs, frameNo: 0 },
   as: b,
@@ -83,30 +83,30 @@ ignored(
   { ...hangs, incarnation: newborn },
   b,
 )
-const lost = standby({ peer: peer(rulingPresence(), { condition: 'unreachable' }) })
+const lost = standby({ peer: peer(primaryPresence(), { condition: 'unreachable' }) })
 ignored('nor does one about a member that is not heard', lost, hangs, b)
 ignored('what answers all the time is no news', standby(), answers, b)
 
 for (const [name, from] of Object.entries({
   'that distrusts itself': hung(7, { distrustsBefore: 9n }),
   'that was not told that it is in sync': standby({
-    peer: peer(rulingPresence({ inSync: undefined }), { hungIn: 7 }),
+    peer: peer(primaryPresence({ inSync: undefined }), { hungIn: 7 }),
   }),
-  'of another reign': standby({
-    peer: peer(rulingPresence({ epoch: epochOf(99) }), { hungIn: 7 }),
+  'of another epoch': standby({
+    peer: peer(primaryPresence({ epoch: epochOf(99) }), { hungIn: 7 }),
   }),
   'of another primary': standby({
-    peer: peer(rulingPresence(), { hungIn: 7, incarnation: newborn }),
+    peer: peer(primaryPresence(), { hungIn: 7, incarnation: newborn }),
   }),
-  'whose primary rules no more': standby({
-    peer: peer(rulingPresence({ role: 'fenced' }), { hungIn: 7 }),
+  'whose primary has left that role': standby({
+    peer: peer(primaryPresence({ role: 'fenced' }), { hungIn: 7 }),
   }),
   'whose primary is unreachable': standby({
-    peer: peer(rulingPresence(), { hungIn: 7, condition: 'unreachable' }),
+    peer: peer(primaryPresence(), { hungIn: 7, condition: 'unreachable' }),
   }),
 })) {
   t.test(`a standby ${name} does not ask`, (t) => {
-    t.equal(presenceOf(from, b).askRenounce, noReign)
+    t.equal(presenceOf(from, b).askRenounce, noEpoch)
     t.end()
   })
 }
@@ -117,8 +117,8 @@ t.test('by itself the finding gives nobody a right, in any role', (t) => {
   }
   for (const mode of ['solo', 'pairing', 'paired'] as const) {
     const { state } = decide(primary({ mode }), hangs, a)
-    t.equal(state.role === 'primary' && state.epoch, reign, `${mode} rules on in its reign`)
-    t.equal(presenceOf(state, a).askRenounce, noReign, 'and asks for nothing: late is another word')
+    t.equal(state.role === 'primary' && state.epoch, reign, `${mode} stays primary in its epoch`)
+    t.equal(presenceOf(state, a).askRenounce, noEpoch, 'and asks for nothing: late is another word')
   }
   t.end()
 })
@@ -147,7 +147,7 @@ for (const [policy, suspect] of [
   ['skip', { frameNo: 7, isSkipped: true }],
 ] as const) {
   const to = taken(standby({ peer: peer(gaveUp, { hungIn: 7 }) }))
-  rule(`it takes over when that primary has renounced; the frame is suspect (${policy})`, {
+  transition(`it takes over when that primary has stepped down; the frame is suspect (${policy})`, {
     from: hung(),
     event: heard(gaveUp),
     as: configOf('b', 'wait', policy),
@@ -159,8 +159,8 @@ for (const [policy, suspect] of [
       { type: 'read-out' },
       { type: 'open-gate' },
       { type: 'take-over', epoch: next, verdict: 'hung', suspect },
-      roleTold(standby(), to, 'takeover', 'hung'),
-      { type: 'tell-mode', mode: 'solo', epoch: next },
+      roleEmitted(standby(), to, 'takeover', 'hung'),
+      { type: 'emit-mode', mode: 'solo', epoch: next },
     ],
   })
 }
@@ -181,13 +181,13 @@ t.test('only a frame that is known to have hung it is suspect', (t) => {
 })
 
 t.test('who comes back from silence, or is another, is not found hung any more', (t) => {
-  const silent = standby({ peer: peer(rulingPresence(), { hungIn: 7, condition: 'unreachable' }) })
+  const silent = standby({ peer: peer(primaryPresence(), { hungIn: 7, condition: 'unreachable' }) })
   const views = [
-    decide({ ...silent, distrustsBefore: 9n }, heard(rulingPresence()), b).state.peer,
+    decide({ ...silent, distrustsBefore: 9n }, heard(primaryPresence()), b).state.peer,
     decide(loading({ peer: hung().peer }), heard(presence(), 0n, newborn), b).state.peer,
   ]
   for (const view of views) t.equal(view?.hungIn, undefined)
-  t.equal(decide(hung(), heard(rulingPresence(), 5n), b).state.peer?.hungIn, 7, 'a beat is no cure')
+  t.equal(decide(hung(), heard(primaryPresence(), 5n), b).state.peer?.hungIn, 7, 'still hung')
   t.end()
 })
 
@@ -199,7 +199,7 @@ const halted: FencedState = fenced({
   suspect: 7,
 })
 const halting = configOf('b', 'go', 'halt')
-rule('policy halt stops before the frame, and gives up its reign', {
+transition('policy halt stops before the frame and steps down', {
   from: hung(),
   event: heard(gaveUp),
   as: halting,
@@ -208,7 +208,7 @@ rule('policy halt stops before the frame, and gives up its reign', {
     { type: 'stop-acknowledging' },
     announce(halted, halting),
     { type: 'halt', frameNo: 7 },
-    roleTold(standby(), halted, 'suspect', 'hung'),
+    roleEmitted(standby(), halted, 'suspect', 'hung'),
   ],
 })
 ignored(
@@ -217,7 +217,7 @@ ignored(
   { type: 'timer', name: 'start' },
   halting,
 )
-rule('and begins nothing when the other is lost', {
+transition('and begins nothing when the other is lost', {
   from: halted,
   event: { type: 'found', incarnation: other, verdict: 'process-gone' },
   as: halting,
@@ -232,17 +232,21 @@ const standDown: readonly Effect[] = [
   { type: 'close-gate' },
   { type: 'clear-timer', name: 'reopen' },
   { type: 'demote' },
-  { type: 'drop-feed' },
+  { type: 'drop-stream' },
 ]
-rule('a primary whose beat thread has renounced is fenced', {
+transition('a primary whose heartbeat thread has stepped down is fenced', {
   from: paired,
   event: { type: 'fenced', epoch: reign },
   as: a,
   to: fencedFrom(),
-  effects: [...standDown, announce(fencedFrom(), a), roleTold(paired, fencedFrom(), 'renounced')],
+  effects: [
+    ...standDown,
+    announce(fencedFrom(), a),
+    roleEmitted(paired, fencedFrom(), 'renounced'),
+  ],
 })
 const goes = configOf('a', 'go')
-rule('with policy go it goes on by itself if nobody else does', {
+transition('with policy go it goes on by itself if nobody else does', {
   from: paired,
   event: { type: 'fenced', epoch: reign },
   as: goes,
@@ -250,20 +254,25 @@ rule('with policy go it goes on by itself if nobody else does', {
   effects: [
     ...standDown,
     announce(fencedFrom(), goes),
-    roleTold(paired, fencedFrom(), 'renounced'),
+    roleEmitted(paired, fencedFrom(), 'renounced'),
     { type: 'set-timer', name: 'start', delay: millis(1_000) },
   ],
 })
-ignored('an earlier reign was another one', paired, { type: 'fenced', epoch: epochOf(99) }, a)
+ignored(
+  'a step-down from an earlier epoch is ignored',
+  paired,
+  { type: 'fenced', epoch: epochOf(99) },
+  a,
+)
 ignored('so it was for a standby', standby(), { type: 'fenced', epoch: epochOf(99) }, b)
 
 const again: LoadingState = loading({
-  peer: peer(rulingPresence()),
+  peer: peer(primaryPresence()),
   hasState: true,
   renounced: reign,
   lost: { reason: 'asked', inARow: 1, wait: millis(0) },
 })
-rule('a standby whose beat thread has renounced loads again', {
+transition('a standby whose heartbeat thread has stepped down loads again', {
   from: standby(),
   event: { type: 'fenced', epoch: reign },
   as: b,
@@ -272,34 +281,34 @@ rule('a standby whose beat thread has renounced loads again', {
     { type: 'stop-acknowledging' },
     announce(again, b),
     { type: 'drop-load' },
-    roleTold(standby(), again, 'renounced'),
-    { type: 'tell-resync', member: 'b', reason: 'asked', inARow: 1, wait: millis(0) },
+    roleEmitted(standby(), again, 'renounced'),
+    { type: 'emit-resync', member: 'b', reason: 'asked', inARow: 1, wait: millis(0) },
     { type: 'ask-load' },
   ],
 })
 
 for (const from of [starting(), loading(), fenced(), stopped()]) {
   ignored(
-    `in role ${from.role} there is nothing to renounce`,
+    `in role ${from.role} there is nothing to step down from`,
     from,
     { type: 'fenced', epoch: reign },
     b,
   )
 }
 
-t.test('the beat thread may renounce only what the other can go on from', (t) => {
-  t.equal(renounceable(paired), reign)
-  t.equal(renounceable(standby()), reign)
+t.test('the heartbeat thread is armed only if the peer could continue', (t) => {
+  t.equal(armedEpoch(paired), reign)
+  t.equal(armedEpoch(standby()), reign)
   for (const from of [primary(), primary({ mode: 'pairing' }), loading(), fenced(), starting()]) {
-    t.equal(renounceable(from), noReign, from.role)
+    t.equal(armedEpoch(from), noEpoch, from.role)
   }
-  t.equal(renounceable(stopped({ epoch: reign })), noReign)
+  t.equal(armedEpoch(stopped({ epoch: reign })), noEpoch)
   t.end()
 })
 
-t.test('nobody loads from a primary that has renounced and does not know it', (t) => {
+t.test('nobody loads from a primary that has stepped down without noticing', (t) => {
   const born = decide(starting(), heard(gaveUp, 0n, incarnationOf(30n)), b).state
   t.match(born, { role: 'starting', phase: 'waiting' })
-  t.equal(decide(fenced({ epoch: noReign }), heard(gaveUp), b).state.role, 'fenced')
+  t.equal(decide(fenced({ epoch: noEpoch }), heard(gaveUp), b).state.role, 'fenced')
   t.end()
 })

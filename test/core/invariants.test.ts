@@ -1,7 +1,4 @@
-/**
- * Each invariant can fail: for every sentence there is a state, or a way between two, that breaks
- * it.
- */
+/** Every invariant has a state or transition that violates it. */
 
 import t from 'tap'
 import { brokenInvariant } from '#lib/core/invariants.js'
@@ -25,39 +22,55 @@ import {
 const after = epochOf(103)
 const solo = primary()
 const paired = primary({ mode: 'paired' })
-const strange = { ...recordOf('a', reign), history: historyId('f'.repeat(32)) }
+const otherHistory = { ...recordOf('a', reign), history: historyId('f'.repeat(32)) }
 const notByUs = { ...recordOf('a', reign), inSync: [{ member: 'b', incarnation: other } as const] }
 
 const offences: readonly [string, State, State][] = [
-  ['a reign is above the highest that was ever seen', standby(), standby({ highest: epochOf(99) })],
-  ['a primary rules without a record', solo, primary({ record: undefined })],
+  ['the epoch is above the highest known epoch', standby(), standby({ highest: epochOf(99) })],
+  ['the primary has no record', solo, primary({ record: undefined })],
   [
-    "a primary's reign has the other member's parity",
+    "the primary's epoch has the peer's parity",
     solo,
     primary({ epoch: epochOf(102), highest: epochOf(102) }),
   ],
-  ["a primary's record speaks of another reign", solo, primary({ record: recordOf('a', after) })],
-  ["a primary's record speaks of another reign", solo, primary({ record: strange })],
-  ["a primary's record speaks of another reign", solo, primary({ record: recordOf('b', reign) })],
-  ['a primary is not in sync by its own record', solo, primary({ record: notByUs })],
   [
-    'paired and recorded in sync do not agree',
+    "the primary's record names another epoch, history or primary",
+    solo,
+    primary({ record: recordOf('a', after) }),
+  ],
+  [
+    "the primary's record names another epoch, history or primary",
+    solo,
+    primary({ record: otherHistory }),
+  ],
+  [
+    "the primary's record names another epoch, history or primary",
+    solo,
+    primary({ record: recordOf('b', reign) }),
+  ],
+  ["the primary's record does not name it as in sync", solo, primary({ record: notByUs })],
+  [
+    'the mode and the record disagree about the standby',
     solo,
     primary({ mode: 'paired', record: recordOf('a', reign) }),
   ],
   [
-    'paired and recorded in sync do not agree',
+    'the mode and the record disagree about the standby',
     solo,
     primary({ record: recordOf('a', reign, true) }),
   ],
-  ['pairing or paired with nobody', solo, { ...primary({ mode: 'pairing' }), mirror: undefined }],
-  ['a switchover without a standby', solo, primary({ switchingSince: instant(0) })],
-  ['the highest reign went back', starting({ highest: after }), starting({ highest: reign })],
-  ['a stopped member came back', stopped(), starting()],
-  ['a member that was loading rules', loading(), primary()],
-  ['a reign went back', primary({ epoch: reign, highest: after }), lowered()],
-  ['a paired primary went solo without a new reign', paired, solo],
-  ['a new reign is not above all that were seen', fenced(), primary()],
+  [
+    'the primary is pairing or paired without a follower',
+    solo,
+    { ...primary({ mode: 'pairing' }), mirror: undefined },
+  ],
+  ['a switchover is running without a standby', solo, primary({ switchingSince: instant(0) })],
+  ['the highest known epoch decreased', starting({ highest: after }), starting({ highest: reign })],
+  ['a stopped member changed its role', stopped(), starting()],
+  ['a loading member became primary', loading(), primary()],
+  ["the primary's epoch decreased", primary({ epoch: reign, highest: after }), lowered()],
+  ['a paired primary went solo without a new epoch', paired, solo],
+  ['the new epoch is not above all known epochs', fenced(), primary()],
 ]
 
 function lowered(): State {

@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import { holdsLastCopy, isPeerJoining } from '#lib/core/last-copy.js'
-import { observersDraw } from '#lib/core/presence.js'
+import { observerDraw } from '#lib/core/presence.js'
 import {
   a,
   fenced,
@@ -29,7 +29,7 @@ for (const [name, state, isLast, waits] of [
   ['without a peer', primary({ peer: undefined }), true, false],
   ['with a dead standby', primary({ mode: 'paired', peer: dead }), true, false],
   ['with a stopped peer', primary({ peer: peer(presence({ role: 'stopped' })) }), true, false],
-  ['with an observer', primary({ peer: peer({ ...joining, draw: observersDraw }) }), true, false],
+  ['with an observer', primary({ peer: peer({ ...joining, draw: observerDraw }) }), true, false],
   ['with other settings', primary({ peer: peer({ ...joining, settings: 1n }) }), true, false],
   ['a standby', standby(), false, false],
   ['a standby of a dead primary', standby({ peer: dead }), true, false],

@@ -1,23 +1,23 @@
 /**
- * What may happen in the world of two members, around the real `step`.
+ * The transitions of the two-member model, around the real `step`.
  *
- * What `step` asks for is done by a model of the server. Beats go through one place each way (a
- * newer one replaces an older one: loss); the data link is a queue each way, in order, that can
- * break with or without what stands in it. Verdicts are true: `process-gone` only of a dead
- * incarnation, `unreachable` only of one that stands still beyond its window, which the beat thread
- * notices on waking, before it says anything else. Inputs are taken by whoever rules.
+ * A model of the server executes the effects. Heartbeats have one slot each way, in which a newer
+ * one replaces an older one, which models loss. The data link is an ordered queue each way, and can
+ * break with or without losing its contents. Verdicts are accurate: `process-gone` only for a dead
+ * incarnation, and `unreachable` only for one that stalls beyond its window, which its heartbeat
+ * thread notices on waking before it sends anything. Any primary accepts inputs.
  *
- * `Broken` is thrown with a sentence as soon as a promise is broken. Decides nothing of lib/core.
+ * A violated guarantee throws `Broken`. The model makes none of the core's decisions.
  */
 
 import type { Effect, Transition } from '#lib/core/effect.js'
 import type { CoreInput, TimerName } from '#lib/core/event.js'
 import { brokenInvariant } from '#lib/core/invariants.js'
-import { renounceable } from '#lib/core/presence.js'
+import { armedEpoch } from '#lib/core/presence.js'
 import type { CoreConfig, State } from '#lib/core/state.js'
 import { initialState, step } from '#lib/core/step.js'
 import { epochOf, type Incarnation, incarnationOf, instant, millis } from '#lib/util/branded.js'
-import { endRule, handedOver, handOver, mayMissHandover, succeed } from './handing.js'
+import { demote, handedOver, handOver, mayMissHandover, succeed } from './handing.js'
 import {
   type Action,
   actionsOfHung,
@@ -46,20 +46,20 @@ import {
   type World,
 } from './world.js'
 import {
-  beatOf,
   begin,
   brokenStandby,
   commit,
   hasNews,
+  heartbeatOf,
   isEnded,
   isUp,
   mayGiveUp,
   mayStartWindowEnd,
-  rule,
+  promote,
   without,
 } from './world-rules.js'
 
-/** The rules of one world: what may happen in it, and what does. */
+/** The actions that are possible in a world, and their results. */
 export class Laws {
   readonly bounds: Bounds
   readonly #decide: typeof step
@@ -79,16 +79,18 @@ export class Laws {
   /** A sentence for what does not hold in `world`. */
   brokenPromise(world: World): string | undefined {
     const [a, b] = world.sides
-    const rulers = [a, b].filter(
-      (side) => side.life === 'up' && side.ruling !== undefined && side.isGateOpen,
+    const primaries = [a, b].filter(
+      (side) => side.life === 'up' && side.primaryEpoch !== undefined && side.isGateOpen,
     )
-    if (rulers.length === 2 && rulers.every(({ release }) => release === 'all')) {
+    if (primaries.length === 2 && primaries.every(({ release }) => release === 'all')) {
       return 'two members may send unacknowledged'
     }
-    for (const side of rulers) {
-      const isHighest = rulers.every(({ ruling }) => (ruling ?? 0) <= (side.ruling ?? 0))
+    for (const side of primaries) {
+      const isHighest = primaries.every(
+        ({ primaryEpoch }) => (primaryEpoch ?? 0) <= (side.primaryEpoch ?? 0),
+      )
       if (isHighest && !side.log.startsWith(world.promised)) {
-        return 'what was accepted or released is missing in the ruling member'
+        return 'what was accepted or released is missing in the primary'
       }
     }
     return brokenStandby(world, a, b) ?? brokenStandby(world, b, a)
@@ -113,9 +115,9 @@ export class Laws {
       return actions
     }
     if (mayGiveUp(side)) {
-      may('gives its reign up natively', (next) => {
+      may('steps down on its heartbeat thread', (next) => {
         const giving = sideOf(next, index)
-        giving.gaveUp = renounceable(giving.state)
+        giving.gaveUp = armedEpoch(giving.state)
         giving.isGateOpen = false
       })
     }
@@ -123,16 +125,16 @@ export class Laws {
     if (side.inbound.length > 0)
       may(`reads ${side.inbound[0]?.type}`, (next) => this.#read(next, index))
     if (side.life === 'waking') {
-      may('notices that it stood still', (next) => this.#notice(next, index))
+      may('notices its stall', (next) => this.#notice(next, index))
       return actions
     }
     addMiseries(this, world, index, may)
     if (hasNews(side, twin)) {
-      may('beats', (next) => {
-        sideOf(next, other(index)).beat = beatOf(sideOf(next, index))
+      may('sends a heartbeat', (next) => {
+        sideOf(next, other(index)).heartbeat = heartbeatOf(sideOf(next, index))
       })
     }
-    if (side.beat) may('hears', (next) => this.#hear(next, index))
+    if (side.heartbeat) may('hears', (next) => this.#hear(next, index))
     addVerdicts(this, world, index, may)
     for (const name of side.timers.split(' ').filter((name) => name !== '')) {
       if (name === 'start' && !mayStartWindowEnd(side, twin)) continue
@@ -143,9 +145,9 @@ export class Laws {
         this.post(next, index, { type: 'timer', name: name as TimerName })
       })
     }
-    const { ruling, log, state } = side
+    const { primaryEpoch, log, state } = side
     const isOpen = log.length < this.bounds.frames && !side.isHolding
-    if (ruling !== undefined && isOpen && state.role === 'primary') {
+    if (primaryEpoch !== undefined && isOpen && state.role === 'primary') {
       may('takes an input', (next) => this.#input(next, index))
     }
     if (side.link !== undefined && world.isLinkBroken && side.inbound.length === 0) {
@@ -170,33 +172,33 @@ export class Laws {
     return [...actions, { name: 'link cut, and what was on it', run: cut(false), isFault: true }]
   }
 
-  /** An event for the rules of one side; what its beat thread has given up is decided first. */
-  post(world: World, index: number, happening: CoreInput): void {
+  /** Posts an input to one side's core. A step-down by its heartbeat thread is handled first. */
+  post(world: World, index: number, input: CoreInput): void {
     const side = sideOf(world, index)
     const { gaveUp } = side
     side.gaveUp = 0
     if (gaveUp !== 0) this.#decideOn(world, index, { type: 'fenced', epoch: epochOf(gaveUp) })
-    this.#decideOn(world, index, happening)
+    this.#decideOn(world, index, input)
   }
 
-  #decideOn(world: World, index: number, happening: CoreInput): void {
+  #decideOn(world: World, index: number, input: CoreInput): void {
     const side = sideOf(world, index)
-    const { state, effects } = this.#step(side, index, happening, world.histories)
+    const { state, effects } = this.#step(side, index, input, world.histories)
     if (state.role === 'starting' && state.draw !== drawOf(side)) side.draws += 1n
     side.state = state
     for (const effect of effects) this.#do(world, index, effect)
   }
 
   /** `step` is pure: asked once for each state and event. */
-  #step(side: Side, index: number, happening: CoreInput, histories: number): Transition<State> {
+  #step(side: Side, index: number, input: CoreInput, histories: number): Transition<State> {
     const { incarnation, state: from } = side
     const asker = `${incarnation} ${side.draws} ${histories} ${numberOf(from)}`
-    const question = `${asker} ${textOf(happening)}`
+    const question = `${asker} ${textOf(input)}`
     const known = this.#answers.get(question)
     if (known) return known
     const config = this.#configOf(side, index)
     const entropy = (BigInt(histories + 1) << 64n) | (drawOf(side) + 1n)
-    const event = { ...happening, now: instant(0), wall: 0, entropy }
+    const event = { ...input, now: instant(0), wall: 0, entropy }
     const { state, effects } = this.#decide(from, event, config)
     const broken = brokenInvariant(from, state, config)
     if (broken) throw new Broken(`${names[index]}: ${broken}`)
@@ -223,9 +225,9 @@ export class Laws {
 
   #start(world: World, index: number): void {
     const former = sideOf(world, index)
-    const { beat } = former
+    const { heartbeat } = former
     const incarnation = incarnationOf(former.incarnation + 1n)
-    Object.assign(former, blankSide(incarnation), { life: 'up', beat })
+    Object.assign(former, blankSide(incarnation), { life: 'up', heartbeat })
     former.state = initialState(drawOf(former))
     this.post(world, index, { type: 'opened' })
   }
@@ -233,9 +235,9 @@ export class Laws {
   die(world: World, index: number, isKept: boolean): void {
     const side = sideOf(world, index)
     if (!isEnded(side)) world.deaths += 1
-    const { incarnation, beat } = side
+    const { incarnation, heartbeat } = side
     const outbound = sideOf(world, other(index)).inbound
-    Object.assign(side, blankSide(incarnation), { beat })
+    Object.assign(side, blankSide(incarnation), { heartbeat })
     world.isLinkBroken = true
     if (!isKept) outbound.length = 0
   }
@@ -249,11 +251,11 @@ export class Laws {
 
   #hear(world: World, index: number): void {
     const side = sideOf(world, index)
-    const { beat } = side
-    side.beat = undefined
-    if (beat === undefined) return
-    side.heard = beat.seq
-    const { incarnation, presence, answered } = beat
+    const { heartbeat } = side
+    side.heartbeat = undefined
+    if (heartbeat === undefined) return
+    side.heard = heartbeat.seq
+    const { incarnation, presence, answered } = heartbeat
     this.post(world, index, { type: 'heard', incarnation, presence, answered })
   }
 
@@ -277,7 +279,7 @@ export class Laws {
 
   #input(world: World, index: number): void {
     const side = sideOf(world, index)
-    side.log += String.fromCharCode(64 + (side.ruling ?? 0))
+    side.log += String.fromCharCode(64 + (side.primaryEpoch ?? 0))
     pump(world, index)
     commit(world, side)
   }
@@ -300,13 +302,13 @@ export class Laws {
         return
       case 'store-record':
       case 'settle':
-      case 'stop-intake':
+      case 'stop-input':
       case 'stop':
-      case 'tell-role':
-      case 'tell-mode':
-      case 'tell-resync':
-      case 'tell-reunion':
-      case 'tell-switchover':
+      case 'emit-role':
+      case 'emit-mode':
+      case 'emit-resync':
+      case 'emit-split-brain':
+      case 'emit-switchover':
         return
       default:
         this.#serve(world, index, effect)
@@ -320,10 +322,10 @@ export class Laws {
         return begin(world, index, effect.epoch, effect.over)
       case 'take-over':
       case 'go-solo':
-        return rule(world, side, effect.epoch)
+        return promote(world, side, effect.epoch)
       case 'demote':
-        return endRule(side)
-      case 'weigh': {
+        return demote(side)
+      case 'count-work': {
         const { length } = side.log
         return this.post(world, index, {
           type: 'weighed',
@@ -332,15 +334,15 @@ export class Laws {
           whole: length,
         })
       }
-      case 'hold-intake':
+      case 'pause-input':
         side.isHolding = true
         return this.#checkDrained(world, index)
-      case 'release-intake':
+      case 'resume-input':
         side.isHolding = false
         return
       case 'hand-over':
         return handOver(world, index, effect)
-      case 'succeed':
+      case 'accept-hand-over':
         return succeed(world, index, effect)
       case 'read-out':
         while (side.inbound.length > 0) this.#read(world, index)
@@ -379,18 +381,18 @@ export class Laws {
         return postpone(world, index)
       case 'refuse-resume':
         return push(world, index, { type: 'refuse-resume' })
-      case 'resume-feed':
+      case 'resume-stream':
         return this.#resumeFeed(world, index, effect.to)
-      case 'drop-feed':
+      case 'drop-stream':
         return dropFeed(world, index)
-      case 'hold':
+      case 'hold-outputs':
         side.release = 'acknowledged'
         if (side.feed) side.feed.barrier = side.log.length
         return this.#checkBarrier(world, index)
-      case 'release':
+      case 'release-outputs':
         side.release = 'all'
         return commit(world, side)
-      case 'tell-in-sync':
+      case 'send-in-sync':
         if (side.feed === undefined) return
         return push(world, index, {
           type: 'in-sync',
@@ -404,31 +406,32 @@ export class Laws {
 
   #sendLoad(world: World, index: number, to: Incarnation): void {
     const side = sideOf(world, index)
-    const { log, ruling, state } = side
+    const { log, primaryEpoch, state } = side
     const ask = side.askedBy
-    if (side.link !== to || ruling === undefined || state.role !== 'primary' || ask === 0) return
+    if (side.link !== to || primaryEpoch === undefined || state.role !== 'primary' || ask === 0)
+      return
     side.askedBy = 0
     side.feed = {
       to,
       ask,
-      epoch: ruling,
+      epoch: primaryEpoch,
       sent: log.length,
       acked: log.length,
       isNear: false,
       barrier: undefined,
     }
-    push(world, index, { type: 'load', ask, epoch: ruling, history: state.history, log })
+    push(world, index, { type: 'load', ask, epoch: primaryEpoch, history: state.history, log })
   }
 
   #resumeFeed(world: World, index: number, to: Incarnation): void {
     const side = sideOf(world, index)
-    const { feed, resumeFrom, ruling } = side
-    if (feed?.to !== to || ruling === undefined) return
+    const { feed, resumeFrom, primaryEpoch } = side
+    if (feed?.to !== to || primaryEpoch === undefined) return
     if (resumeFrom < feed.acked || resumeFrom > side.log.length) {
       return push(world, index, { type: 'refuse-resume' })
     }
     feed.sent = resumeFrom
-    push(world, index, { type: 'resume', epoch: ruling, frames: resumeFrom })
+    push(world, index, { type: 'resume', epoch: primaryEpoch, frames: resumeFrom })
     pump(world, index)
   }
 
@@ -497,7 +500,7 @@ export class Laws {
     const side = sideOf(world, index)
     const { follow } = side
     if (follow === undefined || packet.epoch < follow.epoch) return
-    if (packet.epoch > follow.epoch) throw new Broken('a frame of a reign that was not announced')
+    if (packet.epoch > follow.epoch) throw new Broken('a frame of an epoch that was not announced')
     if (packet.frameNo !== side.log.length + 1) {
       return this.post(world, index, { type: 'out-of-step', reason: 'gap' })
     }

@@ -1,7 +1,4 @@
-/**
- * The rules of a member that takes the state over: it is never promotable before the primary's
- * word.
- */
+/** The `loading` role: a member cannot take over before it receives `in-sync`. */
 
 import type { Effect } from '#lib/core/effect.js'
 import type { CoreInput } from '#lib/core/event.js'
@@ -18,19 +15,19 @@ import {
   ignored,
   loading,
   newborn,
-  noReign,
+  noEpoch,
   other,
   peer,
   presence,
+  primaryPresence,
   reign,
-  roleTold,
-  rule,
-  rulingPresence,
+  roleEmitted,
   standby,
   starting,
+  transition,
 } from './states.js'
 
-const solo = rulingPresence({ mode: 'solo', inSync: undefined })
+const solo = primaryPresence({ mode: 'solo', inSync: undefined })
 const dropLoad: Effect = { type: 'drop-load' }
 /** What is held stays so: it was accepted. */
 const keepLoad: Effect = { type: 'stop-acknowledging' }
@@ -40,7 +37,7 @@ const startTimer: Effect = { type: 'set-timer', name: 'start', delay: millis(1_0
 const toldInSync: CoreInput = { type: 'told-in-sync', incarnation: other, epoch: reign }
 const following = loading({ phase: 'catching-up', hasState: true })
 
-rule('it asks for a load as soon as the link to its primary is up', {
+transition('it requests a transfer as soon as the link to its primary is up', {
   from: loading({ link: undefined }),
   event: { type: 'link-up', incarnation: other },
   as: b,
@@ -48,7 +45,7 @@ rule('it asks for a load as soon as the link to its primary is up', {
   effects: [noAsk, { type: 'ask-load' }],
 })
 
-rule('it asks nobody else', {
+transition('it asks nobody else', {
   from: loading({ link: undefined }),
   event: { type: 'link-up', incarnation: newborn },
   as: b,
@@ -56,7 +53,7 @@ rule('it asks nobody else', {
   effects: [],
 })
 
-rule('it asks for another load when the link is back, and keeps what it holds until then', {
+transition('it asks for another load when the link is back, and keeps what it holds until then', {
   from: following,
   event: { type: 'link-down', incarnation: other },
   as: b,
@@ -65,7 +62,7 @@ rule('it asks for another load when the link is back, and keeps what it holds un
 })
 
 const installed = loading({ phase: 'catching-up', hasState: true })
-rule('an installed load is a state: it is blank no more, and may still fail as the last did', {
+transition('with a snapshot installed it is not empty, and keeps its failure count', {
   from: loading({ failures: 3 }),
   event: { type: 'load-installed', epoch: reign, history },
   as: b,
@@ -75,59 +72,54 @@ rule('an installed load is a state: it is blank no more, and may still fail as t
 
 const quicker = epochOf(103)
 const ahead = loading({ phase: 'catching-up', hasState: true, epoch: quicker, highest: quicker })
-rule('a load of a higher reign counts: the data link can be quicker than the beats', {
+transition('a snapshot of a higher epoch counts: the data link can overtake heartbeats', {
   from: loading(),
   event: { type: 'load-installed', epoch: quicker, history },
   as: b,
   to: ahead,
   effects: [announce(ahead, b)],
 })
+ignored('a heartbeat from before that epoch changes nothing', ahead, heard(solo), b)
 ignored(
-  'an older word of its primary, said before that reign, changes nothing',
-  ahead,
-  heard(solo),
-  b,
-)
-ignored(
-  'a load of a lower reign does not count',
+  'a snapshot of a lower epoch does not count',
   loading(),
   { type: 'load-installed', epoch: epochOf(99), history },
   b,
 )
 ignored(
-  'a load over no link does not count',
+  'a snapshot without a link does not count',
   loading({ link: undefined }),
   { type: 'load-installed', epoch: epochOf(103), history },
   b,
 )
 ignored(
-  'a load of another history in the same reign does not count',
+  'a snapshot of another history in the same epoch does not count',
   loading(),
   { type: 'load-installed', epoch: reign, history: historyId('f'.repeat(32)) },
   b,
 )
 
 const inSync = standby({ peer: peer(solo) })
-rule('only the word of its primary on the data stream makes it a standby (B1)', {
+transition('only the word of its primary on the data stream makes it a standby', {
   from: following,
   event: toldInSync,
   as: b,
   to: inSync,
-  effects: [announce(inSync, b), roleTold(following, inSync, 'paired')],
+  effects: [announce(inSync, b), roleEmitted(following, inSync, 'paired')],
 })
 
 const doubting = standby({ peer: peer(solo), distrustsBefore: 4n })
-rule('the word may be older than its own stall: it stands by and distrusts (A11)', {
+transition('the word may be older than its own stall: it stands by and distrusts', {
   from: { ...following, distrustsBefore: 4n },
   event: toldInSync,
   as: b,
   to: doubting,
-  effects: [announce(doubting, b), roleTold(following, doubting, 'paired')],
+  effects: [announce(doubting, b), roleEmitted(following, doubting, 'paired')],
 })
 
-ignored('the word means nothing without a load in place', loading(), toldInSync, b)
+ignored('in-sync means nothing without a snapshot', loading(), toldInSync, b)
 ignored(
-  'the word of another reign means nothing',
+  'in-sync of another epoch means nothing',
   following,
   { ...toldInSync, epoch: epochOf(99) },
   b,
@@ -139,7 +131,7 @@ ignored(
   b,
 )
 
-rule('one that stood still distrusts from its next beat on (A11)', {
+transition('after a stall it distrusts until its next heartbeat is answered', {
   from: following,
   event: { type: 'stalled', seq: 4n },
   as: b,
@@ -147,7 +139,7 @@ rule('one that stood still distrusts from its next beat on (A11)', {
   effects: [],
 })
 
-rule('a beat of the same reign that answers this own one ends the distrust', {
+transition('an answer to that heartbeat in the same epoch ends the distrust', {
   from: { ...following, distrustsBefore: 4n },
   event: heard(solo, 4n),
   as: b,
@@ -155,7 +147,7 @@ rule('a beat of the same reign that answers this own one ends the distrust', {
   effects: [],
 })
 
-rule('a beat that answers an older one does not', {
+transition('an answer to an older heartbeat does not', {
   from: { ...following, distrustsBefore: 4n },
   event: heard(solo, 3n),
   as: b,
@@ -164,7 +156,7 @@ rule('a beat that answers an older one does not', {
 })
 
 function asksLater(name: string, event: CoreInput, failures: number, delay: number): void {
-  rule(name, {
+  transition(name, {
     from: { ...following, failures },
     event,
     as: b,
@@ -173,7 +165,7 @@ function asksLater(name: string, event: CoreInput, failures: number, delay: numb
   })
 }
 
-asksLater('a load that failed is asked for again after 20 ms', { type: 'load-failed' }, 0, 20)
+asksLater('a failed transfer is requested again after 20 ms', { type: 'load-failed' }, 0, 20)
 asksLater('the wait doubles', { type: 'load-failed' }, 3, 160)
 asksLater('the wait ends growing at 2 s', { type: 'load-failed' }, 1_000, 2_000)
 asksLater('a lasting failure waits 4 s', { type: 'load-failed', isLasting: true }, 0, 4_000)
@@ -181,7 +173,7 @@ asksLater('and at most 30 s', { type: 'load-failed', isLasting: true }, 9, 30_00
 asksLater('a gap in the tail is a failed load', { type: 'out-of-step', reason: 'gap' }, 0, 20)
 asksLater('a refused resumption is one too', { type: 'resume-refused', incarnation: other }, 0, 20)
 
-rule('it asks when that time has come', {
+transition('it asks when that time has come', {
   from: loading(),
   event: { type: 'timer', name: 'ask' },
   as: b,
@@ -194,11 +186,11 @@ ignored(
   { type: 'timer', name: 'ask' },
   b,
 )
-ignored('not for a load that is in place', following, { type: 'timer', name: 'ask' }, b)
+ignored('not if a snapshot is installed', following, { type: 'timer', name: 'ask' }, b)
 ignored('not at another time', loading(), { type: 'timer', name: 'start' }, b)
-ignored('a beat that says what is known changes nothing', loading(), heard(solo), b)
+ignored('a heartbeat without news changes nothing', loading(), heard(solo), b)
 
-const later = rulingPresence({ mode: 'solo', epoch: epochOf(103), inSync: undefined })
+const later = primaryPresence({ mode: 'solo', epoch: epochOf(103), inSync: undefined })
 const again = loading({
   peer: peer(later),
   epoch: epochOf(103),
@@ -207,7 +199,7 @@ const again = loading({
   hasState: true,
   renounced: reign,
 })
-rule('another reign of its primary is loaded anew', {
+transition('a new epoch of its primary restarts the transfer', {
   from: { ...following, renounced: reign, failures: 2 },
   event: heard(later),
   as: b,
@@ -224,7 +216,7 @@ const blank = starting({
   record: heardRecord(reign),
   highest: reign,
 })
-rule('a blank one that loses its primary looks for another', {
+transition('an empty member that loses its primary looks for another', {
   from: loading(),
   event: found,
   as: b,
@@ -233,7 +225,7 @@ rule('a blank one that loses its primary looks for another', {
     dropLoad,
     noAsk,
     announce(blank, b),
-    roleTold(loading(), blank, 'peer-lost'),
+    roleEmitted(loading(), blank, 'peer-lost'),
     startTimer,
   ],
 })
@@ -244,8 +236,8 @@ function fencedFrom(from: LoadingState) {
 }
 
 const old = loading({ hasState: true, peer: lostPeer })
-rule('one with an older state keeps it and acts on nothing (A10)', {
-  from: loading({ hasState: true, renounced: noReign }),
+transition('one with an older state keeps it and acts on nothing', {
+  from: loading({ hasState: true, renounced: noEpoch }),
   event: found,
   as: b,
   to: fencedFrom(old),
@@ -253,22 +245,22 @@ rule('one with an older state keeps it and acts on nothing (A10)', {
     keepLoad,
     noAsk,
     announce(fencedFrom(old), b),
-    roleTold(loading(), fencedFrom(old), 'peer-lost'),
+    roleEmitted(loading(), fencedFrom(old), 'peer-lost'),
   ],
 })
 
 const hungPeer = { ...lostPeer, hungIn: 7 }
 const besideHung = loading({ hasState: true, peer: hungPeer })
 const warned = { ...fencedFrom(besideHung), suspect: 7 }
-rule('it remembers the frame in which its primary hung', {
+transition('it remembers the frame in which its primary hung', {
   from: { ...besideHung, peer: { ...peer(solo), hungIn: 7 } },
   event: found,
   as: b,
   to: warned,
-  effects: [keepLoad, noAsk, announce(warned, b), roleTold(loading(), warned, 'peer-lost')],
+  effects: [keepLoad, noAsk, announce(warned, b), roleEmitted(loading(), warned, 'peer-lost')],
 })
 
-rule('policy go lets it go on after the start window', {
+transition('policy go lets it go on after the start window', {
   from: loading({ hasState: true }),
   event: found,
   as: configOf('b', 'go'),
@@ -277,30 +269,36 @@ rule('policy go lets it go on after the start window', {
     keepLoad,
     noAsk,
     announce(fencedFrom(old), b),
-    roleTold(loading(), fencedFrom(old), 'peer-lost'),
+    roleEmitted(loading(), fencedFrom(old), 'peer-lost'),
     startTimer,
   ],
 })
 
 const stopping = presence({ role: 'stopped', epoch: reign })
 const left = { ...blank, peer: peer(stopping) }
-rule('a primary that says that it stops is lost', {
+transition('a primary that says that it stops is lost', {
   from: loading(),
   event: heard(stopping),
   as: b,
   to: left,
-  effects: [dropLoad, noAsk, announce(left, b), roleTold(loading(), left, 'peer-lost'), startTimer],
+  effects: [
+    dropLoad,
+    noAsk,
+    announce(left, b),
+    roleEmitted(loading(), left, 'peer-lost'),
+    startTimer,
+  ],
 })
 
 const readAgain = standby({ kept: undefined, peer: following.peer })
-rule('told that it is in sync, it reads an arbiter again that had lost its record', {
+transition('told that it is in sync, it reads an arbiter again that had lost its record', {
   from: { ...following, kept: 'lost' },
   event: toldInSync,
   as: { ...b, hasArbiter: true },
   to: readAgain,
   effects: [
     announce(readAgain, b),
-    roleTold(following, readAgain, 'paired'),
+    roleEmitted(following, readAgain, 'paired'),
     { type: 'read-arbiter' },
   ],
 })

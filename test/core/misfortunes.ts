@@ -1,12 +1,12 @@
 /**
- * What may befall a member in the world of two: it dies, stands still, hangs, is closed, loses
- * step; and what the other one finds of it. Verdicts are true.
+ * The faults of the two-member model: a member dies, stalls, hangs, is closed or loses sync. Its
+ * peer's verdicts are accurate.
  */
 
 import { millis } from '#lib/util/branded.js'
 import type { Laws } from './laws.js'
 import { other, sideOf, type World } from './world.js'
-import { beatOf, hasNews, isEnded } from './world-rules.js'
+import { hasNews, heartbeatOf, isEnded } from './world-rules.js'
 
 /** One thing that may happen next. */
 export interface Action {
@@ -20,7 +20,7 @@ export type May = (name: string, run: Action['run'], isFault?: boolean) => void
 
 export const names = ['a', 'b'] as const
 
-/** What a member does whose event loop hangs: its beat thread goes on. */
+/** The actions of a member whose event loop hangs: its heartbeat thread keeps running. */
 export function actionsOfHung(laws: Laws, world: World, index: number): Action[] {
   const actions: Action[] = []
   const may: May = (name, run, isFault = false) =>
@@ -29,8 +29,8 @@ export function actionsOfHung(laws: Laws, world: World, index: number): Action[]
     sideOf(next, index).isHung = false
   })
   if (hasNews(sideOf(world, index), sideOf(world, other(index)))) {
-    may('beats', (next) => {
-      sideOf(next, other(index)).beat = beatOf(sideOf(next, index))
+    may('sends a heartbeat', (next) => {
+      sideOf(next, other(index)).heartbeat = heartbeatOf(sideOf(next, index))
     })
   }
   if (world.deaths < laws.bounds.deaths) {
@@ -122,14 +122,14 @@ export function addVerdicts(laws: Laws, world: World, index: number, may: May): 
   )
 }
 
-/** A loop that hangs is found by the beats, and so is one that answers again. */
+/** Heartbeats reveal both a hung loop and its recovery. */
 function addFindings(laws: Laws, world: World, index: number, may: May): void {
   const { peer } = sideOf(world, index).state
   const twin = sideOf(world, other(index))
   if (peer?.condition !== 'alive' || peer.incarnation !== twin.incarnation) return
   const { incarnation } = peer
-  const isSaid = twin.life === 'up' && twin.isHung
-  if (isSaid && peer.hungIn === undefined) {
+  const isReported = twin.life === 'up' && twin.isHung
+  if (isReported && peer.hungIn === undefined) {
     may('finds the other hung', (next) =>
       laws.post(next, index, { type: 'hung', incarnation, frameNo: 0 }),
     )

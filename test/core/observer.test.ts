@@ -1,6 +1,6 @@
 /**
- * A member that observes: it follows, says when it would have taken over, and never rules; to the
- * other one it is blank, so nobody waits for what it holds.
+ * An observer follows and reports when it would have taken over, but never becomes primary. It
+ * announces itself as empty, so nobody waits for its state.
  */
 
 import t from 'tap'
@@ -18,8 +18,8 @@ import {
   peer,
   presence,
   primary,
+  primaryPresence,
   reign,
-  rulingPresence,
   standby,
   starting,
 } from './states.js'
@@ -29,14 +29,14 @@ const following = loading({ phase: 'catching-up', hasState: true, standsIn: 'rea
 const gone: CoreInput = { type: 'found', incarnation: other, verdict: 'process-gone' }
 const hung: CoreInput = { type: 'hung', incarnation: other, frameNo: 7 }
 
-function decide(state: State, happening: CoreInput) {
-  return step(state, eventOf(happening), observer)
+function decide(state: State, input: CoreInput) {
+  return step(state, eventOf(input), observer)
 }
 
-t.test('when its primary is lost it says so, and is blank again', (t) => {
+t.test('it reports the loss of its primary, and is empty again', (t) => {
   const { state, effects } = decide(following, gone)
   t.match(state, { role: 'starting', draw: 1n })
-  t.strictSame(effects[0], { type: 'tell-observed', verdict: 'process-gone', epoch: reign })
+  t.strictSame(effects[0], { type: 'emit-observed', verdict: 'process-gone', epoch: reign })
   t.equal(presenceOf(following, observer).isBlank, true)
   t.equal(presenceOf(following, b).isBlank, false)
   t.end()
@@ -45,32 +45,32 @@ t.test('when its primary is lost it says so, and is blank again', (t) => {
 t.test('a primary that hangs is told of, and followed on', (t) => {
   const { state, effects } = decide(following, hung)
   t.equal(state.role, 'loading')
-  t.strictSame(effects, [{ type: 'tell-observed', verdict: 'hung', epoch: reign }])
+  t.strictSame(effects, [{ type: 'emit-observed', verdict: 'hung', epoch: reign }])
   const inAnother: CoreInput = { type: 'hung', incarnation: other, frameNo: 8 }
   t.strictSame(decide(state, inAnother).effects, [], 'once, whatever comes of it')
-  t.notOk(decide(state, gone).effects.some(({ type }) => type === 'tell-observed'))
+  t.notOk(decide(state, gone).effects.some(({ type }) => type === 'emit-observed'))
   const round = decide(state, { type: 'vouched', incarnation: other }).state
-  t.match(decide(round, hung).effects, [{ type: 'tell-observed' }], 'and again the next time')
-  const hangs = loading({ peer: peer(rulingPresence(), { hungIn: 7 }) })
-  const vouched = decide(hangs, { type: 'vouched', incarnation: other })
-  t.match(vouched.state, { standsIn: undefined, peer: { hungIn: undefined } })
+  t.match(decide(round, hung).effects, [{ type: 'emit-observed' }], 'and again the next time')
+  const hangs = loading({ peer: peer(primaryPresence(), { hungIn: 7 }) })
+  const recovered = decide(hangs, { type: 'vouched', incarnation: other })
+  t.match(recovered.state, { standsIn: undefined, peer: { hungIn: undefined } })
   t.strictSame(decide(loading(), hung).effects, [], 'one that still loads says nothing')
   t.end()
 })
 
 t.test('a primary that has ended in order would have been taken over', (t) => {
-  const said = presence({ role: 'stopped', epoch: reign, renounced: reign })
-  const heard: CoreInput = { type: 'heard', incarnation: other, presence: said, answered: 1n }
+  const announced = presence({ role: 'stopped', epoch: reign, renounced: reign })
+  const heard: CoreInput = { type: 'heard', incarnation: other, presence: announced, answered: 1n }
   const { effects } = decide(following, heard)
-  t.match(effects[0], { type: 'tell-observed', verdict: 'renounced' })
+  t.match(effects[0], { type: 'emit-observed', verdict: 'renounced' })
   t.end()
 })
 
 t.test('it stands in for a standby as soon as it holds a state', (t) => {
   const installed: CoreInput = { type: 'load-installed', epoch: reign, history }
   t.match(decide(loading(), installed).state, { standsIn: 'ready' })
-  const told = { ...following, standsIn: 'told' as const }
-  t.match(decide(told, installed).state, { standsIn: 'told' }, 'a later load changes nothing')
+  const reported = { ...following, standsIn: 'told' as const }
+  t.match(decide(reported, installed).state, { standsIn: 'told' }, 'a later load changes nothing')
   t.end()
 })
 
@@ -84,32 +84,32 @@ t.test('it says nothing where a standby would halt before a suspect frame', (t) 
 
 t.test('after a stall of its own it trusts no older word', (t) => {
   const awoken = { ...following, distrustsBefore: 5n }
-  const isTold = (happening: CoreInput, config: CoreConfig, from: State = awoken) =>
-    step(from, eventOf(happening), config).effects.some(({ type }) => type === 'tell-observed')
-  t.equal(isTold(gone, observer), false)
+  const isReported = (input: CoreInput, config: CoreConfig, from: State = awoken) =>
+    step(from, eventOf(input), config).effects.some(({ type }) => type === 'emit-observed')
+  t.equal(isReported(gone, observer), false)
   const arbitrated = { ...observer, hasArbiter: true }
-  t.equal(isTold(gone, arbitrated), true, 'a standby would ask the arbiter')
-  const said = presence({ role: 'stopped', epoch: reign, renounced: reign })
-  const ended: CoreInput = { type: 'heard', incarnation: other, presence: said, answered: 1n }
-  t.equal(isTold(ended, arbitrated), false, 'the word that it ended may be older')
+  t.equal(isReported(gone, arbitrated), true, 'a standby would ask the arbiter')
+  const announced = presence({ role: 'stopped', epoch: reign, renounced: reign })
+  const ended: CoreInput = { type: 'heard', incarnation: other, presence: announced, answered: 1n }
+  t.equal(isReported(ended, arbitrated), false, 'the word that it ended may be older')
 
-  const hangs = { ...awoken, peer: peer(rulingPresence(), { hungIn: 7 }) }
-  const ruling = { ...ended, presence: rulingPresence() }
-  t.equal(isTold(ruling, observer, hangs), false)
-  t.equal(isTold({ ...ruling, answered: 6n }, observer, hangs), true, 'it hangs still')
+  const hangs = { ...awoken, peer: peer(primaryPresence(), { hungIn: 7 }) }
+  const asPrimary = { ...ended, presence: primaryPresence() }
+  t.equal(isReported(asPrimary, observer, hangs), false)
+  t.equal(isReported({ ...asPrimary, answered: 6n }, observer, hangs), true, 'it hangs still')
   t.end()
 })
 
-t.test('that it may rule breaks a rule', (t) => {
-  const sentence = 'a member that observes may rule'
+t.test('an observer that could take over violates an invariant', (t) => {
+  const sentence = 'an observer is primary or standby'
   t.equal(brokenInvariant(following, standby(), observer), sentence)
   t.equal(brokenInvariant(following, primary(), observer), sentence)
   t.end()
 })
 
-t.test('nobody waits for it: another one begins when its start window is over', (t) => {
-  const said = [presenceOf(following, observer), presenceOf(starting({ draw: 1n }), observer)]
-  for (const each of said) {
+t.test('nobody waits for it: the peer begins when its start window is over', (t) => {
+  const announced = [presenceOf(following, observer), presenceOf(starting({ draw: 1n }), observer)]
+  for (const each of announced) {
     const from = starting({ peer: peer(each) })
     const heard: CoreInput = { type: 'heard', incarnation: other, presence: each, answered: 1n }
     t.match(step(from, eventOf(heard), b), {

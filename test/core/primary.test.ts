@@ -1,6 +1,4 @@
-/**
- * The rules of a member that rules: feeding, pairing, the right to go on alone, and its gate.
- */
+/** The `primary` role: state transfer, pairing, going solo, and the gate. */
 
 import t from 'tap'
 import type { RoleCause } from '#lib/api/events.js'
@@ -24,22 +22,22 @@ import {
   peer,
   presence,
   primary,
+  primaryPresence,
   recordOf,
   reign,
-  roleTold,
-  rule,
-  rulingPresence,
+  roleEmitted,
+  transition,
 } from './states.js'
 
 const after = epochOf(103)
 const gone: CoreInput = { type: 'found', incarnation: other, verdict: 'process-gone' }
 const loadAsked: CoreInput = { type: 'load-asked', incarnation: other }
 const covered: CoreInput = { type: 'covered', incarnation: other }
-const loaderSaid = presence({ role: 'loading' })
-const lostLoader = peer(loaderSaid, { condition: 'process-gone' })
+const loaderPresence = presence({ role: 'loading' })
+const lostLoader = peer(loaderPresence, { condition: 'process-gone' })
 const paired = primary({ mode: 'paired' })
 const asleep = { distrustsBefore: 4n } as const
-const dropFeed: Effect = { type: 'drop-feed' }
+const dropFeed: Effect = { type: 'drop-stream' }
 const standDown: readonly Effect[] = [
   { type: 'close-gate' },
   { type: 'clear-timer', name: 'reopen' },
@@ -48,7 +46,7 @@ const standDown: readonly Effect[] = [
 ]
 const reopened: readonly Effect[] = [{ type: 'clear-timer', name: 'reopen' }, { type: 'open-gate' }]
 
-/** What was paired, ruling alone in a new reign. */
+/** The paired primary after going solo in a new epoch. */
 function alone(over: Partial<PrimaryState> = {}): PrimaryState {
   return primary({ epoch: after, highest: after, record: recordOf('a', after), ...over })
 }
@@ -59,13 +57,13 @@ function goingSolo(to: PrimaryState): readonly Effect[] {
     announce(to, a),
     dropFeed,
     { type: 'go-solo', epoch: after },
-    { type: 'tell-mode', mode: 'solo', epoch: after },
+    { type: 'emit-mode', mode: 'solo', epoch: after },
   ]
 }
 
 // ---- feeding ----
 
-rule('alone, it feeds whoever asks for a load', {
+transition('solo, it serves a transfer request', {
   from: primary(),
   event: loadAsked,
   as: a,
@@ -73,7 +71,7 @@ rule('alone, it feeds whoever asks for a load', {
   effects: [{ type: 'send-load', to: other }],
 })
 
-rule('asked again, it begins anew', {
+transition('asked again, it begins anew', {
   from: primary({ mirror: other }),
   event: loadAsked,
   as: a,
@@ -81,20 +79,20 @@ rule('asked again, it begins anew', {
   effects: [dropFeed, { type: 'send-load', to: other }],
 })
 
-rule('asked again while it pairs, it gives the pairing up first', {
+transition('asked again while it pairs, it gives the pairing up first', {
   from: primary({ mode: 'pairing' }),
   event: loadAsked,
   as: a,
   to: primary({ mirror: other }),
-  effects: [dropFeed, { type: 'release' }, { type: 'send-load', to: other }],
+  effects: [dropFeed, { type: 'release-outputs' }, { type: 'send-load', to: other }],
 })
 
 const postponed: readonly Effect[] = [{ type: 'postpone-load' }]
 function postpones(name: string, from: PrimaryState): void {
-  rule(name, { from, event: loadAsked, as: a, to: from, effects: postponed })
+  transition(name, { from, event: loadAsked, as: a, to: from, effects: postponed })
 }
 
-postpones('it feeds nobody whose beats it has not heard', primary({ peer: undefined }))
+postpones('it serves no peer whose heartbeats it has not received', primary({ peer: undefined }))
 postpones('it feeds nobody who was found lost', primary({ peer: lostLoader }))
 postpones('it feeds nobody while its own gate is in doubt', primary(asleep))
 postpones(
@@ -102,10 +100,10 @@ postpones(
   primary({ mode: 'paired', mirror: newborn }),
 )
 
-ignored('a load that is asked for on no link is none', primary({ link: undefined }), loadAsked, a)
+ignored('a transfer request without a link is ignored', primary({ link: undefined }), loadAsked, a)
 
 const handedBack = alone({ peer: paired.peer, mirror: other })
-rule('paired, it goes solo when the one in sync itself asks for a load (B2)', {
+transition('paired, it goes solo when the standby itself requests a transfer', {
   from: paired,
   event: loadAsked,
   as: a,
@@ -114,25 +112,25 @@ rule('paired, it goes solo when the one in sync itself asks for a load (B2)', {
 })
 
 const resume: CoreInput = { type: 'resume-asked', incarnation: other, epoch: reign, history }
-rule('paired, it goes on over a new link', {
+transition('paired, it goes on over a new link', {
   from: paired,
   event: resume,
   as: a,
   to: paired,
   effects: [
-    { type: 'resume-feed', to: other },
-    { type: 'tell-mode', mode: 'paired', epoch: reign },
+    { type: 'resume-stream', to: other },
+    { type: 'emit-mode', mode: 'paired', epoch: reign },
   ],
 })
 
 const refusals: readonly [string, PrimaryState, CoreInput][] = [
-  ['of another reign (B5)', paired, { ...resume, epoch: epochOf(99) }],
+  ['of another epoch', paired, { ...resume, epoch: epochOf(99) }],
   ['of another history', paired, { ...resume, history: historyId('f'.repeat(32)) }],
   ['of one that is not in sync', primary({ mirror: other }), resume],
   ['of one that it does not feed', primary({ mode: 'paired', mirror: newborn }), resume],
 ]
 for (const [whose, from, event] of refusals) {
-  rule(`it refuses a resumption ${whose}`, {
+  transition(`it refuses a resumption ${whose}`, {
     from,
     event,
     as: a,
@@ -143,18 +141,18 @@ for (const [whose, from, event] of refusals) {
 
 // ---- pairing ----
 
-rule('when the loader is near, it holds what is not acknowledged (B1)', {
+transition('when the loader is near, it holds what is not acknowledged', {
   from: primary({ mirror: other }),
   event: { type: 'near', incarnation: other },
   as: a,
   to: primary({ mode: 'pairing' }),
-  effects: [{ type: 'hold' }],
+  effects: [{ type: 'hold-outputs' }],
 })
 ignored('near is said once', primary({ mode: 'pairing' }), { type: 'near', incarnation: other }, a)
 ignored('near is said of its loader', primary(), { type: 'near', incarnation: other }, a)
 
-const inSync = primary({ mode: 'paired', peer: peer(loaderSaid) })
-rule('when all is covered: recorded first, then said in the beats, then told (B1)', {
+const inSync = primary({ mode: 'paired', peer: peer(loaderPresence) })
+transition('when all is covered it stores the record, announces, then sends in-sync', {
   from: primary({ mode: 'pairing', hasAsked: true }),
   event: covered,
   as: a,
@@ -162,8 +160,8 @@ rule('when all is covered: recorded first, then said in the beats, then told (B1
   effects: [
     { type: 'store-record', record: recordOf('a', reign, true) },
     announce(inSync, a),
-    { type: 'tell-in-sync', epoch: reign },
-    { type: 'tell-mode', mode: 'paired', epoch: reign },
+    { type: 'send-in-sync', epoch: reign },
+    { type: 'emit-mode', mode: 'paired', epoch: reign },
   ],
 })
 ignored('covered means nothing before pairing', primary({ mirror: other }), covered, a)
@@ -183,7 +181,7 @@ ignored(
 // ---- losing the other ----
 
 const lostTwin = peer(followingPresence(), { condition: 'process-gone' })
-rule('paired, a verdict gives the right to go on alone, in a new reign (A5)', {
+transition('paired, a verdict lets it go solo in a new epoch', {
   from: paired,
   event: gone,
   as: a,
@@ -192,7 +190,7 @@ rule('paired, a verdict gives the right to go on alone, in a new reign (A5)', {
 })
 
 const renouncing = followingPresence({ role: 'loading', renounced: reign })
-rule('so does a renunciation', {
+transition('so does a step-down', {
   from: paired,
   event: heard(renouncing),
   as: a,
@@ -200,7 +198,7 @@ rule('so does a renunciation', {
   effects: goingSolo(alone()),
 })
 
-rule('a renunciation opens a gate that was in doubt, too', {
+transition('a step-down also reopens the gate after a stall', {
   from: primary({ mode: 'paired', ...asleep }),
   event: heard(renouncing, 3n),
   as: a,
@@ -209,7 +207,7 @@ rule('a renunciation opens a gate that was in doubt, too', {
 })
 
 const earlier = followingPresence({ role: 'loading', renounced: epochOf(99) })
-rule('a renunciation of another reign is no right', {
+transition('a step-down from another epoch permits nothing', {
   from: paired,
   event: heard(earlier),
   as: a,
@@ -217,7 +215,7 @@ rule('a renunciation of another reign is no right', {
   effects: [],
 })
 
-rule('one that stood still while paired may have been replaced: a verdict fences it (A11)', {
+transition('stalled while paired, it may have been replaced: a verdict fences it', {
   from: primary({ mode: 'paired', ...asleep }),
   event: gone,
   as: a,
@@ -225,7 +223,7 @@ rule('one that stood still while paired may have been replaced: a verdict fences
   effects: givingUp(givenUp(lostTwin), 'peer-lost'),
 })
 
-rule('policy go lets it go on after the start window', {
+transition('policy go lets it go on after the start window', {
   from: primary({ mode: 'paired', ...asleep }),
   event: gone,
   as: configOf('a', 'go'),
@@ -241,10 +239,10 @@ function givenUp(view: ReturnType<typeof peer>, highest = reign) {
 }
 
 function givingUp(to: State, cause: RoleCause): readonly Effect[] {
-  return [...standDown, announce(to, a), roleTold(primary(), to, cause)]
+  return [...standDown, announce(to, a), roleEmitted(primary(), to, cause)]
 }
 
-rule('a loader that is lost is forgotten: the right to be alone was never given up', {
+transition('a lost follower is dropped: the primary never stopped being solo', {
   from: primary({ mirror: other, link: undefined }),
   event: gone,
   as: a,
@@ -252,15 +250,15 @@ rule('a loader that is lost is forgotten: the right to be alone was never given 
   effects: [dropFeed],
 })
 
-rule('lost while it pairs, all is released again in the same reign', {
+transition('lost during pairing, all is released again in the same epoch', {
   from: primary({ mode: 'pairing' }),
   event: { ...gone, verdict: 'unreachable' },
   as: a,
-  to: primary({ peer: peer(loaderSaid, { condition: 'unreachable' }) }),
-  effects: [dropFeed, { type: 'release' }],
+  to: primary({ peer: peer(loaderPresence, { condition: 'unreachable' }) }),
+  effects: [dropFeed, { type: 'release-outputs' }],
 })
 
-rule('alone, a verdict changes nothing', {
+transition('alone, a verdict changes nothing', {
   from: primary(),
   event: gone,
   as: a,
@@ -268,23 +266,23 @@ rule('alone, a verdict changes nothing', {
   effects: [],
 })
 
-rule('the link of the one in sync is down: it waits for a verdict or the link', {
+transition('the link of the one in sync is down: it waits for a verdict or the link', {
   from: paired,
   event: { type: 'link-down', incarnation: other },
   as: a,
   to: primary({ mode: 'paired', link: undefined }),
-  effects: [{ type: 'tell-mode', mode: 'waiting', epoch: reign }],
+  effects: [{ type: 'emit-mode', mode: 'waiting', epoch: reign }],
 })
 
-rule('the link of a loader is down: it begins anew when it comes back', {
+transition('a follower whose link is down starts again when it returns', {
   from: primary({ mode: 'pairing' }),
   event: { type: 'link-down', incarnation: other },
   as: a,
   to: primary({ link: undefined }),
-  effects: [dropFeed, { type: 'release' }],
+  effects: [dropFeed, { type: 'release-outputs' }],
 })
 
-rule('another link that ends concerns nobody', {
+transition('another link that ends concerns nobody', {
   from: primary(),
   event: { type: 'link-down', incarnation: other },
   as: a,
@@ -300,18 +298,18 @@ ignored(
 )
 
 const asking = primary({ mode: 'paired', hasAsked: true })
-rule('late acknowledgements: the other is asked to renounce (B3)', {
+transition('late acknowledgements: the standby is asked to step down', {
   from: paired,
   event: { type: 'ack-timeout' },
   as: a,
   to: asking,
   effects: [announce(asking, a)],
 })
-ignored('whoever loads may be late', primary({ mode: 'pairing' }), { type: 'ack-timeout' }, a)
+ignored('a loading member may be late', primary({ mode: 'pairing' }), { type: 'ack-timeout' }, a)
 
 // ---- two primaries ----
 
-const higher = rulingPresence({ mode: 'solo', epoch: epochOf(104), inSync: undefined })
+const higher = primaryPresence({ mode: 'solo', epoch: epochOf(104), inSync: undefined })
 const yielded = loading({
   peer: peer(higher),
   record: {
@@ -325,7 +323,7 @@ const yielded = loading({
   hasState: true,
   renounced: reign,
 })
-rule('another one took over what this member ruled: it yields and loads', {
+transition('the peer took over from this member: it yields and loads', {
   from: primary({ link: other, mode: 'paired' }),
   event: heard(higher),
   as: a,
@@ -334,16 +332,16 @@ rule('another one took over what this member ruled: it yields and loads', {
     ...standDown,
     { type: 'clear-timer', name: 'start' },
     announce(yielded, a),
-    roleTold(primary({ mode: 'paired' }), yielded, 'higher-epoch'),
+    roleEmitted(primary({ mode: 'paired' }), yielded, 'higher-epoch'),
     { type: 'ask-load' },
   ],
 })
 
-const stranger = rulingPresence({ epoch: epochOf(104), settings: 1n })
-const shut = fenced({ peer: peer(stranger), link: other, highest: epochOf(104) })
-rule('the lower reign yields across different settings too, and loads from nobody (G4)', {
+const mismatched = primaryPresence({ epoch: epochOf(104), settings: 1n })
+const shut = fenced({ peer: peer(mismatched), link: other, highest: epochOf(104) })
+transition('the lower epoch also yields if the settings differ, and does not load', {
   from: primary(),
-  event: heard(stranger),
+  event: heard(mismatched),
   as: a,
   to: shut,
   effects: givingUp(shut, 'higher-epoch'),
@@ -351,7 +349,7 @@ rule('the lower reign yields across different settings too, and loads from nobod
 
 // ---- the gate ----
 
-rule('alone, its gate opens again after asking for a window (E8)', {
+transition('alone, its gate opens again after asking for a window', {
   from: primary(),
   event: { type: 'stalled', seq: 4n },
   as: a,
@@ -359,7 +357,7 @@ rule('alone, its gate opens again after asking for a window (E8)', {
   effects: [{ type: 'close-gate' }, { type: 'set-timer', name: 'reopen', delay: millis(500) }],
 })
 
-rule('paired, it does not open by itself (A11)', {
+transition('paired, it does not open by itself', {
   from: paired,
   event: { type: 'stalled', seq: 4n },
   as: a,
@@ -367,7 +365,7 @@ rule('paired, it does not open by itself (A11)', {
   effects: [{ type: 'close-gate' }],
 })
 
-rule('after that window it opens', {
+transition('after that window it opens', {
   from: primary(asleep),
   event: { type: 'timer', name: 'reopen' },
   as: a,
@@ -375,12 +373,12 @@ rule('after that window it opens', {
   effects: reopened,
 })
 
-rule('one that pairs asks again whether all is covered', {
+transition('one that pairs asks again whether all is covered', {
   from: primary({ mode: 'pairing', ...asleep }),
   event: { type: 'timer', name: 'reopen' },
   as: a,
   to: primary({ mode: 'pairing' }),
-  effects: [...reopened, { type: 'hold' }],
+  effects: [...reopened, { type: 'hold-outputs' }],
 })
 
 ignored('a gate that is open stays so', primary(), { type: 'timer', name: 'reopen' }, a)
@@ -392,26 +390,26 @@ ignored(
 )
 ignored('another timer does not concern it', primary(asleep), { type: 'timer', name: 'ask' }, a)
 
-rule('alone, an answer to a beat since opens it', {
+transition('solo, an answer to a later heartbeat opens it', {
   from: primary(asleep),
-  event: heard(loaderSaid, 4n),
+  event: heard(loaderPresence, 4n),
   as: a,
-  to: primary({ peer: peer(loaderSaid, { answered: 4n }) }),
+  to: primary({ peer: peer(loaderPresence, { answered: 4n }) }),
   effects: reopened,
 })
 
 const stillOurs = [followingPresence(), followingPresence({ role: 'loading' }), presence()]
-for (const said of stillOurs) {
-  rule(`paired, an answer of one that never ruled above opens it: ${said.role}`, {
+for (const announced of stillOurs) {
+  transition(`paired, an answer from a peer in no higher epoch opens it: ${announced.role}`, {
     from: primary({ mode: 'paired', ...asleep }),
-    event: heard(said, 4n),
+    event: heard(announced, 4n),
     as: a,
-    to: primary({ mode: 'paired', peer: peer(said, { answered: 4n }) }),
+    to: primary({ mode: 'paired', peer: peer(announced, { answered: 4n }) }),
     effects: reopened,
   })
 }
 
-rule('an answer to an older beat does not', {
+transition('an answer to an older heartbeat does not', {
   from: primary({ mode: 'paired', ...asleep }),
   event: heard(followingPresence(), 3n),
   as: a,
@@ -419,27 +417,27 @@ rule('an answer to an older beat does not', {
   effects: [],
 })
 
-const ruledSince = followingPresence({ role: 'fenced', epoch: epochOf(102) })
-const seen = peer(ruledSince, { answered: 4n })
-rule('one that ruled above meanwhile ends its reign, whatever that one is since', {
+const wasPrimarySince = followingPresence({ role: 'fenced', epoch: epochOf(102) })
+const seen = peer(wasPrimarySince, { answered: 4n })
+transition('a peer that reached a higher epoch fences it, whatever its role is now', {
   from: primary({ mode: 'paired', ...asleep }),
-  event: heard(ruledSince, 4n),
+  event: heard(wasPrimarySince, 4n),
   as: a,
   to: givenUp(seen, epochOf(102)),
   effects: givingUp(givenUp(seen, epochOf(102)), 'higher-epoch'),
 })
 
 const unpaired = primary({ mode: 'paired', mirror: newborn, ...asleep })
-rule('paired, an answer of another incarnation does not open it', {
+transition('paired, an answer of another incarnation does not open it', {
   from: unpaired,
-  event: heard(loaderSaid, 4n),
+  event: heard(loaderPresence, 4n),
   as: a,
-  to: { ...unpaired, peer: peer(loaderSaid, { answered: 4n }) },
+  to: { ...unpaired, peer: peer(loaderPresence, { answered: 4n }) },
   effects: [],
 })
 
 const reborn = peer(presence(), { incarnation: newborn })
-rule('a newborn proves the one in sync gone (A1)', {
+transition('a newborn proves the one in sync gone', {
   from: paired,
   event: heard(presence(), 0n, newborn),
   as: a,
@@ -447,7 +445,7 @@ rule('a newborn proves the one in sync gone (A1)', {
   effects: goingSolo(alone()),
 })
 
-t.test('reigns that the other one may have used are not given', (t) => {
+t.test('epochs that the peer may have used are skipped', (t) => {
   const asked = (highest: number) =>
     decide(primary({ mode: 'solo' }), { ...loadAsked, highest: epochOf(highest) }, a).state
   t.equal(asked(1_000_003).highest, 1_000_003)

@@ -1,19 +1,18 @@
 /**
- * Every state that two members can reach in a small world, walked breadth first with the real
- * `step`.
+ * Explores breadth first, with the real `step`, every state that two members can reach.
  *
- * What the world is stands in `world.ts` and `laws.ts`: one input, at most four packets each way,
- * two asks for a load a link, true verdicts, any order of everything. At every state both members'
- * invariants hold, no two members may send unacknowledged, the ruling one holds all that was
- * accepted or released, so does a standby that may take over, and no history begins while one holds
- * it. From every state in which a member may still act on the history, the pair can be whole again
- * without another misfortune.
+ * `world.ts` and `laws.ts` define the model: one input, at most four packets each way, two transfer
+ * requests per link, accurate verdicts, and every ordering. In every state the invariants hold, at
+ * most one member may send unacknowledged outputs, the primary and any standby that may take over
+ * hold everything accepted or released, and no history begins while a member holds the old one.
+ * From every state in which a member may still act on the history, the pair can recover if no
+ * further fault occurs.
  *
- * Sizes: nothing goes wrong (two inputs) 3,049 states; a death with restart 72,071; a stop 142,783;
- * a close with restart 122,865; a cut link 26,812; a renunciation 30,294; a loop that hangs
- * 16,983; a switchover 70,346: some 30 s of one processor. Also walked: two hangs 73,158; a hang
- * and a cut 247,449; two switchovers 136,481; a switchover and a renunciation 677,495; a death and
- * a stop for 4 million states, not to the end. `REACH` in the environment replaces the sizes:
+ * States per case, about 30 s of processor time in all: no fault (two inputs) 3,049; a death with
+ * restart 72,071; a stall 142,783; a close with restart 122,865; a cut link 26,812; a step-down
+ * 30,294; a hang 16,983; a switchover 70,346. Explored separately: two hangs 73,158; a hang and a
+ * cut 247,449; two switchovers 136,481; a switchover and a step-down 677,495; a death and a stall,
+ * stopped after 4 million. `REACH` in the environment replaces the cases:
  * `REACH='{"more":{"deaths":1,"stalls":1}}' node build-dev/test/core/reach.test.js`.
  */
 
@@ -44,9 +43,9 @@ const worlds: Readonly<Record<string, Partial<Bounds>>> = {
   'one member stands still': { stalls: 1 },
   'one member is closed': { closes: 1 },
   'the link is cut': { cuts: 1 },
-  'a standby renounces': { renouncements: 1 },
+  'a standby steps down': { renouncements: 1 },
   'an event loop hangs': { hangs: 1 },
-  'the rule is handed over': { switchovers: 1 },
+  'the primary hands over': { switchovers: 1 },
 }
 
 for (const [name, bounds] of Object.entries<Partial<Bounds>>(
@@ -56,14 +55,18 @@ for (const [name, bounds] of Object.entries<Partial<Bounds>>(
     const { states, cutShort, broken, whole, stuck, deadEnd } = walk({ ...nothing, ...bounds })
     t.comment(`${states} states, ${whole} whole, ${stuck} stuck, ${cutShort} beyond the bounds`)
     t.equal(broken, undefined, broken ?? 'every promise holds')
-    t.equal(deadEnd, undefined, deadEnd ?? 'whoever holds all comes to a whole pair again')
+    t.equal(
+      deadEnd,
+      undefined,
+      deadEnd ?? 'a member that holds everything can always get back to a full pair',
+    )
     t.end()
   })
 }
 
-/** Rules with one word wrong: a walk that does not find them out proves nothing. */
+/** Mutations of `step`. A search that misses them would prove nothing. */
 const wrong: Readonly<Record<string, { bounds: Partial<Bounds>; decide: typeof step }>> = {
-  'a loader that slept believes an old "in sync"': {
+  'a stalled follower believes an old "in sync"': {
     bounds: { stalls: 1 },
     decide: (state, event, config) =>
       state.role === 'loading' && event.type === 'stalled'
@@ -79,12 +82,12 @@ const wrong: Readonly<Record<string, { bounds: Partial<Bounds>; decide: typeof s
       return step(state, { ...event, type: 'found', incarnation, verdict: 'unreachable' }, config)
     },
   },
-  'a standby rules when it is asked to, and forgets that its beat thread gave up': {
+  'a standby takes over on request, and forgets that its heartbeat thread stepped down': {
     bounds: { renouncements: 1, hangs: 1 },
     decide: (state, event, config) =>
       event.type === 'fenced' ? { state, effects: [] } : step(state, event, config),
   },
-  'a loader stands by before it is told': {
+  'a follower becomes standby before in-sync': {
     bounds: { deaths: 1 },
     decide: (state, event, config) => {
       const next = step(state, event, config)
@@ -100,14 +103,14 @@ for (const [name, { bounds, decide }] of Object.entries(wrong)) {
     const { broken } = walk({ ...nothing, ...bounds }, decide)
     t.match(
       broken,
-      /lacks what was accepted|is missing in the ruling|may send unacknowledged|under one frame/,
+      /lacks what was accepted|is missing in the primary|may send unacknowledged|under one frame/,
     )
     t.comment(broken ?? 'not found out')
     t.end()
   })
 }
 
-t.test('the walk finds out where two blank members do not say what they have heard', (t) => {
+t.test('the walk detects two empty members that do not echo the draw', (t) => {
   const { deadEnd } = walk({ ...nothing, frames: 0, deaths: 1 }, (state, event, config) => {
     const { state: next, effects } = step(state, event, config)
     const isMute = next.role === 'starting' && event.type === 'heard'

@@ -1,12 +1,12 @@
 /**
- * A standby that loses step again and again: it loads at once twice, then later and later, with an
- * alarm; and what makes it forget.
+ * A standby that repeatedly loses sync: two immediate resyncs, then a growing back-off with a
+ * fault, and what resets the count.
  */
 
 import t from 'tap'
 import type { Effect } from '#lib/core/effect.js'
 import type { CoreInput } from '#lib/core/event.js'
-import { loseStep } from '#lib/core/resync.js'
+import { nextResync } from '#lib/core/resync.js'
 import type { LoadingState, LostStep, StandbyState } from '#lib/core/state.js'
 import { epochOf, instant, millis } from '#lib/util/branded.js'
 import {
@@ -24,11 +24,11 @@ import {
   other,
   peer,
   primary,
+  primaryPresence,
   reign,
-  roleTold,
-  rule,
-  rulingPresence,
+  roleEmitted,
   standby,
+  transition,
 } from './states.js'
 
 const dropLoad: Effect = { type: 'drop-load' }
@@ -51,7 +51,7 @@ function losing(resyncs: number, lost: LostStep): void {
   const then: Effect = isHeldOff
     ? { type: 'set-timer', name: 'ask', delay: lost.wait }
     : { type: 'ask-load' }
-  rule(`lost ${lost.inARow} times in a row, it waits ${lost.wait} ms`, {
+  transition(`lost ${lost.inARow} times in a row, it waits ${lost.wait} ms`, {
     from,
     event: gap,
     as: b,
@@ -60,8 +60,8 @@ function losing(resyncs: number, lost: LostStep): void {
       { type: 'stop-acknowledging' },
       announce(to, b),
       dropLoad,
-      roleTold(from, to, 'resync'),
-      { type: 'tell-resync', member: 'b', ...lost },
+      roleEmitted(from, to, 'resync'),
+      { type: 'emit-resync', member: 'b', ...lost },
       then,
     ],
   })
@@ -86,7 +86,7 @@ t.test('the wait is drawn anew each time, between a half and the whole of its bo
   const waits = new Set<number>()
   for (let draw = 0n; draw < 64n; draw += 1n) {
     const moment = { now: instant(0), wall: 0, entropy: draw << 26n }
-    const { wait } = loseStep('gap', 4, moment, b)
+    const { wait } = nextResync('gap', 4, moment, b)
     t.ok(wait >= 2 * window && wait <= 4 * window, `${wait} ms`)
     waits.add(wait)
   }
@@ -102,14 +102,14 @@ const ask: CoreInput = { type: 'timer', name: 'ask' }
 
 ignored('held off, a new link makes it ask no sooner', waiting, linkUp(), b)
 ignored('the end of the feed that it gave up, no later', waiting, { type: 'load-failed' }, b)
-rule('it asks when its time has come', {
+transition('it asks when its time has come', {
   from: waiting,
   event: ask,
   as: b,
   to: { ...waiting, isHeldOff: false },
   effects: [{ type: 'ask-load' }],
 })
-rule('with no link at that time it asks over the next one', {
+transition('with no link at that time it asks over the next one', {
   from: { ...waiting, link: undefined },
   event: ask,
   as: b,
@@ -118,10 +118,10 @@ rule('with no link at that time it asks over the next one', {
 })
 
 const later = epochOf(103)
-const alone = rulingPresence({ mode: 'solo', epoch: later, inSync: undefined })
-const inLaterReign = { epoch: later, highest: later, record: heardRecord(later) }
-const stillWaiting: LoadingState = { ...waiting, ...inLaterReign, peer: peer(alone) }
-rule('the next reign of the primary that it gave up changes nothing in that', {
+const alone = primaryPresence({ mode: 'solo', epoch: later, inSync: undefined })
+const inLaterEpoch = { epoch: later, highest: later, record: heardRecord(later) }
+const stillWaiting: LoadingState = { ...waiting, ...inLaterEpoch, peer: peer(alone) }
+transition('a new epoch of the same primary does not change that', {
   from: waiting,
   event: heard(alone),
   as: b,
@@ -137,24 +137,24 @@ t.test('another primary is another matter: it is asked at once', (t) => {
   t.end()
 })
 
-ignored('a loader may lag: it is not in sync yet', loading(), outOfStep('lag'), b)
+ignored('a loading member may lag: it is not in sync yet', loading(), outOfStep('lag'), b)
 
 // ---- how it is forgotten ----
 
 const pairing = loading({ phase: 'catching-up', hasState: true, lost })
 const whole: StandbyState = standby({ peer: pairing.peer, resyncs: 4 })
-rule('in sync again, it counts on until the pair was whole for ten windows', {
+transition('in sync again, it counts on until the pair was whole for ten windows', {
   from: pairing,
   event: { type: 'told-in-sync', incarnation: other, epoch: reign },
   as: b,
   to: whole,
   effects: [
     announce(whole, b),
-    roleTold(pairing, whole, 'paired'),
+    roleEmitted(pairing, whole, 'paired'),
     { type: 'set-timer', name: 'steady', delay: millis(10 * window) },
   ],
 })
-rule('then it begins anew', {
+transition('then it begins anew', {
   from: whole,
   event: { type: 'timer', name: 'steady' },
   as: b,
@@ -166,27 +166,27 @@ ignored('nor does that of an earlier time, while it loads', waiting, steady(), b
 
 // ---- what the primary tells ----
 
-const says = followingPresence({
+const resyncing = followingPresence({
   role: 'loading',
   epoch: epochOf(99),
   renounced: epochOf(99),
   lost,
 })
-rule('the primary tells what the beats of the other say of it', {
+transition('the primary reports the resync that the heartbeats of its peer announce', {
   from: primary(),
-  event: heard(says),
+  event: heard(resyncing),
   as: a,
-  to: primary({ peer: peer(says) }),
-  effects: [{ type: 'tell-resync', member: 'b', ...lost }],
+  to: primary({ peer: peer(resyncing) }),
+  effects: [{ type: 'emit-resync', member: 'b', ...lost }],
 })
-ignored('and says it once', primary({ peer: peer(says) }), heard(says), a)
-const saysAgain = { ...says, lost: { ...lost, inARow: 5 } }
-rule('the next time is told again', {
-  from: primary({ peer: peer(says) }),
-  event: heard(saysAgain),
+ignored('and says it once', primary({ peer: peer(resyncing) }), heard(resyncing), a)
+const resyncingAgain = { ...resyncing, lost: { ...lost, inARow: 5 } }
+transition('the next time is told again', {
+  from: primary({ peer: peer(resyncing) }),
+  event: heard(resyncingAgain),
   as: a,
-  to: primary({ peer: peer(saysAgain) }),
-  effects: [{ type: 'tell-resync', member: 'b', ...saysAgain.lost }],
+  to: primary({ peer: peer(resyncingAgain) }),
+  effects: [{ type: 'emit-resync', member: 'b', ...resyncingAgain.lost }],
 })
 
 function linkUp(): CoreInput {

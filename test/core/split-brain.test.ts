@@ -1,6 +1,6 @@
 /**
- * Two members that ruled apart meet: each rule by hand, then every order in which they may hear,
- * count, hang and die, walked through with the real `step`.
+ * Split-brain resolution: each transition, then every order in which two members can hear, count,
+ * hang and die, explored with the real `step`.
  */
 
 import t from 'tap'
@@ -23,60 +23,65 @@ import {
   peer,
   presence,
   primary,
+  primaryPresence,
   recordOf,
   reign,
-  roleTold,
-  rule,
-  rulingPresence,
+  roleEmitted,
   self,
+  transition,
 } from './states.js'
 
 const theirs = epochOf(102)
-/** Whoever goes on takes the next number of its own but one, above both. */
+/** The winner skips one of its own epochs above both. */
 const next = epochOf(105)
-const rival = rulingPresence({ mode: 'solo', epoch: theirs, inSync: undefined })
+const rival = primaryPresence({ mode: 'solo', epoch: theirs, inSync: undefined })
 const halting: CoreConfig = { ...a, reunion: 'halt' }
 
 const standDown: readonly Effect[] = [
   { type: 'close-gate' },
   { type: 'clear-timer', name: 'reopen' },
   { type: 'demote' },
-  { type: 'drop-feed' },
+  { type: 'drop-stream' },
 ]
 
-function met(said: Presence, over: Partial<FencedState> = {}): FencedState {
-  return fenced({ peer: peer(said), link: other, highest: theirs, met: theirs, ...over })
+function met(announced: Presence, over: Partial<FencedState> = {}): FencedState {
+  return fenced({ peer: peer(announced), link: other, highest: theirs, met: theirs, ...over })
 }
 
 function weight(alone: number, whole = 100): Weight {
   return { against: theirs, alone, from: 90, whole }
 }
 
-/** The other one, which has stopped ruling and counted. */
+/** The peer, which is fenced and has counted its work. */
 function counted(alone: number, over: Partial<Presence> = {}): Presence {
-  const said = { against: reign, alone, from: 90, whole: 100 }
+  const announced = { against: reign, alone, from: 90, whole: 100 }
   return presence({
     ...rival,
     role: 'fenced',
     mode: undefined,
     renounced: theirs,
-    weight: said,
+    weight: announced,
     ...over,
   })
 }
 
-function beginsToMeet(name: string, said: Presence): void {
-  const to = met(said)
-  rule(name, {
+function beginsToMeet(name: string, announced: Presence): void {
+  const to = met(announced)
+  transition(name, {
     from: primary(),
-    event: heard(said),
+    event: heard(announced),
     as: a,
     to,
-    effects: [...standDown, announce(to, a), roleTold(primary(), to, 'reunion'), { type: 'weigh' }],
+    effects: [
+      ...standDown,
+      announce(to, a),
+      roleEmitted(primary(), to, 'reunion'),
+      { type: 'count-work' },
+    ],
   })
 }
 
-beginsToMeet('whoever rules alone and hears another one that does stops and counts', rival)
+beginsToMeet('a solo primary that hears another one stops and counts its work', rival)
 beginsToMeet('so does one that hears that it was met', counted(3))
 
 ignored(
@@ -87,7 +92,7 @@ ignored(
 )
 
 const arbitrated: CoreConfig = { ...a, hasArbiter: true }
-t.test('with an arbiter there is nothing to compare: the lower reign yields', (t) => {
+t.test('with an arbiter there is nothing to compare: the lower epoch yields', (t) => {
   t.equal(decide(primary(), heard(rival), arbitrated).state.role, 'loading')
   t.end()
 })
@@ -102,14 +107,14 @@ function goesOn(
   const record = { ...recordOf('a', next), history: from.history }
   const { peer: view } = seen
   const to: State = primary({ peer: view, record, highest: next, epoch: next })
-  rule(name, {
+  transition(name, {
     from,
     event,
     as: config,
     to,
     effects: [
       {
-        type: 'tell-reunion',
+        type: 'emit-split-brain',
         outcome: 'goes-on',
         epoch: reign,
         own: seen.weight,
@@ -119,15 +124,15 @@ function goesOn(
       announce(to, config),
       { type: 'open-gate' },
       { type: 'take-over', epoch: next, verdict: 'renounced', suspect: undefined },
-      roleTold(from, to, 'reunion'),
-      { type: 'tell-mode', mode: 'solo', epoch: next },
+      roleEmitted(from, to, 'reunion'),
+      { type: 'emit-mode', mode: 'solo', epoch: next },
     ],
   })
 }
 
 const more = met(rival, { weight: weight(4) })
 const seen = met(counted(3), { weight: weight(4) })
-goesOn('the one that has accepted more goes on, above both reigns', more, heard(counted(3)), seen)
+goesOn('the member that accepted more continues, above both epochs', more, heard(counted(3)), seen)
 goesOn(
   'it may hear before it has counted',
   met(counted(3)),
@@ -144,7 +149,7 @@ goesOn(
 )
 const gone = peer(rival, { condition: 'process-gone' })
 goesOn(
-  'whoever is left goes on when the other one is lost',
+  'the survivor continues when the peer is lost',
   more,
   { type: 'found', incarnation: other, verdict: 'process-gone' },
   { ...more, peer: gone },
@@ -158,24 +163,24 @@ goesOn(
 const closed = presence({ role: 'stopped', epoch: theirs, renounced: theirs })
 goesOn('or is closed', more, heard(closed), { ...more, peer: peer(closed) })
 
-function yields(name: string, own: Weight, said: Presence): void {
+function yields(name: string, own: Weight, announced: Presence): void {
   const from = met(rival, { weight: own })
-  const { met: _, ...to } = met(said, { weight: own })
-  const told = { epoch: reign, own, other: said.weight } as const
-  rule(name, {
+  const { met: _, ...to } = met(announced, { weight: own })
+  const reported = { epoch: reign, own, other: announced.weight } as const
+  transition(name, {
     from,
-    event: heard(said),
+    event: heard(announced),
     as: a,
     to,
-    effects: [{ type: 'tell-reunion', outcome: 'yields', ...told }],
+    effects: [{ type: 'emit-split-brain', outcome: 'yields', ...reported }],
   })
 }
 
-yields('the one that has accepted less waits for the other to rule', weight(2), counted(3))
-yields('with equal counts the higher reign goes on', weight(3), counted(3))
+yields('the member that accepted less waits for the peer to become primary', weight(2), counted(3))
+yields('with equal counts the higher epoch continues', weight(3), counted(3))
 const ahead = { against: reign, alone: 3, from: 92, whole: 100 }
 yields(
-  'frames that were on their way to this one weigh too',
+  'frames that were in flight to this member count too',
   weight(4),
   counted(3, { weight: ahead }),
 )
@@ -188,14 +193,14 @@ yields(
 
 const both = met(counted(3), { weight: weight(4) })
 const { met: _, ...halted } = { ...both, isHalted: true }
-rule("policy 'halt': if both have accepted something, an operator decides", {
+transition("policy 'halt': if both have accepted something, an operator decides", {
   from: more,
   event: heard(counted(3)),
   as: halting,
   to: halted,
   effects: [
     {
-      type: 'tell-reunion',
+      type: 'emit-split-brain',
       outcome: 'halts',
       epoch: reign,
       own: weight(4),
@@ -213,38 +218,38 @@ ignored(
   },
 )
 
-const ruling = rulingPresence({ mode: 'solo', epoch: epochOf(106), inSync: undefined })
+const winnerPresence = primaryPresence({ mode: 'solo', epoch: epochOf(106), inSync: undefined })
 const loads = loading({
-  peer: peer(ruling),
+  peer: peer(winnerPresence),
   epoch: epochOf(106),
   highest: epochOf(106),
   record: { ...recordOf('b', epochOf(106)) },
   hasState: true,
   renounced: reign,
 })
-rule('it loads from one that went on before this member knew', {
+transition('it loads from one that went on before this member knew', {
   from: more,
-  event: heard(ruling),
+  event: heard(winnerPresence),
   as: a,
   to: loads,
   effects: [
-    { type: 'tell-reunion', outcome: 'yields', epoch: reign, own: weight(4), other: undefined },
+    { type: 'emit-split-brain', outcome: 'yields', epoch: reign, own: weight(4), other: undefined },
     { type: 'clear-timer', name: 'start' },
     announce(loads, a),
-    roleTold(more, loads, 'reunion'),
+    roleEmitted(more, loads, 'reunion'),
     { type: 'ask-load' },
   ],
 })
 
 const counting = { ...rival, role: 'fenced', mode: undefined } as const
-rule('the other one has stopped as well, and is yet to count', {
+transition('the peer has stopped as well, and has not counted yet', {
   from: more,
   event: heard(counting),
   as: a,
   to: met(counting, { weight: weight(4) }),
   effects: [],
 })
-ignored('it rules until it has heard that it was met', more, heard(rival), a)
+ignored('the peer stays primary until it detects the split brain', more, heard(rival), a)
 ignored(
   'counted twice means nothing',
   fenced(),
@@ -252,7 +257,7 @@ ignored(
   a,
 )
 const hanging = fenced({ peer: peer(rival, { hungIn: 0 }) })
-rule('a hang means nothing to one that meets nobody', {
+transition('a hang means nothing to one that meets nobody', {
   from: fenced({ peer: peer(rival) }),
   event: { type: 'hung', incarnation: other, frameNo: 0 },
   as: a,
@@ -260,11 +265,11 @@ rule('a hang means nothing to one that meets nobody', {
   effects: [],
 })
 
-/** Two members, what each is yet to do, and the newest beat on its way to each. */
+/** Two members, their pending work, and the newest heartbeat in transit to each. */
 interface Scene {
   readonly states: readonly [State, State]
   readonly isCounting: readonly [boolean, boolean]
-  readonly beats: readonly [Presence | undefined, Presence | undefined]
+  readonly heartbeats: readonly [Presence | undefined, Presence | undefined]
   /** Who has died. */
   readonly dead: 0 | 1 | undefined
 }
@@ -277,17 +282,17 @@ function withAt<Of>(pair: readonly [Of, Of], at: 0 | 1, value: Of): readonly [Of
   return at === 0 ? [value, pair[1]] : [pair[0], value]
 }
 
-/** Member `at` decides on `happening`; what it says from then on is on its way to the other. */
-function after(scene: Scene, at: 0 | 1, happening: CoreInput): Scene {
-  const { state, effects } = decide(scene.states[at], happening, configs[at])
-  const said = effects.findLast((effect) => effect.type === 'announce')
+/** Member `at` handles `input`; its new presence is then in transit to the peer. */
+function after(scene: Scene, at: 0 | 1, input: CoreInput): Scene {
+  const { state, effects } = decide(scene.states[at], input, configs[at])
+  const announced = effects.findLast((effect) => effect.type === 'announce')
   const twin = at === 0 ? 1 : 0
-  const hasToCount = effects.some(({ type }) => type === 'weigh')
+  const hasToCount = effects.some(({ type }) => type === 'count-work')
   return {
     ...scene,
     states: withAt(scene.states, at, state),
     isCounting: withAt(scene.isCounting, at, scene.isCounting[at] || hasToCount),
-    beats: said ? withAt(scene.beats, twin, said.presence) : scene.beats,
+    heartbeats: announced ? withAt(scene.heartbeats, twin, announced.presence) : scene.heartbeats,
   }
 }
 
@@ -297,10 +302,10 @@ function* whatNext(scene: Scene, mayDie: boolean): Generator<[string, Scene]> {
     const twin = at === 0 ? 1 : 0
     if (scene.dead === at) continue
     const incarnation = at === 0 ? other : self
-    const beat = scene.beats[at]
-    if (beat) {
-      const rest = { ...scene, beats: withAt(scene.beats, at, undefined) }
-      yield [`${names[at]} hears`, after(rest, at, heard(beat, 0n, incarnation))]
+    const heartbeat = scene.heartbeats[at]
+    if (heartbeat) {
+      const rest = { ...scene, heartbeats: withAt(scene.heartbeats, at, undefined) }
+      yield [`${names[at]} hears`, after(rest, at, heard(heartbeat, 0n, incarnation))]
     }
     if (scene.isCounting[at]) {
       const rest = { ...scene, isCounting: withAt(scene.isCounting, at, false) }
@@ -311,7 +316,7 @@ function* whatNext(scene: Scene, mayDie: boolean): Generator<[string, Scene]> {
       ]
     }
     const isKnown = scene.states[at].peer?.condition === 'process-gone'
-    if (scene.dead === twin && !isKnown && beat === undefined) {
+    if (scene.dead === twin && !isKnown && heartbeat === undefined) {
       const found = { type: 'found', incarnation, verdict: 'process-gone' } as const
       yield [`${names[at]} finds it gone`, after(scene, at, found)]
     }
@@ -325,14 +330,14 @@ function textOf(scene: Scene): string {
 
 /** Walks through every order, and returns how each may end. */
 function endsOf(mayDie: boolean): Map<string, string> {
-  const rules = (config: CoreConfig, epoch: typeof reign): State => {
+  const soloPrimary = (config: CoreConfig, epoch: typeof reign): State => {
     const record = { ...recordOf('a', epoch), primary: config.self }
     const inSync = [{ member: config.self, incarnation: config.incarnation }]
     return primary({ epoch, highest: epoch, record: { ...record, inSync }, peer: undefined })
   }
-  const states = [rules(configs[0], reign), rules(configs[1], theirs)] as const
-  const beats = [presenceOf(states[1], configs[1]), presenceOf(states[0], configs[0])] as const
-  const first: Scene = { states, beats, isCounting: [false, false], dead: undefined }
+  const states = [soloPrimary(configs[0], reign), soloPrimary(configs[1], theirs)] as const
+  const heartbeats = [presenceOf(states[1], configs[1]), presenceOf(states[0], configs[0])] as const
+  const first: Scene = { states, heartbeats, isCounting: [false, false], dead: undefined }
   const seen = new Set([textOf(first)])
   const ends = new Map<string, string>()
   let front: [string, Scene][] = [['', first]]
@@ -360,8 +365,8 @@ t.test('in whatever order they hear and count, the one with more goes on', (t) =
   t.end()
 })
 
-// Whoever has yielded holds less than the other one had: then `onLoss` decides, here an operator.
-t.test('if one of them dies before it is decided, the other one rules', (t) => {
+// A member that yielded holds less than its peer had, so `onLoss` applies: here it waits.
+t.test('if one dies before the decision, the survivor becomes primary', (t) => {
   const ends = endsOf(true)
   for (const [roles, way] of ends) {
     t.ok(/^(primary loading|primary dead|dead primary|dead fenced)$/.test(roles), `${roles}:${way}`)

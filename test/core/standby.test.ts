@@ -1,6 +1,4 @@
-/**
- * The rules of a member in sync: when it may take over, and when it must not believe that it may.
- */
+/** The `standby` role: when it may take over, and when it must not rely on being in sync. */
 
 import type { ResyncReason, RoleCause, Verdict } from '#lib/api/events.js'
 import type { Effect, Suspect } from '#lib/core/effect.js'
@@ -21,12 +19,12 @@ import {
   other,
   peer,
   presence,
+  primaryPresence,
   reign,
-  roleTold,
-  rule,
-  rulingPresence,
+  roleEmitted,
   self,
   standby,
+  transition,
   unasked,
 } from './states.js'
 
@@ -35,7 +33,7 @@ const asleep = { distrustsBefore: 4n } as const
 const noAck: Effect = { type: 'stop-acknowledging' }
 const gone: CoreInput = { type: 'found', incarnation: other, verdict: 'process-gone' }
 
-/** Member b, ruling alone after it took over. */
+/** Member b as solo primary after its takeover. */
 function taken(from: StandbyState, over: Partial<PrimaryState> = {}): PrimaryState {
   return {
     role: 'primary',
@@ -59,7 +57,7 @@ function taken(from: StandbyState, over: Partial<PrimaryState> = {}): PrimarySta
 function takingOver(to: PrimaryState, verdict: Verdict | 'renounced', suspect?: Suspect): Effect[] {
   const { record, epoch } = to
   if (record === undefined) throw new Error('a primary has a record')
-  const told = verdict === 'renounced' ? undefined : verdict
+  const reported = verdict === 'renounced' ? undefined : verdict
   return [
     noAck,
     { type: 'store-record', record },
@@ -67,14 +65,14 @@ function takingOver(to: PrimaryState, verdict: Verdict | 'renounced', suspect?: 
     { type: 'read-out' },
     { type: 'open-gate' },
     { type: 'take-over', epoch, verdict, suspect },
-    roleTold(standby(), to, 'takeover', told),
-    { type: 'tell-mode', mode: 'solo', epoch },
+    roleEmitted(standby(), to, 'takeover', reported),
+    { type: 'emit-mode', mode: 'solo', epoch },
   ]
 }
 
 for (const verdict of ['process-gone', 'unreachable'] as const) {
-  const to = taken(standby({ peer: peer(rulingPresence(), { condition: verdict }) }))
-  rule(`it takes over on the verdict ${verdict}, recorded before it is visible`, {
+  const to = taken(standby({ peer: peer(primaryPresence(), { condition: verdict }) }))
+  transition(`it takes over on the verdict ${verdict}, recorded before it is visible`, {
     from: standby(),
     event: { type: 'found', incarnation: other, verdict },
     as: b,
@@ -87,7 +85,7 @@ ignored('a verdict on another incarnation is none', standby(), { ...gone, incarn
 
 const blank = presence()
 const reborn = taken(standby({ peer: peer(blank, { incarnation: newborn }) }))
-rule('a newer incarnation of its primary proves that one gone (A1)', {
+transition('a newer incarnation of its primary proves that one gone', {
   from: standby(),
   event: heard(blank, 0n, newborn),
   as: b,
@@ -98,7 +96,7 @@ rule('a newer incarnation of its primary proves that one gone (A1)', {
 for (const role of ['stopped', 'fenced'] as const) {
   const renouncing = presence({ role, epoch: reign, renounced: reign, isBlank: false })
   const to = taken(standby({ peer: peer(renouncing) }), { isGiven: true })
-  rule(`it takes over from one that renounces the reign: ${role}`, {
+  transition(`it takes over from a peer that steps down from the epoch: ${role}`, {
     from: standby(),
     event: heard(renouncing),
     as: b,
@@ -109,7 +107,7 @@ for (const role of ['stopped', 'fenced'] as const) {
 
 const renounced = presence({ role: 'fenced', epoch: reign, renounced: reign, isBlank: false })
 const trusting = taken(standby({ peer: peer(renounced, { answered: 4n }) }), { isGiven: true })
-rule('a fresh renunciation is a right for one that stood still, too: both may have (A11)', {
+transition('a fresh step-down also permits a takeover after a stall: both may have stalled', {
   from: standby(asleep),
   event: heard(renounced, 4n),
   as: b,
@@ -117,7 +115,7 @@ rule('a fresh renunciation is a right for one that stood still, too: both may ha
   effects: takingOver(trusting, 'renounced'),
 })
 
-rule('a renunciation that may be older than its own stall waits for the next beat', {
+transition('a step-down that may predate its own stall waits for the next heartbeat', {
   from: standby(asleep),
   event: heard(renounced, 3n),
   as: b,
@@ -126,7 +124,7 @@ rule('a renunciation that may be older than its own stall waits for the next bea
 })
 
 const earlier = presence({ role: 'stopped', epoch: reign, renounced: epochOf(99) })
-rule('a renunciation of another reign is no right', {
+transition('a step-down from another epoch permits nothing', {
   from: standby(),
   event: heard(earlier),
   as: b,
@@ -134,7 +132,7 @@ rule('a renunciation of another reign is no right', {
   effects: [],
 })
 
-rule('one that stood still distrusts from its next beat on', {
+transition('after a stall it distrusts until its next heartbeat is answered', {
   from: standby(),
   event: { type: 'stalled', seq: 4n },
   as: b,
@@ -142,7 +140,7 @@ rule('one that stood still distrusts from its next beat on', {
   effects: [],
 })
 
-rule('a verdict gives no right to one that stood still: it may have been left behind (A11)', {
+transition('a verdict permits no takeover after a stall: it may have been superseded', {
   from: standby(asleep),
   event: gone,
   as: b,
@@ -150,7 +148,7 @@ rule('a verdict gives no right to one that stood still: it may have been left be
   effects: fencing(fencedBy('process-gone'), 'peer-lost'),
 })
 
-rule('policy go lets that one go on after the start window', {
+transition('policy go lets that one go on after the start window', {
   from: standby(asleep),
   event: gone,
   as: configOf('b', 'go'),
@@ -163,34 +161,34 @@ rule('policy go lets that one go on after the start window', {
 
 function fencedBy(condition: 'process-gone' | 'unreachable') {
   return fenced({
-    peer: peer(rulingPresence(), { condition }),
+    peer: peer(primaryPresence(), { condition }),
     link: other,
     record: heardRecord(reign),
   })
 }
 
 function fencing(to: ReturnType<typeof fenced>, cause: RoleCause): readonly Effect[] {
-  return [noAck, announce(to, b), roleTold(standby(), to, cause)]
+  return [noAck, announce(to, b), roleEmitted(standby(), to, cause)]
 }
 
-rule('a fresh word "in sync" ends its distrust', {
+transition('a fresh word "in sync" ends its distrust', {
   from: standby(asleep),
-  event: heard(rulingPresence(), 4n),
+  event: heard(primaryPresence(), 4n),
   as: b,
-  to: standby({ peer: peer(rulingPresence(), { answered: 4n }) }),
+  to: standby({ peer: peer(primaryPresence(), { answered: 4n }) }),
   effects: [],
 })
 
-rule('a word that was in the buffer while it stood still does not', {
+transition('a message that was buffered during the stall does not', {
   from: standby(asleep),
-  event: heard(rulingPresence(), 3n),
+  event: heard(primaryPresence(), 3n),
   as: b,
-  to: standby({ ...asleep, peer: peer(rulingPresence(), { answered: 3n }) }),
+  to: standby({ ...asleep, peer: peer(primaryPresence(), { answered: 3n }) }),
   effects: [],
 })
 
-const notUs = rulingPresence({ inSync: newborn })
-rule('nor does a word about another incarnation', {
+const notUs = primaryPresence({ inSync: newborn })
+transition('nor does a word about another incarnation', {
   from: standby(asleep),
   event: heard(notUs, 4n),
   as: b,
@@ -198,7 +196,7 @@ rule('nor does a word about another incarnation', {
   effects: [],
 })
 
-const alone = rulingPresence({ mode: 'solo', epoch: epochOf(103), inSync: undefined })
+const alone = primaryPresence({ mode: 'solo', epoch: epochOf(103), inSync: undefined })
 const behind = loading({
   peer: peer(alone),
   epoch: epochOf(103),
@@ -207,7 +205,7 @@ const behind = loading({
   hasState: true,
   renounced: reign,
 })
-rule('it was left behind when its primary rules in a higher reign: it loads', {
+transition('it is superseded when its primary is in a higher epoch: it loads', {
   from: standby(),
   event: heard(alone),
   as: b,
@@ -216,7 +214,7 @@ rule('it was left behind when its primary rules in a higher reign: it loads', {
     noAck,
     { type: 'clear-timer', name: 'start' },
     announce(behind, b),
-    roleTold(standby(), behind, 'higher-epoch'),
+    roleEmitted(standby(), behind, 'higher-epoch'),
     { type: 'ask-load' },
   ],
 })
@@ -228,7 +226,7 @@ const outdated = fenced({
   record: heardRecord(reign),
   highest: epochOf(103),
 })
-rule('it was left behind, too, by one that ruled higher and ended since (A11)', {
+transition('it is also superseded by a peer that reached a higher epoch and then ended', {
   from: standby(),
   event: heard(ended),
   as: b,
@@ -250,7 +248,7 @@ function renounces(
     peer: event.type === 'heard' ? peer(event.presence) : from.peer,
     link: from.link,
   }
-  rule(name, {
+  transition(name, {
     from,
     event,
     as: b,
@@ -259,33 +257,33 @@ function renounces(
       noAck,
       announce(to, b),
       { type: 'drop-load' },
-      roleTold(from, to, cause),
-      { type: 'tell-resync', member: 'b', ...lost },
+      roleEmitted(from, to, cause),
+      { type: 'emit-resync', member: 'b', ...lost },
       ...(from.link === undefined ? [] : [{ type: 'ask-load' } as const]),
     ],
   })
 }
 
 renounces(
-  'asked to renounce, it does, says so and loads (B2)',
-  heard(rulingPresence({ askRenounce: reign })),
+  'asked to step down, it does, announces it and loads',
+  heard(primaryPresence({ askRenounce: reign })),
   'asked',
 )
 renounces('a gap ends its being in sync', { type: 'out-of-step', reason: 'gap' }, 'gap')
 renounces(
-  'so does a divergence, without a link too (B7)',
+  'so does a divergence, without a link too',
   { type: 'out-of-step', reason: 'divergence' },
   'divergence',
   { link: undefined },
 )
 renounces('so does a refused resumption', { type: 'resume-refused', incarnation: other }, 'refused')
 renounces(
-  "so does the primary's refusal of a load that it never gave up asking for",
+  'so does a refused transfer that it never stopped requesting',
   { type: 'load-failed' },
   'dropped',
 )
 
-rule('it goes on over a new link', {
+transition('it goes on over a new link', {
   from: standby({ link: undefined }),
   event: { type: 'link-up', incarnation: other },
   as: b,
@@ -293,7 +291,7 @@ rule('it goes on over a new link', {
   effects: [{ type: 'ask-resume' }],
 })
 
-rule('it asks nobody but its primary', {
+transition('it asks nobody but its primary', {
   from: standby({ link: undefined }),
   event: { type: 'link-up', incarnation: newborn },
   as: b,
@@ -301,7 +299,7 @@ rule('it asks nobody but its primary', {
   effects: [],
 })
 
-rule('without a link it stays in sync: only a verdict or a word ends that', {
+transition('without a link it stays in sync: only a verdict or a word ends that', {
   from: standby(),
   event: { type: 'link-down', incarnation: other },
   as: b,
@@ -309,4 +307,4 @@ rule('without a link it stays in sync: only a verdict or a word ends that', {
   effects: [],
 })
 
-ignored('a beat that says what is known changes nothing', standby(), heard(rulingPresence()), b)
+ignored('a heartbeat without news changes nothing', standby(), heard(primaryPresence()), b)

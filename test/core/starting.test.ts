@@ -1,7 +1,4 @@
-/**
- * The rules of a blank member: whom it listens to, how a draw is decided, when it may begin a
- * history.
- */
+/** The `starting` role: whom a member waits for, the draw, and when it may begin a history. */
 
 import type { RoleCause } from '#lib/api/events.js'
 import type { Effect } from '#lib/core/effect.js'
@@ -21,12 +18,12 @@ import {
   other,
   peer,
   presence,
+  primaryPresence,
   reign,
-  roleTold,
-  rule,
-  rulingPresence,
+  roleEmitted,
   self,
   starting,
+  transition,
   unasked,
 } from './states.js'
 
@@ -34,7 +31,7 @@ const startTimer: Effect = { type: 'set-timer', name: 'start', delay: millis(1_0
 const noStartTimer: Effect = { type: 'clear-timer', name: 'start' }
 const drawn: HistoryId = historyId('aaaabbbbccccdddd0000000000000009')
 
-/** Member a, ruling alone in the first reign above the wall clock. */
+/** Member a as solo primary in the first epoch above the wall clock. */
 function begun(from: StartingState, over: Partial<PrimaryState> = {}): PrimaryState {
   const epoch = epochOf(1_001)
   const inSync = [{ member: 'a', incarnation: self }] as const
@@ -66,12 +63,12 @@ function beginning(from: State, to: PrimaryState, cause: RoleCause): readonly Ef
     announce(to, a),
     { type: 'begin', history: to.history, epoch, over: 'nothing' },
     { type: 'open-gate' },
-    roleTold(from, to, cause),
-    { type: 'tell-mode', mode: 'solo', epoch },
+    roleEmitted(from, to, cause),
+    { type: 'emit-mode', mode: 'solo', epoch },
   ]
 }
 
-rule('when its ports are open it beats, and listens for the start window', {
+transition('when its ports are open it announces itself, and listens for the start window', {
   from: starting(),
   event: { type: 'opened' },
   as: a,
@@ -80,49 +77,49 @@ rule('when its ports are open it beats, and listens for the start window', {
 })
 
 const toLoad = loading({ link: undefined })
-rule('it loads from a primary that it hears', {
+transition('it loads from a primary that it hears', {
   from: starting(),
-  event: heard(rulingPresence({ mode: 'solo', inSync: undefined })),
+  event: heard(primaryPresence({ mode: 'solo', inSync: undefined })),
   as: b,
   to: toLoad,
-  effects: [noStartTimer, announce(toLoad, b), roleTold(starting(), toLoad, 'heard-primary')],
+  effects: [noStartTimer, announce(toLoad, b), roleEmitted(starting(), toLoad, 'heard-primary')],
 })
 
-rule('it asks for the load at once over a link that stands', {
+transition('it asks for the load at once over a link that stands', {
   from: starting({ link: other }),
-  event: heard(rulingPresence({ mode: 'solo', inSync: undefined })),
+  event: heard(primaryPresence({ mode: 'solo', inSync: undefined })),
   as: b,
   to: loading(),
   effects: [
     noStartTimer,
     announce(loading(), b),
-    roleTold(starting(), loading(), 'heard-primary'),
+    roleEmitted(starting(), loading(), 'heard-primary'),
     { type: 'ask-load' },
   ],
 })
 
 for (const role of ['standby', 'loading', 'fenced'] as const) {
-  const said = presence({ role, isBlank: false, epoch: reign, history })
-  rule(`it leaves the rule to a member with state: ${role} (A1)`, {
+  const announced = presence({ role, isBlank: false, epoch: reign, history })
+  transition(`it waits for a member with state: ${role}`, {
     from: starting(),
-    event: heard(said),
+    event: heard(announced),
     as: a,
-    to: starting({ phase: 'waiting', peer: peer(said), highest: reign }),
+    to: starting({ phase: 'waiting', peer: peer(announced), highest: reign }),
     effects: [noStartTimer],
   })
 }
 
-const stranger = rulingPresence({ settings: 1n })
-rule('it neither loads from nor rules beside one whose settings differ (G4)', {
+const mismatched = primaryPresence({ settings: 1n })
+transition('it neither loads nor becomes primary beside a peer whose settings differ', {
   from: starting(),
-  event: heard(stranger),
+  event: heard(mismatched),
   as: b,
-  to: starting({ phase: 'waiting', peer: peer(stranger), highest: reign }),
+  to: starting({ phase: 'waiting', peer: peer(mismatched), highest: reign }),
   effects: [noStartTimer],
 })
 
 const leaving = presence({ role: 'stopped' })
-rule('one that is stopping is as good as unheard', {
+transition('one that is stopping is as good as unheard', {
   from: starting(),
   event: heard(leaving),
   as: a,
@@ -130,8 +127,8 @@ rule('one that is stopping is as good as unheard', {
   effects: [],
 })
 
-const noHistory = rulingPresence({ history: undefined })
-rule('a primary that names no history is not loaded from', {
+const noHistory = primaryPresence({ history: undefined })
+transition('a primary that names no history is not loaded from', {
   from: starting(),
   event: heard(noHistory),
   as: b,
@@ -140,7 +137,7 @@ rule('a primary that names no history is not loaded from', {
 })
 
 const unechoed = starting({ phase: 'drawing', peer: peer(presence()) })
-rule('a draw is not decided before the other has echoed the own number', {
+transition('a draw is not decided before the other has echoed the own number', {
   from: starting(),
   event: heard(presence()),
   as: a,
@@ -150,7 +147,7 @@ rule('a draw is not decided before the other has echoed the own number', {
 
 const lower = presence({ draw: 5n, drawEcho: 7n })
 const won = begun(starting({ peer: peer(lower) }))
-rule('the higher number wins the draw and begins a history', {
+transition('the higher number wins the draw and begins a history', {
   from: starting({ phase: 'drawing' }),
   event: heard(lower),
   as: a,
@@ -160,7 +157,7 @@ rule('the higher number wins the draw and begins a history', {
 
 const higher = presence({ draw: 8n, drawEcho: 7n })
 const lost = starting({ phase: 'waiting', peer: peer(higher) })
-rule('the lower number waits for the other to rule, and echoes its number', {
+transition('the lower number waits for the peer to become primary, and echoes its number', {
   from: starting({ phase: 'drawing' }),
   event: heard(higher),
   as: a,
@@ -170,7 +167,7 @@ rule('the lower number waits for the other to rule, and echoes its number', {
 
 const tie = presence({ draw: 7n, drawEcho: 7n })
 const again = starting({ phase: 'drawing', draw: 9n, peer: peer(tie) })
-rule('a tie draws again', {
+transition('a tie draws again', {
   from: starting({ phase: 'drawing' }),
   event: heard(tie),
   as: a,
@@ -179,7 +176,7 @@ rule('a tie draws again', {
 })
 
 const woken = starting({ phase: 'drawing', draw: 9n, peer: peer(presence()) })
-rule('one that stood still draws again: an echo from before decides nothing (A11)', {
+transition('after a stall it draws again: an earlier echo decides nothing', {
   from: starting({ phase: 'drawing', peer: peer(presence()) }),
   event: { type: 'stalled', seq: 4n },
   as: a,
@@ -187,7 +184,7 @@ rule('one that stood still draws again: an echo from before decides nothing (A11
   effects: [announce(woken, a)],
 })
 
-rule('whoever hears none for the start window is first up and rules', {
+transition('a member that hears nobody for the start window becomes primary', {
   from: starting(),
   event: { type: 'timer', name: 'start' },
   as: a,
@@ -200,7 +197,7 @@ const later = epochOf(5_001)
 const inSync = [{ member: 'a', incarnation: self }] as const
 const record = { history: drawn, epoch: later, primary: 'a', inSync } as const
 const above = begun(high, { epoch: later, highest: later, record })
-rule('its first reign is above the wall clock and above all that were seen (A3)', {
+transition('its first epoch is above the wall clock and all known epochs', {
   from: high,
   event: { type: 'timer', name: 'start' },
   as: a,
@@ -217,8 +214,8 @@ ignored(
 ignored('another timer decides nothing', starting(), { type: 'timer', name: 'ask' }, a)
 
 const held = { record: heardRecord(reign), highest: reign }
-const unreachable = peer(rulingPresence(), { condition: 'unreachable' })
-rule('it waits while a holder of the recorded history may live (A2)', {
+const unreachable = peer(primaryPresence(), { condition: 'unreachable' })
+transition('it waits while a holder of the recorded history may live', {
   from: starting({ ...held, peer: unreachable }),
   event: { type: 'timer', name: 'start' },
   as: b,
@@ -226,7 +223,7 @@ rule('it waits while a holder of the recorded history may live (A2)', {
   effects: [noStartTimer],
 })
 
-rule('it waits for one that was heard with a state and cannot be heard any more (A2)', {
+transition('it waits for one that was heard with a state and cannot be heard any more', {
   from: starting({ peer: unreachable }),
   event: { type: 'timer', name: 'start' },
   as: b,
@@ -234,7 +231,7 @@ rule('it waits for one that was heard with a state and cannot be heard any more 
   effects: [noStartTimer],
 })
 
-rule('it waits while it has never heard a holder of the recorded history', {
+transition('it waits while it has never heard a holder of the recorded history', {
   from: starting(held),
   event: { type: 'timer', name: 'start' },
   as: b,
@@ -251,7 +248,7 @@ ignored(
 
 function firstUp(name: string, from: StartingState, onLoss: 'wait' | 'go' = 'wait'): void {
   const to = begun(from)
-  rule(name, {
+  transition(name, {
     from,
     event: { type: 'timer', name: 'start' },
     as: configOf('a', onLoss),
@@ -266,9 +263,9 @@ const ofB = {
   primary: 'b',
   inSync: [{ member: 'b', incarnation: other }],
 } as const
-const refusing = peer(rulingPresence(), { condition: 'process-gone' })
+const refusing = peer(primaryPresence(), { condition: 'process-gone' })
 for (const record of [ofB, undefined]) {
-  rule(`refusals alone let no empty member begin, ${record ? 'with' : 'without'} a record`, {
+  transition(`refusals alone let no empty member begin, ${record ? 'with' : 'without'} a record`, {
     from: starting({ record, peer: refusing }),
     event: { type: 'timer', name: 'start' },
     as: a,
@@ -298,7 +295,7 @@ firstUp(
   starting({ peer: peer(leaving) }),
 )
 
-rule('a loss begins the start window anew', {
+transition('a loss begins the start window anew', {
   from: starting({ phase: 'waiting', peer: peer(presence({ role: 'standby', isBlank: false })) }),
   event: { type: 'found', incarnation: other, verdict: 'process-gone' },
   as: a,

@@ -1,8 +1,8 @@
 /**
- * Builders of small states, and the one way in which the role tables ask `step`.
+ * State builders, and the helpers with which the role tests call `step`.
  *
- * Self is always incarnation 10, the other 20; a primary is member a in reign 101, whoever follows
- * is member b. A builder gives a whole state; a test names only what matters to its rule.
+ * This member is always incarnation 10 and its peer 20. A primary is member a in epoch 101, and a
+ * follower is member b. Each builder returns a complete state, so a test names only what matters.
  */
 
 import t from 'tap'
@@ -43,9 +43,9 @@ export const other: Incarnation = incarnationOf(20n)
 export const newborn: Incarnation = incarnationOf(21n)
 export const settings = 77n
 export const history: HistoryId = historyId('0123456789abcdef0123456789abcdef')
-/** The reign in which member a rules. */
+/** The epoch in which member a is primary. */
 export const reign: Epoch = epochOf(101)
-export const noReign: Epoch = epochOf(0)
+export const noEpoch: Epoch = epochOf(0)
 /** The randomness of every event: the low half is the next number for a draw. */
 export const entropy = 0xaaaa_bbbb_cccc_dddd_0000_0000_0000_0009n
 export const wall = 1_000
@@ -78,14 +78,14 @@ export function presence(over: Partial<Presence> = {}): Presence {
     role: 'starting',
     mode: undefined,
     isBlank: true,
-    epoch: noReign,
+    epoch: noEpoch,
     history: undefined,
     draw: (over.role ?? 'starting') === 'starting' ? 5n : 0n,
     drawEcho: 0n,
     inSync: undefined,
-    renounced: noReign,
-    claimed: noReign,
-    askRenounce: noReign,
+    renounced: noEpoch,
+    claimed: noEpoch,
+    askRenounce: noEpoch,
     lost: undefined,
     weight: undefined,
     settings,
@@ -93,39 +93,39 @@ export function presence(over: Partial<Presence> = {}): Presence {
   }
 }
 
-/** A primary of `reign` that has told self that it is in sync. */
-export function rulingPresence(over: Partial<Presence> = {}): Presence {
+/** A primary of epoch 101 that confirms this member as in sync. */
+export function primaryPresence(over: Partial<Presence> = {}): Presence {
   const base = { role: 'primary', mode: 'paired', isBlank: false, epoch: reign, history } as const
   return presence({ ...base, inSync: self, ...over })
 }
 
-/** A member that follows self in `reign`. */
+/** A peer that follows this member in epoch 101. */
 export function followingPresence(over: Partial<Presence> = {}): Presence {
   return presence({ role: 'standby', isBlank: false, epoch: reign, history, ...over })
 }
 
-export function peer(said: Presence, over: Partial<PeerView> = {}): PeerView {
+export function peer(announced: Presence, over: Partial<PeerView> = {}): PeerView {
   return {
     incarnation: other,
-    presence: said,
+    presence: announced,
     answered: 0n,
     condition: 'alive',
-    claimed: noReign,
+    claimed: noEpoch,
     hungIn: undefined,
     ...over,
   }
 }
 
 export function recordOf(primary: MemberId, epoch: Epoch, isPaired = false): PairRecord {
-  const ruler = primary === 'a' ? self : other
-  const inSync = [{ member: primary, incarnation: ruler }]
+  const incarnation = primary === 'a' ? self : other
+  const inSync = [{ member: primary, incarnation: incarnation }]
   if (isPaired) inSync.push({ member: 'b', incarnation: other })
   return { history, epoch, primary, inSync }
 }
 
-export const unasked = { highestAtAsk: noReign, kept: undefined, claim: undefined }
+export const unasked = { highestAtAsk: noEpoch, kept: undefined, claim: undefined }
 const unknown = {
-  ...{ peer: undefined, link: undefined, record: undefined, highest: noReign },
+  ...{ peer: undefined, link: undefined, record: undefined, highest: noEpoch },
   ...unasked,
 }
 
@@ -133,12 +133,12 @@ export function starting(over: Partial<StartingState> = {}): StartingState {
   return { ...unknown, role: 'starting', phase: 'listening', draw: 7n, ...over }
 }
 
-/** Member b, which hears a rule. */
+/** Member b, loading from a. */
 export function loading(over: Partial<LoadingState> = {}): LoadingState {
   return {
     role: 'loading',
     phase: 'asking',
-    peer: peer(rulingPresence({ mode: 'solo', inSync: undefined })),
+    peer: peer(primaryPresence({ mode: 'solo', inSync: undefined })),
     link: other,
     record: heardRecord(reign),
     highest: reign,
@@ -147,7 +147,7 @@ export function loading(over: Partial<LoadingState> = {}): LoadingState {
     epoch: reign,
     history,
     hasState: false,
-    renounced: noReign,
+    renounced: noEpoch,
     failures: 0,
     lost: undefined,
     isHeldOff: false,
@@ -166,7 +166,7 @@ export function heardRecord(epoch: Epoch): PairRecord {
 export function standby(over: Partial<StandbyState> = {}): StandbyState {
   return {
     role: 'standby',
-    peer: peer(rulingPresence()),
+    peer: peer(primaryPresence()),
     link: other,
     record: heardRecord(reign),
     highest: reign,
@@ -181,7 +181,7 @@ export function standby(over: Partial<StandbyState> = {}): StandbyState {
   }
 }
 
-/** Member a, ruling. With mode `paired`, b is in sync; with `pairing`, b is being fed. */
+/** Member a as primary. In mode `paired`, b is in sync; in `pairing`, b is catching up. */
 export function primary(over: Partial<PrimaryState> = {}): PrimaryState {
   const mode = over.mode ?? 'solo'
   return {
@@ -203,7 +203,7 @@ export function primary(over: Partial<PrimaryState> = {}): PrimaryState {
   }
 }
 
-/** Member a, with a state and without the right to act on it. */
+/** Member a, which holds state and may not act on it. */
 export function fenced(over: Partial<FencedState> = {}): FencedState {
   return {
     role: 'fenced',
@@ -221,20 +221,20 @@ export function fenced(over: Partial<FencedState> = {}): FencedState {
 }
 
 export function stopped(over: Partial<StoppedState> = {}): StoppedState {
-  return { ...unknown, role: 'stopped', epoch: noReign, renounced: noReign, ...over }
+  return { ...unknown, role: 'stopped', epoch: noEpoch, renounced: noEpoch, ...over }
 }
 
-export function eventOf(happening: CoreInput): Event {
-  return { ...happening, now: instant(1), wall, entropy }
+export function eventOf(input: CoreInput): Event {
+  return { ...input, now: instant(1), wall, entropy }
 }
 
-/** A beat of the other member. */
+/** A heartbeat of the peer. */
 export function heard(
-  said: Presence,
+  announced: Presence,
   answered = 0n,
   incarnation: Incarnation = other,
 ): Extract<CoreInput, { type: 'heard' }> {
-  return { type: 'heard', incarnation, presence: said, answered }
+  return { type: 'heard', incarnation, presence: announced, answered }
 }
 
 export function frozen<T>(value: T): T {
@@ -250,22 +250,22 @@ export function frozen<T>(value: T): T {
  */
 export function decide(
   from: State,
-  happening: CoreInput,
+  input: CoreInput,
   config: CoreConfig,
 ): { readonly state: State; readonly effects: readonly Effect[] } {
-  const { state, effects } = step(frozen(from), frozen(eventOf(happening)), config)
+  const { state, effects } = step(frozen(from), frozen(eventOf(input)), config)
   const broken = brokenInvariant(from, state, config)
   if (broken !== undefined) throw new Error(broken)
   return { state, effects }
 }
 
-/** The effect that says `state` in the beats. */
+/** The effect that announces `state`. */
 export function announce(state: State, config: CoreConfig): Effect {
   return { type: 'announce', presence: presenceOf(state, config) }
 }
 
-/** One rule: this state, this event, and then exactly this state and this list of effects. */
-export interface Rule {
+/** A state and an event, with exactly the state and effects that must follow. */
+export interface TransitionCase {
   readonly from: State
   readonly event: CoreInput
   readonly as: CoreConfig
@@ -273,8 +273,8 @@ export interface Rule {
   readonly effects: readonly Effect[]
 }
 
-/** Checks one rule under its name, a sentence. */
-export function rule(name: string, { from, event, as, to, effects }: Rule): void {
+/** Registers a test of one transition. */
+export function transition(name: string, { from, event, as, to, effects }: TransitionCase): void {
   t.test(name, (t) => {
     const decided = decide(from, event, as)
     t.strictSame(decided.state, to, 'the next state')
@@ -285,20 +285,20 @@ export function rule(name: string, { from, event, as, to, effects }: Rule): void
 
 /** Nothing changes, and nothing is done. */
 export function ignored(name: string, from: State, event: CoreInput, as: CoreConfig): void {
-  rule(name, { from, event, as, to: from, effects: [] })
+  transition(name, { from, event, as, to: from, effects: [] })
 }
 
-/** The change of role as it is told to the user. */
-export function roleTold(
+/** The effect that reports a change of role. */
+export function roleEmitted(
   from: State,
   to: State,
   cause: RoleCause,
   verdict?: Verdict,
-): Extract<Effect, { type: 'tell-role' }> {
-  const epoch = 'epoch' in to ? to.epoch : noReign
+): Extract<Effect, { type: 'emit-role' }> {
+  const epoch = 'epoch' in to ? to.epoch : noEpoch
   const ofHistory = 'history' in to ? to.history : undefined
   return {
-    type: 'tell-role',
+    type: 'emit-role',
     role: to.role,
     from: from.role,
     epoch,

@@ -1,6 +1,6 @@
 /**
- * The rules that hold in every role: what is known of the other, late words, the end of a member,
- * and what the beats say.
+ * What `step` does in every role: tracking the peer, dropping stale events, stopping, and
+ * announcing the presence.
  */
 
 import t from 'tap'
@@ -22,23 +22,23 @@ import {
   ignored,
   loading,
   newborn,
-  noReign,
+  noEpoch,
   other,
   peer,
   presence,
   primary,
+  primaryPresence,
   reign,
-  roleTold,
-  rule,
-  rulingPresence,
+  roleEmitted,
   standby,
   starting,
   stopped,
+  transition,
 } from './states.js'
 
-const noState = { link: undefined, record: undefined, highest: noReign } as const
+const noState = { link: undefined, record: undefined, highest: noEpoch } as const
 
-rule('whatever is heard raises the highest reign that is known', {
+transition('every heartbeat can raise the highest known epoch', {
   from: primary(),
   event: heard(presence({ role: 'fenced', epoch: epochOf(50), renounced: epochOf(200) })),
   as: a,
@@ -50,13 +50,13 @@ rule('whatever is heard raises the highest reign that is known', {
 })
 
 ignored(
-  'a reign at the end of the numbers is not believed: none would be left above it',
+  'an epoch near the numeric limit is ignored: none would be left above it',
   primary(),
   heard(presence({ role: 'fenced', epoch: epochOf(Number.MAX_SAFE_INTEGER) })),
   a,
 )
 
-rule('a fresh beat takes "unreachable" back', {
+transition('a fresh heartbeat revokes "unreachable"', {
   from: primary({ peer: peer(presence(), { condition: 'unreachable' }) }),
   event: heard(presence()),
   as: a,
@@ -72,7 +72,7 @@ ignored(
   a,
 )
 
-rule('a newborn after one that was found gone proves nothing more', {
+transition('a newborn after one that was found gone proves nothing more', {
   from: primary({ peer: goneView }),
   event: heard(presence(), 0n, newborn),
   as: a,
@@ -94,7 +94,7 @@ for (const type of noTurn) {
 
 // ---- the end ----
 
-const noIntake: Effect = { type: 'stop-intake' }
+const noIntake: Effect = { type: 'stop-input' }
 const shut: Effect = { type: 'close-gate' }
 const end: Effect = { type: 'stop' }
 
@@ -104,7 +104,7 @@ function primaryFacts() {
   return { peer: view, link, record, highest }
 }
 
-rule('a primary that closes lets deliveries settle, shuts its gate, then renounces', {
+transition('a closing primary lets deliveries settle, closes its gate, then steps down', {
   from: primary({ mode: 'paired' }),
   event: { type: 'close-asked' },
   as: a,
@@ -115,12 +115,12 @@ rule('a primary that closes lets deliveries settle, shuts its gate, then renounc
     shut,
     { type: 'demote' },
     announce(ended, a),
-    roleTold(primary(), ended, 'closed'),
+    roleEmitted(primary(), ended, 'closed'),
     end,
   ],
 })
 
-rule('a broken rule ends it at once', {
+transition('a violated invariant stops it at once', {
   from: primary({ mode: 'paired' }),
   event: { type: 'broken' },
   as: a,
@@ -130,24 +130,24 @@ rule('a broken rule ends it at once', {
     shut,
     { type: 'demote' },
     announce(ended, a),
-    roleTold(primary(), ended, 'invariant'),
+    roleEmitted(primary(), ended, 'invariant'),
     end,
   ],
 })
 
 function closes(name: string, from: State, to: State, ...more: readonly Effect[]): void {
-  rule(name, {
+  transition(name, {
     from,
     event: { type: 'close-asked' },
     as: b,
     to,
-    effects: [noIntake, shut, ...more, announce(to, b), roleTold(from, to, 'closed'), end],
+    effects: [noIntake, shut, ...more, announce(to, b), roleEmitted(from, to, 'closed'), end],
   })
 }
 
 const { peer: view, link, record, highest } = standby()
 closes(
-  'a standby that closes renounces, so that the primary may go on alone at once',
+  'a closing standby steps down, so that the primary may go solo at once',
   standby(),
   stopped({ peer: view, link, record, highest, epoch: reign, renounced: reign }),
   { type: 'stop-acknowledging' },
@@ -155,7 +155,7 @@ closes(
 
 const loader = loading({ hasState: true, renounced: reign })
 closes(
-  'a loader that had renounced goes on saying so',
+  'a loading member keeps announcing its earlier step-down',
   loader,
   stopped({ peer: loader.peer, link, record, highest, epoch: reign, renounced: reign }),
 )
@@ -167,29 +167,33 @@ closes(
   stopped({ record: lone.record, highest, epoch: reign, renounced: reign }),
 )
 
-closes('a blank one renounces nothing', starting(), stopped({ peer: undefined, ...noState }))
+closes(
+  'an empty member steps down from nothing',
+  starting(),
+  stopped({ peer: undefined, ...noState }),
+)
 
-// ---- what the beats say ----
+// ---- presence ----
 
-t.test('the beats of each role say what it is', (t) => {
+t.test('the presence of each role describes it', (t) => {
   const blank = presence({ draw: 0n })
-  const says = (state: State, expected: unknown) =>
+  const announces = (state: State, expected: unknown) =>
     t.strictSame(presenceOf(state, a), expected, state.role)
-  says(starting({ draw: 7n }), presence({ draw: 7n }))
-  says(starting({ peer: peer(presence({ draw: 3n })) }), presence({ draw: 7n, drawEcho: 3n }))
-  says(
+  announces(starting({ draw: 7n }), presence({ draw: 7n }))
+  announces(starting({ peer: peer(presence({ draw: 3n })) }), presence({ draw: 7n, drawEcho: 3n }))
+  announces(
     starting({ peer: peer(presence({ draw: 3n }), { condition: 'unreachable' }) }),
     presence({ draw: 7n }),
   )
-  says(loading(), { ...blank, role: 'loading', epoch: reign, history })
-  says(standby(), { ...blank, role: 'standby', isBlank: false, epoch: reign, history })
-  says(primary({ mode: 'pairing' }), rulingPresence({ mode: 'solo', inSync: undefined }))
-  says(
+  announces(loading(), { ...blank, role: 'loading', epoch: reign, history })
+  announces(standby(), { ...blank, role: 'standby', isBlank: false, epoch: reign, history })
+  announces(primary({ mode: 'pairing' }), primaryPresence({ mode: 'solo', inSync: undefined }))
+  announces(
     primary({ mode: 'paired', hasAsked: true }),
-    rulingPresence({ inSync: other, askRenounce: reign }),
+    primaryPresence({ inSync: other, askRenounce: reign }),
   )
-  says(fenced(), followingPresence({ role: 'fenced', renounced: reign }))
-  says(stopped({ epoch: reign, renounced: reign }), {
+  announces(fenced(), followingPresence({ role: 'fenced', renounced: reign }))
+  announces(stopped({ epoch: reign, renounced: reign }), {
     ...blank,
     role: 'stopped',
     epoch: reign,
@@ -198,12 +202,12 @@ t.test('the beats of each role say what it is', (t) => {
   t.end()
 })
 
-t.test('a member starts blank, and listens', (t) => {
+t.test('a member starts empty, and listens', (t) => {
   t.strictSame(initialState(7n), starting({ draw: 7n }))
   t.end()
 })
 
-t.test('what a beat says differs when one of its words does', (t) => {
+t.test('a presence differs when any of its fields does', (t) => {
   const { effects } = step(
     loading({ hasState: true }),
     eventOf({ type: 'load-installed', epoch: reign, history }),
@@ -221,8 +225,8 @@ t.test('a number for a draw is neither 0 nor that of an observer, a history has 
 })
 
 t.test('one that names no history cannot be loaded from', (t) => {
-  const said = peer(rulingPresence({ history: undefined }))
-  const { state, effects } = loadFrom(starting(), said, b, 'heard-primary', noReign)
+  const announced = peer(primaryPresence({ history: undefined }))
+  const { state, effects } = loadFrom(starting(), announced, b, 'heard-primary', noEpoch)
   t.strictSame(state, starting())
   t.strictSame(effects, [])
   t.end()
@@ -237,11 +241,11 @@ t.test('barriers are known by their kind', (t) => {
 
 t.test('a case that is missing is found at once', (t) => {
   // What the type system excludes: an event of an unknown kind.
-  const stranger = { ...eventOf({ type: 'opened' }), type: 'no such' } as unknown as never
-  t.throws(() => assertNever(stranger), /no case for no such/)
+  const unknownEvent = { ...eventOf({ type: 'opened' }), type: 'no such' } as unknown as never
+  t.throws(() => assertNever(unknownEvent), /no case for no such/)
   t.throws(() => assertNever('plain' as never), /no case for plain/)
   for (const from of [starting(), loading(), standby(), primary(), fenced()]) {
-    t.throws(() => step(from, stranger, from.role === 'primary' ? a : b), /no such/, from.role)
+    t.throws(() => step(from, unknownEvent, from.role === 'primary' ? a : b), /no such/, from.role)
   }
   t.end()
 })
@@ -249,8 +253,8 @@ t.test('a case that is missing is found at once', (t) => {
 t.test('a newborn that proves its former self gone is echoed in the same step', (t) => {
   const from = starting({ peer: peer(presence({ draw: 4n })), phase: 'drawing' })
   const { state, effects } = step(from, eventOf(heard(presence({ draw: 6n }), 0n, newborn)), b)
-  const said = effects.findLast((effect) => effect.type === 'announce')
-  t.equal(said?.presence.drawEcho, 6n, 'the last word is the newest')
-  t.strictSame(said?.presence, presenceOf(state, b))
+  const announced = effects.findLast((effect) => effect.type === 'announce')
+  t.equal(announced?.presence.drawEcho, 6n, 'the last word is the newest')
+  t.strictSame(announced?.presence, presenceOf(state, b))
   t.end()
 })

@@ -1,7 +1,4 @@
-/**
- * A primary whose deliveries are stuck: when it gives the rule to the other one, and when it keeps
- * it.
- */
+/** When a primary with stuck deliveries steps down, and when it stays. */
 
 import t from 'tap'
 import type { CoreInput } from '#lib/core/event.js'
@@ -22,9 +19,9 @@ import {
   presence,
   primary,
   reign,
-  roleTold,
-  rule,
+  roleEmitted,
   standby,
+  transition,
 } from './states.js'
 
 const switches: CoreConfig = { ...a, onStuckDeliver: 'switch' }
@@ -36,7 +33,7 @@ const given = primary({ mode: 'paired', isGiven: true })
 function givesAway(name: string, from: PrimaryState, event: CoreInput): void {
   const { peer: view, link, record, highest } = from
   const to = fenced({ peer: view, link, record, highest })
-  rule(name, {
+  transition(name, {
     from,
     event,
     as: switches,
@@ -45,22 +42,26 @@ function givesAway(name: string, from: PrimaryState, event: CoreInput): void {
       { type: 'close-gate' },
       { type: 'clear-timer', name: 'reopen' },
       { type: 'demote' },
-      { type: 'drop-feed' },
+      { type: 'drop-stream' },
       announce(to, switches),
-      roleTold(from, to, 'deliver-stuck'),
+      roleEmitted(from, to, 'deliver-stuck'),
     ],
   })
 }
 
-givesAway('stuck, it renounces its reign: the one in sync takes over (C7)', paired, stuck)
-givesAway('a reign that was given is given back once it has delivered', given, stuckAgain)
+givesAway('stuck, it steps down, so that the standby takes over', paired, stuck)
+givesAway(
+  'a primary that followed a step-down switches only after it has delivered',
+  given,
+  stuckAgain,
+)
 ignored('and not before: roles do not go to and fro', given, stuck, switches)
 ignored('by default it tries again', paired, stuck, a)
 
 const hung = peer(followingPresence(), { hungIn: 0 })
 const unpaired = peer(presence({ role: 'loading', epoch: reign, renounced: reign }))
 const keeps: Readonly<Record<string, PrimaryState>> = {
-  'it rules alone': primary(),
+  'it is solo': primary(),
   'the other is still pairing': primary({ mode: 'pairing' }),
   'its own right is in doubt': primary({ mode: 'paired', distrustsBefore: 4n }),
   'the link is down': primary({ mode: 'paired', link: undefined }),
@@ -73,7 +74,7 @@ const keeps: Readonly<Record<string, PrimaryState>> = {
   'the other has not heard that it is in sync': primary({ mode: 'paired', peer: unpaired }),
 }
 for (const [why, from] of Object.entries(keeps))
-  ignored(`it keeps the rule while ${why}`, from, stuck, switches)
+  ignored(`it stays primary while ${why}`, from, stuck, switches)
 
 for (const from of [standby(), loading(), fenced()]) {
   ignored(`in role ${from.role} nothing is delivered`, from, stuck, { ...switches, self: 'b' })
@@ -86,7 +87,7 @@ t.test('what was given stays so when it goes on alone, and pairs again', (t) => 
   t.end()
 })
 
-t.test('a reign that was taken by a verdict was not given', (t) => {
+t.test('a takeover after a verdict does not count as given', (t) => {
   const gone: CoreInput = { type: 'found', incarnation: other, verdict: 'process-gone' }
   t.match(decide(standby(), gone, b).state, { role: 'primary', isGiven: false })
   t.end()

@@ -1,6 +1,6 @@
 /**
- * The rules of a planned switchover: how a reign is given away and taken, when it is rolled back,
- * and who renounces what when the hand-over is lost (docs/PROTOCOL.md#17).
+ * The switchover: handing over, accepting, cancelling, and who steps down from which epoch when the
+ * hand-over is lost (docs/PROTOCOL.md#17).
  */
 
 import t from 'tap'
@@ -26,27 +26,27 @@ import {
   peer,
   presence,
   primary,
+  primaryPresence,
   reign,
-  roleTold,
-  rule,
-  rulingPresence,
+  roleEmitted,
   self,
   standby,
   starting,
+  transition,
 } from './states.js'
 
-/** The reign that a gives to b. */
+/** The epoch that a offers to b. */
 const given = epochOf(102)
 const since = instant(1)
 const asked: CoreInput = { type: 'switchover-asked', deadline: millis(50) }
 const gone: CoreInput = { type: 'found', incarnation: other, verdict: 'process-gone' }
 const rolledBack: readonly Effect[] = [
   { type: 'clear-timer', name: 'drain' },
-  { type: 'release-intake' },
+  { type: 'resume-input' },
 ]
 
-function told(outcome: SwitchoverOutcome, epoch: Epoch = reign): Effect {
-  return { type: 'tell-switchover', outcome, epoch, tookMs: 0 }
+function reported(outcome: SwitchoverOutcome, epoch: Epoch = reign): Effect {
+  return { type: 'emit-switchover', outcome, epoch, tookMs: 0 }
 }
 
 const paired = primary({ mode: 'paired' })
@@ -60,7 +60,7 @@ const bothInSync: PairRecord = {
     { member: 'a', incarnation: self },
   ],
 }
-/** Member a, which gave its rule away. */
+/** Member a after its hand-over. */
 const former: StandbyState = standby({
   peer: peer(followingPresence()),
   epoch: given,
@@ -69,37 +69,37 @@ const former: StandbyState = standby({
   handover: { former: reign, phase: 'sent', since },
 })
 
-rule('it holds its intake, for as long as the deadline lets it', {
+transition('it holds its intake, for as long as the deadline lets it', {
   from: paired,
   event: asked,
   as: a,
   to: draining,
-  effects: [{ type: 'set-timer', name: 'drain', delay: millis(50) }, { type: 'hold-intake' }],
+  effects: [{ type: 'set-timer', name: 'drain', delay: millis(50) }, { type: 'pause-input' }],
 })
 
 const unfit: readonly [string, State, CoreConfig][] = [
-  ['a blank member', starting(), b],
-  ['a loading one', loading(), b],
+  ['an empty member', starting(), b],
+  ['a loading member', loading(), b],
   ['a standby', standby(), b],
   ['a fenced one', fenced(), a],
   ['a primary alone', primary(), a],
   ['one that is pairing', primary({ mode: 'pairing' }), a],
   ['one without a link', { ...paired, link: undefined }, a],
-  ['one that stood still', { ...paired, distrustsBefore: 4n }, a],
-  ['one that has asked its standby to renounce', { ...paired, hasAsked: true }, a],
-  ['one that gives its rule away already', draining, a],
+  ['a stalled primary', { ...paired, distrustsBefore: 4n }, a],
+  ['a primary that has asked its standby to step down', { ...paired, hasAsked: true }, a],
+  ['a primary that is already switching over', draining, a],
 ]
 for (const [who, from, as] of unfit) {
   t.test(`nothing is begun by ${who}`, (t) => {
     const { state, effects } = decide(from, asked, as)
     t.strictSame(state, from)
-    t.match(effects, [{ type: 'tell-switchover', outcome: 'not-possible', tookMs: 0 }])
+    t.match(effects, [{ type: 'emit-switchover', outcome: 'not-possible', tookMs: 0 }])
     t.equal(effects.length, 1)
     t.end()
   })
 }
 
-rule('drained, it shuts its gate, records the other one, tells it, and is its standby', {
+transition('drained, it closes its gate, stores the record, hands over and is standby', {
   from: draining,
   event: { type: 'drained' },
   as: a,
@@ -111,7 +111,7 @@ rule('drained, it shuts its gate, records the other one, tells it, and is its st
     { type: 'hand-over', former: reign, epoch: given },
     announce(former, a),
     { type: 'set-timer', name: 'handover', delay: millis(500) },
-    roleTold(draining, former, 'switchover'),
+    roleEmitted(draining, former, 'switchover'),
   ],
 })
 
@@ -122,24 +122,24 @@ for (const [event, outcome] of [
   [{ type: 'timer', name: 'drain' }, 'timeout'],
   [{ type: 'switchover-cancelled' }, 'cancelled'],
 ] as const) {
-  rule(`before the hand-over it goes back on ${event.type}: ${outcome}`, {
+  transition(`before the hand-over it goes back on ${event.type}: ${outcome}`, {
     from: draining,
     event,
     as: a,
     to: paired,
-    effects: [...rolledBack, told(outcome)],
+    effects: [...rolledBack, reported(outcome)],
   })
 }
 
-rule('a link that breaks before the hand-over rolls it back', {
+transition('a link that breaks before the hand-over rolls it back', {
   from: draining,
   event: { type: 'link-down', incarnation: other },
   as: a,
   to: { ...paired, link: undefined },
   effects: [
     ...rolledBack,
-    { type: 'tell-mode', mode: 'waiting', epoch: reign },
-    told('standby-lost'),
+    { type: 'emit-mode', mode: 'waiting', epoch: reign },
+    reported('standby-lost'),
   ],
 })
 
@@ -154,7 +154,7 @@ for (const event of [
     const { state, effects } = decide(draining, event, a)
     t.match(state, { role: 'primary', switchingSince: undefined })
     t.strictSame(effects.slice(0, 2), rolledBack, 'intake goes on')
-    const ends = effects.filter(({ type }) => type === 'tell-switchover')
+    const ends = effects.filter(({ type }) => type === 'emit-switchover')
     t.match(ends, [{ outcome: 'standby-lost' }], 'told once')
     t.end()
   })
@@ -164,39 +164,39 @@ t.test('closed while it drains, its intake goes on, so that it can settle', (t) 
   const { state, effects } = decide(draining, { type: 'close-asked' }, a)
   t.equal(state.role, 'stopped')
   t.strictSame(effects.slice(0, 2), rolledBack)
-  t.match(effects.at(-1), { type: 'tell-switchover', outcome: 'closed' })
+  t.match(effects.at(-1), { type: 'emit-switchover', outcome: 'closed' })
   t.end()
 })
 
-const taken = rulingPresence({ epoch: given })
-rule('it is done when the other one is heard to rule', {
+const taken = primaryPresence({ epoch: given })
+transition('it is done when the peer announces itself as primary', {
   from: former,
   event: heard(taken),
   as: a,
   to: { ...former, peer: peer(taken), handover: undefined },
-  effects: [{ type: 'clear-timer', name: 'handover' }, told('done', given)],
+  effects: [{ type: 'clear-timer', name: 'handover' }, reported('done', given)],
 })
 
-for (const [what, said] of [
-  ['the reign that it was given', fencedPresence(given)],
+for (const [what, announced] of [
+  ['the offered epoch', fencedPresence(given)],
   ['its place in the former one', fencedPresence(reign)],
   ['its place in the former one, and ends', presence({ role: 'stopped', renounced: reign })],
 ] as const) {
-  t.test(`it rules again when the other one renounces ${what}`, (t) => {
-    const { state, effects } = decide(former, heard(said), a)
-    t.match(state, { role: 'primary', mode: 'solo', epoch: 105 }, 'in yet another reign')
-    t.match(effects.at(-1), { type: 'tell-switchover', outcome: 'refused', epoch: 105 })
+  t.test(`it is primary again when the peer steps down from ${what}`, (t) => {
+    const { state, effects } = decide(former, heard(announced), a)
+    t.match(state, { role: 'primary', mode: 'solo', epoch: 105 }, 'in yet another epoch')
+    t.match(effects.at(-1), { type: 'emit-switchover', outcome: 'refused', epoch: 105 })
     t.end()
   })
 }
 
-t.test('it takes over when the other one is lost, as any standby', (t) => {
+t.test('it takes over when the peer is lost, as any standby', (t) => {
   const { state, effects } = decide(former, gone, a)
   t.match(state, { role: 'primary', epoch: 105 })
-  t.match(effects.at(-1), { type: 'tell-switchover', outcome: 'refused' })
+  t.match(effects.at(-1), { type: 'emit-switchover', outcome: 'refused' })
   const asleep = decide({ ...former, distrustsBefore: 4n }, gone, a)
-  t.equal(asleep.state.role, 'fenced', 'and is fenced when it stood still meanwhile')
-  t.match(asleep.effects.at(-1), { type: 'tell-switchover', outcome: 'unknown' })
+  t.equal(asleep.state.role, 'fenced', 'and is fenced if it stalled meanwhile')
+  t.match(asleep.effects.at(-1), { type: 'emit-switchover', outcome: 'unknown' })
   t.end()
 })
 
@@ -204,16 +204,16 @@ const asking: StandbyState = {
   ...former,
   handover: { former: reign, phase: 'asked', since },
 }
-rule('silence takes nothing back: after a window it asks', {
+transition('silence takes nothing back: after a window it asks', {
   from: former,
   event: { type: 'timer', name: 'handover' },
   as: a,
   to: asking,
   effects: [announce(asking, a)],
 })
-t.test('it asks for the place from which the other one would take it', (t) => {
-  const [said] = decide(former, { type: 'timer', name: 'handover' }, a).effects
-  t.match(said, { type: 'announce', presence: { epoch: given, askRenounce: reign } })
+t.test('it asks for a step-down from the former epoch', (t) => {
+  const [announced] = decide(former, { type: 'timer', name: 'handover' }, a).effects
+  t.match(announced, { type: 'announce', presence: { epoch: given, askRenounce: reign } })
   t.end()
 })
 
@@ -221,7 +221,7 @@ function fencedPresence(renounced: Epoch) {
   return presence({ role: 'fenced', isBlank: false, epoch: reign, history, renounced })
 }
 
-/** What b hears of a: it stands by in the reign that it gave away. */
+/** Member a's presence as standby in the offered epoch. */
 const naming = followingPresence({ epoch: given })
 const offered: CoreInput = {
   type: 'handed-over',
@@ -250,7 +250,7 @@ for (const from of [standby(), standby({ peer: peer(naming), highest: given })])
     mirror: other,
     record,
   })
-  rule(`it rules what is handed over, paired, ${when} the beats say so`, {
+  transition(`it accepts a hand-over, paired, ${when} the heartbeats announce it`, {
     from,
     event: offered,
     as: b,
@@ -261,20 +261,20 @@ for (const from of [standby(), standby({ peer: peer(naming), highest: given })])
       { type: 'store-record', record },
       announce(to, b),
       { type: 'open-gate' },
-      { type: 'succeed', epoch: given, mirror: other },
-      roleTold(from, to, 'switchover'),
-      { type: 'tell-mode', mode: 'paired', epoch: given },
+      { type: 'accept-hand-over', epoch: given, standby: other },
+      roleEmitted(from, to, 'switchover'),
+      { type: 'emit-mode', mode: 'paired', epoch: given },
     ],
   })
 }
 
 const refused: readonly [string, StandbyState, CoreInput][] = [
-  ['it is not where the other one says', standby(), { ...offered, isExact: false }],
-  ['it stood still', standby({ distrustsBefore: 4n }), offered],
-  ['it follows another reign', standby(), { ...offered, former: epochOf(99) }],
+  ['it is not where the peer says', standby(), { ...offered, isExact: false }],
+  ['it stalled', standby({ distrustsBefore: 4n }), offered],
+  ['it follows another epoch', standby(), { ...offered, former: epochOf(99) }],
   ['it has heard of a higher one', standby({ highest: epochOf(103) }), offered],
   ['it is asked to', standby(), heard({ ...naming, askRenounce: reign })],
-  ['it hears of it and stood still', standby({ distrustsBefore: 4n }), heard(naming)],
+  ['it hears of it after a stall', standby({ distrustsBefore: 4n }), heard(naming)],
   [
     'the hand-over is lost with its link',
     standby({ peer: peer(naming), highest: given }),
@@ -287,7 +287,7 @@ const refused: readonly [string, StandbyState, CoreInput][] = [
   ],
 ]
 for (const [why, from, event] of refused) {
-  t.test(`it renounces a reign that it was given when ${why}`, (t) => {
+  t.test(`it steps down from an offered epoch when ${why}`, (t) => {
     const { state, effects } = decide(from, event, b)
     t.match(state, { role: 'fenced', renounced: given, epoch: reign })
     t.equal(effects[0]?.type, 'stop-acknowledging')
@@ -304,22 +304,22 @@ ignored(
 )
 
 ignored(
-  'the hand-over does not come, and its sender has given that reign up too',
+  'the hand-over does not come, and its sender has stepped down from that epoch too',
   standby({ peer: peer({ ...naming, renounced: given }), highest: given }),
   { type: 'timer', name: 'handover' },
   b,
 )
 
-t.test('what is handed over lies above what the other one has claimed', (t) => {
+t.test('the offered epoch lies above what the peer has claimed', (t) => {
   const used = epochOf(given + 2)
-  const mirror = peer(followingPresence(), { claimed: used })
-  const { effects } = decide({ ...draining, peer: mirror }, { type: 'drained' }, a)
+  const follower = peer(followingPresence(), { claimed: used })
+  const { effects } = decide({ ...draining, peer: follower }, { type: 'drained' }, a)
   const handed = effects.find((effect) => effect.type === 'hand-over')
   t.ok((handed?.epoch ?? 0) > used)
   t.end()
 })
 
-rule('beats that are quicker than the data stream are no refusal: it waits', {
+transition('heartbeats that overtake the data link are no refusal: it waits', {
   from: standby(),
   event: heard(naming),
   as: b,
@@ -327,13 +327,17 @@ rule('beats that are quicker than the data stream are no refusal: it waits', {
   effects: [{ type: 'set-timer', name: 'handover', delay: millis(1_000) }],
 })
 
-t.test('beats that are quicker than the word "in sync" are none either', (t) => {
+t.test('nor are heartbeats that overtake in-sync', (t) => {
   const following = loading({ hasState: true, phase: 'catching-up' })
   const waiting = decide(following, heard(naming), b)
   t.match(waiting.state, { role: 'loading', phase: 'catching-up', epoch: reign })
-  const told = decide(waiting.state, { type: 'told-in-sync', incarnation: other, epoch: reign }, b)
-  t.match(told.state, { role: 'standby', epoch: reign })
-  t.match(decide(told.state, offered, b).state, { role: 'primary', epoch: given })
+  const reported = decide(
+    waiting.state,
+    { type: 'told-in-sync', incarnation: other, epoch: reign },
+    b,
+  )
+  t.match(reported.state, { role: 'standby', epoch: reign })
+  t.match(decide(reported.state, offered, b).state, { role: 'primary', epoch: given })
   for (const last of [{ askRenounce: reign }, { renounced: given }]) {
     const asked = decide(waiting.state, heard({ ...naming, ...last }), b)
     t.match(asked.state, { role: 'fenced', renounced: given }, 'until its sender gives it up')
@@ -349,15 +353,15 @@ t.test('a link that ends is none either: its sender may have died', (t) => {
   t.end()
 })
 
-t.test('whoever gave its rule away and renounces that reign leaves it to this one', (t) => {
-  const said = presence({ role: 'stopped', epoch: given, renounced: given })
-  t.match(decide(standby(), heard(said), b).state, { role: 'primary', epoch: 106 })
-  const asleep = decide(standby({ distrustsBefore: 4n }), heard(said, 3n), b)
+t.test('it takes over when the former primary steps down from the offered epoch', (t) => {
+  const announced = presence({ role: 'stopped', epoch: given, renounced: given })
+  t.match(decide(standby(), heard(announced), b).state, { role: 'primary', epoch: 106 })
+  const asleep = decide(standby({ distrustsBefore: 4n }), heard(announced, 3n), b)
   t.equal(asleep.state.role, 'standby', 'by a word younger than an own stall only')
   t.end()
 })
 
-t.test('a member that has given its place up renounces what it is given all the same', (t) => {
+t.test('a member that has already stepped down also steps down from an offer', (t) => {
   const loader = loading({ hasState: true, renounced: reign })
   t.match(decide(loader, heard(naming), b).state, { role: 'fenced', renounced: given })
   t.match(decide(loader, offered, b).state, { role: 'loading', renounced: given })
@@ -388,14 +392,14 @@ t.test('policy go begins nothing over one that stands by', (t) => {
   t.end()
 })
 
-t.test('a primary that rules alone goes above a reign that was given to it in vain', (t) => {
+t.test('a solo primary moves above an epoch that it was offered and never used', (t) => {
   const { state, effects } = decide(primary(), heard(naming), b)
   t.match(state, { role: 'primary', mode: 'solo', epoch: 104 })
   t.ok(effects.some(({ type }) => type === 'store-record'))
   t.end()
 })
 
-t.test('a primary that is paired leaves such a reign to what its mirror says of it', (t) => {
+t.test('a paired primary leaves such an epoch to the heartbeats of its standby', (t) => {
   const epoch = epochOf(100)
   const record: PairRecord = { ...bothInSync, epoch }
   const { state } = decide(primary({ mode: 'paired', epoch, record }), heard(naming), b)

@@ -30,20 +30,20 @@ import {
   history,
   loading,
   newborn,
-  noReign,
+  noEpoch,
   other,
   peer,
   presence,
   primary,
+  primaryPresence,
   reign,
-  rulingPresence,
   self,
   standby,
   starting,
   stopped,
 } from './states.js'
 
-const mostEpoch = epochOf(Number.MAX_SAFE_INTEGER)
+const maxEpoch = epochOf(Number.MAX_SAFE_INTEGER)
 const otherHistory = historyId('f'.repeat(32))
 
 const roles: readonly Role[] = ['starting', 'loading', 'standby', 'primary', 'fenced', 'stopped']
@@ -55,12 +55,12 @@ const presences: readonly Presence[] = [
     presence({ role }),
     presence({ role, isBlank: false, epoch: reign, history }),
     presence({ role, isBlank: false, epoch: epochOf(102), history, renounced: reign }),
-    presence({ role, epoch: mostEpoch, history: otherHistory, renounced: mostEpoch }),
+    presence({ role, epoch: maxEpoch, history: otherHistory, renounced: maxEpoch }),
     presence({ role, settings: 0n, inSync: self, askRenounce: reign, epoch: reign, history }),
     presence({ role, draw: 7n, drawEcho: 7n, isBlank: false }),
   ]),
   followingPresence({ renounced: reign }),
-  rulingPresence(),
+  primaryPresence(),
 ]
 
 const outOfStep: readonly OutOfStep[] = [
@@ -73,7 +73,7 @@ const outOfStep: readonly OutOfStep[] = [
 ]
 const timers: readonly TimerName[] = ['start', 'ask', 'reopen', 'steady', 'drain', 'handover']
 
-const happenings: readonly CoreInput[] = [
+const inputs: readonly CoreInput[] = [
   { type: 'opened' },
   { type: 'force-asked' },
   { type: 'force-cancelled' },
@@ -93,7 +93,7 @@ const happenings: readonly CoreInput[] = [
   ...epochs.map((epoch) => ({ type: 'fenced', epoch }) as const),
   ...epochs.map((epoch) => ({ type: 'load-installed', epoch, history }) as const),
   ...incarnations.flatMap((incarnation): CoreInput[] => [
-    ...presences.map((said) => heard(said, 3n, incarnation)),
+    ...presences.map((announced) => heard(announced, 3n, incarnation)),
     { type: 'found', incarnation, verdict: 'process-gone' },
     { type: 'found', incarnation, verdict: 'unreachable' },
     { type: 'hung', incarnation, frameNo: 0 },
@@ -116,15 +116,15 @@ const happenings: readonly CoreInput[] = [
 
 const views: readonly (PeerView | undefined)[] = [
   undefined,
-  ...presences.flatMap((said) => [
-    peer(said),
-    peer(said, { hungIn: 7 }),
-    peer(said, { condition: 'unreachable', answered: 9n }),
-    peer(said, { condition: 'process-gone', incarnation: newborn }),
+  ...presences.flatMap((announced) => [
+    peer(announced),
+    peer(announced, { hungIn: 7 }),
+    peer(announced, { condition: 'unreachable', answered: 9n }),
+    peer(announced, { condition: 'process-gone', incarnation: newborn }),
   ]),
 ]
 
-const mirrors: readonly State[] = [
+const followers: readonly State[] = [
   ...views.map((view) => starting({ peer: view })),
   starting({ phase: 'waiting', draw: 5n }),
   loading(),
@@ -132,15 +132,15 @@ const mirrors: readonly State[] = [
   loading({ renounced: reign, hasState: true, distrustsBefore: 3n, link: undefined }),
   standby(),
   standby({ distrustsBefore: 3n, link: undefined }),
-  standby({ handover: { former: noReign, phase: 'sent', since: instant(0) } }),
+  standby({ handover: { former: noEpoch, phase: 'sent', since: instant(0) } }),
   standby({ handover: { former: reign, phase: 'asked', since: instant(9) }, link: undefined }),
-  standby({ peer: peer(rulingPresence(), { hungIn: 7 }) }),
-  standby({ peer: peer(rulingPresence(), { answered: 9n }), distrustsBefore: 3n }),
+  standby({ peer: peer(primaryPresence(), { hungIn: 7 }) }),
+  standby({ peer: peer(primaryPresence(), { answered: 9n }), distrustsBefore: 3n }),
   fenced(),
   stopped({ renounced: reign }),
 ]
 
-const rulers: readonly State[] = [
+const primaries: readonly State[] = [
   primary(),
   primary({ mirror: other }),
   primary({ mirror: other, distrustsBefore: 3n, peer: undefined, link: undefined }),
@@ -151,39 +151,39 @@ const rulers: readonly State[] = [
   primary({ mode: 'paired', distrustsBefore: 3n }),
   primary({ mode: 'paired', hasAsked: true, link: undefined }),
   fenced(),
-  fenced({ renounced: noReign, peer: peer(rulingPresence({ epoch: epochOf(102) })) }),
+  fenced({ renounced: noEpoch, peer: peer(primaryPresence({ epoch: epochOf(102) })) }),
 ]
 
 function decideAll(t: Tap, states: readonly State[], config: typeof a): void {
   for (const from of states) {
-    for (const happening of happenings) {
-      const name = `${from.role}, ${happening.type}`
+    for (const input of inputs) {
+      const name = `${from.role}, ${input.type}`
       try {
-        const { state } = step(frozen(from), frozen(eventOf(happening)), config)
+        const { state } = step(frozen(from), frozen(eventOf(input)), config)
         const broken = brokenInvariant(from, state, config)
-        if (broken !== undefined) t.fail(`${name}: ${broken}`, { from, happening })
+        if (broken !== undefined) t.fail(`${name}: ${broken}`, { from, input })
       } catch (error) {
-        t.fail(`${name} threw: ${String(error)}`, { from, happening })
+        t.fail(`${name} threw: ${String(error)}`, { from, input })
       }
     }
   }
-  t.pass(`${states.length * happenings.length} pairs`)
+  t.pass(`${states.length * inputs.length} pairs`)
   t.end()
 }
 
 type Tap = typeof t
 
 for (const onLoss of ['wait', 'go'] as const) {
-  t.test(`whoever follows decides every event (${onLoss})`, (t) =>
-    decideAll(t as Tap, mirrors, configOf('b', onLoss)),
+  t.test(`a follower handles every event (${onLoss})`, (t) =>
+    decideAll(t as Tap, followers, configOf('b', onLoss)),
   )
-  t.test(`whoever rules decides every event (${onLoss})`, (t) =>
-    decideAll(t as Tap, rulers, configOf('a', onLoss)),
+  t.test(`a primary handles every event (${onLoss})`, (t) =>
+    decideAll(t as Tap, primaries, configOf('a', onLoss)),
   )
 }
 
 t.test('any sequence of events is decided, and keeps the invariants', (t) => {
-  const sequence = fc.array(fc.constantFrom(...happenings), { maxLength: 60 })
+  const sequence = fc.array(fc.constantFrom(...inputs), { maxLength: 60 })
   const moment = fc.record({
     entropy: fc.bigInt({ min: 0n, max: 2n ** 128n - 1n }),
     wall: fc.integer({ min: -1, max: 8_640_000_000_000_000 }),
@@ -197,11 +197,11 @@ t.test('any sequence of events is decided, and keeps the invariants', (t) => {
       (events, { entropy, wall }, isA, isGo) => {
         const config = configOf(isA ? 'a' : 'b', isGo ? 'go' : 'wait')
         let state: State = initialState(7n)
-        for (const happening of events) {
-          const event: Event = { ...happening, now: instant(0), wall, entropy }
+        for (const input of events) {
+          const event: Event = { ...input, now: instant(0), wall, entropy }
           const next: State = step(frozen(state), event, config).state
           const broken = brokenInvariant(state, next, config)
-          if (broken !== undefined) throw new Error(`${broken}: ${state.role}, ${happening.type}`)
+          if (broken !== undefined) throw new Error(`${broken}: ${state.role}, ${input.type}`)
           state = next
         }
       },
@@ -213,9 +213,9 @@ t.test('any sequence of events is decided, and keeps the invariants', (t) => {
 
 t.test('a member that stopped decides nothing any more', (t) => {
   const from = stopped({ renounced: reign })
-  for (const happening of happenings) {
-    const { state, effects } = step(from, eventOf(happening), b)
-    if (state !== from || effects.length > 0) t.fail(happening.type)
+  for (const input of inputs) {
+    const { state, effects } = step(from, eventOf(input), b)
+    if (state !== from || effects.length > 0) t.fail(input.type)
   }
   t.pass('every event')
   t.end()

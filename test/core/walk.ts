@@ -1,10 +1,9 @@
 /**
- * Walks every state that two members can reach in a small world, breadth first, and looks at the
- * graph afterwards: from where can the pair be whole again when nothing more goes wrong?
+ * Explores breadth first every state that two members can reach, then checks from which of them the
+ * pair can recover if no further fault occurs. `laws.ts` defines the transitions.
  *
- * A state is kept as the text of its world and as a number; the steps between states as pairs of
- * numbers, which is what makes some hundred thousand of them fit. What may happen stands in
- * `laws.ts`.
+ * States are stored as text with a number, and edges as pairs of numbers, so that several hundred
+ * thousand fit in memory.
  */
 
 import { step } from '#lib/core/step.js'
@@ -38,7 +37,7 @@ interface Found {
 }
 
 /** A world that grows past this is wrong, or too large for a test. */
-const mostStates = 4_000_000
+const maxStates = 4_000_000
 
 export function walk(bounds: Bounds, decide: typeof step = step): Walk {
   const walker = new Walker(new Laws(bounds, decide))
@@ -63,7 +62,7 @@ class Walker {
 
   walk(): Walk {
     this.#add(firstWorld(), undefined)
-    while (this.#edge.length > 0 && this.#numbers.size < mostStates) {
+    while (this.#edge.length > 0 && this.#numbers.size < maxStates) {
       const edge = this.#edge
       this.#edge = []
       for (const found of edge) {
@@ -71,7 +70,7 @@ class Walker {
         if (broken !== undefined) return this.#result(broken)
       }
     }
-    return this.#result(this.#edge.length > 0 ? `more than ${mostStates} states` : undefined)
+    return this.#result(this.#edge.length > 0 ? `more than ${maxStates} states` : undefined)
   }
 
   /** Everything that may happen in a state; a sentence with the way to it when a promise breaks. */

@@ -1,11 +1,11 @@
 /**
- * Parts of what may happen in the world of two members that ask nothing of `step`: what a reign
- * promises, what a beat says, when a loop hangs and when its beat thread gives a reign up.
+ * The parts of the two-member model that do not call `step`: an epoch's guarantees, the content of
+ * heartbeats, hangs, and step-downs by the heartbeat thread.
  */
 
-import { renounceable } from '#lib/core/presence.js'
+import { armedEpoch } from '#lib/core/presence.js'
 import { epochOf } from '#lib/util/branded.js'
-import { type Beat, Broken, numberOf, other, type Side, sideOf, type World } from './world.js'
+import { Broken, type Heartbeat, numberOf, other, type Side, sideOf, type World } from './world.js'
 
 export function brokenStandby(world: World, side: Side, twin: Side): string | undefined {
   const { state } = side
@@ -15,7 +15,7 @@ export function brokenStandby(world: World, side: Side, twin: Side): string | un
   const isOurs =
     isFollowed && twin.state.role === 'primary' && twin.state.mirror === side.incarnation
   if (isOurs && twin.state.role === 'primary' && twin.state.epoch !== state.epoch) {
-    return 'a paired primary and its standby disagree about the reign'
+    return 'a paired primary and its standby disagree about the epoch'
   }
   if (state.distrustsBefore !== undefined || side.log.startsWith(world.promised)) return undefined
   return 'a standby that may take over lacks what was accepted or released'
@@ -39,23 +39,23 @@ export function begin(world: World, index: number, epoch: number, over: 'nothing
     role === 'primary' || (role === 'standby' && twin.state.distrustsBefore === undefined)
   if (twin.life !== 'dead' && isTwinInSync) {
     throw new Broken(
-      `${index === 0 ? 'a' : 'b'} begins a history though the other one holds all of the former`,
+      `${index === 0 ? 'a' : 'b'} begins a history though the peer holds all of the former`,
     )
   }
   world.histories += 1
   if (over === 'nothing') side.log = ''
   world.promised = ''
-  rule(world, side, epoch)
+  promote(world, side, epoch)
 }
 
-/** `side` rules from here on. */
-export function rule(
+/** Makes `side` the primary. */
+export function promote(
   world: World,
   side: Side,
   epoch: number,
-  release: Side['release'] = 'all',
+  release: Side['release-outputs'] = 'all',
 ): void {
-  side.ruling = epoch
+  side.primaryEpoch = epoch
   side.release = release
   side.follow = undefined
   commit(world, side)
@@ -63,7 +63,7 @@ export function rule(
 
 /** What is committed is promised; two letters under one number are two histories under one name. */
 export function commit(world: World, side: Side): void {
-  if (side.ruling === undefined) return
+  if (side.primaryEpoch === undefined) return
   const count = side.release === 'all' ? side.log.length : (side.feed?.acked ?? 0)
   const committed = side.log.slice(0, count)
   const shared = Math.min(committed.length, world.promised.length)
@@ -77,28 +77,25 @@ export function isEnded(side: Side): boolean {
   return side.state.role === 'stopped'
 }
 
-export function beatOf(side: Side): Beat | undefined {
+export function heartbeatOf(side: Side): Heartbeat | undefined {
   const { incarnation, seq, heard, gaveUp } = side
   const presence =
     side.presence && gaveUp !== 0 ? { ...side.presence, renounced: epochOf(gaveUp) } : side.presence
   return presence && { incarnation, presence, seq, answered: heard }
 }
 
-/**
- * Whether a beat of `side` would tell `twin` something that it does not know, nor will by the one
- * under way.
- */
+/** Whether a heartbeat of `side` would be news to `twin`, even after the one in transit. */
 export function hasNews(side: Side, twin: Side): boolean {
-  const beat = beatOf(side)
-  if (beat === undefined || twin.life === 'dead') return false
-  if (twin.beat) return numberOf(twin.beat) !== numberOf(beat)
+  const heartbeat = heartbeatOf(side)
+  if (heartbeat === undefined || twin.life === 'dead') return false
+  if (twin.heartbeat) return numberOf(twin.heartbeat) !== numberOf(heartbeat)
   const { peer } = twin.state
   const isKnown =
-    peer?.incarnation === beat.incarnation &&
+    peer?.incarnation === heartbeat.incarnation &&
     peer.condition === 'alive' &&
-    numberOf(peer.presence) === numberOf(beat.presence) &&
-    peer.answered === beat.answered &&
-    twin.heard === beat.seq
+    numberOf(peer.presence) === numberOf(heartbeat.presence) &&
+    peer.answered === heartbeat.answered &&
+    twin.heard === heartbeat.seq
   return !isKnown
 }
 
@@ -107,15 +104,15 @@ export function without(timers: string, name: string): string {
 }
 
 /**
- * Whether the beat thread of `side` gives its reign up on what it has heard: a standby that is
- * asked, or a primary that is asked while its loop hangs (docs/PROTOCOL.md#8).
+ * Whether the heartbeat thread of `side` steps down on request: a standby's always does, a
+ * primary's only while its event loop hangs (docs/PROTOCOL.md#8).
  */
 export function mayGiveUp(side: Side): boolean {
-  const { state, isHung, beat, gaveUp } = side
-  const armed = renounceable(state)
-  const said = beat?.presence ?? state.peer?.presence
-  if (armed === 0 || gaveUp !== 0 || said === undefined) return false
-  if (said.askRenounce !== armed || said.renounced === armed) return false
+  const { state, isHung, heartbeat, gaveUp } = side
+  const armed = armedEpoch(state)
+  const announced = heartbeat?.presence ?? state.peer?.presence
+  if (armed === 0 || gaveUp !== 0 || announced === undefined) return false
+  if (announced.askRenounce !== armed || announced.renounced === armed) return false
   return state.role === 'standby' || isHung
 }
 
@@ -131,8 +128,8 @@ export function isWhole({ sides }: World): boolean {
     const { state } = side
     if (!isUp(side) || !isUp(twin) || state.role !== 'primary' || state.mode !== 'paired')
       return false
-    const mirror = twin.state
-    return mirror.role === 'standby' && mirror.epoch === state.epoch && side.isGateOpen
+    const follower = twin.state
+    return follower.role === 'standby' && follower.epoch === state.epoch && side.isGateOpen
   })
 }
 

@@ -1,10 +1,10 @@
 /**
- * Two members in a world small enough to be walked through whole: what is in it, and when two
- * worlds are the same.
+ * A model of two members, small enough to explore exhaustively: its contents, and when two worlds
+ * are equal. `laws.ts` defines the transitions.
  *
- * A member is its rules' state and what its server and beat thread hold: a log of frames with one
- * letter each, a feed, a load that was asked for, one beat under way, a queue of packets. There is
- * no time. What may happen in it stands in `laws.ts`.
+ * A member is its core state plus what its server and heartbeat thread hold: a log with one letter
+ * per frame, a replication stream, a transfer request, one heartbeat in transit and a queue of
+ * packets. The model has no time.
  */
 
 import type { Presence, State } from '#lib/core/state.js'
@@ -21,10 +21,7 @@ export interface Bounds {
   readonly switchovers: number
   /** An event loop that hangs, for as long as it likes. */
   readonly hangs: number
-  /**
-   * A mirror that finds itself out of step, or is told to renounce because it acknowledges too
-   * late.
-   */
+  /** A follower loses sync, or is asked to step down because it acknowledges too late. */
   readonly renouncements: number
   readonly onLoss: 'wait' | 'go'
 }
@@ -64,7 +61,7 @@ export type Packet =
       readonly ask: number
     }
 
-export interface Beat {
+export interface Heartbeat {
   readonly incarnation: Incarnation
   readonly presence: Presence
   readonly seq: bigint
@@ -82,32 +79,32 @@ export interface Feed {
   barrier: number | undefined
 }
 
-/** One member: its rules, and what its server and beat thread hold. */
+/** One member: its core state, and what its server and heartbeat thread hold. */
 export interface Side {
   life: 'up' | 'still' | 'waking' | 'dead'
   incarnation: Incarnation
   state: State
   presence: Presence | undefined
-  /** Own beats are numbered by the stalls before them; `heard`: the newest of the other's. */
+  /** Heartbeats are numbered by the stalls before them. `heard`: the peer's newest. */
   seq: bigint
   heard: bigint
   /** Numbers for the draw that were used up: no two are alike. */
   draws: bigint
   isGateOpen: boolean
   isHung: boolean
-  /** The reign that the beat thread has given up and the rules do not know of yet; 0: none. */
+  /** The epoch from which the heartbeat thread stepped down, until the core learns of it; or 0. */
   gaveUp: number
   timers: string
   log: string
-  ruling: number | undefined
+  primaryEpoch: number | undefined
   release: 'all' | 'acknowledged'
   /** Intake is held for a switchover. */
   isHolding: boolean
-  /** The newest ask of the one that handed its rule over. */
+  /** The newest request number of the member that handed over. */
   askOfFormer: number
   feed: Feed | undefined
   follow: { readonly epoch: number; readonly mayAcknowledge: boolean } | undefined
-  /** Asks for a load so far on this link; `awaited`: the one that was not given up since. */
+  /** Transfer requests so far on this link. `awaited`: the one that is still pending. */
   asked: number
   awaited: number | undefined
   /** The newest ask of the other that is not answered; 0: none. */
@@ -115,8 +112,8 @@ export interface Side {
   resumeFrom: number
   /** The incarnation at the other end, while this side takes the link for up. */
   link: Incarnation | undefined
-  /** The last beat that the other one sent, not heard yet. */
-  beat: Beat | undefined
+  /** The peer's latest heartbeat, not received yet. */
+  heartbeat: Heartbeat | undefined
   /** Packets on their way to this side. */
   inbound: Packet[]
 }
@@ -137,7 +134,7 @@ export interface World {
 }
 
 const longestQueue = 4
-const mostAsks = 2
+const maxRequests = 2
 
 export function other(side: number): 0 | 1 {
   return side === 0 ? 1 : 0
@@ -161,7 +158,7 @@ export function blankSide(incarnation: Incarnation): Side {
     gaveUp: 0,
     timers: '',
     log: '',
-    ruling: undefined,
+    primaryEpoch: undefined,
     release: 'all',
     isHolding: false,
     askOfFormer: 0,
@@ -172,7 +169,7 @@ export function blankSide(incarnation: Incarnation): Side {
     askedBy: 0,
     resumeFrom: 0,
     link: undefined,
-    beat: undefined,
+    heartbeat: undefined,
     inbound: [],
   }
 }
@@ -252,7 +249,9 @@ export function breakLink(world: World, isKept: boolean): void {
 
 /** Whether more stands on the link than this world looks at. */
 export function isBeyond(world: World): boolean {
-  return world.sides.some(({ inbound, asked }) => inbound.length > longestQueue || asked > mostAsks)
+  return world.sides.some(
+    ({ inbound, asked }) => inbound.length > longestQueue || asked > maxRequests,
+  )
 }
 
 const numbers = new WeakMap<object, number>()
@@ -308,13 +307,14 @@ function keyOfSide(side: Side): string {
     timers,
     log,
   } = side
-  const { ruling, release, feed, follow, asked, awaited, askedBy } = side
-  const { resumeFrom, link, beat, inbound } = side
+  const { primaryEpoch, release, feed, follow, asked, awaited, askedBy } = side
+  const { resumeFrom, link, heartbeat, inbound } = side
   const own = `${life} ${incarnation} ${seq} ${heard} ${draws} ${numberOf(state)} ${log}`
   const gate = `${isGateOpen ? '+' : '-'}${isHung ? '!' : ''}${gaveUp || ''}${side.isHolding ? 'h' : ''}${side.askOfFormer} `
-  const duties = `${gate}${timers}${ruling} ${release} ${resumeFrom} ${asked} ${awaited} ${askedBy}`
+  const requests = `${resumeFrom} ${asked} ${awaited} ${askedBy}`
+  const duties = `${gate}${timers}${primaryEpoch} ${release} ${requests}`
   const ends = `${feed ? numberOf({ ...feed }) : ''} ${follow ? numberOf(follow) : ''} ${link}`
-  const beats = `${presence ? numberOf(presence) : ''} ${beat ? numberOf(beat) : ''}`
-  const moving = `${beats} ${inbound.map(numberOf)}`
+  const announced = `${presence ? numberOf(presence) : ''} ${heartbeat ? numberOf(heartbeat) : ''}`
+  const moving = `${announced} ${inbound.map(numberOf)}`
   return `${own},${duties},${ends},${moving}`
 }

@@ -1,7 +1,4 @@
-/**
- * The development trap: what differs between the members is caught while a frame is in process,
- * and nothing else is touched.
- */
+/** The trap catches nondeterministic calls during a frame, and affects nothing else. */
 
 import crypto, { randomUUID } from 'node:crypto'
 import { setTimeout as startTimer } from 'node:timers'
@@ -39,8 +36,8 @@ const calls: readonly [string, () => unknown, string][] = [
   ['setTimeout()', () => clearTimeout(startTimer(() => {}, 1)), 'ctx.setTimer()'],
   ['setInterval()', () => clearInterval(setInterval(() => {}, 1)), 'ctx.setTimer()'],
   ['setImmediate()', () => clearImmediate(setImmediate(() => {})), 'ctx.setTimer()'],
-  ['queueMicrotask()', () => queueMicrotask(() => {}), 'outside of a frame'],
-  ['process.nextTick()', () => process.nextTick(() => {}), 'outside of a frame'],
+  ['queueMicrotask()', () => queueMicrotask(() => {}), 'outside a frame'],
+  ['process.nextTick()', () => process.nextTick(() => {}), 'outside a frame'],
   ['fetch()', () => fetch('data:,').catch(() => {}), 'receive()'],
 ]
 for (const [name, call, instead] of calls) {

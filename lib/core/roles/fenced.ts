@@ -6,7 +6,7 @@
  * resumes if its standby has stepped down too.
  */
 
-import { claim, keptRecord, mayClaim, readFirst } from '../claims.js'
+import { claim, keptRecord, mayClaim, readIfUnknown } from '../claims.js'
 import type { Transition } from '../effect.js'
 import type { Event, RoleEvent } from '../event.js'
 import type { CoreConfig, FencedState, PairRecord, Presence, State } from '../state.js'
@@ -15,20 +15,20 @@ import {
   assertNever,
   emitRole,
   go,
-  hasRenounced,
+  hasSteppedDown,
   loadFrom,
   newHistory,
   nextOwnEpoch,
   primaryPeer,
   recordOf,
-  soloEpoch,
+  soloPrimary,
   stay,
 } from '../transition.js'
-import { grantedEpoch } from './granted-epoch.js'
-import { goOn as goOnAlone, isMeeting, onRivalHeard, onWeighed } from './split-brain.js'
+import { offeredEpoch } from './offered-epoch.js'
+import { continueAsWinner, isInSplitBrain, onRivalHeard, onWorkCounted } from './split-brain.js'
 import { mayBegin } from './starting.js'
-import { refuseSwitchover, renounceNamed } from './switchover.js'
-import { takeBack } from './takeover.js'
+import { refuseSwitchover, stepDownFromOffer } from './switchover.js'
+import { resumeAsPrimary } from './takeover.js'
 
 export function onFenced(
   state: FencedState,
@@ -37,29 +37,29 @@ export function onFenced(
 ): Transition<State> {
   switch (event.type) {
     case 'heard': {
-      if (isMeeting(state)) return onRivalHeard(state, config)
-      const ruling = primaryPeer(state, config)
-      if (ruling) return loadFrom(state, ruling, config, 'heard-primary', state.renounced)
-      if (isGivenBack(state, config)) return goBack(state, event, config)
-      const named = grantedEpoch(state.peer, state.renounced, config)
-      return named === undefined ? stay(state) : go({ ...state, renounced: named })
+      if (isInSplitBrain(state)) return onRivalHeard(state, config)
+      const livePrimary = primaryPeer(state, config)
+      if (livePrimary) return loadFrom(state, livePrimary, config, 'heard-primary', state.renounced)
+      if (mayResume(state, config)) return resume(state, event, config)
+      const offered = offeredEpoch(state.peer, state.renounced, config)
+      return offered === undefined ? stay(state) : go({ ...state, renounced: offered })
     }
     case 'timer':
-      return event.name === 'start' && mayGoOn(state, config)
-        ? goOn(state, event, config)
+      return event.name === 'start' && mayBeginOnLoss(state, config)
+        ? beginOnLoss(state, event, config)
         : stay(state)
     case 'found':
-      if (isMeeting(state)) return goOnAlone(state, config)
-      return mayGoOn(state, config)
+      if (isInSplitBrain(state)) return continueAsWinner(state, config)
+      return mayBeginOnLoss(state, config)
         ? go(state, { type: 'set-timer', name: 'start', delay: config.startWindow })
         : stay(state)
     case 'hung':
-      return isMeeting(state) ? goOnAlone(state, config) : stay(state)
+      return isInSplitBrain(state) ? continueAsWinner(state, config) : stay(state)
     case 'weighed':
-      return isMeeting(state) ? onWeighed(state, event, config) : stay(state)
+      return isInSplitBrain(state) ? onWorkCounted(state, event, config) : stay(state)
     case 'handed-over':
     case 'resume-asked':
-      return renounceNamed(state, event.epoch, config)
+      return stepDownFromOffer(state, event.epoch, config)
     case 'switchover-asked':
       return refuseSwitchover(state)
     case 'opened':
@@ -92,7 +92,7 @@ export function onFenced(
  * Whether a former primary may resume: it holds everything that was accepted or sent, and the peer
  * will not continue.
  */
-export function isGivenBack(state: FencedState, config: CoreConfig): boolean {
+export function mayResume(state: FencedState, config: CoreConfig): boolean {
   const { record, peer, epoch } = state
   if (config.onSuspect === 'halt' || state.isHalted) return false
   if (peer?.condition !== 'alive' || record?.epoch !== epoch) return false
@@ -100,34 +100,38 @@ export function isGivenBack(state: FencedState, config: CoreConfig): boolean {
   if (presence.role === 'primary' || presence.role === 'standby') return false
   if (!record.inSync.some((holder) => holder.incarnation === incarnation)) return false
   return record.primary === config.self
-    ? isRenouncedByMirror(state, presence, config)
-    : config.hasArbiter && isNeverTaken(state, presence)
+    ? hasStandbySteppedDown(state, presence, config)
+    : config.hasArbiter && isHandoverLost(state, presence)
 }
 
 /**
- * Whether this member's standby stepped down from their epoch without entering a later one.
+ * Whether this member's standby stepped down from the shared epoch without entering a later one.
  *
  * Both step down if the primary requests it and then stalls or hangs before the reply, or if the
  * arbiter grants the standby an epoch after it has stepped down. A standby that halted before a
  * suspect frame looks the same, which is why `mayResume` excludes `onSuspect: 'halt'`.
  */
-function isRenouncedByMirror(
+function hasStandbySteppedDown(
   { epoch, highest, highestAtAsk }: FencedState,
   presence: Presence,
   { hasArbiter }: CoreConfig,
 ): boolean {
   // Up to `highestAtAsk`, epochs were only reserved before pairing: a peer with a folder reserves
   // up to 1,000.
-  const isSeen = highest > epoch && highest > highestAtAsk
+  const hasSeenLaterEpoch = highest > epoch && highest > highestAtAsk
   // With an arbiter, a later epoch may be a mere claim, and the record shows its outcome.
-  return (hasArbiter || !isSeen) && presence.epoch === epoch && hasRenounced(presence, epoch)
+  return (
+    (hasArbiter || !hasSeenLaterEpoch) &&
+    presence.epoch === epoch &&
+    hasSteppedDown(presence, epoch)
+  )
 }
 
 /**
  * Whether this member's hand-over was lost: the peer still holds the former epoch's state and has
  * stepped down from the offered epoch.
  */
-function isNeverTaken({ epoch, history }: FencedState, presence: Presence): boolean {
+function isHandoverLost({ epoch, history }: FencedState, presence: Presence): boolean {
   return presence.history === history && presence.epoch < epoch && presence.renounced >= epoch
 }
 
@@ -136,20 +140,20 @@ function isNeverTaken({ epoch, history }: FencedState, presence: Presence): bool
  * removed it from the record, or still may, and the peer's replacement would then begin a new
  * history.
  */
-export function goBack(state: FencedState, event: Event, config: CoreConfig): Transition<State> {
-  if (!config.hasArbiter) return takeBack(state, config)
-  if (!mayClaim(state, config)) return readFirst(state)
+export function resume(state: FencedState, event: Event, config: CoreConfig): Transition<State> {
+  if (!config.hasArbiter) return resumeAsPrimary(state, config)
+  if (!mayClaim(state, config)) return readIfUnknown(state)
   const record = recordOf(state.history, nextOwnEpoch(state, config), config)
   return claim(state, { type: 'take-back' }, record, event)
 }
 
 /** A halted member never continues on its own: it might run into the suspect frame. */
-export function mayGoOn(state: FencedState, config: CoreConfig): boolean {
+export function mayBeginOnLoss(state: FencedState, config: CoreConfig): boolean {
   return config.onLoss === 'go' && !state.isHalted
 }
 
 /** Applies `onLoss: 'go'`. The history is new because nothing proves that the state is current. */
-function goOn(state: FencedState, event: Event, config: CoreConfig): Transition<State> {
+function beginOnLoss(state: FencedState, event: Event, config: CoreConfig): Transition<State> {
   const { peer } = state
   // A primary with different settings cannot be loaded from, but it is still a primary.
   if (peer?.condition === 'alive' && peer.presence.role === 'primary') return stay(state)
@@ -158,8 +162,8 @@ function goOn(state: FencedState, event: Event, config: CoreConfig): Transition<
     return go(state, { type: 'set-timer', name: 'start', delay: config.startWindow })
   }
   const record = recordOf(newHistory(event), nextOwnEpoch(state, config), config)
-  if (!config.hasArbiter) return begin(state, record, config)
-  if (state.kept === undefined) return readFirst(state)
+  if (!config.hasArbiter) return beginFromState(state, record, config)
+  if (state.kept === undefined) return readIfUnknown(state)
   if (!mayBegin(state, keptRecord(state), config)) return stay(state)
   return claim(state, { type: 'begin', cause: 'peer-lost' }, record, event)
 }
@@ -168,22 +172,22 @@ function goOn(state: FencedState, event: Event, config: CoreConfig): Transition<
  * Becomes solo primary of a new history, from the held state and buffered frames. A suspect frame
  * is skipped unless `onSuspect` is `'retry'`.
  */
-export function begin(
+export function beginFromState(
   state: FencedState,
   { history, epoch }: PairRecord,
   config: CoreConfig,
   cause: 'peer-lost' | 'forced' = 'peer-lost',
 ): Transition<State> {
-  const next = soloEpoch(state, history, epoch, config)
+  const next = soloPrimary(state, history, epoch, config)
   const { suspect } = state
-  const isLeftOut = suspect !== undefined && config.onSuspect !== 'retry'
+  const isSkipped = suspect !== undefined && config.onSuspect !== 'retry'
   return go(
     next,
     { type: 'store-record', record: next.record },
     announce(next, config),
-    { type: 'begin', history, epoch, over: 'state', ...(isLeftOut && { skip: suspect }) },
+    { type: 'begin', history, epoch, over: 'state', ...(isSkipped && { skip: suspect }) },
     { type: 'open-gate' },
     emitRole(state, next, cause),
-    { type: 'tell-mode', mode: 'solo', epoch },
+    { type: 'emit-mode', mode: 'solo', epoch },
   )
 }

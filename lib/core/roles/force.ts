@@ -24,8 +24,8 @@ import type {
   State,
 } from '../state.js'
 import { go, newHistory, nextOwnEpoch, recordOf, stay } from '../transition.js'
-import { begin as beginOver } from './fenced.js'
-import { begin } from './starting.js'
+import { beginFromState } from './fenced.js'
+import { beginFromInit } from './starting.js'
 
 type Waiting = StartingState | FencedState
 type InSync = StandbyState | PrimaryState
@@ -33,14 +33,14 @@ type InSync = StandbyState | PrimaryState
 export function onForceAsked(state: State, event: Event, config: CoreConfig): Transition<State> {
   if (!mayBeForced(state)) return stay(state)
   if (!config.hasArbiter && isWaiting(state))
-    return beginForced(state, recordOfForced(state, event, config), config)
+    return beginForced(state, forcedRecord(state, event, config), config)
   // Read the record again. `lost` is kept until the reply, so that it survives a cancellation.
   const kept = state.kept === 'lost' ? state.kept : undefined
   return go({ ...state, isForced: true, kept }, { type: 'read-arbiter' })
 }
 
 /** Cancels a `force()` that is waiting for the arbiter, so that a late reply starts nothing. */
-export function takeForceBack(state: State): Transition<State> {
+export function cancelForce(state: State): Transition<State> {
   return stay('isForced' in state && state.isForced ? { ...state, isForced: false } : state)
 }
 
@@ -51,9 +51,9 @@ export function claimForced(
   config: CoreConfig,
 ): Transition<State> {
   const next: Waiting | InSync = { ...state, isForced: false }
-  if (next.claim !== undefined || isBesideHolder(next)) return stay(next)
+  if (next.claim !== undefined || mayPeerBePrimary(next)) return stay(next)
   if (isWaiting(next)) {
-    const record = recordOfForced(next, event, config)
+    const record = forcedRecord(next, event, config)
     return claim(next, { type: 'begin', cause: 'forced' }, record, event)
   }
   // Another forced member has already continued. The role's usual handling applies.
@@ -76,8 +76,8 @@ export function beginForced(
   config: CoreConfig,
 ): Transition<State> {
   return state.role === 'fenced'
-    ? beginOver(state, record, config, 'forced')
-    : begin(state, record, config, 'forced')
+    ? beginFromState(state, record, config, 'forced')
+    : beginFromInit(state, record, config, 'forced')
 }
 
 export function isWaiting(state: State): state is Waiting {
@@ -92,21 +92,21 @@ function isInSync(state: State): state is InSync {
  * Whether the member is waiting or blocked by a lost record, and no claim or peer is in the way.
  */
 export function mayBeForced(state: State): boolean {
-  const mayWant = isWaiting(state) || (isInSync(state) && state.kept === 'lost')
-  return mayWant && state.claim === undefined && !isBesideHolder(state)
+  const isBlocked = isWaiting(state) || (isInSync(state) && state.kept === 'lost')
+  return isBlocked && state.claim === undefined && !mayPeerBePrimary(state)
 }
 
 /** Whether a live peer holds state and is or may become primary. */
-function isBesideHolder({ peer, role }: State): boolean {
+function mayPeerBePrimary({ peer, role }: State): boolean {
   if (peer?.condition !== 'alive' || peer.presence.isBlank) return false
-  const { role: theirs } = peer.presence
+  const { role: peerRole } = peer.presence
   // A peer that loads from this primary holds nothing that the primary lacks.
-  if (theirs === 'loading') return role !== 'primary'
+  if (peerRole === 'loading') return role !== 'primary'
   // A fenced peer will load from the forced member.
-  return theirs !== 'stopped' && theirs !== 'fenced'
+  return peerRole !== 'stopped' && peerRole !== 'fenced'
 }
 
-function recordOfForced(state: Waiting, event: Event, config: CoreConfig): PairRecord {
+function forcedRecord(state: Waiting, event: Event, config: CoreConfig): PairRecord {
   // Like any first epoch, it must exceed those that receivers may remember.
   const above = epochOf(Math.max(state.highest, Math.floor(event.wall)))
   const epoch =

@@ -11,20 +11,20 @@ import type { CoreConfig, LoadingState, StandbyState, State } from '../state.js'
 import {
   announce,
   assertNever,
-  common,
+  commonFields,
   emitRole,
   fence,
   go,
-  hasRenounced,
+  hasSteppedDown,
   isFresh,
   loadFrom,
   primaryPeer,
   stay,
 } from '../transition.js'
-import { grantedEpoch } from './granted-epoch.js'
-import { hasComeRound, wouldTakeOver } from './observer.js'
+import { onPrimaryRecovered, wouldTakeOver } from './observer.js'
+import { offeredEpoch } from './offered-epoch.js'
 import { startAgain } from './starting.js'
-import { refuseSwitchover, renounceNamed } from './switchover.js'
+import { refuseSwitchover, stepDownFromOffer } from './switchover.js'
 
 export function onLoading(
   state: LoadingState,
@@ -35,7 +35,7 @@ export function onLoading(
     case 'heard':
       return onHeard(state, event, config)
     case 'found':
-      return lost(state, event, config)
+      return onPrimaryLost(state, event, config)
     case 'stalled':
       return go({ ...state, distrustsBefore: event.seq })
     case 'link-up':
@@ -49,27 +49,26 @@ export function onLoading(
       return onInstalled(state, event, config)
     case 'out-of-step':
       // Lag is expected while catching up, and the member is not in sync yet.
-      return event.reason === 'lag' ? stay(state) : askLater(state)
+      return event.reason === 'lag' ? stay(state) : retryLater(state)
     case 'load-failed':
-      return askLater(state, event.isLasting)
+      return retryLater(state, event.isLasting)
     case 'resume-refused':
-      return askLater(state)
+      return retryLater(state)
     case 'timer':
-      return event.name === 'ask' ? onAsk(state) : stay(state)
+      return event.name === 'ask' ? onRetryTimer(state) : stay(state)
     case 'told-in-sync':
       return event.epoch === state.epoch && state.phase === 'catching-up'
-        ? follow(state, config)
+        ? becomeStandby(state, config)
         : stay(state)
     case 'handed-over':
-      return renounceNamed(state, event.epoch, config)
     case 'resume-asked':
-      return renounceNamed(state, event.epoch, config)
+      return stepDownFromOffer(state, event.epoch, config)
     case 'switchover-asked':
       return refuseSwitchover(state)
     case 'hung':
       return wouldTakeOver(state, 'hung', config)
     case 'vouched':
-      return hasComeRound(state)
+      return onPrimaryRecovered(state)
     case 'opened':
     case 'load-asked':
     case 'near':
@@ -89,7 +88,7 @@ export function onLoading(
 }
 
 /** Backs off exponentially, because each attempt makes the primary walk its whole state. */
-function askLater(state: LoadingState, isLasting = false): Transition<State> {
+function retryLater(state: LoadingState, isLasting = false): Transition<State> {
   // During the resync back-off nothing is requested, so the failure is of an abandoned transfer.
   if (state.isHeldOff) return stay(state)
   const [first, max] = isLasting ? [4_000, 30_000] : [20, 2_000]
@@ -105,10 +104,10 @@ function askLater(state: LoadingState, isLasting = false): Transition<State> {
 }
 
 /** Never repeats the request once a snapshot is installed, because `in-sync` may be in transit. */
-function onAsk(state: LoadingState): Transition<State> {
+function onRetryTimer(state: LoadingState): Transition<State> {
   const next: LoadingState = { ...state, isHeldOff: false }
-  const isWanted = state.phase === 'asking' && state.link === state.primary
-  return isWanted ? go(next, { type: 'ask-load' }) : go(next)
+  const shouldRequest = state.phase === 'asking' && state.link === state.primary
+  return shouldRequest ? go(next, { type: 'ask-load' }) : go(next)
 }
 
 /**
@@ -120,8 +119,8 @@ function onInstalled(
   { epoch, history }: Extract<Event, { type: 'load-installed' }>,
   { isObserver }: CoreConfig,
 ): Transition<State> {
-  const isOther = epoch === state.epoch && history !== state.history
-  if (state.link !== state.primary || epoch < state.epoch || isOther) return stay(state)
+  const isOtherHistory = epoch === state.epoch && history !== state.history
+  if (state.link !== state.primary || epoch < state.epoch || isOtherHistory) return stay(state)
   const highest = epochOf(Math.max(state.highest, epoch))
   const phase = 'catching-up'
   const standsIn = isObserver ? (state.standsIn ?? 'ready') : undefined
@@ -129,26 +128,26 @@ function onInstalled(
 }
 
 function onHeard(state: LoadingState, event: Event, config: CoreConfig): Transition<State> {
-  const ruling = primaryPeer(state, config)
-  if (ruling === undefined) {
-    return isAheadOfItsWord(state, config) ? stay(state) : lost(state, event, config)
+  const livePrimary = primaryPeer(state, config)
+  if (livePrimary === undefined) {
+    return isOfferAheadOfLink(state, config) ? stay(state) : onPrimaryLost(state, event, config)
   }
-  if (ruling.presence.epoch === state.epoch) {
+  if (livePrimary.presence.epoch === state.epoch) {
     const isTrusted = state.distrustsBefore !== undefined && isFresh(state)
     if (!isTrusted) return stay(state)
     const trusting: LoadingState = { ...state, distrustsBefore: undefined }
-    const isHung = ruling.hungIn !== undefined
+    const isHung = livePrimary.hungIn !== undefined
     return isHung ? wouldTakeOver(trusting, 'hung', config) : go(trusting)
   }
   // This heartbeat predates the epoch of the installed snapshot.
-  if (ruling.incarnation === state.primary && ruling.presence.epoch < state.epoch)
+  if (livePrimary.incarnation === state.primary && livePrimary.presence.epoch < state.epoch)
     return stay(state)
   // The primary has a new epoch, so the running transfer belongs to one that has ended.
-  const again = loadFrom(state, ruling, config, 'higher-epoch', state.renounced)
-  const isHeldOff = again.state.role === 'loading' && again.state.isHeldOff
+  const restarted = loadFrom(state, livePrimary, config, 'higher-epoch', state.renounced)
+  const isHeldOff = restarted.state.role === 'loading' && restarted.state.isHeldOff
   const cleared: readonly Effect[] = isHeldOff ? [] : [{ type: 'clear-timer', name: 'ask' }]
-  const effects: readonly Effect[] = [{ type: 'drop-load' }, ...cleared, ...again.effects]
-  return { state: again.state, effects }
+  const effects: readonly Effect[] = [{ type: 'drop-load' }, ...cleared, ...restarted.effects]
+  return { state: restarted.state, effects }
 }
 
 /**
@@ -156,40 +155,44 @@ function onHeard(state: LoadingState, event: Event, config: CoreConfig): Transit
  * so they have overtaken `in-sync` and `hand-over` on the data link. If those messages are lost,
  * the sender will request a step-down.
  */
-function isAheadOfItsWord({ phase, peer, epoch }: LoadingState, config: CoreConfig): boolean {
+function isOfferAheadOfLink({ phase, peer, epoch }: LoadingState, config: CoreConfig): boolean {
   if (phase !== 'catching-up' || peer === undefined) return false
   const { renounced, askRenounce } = peer.presence
-  const isNamed = grantedEpoch(peer, epoch, config) !== undefined
-  return isNamed && renounced < peer.presence.epoch && askRenounce !== epoch
+  const isOffered = offeredEpoch(peer, epoch, config) !== undefined
+  return isOffered && renounced < peer.presence.epoch && askRenounce !== epoch
 }
 
 /** The primary is gone, unreachable or no longer primary. */
-function lost(state: LoadingState, event: Event, config: CoreConfig): Transition<State> {
-  const goesOn = state.hasState && !config.isObserver
+function onPrimaryLost(state: LoadingState, event: Event, config: CoreConfig): Transition<State> {
+  const keepsState = state.hasState && !config.isObserver
   const dropped: readonly Effect[] = [
-    ...observed(state, event, config).effects,
+    ...observerReport(state, event, config).effects,
     // Keep the buffered frames if this member may later continue from its state.
-    { type: goesOn ? 'stop-acknowledging' : 'drop-load' },
+    { type: keepsState ? 'stop-acknowledging' : 'drop-load' },
     { type: 'clear-timer', name: 'ask' },
   ]
   // Step down from any epoch that the primary offered while this member was still in sync.
-  const named = grantedEpoch(state.peer, state.renounced, config) ?? state.renounced
-  const then = goesOn
-    ? fence(state, state, config, 'peer-lost', named)
+  const steppedDown = offeredEpoch(state.peer, state.renounced, config) ?? state.renounced
+  const next = keepsState
+    ? fence(state, state, config, 'peer-lost', steppedDown)
     : startAgain(state, event, config)
-  return { state: then.state, effects: [...dropped, ...then.effects] }
+  return { state: next.state, effects: [...dropped, ...next.effects] }
 }
 
 /** Lets an observer report that a standby would take over now. */
-function observed(state: LoadingState, event: Event, config: CoreConfig): Transition<LoadingState> {
+function observerReport(
+  state: LoadingState,
+  event: Event,
+  config: CoreConfig,
+): Transition<LoadingState> {
   if (event.type === 'found') return wouldTakeOver(state, event.verdict, config)
-  const isRenounced = state.peer !== undefined && hasRenounced(state.peer.presence, state.epoch)
-  return isRenounced ? wouldTakeOver(state, 'renounced', config) : stay(state)
+  const isSteppedDown = state.peer !== undefined && hasSteppedDown(state.peer.presence, state.epoch)
+  return isSteppedDown ? wouldTakeOver(state, 'renounced', config) : stay(state)
 }
 
-function follow(state: LoadingState, config: CoreConfig): Transition<State> {
+function becomeStandby(state: LoadingState, config: CoreConfig): Transition<State> {
   const next: StandbyState = {
-    ...common(state),
+    ...commonFields(state),
     // `in-sync` proves that the arbiter has since granted a record that names this member.
     kept: state.kept === 'lost' ? undefined : state.kept,
     role: 'standby',

@@ -20,10 +20,10 @@ export function wouldTakeOver(
   // After a stall, a standby could act on a verdict only by asking an arbiter.
   const isTrusted = isFresh(state) || (config.hasArbiter && verdict !== 'renounced')
   if (standsIn !== 'ready' || isHalt || !isTrusted) return stay(state)
-  return go({ ...state, standsIn: 'told' }, { type: 'tell-observed', verdict, epoch })
+  return go({ ...state, standsIn: 'told' }, { type: 'emit-observed', verdict, epoch })
 }
 
 /** The primary's event loop runs again and nobody replaced it, so a later failure is reported. */
-export function hasComeRound(state: LoadingState): Transition<LoadingState> {
+export function onPrimaryRecovered(state: LoadingState): Transition<LoadingState> {
   return state.standsIn === 'told' ? go({ ...state, standsIn: 'ready' }) : stay(state)
 }

@@ -4,7 +4,7 @@
  */
 
 import { type Incarnation, peerOf } from '../../util/branded.js'
-import { claim, mayClaim, readFirst } from '../claims.js'
+import { claim, mayClaim, readIfUnknown } from '../claims.js'
 import type { Effect, Transition } from '../effect.js'
 import type { Event } from '../event.js'
 import type { CoreConfig, PairRecord, PrimaryState, State } from '../state.js'
@@ -30,52 +30,57 @@ export function onCovered(
 /** The arbiter must record the standby first, because otherwise it could not take over. */
 export function claimPair(
   state: PrimaryState,
-  mirror: Incarnation,
+  follower: Incarnation,
   event: Event,
   config: CoreConfig,
 ): Transition<State> {
-  if (!mayClaim(state, config)) return readFirst(state)
-  return claim(state, { type: 'pair', mirror }, recordWith(state, mirror, config), event)
+  if (!mayClaim(state, config)) return readIfUnknown(state)
+  return claim(
+    state,
+    { type: 'pair', mirror: follower },
+    pairedRecord(state, follower, config),
+    event,
+  )
 }
 
 /** Drops a follower that never received `in-sync`. The primary may stay solo in the same epoch. */
-export function dropStandby(state: PrimaryState): Transition<PrimaryState> {
+export function dropFollower(state: PrimaryState): Transition<PrimaryState> {
   const next: PrimaryState = { ...state, mode: 'solo', mirror: undefined }
-  const drop: Effect = { type: 'drop-feed' }
-  return state.mode === 'pairing' ? go(next, drop, { type: 'release' }) : go(next, drop)
+  const drop: Effect = { type: 'drop-stream' }
+  return state.mode === 'pairing' ? go(next, drop, { type: 'release-outputs' }) : go(next, drop)
 }
 
-export function feed(state: PrimaryState, to: Incarnation): Transition<State> {
+export function startTransfer(state: PrimaryState, to: Incarnation): Transition<State> {
   return go({ ...state, mirror: to }, { type: 'send-load', to })
 }
 
 /** Pairs. The record is stored before the follower learns that it is in sync. */
 export function pair(
   state: PrimaryState,
-  mirror: Incarnation,
+  follower: Incarnation,
   config: CoreConfig,
 ): Transition<State> {
-  const record = recordWith(state, mirror, config)
+  const record = pairedRecord(state, follower, config)
   const next: PrimaryState = { ...state, mode: 'paired', record, hasAsked: false }
   return go(
     next,
     { type: 'store-record', record },
     announce(next, config),
-    { type: 'tell-in-sync', epoch: state.epoch },
+    { type: 'send-in-sync', epoch: state.epoch },
     emitPaired(next),
   )
 }
 
 /** The record of the current epoch with both members in sync. */
-function recordWith(
+function pairedRecord(
   { history, epoch }: PrimaryState,
-  mirror: Incarnation,
+  follower: Incarnation,
   config: CoreConfig,
 ): PairRecord {
-  const holder = { member: peerOf(config.self), incarnation: mirror }
+  const holder = { member: peerOf(config.self), incarnation: follower }
   return recordOf(history, epoch, config, holder)
 }
 
 export function emitPaired(state: PrimaryState): Effect {
-  return { type: 'tell-mode', mode: 'paired', epoch: state.epoch }
+  return { type: 'emit-mode', mode: 'paired', epoch: state.epoch }
 }

@@ -8,7 +8,7 @@
 
 import type { RoleCause } from '../../api/events.js'
 import type { Epoch, Incarnation } from '../../util/branded.js'
-import { claim, isSuperseded, mayClaim, readFirst } from '../claims.js'
+import { claim, isSuperseded, mayClaim, readIfUnknown } from '../claims.js'
 import type { Effect, Transition } from '../effect.js'
 import type { Event, RoleEvent } from '../event.js'
 import type { CoreConfig, PrimaryState, State } from '../state.js'
@@ -16,23 +16,23 @@ import {
   announce,
   assertNever,
   chain,
+  demotion,
   fence,
   go,
-  hasClaimed,
-  hasRenounced,
+  hasAbandonedClaim,
+  hasSteppedDown,
   isAlive,
   isFresh,
   loadFrom,
   nextOwnEpoch,
   primaryPeer,
   recordOf,
-  standDown,
   stay,
 } from '../transition.js'
-import { grantedEpoch } from './granted-epoch.js'
-import { dropStandby, emitPaired, feed, onCovered } from './pairing.js'
-import { meet, rivalOf } from './split-brain.js'
-import { beginSwitchover, giveSwitchoverUp, onDrained } from './switchover.js'
+import { offeredEpoch } from './offered-epoch.js'
+import { dropFollower, emitPaired, onCovered, startTransfer } from './pairing.js'
+import { enterSplitBrain, rivalOf } from './split-brain.js'
+import { beginSwitchover, cancelSwitchover, onDrained } from './switchover.js'
 
 export function onPrimary(
   state: PrimaryState,
@@ -47,12 +47,12 @@ export function onPrimary(
     case 'stalled':
       return onStalled(state, event.seq, config)
     case 'timer':
-      if (event.name === 'drain') return giveSwitchoverUp(state)
+      if (event.name === 'drain') return cancelSwitchover(state)
       return event.name === 'reopen' && state.mode !== 'paired' ? reopen(state) : stay(state)
     case 'switchover-asked':
       return beginSwitchover(state, event, config)
     case 'switchover-cancelled':
-      return giveSwitchoverUp(state)
+      return cancelSwitchover(state)
     case 'drained':
       return onDrained(state, event, config)
     case 'link-down':
@@ -60,23 +60,25 @@ export function onPrimary(
     case 'load-asked':
       return onLoadAsked(state, event.incarnation, config)
     case 'resume-asked':
-      return isMirror(state, event) && state.mode === 'paired'
-        ? go(state, { type: 'resume-feed', to: event.incarnation }, emitPaired(state))
+      return isCurrentFollower(state, event) && state.mode === 'paired'
+        ? go(state, { type: 'resume-stream', to: event.incarnation }, emitPaired(state))
         : go(state, { type: 'refuse-resume' })
     case 'near':
       return state.mode === 'solo' && event.incarnation === state.mirror
-        ? go({ ...state, mode: 'pairing' }, { type: 'hold' })
+        ? go({ ...state, mode: 'pairing' }, { type: 'hold-outputs' })
         : stay(state)
     case 'covered':
       return onCovered(state, event, config)
     case 'ack-timeout':
       return state.mode === 'paired' ? go({ ...state, hasAsked: true }) : stay(state)
     case 'stuck':
-      return mayGiveAway(state, event.hasDelivered, config)
-        ? giveUp(state, config, 'deliver-stuck')
+      return maySwitchWhenStuck(state, event.hasDelivered, config)
+        ? stepDownAndFence(state, config, 'deliver-stuck')
         : stay(state)
     case 'fenced':
-      return event.epoch === state.epoch ? giveUp(state, config, 'renounced') : stay(state)
+      return event.epoch === state.epoch
+        ? stepDownAndFence(state, config, 'renounced')
+        : stay(state)
     case 'hung':
     case 'vouched':
     case 'opened':
@@ -96,11 +98,14 @@ export function onPrimary(
   }
 }
 
-function isMirror(state: PrimaryState, asked: Extract<Event, { type: 'resume-asked' }>): boolean {
+function isCurrentFollower(
+  state: PrimaryState,
+  request: Extract<Event, { type: 'resume-asked' }>,
+): boolean {
   return (
-    asked.incarnation === state.mirror &&
-    asked.epoch === state.epoch &&
-    asked.history === state.history
+    request.incarnation === state.mirror &&
+    request.epoch === state.epoch &&
+    request.history === state.history
   )
 }
 
@@ -112,17 +117,18 @@ function onHeard(
   const { presence, incarnation } = event
   const rival = rivalOf(state, config)
   // A hung rival could not take part. When it recovers, it announces the split brain itself.
-  if (rival !== undefined && rival.hungIn === undefined) return meet(state, rival, config)
+  if (rival !== undefined && rival.hungIn === undefined)
+    return enterSplitBrain(state, rival, config)
   // A later primary that is no rival took over from this member and holds all of its state.
   const isAbove = presence.role === 'primary' && presence.epoch > state.epoch
-  if (rival === undefined && isAbove) return yieldTo(state, config)
+  if (rival === undefined && isAbove) return yieldToPeer(state, config)
   // The peer offered an epoch that was never used, and would consider itself in sync in it. Move
   // above that epoch.
-  const isNamedAbove = grantedEpoch(state.peer, state.epoch, config) !== undefined
-  if (isNamedAbove && state.mode !== 'paired') return goSolo(state, config)
-  const isOurs = incarnation === state.mirror
-  if (state.mode === 'paired' && isOurs && hasRenounced(presence, state.epoch)) {
-    if (config.hasArbiter && hasClaimed(presence, state.epoch))
+  const hasUnusedOffer = offeredEpoch(state.peer, state.epoch, config) !== undefined
+  if (hasUnusedOffer && state.mode !== 'paired') return goSolo(state, config)
+  const isFollower = incarnation === state.mirror
+  if (state.mode === 'paired' && isFollower && hasSteppedDown(presence, state.epoch)) {
+    if (config.hasArbiter && hasAbandonedClaim(presence, state.epoch))
       return onStandbyLost(state, event, config)
     // The standby stepped down from this epoch for good, so it cannot have taken over. That also
     // makes it safe to reopen the gate after a stall.
@@ -130,9 +136,11 @@ function onHeard(
   }
   if (state.distrustsBefore === undefined || !isFresh(state)) return stay(state)
   if (state.mode !== 'paired') return reopen(state)
-  if (!isOurs) return stay(state)
+  if (!isFollower) return stay(state)
   // A peer that reached a later epoch has superseded this member, whatever its role is now.
-  return presence.epoch > state.epoch ? giveUp(state, config, 'higher-epoch') : reopen(state)
+  return presence.epoch > state.epoch
+    ? stepDownAndFence(state, config, 'higher-epoch')
+    : reopen(state)
 }
 
 function onFound(
@@ -141,7 +149,7 @@ function onFound(
   config: CoreConfig,
 ): Transition<State> {
   if (state.mirror !== event.incarnation) return stay(state)
-  return state.mode === 'paired' ? onStandbyLost(state, event, config) : dropStandby(state)
+  return state.mode === 'paired' ? onStandbyLost(state, event, config) : dropFollower(state)
 }
 
 /**
@@ -149,7 +157,11 @@ function onFound(
  * to take over at once. A primary that itself followed a step-down stays until a delivery on that
  * channel has succeeded, so that the roles do not flap while the receiver is down.
  */
-function mayGiveAway(state: PrimaryState, hasDelivered: boolean, config: CoreConfig): boolean {
+function maySwitchWhenStuck(
+  state: PrimaryState,
+  hasDelivered: boolean,
+  config: CoreConfig,
+): boolean {
   const { peer, mirror, link, mode, distrustsBefore } = state
   if (config.onStuckDeliver !== 'switch' || (state.isGiven && !hasDelivered)) return false
   if (mode !== 'paired' || distrustsBefore !== undefined || mirror === undefined) return false
@@ -161,13 +173,13 @@ function mayGiveAway(state: PrimaryState, hasDelivered: boolean, config: CoreCon
 /**
  * Steps down and becomes fenced, for when the peer's actions are unknown or it cannot be followed.
  */
-export function giveUp(
+export function stepDownAndFence(
   state: PrimaryState,
   config: CoreConfig,
   cause: RoleCause,
 ): Transition<State> {
   const fenced = fence(state, state, config, cause, state.epoch)
-  return { state: fenced.state, effects: [...standDown, ...fenced.effects] }
+  return { state: fenced.state, effects: [...demotion, ...fenced.effects] }
 }
 
 /** The gate expired during a stall, in which the peer may have taken over. */
@@ -186,14 +198,14 @@ export function reopen(state: PrimaryState): Transition<PrimaryState> {
   if (state.distrustsBefore === undefined) return stay(state)
   const effects: Effect[] = [{ type: 'clear-timer', name: 'reopen' }, { type: 'open-gate' }]
   // `covered` is ignored after a stall, so request it again.
-  if (state.mode === 'pairing') effects.push({ type: 'hold' })
+  if (state.mode === 'pairing') effects.push({ type: 'hold-outputs' })
   return go({ ...state, distrustsBefore: undefined }, ...effects)
 }
 
 function onLinkDown(state: PrimaryState, incarnation: Incarnation): Transition<State> {
   if (state.mirror !== incarnation) return stay(state)
-  if (state.mode !== 'paired') return dropStandby(state)
-  return go(state, { type: 'tell-mode', mode: 'waiting', epoch: state.epoch })
+  if (state.mode !== 'paired') return dropFollower(state)
+  return go(state, { type: 'emit-mode', mode: 'waiting', epoch: state.epoch })
 }
 
 function onLoadAsked(
@@ -211,10 +223,10 @@ function onLoadAsked(
     // status. A request from another incarnation must wait for the verdict on the standby.
     if (state.mirror !== from || !isClaimKnown(state, config))
       return go(state, { type: 'postpone-load' })
-    return chain(goSolo(state, config), (alone) => feed(alone, from))
+    return chain(goSolo(state, config), (solo) => startTransfer(solo, from))
   }
-  const dropped = state.mirror === undefined ? stay(state) : dropStandby(state)
-  return chain(dropped, (alone) => feed(alone, from))
+  const dropped = state.mirror === undefined ? stay(state) : dropFollower(state)
+  return chain(dropped, (solo) => startTransfer(solo, from))
 }
 
 /**
@@ -223,7 +235,7 @@ function onLoadAsked(
  */
 function isClaimKnown({ peer, epoch }: PrimaryState, { hasArbiter }: CoreConfig): boolean {
   if (!hasArbiter) return true
-  return peer?.presence.role === 'loading' && !hasClaimed(peer.presence, epoch)
+  return peer?.presence.role === 'loading' && !hasAbandonedClaim(peer.presence, epoch)
 }
 
 /**
@@ -238,19 +250,19 @@ export function onStandbyLost(
   if (!config.hasArbiter) {
     if (state.distrustsBefore === undefined) return goSolo(state, config)
     // During the stall the peer may have taken over and then died, so the verdict proves nothing.
-    return giveUp(state, config, 'peer-lost')
+    return stepDownAndFence(state, config, 'peer-lost')
   }
-  if (isSuperseded(state, config)) return giveUp(state, config, 'higher-epoch')
-  return claimAlone(state, event, config)
+  if (isSuperseded(state, config)) return stepDownAndFence(state, config, 'higher-epoch')
+  return claimSolo(state, event, config)
 }
 
 /** Claims a new epoch with only this member in sync. */
-export function claimAlone(
+export function claimSolo(
   state: PrimaryState,
   event: Event,
   config: CoreConfig,
 ): Transition<State> {
-  if (!mayClaim(state, config)) return readFirst(state)
+  if (!mayClaim(state, config)) return readIfUnknown(state)
   const record = recordOf(state.history, nextOwnEpoch(state, config), config)
   return claim(state, { type: 'go-solo' }, record, event)
 }
@@ -280,16 +292,16 @@ export function goSolo(
     next,
     { type: 'store-record', record },
     announce(next, config),
-    { type: 'drop-feed' },
+    { type: 'drop-stream' },
     { type: 'go-solo', epoch },
-    { type: 'tell-mode', mode: 'solo', epoch },
+    { type: 'emit-mode', mode: 'solo', epoch },
   )
 }
 
-function yieldTo(state: PrimaryState, config: CoreConfig): Transition<State> {
-  const ruling = primaryPeer(state, config)
+function yieldToPeer(state: PrimaryState, config: CoreConfig): Transition<State> {
+  const livePrimary = primaryPeer(state, config)
   // A primary with different settings cannot be loaded from, but this member must still step down.
-  if (ruling === undefined) return giveUp(state, config, 'higher-epoch')
-  const next = loadFrom(state, ruling, config, 'higher-epoch', state.epoch)
-  return { state: next.state, effects: [...standDown, ...next.effects] }
+  if (livePrimary === undefined) return stepDownAndFence(state, config, 'higher-epoch')
+  const next = loadFrom(state, livePrimary, config, 'higher-epoch', state.epoch)
+  return { state: next.state, effects: [...demotion, ...next.effects] }
 }

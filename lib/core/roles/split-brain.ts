@@ -12,10 +12,10 @@ import type { ReunionOutcome, Weight } from '../../api/events.js'
 import type { Epoch } from '../../util/branded.js'
 import type { Effect, Transition } from '../effect.js'
 import type { CoreConfig, FencedState, PeerView, PrimaryState, State } from '../state.js'
-import { chain, fence, go, loadFrom, primaryPeer, standDown, stay } from '../transition.js'
-import { takeBack } from './takeover.js'
+import { chain, demotion, fence, go, loadFrom, primaryPeer, stay } from '../transition.js'
+import { resumeAsPrimary } from './takeover.js'
 
-type Meeting = FencedState & { readonly met: Epoch }
+type SplitBrainState = FencedState & { readonly met: Epoch }
 
 /**
  * The peer, if both are solo primaries, or it was one until it detected this member. If either is
@@ -27,60 +27,62 @@ export function rivalOf(state: PrimaryState, config: CoreConfig): PeerView | und
   if (config.hasArbiter || mode === 'paired' || peer?.condition !== 'alive') return undefined
   const { presence } = peer
   if (presence.settings !== config.settings) return undefined
-  const isRuling = presence.role === 'primary' && presence.mode === 'solo'
-  return isRuling || presence.weight?.against === epoch ? peer : undefined
+  const isSoloPrimary = presence.role === 'primary' && presence.mode === 'solo'
+  return isSoloPrimary || presence.weight?.against === epoch ? peer : undefined
 }
 
 /** Becomes fenced and has the server count this member's work. */
-export function meet(
+export function enterSplitBrain(
   state: PrimaryState,
   { presence }: PeerView,
   config: CoreConfig,
 ): Transition<State> {
   const fenced = fence(state, state, config, 'reunion', state.epoch)
   const next: FencedState = { ...fenced.state, met: presence.epoch }
-  return go(next, ...standDown, ...fenced.effects, { type: 'weigh' })
+  return go(next, ...demotion, ...fenced.effects, { type: 'count-work' })
 }
 
 /** Whether the member is in a split brain whose winner is not known yet. */
-export function isMeeting(state: FencedState): state is Meeting {
+export function isInSplitBrain(state: FencedState): state is SplitBrainState {
   return state.met !== undefined
 }
 
-export function onWeighed(
-  state: Meeting,
+export function onWorkCounted(
+  state: SplitBrainState,
   { alone, from, whole }: Omit<Weight, 'against'>,
   config: CoreConfig,
 ): Transition<State> {
   return compare({ ...state, weight: { against: state.met, alone, from, whole } }, config)
 }
 
-export function onRivalHeard(state: Meeting, config: CoreConfig): Transition<State> {
-  const ruling = primaryPeer(state, config)
-  if (ruling !== undefined && ruling.presence.epoch > state.met) {
-    const loading = loadFrom(state, ruling, config, 'reunion', state.renounced)
-    return chain(go(state, told('yields', state)), () => loading)
+export function onRivalHeard(state: SplitBrainState, config: CoreConfig): Transition<State> {
+  const livePrimary = primaryPeer(state, config)
+  if (livePrimary !== undefined && livePrimary.presence.epoch > state.met) {
+    const loading = loadFrom(state, livePrimary, config, 'reunion', state.renounced)
+    return chain(go(state, emitOutcome('yields', state)), () => loading)
   }
   const role = state.peer?.presence.role
   // The rival stays primary until it has detected the split brain too.
   if (role === 'primary') return stay(state)
-  return role === 'fenced' ? compare(state, config) : goOn(state, config)
+  return role === 'fenced' ? compare(state, config) : continueAsWinner(state, config)
 }
 
 /** Picks the winner once both counts are known. The peer reaches the same result. */
-function compare(state: Meeting, config: CoreConfig): Transition<State> {
+function compare(state: SplitBrainState, config: CoreConfig): Transition<State> {
   const { weight, peer, history, epoch, met } = state
-  const theirs = peer?.presence.weight
-  if (weight === undefined || theirs?.against !== epoch || peer?.presence.epoch !== met)
+  const peerWeight = peer?.presence.weight
+  if (weight === undefined || peerWeight?.against !== epoch || peer?.presence.epoch !== met)
     return stay(state)
-  const isOneLine = peer.presence.history === history
-  const own = isOneLine ? workOf(weight, theirs) : weight.whole
-  const other = isOneLine ? workOf(theirs, weight) : theirs.whole
+  const isSameHistory = peer.presence.history === history
+  const own = isSameHistory ? workOf(weight, peerWeight) : weight.whole
+  const other = isSameHistory ? workOf(peerWeight, weight) : peerWeight.whole
   if (own > 0 && other > 0 && config.reunion === 'halt') {
-    return go({ ...decided(state), isHalted: true }, told('halts', state))
+    return go({ ...resolved(state), isHalted: true }, emitOutcome('halts', state))
   }
-  const isMore = own === other ? epoch > met : own > other
-  return isMore ? goOn(state, config) : go(decided(state), told('yields', state))
+  const isWinner = own === other ? epoch > met : own > other
+  return isWinner
+    ? continueAsWinner(state, config)
+    : go(resolved(state), emitOutcome('yields', state))
 }
 
 /**
@@ -92,7 +94,7 @@ function workOf(one: Weight, other: Weight): number {
 }
 
 /** Ends the resolution, but keeps `weight` in the heartbeats because the peer still needs it. */
-function decided({ met: _, ...state }: Meeting): FencedState {
+function resolved({ met: _, ...state }: SplitBrainState): FencedState {
   return state
 }
 
@@ -100,10 +102,12 @@ function decided({ met: _, ...state }: Meeting): FencedState {
  * Resumes as primary because this member won, or because the rival is lost or hung. In that case
  * the verdict allows it to run solo, as it did before they reconnected.
  */
-export function goOn(state: Meeting, config: CoreConfig): Transition<State> {
-  return chain(go(state, told('goes-on', state)), () => takeBack(state, config, 'reunion'))
+export function continueAsWinner(state: SplitBrainState, config: CoreConfig): Transition<State> {
+  return chain(go(state, emitOutcome('goes-on', state)), () =>
+    resumeAsPrimary(state, config, 'reunion'),
+  )
 }
 
-function told(outcome: ReunionOutcome, { epoch, weight, peer }: Meeting): Effect {
-  return { type: 'tell-reunion', outcome, epoch, own: weight, other: peer?.presence.weight }
+function emitOutcome(outcome: ReunionOutcome, { epoch, weight, peer }: SplitBrainState): Effect {
+  return { type: 'emit-split-brain', outcome, epoch, own: weight, other: peer?.presence.weight }
 }

@@ -10,20 +10,20 @@
 
 import type { ResyncReason, RoleCause, Verdict } from '../../api/events.js'
 import { millis } from '../../util/branded.js'
-import { claim, isSuperseded, mayClaim, noDelay, readFirst } from '../claims.js'
+import { claim, isSuperseded, mayClaim, noDelay, readIfUnknown } from '../claims.js'
 import type { Effect, Transition } from '../effect.js'
 import type { Event, RoleEvent } from '../event.js'
-import { emitResync, loseStep } from '../resync.js'
+import { emitResync, nextResync } from '../resync.js'
 import type { CoreConfig, LoadingState, Presence, StandbyState, State } from '../state.js'
 import {
   announce,
   assertNever,
-  common,
+  commonFields,
   emitRole,
   fence,
   go,
-  hasClaimed,
-  hasRenounced,
+  hasAbandonedClaim,
+  hasSteppedDown,
   isFresh,
   loadFrom,
   nextOwnEpoch,
@@ -31,8 +31,14 @@ import {
   recordOf,
   stay,
 } from '../transition.js'
-import { grantedEpoch, isNamedFor } from './granted-epoch.js'
-import { askForHandover, mayTake, refuse, refuseSwitchover, take } from './switchover.js'
+import { isOffer, offeredEpoch } from './offered-epoch.js'
+import {
+  acceptHandover,
+  declineOffer,
+  mayAcceptHandover,
+  refuseSwitchover,
+  revokeHandover,
+} from './switchover.js'
 import { takeOver, wouldHalt } from './takeover.js'
 
 export function onStandby(
@@ -44,35 +50,37 @@ export function onStandby(
     case 'heard':
       return onHeard(state, event, config)
     case 'found':
-      return onLost(state, event.verdict, event, config)
+      return onPrimaryLost(state, event.verdict, event, config)
     case 'stalled':
       return go({ ...state, distrustsBefore: event.seq })
     case 'link-up':
       return event.incarnation === state.primary ? go(state, { type: 'ask-resume' }) : stay(state)
     case 'resume-refused':
-      return renounce(state, 'refused', event, config)
+      return stepDownAndResync(state, 'refused', event, config)
     case 'load-failed':
-      return renounce(state, 'dropped', event, config)
+      return stepDownAndResync(state, 'dropped', event, config)
     case 'out-of-step':
-      return renounce(state, event.reason, event, config)
+      return stepDownAndResync(state, event.reason, event, config)
     case 'fenced':
-      return event.epoch === state.epoch ? renounce(state, 'asked', event, config) : stay(state)
+      return event.epoch === state.epoch
+        ? stepDownAndResync(state, 'asked', event, config)
+        : stay(state)
     case 'hung':
     case 'vouched':
-      // `presenceOf` derives the step-down request from the peer's condition.
+      // `presenceOf` derives the step-down request from `peer.hungIn`.
       return stay(state)
     case 'handed-over':
       return onHandedOver(state, event, config)
     case 'resume-asked':
       // The peer is standby in an epoch that it offered to this member: the hand-over was lost with
       // the previous link.
-      return isNamedFor(event.epoch, state.epoch, config)
-        ? refuse(state, event.epoch, config)
+      return isOffer(event.epoch, state.epoch, config)
+        ? declineOffer(state, event.epoch, config)
         : stay(state)
     case 'timer':
       if (event.name === 'steady') return go({ ...state, resyncs: 0 })
       if (event.name !== 'handover') return stay(state)
-      return state.handover ? askForHandover(state) : missHandover(state, config)
+      return state.handover ? revokeHandover(state) : onHandoverTimeout(state, config)
     case 'switchover-asked':
       return refuseSwitchover(state)
     case 'switchover-cancelled':
@@ -101,21 +109,21 @@ function onHeard(
   config: CoreConfig,
 ): Transition<State> {
   const { presence } = event
-  if (grantedEpoch(state.peer, state.epoch, config) !== undefined) {
-    return onNamed(state, event, config)
+  if (offeredEpoch(state.peer, state.epoch, config) !== undefined) {
+    return onOffer(state, event, config)
   }
-  if (presence.epoch > state.epoch) return leftBehind(state, config)
+  if (presence.epoch > state.epoch) return onSuperseded(state, config)
   // A primary that steps down from this epoch never went solo from it, so this member is in sync.
-  if (isGivenUp(state, presence)) return takeRenounced(state, event, config)
+  if (hasPeerSteppedDown(state, presence)) return takeOverAfterStepDown(state, event, config)
   if (presence.role !== 'primary') return stay(state)
-  if (presence.askRenounce === state.epoch) return renounce(state, 'asked', event, config)
-  const isOurs = presence.epoch === state.epoch && presence.inSync === config.incarnation
-  const isTaken = state.handover !== undefined && isOurs
-  return trust(isTaken ? { ...state, handover: undefined } : state, isOurs)
+  if (presence.askRenounce === state.epoch) return stepDownAndResync(state, 'asked', event, config)
+  const isConfirmed = presence.epoch === state.epoch && presence.inSync === config.incarnation
+  const isHandoverDone = state.handover !== undefined && isConfirmed
+  return trust(isHandoverDone ? { ...state, handover: undefined } : state, isConfirmed)
 }
 
 /** Takes over after a step-down. If the heartbeat may predate a stall, waits for the next one. */
-export function takeRenounced(
+export function takeOverAfterStepDown(
   state: StandbyState,
   event: Event,
   config: CoreConfig,
@@ -123,19 +131,20 @@ export function takeRenounced(
   const { peer, epoch } = state
   if (!isFresh(state)) return stay(state)
   const verdict = peer?.hungIn === undefined ? 'renounced' : 'hung'
-  const isClaimed = config.hasArbiter && peer !== undefined && hasClaimed(peer.presence, epoch)
-  return isClaimed ? claimRule(state, verdict, event, config) : takeOver(state, verdict, config)
+  const isClaimed =
+    config.hasArbiter && peer !== undefined && hasAbandonedClaim(peer.presence, epoch)
+  return isClaimed ? claimTakeover(state, verdict, event, config) : takeOver(state, verdict, config)
 }
 
 /** Whether the peer stepped down from this epoch or, after a hand-over, from the former one. */
-export function isGivenUp({ epoch, handover }: StandbyState, presence: Presence): boolean {
-  if (hasRenounced(presence, epoch)) return true
-  return handover !== undefined && hasRenounced(presence, handover.former)
+export function hasPeerSteppedDown({ epoch, handover }: StandbyState, presence: Presence): boolean {
+  if (hasSteppedDown(presence, epoch)) return true
+  return handover !== undefined && hasSteppedDown(presence, handover.former)
 }
 
 /** Ends the doubt after a stall, once a more recent heartbeat confirms this member as in sync. */
-function trust(state: StandbyState, isOurs: boolean): Transition<StandbyState> {
-  const isTrusted = state.distrustsBefore !== undefined && isFresh(state) && isOurs
+function trust(state: StandbyState, isConfirmed: boolean): Transition<StandbyState> {
+  const isTrusted = state.distrustsBefore !== undefined && isFresh(state) && isConfirmed
   return isTrusted ? go({ ...state, distrustsBefore: undefined }) : stay(state)
 }
 
@@ -145,7 +154,7 @@ function trust(state: StandbyState, isOurs: boolean): Transition<StandbyState> {
  * new link or requests a step-down. If the sender is lost, this member takes over. Stepping down
  * sooner would leave no primary if the sender has just died.
  */
-function onNamed(
+function onOffer(
   state: StandbyState,
   event: Extract<Event, { type: 'heard' }>,
   config: CoreConfig,
@@ -153,20 +162,21 @@ function onNamed(
   const { presence } = event
   if (presence.renounced >= presence.epoch) {
     // The peer also stepped down from the offered epoch, and nothing has been accepted since.
-    return takeRenounced(state, event, config)
+    return takeOverAfterStepDown(state, event, config)
   }
   const isAsked = presence.askRenounce === state.epoch
-  if (isAsked || state.distrustsBefore !== undefined) return refuse(state, presence.epoch, config)
+  if (isAsked || state.distrustsBefore !== undefined)
+    return declineOffer(state, presence.epoch, config)
   // Two windows, so that a verdict, which takes at most one, comes first.
   return go(state, { type: 'set-timer', name: 'handover', delay: millis(2 * config.window) })
 }
 
 /** Declines an offered epoch if its `hand-over` has not arrived although the sender is alive. */
-function missHandover(state: StandbyState, config: CoreConfig): Transition<State> {
+function onHandoverTimeout(state: StandbyState, config: CoreConfig): Transition<State> {
   const { peer } = state
-  const epoch = grantedEpoch(peer, state.epoch, config)
+  const epoch = offeredEpoch(peer, state.epoch, config)
   if (epoch === undefined || peer?.condition !== 'alive') return stay(state)
-  return peer.presence.renounced >= epoch ? stay(state) : refuse(state, epoch, config)
+  return peer.presence.renounced >= epoch ? stay(state) : declineOffer(state, epoch, config)
 }
 
 function onHandedOver(
@@ -174,9 +184,9 @@ function onHandedOver(
   event: Extract<Event, { type: 'handed-over' }>,
   config: CoreConfig,
 ): Transition<State> {
-  if (mayTake(state, event, config)) return take(state, event, config)
-  return isNamedFor(event.epoch, state.epoch, config)
-    ? refuse(state, event.epoch, config)
+  if (mayAcceptHandover(state, event, config)) return acceptHandover(state, event, config)
+  return isOffer(event.epoch, state.epoch, config)
+    ? declineOffer(state, event.epoch, config)
     : stay(state)
 }
 
@@ -184,39 +194,39 @@ function onHandedOver(
  * The peer reached a later epoch without this member, which may therefore lack accepted inputs or
  * released outputs, whether or not the peer is still primary.
  */
-export function leftBehind(state: StandbyState, config: CoreConfig): Transition<State> {
-  const ruling = primaryPeer(state, config)
-  const next = ruling
-    ? loadFrom(state, ruling, config, 'higher-epoch', state.epoch)
+export function onSuperseded(state: StandbyState, config: CoreConfig): Transition<State> {
+  const livePrimary = primaryPeer(state, config)
+  const next = livePrimary
+    ? loadFrom(state, livePrimary, config, 'higher-epoch', state.epoch)
     : fence(state, state, config, 'higher-epoch', state.epoch)
   return { state: next.state, effects: [{ type: 'stop-acknowledging' }, ...next.effects] }
 }
 
 /** Handles a verdict on the primary: claims, or takes over directly if there is no arbiter. */
-export function onLost(
+export function onPrimaryLost(
   state: StandbyState,
   verdict: Verdict,
   event: Event,
   config: CoreConfig,
 ): Transition<State> {
-  if (config.hasArbiter) return claimRule(state, verdict, event, config)
+  if (config.hasArbiter) return claimTakeover(state, verdict, event, config)
   return state.distrustsBefore === undefined
     ? takeOver(state, verdict, config)
-    : fenceBehind(state, config, 'peer-lost')
+    : fenceOutdated(state, config, 'peer-lost')
 }
 
 /**
  * Claims the primary role. This is safe even after a stall, because the record names this member
  * only if nobody continued without it. A primary that may be alive gets a head start.
  */
-function claimRule(
+function claimTakeover(
   state: StandbyState,
   verdict: Verdict | 'renounced',
   event: Event,
   config: CoreConfig,
 ): Transition<State> {
-  if (isSuperseded(state, config)) return fenceBehind(state, config, 'higher-epoch')
-  if (!mayClaim(state, config)) return readFirst(state)
+  if (isSuperseded(state, config)) return fenceOutdated(state, config, 'higher-epoch')
+  if (!mayClaim(state, config)) return readIfUnknown(state)
   if (wouldHalt(state, config)) return takeOver(state, verdict, config)
   const record = recordOf(state.history, nextOwnEpoch(state, config), config)
   const delay = verdict === 'unreachable' ? config.headStart : noDelay
@@ -224,23 +234,27 @@ function claimRule(
 }
 
 /** Fences a standby whose state may be outdated and that has no primary to load from yet. */
-function fenceBehind(state: StandbyState, config: CoreConfig, cause: RoleCause): Transition<State> {
+function fenceOutdated(
+  state: StandbyState,
+  config: CoreConfig,
+  cause: RoleCause,
+): Transition<State> {
   const next = fence(state, state, config, cause, state.epoch)
   return { state: next.state, effects: [{ type: 'stop-acknowledging' }, ...next.effects] }
 }
 
 /** Steps down from this epoch and requests a new transfer, at once or after the back-off. */
-function renounce(
+function stepDownAndResync(
   state: StandbyState,
   reason: ResyncReason,
   event: Event,
   config: CoreConfig,
 ): Transition<State> {
-  const lost = loseStep(reason, state.resyncs, event, config)
+  const lost = nextResync(reason, state.resyncs, event, config)
   const isHeldOff = lost.wait > 0
   const cause: RoleCause = reason === 'asked' ? 'renounced' : 'resync'
   const next: LoadingState = {
-    ...common(state),
+    ...commonFields(state),
     role: 'loading',
     phase: 'asking',
     primary: state.primary,

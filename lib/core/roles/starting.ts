@@ -9,16 +9,16 @@
  */
 
 import { epochOf, nextEpoch } from '../../util/branded.js'
-import { claim, keptRecord, readFirst } from '../claims.js'
+import { claim, keptRecord, readIfUnknown } from '../claims.js'
 import type { Effect, Transition } from '../effect.js'
 import type { Event, RoleEvent } from '../event.js'
-import { observes } from '../presence.js'
+import { isFromObserver } from '../presence.js'
 import type { CoreConfig, LoadingState, PairRecord, StartingState, State } from '../state.js'
 import {
   announce,
   assertNever,
   chain,
-  common,
+  commonFields,
   drawFrom,
   emitRole,
   go,
@@ -27,7 +27,7 @@ import {
   noEpoch,
   primaryPeer,
   recordOf,
-  soloEpoch,
+  soloPrimary,
   stay,
 } from '../transition.js'
 import { refuseSwitchover } from './switchover.js'
@@ -41,10 +41,10 @@ export function onStarting(
     case 'opened':
       return opened({ ...state, ...event.remembered }, config)
     case 'heard':
-      return lookAround(state, event, config)
+      return decideFromPeer(state, event, config)
     case 'found':
       // An observer in a restart loop must not restart the start window forever.
-      return state.peer && observes(state.peer.presence) ? stay(state) : listen(state, config)
+      return state.peer && isFromObserver(state.peer.presence) ? stay(state) : listen(state, config)
     case 'stalled':
       // Draw again: an echo from before the stall must not decide the draw.
       return go({ ...state, draw: drawFrom(event, config) })
@@ -87,7 +87,7 @@ export function startAgain(
   config: CoreConfig,
 ): Transition<State> {
   const next: StartingState = {
-    ...common(state),
+    ...commonFields(state),
     role: 'starting',
     phase: 'listening',
     draw: drawFrom(event, config),
@@ -100,12 +100,12 @@ export function startTimer({ startWindow }: CoreConfig): Effect {
 }
 
 function opened(state: StartingState, config: CoreConfig): Transition<State> {
-  const then = go(state, announce(state, config), startTimer(config))
-  return config.hasArbiter ? chain(then, readFirst) : then
+  const listening = go(state, announce(state, config), startTimer(config))
+  return config.hasArbiter ? chain(listening, readIfUnknown) : listening
 }
 
 /** Decides what to do from the peer's latest heartbeat. */
-export function lookAround(
+export function decideFromPeer(
   state: StartingState,
   event: Event,
   config: CoreConfig,
@@ -113,16 +113,16 @@ export function lookAround(
   const { peer } = state
   // A pending claim may still be granted, so its outcome comes first.
   if (peer?.condition !== 'alive' || state.claim !== undefined) return stay(state)
-  const ruling = primaryPeer(state, config)
-  if (ruling) return loadFrom(state, ruling, config, 'heard-primary', noEpoch)
+  const livePrimary = primaryPeer(state, config)
+  if (livePrimary) return loadFrom(state, livePrimary, config, 'heard-primary', noEpoch)
   const { role, settings, draw, drawEcho } = peer.presence
   // The observer's new incarnation may prove that the member being waited for is gone.
-  if (observes(peer.presence))
+  if (isFromObserver(peer.presence))
     return state.phase === 'waiting' ? listen(state, config) : stay(state)
   if (role === 'stopped') return stay(state)
   if (role !== 'starting' || settings !== config.settings) return wait(state)
   if (draw === 0n || drawEcho !== state.draw) return go({ ...state, phase: 'drawing' })
-  if (state.draw > draw) return wantHistory(state, event, config, 'draw-won')
+  if (state.draw > draw) return tryBeginHistory(state, event, config, 'draw-won')
   if (state.draw < draw) return wait(state)
   return go({ ...state, phase: 'drawing', draw: drawFrom(event, config) })
 }
@@ -141,16 +141,16 @@ function onStartWindow(state: StartingState, event: Event, config: CoreConfig): 
   const { peer } = state
   if (config.isObserver) return wait(state)
   // With a starting peer, the draw decides. A stopped peer or an observer counts as absent.
-  const isUnheard = peer?.condition !== 'alive' || observes(peer.presence)
-  if (!isUnheard && peer.presence.role !== 'stopped') return stay(state)
-  return wantHistory(state, event, config, 'first-up')
+  const isAbsent = peer?.condition !== 'alive' || isFromObserver(peer.presence)
+  if (!isAbsent && peer.presence.role !== 'stopped') return stay(state)
+  return tryBeginHistory(state, event, config, 'first-up')
 }
 
 /**
  * Begins or claims a new history if the record allows it. `onLoss` never overrides an arbiter.
  * Until its record has been read, the member tries again after each start window.
  */
-function wantHistory(
+function tryBeginHistory(
   state: StartingState,
   event: Event,
   config: CoreConfig,
@@ -159,19 +159,20 @@ function wantHistory(
   if (!config.hasArbiter) {
     if (cause === 'first-up' && !mayBegin(state, state.record, config) && config.onLoss === 'wait')
       return wait(state)
-    return begin(state, recordOfNew(state, event, config), config, cause)
+    return beginFromInit(state, newHistoryRecord(state, event, config), config, cause)
   }
   if (state.claim !== undefined) return stay(state)
   if (state.kept === undefined) return go(state, startTimer(config))
-  if (!mayBegin(state, keptRecord(state), config) || isWarned(state, config)) return wait(state)
-  return claim(state, { type: 'begin', cause }, recordOfNew(state, event, config), event)
+  if (!mayBegin(state, keptRecord(state), config) || isArbiterBehindFolder(state, config))
+    return wait(state)
+  return claim(state, { type: 'begin', cause }, newHistoryRecord(state, event, config), event)
 }
 
 /**
  * Whether the member's folder has a newer record than the arbiter, naming a possible holder of the
  * state. The arbiter has then lost data, and its record does not justify a new history.
  */
-function isWarned(state: StartingState, config: CoreConfig): boolean {
+function isArbiterBehindFolder(state: StartingState, config: CoreConfig): boolean {
   const { record } = state
   if (record === undefined || record.epoch <= (keptRecord(state)?.epoch ?? 0)) return false
   return !mayBegin(state, record, config)
@@ -213,20 +214,20 @@ function isPeerGone({ role, peer }: State): boolean {
  * The record of a new history. Its first epoch comes from the wall clock, so that even without a
  * durable record, receivers see a higher epoch than in earlier histories (docs/PROTOCOL.md#3).
  */
-function recordOfNew(state: StartingState, event: Event, config: CoreConfig): PairRecord {
+function newHistoryRecord(state: StartingState, event: Event, config: CoreConfig): PairRecord {
   const above = epochOf(Math.max(state.highest, Math.floor(event.wall)))
   return recordOf(newHistory(event), nextEpoch(above, config.self), config)
 }
 
 /** Becomes solo primary of a new history, starting from `init()`. */
-export function begin(
+export function beginFromInit(
   state: StartingState,
   record: PairRecord,
   config: CoreConfig,
   cause: 'draw-won' | 'first-up' | 'forced',
 ): Transition<State> {
   const { history, epoch } = record
-  const next = soloEpoch(state, history, epoch, config)
+  const next = soloPrimary(state, history, epoch, config)
   return go(
     next,
     { type: 'clear-timer', name: 'start' },
@@ -235,6 +236,6 @@ export function begin(
     { type: 'begin', history, epoch, over: 'nothing' },
     { type: 'open-gate' },
     emitRole(state, next, cause),
-    { type: 'tell-mode', mode: 'solo', epoch },
+    { type: 'emit-mode', mode: 'solo', epoch },
   )
 }

@@ -30,7 +30,7 @@ import type {
 } from '../state.js'
 import {
   announce,
-  common,
+  commonFields,
   emitRole,
   fence,
   go,
@@ -39,13 +39,13 @@ import {
   recordOf,
   stay,
 } from '../transition.js'
-import { isNamedFor } from './granted-epoch.js'
+import { isOffer } from './offered-epoch.js'
 
 /** Whether the standby is alive, connected, certainly in sync and not asked to step down. */
-function isClear(state: PrimaryState): boolean {
+function isStandbyReady(state: PrimaryState): boolean {
   const { mode, mirror, link, distrustsBefore, hasAsked } = state
-  const isThere = mirror !== undefined && link === mirror && isAlive(state, mirror)
-  return mode === 'paired' && isThere && distrustsBefore === undefined && !hasAsked
+  const isConnected = mirror !== undefined && link === mirror && isAlive(state, mirror)
+  return mode === 'paired' && isConnected && distrustsBefore === undefined && !hasAsked
 }
 
 /** Pauses input, so that everything already accepted can drain. */
@@ -54,21 +54,21 @@ export function beginSwitchover(
   event: Extract<Event, { type: 'switchover-asked' }>,
   config: CoreConfig,
 ): Transition<State> {
-  if (state.switchingSince !== undefined || !isClear(state)) return refuseSwitchover(state)
+  if (state.switchingSince !== undefined || !isStandbyReady(state)) return refuseSwitchover(state)
   if (config.hasArbiter && !mayClaim(state, config)) return refuseSwitchover(state)
   return go(
     { ...state, switchingSince: event.now },
     { type: 'set-timer', name: 'drain', delay: event.deadline },
-    { type: 'hold-intake' },
+    { type: 'pause-input' },
   )
 }
 
 export function refuseSwitchover(state: State): Transition<State> {
-  return go(state, tellSwitchover(state, 'not-possible', undefined))
+  return go(state, emitSwitchover(state, 'not-possible', undefined))
 }
 
 /** Cancels a running switchover. `endSwitchover` resumes input and reports the outcome. */
-export function giveSwitchoverUp(state: PrimaryState): Transition<State> {
+export function cancelSwitchover(state: PrimaryState): Transition<State> {
   return state.switchingSince === undefined
     ? stay(state)
     : go({ ...state, switchingSince: undefined })
@@ -82,40 +82,40 @@ export function onDrained(
 ): Transition<State> {
   const { switchingSince, mirror, peer } = state
   if (switchingSince === undefined || mirror === undefined || !peer) return stay(state)
-  const record = recordOfHeir(state, peer, config)
+  const record = handoverRecord(state, peer, config)
   if (!config.hasArbiter) return handOver(state, { switchingSince, mirror }, record, config)
-  if (!mayClaim(state, config)) return giveSwitchoverUp(state)
+  if (!mayClaim(state, config)) return cancelSwitchover(state)
   return claim(state, { type: 'hand-over' }, record, event)
 }
 
 /** The record after the switchover: the peer is primary, and both members are in sync. */
-function recordOfHeir(
+function handoverRecord(
   { history, highest }: PrimaryState,
   { incarnation, claimed }: PeerView,
   config: CoreConfig,
 ): PairRecord {
-  const heir = peerOf(config.self)
+  const successor = peerOf(config.self)
   const inSync = [
-    { member: heir, incarnation },
+    { member: successor, incarnation },
     { member: config.self, incarnation: config.incarnation },
   ]
   // The peer accepts no epoch below one that it has claimed.
-  const epoch = nextEpoch(epochOf(Math.max(highest, claimed)), heir)
-  return { history, epoch, primary: heir, inSync }
+  const epoch = nextEpoch(epochOf(Math.max(highest, claimed)), successor)
+  return { history, epoch, primary: successor, inSync }
 }
 
 /**
  * Hands over after the grant, if the switchover is still running with the same ready standby.
  * Otherwise returns undefined, which is safe because the record names both members as in sync.
  */
-export function handOverGranted(
+export function onHandoverGranted(
   state: PrimaryState,
   record: PairRecord,
   config: CoreConfig,
 ): Transition<State> | undefined {
   const { switchingSince, mirror } = state
-  const isMirror = record.inSync.some(({ incarnation }) => incarnation === mirror)
-  const isDue = isMirror && isClear(state)
+  const isRecorded = record.inSync.some(({ incarnation }) => incarnation === mirror)
+  const isDue = isRecorded && isStandbyReady(state)
   if (switchingSince === undefined || mirror === undefined || !isDue) return undefined
   return handOver(state, { switchingSince, mirror }, record, config)
 }
@@ -133,7 +133,7 @@ function handOver(
   const { epoch: former, history } = state
   const { epoch } = record
   const next: StandbyState = {
-    ...common(state),
+    ...commonFields(state),
     role: 'standby',
     primary: mirror,
     epoch,
@@ -161,7 +161,7 @@ function handOver(
  * Its heartbeat thread can do that even if its event loop hangs. A peer that has become primary has
  * left that epoch and ignores the request.
  */
-export function askForHandover(state: StandbyState): Transition<State> {
+export function revokeHandover(state: StandbyState): Transition<State> {
   const { handover } = state
   if (handover?.phase !== 'sent') return stay(state)
   return go({ ...state, handover: { ...handover, phase: 'asked' } })
@@ -178,20 +178,20 @@ export function endSwitchover(
 ): Transition<State> {
   const since = pendingSince(from)
   if (since === undefined) return { state, effects }
-  if (state.role === 'primary' && pendingSince(state) !== undefined && !isClear(state)) {
+  if (state.role === 'primary' && pendingSince(state) !== undefined && !isStandbyReady(state)) {
     return endSwitchover(from, { state: { ...state, switchingSince: undefined }, effects }, event)
   }
   // The nested step for a new incarnation of the peer may have reported the outcome already.
-  const isTold = effects.some((effect) => effect.type === 'tell-switchover')
-  if (isTold || pendingSince(state) !== undefined) return { state, effects }
-  const told = tellSwitchover(state, outcomeOf(from, state, event), elapsed(since, event.now))
+  const isReported = effects.some((effect) => effect.type === 'emit-switchover')
+  if (isReported || pendingSince(state) !== undefined) return { state, effects }
+  const report = emitSwitchover(state, outcomeOf(from, state, event), elapsed(since, event.now))
   if (from.role !== 'primary') {
-    return { state, effects: [{ type: 'clear-timer', name: 'handover' }, ...effects, told] }
+    return { state, effects: [{ type: 'clear-timer', name: 'handover' }, ...effects, report] }
   }
   // Resume input first, because a closing member must settle the inputs that it holds.
-  const released: Effect[] = [{ type: 'clear-timer', name: 'drain' }, { type: 'release-intake' }]
+  const released: Effect[] = [{ type: 'clear-timer', name: 'drain' }, { type: 'resume-input' }]
   if (state.claim?.purpose.type === 'hand-over') released.push({ type: 'withdraw-claim' })
-  return { state, effects: [...released, ...effects, told] }
+  return { state, effects: [...released, ...effects, report] }
 }
 
 function pendingSince(state: State): Instant | undefined {
@@ -207,36 +207,36 @@ function outcomeOf(from: State, to: State, event: Event): SwitchoverOutcome {
     return event.type === 'switchover-cancelled' ? 'cancelled' : 'standby-lost'
   }
   if (to.role === 'primary') return 'refused'
-  const rules = to.peer?.condition === 'alive' && to.peer.presence.role === 'primary'
-  return rules ? 'done' : 'unknown'
+  const isPeerPrimary = to.peer?.condition === 'alive' && to.peer.presence.role === 'primary'
+  return isPeerPrimary ? 'done' : 'unknown'
 }
 
-function tellSwitchover(
+function emitSwitchover(
   state: State,
   outcome: SwitchoverOutcome,
   tookMs: number | undefined,
 ): Effect {
   const epoch = 'epoch' in state ? state.epoch : noEpoch
-  return { type: 'tell-switchover', outcome, epoch, tookMs: tookMs ?? 0 }
+  return { type: 'emit-switchover', outcome, epoch, tookMs: tookMs ?? 0 }
 }
 
 /** Whether this standby is exactly where the `hand-over` says, and has not stalled. */
-export function mayTake(
+export function mayAcceptHandover(
   state: StandbyState,
   event: Extract<Event, { type: 'handed-over' }>,
   config: CoreConfig,
 ): boolean {
-  const isOurs = event.incarnation === state.primary && event.former === state.epoch
-  const isNext = isNamedFor(event.epoch, state.epoch, config)
+  const isFromPrimary = event.incarnation === state.primary && event.former === state.epoch
+  const isNext = isOffer(event.epoch, state.epoch, config)
   const isTrusted = state.distrustsBefore === undefined && event.isExact
-  return isOurs && isNext && isTrusted && event.epoch >= state.highest
+  return isFromPrimary && isNext && isTrusted && event.epoch >= state.highest
 }
 
 /**
  * Becomes primary by hand-over. It starts paired, because the former primary holds the same state
  * and follows.
  */
-export function take(
+export function acceptHandover(
   state: StandbyState,
   { epoch, incarnation: mirror }: Extract<Event, { type: 'handed-over' }>,
   config: CoreConfig,
@@ -247,7 +247,7 @@ export function take(
     incarnation: mirror,
   })
   const next: PrimaryState = {
-    ...common(state),
+    ...commonFields(state),
     role: 'primary',
     epoch,
     history,
@@ -267,14 +267,18 @@ export function take(
     { type: 'store-record', record },
     announce(next, config),
     { type: 'open-gate' },
-    { type: 'succeed', epoch, mirror },
+    { type: 'accept-hand-over', epoch, standby: mirror },
     emitRole(state, next, 'switchover'),
-    { type: 'tell-mode', mode: 'paired', epoch },
+    { type: 'emit-mode', mode: 'paired', epoch },
   )
 }
 
 /** Steps down from the offered `epoch`, which allows the former primary to take the role back. */
-export function refuse(state: StandbyState, epoch: Epoch, config: CoreConfig): Transition<State> {
+export function declineOffer(
+  state: StandbyState,
+  epoch: Epoch,
+  config: CoreConfig,
+): Transition<State> {
   const fenced = fence(state, state, config, 'renounced', epoch)
   const effects: readonly Effect[] = [
     { type: 'stop-acknowledging' },
@@ -284,12 +288,10 @@ export function refuse(state: StandbyState, epoch: Epoch, config: CoreConfig): T
 }
 
 /** Like `declineOffer`, for a member that has already stepped down from its own epoch. */
-export function renounceNamed<Of extends State & { readonly renounced: Epoch }>(
+export function stepDownFromOffer<Of extends State & { readonly renounced: Epoch }>(
   state: Of,
   epoch: Epoch,
   config: CoreConfig,
 ): Transition<State> {
-  return isNamedFor(epoch, state.renounced, config)
-    ? go({ ...state, renounced: epoch })
-    : stay(state)
+  return isOffer(epoch, state.renounced, config) ? go({ ...state, renounced: epoch }) : stay(state)
 }

@@ -9,12 +9,12 @@ import type { Suspect, Transition } from '../effect.js'
 import type { CoreConfig, FencedState, StandbyState, State } from '../state.js'
 import {
   announce,
-  common,
+  commonFields,
   emitRole,
   go,
   hungFrame,
   nextOwnEpoch,
-  soloEpoch,
+  soloPrimary,
 } from '../transition.js'
 
 /**
@@ -31,7 +31,7 @@ export function takeOver(
   if (suspect && config.onSuspect === 'halt') return halt(state, suspect.frameNo, config)
   const epoch = granted ?? nextOwnEpoch(state, config)
   const isGiven = verdict === 'renounced'
-  const next = { ...soloEpoch(state, state.history, epoch, config), isGiven }
+  const next = { ...soloPrimary(state, state.history, epoch, config), isGiven }
   return go(
     next,
     { type: 'stop-acknowledging' },
@@ -41,19 +41,19 @@ export function takeOver(
     { type: 'open-gate' },
     { type: 'take-over', epoch, verdict, suspect },
     emitRole(state, next, 'takeover', verdict === 'renounced' ? undefined : verdict),
-    { type: 'tell-mode', mode: 'solo', epoch },
+    { type: 'emit-mode', mode: 'solo', epoch },
   )
 }
 
 /** Resumes a former primary in a new epoch. Deliveries that it had started are in doubt. */
-export function takeBack(
+export function resumeAsPrimary(
   state: FencedState,
   config: CoreConfig,
   cause: 'takeover' | 'reunion' = 'takeover',
   granted?: Epoch,
 ): Transition<State> {
   const epoch = granted ?? nextOwnEpoch(state, config)
-  const next = soloEpoch(state, state.history, epoch, config)
+  const next = soloPrimary(state, state.history, epoch, config)
   return go(
     next,
     { type: 'store-record', record: next.record },
@@ -61,7 +61,7 @@ export function takeBack(
     { type: 'open-gate' },
     { type: 'take-over', epoch, verdict: 'renounced', suspect: undefined },
     emitRole(state, next, cause),
-    { type: 'tell-mode', mode: 'solo', epoch },
+    { type: 'emit-mode', mode: 'solo', epoch },
   )
 }
 
@@ -78,7 +78,7 @@ function suspectOf(state: StandbyState, config: CoreConfig): Suspect | undefined
 /** Applies `onSuspect: 'halt'`: stops before a frame that might hang this member too. */
 function halt(state: StandbyState, frameNo: number, config: CoreConfig): Transition<State> {
   const next: FencedState = {
-    ...common(state),
+    ...commonFields(state),
     role: 'fenced',
     epoch: state.epoch,
     history: state.history,
