@@ -1,109 +1,105 @@
-/**
- * The command line of a command, taken apart. What is wrong with it is a sentence, and an unknown
- * option is answered with the one that was probably meant.
- */
+/** Parses command lines, and reports usage errors with a suggestion for a misspelt name. */
 
 import { type ParseArgsConfig, parseArgs } from 'node:util'
 import { ConfigError, reasonOf } from '../api/errors.js'
+import { wrong } from '../config/check.js'
 import { printableBlock } from '../util/printable.js'
 
-/** What every command takes. */
-export const helpFlag = { help: { type: 'boolean', short: 'h', default: false } } as const
+/** Every command accepts these, even one whose output is always JSON. */
+export const commonFlags = {
+  json: { type: 'boolean', default: false },
+  help: { type: 'boolean', short: 'h', default: false },
+} as const
 
-/** Of a command that speaks nothing but JSON: taken all the same, as every other one takes it. */
-export const jsonAnyway = { json: { type: 'boolean', default: false } } as const
+export interface Bounds {
+  readonly default: number
+  readonly min: number
+  readonly max: number
+}
 
-type Parsed<Config extends ParseArgsConfig> = ReturnType<typeof parseArgs<Config>>
+/** Prints `message` and the usage, and exits with code 2. */
+export function exitWithUsage(message: string, usage: string): never {
+  console.error(`hotpair: ${printableBlock(message)}\n\n${usage}`)
+  process.exit(2)
+}
 
-/**
- * As `parseArgs` has it.
- *
- * @throws ConfigError
- */
-export function flagsIn<const Config extends ParseArgsConfig>(config: Config): Parsed<Config> {
+/** Returns the result of `parse`. A ConfigError from it ends the process as a usage error. */
+export function parseOrExit<Parsed>(parse: () => Parsed, usage: string): Parsed {
   try {
-    return parseArgs(config)
+    return parse()
   } catch (error) {
-    throw new ConfigError('arguments', sentenceOf(error, Object.keys(config.options ?? {})))
+    if (error instanceof ConfigError) return exitWithUsage(error.message, usage)
+    throw error
   }
 }
 
-function sentenceOf(error: unknown, names: readonly string[]): string {
-  const says = reasonOf(error)
-  const unknown = /^Unknown option '--([^']+)'/.exec(says)
-  // Node goes on about what begins with a dash and is no option, which nothing here does.
-  if (unknown === null) return says
-  const meant = nearest(unknown[1] ?? '', names)
-  return meant === undefined ? unknown[0] : `${unknown[0]}: did you mean --${meant}?`
+/** Like `parseArgs`, but throws ConfigError. */
+export function parseFlags<const Config extends ParseArgsConfig>(
+  config: Config,
+): ReturnType<typeof parseArgs<Config>> {
+  try {
+    return parseArgs(config)
+  } catch (error) {
+    throw new ConfigError('arguments', describeParseError(error, Object.keys(config.options ?? {})))
+  }
 }
 
-/** A whole number that stands behind `name`. */
-export function wholeNumber(
-  name: string,
-  given: string | undefined,
-  { usual, least, most }: { readonly usual: number; readonly least: number; readonly most: number },
-): number {
-  if (given === undefined) return usual
+function describeParseError(error: unknown, flags: readonly string[]): string {
+  const message = reasonOf(error)
+  // Drops the advice of Node.js on positional arguments that begin with a dash: we have none.
+  const unknown = /^Unknown option '--([^']+)'/.exec(message)
+  if (unknown === null) return message
+  const match = closestMatch(unknown[1] ?? '', flags)
+  return match === undefined ? unknown[0] : `${unknown[0]}: did you mean --${match}?`
+}
+
+/** The value of the integer option `name`. Throws ConfigError. */
+export function integerFlag(name: string, given: string | undefined, bounds: Bounds): number {
+  if (given === undefined) return bounds.default
   const number = /^\d+$/.test(given) ? Number(given) : Number.NaN
-  if (number >= least && number <= most) return number
-  const bounds = `a whole number from ${least} to ${most}`
-  throw new ConfigError(name, `${name} must be ${bounds}, not ${JSON.stringify(given)}`)
+  if (number >= bounds.min && number <= bounds.max) return number
+  const range = `a whole number from ${bounds.min} to ${bounds.max}`
+  throw new ConfigError(name, `${name} must be ${range}, not ${JSON.stringify(given)}`)
 }
 
-/* MERGED nearest.ts:
- * What somebody has probably meant who has misspelt the name of a command or an option.
- */
+/** An on/off key of a settings file; false if absent. Throws ConfigError. */
+export function flag(key: string, value: unknown): boolean {
+  if (value === undefined) return false
+  if (typeof value !== 'boolean') throw wrong(key, 'must be true or false', value)
+  return value
+}
 
-/** The one of `choices` that `word` is nearly, or begins; undefined where none is near. */
-export function nearest(word: string, choices: readonly string[]): string | undefined {
-  // One mistake in three letters: a fourth of all names would be near with more.
-  const most = Math.max(1, Math.floor(word.length / 3))
+/** The choice of which `typed` is a misspelling or a unique prefix, if there is one. */
+export function closestMatch(typed: string, choices: readonly string[]): string | undefined {
+  // One mistake per three letters. With more, a quarter of all names would match.
+  const maxDistance = Math.max(1, Math.floor(typed.length / 3))
   const [best] = choices
-    .map((choice) => ({ choice, distance: distanceOf(word, choice) }))
+    .map((choice) => ({ choice, distance: editDistance(typed, choice) }))
     .sort((one, other) => one.distance - other.distance)
-  if (best !== undefined && best.distance <= most) return best.choice
-  const longer = choices.filter((choice) => choice.startsWith(word))
-  return word.length > 1 && longer.length === 1 ? longer[0] : undefined
+  if (best !== undefined && best.distance <= maxDistance) return best.choice
+  const completions = choices.filter((choice) => choice.startsWith(typed))
+  return typed.length > 1 && completions.length === 1 ? completions[0] : undefined
 }
 
-/** Letters that are wrong, missing, too many, or have changed places with their neighbour. */
-function distanceOf(one: string, other: string): number {
-  let before: number[] = []
+/** Counts substitutions, insertions, deletions and swaps of adjacent letters. */
+function editDistance(one: string, other: string): number {
+  let twoAbove: number[] = []
   let above = Array.from({ length: other.length + 1 }, (_, index) => index)
   for (let row = 1; row <= one.length; row += 1) {
     const line = [row]
     for (let column = 1; column <= other.length; column += 1) {
       const isSame = one[row - 1] === other[column - 1]
       const isSwapped = one[row - 2] === other[column - 1] && one[row - 1] === other[column - 2]
-      const ways = [
+      const costs = [
         (above[column - 1] ?? 0) + (isSame ? 0 : 1),
         (above[column] ?? 0) + 1,
         (line[column - 1] ?? 0) + 1,
-        isSwapped && row > 1 && column > 1 ? (before[column - 2] ?? 0) + 1 : Number.MAX_VALUE,
+        isSwapped && row > 1 && column > 1 ? (twoAbove[column - 2] ?? 0) + 1 : Number.MAX_VALUE,
       ]
-      line.push(Math.min(...ways))
+      line.push(Math.min(...costs))
     }
-    before = above
+    twoAbove = above
     above = line
   }
   return above[other.length] ?? 0
-}
-
-/* MERGED refuse.ts:
- * How a command refuses to begin: one sentence, how it is called, exit code 2.
- */
-
-export function refuse(why: string, usage: string): never {
-  console.error(`hotpair: ${printableBlock(why)}\n\n${usage}`)
-  process.exit(2)
-}
-
-/** What `read` makes of the command line and the files that it names, or a refusal. */
-export function callOrRefuse<Call>(read: () => Call, usage: string): Call {
-  try {
-    return read()
-  } catch (error) {
-    if (error instanceof ConfigError) return refuse(error.message, usage)
-    throw error
-  }
 }

@@ -1,4 +1,7 @@
-/** Reads a settings file: one JSON object, with comments and trailing commas allowed. */
+/**
+ * Reads settings files (one JSON object, with comments and trailing commas allowed) and the secrets
+ * and tokens that they name. No message includes a secret, because messages end up in logs.
+ */
 
 import { getNodeValue, parseTree, printParseErrorCode, visit } from 'jsonc-parser'
 import { ConfigError } from '../api/errors.js'
@@ -15,20 +18,20 @@ import { printWarning } from './output.js'
  */
 export type Warn = (message: string) => void
 
-type Given = Readonly<Record<string, unknown>>
+export type SettingsObject = Readonly<Record<string, unknown>>
+
+/** The keys that `readSecrets` reads. */
+export const secretKeys = ['secret', 'secretFile'] as const
+const operatorKeys = ['listen', 'token', 'tokenFile', 'peer'] as const
 
 /** The parser is recursive. Valid settings nest four levels deep. */
 const maxDepth = 32
 const syntax = { allowTrailingComma: true }
 
-/**
- * What `check` makes of the object in the file at `path`.
- *
- * @throws ConfigError that names the file.
- */
+/** Parses the file and validates it with `check`. Throws a ConfigError that names the file. */
 export function readSettings<Settings>(
   path: string,
-  check: (given: Given, warn: Warn) => Settings,
+  check: (given: SettingsObject, warn: Warn) => Settings,
   warn: Warn = printWarning,
 ): Settings {
   const given = parseFile(path, warn)
@@ -40,7 +43,7 @@ export function readSettings<Settings>(
   }
 }
 
-function parseFile(path: string, warn: Warn): Given {
+function parseFile(path: string, warn: Warn): SettingsObject {
   const { text: saved, isValid } = decodeText(fileOf('--config', path, maxFileBytes.text))
   const text = saved.trimEnd()
   const fail = (problem: string): never => {
@@ -49,16 +52,16 @@ function parseFile(path: string, warn: Warn): Given {
   if (text === '') fail('is empty')
   validate(text, (problem) => fail(isValid ? problem : `${problem}; it ${encodingProblem}`))
   const tree = parseTree(text, [], syntax)
-  if (tree?.type !== 'object') return fail('must hold one JSON object')
+  if (tree?.type !== 'object') return fail('must contain one JSON object')
   // The parser's objects have no prototype; their clones are ordinary objects.
-  const given: Given = structuredClone(getNodeValue(tree))
+  const given: SettingsObject = structuredClone(getNodeValue(tree))
   // Undecodable bytes in a comment change nothing.
   if (!isValid && JSON.stringify(given).includes('\ufffd'))
     warn(`the file ${path} ${encodingProblem}`)
   return given
 }
 
-/** Fails at the first syntax error or duplicate key, both of which the parser would pass over. */
+/** Fails at the first syntax error or duplicate key, both of which the parser would ignore. */
 function validate(text: string, fail: (problem: string) => never): void {
   const open: Set<string>[] = []
   const enter = (): void => {
@@ -74,12 +77,12 @@ function validate(text: string, fail: (problem: string) => never): void {
       onArrayEnd: leave,
       onObjectProperty(key, _offset, _length, line) {
         if (open.at(-1)?.has(key))
-          fail(`has ${JSON.stringify(key)} twice, again in line ${line + 1}: remove one`)
+          fail(`has a duplicate key ${JSON.stringify(key)} at line ${line + 1}; remove one`)
         open.at(-1)?.add(key)
       },
       onError(code, offset, length, line, column) {
         const cause = syntaxCause(printParseErrorCode(code), text.slice(offset, offset + length))
-        fail(`is no JSON: ${cause} at column ${column + 1}, in line ${line + 1}`)
+        fail(`is not valid JSON: ${cause} at line ${line + 1}, column ${column + 1}`)
       },
     },
     syntax,
@@ -98,39 +101,30 @@ function syntaxCause(errorName: string, token: string): string {
   return `invisible character U+${invisible.toString(16).toUpperCase().padStart(4, '0')}`
 }
 
-/* MERGED secrets.ts:
- * Secrets in the file of a command: written there, or in a file of their own. Their values stay out
- * of every message, which may end up in a log.
- */
-
-/** The keys of `secretsOf`. */
-export const secretKeys = ['secret', 'secretFile'] as const
-
 /**
- * What stands under `secret` (one, or the one in use and the next one while it is being changed),
- * or in the file that `secretFile` names; none where neither is given. `prefix` is put before the
- * keys in messages.
+ * Returns the secrets given by `secret` (one, or two during a rotation) or by `secretFile`, or none
+ * if both keys are absent. Messages put `prefix` before the keys.
  *
  * @throws ConfigError
  */
-export function secretsOf(
+export function readSecrets(
   prefix: string,
   { secret, secretFile }: { readonly secret?: unknown; readonly secretFile?: unknown },
   warn: Warn,
 ): readonly string[] {
   const key = `${prefix}secret`
   if (secret !== undefined && secretFile !== undefined)
-    throw new ConfigError(key, `${key} stands beside ${prefix}secretFile: give one of them`)
+    throw new ConfigError(key, `set either ${key} or ${prefix}secretFile, not both`)
   if (secretFile !== undefined) return secretsInFile(`${prefix}secretFile`, secretFile, warn)
   if (secret === undefined) return []
   const list: readonly unknown[] = Array.isArray(secret) ? secret : [secret]
   if (list.length < 1 || list.length > 2)
-    throw new ConfigError(key, `${key} must be one secret, or two while it is being changed`)
+    throw new ConfigError(key, `${key} must be one secret, or two during a rotation`)
   for (const each of list) warnIfDubious(key, each, warn)
-  return list.map((each) => secretOf(key, each))
+  return list.map((each) => checkSecret(key, each))
 }
 
-function secretOf(key: string, given: unknown): string {
+function checkSecret(key: string, given: unknown): string {
   if (typeof given !== 'string') throw new ConfigError(key, `${key} must be a string`)
   if (given.length >= minSecretLength) return given
   const must = `must have at least ${minSecretLength} characters, not ${given.length}`
@@ -140,7 +134,7 @@ function secretOf(key: string, given: unknown): string {
 /** The secret in a file, followed by its raw form if that differs: see `NormalizedSecret`. */
 function secretsInFile(key: string, path: unknown, warn: Warn): readonly string[] {
   const bytes = fileOf(key, path, maxFileBytes.text)
-  const raw = secretOf(key, bytes.toString().replace(/\r?\n$/, ''))
+  const raw = checkSecret(key, bytes.toString().replace(/\r?\n$/, ''))
   const { text, isValid } = decodeText(bytes)
   const secret = text
     .trim()
@@ -164,7 +158,7 @@ function secretsInFile(key: string, path: unknown, warn: Warn): readonly string[
 export function tokenInFile(key: string, path: unknown): string {
   const { text, isValid } = decodeText(fileOf(key, path, maxFileBytes.text))
   if (!isValid) throw new ConfigError(key, `${key}: the file ${path} ${encodingProblem}`)
-  const token = secretOf(key, text.trim())
+  const token = checkSecret(key, text.trim())
   refuseUnsaid(`${key}: the token in ${path}`, token)
   return token
 }
@@ -188,19 +182,15 @@ const mistakes: readonly (readonly [pattern: RegExp, problem: string])[] = [
 /** What `openssl rand -base64 64` prints. */
 const wrappedBase64 = /^([A-Za-z\d+/]{60,76}\n)+[A-Za-z\d+/=]+$/
 
-/** Warns of a secret, token or password that is probably not what its owner meant. */
+/** Warns about a secret, token or password that is probably not what its owner meant. */
 export function warnIfDubious(subject: string, value: unknown, warn: Warn): void {
   if (typeof value !== 'string' || wrappedBase64.test(value)) return
   const [, problem] = mistakes.find(([pattern]) => pattern.test(value)) ?? []
   if (problem !== undefined) warn(`${subject} ${problem}`)
 }
 
-/* MERGED operator-section.ts: The `operator` section of a member's settings, for the member and for commands that query it. */
-
-const operatorKeys = ['listen', 'token', 'tokenFile', 'peer'] as const
-
-/** With `override` as the token, the token file is not read. */
-export function operatorOf(given: unknown, override?: string): OperatorOptions | undefined {
+/** The `operator` section of a member's file. An `override` token replaces the configured one. */
+export function operatorSection(given: unknown, override?: string): OperatorOptions | undefined {
   if (given === undefined) return undefined
   const { tokenFile, ...rest } = partsOf<Record<(typeof operatorKeys)[number], unknown>>(
     'operator',
@@ -210,6 +200,6 @@ export function operatorOf(given: unknown, override?: string): OperatorOptions |
   const token =
     override ??
     (tokenFile === undefined ? rest.token : tokenInFile('operator.tokenFile', tokenFile))
-  // Checked by `operatorSettings`, as what a program hands over.
+  // The caller validates this cast with `operatorSettings`.
   return { ...rest, ...(token !== undefined && { token }) } as OperatorOptions
 }

@@ -1,94 +1,98 @@
 #!/usr/bin/env node
-/**
- * `hotpair`: what an operator calls. It finds the command and hands it the rest of the line.
- *
- * Exit codes of all commands: 0 it is done, 1 the system refuses (of a replay: it differs), 2 the
- * call is wrong and nothing was begun, 3 no member answers.
- */
+/** The `hotpair` executable: loads the named command and passes it the remaining arguments. */
 
-import { nearest, refuse } from './args.js'
+import { closestMatch, exitWithUsage } from './args.js'
 
-type Command = (args: readonly string[]) => Promise<void> | void
+interface Command {
+  readonly summary: string
+  readonly load: () => Promise<(args: readonly string[]) => Promise<void> | void>
+}
 
 /**
- * Each with what it does; in the order in which an operator needs them. Only the one that is called
- * is loaded: the unit of a member is one of them, and shall be small and there at once.
+ * In the order of the help. Commands are loaded lazily because `unit` is one of them, and a unit
+ * process must start fast and stay small.
  */
-const commands: Readonly<Record<string, readonly [load: () => Promise<Command>, does: string]>> = {
-  status: [
-    async () => (await import('./commands/status.js')).statusCommand,
-    'shows both members: who rules, and whether the other one could',
-  ],
-  events: [
-    async () => (await import('./commands/events.js')).eventsCommand,
-    'shows what has happened, and what happens',
-  ],
-  switchover: [
-    async () => (await import('./commands/switchover.js')).switchoverCommand,
-    'has the other member rule',
-  ],
-  drill: [
-    async () => (await import('./commands/drill.js')).drillCommand,
-    'rehearses: the rule goes to the other member and back',
-  ],
-  doctor: [
-    async () => (await import('./commands/doctor.js')).doctorCommand,
-    'measures both hosts, and says which beat settings they bear',
-  ],
-  init: [
-    async () => (await import('./commands/init.js')).initCommand,
-    'writes the settings of a new pair',
-  ],
-  check: [
-    async () => (await import('./commands/check.js')).checkCommand,
-    'finds what is wrong in the settings of a pair',
-  ],
-  run: [
-    async () => (await import('./commands/run.js')).runCommand,
-    'runs a member with your application',
-  ],
-  record: [
-    async () => (await import('./commands/record.js')).recordCommand,
-    'shows what the arbiter keeps for a pair',
-  ],
-  replay: [
-    async () => (await import('./commands/replay.js')).replayCommand,
-    "goes through a member's journal, and finds what is not deterministic",
-  ],
-  unit: [
-    async () => (await import('./commands/unit.js')).unitCommand,
-    'runs the unit of a member as a process of its own',
-  ],
-  witness: [
-    async () => (await import('./commands/witness.js')).witnessCommand,
-    'keeps the records of pairs, as their arbiter',
-  ],
-  rebuild: [
-    async () => (await import('./commands/rebuild.js')).rebuildCommand,
-    'compiles the native addon for this machine',
-  ],
+const commands: Readonly<Record<string, Command>> = {
+  status: {
+    summary: 'Show the primary and whether the standby can take over',
+    load: async () => (await import('./commands/status.js')).statusCommand,
+  },
+  events: {
+    summary: 'List or follow the events of the members',
+    load: async () => (await import('./commands/events.js')).eventsCommand,
+  },
+  switchover: {
+    summary: 'Make the standby primary',
+    load: async () => (await import('./commands/switchover.js')).switchoverCommand,
+  },
+  drill: {
+    summary: 'Switch over and back, and report the timings',
+    load: async () => (await import('./commands/drill.js')).drillCommand,
+  },
+  doctor: {
+    summary: 'Measure both hosts and recommend heartbeat settings',
+    load: async () => (await import('./commands/doctor.js')).doctorCommand,
+  },
+  init: {
+    summary: 'Create the settings files for a new pair',
+    load: async () => (await import('./commands/init.js')).initCommand,
+  },
+  check: {
+    summary: 'Validate settings files',
+    load: async () => (await import('./commands/check.js')).checkCommand,
+  },
+  run: {
+    summary: 'Run a member with your application',
+    load: async () => (await import('./commands/run.js')).runCommand,
+  },
+  record: {
+    summary: "Print the arbiter's record for a pair",
+    load: async () => (await import('./commands/record.js')).recordCommand,
+  },
+  replay: {
+    summary: 'Replay a journal to find nondeterminism',
+    load: async () => (await import('./commands/replay.js')).replayCommand,
+  },
+  unit: {
+    summary: "Run a member's heartbeat unit as a separate process",
+    load: async () => (await import('./commands/unit.js')).unitCommand,
+  },
+  witness: {
+    summary: 'Run the built-in arbiter',
+    load: async () => (await import('./commands/witness.js')).witnessCommand,
+  },
+  rebuild: {
+    summary: 'Compile the native addon for this machine',
+    load: async () => (await import('./commands/rebuild.js')).rebuildCommand,
+  },
 }
 
 const usage = `usage: hotpair COMMAND [OPTION...]
 
+commands:
 ${Object.entries(commands)
-  .map(([name, [, does]]) => `  hotpair ${name.padEnd(10)} ${does}`)
+  .map(([name, { summary }]) => `  ${name.padEnd(10)}  ${summary}`)
   .join('\n')}
-  hotpair --help     says this; hotpair COMMAND --help says more
-  hotpair --version  says the version of the package
 
-exit codes: 0 done, 1 the system refuses or a replay differs, 2 the call is wrong, 3 no member
-answers`
+options:
+  --help      Show this help; use 'hotpair COMMAND --help' for a command
+  --version   Print the package version
+
+exit codes:
+  0  success
+  1  the operation or check failed
+  2  invalid arguments or settings
+  3  no member is reachable`
 
 const [name, ...rest] = process.argv.slice(2)
 const names = Object.keys(commands)
 const command = names.includes(name ?? '') ? commands[name ?? ''] : undefined
-if (command !== undefined) await (await command[0]())(rest)
+if (command !== undefined) await (await command.load())(rest)
 else if (name === '--help' || name === '-h') console.log(usage)
 else if (name === '--version') console.log((await import('../operator/version.js')).packageVersion)
-else if (name === undefined) refuse('a command is missing', usage)
+else if (name === undefined) exitWithUsage('missing command', usage)
 else {
-  const meant = nearest(name, names)
-  const hint = meant === undefined ? `there are ${names.join(', ')}` : `did you mean ${meant}?`
-  refuse(`'${name}' is no command of hotpair; ${hint}`, usage)
+  const match = closestMatch(name, names)
+  const hint = match === undefined ? '' : `; did you mean ${match}?`
+  exitWithUsage(`unknown command '${name}'${hint}`, usage)
 }

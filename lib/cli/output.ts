@@ -1,9 +1,16 @@
-/** Prints the lines of a command with control characters escaped. */
+/** Formats and prints the output of commands. Control characters are always escaped. */
 
+import type { Address } from '../config/addresses.js'
 import { printable, printableBlock } from '../util/printable.js'
 
+/** Prints each argument as exactly one line. */
 export function print(...lines: readonly string[]): void {
   console.log(lines.map(printable).join('\n'))
+}
+
+/** Prints one line of JSON. Bigints become decimal strings, as JSON numbers cannot hold them. */
+export function printJson(value: unknown): void {
+  print(JSON.stringify(value, (_, each) => (typeof each === 'bigint' ? String(each) : each)))
 }
 
 export function printError(message: string): void {
@@ -14,19 +21,18 @@ export function printWarning(message: string): void {
   printError(`warning: ${printable(message)}`)
 }
 
-/* MERGED reader.ts:
- * What says something again and again ends when nobody reads it any more, as behind `| head`.
- */
-
-export function endWithReader(): void {
+/** For commands that only report: exits when the reader has gone, as with `| head`. */
+export function exitOnClosedOutput(): void {
   process.stdout.on('error', () => process.exit())
 }
 
-/* MERGED columns.ts:
- * Rows of cells as lines of text, one cell below the other. Pure.
- */
+/** For long-running services, which must survive the loss of their log reader. */
+export function ignoreOutputErrors(): void {
+  for (const stream of [process.stdout, process.stderr]) stream.on('error', () => {})
+}
 
-export function inColumns(rows: readonly (readonly string[])[]): readonly string[] {
+/** Lays out rows as a table with left-aligned columns. */
+export function alignColumns(rows: readonly (readonly string[])[]): readonly string[] {
   const widthOf = (column: number) => Math.max(...rows.map((row) => row[column]?.length ?? 0))
   const widths = (rows[0] ?? []).map((_, column) => widthOf(column))
   return rows.map((row) =>
@@ -35,4 +41,23 @@ export function inColumns(rows: readonly (readonly string[])[]): readonly string
       .join('   ')
       .trimEnd(),
   )
+}
+
+/** Lays out rows that consist of a label and right-aligned numbers. */
+export function alignNumbers(rows: readonly (readonly string[])[]): readonly string[] {
+  const width = Math.max(...rows.map(([label = '']) => label.length))
+  return rows.map(
+    ([label = '', ...cells]) =>
+      label.padEnd(width) + cells.map((cell) => cell.padStart(11)).join(''),
+  )
+}
+
+/** `host:port`, with an IPv6 address in brackets. */
+export function formatAddress({ host, port }: Address): string {
+  return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`
+}
+
+/** Replaces a wildcard host, to which a client cannot connect, with the loopback address. */
+export function connectableUrl(url: string): string {
+  return url.replace('//0.0.0.0:', '//127.0.0.1:').replace('//[::]:', '//[::1]:')
 }

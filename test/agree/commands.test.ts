@@ -1,6 +1,6 @@
 /**
- * docs/CLI.md has every command with the options and the exit codes that its help names, each of
- * these options is taken, and every command has an example and `--json`.
+ * docs/CLI.md lists every command with the options and exit codes of its help. Each command
+ * accepts those options, and has an example and `--json`.
  */
 
 import { spawnSync } from 'node:child_process'
@@ -18,7 +18,7 @@ function hotpair(...args: string[]) {
   return spawnSync(process.execPath, [program, ...args], { encoding: 'utf8', timeout: 20_000 })
 }
 
-const commands = [...hotpair('--help').stdout.matchAll(/^ {2}hotpair (\w+)/gm)].map(
+const commands = [...hotpair('--help').stdout.matchAll(/^ {2}([a-z]+) {2}/gm)].map(
   ([, name = '']) => name,
 )
 
@@ -30,7 +30,7 @@ function sectionOf(name: string): string {
 
 /** The first cell of each row below the table's head. */
 function cellsBelow(section: string, head: string): readonly string[] {
-  const [, after = ''] = section.split(`\n| ${head} | meaning |\n`)
+  const [, after = ''] = section.split(`\n| ${head} | Meaning |\n`)
   return (after.split('\n\n')[0] ?? '').split('\n').map((row) => row.split('|')[1]?.trim() ?? '')
 }
 
@@ -42,7 +42,7 @@ function optionsIn(help: string): readonly string[] {
 }
 
 t.test('every command has its section, and no other has one', async (t) => {
-  t.ok(commands.length >= 4)
+  t.ok(commands.length >= 13)
   const sections = [...page.matchAll(/^## hotpair (\w+)$/gm)].map(([, name]) => name)
   t.same(sections.sort(), [...commands].sort())
 })
@@ -52,16 +52,16 @@ for (const name of commands) {
     const { stdout: help } = hotpair(name, '--help')
     const section = sectionOf(name)
     const options = optionsIn(help)
-    const documented = cellsBelow(section, 'option').flatMap((cell) =>
+    const documented = cellsBelow(section, 'Option').flatMap((cell) =>
       [...cell.matchAll(/`(--[^`]+)`/g)].map(([, option]) => option ?? ''),
     )
     t.same([...documented].sort(), [...options].sort(), 'the same options')
-    t.ok(options.includes('--json'), 'it speaks to programs')
-    t.match(help, new RegExp(`\nexamples?:\n {2}hotpair ${name} `), 'it shows how it is called')
+    t.ok(options.includes('--json'), 'it has JSON output')
+    t.match(help, new RegExp(`\nexamples?:\n {2}hotpair ${name} `), 'it has an example')
 
-    const [, codes = ''] = help.split('\nexit codes: ')
-    const inHelp = [...codes.matchAll(/(?:^|, )(\d) /g)].map(([, code]) => code)
-    const [, after = ''] = section.split('\n| exit code | means |\n')
+    const [, codes = ''] = help.split('\nexit codes:\n')
+    const inHelp = [...codes.matchAll(/^ {2}(\d) /gm)].map(([, code]) => code)
+    const [, after = ''] = section.split('\n| Exit code | Meaning |\n')
     const rows = (after.split('\n\n')[0] ?? '').matchAll(/^\| (\d) \|/gm)
     t.same(
       Array.from(rows, ([, code]) => code),
@@ -74,6 +74,6 @@ for (const name of commands) {
       const [flag = '', value] = option.split(' ')
       return value === undefined ? [flag] : [flag, '1']
     })
-    t.match(hotpair(name, ...all, '--help'), { status: 0, stdout: help }, 'all are taken')
+    t.match(hotpair(name, ...all, '--help'), { status: 0, stdout: help }, 'all are accepted')
   })
 }

@@ -1,8 +1,6 @@
-/**
- * What two quiet hosts on one switch measure in ten minutes, with changes.
- */
+/** Measurements of two idle hosts on one switch over ten minutes. */
 
-import type { Examined, Hosts } from '#lib/cli/commands/doctor-analysis.js'
+import type { Hosts, MeasuredHost } from '#lib/cli/commands/doctor-analysis.js'
 import type { Spans } from '#lib/operator/host-stats.js'
 import { night } from './statuses.js'
 
@@ -10,7 +8,7 @@ export const spans = (max: number, count = 6_000): Spans => ({ count, p50: 0.2, 
 
 const path = { sent: 6_000, heard: 6_000, lost: 0, jitterMs: spans(0.4) }
 
-const quiet: Examined = {
+const quiet: MeasuredHost = {
   pair: 'line-4',
   member: 'a',
   at: night,
@@ -28,19 +26,19 @@ const quiet: Examined = {
   node: '20.20.2',
 }
 
-export function hostsOf(a: Partial<Examined> = {}, b: Partial<Examined> = {}): Hosts {
+export function hostsOf(a: Partial<MeasuredHost> = {}, b: Partial<MeasuredHost> = {}): Hosts {
   return { a: { ...quiet, ...a }, b: { ...quiet, member: 'b', ...b } }
 }
 
-/** A link by which `lost` of 6,000 beats were lost by UDP. */
-export function linkOf(lost: number, jitter: number, trip: number): Examined['links'][number] {
+/** A link on which `lost` of 6,000 UDP heartbeats were lost. */
+export function linkOf(lost: number, jitter: number, trip: number): MeasuredHost['links'][number] {
   const udp = { ...path, heard: path.sent - lost, lost, jitterMs: spans(jitter) }
-  // What was lost comes again, after the system has waited for it.
+  // TCP retransmits a lost heartbeat after a timeout.
   const tcp = { ...path, jitterMs: spans(lost > 0 ? 240 : jitter) }
   return { udp, tcp, roundTripMs: { ...spans(8 * trip), p50: trip } }
 }
 
-export const deafLink: Examined['links'][number] = {
+export const deadLink: MeasuredHost['links'][number] = {
   udp: { ...path, heard: 0, jitterMs: spans(0, 0) },
   tcp: { ...path, heard: 0, jitterMs: spans(0, 0) },
   roundTripMs: spans(0, 0),

@@ -4,7 +4,7 @@ import t from 'tap'
 import { checkCommand } from '#lib/cli/commands/check.js'
 import { readSettings } from '#lib/cli/config-file.js'
 import { memberSettings } from '#lib/cli/member-config.js'
-import { clientsOf } from '#lib/cli/query.js'
+import { createClients } from '#lib/cli/query.js'
 import { fileSaver, savedForms } from '../saved-files.js'
 
 const save = fileSaver(t)
@@ -20,7 +20,7 @@ const noWarning = (message: string): never => {
 const read = (content: string | Buffer): object =>
   readSettings(save(content), (given) => given, noWarning)
 const hosts = (given: object, ...typed: string[]): string[] =>
-  clientsOf(given, typed, { HOTPAIR_URL: 'unused' }).map(({ url }) => url.host)
+  createClients(given, typed, { HOTPAIR_URL: 'unused' }).map(({ url }) => url.host)
 
 t.test('every saved form gives the same settings, secret and token', async (t) => {
   const text = '{ // one\n"a": "http://Straße", /* two\n*/ "b": ["\\"//",],\n}'

@@ -1,6 +1,4 @@
-/**
- * Sights of a pair that is well, as both members tell it over HTTP, and with changes.
- */
+/** The statuses of a healthy pair, as its members report them over HTTP. */
 
 import type { MemberStatus, PairStatus, UnreachableStatus } from '#lib/operator/status.js'
 import { pairHealthOf } from '#lib/operator/status.js'
@@ -33,7 +31,7 @@ const counts: MemberStatus['counts'] = {
 const span = { p50: 0.16, p99: 0.25, max: 0.3 }
 const link = { sent: 600, heard: 600, lost: 0, late: 0, roundTripMs: span, jitterMs: span }
 
-/** Member a rules since five minutes. */
+/** Member a has been primary for five minutes. */
 export const primary: MemberStatus = {
   version: 1,
   hotpair: '0.2.0',
@@ -49,7 +47,7 @@ export const primary: MemberStatus = {
   since: night - 300_000,
   cause: 'takeover',
   verdict: 'hung',
-  readiness: { isReady: true, because: 'member b is in sync in reign 7' },
+  readiness: { isReady: true, because: 'member b is in sync in epoch 7' },
   peer: { role: 'standby', epoch: 7, condition: 'alive', silentMs: 42, vouchAgeMs: 0 },
   isLinked: true,
   roundTripMs: 0.16,
@@ -78,8 +76,12 @@ export const primary: MemberStatus = {
     inDoubt: 2,
     tookMs: 1.4,
     phases: {
-      ...{ detectMs: 503, confirmMs: 2 },
-      ...{ fenceMs: 0.2, drainMs: 1, reconcileMs: 0.1, openMs: 0.1 },
+      detectMs: 503,
+      confirmMs: 2,
+      fenceMs: 0.2,
+      drainMs: 1,
+      reconcileMs: 0.1,
+      openMs: 0.1,
     },
   },
   lastEvent: 9,
@@ -94,20 +96,20 @@ export const standby: MemberStatus = {
   since: night - 290_000,
   cause: 'paired',
   verdict: undefined,
-  readiness: { isReady: true, because: 'member b is in sync with member a in reign 7' },
+  readiness: { isReady: true, because: 'member b is in sync with member a in epoch 7' },
   peer: { role: 'primary', epoch: 7, condition: 'alive', silentMs: 61, vouchAgeMs: 0 },
   unit: { place: 'process', pid: 4_712 },
   takeover: undefined,
   lastEvent: 5,
 }
 
-/** What a asks b and shows, with changes of either. */
+/** The pair as member a reports it, with changes to either member. */
 export function pairOf(
   a: Partial<MemberStatus> | UnreachableStatus = {},
   b: Partial<MemberStatus> | UnreachableStatus = {},
 ): PairStatus {
-  const change = (sight: MemberStatus, change: Partial<MemberStatus> | UnreachableStatus) =>
-    'unseen' in change ? change : { ...sight, ...change }
+  const change = (status: MemberStatus, change: Partial<MemberStatus> | UnreachableStatus) =>
+    'unseen' in change ? change : { ...status, ...change }
   const members = { a: change(primary, a), b: change(standby, b) }
   return {
     pair: 'line-4',

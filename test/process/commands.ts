@@ -1,6 +1,4 @@
-/**
- * Commands of an operator, run as processes of their own against members of this one.
- */
+/** Runs `hotpair` commands as child processes, against members in the test process. */
 
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -13,10 +11,10 @@ const program = fileURLToPath(new URL('../../../dist/cli/main.js', import.meta.u
 
 export interface Running {
   readonly child: ChildProcessWithoutNullStreams
-  /** What it has said so far. */
+  /** The output so far. */
   out: string
   err: string
-  /** When it has ended. */
+  /** Resolves when the process has exited. */
   readonly ended: Promise<{
     readonly code: number | null
     readonly out: string
@@ -24,7 +22,7 @@ export interface Running {
   }>
 }
 
-/** Of the environment of whoever runs the tests nothing is taken that a command would heed. */
+/** Keeps variables such as HOTPAIR_URL in the caller's environment from affecting a command. */
 const bare = { PATH: process.env['PATH'], TZ: 'UTC' }
 
 /** Starts `hotpair` with `args`; it is killed at the end of the test. */
@@ -32,13 +30,10 @@ export function start(t: Test, args: readonly string[], env: NodeJS.ProcessEnv =
   return follow(t, spawn(process.execPath, [program, ...args], { env: { ...bare, ...env } }))
 }
 
-/** What a command says at a terminal; it ends with the exit code of the command. */
+/** Runs a command in a pseudo-terminal and exits with its exit code. */
 const terminal = 'import os, pty, sys; sys.exit(os.waitstatus_to_exitcode(pty.spawn(sys.argv[1:])))'
 
-/**
- * The same at a terminal of its own: what is written to `child.stdin` is typed there, and all that
- * is shown is in `out`.
- */
+/** Like `start`, in a terminal: `child.stdin` is the keyboard, and `out` has all output. */
 export function startAtTerminal(t: Test, args: readonly string[]): Running {
   const command = ['-c', terminal, process.execPath, program, ...args]
   return follow(t, spawn('python3', command, { env: bare }))
@@ -61,27 +56,27 @@ function follow(t: Test, child: ChildProcessWithoutNullStreams): Running {
   return running
 }
 
-/** What a command says whose first look took longer than it waits: it has begun nothing. */
-const unseen = /has not answered within [24]000 ms/
-/** Looks that a busy machine may spoil in a row; if there are more, nobody ever answers. */
-const mostUnseen = 5
+/** The message of a command whose first status query timed out, so that it did nothing. */
+const timedOut = /has not answered within [24]000 ms/
+/** A busy machine may cause this many timeouts in a row. More mean that nothing will reply. */
+const maxAttempts = 5
 
-/** Runs it to its end, and anew where the members stood still while it looked at them. */
+/** Runs a command to completion, and retries if its first query timed out. */
 export async function hotpair(t: Test, args: readonly string[], env?: NodeJS.ProcessEnv) {
   for (let run = 1; ; run += 1) {
     const ended = await soon(start(t, args, env).ended, `hotpair ${args.join(' ')} has ended`)
-    if (run === mostUnseen || !unseen.test(ended.err)) return ended
+    if (run === maxAttempts || !timedOut.test(ended.err)) return ended
     t.comment(ended.err)
   }
 }
 
 /**
- * For a pair whose roles only a command may change: any thread of a busy machine may stand still
- * for a second, which must be neither silence nor a hang.
+ * For a pair whose roles only a command may change: any thread of a busy machine may stall for a
+ * second, which must not count as a failure.
  */
 export const patient = { windowMs: 2_500, startWindowMs: 2_500 } as const
 
-/** A whole pair whose members are served, and where: a's address first. */
+/** A pair in sync with both operator endpoints; `urls` has a's address first. */
 export async function openOperated(
   t: Test,
   options?: Parameters<typeof openServedPair>[1],

@@ -1,7 +1,4 @@
-/**
- * `hotpair doctor` against real members: all is well, something is not, and nobody is there. What
- * its advice is worth is tried in beat-settings.test.ts.
- */
+/** `hotpair doctor` against real members. beat-settings.test.ts tests its recommendations. */
 
 import t, { type Test } from 'tap'
 import { openServedPair } from '../operator/support.js'
@@ -20,34 +17,34 @@ async function openBoth(t: Test, windowMs: number) {
   return { ...pair, urls: { a, b } }
 }
 
-t.test('a pair that is well, as either member can tell', async (t) => {
+t.test('a healthy pair, through either member', async (t) => {
   const { urls } = await openBoth(t, 6_000)
   const { code, out, err } = await hotpair(t, ['doctor', urls.b, '--seconds', '1'])
   t.match([code, err], [0, ''])
-  t.match(out, /^OK {2}test bears heartbeatMs 20, windowMs 6000, hangAfterMs 6000\n/)
-  t.match(out, /\nadvice: heartbeatMs \d+, windowMs \d+, hangAfterMs \d+\n/)
-  t.match(out, /\na, for \d s .*\nb, for \d s .*\nNode\.js +(\S+) +\1\n/s)
+  t.match(out, /^OK {2}test: safe with heartbeatMs 20, windowMs 6000, hangAfterMs 6000\n/)
+  t.match(out, /\nrecommended: heartbeatMs \d+, windowMs \d+, hangAfterMs \d+\n/)
+  t.match(out, /\nmember a \(\d s\) .*\nmember b \(\d s\) .*\nNode\.js +(\S+) +\1\n/s)
   const both = [urls.a, urls.b, '--seconds', '1', '--json']
   const { isWell, wrong, hosts } = JSON.parse((await hotpair(t, ['doctor', ...both])).out)
   t.match([isWell, wrong, hosts], [true, { length: 0 }, { a: { member: 'a' }, b: { member: 'b' } }])
 })
 
-t.test('an event loop stands still for too long, and a member goes', async (t) => {
+t.test('a long event loop stall, and a missing member', async (t) => {
   const { second, b, urls } = await openBoth(t, 1_800)
   const word = new Int32Array(new SharedArrayBuffer(4))
-  const stand = setInterval(() => Atomics.wait(word, 0, 0, 650), 900)
-  t.teardown(() => clearInterval(stand))
+  const stall = setInterval(() => Atomics.wait(word, 0, 0, 650), 900)
+  t.teardown(() => clearInterval(stall))
   const { code, out } = await hotpair(t, ['doctor', urls.a, '--seconds', '2'])
-  clearInterval(stand)
-  t.match([code, out], [1, /^MEND {2}test: .*hangAfterMs is 1800, and must be \d+\n/s])
+  clearInterval(stall)
+  t.match([code, out], [1, /^FAIL {2}test: .*hangAfterMs is 1800, but must be at least \d+\n/s])
   await second.close()
   await b.close()
   const alone = await hotpair(t, ['doctor', urls.a, '--seconds', '1'])
-  const says = /^MEND {2}test: .*the host of b was not examined: .* nobody listens there\n/s
-  t.match(alone, { code: 1, out: says, err: '' })
+  const missing = /^FAIL {2}test: .*cannot measure member b: .* nobody listens there\n/s
+  t.match(alone, { code: 1, out: missing, err: '' })
 })
 
-t.test('nobody is there, or the call is wrong', async (t) => {
+t.test('no reachable member, or invalid arguments', async (t) => {
   t.match(await hotpair(t, ['doctor', '127.0.0.1:1']), { code: 3, out: '' })
   const refused = { code: 2, out: '', err: /--seconds must be a whole number from 1 to 86400/ }
   t.match(await hotpair(t, ['doctor', '--seconds', '0']), refused)

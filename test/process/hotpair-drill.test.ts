@@ -1,5 +1,5 @@
 /**
- * `hotpair drill` against real members that work: every input is answered once, whoever rules.
+ * `hotpair drill` against real members under load: every input is answered exactly once.
  */
 
 import t from 'tap'
@@ -10,7 +10,7 @@ t.setTimeout(300_000)
 
 const rounds = process.env['CI_LONG'] === '1' ? 1_000 : 5
 
-t.test('the rule goes there and back while both are fed, and nothing is lost', async (t) => {
+t.test('switching over and back under load loses nothing', async (t) => {
   const { first, second, outputs, urls } = await openOperated(t)
   let seq = 0
   const accepted: Promise<unknown>[] = []
@@ -36,21 +36,21 @@ t.test('the rule goes there and back while both are fed, and nothing is lost', a
   )
 })
 
-t.test('ended in the middle it gives the rule back first', async (t) => {
+t.test('an interrupted drill restores the primary', async (t) => {
   const { first, urls } = await openOperated(t)
   const running = start(t, ['drill', ...urls, '--rounds', '100000'])
   await eventually(() => first.role === 'standby', 'it has begun')
   running.child.kill('SIGINT')
   const { code, out } = await running.ended
-  t.match([code, out], [1, /^STOPPED {2}test: .*; a is primary: it was ended\n/])
+  t.match([code, out], [1, /^STOPPED {2}test: .*; a is primary: interrupted\n/])
   t.equal(first.role, 'primary')
 })
 
-t.test('it is not begun without a standby', async (t) => {
+t.test('it does not start without a standby', async (t) => {
   const { first, second, urls } = await openOperated(t)
   await second.close()
   await eventually(() => !first.status().readiness.isReady, 'a knows that it is alone')
-  const refused = { code: 1, out: /^REFUSED {2}test: no drill; a is primary: member b / }
+  const refused = { code: 1, out: /^REFUSED {2}test: no round completed; a is primary: member b / }
   t.match(await hotpair(t, ['drill', ...urls]), refused)
   t.match(await hotpair(t, ['drill', '127.0.0.1:1']), { code: 3, out: '' })
 })

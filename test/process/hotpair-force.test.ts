@@ -1,7 +1,4 @@
-/**
- * `hotpair switchover --force` against real members: what it shows, whom it asks, and when it does
- * nothing.
- */
+/** `hotpair switchover --force` against real members: its warning, confirmation and refusals. */
 
 import { serveOperator } from 'hotpair/operator'
 import t from 'tap'
@@ -13,21 +10,21 @@ t.setTimeout(300_000)
 
 const force = ['--to', 'b', '--force']
 
-t.test('a script says --yes, and an ordinary switchover names the way', async (t) => {
+t.test('a script passes --yes, and an ordinary switchover suggests --force', async (t) => {
   const { member, operator } = await openWaiting(t)
   const refused = await hotpair(t, ['switchover', operator.url])
   t.match(refused, {
     code: 1,
     out: '',
-    err: /now nobody is primary: start the member that is down/,
+    err: /now nobody is primary; start the member that is down/,
   })
   t.match(refused.err, "'hotpair switchover --to MEMBER --force'")
 
   const unasked = await hotpair(t, ['switchover', operator.url, ...force])
-  t.match(unasked, { code: 2, out: '', err: /there is no terminal: give --yes/ })
+  t.match(unasked, { code: 2, out: '', err: /needs a terminal .* pass --yes/ })
   const dry = await hotpair(t, ['switchover', operator.url, ...force, '--dry-run'])
   t.match(dry, { code: 0, out: /^member b would begin a new history from nothing/ })
-  t.equal(member.role, 'starting', 'nothing was begun')
+  t.equal(member.role, 'starting', 'nothing has changed')
 
   const reason = ['--reason', 'fire']
   const done = await hotpair(t, [
@@ -39,7 +36,7 @@ t.test('a script says --yes, and an ordinary switchover names the way', async (t
     '--json',
   ])
   t.match([done.code, JSON.parse(done.out)], [0, { isDone: true, to: 'b', epoch: member.epoch }])
-  t.match(done.err, /WARNING: a is not seen .*\nIf it rules, both will/)
+  t.match(done.err, /WARNING: no status from a .*\nIf a is still primary, this causes split brain/)
   t.equal(member.role, 'primary')
   const events = await hotpair(t, ['events', operator.url])
   t.match(events.out, /force of member b asked for by 127\.0\.0\.1: fire\n.*an operator forced it/)
@@ -49,25 +46,25 @@ t.test('a script says --yes, and an ordinary switchover names the way', async (t
 
 t.test('a person sees what may be lost, and names the member once more', async (t) => {
   const { a, b, second } = await openFenced(t)
-  const asked = async (answer: string) => {
+  const confirmWith = async (answer: string) => {
     const running = startAtTerminal(t, ['switchover', a.url, b.url, ...force])
     await eventually(() => running.out.includes('begin a new history: '), 'it asks')
     t.equal(second.role, 'fenced', 'and has done nothing before')
     running.child.stdin.write(`${answer}\n`)
     return soon(running.ended, 'it has ended')
   }
-  const no = await asked('a')
-  t.match(no, { code: 1, out: /nothing was begun: the answer was not b/ })
+  const no = await confirmWith('a')
+  t.match(no, { code: 1, out: /cancelled: the confirmation was not b/ })
   t.equal(second.role, 'fenced')
-  t.match((await asked('')).code, 1)
+  t.match((await confirmWith('')).code, 1)
 
-  const yes = await asked('b')
-  t.match(yes, { code: 0, out: /holds +\d+ frames +\d+ frames/ })
+  const yes = await confirmWith('b')
+  t.match(yes, { code: 0, out: /state +\d+ frames +\d+ frames/ })
   t.match(yes.out, /member b rules in reign \d+, and has begun a new history over a state of \d+/)
   t.equal(second.role, 'primary')
 })
 
-t.test('beside one that rules nobody is forced, though the members do not know it', async (t) => {
+t.test('force is refused while the peer is primary, even if the member cannot tell', async (t) => {
   const { member, operator, other } = await openWaiting(t, { isAlive: true })
   const theirs = await serveOperator(other, { listen: '127.0.0.1:0' })
   t.teardown(() => theirs.close())
@@ -77,11 +74,14 @@ t.test('beside one that rules nobody is forced, though the members do not know i
   t.same([member.role, other.role], ['starting', 'primary'])
 })
 
-t.test('a call that makes no sense, and a pair that works', async (t) => {
+t.test('invalid arguments, and a healthy pair', async (t) => {
   const { urls, first, second } = await openOperated(t)
   const wrong = (err: RegExp) => ({ code: 2, out: '', err })
-  t.match(await hotpair(t, ['switchover', '--force', '--yes']), wrong(/--force needs --to MEMBER/))
-  t.match(await hotpair(t, ['switchover', '--yes']), wrong(/--yes goes with --force/))
+  t.match(
+    await hotpair(t, ['switchover', '--force', '--yes']),
+    wrong(/--force requires --to MEMBER/),
+  )
+  t.match(await hotpair(t, ['switchover', '--yes']), wrong(/--yes requires --force/))
   const refused = await hotpair(t, ['switchover', urls[1], ...force, '--yes', '--json'])
   t.match([refused.code, JSON.parse(refused.out)], [1, { code: 'ERR_HOTPAIR_FORCE' }])
   t.same([first.role, second.role], ['primary', 'standby'])

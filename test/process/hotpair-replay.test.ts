@@ -1,10 +1,10 @@
 /**
- * `hotpair replay` as an engineer calls it: equal where a program is as it should be, and where it
- * is not, the frame, the place in the state and the culprit.
+ * `hotpair replay`: no difference for a deterministic application; otherwise the frame, the path in
+ * the state and the offending call.
  */
 
 import t, { type Test } from 'tap'
-import { wordsOf } from '#lib/cli/commands/replay.js'
+import { replayText } from '#lib/cli/commands/replay.js'
 import type { ReplayReport } from '#lib/replay/report.js'
 import { seenIn, seldom, till } from './programs/tills.js'
 import { hotpair, journalOf, moduleOf } from './replaying.js'
@@ -29,7 +29,7 @@ t.test('a deterministic program is replayed equal', async (t) => {
   const { code, out, err } = hotpair('--app', moduleOf('sound', 'default'), journal)
   t.match({ code, err }, { code: 0, err: '' })
   t.match(out, /line-4, member a, version 7, .*: 3,000 frames\n/)
-  t.match(out, /Two runs have made what the journal says/)
+  t.match(out, /Both runs match the journal/)
 })
 
 t.test('a clock in the state is named, with its line and the place in the state', async (t) => {
@@ -46,7 +46,7 @@ t.test('a clock in the state is named, with its line and the place in the state'
   })
 })
 
-t.test('chance that is seldom and only in the state is found at its frame', async (t) => {
+t.test('a rare random value that only affects the state is found at its frame', async (t) => {
   const journal = await journalOf('chance', 5_000)
   const difference = found(t, 'chance', journal)
   t.match(difference, {
@@ -59,7 +59,7 @@ t.test('chance that is seldom and only in the state is found at its frame', asyn
   t.ok(frameNo <= seldom, 'the first of them')
 })
 
-t.test('what is kept outside of the state shows when a run has loaded', async (t) => {
+t.test('data outside the state shows when a run is restored from a snapshot', async (t) => {
   const journal = await journalOf('order', 640, till({ names: seenIn(new Set()) }))
   const report = reportOn(t, 'order', journal)
   t.match(report.replayed[0]?.difference, {
@@ -69,12 +69,12 @@ t.test('what is kept outside of the state shows when a run has loaded', async (t
     calls: { length: 0 },
     runs: [{ outputs: [{ text: /^60: article-7 / }] }, { outputs: [{ text: /^60: article-9 / }] }],
   })
-  const words = wordsOf(report)
-  t.match(words, /Two runs differ at frame 30\.\n {2}input 30 of "s", .*, 9 bytes: "article-3"\n/)
-  t.match(words, /process\(\) keeps something outside of it/)
+  const text = replayText(report)
+  t.match(text, /The runs differ at frame 30\.\n {2}input 30 of "s", .*, 9 bytes: "article-3"\n/)
+  t.match(text, /process\(\) keeps data outside the state/)
 })
 
-t.test('another version departs from the journal, and with both the place is known', async (t) => {
+t.test('another version differs from the journal, and both versions show where', async (t) => {
   const journal = await journalOf('dearer', 100)
   t.match(found(t, 'dearer', journal), {
     between: 'journal',
@@ -96,10 +96,10 @@ t.test('two journals are compared, with an application and without', async (t) =
     till({ at: (now) => (now % 1_000 === 495 ? 0 : now) }),
   )
   const same = hotpair(one, await journalOf('same', 900))
-  t.match(same, { code: 0, out: /say the same of 900 frames that both have/ })
+  t.match(same, { code: 0, out: /match in their 900 common frames/ })
   const { code, out } = hotpair('--app', moduleOf('sound'), one, other)
   t.equal(code, 1)
-  t.match(out, /The states of the members differed after frame 500\.\n/)
-  t.match(out, /Replay of .*one\.journal:\nTwo runs have made what the journal says/)
-  t.match(out, /Replay of .*other\.journal:\nAfter frame 500 the state is another one/)
+  t.match(out, /The members' states differ after frame 500\.\n/)
+  t.match(out, /Replay of .*one\.journal:\nBoth runs match the journal/)
+  t.match(out, /Replay of .*other\.journal:\nThe state differs from the journal after frame 500/)
 })

@@ -1,7 +1,4 @@
-/**
- * From nothing to a pair by commands alone: `hotpair init`, `check`, `run`; and one that is ended
- * in order leaves the rule to the other one.
- */
+/** A pair set up with `hotpair init`, `check` and `run`, and its handover on a clean shutdown. */
 
 import { execFileSync } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
@@ -20,7 +17,7 @@ function folderOf(t: Test): string {
   return folder
 }
 
-/** Who stands still for a second on a busy machine must not lose its role. */
+/** A member that stalls for a second on a busy machine must not lose its role. */
 const times = '"windowMs": 2500, "startWindowMs": 2500,'
 
 /** The files of `hotpair init`, with ports that are free. */
@@ -29,7 +26,11 @@ async function begin(t: Test) {
   const port = await freePorts(6, [])
   const addresses = [`127.0.0.1:${port}`, `127.0.0.1:${port + 2}`]
   const written = await hotpair(t, ['init', 'line-4', ...addresses, '--folder', folder])
-  t.match(written, { code: 0, out: /^written: .*a\.jsonc, .*\n\n1\. /, err: '' })
+  t.match(written, {
+    code: 0,
+    out: /^created .*a\.jsonc\n(created .*\n){4}\nNext steps:\n1\. /,
+    err: '',
+  })
   const files = [join(folder, 'a.jsonc'), join(folder, 'b.jsonc')] as const
   for (const path of files) {
     const text = readFileSync(path, 'utf8')
@@ -39,12 +40,12 @@ async function begin(t: Test) {
   const module = join(folder, 'counter.mjs')
   t.match(written.out, `hotpair run ${module} --config`)
   writeFileSync(module, readFileSync(module, 'utf8').replace('1000)', '20)'))
-  const asked = [`127.0.0.1:${port + 4}`, '--token-file', join(folder, 'token')]
-  return { folder, files, module, asked }
+  const endpoint = [`127.0.0.1:${port + 4}`, '--token-file', join(folder, 'token')]
+  return { folder, files, module, endpoint }
 }
 
-t.test('two members that were begun, checked and run by commands are a pair', async (t) => {
-  const { folder, files, module, asked } = await begin(t)
+t.test('init, check and run set up a working pair', async (t) => {
+  const { folder, files, module, endpoint } = await begin(t)
   t.equal(statSync(join(folder, 'secret')).mode & 0o777, 0o600)
   t.match(await hotpair(t, ['init', 'x', '--folder', folder]), {
     code: 1,
@@ -57,21 +58,27 @@ t.test('two members that were begun, checked and run by commands are a pair', as
     files[1],
     readFileSync(files[1], 'utf8').replace('"arbiter": "none",', `${notify} $&`),
   )
-  t.match(await hotpair(t, ['check', ...files]), { code: 0, out: /will do\n$/ })
+  t.match(await hotpair(t, ['check', ...files]), {
+    code: 0,
+    out: /^OK {2}.*a\.jsonc and .*b\.jsonc\n$/,
+  })
 
   const a = start(t, ['run', module, '--config', files[0]])
   await eventually(() => a.out.includes('count 1\n'), 'a works')
   const b = start(t, ['run', module, '--config', files[1], '--json'])
   await eventually(() => b.out.includes('"role":"standby"'), 'b stands by')
-  t.match(await hotpair(t, ['status', ...asked]), { code: 0, out: /a is primary, b can take over/ })
+  t.match(await hotpair(t, ['status', ...endpoint]), {
+    code: 0,
+    out: /a is primary, b can take over/,
+  })
   t.match(a.out, /^limit: arbiter 'none': two members .* may both rule\nlimit: the record is kept/)
   t.match(b.out, /^{"type":"limit","says":"arbiter 'none': /)
 
   const guess = join(folder, 'guess')
   writeFileSync(guess, 'no token of this pair')
-  await hotpair(t, ['status', asked[0] ?? '', '--token-file', guess])
-  const told = /operator +127\.0\.0\.1 was turned away: a token is needed\n/
-  await eventually(() => told.test(a.out), 'what operators do is among the events')
+  await hotpair(t, ['status', endpoint[0] ?? '', '--token-file', guess])
+  const rejected = /operator +127\.0\.0\.1 was turned away: a token is needed\n/
+  await eventually(() => rejected.test(a.out), 'what operators do is among the events')
 
   a.child.kill('SIGTERM')
   t.match(await soon(a.ended, 'a has ended'), { code: 0, err: '' })
@@ -92,21 +99,21 @@ t.test('two members that were begun, checked and run by commands are a pair', as
   t.match(await soon(b.ended, 'b has ended'), { code: 0, err: '' })
   const roles = readFileSync(join(folder, 'roles'), 'utf8')
   t.match(roles, /^b: line-4 b standby paired \d+\nb: line-4 b primary takeover \d+\n/m)
-  t.match(roles, /^b: line-4 b stopped closed \d+\n$/m, 'the last one is told too')
+  t.match(roles, /^b: line-4 b stopped closed \d+\n$/m, 'the last change is reported too')
 })
 
-t.test('the folder of a pair is made, and what is to be typed can be typed', async (t) => {
+t.test('init creates the folder, and quotes the commands that it suggests', async (t) => {
   const folder = join(folderOf(t), "it's line 4")
   const { code, out, err } = await hotpair(t, ['init', 'line-4', '--folder', folder])
   t.match({ code, err }, { code: 0, err: '' })
-  const [, typed] = /^3\. hotpair status --config (.*)$/m.exec(out) ?? []
-  const said = execFileSync('/bin/sh', ['-c', `printf %s ${typed}`], { encoding: 'utf8' })
-  t.equal(said, join(folder, 'a.jsonc'))
+  const [, typed] = /^4\. Check the pair: hotpair status --config (.*)$/m.exec(out) ?? []
+  const path = execFileSync('/bin/sh', ['-c', `printf %s ${typed}`], { encoding: 'utf8' })
+  t.equal(path, join(folder, 'a.jsonc'))
   const none = ['init', 'line-4', '--folder', join(folder, 'not', 'there')]
   t.match(await hotpair(t, none), { code: 1, err: /ENOENT.*mkdir/ }, 'none above it')
 })
 
-t.test('of what the application throws its author sees the line', async (t) => {
+t.test('an error in the application is printed with its stack', async (t) => {
   const { folder, files } = await begin(t)
   const faulty = join(folder, 'faulty.mjs')
   const feed = `export async function feed(member) {
@@ -130,7 +137,7 @@ t.test('of what the application throws its author sees the line', async (t) => {
   t.match(await hotpair(t, ['run', faulty, '--config', files[0], '--quiet']), {
     code: 1,
     out: '',
-    err: /^ReferenceError: missing.*faulty\.mjs:2:.*hotpair: the member has stopped by itself: /s,
+    err: /^ReferenceError: missing.*faulty\.mjs:2:.*hotpair: the member stopped unexpectedly: /s,
   })
 })
 
@@ -194,8 +201,8 @@ t.test('a program that is not there is refused beforehand', async (t) => {
 t.test('what cannot be run is refused with its reason', async (t) => {
   const { folder, files, module } = await begin(t)
   const refused = (err: RegExp) => ({ code: 2, out: '', err })
-  t.match(await hotpair(t, ['run', module]), refused(/give --config FILE/))
-  t.match(await hotpair(t, ['run', '--config', files[0]]), refused(/give one module, not 0/))
+  t.match(await hotpair(t, ['run', module]), refused(/missing --config FILE/))
+  t.match(await hotpair(t, ['run', '--config', files[0]]), refused(/expected one module, got 0/))
   const missing = join(folder, 'missing.mjs')
   t.match(await hotpair(t, ['run', missing, '--config', files[0]]), refused(/cannot be loaded/))
   const empty = join(folder, 'empty.mjs')
@@ -207,8 +214,30 @@ t.test('what cannot be run is refused with its reason', async (t) => {
   t.match(await hotpair(t, ['run', module, '--config', files[0]]), { code: 1, err: /^hotpair: / })
 
   writeFileSync(files[1], readFileSync(files[1], 'utf8').replace('"b",', '"a",'))
-  const both = { code: 1, out: /will not do:\n {2}both are member a/ }
+  const both = { code: 1, out: /^FAIL .*:\n {2}both files are for member a/ }
   t.match(await hotpair(t, ['check', ...files]), both)
+})
+
+t.test('run prints a working URL of the status page, without the token', async (t) => {
+  const { folder, files, module } = await begin(t)
+  const token = readFileSync(join(folder, 'token'), 'utf8').trim()
+  for (const path of files) {
+    const text = readFileSync(path, 'utf8')
+    writeFileSync(path, text.replace(/"listen": ".*"/, '"listen": "127.0.0.1:0"'))
+  }
+  const a = start(t, ['run', module, '--config', files[0]])
+  const b = start(t, ['run', module, '--config', files[1], '--json'])
+  for (const [running, line] of [
+    [a, /^status page: (.*)\n/m],
+    [b, /^{"type":"status-page","url":"(.*)"}\n/m],
+  ] as const) {
+    await eventually(() => line.test(running.out), 'the URL is printed')
+    const [, url = ''] = line.exec(running.out) ?? []
+    t.match(url, /^http:\/\/127\.0\.0\.1:[1-9]\d*\/$/)
+    const page = await fetch(url)
+    t.match([page.status, await page.text()], [200, /<html/])
+    t.notMatch(running.out + running.err, token)
+  }
 })
 
 t.test('init keeps an existing counter.mjs', async (t) => {

@@ -1,7 +1,4 @@
-/**
- * `hotpair status` against real members: the answer is in the first line and in the exit code,
- * whoever of the two can be asked.
- */
+/** `hotpair status` against real members: the first line and the exit code have the result. */
 
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
@@ -29,26 +26,26 @@ t.test('a takeover would succeed, until there is nobody to take over', async (t)
   await second.close()
   await b.close()
   await eventually(() => !first.status().readiness.isReady, 'a knows that it is alone')
-  const alone = /^AT RISK {2}test: a is primary, b CANNOT take over: member b .*unusual/s
+  const alone = /^AT RISK {2}test: a is primary, b CANNOT take over: member b .*warnings/s
   t.match(await hotpair(t, ['status', atA]), { code: 1, out: alone, err: '' })
-  // The one that does not answer is named with what was wrong, and the other one tells the rest.
+  // The unreachable member is named with the cause, and its peer supplies the status.
   const silent = `  ${atB} cannot be asked: nobody listens there`
   t.match(await hotpair(t, ['status', '--url', atB, '--url', atA]), { code: 1, out: alone })
   t.match((await hotpair(t, ['status', atB, atA])).out, silent)
-  const nobody = { code: 3, out: '', err: `hotpair: no member answers\n${silent}\n` }
+  const nobody = { code: 3, out: '', err: `hotpair: no member is reachable\n${silent}\n` }
   t.same(await hotpair(t, ['status', atB]), nobody)
   const inJson = { ...nobody, out: `${JSON.stringify({ failures: [silent.trim()] })}\n`, err: '' }
   t.same(await hotpair(t, ['status', atB, '--json']), inJson)
 })
 
-t.test('with --watch it looks again, and outlives whom it asks', async (t) => {
+t.test('--watch refreshes, and outlives the members', async (t) => {
   const { first, second, a, urls } = await openOperated(t)
   const watch = start(t, ['status', urls[0], '--watch'])
-  await eventually(() => watch.out.includes('a is primary'), 'the first look')
-  await soon(first.switchover(), 'b rules')
-  await eventually(() => watch.out.includes('b is primary, a can take over'), 'a later look')
+  await eventually(() => watch.out.includes('a is primary'), 'the first report')
+  await soon(first.switchover(), 'b is primary')
+  await eventually(() => watch.out.includes('b is primary, a can take over'), 'a later report')
   await Promise.all([first.close(), second.close(), a.close()])
-  await eventually(() => watch.out.includes('no member answers'), 'nobody is left')
+  await eventually(() => watch.out.includes('no member is reachable'), 'nobody is left')
   t.equal(watch.child.exitCode, null)
 })
 
@@ -59,24 +56,24 @@ t.test('a token is taken from a file or the environment', async (t) => {
   const file = join(folder, 'token')
   writeFileSync(file, `${token}\n`)
   const { urls } = await openOperated(t, { token })
-  const without = { code: 3, out: '', err: /refuses: a token is needed: give it by --token-file/ }
+  const without = { code: 3, out: '', err: /refuses: a token is needed; pass it with --token-file/ }
   t.match(await hotpair(t, ['status', urls[0]]), without)
   t.match(await hotpair(t, ['status', urls[0], '--token-file', file]), { code: 0, err: '' })
   t.match(await hotpair(t, ['status', urls[0]], { HOTPAIR_TOKEN_FILE: file }), { code: 0 })
   t.match(await hotpair(t, ['status', urls[0]], { HOTPAIR_TOKEN: token }), { code: 0 })
 })
 
-t.test('another token than that of the members is told from none', async (t) => {
+t.test('a wrong token is distinguished from a missing one', async (t) => {
   const { urls } = await openOperated(t, { token: 'sixteen and more characters' })
-  const err = /refuses: it wants another token than it was shown: give it by --token-file/
+  const err = /refuses: it wants another token than it was shown; pass it with --token-file/
   const shown = { HOTPAIR_TOKEN: 'the token of another pair' }
   t.match(await hotpair(t, ['status', urls[0]], shown), { code: 3, err })
-  // Asked again and again, the member would shut everybody on this host out.
+  // Retrying would make the member lock out this whole host.
   t.match(await hotpair(t, ['status', urls[0], '--watch'], shown), { code: 3, err })
   t.match(await hotpair(t, ['events', urls[0], '--follow'], shown), { code: 3, err })
 })
 
-t.test('what answers and is no member is told as such', async (t) => {
+t.test('a service that is not a member is reported as such', async (t) => {
   const answers: Readonly<Record<string, string>> = {
     '/status': '{"status":"UP"}',
     '/events': '<p>',
@@ -88,13 +85,13 @@ t.test('what answers and is no member is told as such', async (t) => {
   const port = await new Promise<number>((resolve) => {
     server.listen(0, '127.0.0.1', () => resolve(Number(Object(server.address()).port)))
   })
-  const err = /no member answers\n {2}127\.0\.0\.1:\d+ does not answer as a member does/
+  const err = /no member is reachable\n {2}127\.0\.0\.1:\d+ does not answer as a member does/
   for (const command of ['status', 'switchover', 'events']) {
     t.match(await hotpair(t, [command, `127.0.0.1:${port}`]), { code: 3, out: '', err }, command)
   }
 })
 
-t.test('a wrong call is refused by name', async (t) => {
+t.test('invalid arguments are named', async (t) => {
   const refused = (err: RegExp) => ({ code: 2, out: '', err })
   const wach = /Unknown option '--wach': did you mean --watch\?/
   t.match(await hotpair(t, ['status', '--wach']), refused(wach))
@@ -103,7 +100,7 @@ t.test('a wrong call is refused by name', async (t) => {
   t.match(await hotpair(t, ['status', 'http://:']), refused(/--url must be an address such as/))
   for (const url of ['http://control-a/line-4', 'me:hidden@control-a', 'http://me:hidden@b/']) {
     const ended = await hotpair(t, ['status', url])
-    t.match(ended, refused(/--url must be an address .*, and no more, not "/), url)
+    t.match(ended, refused(/--url must be an address .*, without a path or login, not "/), url)
     t.notMatch(ended.err, /hidden/)
   }
   const none = ['status', '--token-file', '/nowhere']

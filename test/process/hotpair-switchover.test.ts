@@ -1,7 +1,4 @@
-/**
- * `hotpair switchover` against real members: done through either of them, or refused with what to
- * wait for.
- */
+/** `hotpair switchover` against real members: through either member, or refused with a remedy. */
 
 import { serveOperator } from 'hotpair/operator'
 import t from 'tap'
@@ -10,7 +7,7 @@ import { hotpair, openOperated, patient } from './commands.js'
 
 t.setTimeout(300_000)
 
-t.test('the other member rules, whichever is asked', async (t) => {
+t.test('the standby becomes primary, through either member', async (t) => {
   const { first, second, urls } = await openOperated(t)
   const dry = await hotpair(t, ['switchover', urls[1], '--dry-run'])
   t.match(dry, { code: 0, out: /^member b is in sync in reign \d+; 0 outputs and 0 frames/ })
@@ -27,23 +24,26 @@ t.test('the other member rules, whichever is asked', async (t) => {
   t.match(await hotpair(t, ['switchover', urls[1], '--to', 'a']), already)
 })
 
-t.test('a refusal says why, who rules, and what to wait for', async (t) => {
+t.test('a refusal has the cause, the primary and a remedy', async (t) => {
   const { first, second, urls } = await openOperated(t)
   await second.close()
   await eventually(() => !first.status().readiness.isReady, 'a knows that it is alone')
   const { code, out, err } = await hotpair(t, ['switchover', urls[0]])
   t.same([code, out], [1, ''])
   t.match(err, /the other member cannot take over: member b .*; now a is primary/)
-  t.match(err, "wait until 'hotpair status' says OK")
+  t.match(err, "wait until 'hotpair status' shows OK")
   const json = await hotpair(t, ['switchover', urls[0], '--json'])
   const refused = { isDone: false, code: 'ERR_HOTPAIR_SWITCHOVER_STATE' }
   t.match([json.code, JSON.parse(json.out)], [1, refused])
-  t.match(await hotpair(t, ['switchover', '127.0.0.1:1']), { code: 3, err: /no member answers/ })
+  t.match(await hotpair(t, ['switchover', '127.0.0.1:1']), {
+    code: 3,
+    err: /no member is reachable/,
+  })
   const long = ['switchover', urls[0], '--reason', 'x'.repeat(501)]
   t.match(await hotpair(t, long), { code: 2, err: /--reason must be a string of 0 to 500/ })
 })
 
-t.test('what cannot be delivered by the deadline stays where it is', async (t) => {
+t.test('a missed deadline leaves the roles unchanged', async (t) => {
   let settle = () => {}
   const stuck = new Promise<void>((resolve) => {
     settle = resolve

@@ -1,7 +1,4 @@
-/**
- * The command `hotpair`, as an operator calls it: what it says, how it ends, and a unit that was
- * there before its server.
- */
+/** The `hotpair` executable and `hotpair unit`: output, exit codes, and a unit started first. */
 
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -31,7 +28,7 @@ function hotpair(...args: string[]): { code: number | null; out: string; err: st
 
 interface Running {
   readonly child: ChildProcess
-  /** What it says, a line each. */
+  /** Its standard output, by line. */
   readonly lines: AsyncIterator<string>
 }
 
@@ -43,18 +40,18 @@ function start(t: Test, ...args: string[]): Running {
   return { child, lines: reader[Symbol.asyncIterator]() }
 }
 
-/** What a unit says until it is in `phase`. */
+/** The unit's first log line with `phase`. */
 async function untilPhase({ lines }: Running, phase: string): Promise<Record<string, unknown>> {
   for (;;) {
     const { value, done } = await lines.next()
     if (done) throw new Error(`it ended before it was ${phase}`)
-    const said = JSON.parse(value)
-    if (said.phase === phase) return said
+    const report = JSON.parse(value)
+    if (report.phase === phase) return report
   }
 }
 
-/** Those that servers have started. */
-function passingUnits(socket: string): string[] {
+/** The pids of the units that servers have started. */
+function temporaryUnits(socket: string): string[] {
   return readdirSync('/proc').filter((pid) => {
     try {
       const words = readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0')
@@ -71,16 +68,16 @@ function folder(t: Test): string {
   return path
 }
 
-t.test('it says how it is called', async (t) => {
-  t.match(hotpair('--help'), { code: 0, out: /hotpair unit/, err: '' })
+t.test('it prints help and the version', async (t) => {
+  t.match(hotpair('--help'), { code: 0, out: /^ {2}unit /m, err: '' })
   t.match(hotpair('unit', '--help'), { code: 0, out: /--config FILE.*exit codes/s, err: '' })
   const manifest = readFileSync(new URL('../../../package.json', import.meta.url), 'utf8')
   t.equal(hotpair('--version').out.trim(), JSON.parse(manifest).version)
 })
 
-t.test('a wrong call is refused with exit code 2, by name', async (t) => {
-  t.match(hotpair(), { code: 2, out: '', err: /a command is missing/ })
-  t.match(hotpair('unite'), { code: 2, out: '', err: /'unite' is no command/ })
+t.test('invalid arguments are named, with exit code 2', async (t) => {
+  t.match(hotpair(), { code: 2, out: '', err: /missing command/ })
+  t.match(hotpair('unite'), { code: 2, out: '', err: /unknown command 'unite'/ })
   t.match(hotpair('unit', '--sokcet', '/run/x'), { code: 2, out: '', err: /'--sokcet'/ })
   const path = join(folder(t), 'unit.json')
   writeFileSync(path, JSON.stringify({ socket: '/run/x', linger: 5 }))
@@ -105,7 +102,7 @@ t.test('a second unit on the same socket is refused, and the first goes on', asy
   t.notOk(existsSync(path), 'it takes its socket with it')
 })
 
-t.test('a unit that was there first serves one server after the other', async (t) => {
+t.test('a unit that was there first serves successive servers', async (t) => {
   const home = folder(t)
   process.env['XDG_RUNTIME_DIR'] = home
   const config = join(home, 'unit.json')
@@ -115,7 +112,7 @@ t.test('a unit that was there first serves one server after the other', async (t
   const outside = await Outside.open(t, { unit: 'process', heartbeatMs: 20, windowMs: 200 })
   const first = outside.start('a')
   t.match(await untilPhase(unit, 'serving'), { serverPid: first.pid, taken: 1, died: 0 })
-  await outside.until(() => first.role === 'primary', 'it rules')
+  await outside.until(() => first.role === 'primary', 'it is primary')
   first.send({ type: 'close' })
   await first.ended
   t.match(await untilPhase(unit, 'waiting'), { taken: 1, died: 0 }, 'it waits for the next')
@@ -127,17 +124,17 @@ t.test('a unit that was there first serves one server after the other', async (t
   t.same(await once(unit.child, 'exit'), [0, null])
 })
 
-t.test('one that stays takes the place of one that a server has started', async (t) => {
+t.test('a permanent unit replaces one that a server has started', async (t) => {
   const unitSocket = join(folder(t), 'unit.sock')
   const outside = await Outside.open(t, { unit: 'process', unitSocket })
   const server = outside.start('a')
-  await outside.until(() => server.role === 'primary', 'it rules')
-  const former = passingUnits(unitSocket)
+  await outside.until(() => server.role === 'primary', 'it is primary')
+  const former = temporaryUnits(unitSocket)
   const unit = start(t, 'unit', '--socket', unitSocket)
   await untilPhase(unit, 'waiting')
   const others = new Set<string>()
   const watch = setInterval(() => {
-    for (const pid of passingUnits(unitSocket)) others.add(pid)
+    for (const pid of temporaryUnits(unitSocket)) others.add(pid)
   }, 10)
   t.teardown(() => clearInterval(watch))
   t.match(await untilPhase(unit, 'serving'), { serverPid: server.pid, refused: 0 })
@@ -159,17 +156,17 @@ t.test(
     const unitSocket = join(home, 'unit.sock')
     const words = [process.execPath, program, 'unit', '--socket', unitSocket, '--once']
     const script = 'mount -t tmpfs -o mode=700 none "$0" && exec "$@"'
-    const stranger = spawn('unshare', ['--mount', 'sh', '-c', script, home, ...words], {
+    const foreign = spawn('unshare', ['--mount', 'sh', '-c', script, home, ...words], {
       stdio: ['ignore', 'pipe', 'inherit'],
     })
-    t.teardown(() => stranger.kill('SIGKILL'))
-    await once(stranger.stdout, 'data')
+    t.teardown(() => foreign.kill('SIGKILL'))
+    await once(foreign.stdout, 'data')
     await untilPhase(start(t, 'unit', '--socket', unitSocket), 'waiting')
     const err = /another process listens on the socket/
     t.match(hotpair('unit', '--socket', unitSocket), { code: 1, out: '', err })
-    // Its end would be told here a little later.
+    // Its exit would be reported a little later.
     await sleep(300)
-    t.same([stranger.exitCode, stranger.signalCode], [null, null])
+    t.same([foreign.exitCode, foreign.signalCode], [null, null])
   },
 )
 
@@ -180,10 +177,10 @@ t.test('a unit whose socket was removed ends, unless it has a server', async (t)
   await untilPhase(unit, 'waiting')
   const outside = await Outside.open(t, { unit: 'process', unitSocket })
   const first = outside.start('a')
-  await outside.until(() => first.role === 'primary', 'it rules')
+  await outside.until(() => first.role === 'primary', 'it is primary')
   rmSync(join(home, 'folder'), { recursive: true })
   await sleep(1_500)
-  t.equal(unit.child.exitCode, null, 'it beats for its server')
+  t.equal(unit.child.exitCode, null, 'it sends heartbeats for its server')
   first.child.kill('SIGKILL')
   t.same(await once(unit.child, 'exit'), [1, null])
   const second = outside.start('a')

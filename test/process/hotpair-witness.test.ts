@@ -1,6 +1,6 @@
 /**
- * `hotpair witness` and `hotpair record` as an operator calls them: killed in the middle of its
- * work it has lost nothing that it acknowledged, and a second one keeps out.
+ * `hotpair witness` and `hotpair record`: a killed witness keeps what it acknowledged, and a second
+ * one on the same folder is refused.
  */
 
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
@@ -62,7 +62,10 @@ t.test('killed at any moment it has lost nothing that it acknowledged', async (t
   for (let round = 0; round < kills; round++) {
     const child = await start(t, place)
     const found = await client.read()
-    t.ok((found?.epoch ?? 0) >= (kept?.epoch ?? 0), `found ${found?.epoch}, told ${kept?.epoch}`)
+    t.ok(
+      (found?.epoch ?? 0) >= (kept?.epoch ?? 0),
+      `found ${found?.epoch}, acknowledged ${kept?.epoch}`,
+    )
     if (found?.epoch === kept?.epoch) t.equal(found?.claim, kept?.claim)
     kept = found
     setTimeout(() => child.kill('SIGKILL'), 20 + 17 * round)
@@ -83,7 +86,7 @@ t.test('killed at any moment it has lost nothing that it acknowledged', async (t
   t.comment(`${epoch} swaps, ${kills} kills`)
 })
 
-t.test('ended in order it leaves nothing but the records', async (t) => {
+t.test('a clean shutdown leaves nothing but the records', async (t) => {
   const place = await placeOf(t)
   const child = await start(t, place)
   const client = clientOf(t, place.port, 'line-4', { secret })
@@ -94,7 +97,7 @@ t.test('ended in order it leaves nothing but the records', async (t) => {
   t.same(readdirSync(place.folder), [first])
 })
 
-t.test('a second one over the same folder keeps out, wherever it listens', async (t) => {
+t.test('a second witness on the same folder is refused, on any address', async (t) => {
   const place = await placeOf(t)
   const first = await start(t, place)
   const { a } = await portsOfPair()
@@ -132,8 +135,8 @@ t.test('the record is shown as the arbiter has it', async (t) => {
   t.match(hotpair('record', '--config', config), alone)
 })
 
-t.test('a wrong call is refused by name', async (t) => {
-  t.match(hotpair('--help'), { code: 0, out: /hotpair witness.*hotpair --help/s })
-  t.match(hotpair('witness'), { code: 2, out: '', err: /give --config FILE/ })
-  t.match(hotpair('record'), { code: 2, out: '', err: /give --config FILE/ })
+t.test('invalid arguments are named', async (t) => {
+  t.match(hotpair('--help'), { code: 0, out: /^ {2}witness .*^ {2}--help /ms })
+  t.match(hotpair('witness'), { code: 2, out: '', err: /missing --config FILE/ })
+  t.match(hotpair('record'), { code: 2, out: '', err: /missing --config FILE/ })
 })

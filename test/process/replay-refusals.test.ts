@@ -1,7 +1,4 @@
-/**
- * What `hotpair replay` does with journals and applications that cannot be used: a sentence, exit
- * code 2, and no process that is left behind.
- */
+/** `hotpair replay` with unusable input: a message, exit code 2, and no process left behind. */
 
 import { spawn } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
@@ -12,15 +9,15 @@ import { home, hotpair, journalOf, moduleOf, program, tills } from './replaying.
 
 t.setTimeout(300_000)
 
-t.test('what cannot be used is refused with a sentence', async (t) => {
+t.test('unusable input is refused with the cause', async (t) => {
   const journal = await journalOf('good', 3)
   const app = moduleOf('sound')
   const refused = (args: readonly string[], why: RegExp) =>
     t.match(hotpair(...args), { code: 2, out: '', err: why }, args.join(' '))
-  refused([], /give one journal, or two, not 0/)
-  refused([journal], /give --app MODULE/)
+  refused([], /expected one or two journals, got 0/)
+  refused([journal], /missing --app MODULE/)
   refused(['--ap', app, journal], /Unknown option '--ap'/)
-  refused(['--app', app, journal, journal, journal], /not 3/)
+  refused(['--app', app, journal, journal, journal], /got 3/)
   refused(['--app', app, '--patience', '0', journal], /--patience must be a whole number/)
   refused(['--app', app, app], /is no journal of hotpair/)
   refused(['--app', app, join(home, 'none')], /cannot be used: ENOENT/)
@@ -44,15 +41,15 @@ await openMember({})
   t.match(refused, { code: 2, out: '', err: /replays a journal .* opens no member: export app/ })
 })
 
-t.test('a program that ends its process is told as that', async (t) => {
+t.test('a program that exits its process is reported', async (t) => {
   const ended = hotpair('--app', moduleOf('quitting'), await journalOf('quitting', 10))
   const err = /the process of a run has ended by itself \(exit code 3\)/
   t.match(ended, { code: 2, out: '', err })
 })
 
-t.test('a program that does not come back is ended, and its frame is named', async (t) => {
+t.test('a program that hangs is stopped, and its frame is named', async (t) => {
   const journal = await journalOf('hanging', 10)
-  // Until then a run must have come to its frame, though it may stand still for a second.
+  // Until then a run must have come to its frame, though it may stall for a second.
   const hung = hotpair('--app', moduleOf('hanging'), '--patience', '3', journal)
   const err =
     /^hotpair: process\(\) of frame 7 has not come back within 3 s: .* \(ERR_HOTPAIR_JOURNAL\)/
@@ -63,8 +60,8 @@ t.test('a program that does not come back is ended, and its frame is named', asy
   t.match(waiting, { code: 2, out: '', err: /the application has not come back within 1 s/ })
 })
 
-t.test('the runs of a killed replay end with it, wherever they stand', async (t) => {
-  // Each run connects here and then stands in a loop: the system closes what a dead one had open.
+t.test('the runs of a killed replay end with it, even in an endless loop', async (t) => {
+  // Each run connects here and then loops forever. Its socket closes when it dies.
   const path = join(home, 'looping.mjs')
   const open = new Set<number>()
   let [bothStand, bothEnded] = [() => {}, () => {}]

@@ -1,6 +1,6 @@
 /**
- * `hotpair replay` with a new version that keeps its state otherwise, over a journal of the former
- * one: `migrate` takes the state, outputs are compared, and it is said that states were not.
+ * `hotpair replay` of an old journal with a version that has a different state layout: `migrate`
+ * converts the state, and the report notes that only outputs were compared.
  */
 
 import { writeFileSync } from 'node:fs'
@@ -36,12 +36,12 @@ t.test('a new version is given the states of the journal through migrate', async
   const journal = await journalOf('former', 600)
   const same = hotpair('--app', listing('8', 2), journal)
   t.match(same, { code: 0, err: '' })
-  t.match(same.out, /what the journal says, in outputs; states were not compared with it\.\n/)
+  t.match(same.out, /match the journal in outputs; states were not compared\.\n/)
   t.match(same.out, /\nNote: version "8" has taken the states of .* of version "7": only outputs/)
   const dearer = hotpair('--app', moduleOf('sound'), '--app', listing('9', 3), '--json', journal)
   t.equal(dearer.code, 1)
   const [replayed] = JSON.parse(dearer.out).replayed
-  // Their states differ from the first frame on, which says nothing.
+  // Their states differ from the first frame on, which is expected.
   t.match(replayed, {
     compared: 'outputs',
     difference: {

@@ -13,7 +13,7 @@ const save = fileSaver(t)
 const odd = 'odd\x1b[31m\x9b2J\u202e\nforged'
 const unescaped = /(?!\n)[\p{Cc}\u202e]|^forged/mu
 
-t.test('commands escape what members and files say', async (t) => {
+t.test('commands escape text from members and files', async (t) => {
   const logged: string[] = []
   const log = (_: object, message: string): void => void logged.push(message)
   const logger = { info: log, warn: log, error: log }
@@ -34,6 +34,11 @@ t.test('commands escape what members and files say', async (t) => {
   await hotpair(t, ['switchover', '--reason', odd, ...config])
   t.match(logged.join(), 'forged')
   t.notMatch(logged.join(), unescaped, 'the log')
+
+  const lines = (await hotpair(t, ['events', ...config])).out.trimEnd().split('\n')
+  t.match(lines.join('\n'), 'forged')
+  t.notMatch(lines.join('\n'), unescaped, 'events')
+  for (const line of lines) t.match(line, /^\d{4}-\d\d-\d\d /, 'one line per event')
 
   await a.close()
   const { out } = await hotpair(t, ['status', '--json', ...config])

@@ -1,42 +1,57 @@
-/**
- * `hotpair check`: whether the files of `hotpair run` will do, each by itself and both together,
- * before anything is started.
- */
+/** `hotpair check`: validates settings files, each alone and both against each other. */
 
 import { ConfigError } from '../../api/errors.js'
 import { type Address, isLoopback } from '../../config/addresses.js'
 import type { Config } from '../../config/index.js'
-import { callOrRefuse, flagsIn, helpFlag } from '../args.js'
+import { commonFlags, parseFlags, parseOrExit } from '../args.js'
 import { type MemberSettings, memberSettings } from '../member-config.js'
-import { print } from '../output.js'
+import { formatAddress, print, printJson } from '../output.js'
 
 const usage = `usage: hotpair check FILE [FILE] [--json]
 
-  FILE    what 'hotpair run --config' takes; of both members: they are compared too
-  --json  one line of JSON: { "isFit", "misfits" }
+Validate the settings files of 'hotpair run' without starting anything. Given the files of both
+members, also check that they form a pair.
+
+options:
+  --json  Print one line of JSON: { "isFit", "misfits" }
 
 example:
   hotpair check a.jsonc b.jsonc
 
-exit codes: 0 they will do, 1 they will not: a line for each reason, 2 the call is wrong`
+exit codes:
+  0  the settings are valid
+  1  the settings have errors
+  2  invalid arguments`
 
-/** Says what it has found. */
 export function checkCommand(args: readonly string[]): void {
-  const call = callOrRefuse(() => callOf(args), usage)
-  if (call === 'help') return console.log(usage)
+  const options = parseOrExit(() => parseOptions(args), usage)
+  if (options === 'help') return console.log(usage)
   const warnings: string[] = []
-  const found = call.paths.map((path) => settingsOrReason(path, warnings))
-  const reasons = found.filter((each) => typeof each === 'string')
-  const [one, other] = found.filter((each) => typeof each !== 'string')
-  const wrong = [...warnings, ...(one && other ? misfits([one, other]) : reasons)]
-  const names = call.paths.join(' and ')
-  if (call.isJson) print(JSON.stringify({ isFit: wrong.length === 0, misfits: wrong }))
-  else if (wrong.length === 0) print(`${names} will do`)
-  else print(`${names} will not do:`, ...wrong.map((says) => `  ${says}`))
-  process.exitCode = wrong.length === 0 ? 0 : 1
+  const results = options.paths.map((path) => settingsOrError(path, warnings))
+  const fileErrors = results.filter((each) => typeof each === 'string')
+  const [one, other] = results.filter((each) => typeof each !== 'string')
+  const errors = [...warnings, ...(one && other ? pairErrors([one, other]) : fileErrors)]
+  const names = options.paths.join(' and ')
+  if (options.isJson) printJson({ isFit: errors.length === 0, misfits: errors })
+  else if (errors.length === 0) print(`OK  ${names}`)
+  else print(`FAIL  ${names}:`, ...errors.map((error) => `  ${error}`))
+  process.exitCode = errors.length === 0 ? 0 : 1
 }
 
-function settingsOrReason(path: string, warnings: string[]): MemberSettings | string {
+function parseOptions(args: readonly string[]) {
+  const { values, positionals: paths } = parseFlags({
+    args: [...args],
+    options: commonFlags,
+    allowPositionals: true,
+  })
+  if (values.help) return 'help'
+  if (paths.length < 1 || paths.length > 2) {
+    throw new ConfigError('file', `expected one or two files, got ${paths.length}`)
+  }
+  return { paths, isJson: values.json }
+}
+
+function settingsOrError(path: string, warnings: string[]): MemberSettings | string {
   try {
     return memberSettings(path, (message) => warnings.push(message))
   } catch (error) {
@@ -45,83 +60,70 @@ function settingsOrReason(path: string, warnings: string[]): MemberSettings | st
   }
 }
 
-function callOf(args: readonly string[]) {
-  const options = { json: { type: 'boolean', default: false }, ...helpFlag } as const
-  const { values, positionals } = flagsIn({ args: [...args], options, allowPositionals: true })
-  if (values.help) return 'help'
-  if (positionals.length < 1 || positionals.length > 2) {
-    throw new ConfigError('file', `give one file, or two, not ${positionals.length}`)
-  }
-  return { paths: positionals, isJson: values.json }
-}
-
-/* MERGED pair-check.ts:
- * Two files that shall make a pair, against each other: what must be the same, what must not, and
- * addresses that have changed places. Pure; what is wrong in one file by itself is refused before.
- */
-
-type Both = readonly [MemberSettings, MemberSettings]
-
-/** A sentence for each thing that does not fit; none: they fit. */
-export function misfits(both: Both): readonly string[] {
-  const [one, other] = both.map(({ config }) => config)
-  if (one === undefined || other === undefined) return []
+/** One message for each reason why two valid files do not form a pair. */
+export function pairErrors(files: readonly [MemberSettings, MemberSettings]): readonly string[] {
+  const [{ config: one }, { config: other }] = files
   if (one.pair !== other.pair) return [`pair differs: '${one.pair}' and '${other.pair}'`]
   if (one.member === other.member) {
-    return [`both are member ${one.member}: one must be a, and the other one b`]
+    return [`both files are for member ${one.member}; one must be for a and one for b`]
   }
-  const differing = Object.keys(one.settings)
+  const differences = Object.keys(one.settings)
     .filter((key) => one.settings[key] !== other.settings[key])
     .map((key) => `${key} differs: ${one.settings[key]} and ${other.settings[key]}`)
-  return [...addresses(one, other), ...proofs(one, other), ...differing, ...operators(both)]
-}
-
-/** Each file has its own view of who is where. */
-function addresses(one: Config<unknown>, other: Config<unknown>): readonly string[] {
-  const own = [one.addresses.self, one.addresses.peer].map(written)
-  const theirs = [other.addresses.peer, other.addresses.self].map(written)
-  if (own.join() === theirs.join()) return []
-  const [a, b] = one.member === 'a' ? own : [...own].reverse()
-  const [theirA, theirB] = one.member === 'a' ? theirs : [...theirs].reverse()
-  if (a === theirB && b === theirA) return [`members have changed places: a is ${a}, and ${theirA}`]
   return [
-    ...(a === theirA ? [] : [`members.a differs: ${a} and ${theirA}`]),
-    ...(b === theirB ? [] : [`members.b differs: ${b} and ${theirB}`]),
+    ...addressErrors(one, other),
+    ...credentialErrors(one, other),
+    ...differences,
+    ...operatorErrors(...files),
   ]
 }
 
-function written(addresses: readonly Address[]): string {
-  return addresses.map(({ host, port }) => `${host}:${port}`).join(' ')
+function addressErrors(one: Config<unknown>, other: Config<unknown>): readonly string[] {
+  const [a, b] = addressesByMember(one)
+  const [otherA, otherB] = addressesByMember(other)
+  if (a === otherA && b === otherB) return []
+  if (a === otherB && b === otherA) {
+    return [`members.a and members.b are swapped: a is ${a} in one file, ${otherA} in the other`]
+  }
+  return [
+    ...(a === otherA ? [] : [`members.a differs: ${a} and ${otherA}`]),
+    ...(b === otherB ? [] : [`members.b differs: ${b} and ${otherB}`]),
+  ]
 }
 
-function proofs(one: Config<unknown>, other: Config<unknown>): readonly string[] {
-  const isEither = one.secrets.length + other.secrets.length > 0
+function addressesByMember({ member, addresses }: Config<unknown>): readonly [string, string] {
+  const join = (list: readonly Address[]) => list.map(formatAddress).join(' ')
+  const [self, peer] = [join(addresses.self), join(addresses.peer)]
+  return member === 'a' ? [self, peer] : [peer, self]
+}
+
+function credentialErrors(one: Config<unknown>, other: Config<unknown>): readonly string[] {
+  const hasSecrets = one.secrets.length + other.secrets.length > 0
   const isShared = one.secrets.some((secret) => other.secrets.includes(secret))
-  const hasOne = (one.certificate === undefined) !== (other.certificate === undefined)
+  const isOneSided = (one.certificate === undefined) !== (other.certificate === undefined)
   return [
-    ...(isEither && !isShared ? ['they have no secret in common'] : []),
-    ...(hasOne ? ['one has a certificate, and the other one has none'] : []),
+    ...(hasSecrets && !isShared ? ['the members have no secret in common'] : []),
+    ...(isOneSided ? ['only one member has a certificate'] : []),
   ]
 }
 
-function operators([first, second]: Both): readonly string[] {
+function operatorErrors(first: MemberSettings, second: MemberSettings): readonly string[] {
   const [one, other] = [first.operatorConfig, second.operatorConfig]
   if (one === undefined || other === undefined) return []
-  const says: string[] = []
-  if (one.token !== other.token) says.push('operator.token differs')
-  const hosts = first.config.addresses.self.concat(first.config.addresses.peer)
-  const isOneHost = hosts.every(({ host }) => isLoopback(host))
+  const errors: string[] = []
+  if (one.token !== other.token) errors.push('operator.token differs')
+  const { self, peer } = first.config.addresses
+  const isOneHost = [...self, ...peer].every(({ host }) => isLoopback(host))
   if (isOneHost && one.port === other.port && one.host === other.host) {
-    says.push(`operator.listen is ${one.host}:${one.port} in both, on one host`)
+    errors.push(`operator.listen is ${formatAddress(one)} for both members on one host`)
   }
-  for (const [from, to] of [
+  for (const [{ peer: url }, { port }] of [
     [one, other],
     [other, one],
   ] as const) {
-    const port = from.peer && Number(from.peer.port || (from.peer.protocol === 'http:' ? 80 : 443))
-    // In front of an address with https there is another server.
-    if (port === undefined || port === to.port || from.peer?.protocol === 'https:') continue
-    says.push(`operator.peer is ${from.peer?.host}, and the other one listens on port ${to.port}`)
+    // An https URL names a proxy, whose port may differ from the member's.
+    if (url === undefined || url.protocol === 'https:' || Number(url.port || 80) === port) continue
+    errors.push(`operator.peer is ${url.host}, but the peer listens on port ${port}`)
   }
-  return says
+  return errors
 }

@@ -1,6 +1,8 @@
 /**
- * Which beat settings a pair bears, what is wrong with those that it has, and what must be mended
- * on its hosts: from what both have measured. Pure.
+ * Turns the measurements of both hosts into a diagnosis, by the formulas in docs/TIMING.md
+ * ("Choosing the settings"). No I/O.
+ *
+ * Worse measurements never yield tighter settings, and `openMember` accepts every recommendation.
  */
 
 import { numbersTable } from '../../config/index.js'
@@ -9,140 +11,10 @@ import type { UnreachableStatus } from '../../operator/status.js'
 import { duration, percent, size } from '../../operator/text/format.js'
 import type { MemberId } from '../../util/branded.js'
 
-/** A host as it was measured, and how far its clock is ahead of that of whoever asked. */
-export type Examined = HostStatus & { readonly aheadMs: number }
-export type Hosts = Readonly<Record<MemberId, Examined | UnreachableStatus>>
-
-export interface Diagnosis {
-  readonly pair: string
-  /** Nothing is wrong. */
-  readonly isWell: boolean
-  readonly present: BeatSettings
-  /** The shortest that this pair bears; undefined: none, or it was not measured on both sides. */
-  readonly advice: BeatSettings | undefined
-  /** Why it names no shorter ones; undefined: nothing that was measured keeps it from that. */
-  readonly limitedBy: string | undefined
-  /** Present settings that are too tight, and what else must be mended. */
-  readonly wrong: readonly string[]
-  /** Present settings that are more than twice as long as they need be. */
-  readonly slow: readonly string[]
-  /** What may do harm on another day. */
-  readonly unusual: readonly string[]
-  readonly hosts: Hosts
-}
-
-/** Of the processors, or of the time for which somebody waits. */
-const muchShare = 0.01
-/** Of the memory: beyond, the system looks for some in the midst of the work, or kills. */
-const nearlyAll = 0.9
-/** A new primary goes over to its own clock by half a millisecond a second: this takes an hour. */
-const farApartMs = 2_000
-
-export function isExamined(host: Examined | UnreachableStatus): host is Examined {
-  return 'links' in host
-}
-
-export function diagnosisOf(pair: string, present: BeatSettings, hosts: Hosts): Diagnosis {
-  const seen = [hosts.a, hosts.b].filter(isExamined)
-  const findings = findingsOf(seen, present.heartbeatMs)
-  const evidence = evidenceOf(findings)
-  const isHeardBy = ({ links }: Examined) => links.some(isHeard)
-  const bears = adviceOf(evidence)
-  // What one of them has not told may be worse.
-  const advice = seen.length === 2 && seen.every(isHeardBy) ? bears : undefined
-  const limitedBy = limitOf(findings, evidence, bears)
-  const wrong = [
-    ...(bears === undefined
-      ? [`no settings bear this: ${limitedBy ?? findings.heldUp.says}`]
-      : tooTight(present, evidence)),
-    ...(['a', 'b'] as const).flatMap((member) => wrongWith(member, hosts[member])),
-  ]
-  const keys = ['heartbeatMs', 'windowMs', 'hangAfterMs'] as const
-  return {
-    pair,
-    isWell: wrong.length === 0,
-    present,
-    advice,
-    limitedBy: advice && limitedBy,
-    wrong,
-    slow: keys.filter((key) => advice !== undefined && present[key] > 2 * advice[key]),
-    unusual: [...seen.flatMap(unusualOf), ...clocksOf(seen)],
-    hosts,
-  }
-}
-
-function tooTight(present: BeatSettings, evidence: Evidence): readonly string[] {
-  const { heartbeatMs, windowMs, hangAfterMs } = present
-  const window = leastWindowMs(heartbeatMs, evidence)
-  const hang = leastHangMs(evidence)
-  const says: string[] = []
-  if (windowMs < window) {
-    says.push(`windowMs is ${windowMs}, and with heartbeatMs ${heartbeatMs} must be ${window}`)
-  }
-  if (hangAfterMs < hang) says.push(`hangAfterMs is ${hangAfterMs}, and must be ${hang}`)
-  return says
-}
-
-function wrongWith(member: MemberId, host: Examined | UnreachableStatus): readonly string[] {
-  if (!isExamined(host)) return [`the host of ${member} was not examined: ${host.unseen}`]
-  return host.links.flatMap((link, index) =>
-    isHeard(link) ? [] : [`no beats come to ${member} by link ${index + 1}`],
-  )
-}
-
-/** That without which shorter settings would do, or any. */
-function limitOf(
-  { heldUp, lost, stood }: Findings,
-  evidence: Evidence,
-  bears: BeatSettings | undefined,
-): string | undefined {
-  const { windowMs = Infinity, hangAfterMs = Infinity } = bears ?? {}
-  const sure = { ...evidence, isRealtime: true, isLong: true }
-  const isShorter = (better: Partial<Evidence>) =>
-    (adviceOf({ ...sure, ...better })?.windowMs ?? Infinity) < windowMs
-  if (isShorter({})) {
-    if (!evidence.isRealtime) return 'a beat thread has no real-time priority'
-    return 'ten minutes are the least for shorter ones'
-  }
-  if (isShorter({ lossShare: 0 }) && !isShorter({ holdUpMs: 0 })) return lost.says
-  if (isShorter({ lossShare: 0, holdUpMs: 0 })) return heldUp.says
-  const withoutStand = adviceOf({ ...evidence, loopMs: 0 })?.hangAfterMs ?? Infinity
-  return withoutStand < hangAfterMs ? stood.says : undefined
-}
-
-function unusualOf(host: Examined): readonly string[] {
-  const { member, isRealtime, realtimeLimit, processors, waited, memory } = host
-  const { stolen = 0 } = processors
-  const says: string[] = []
-  if (!isRealtime) {
-    const why = realtimeLimit === 0 ? ', which the system does not grant (LimitRTPRIO)' : ''
-    says.push(`the beat thread of ${member} has no real-time priority${why}`)
-  }
-  if (stolen > muchShare) {
-    says.push(`other machines take ${percent(stolen)} of the processors of ${member}`)
-  }
-  if ((waited.memory ?? 0) > muchShare) says.push(`the host of ${member} is short of memory`)
-  const used = memory.usedBytes / memory.mostBytes
-  if (used > nearlyAll) says.push(`${member} uses ${percent(used)} of the memory that it may have`)
-  if (memory.swappedBytes) {
-    says.push(`${size(memory.swappedBytes)} of the memory of ${member} lie on a disk`)
-  }
-  return says
-}
-
-function clocksOf(seen: readonly Examined[]): readonly string[] {
-  const [a, b] = seen
-  if (a === undefined || b === undefined) return []
-  const apart = Math.abs(a.aheadMs - b.aheadMs)
-  return apart > farApartMs ? [`the clocks of the hosts are ${duration(apart)} apart`] : []
-}
-
-/* MERGED beat-advice.ts:
- * Which beat settings a pair bears, from what was measured of it. The rule is that of
- * docs/TIMING.md ("How to choose them"). Pure.
- *
- * Worse numbers never lead to tighter settings, and what is named here every member accepts.
- */
+/** `aheadMs` is the offset of the host's clock from that of this process. */
+export type MeasuredHost = HostStatus & { readonly aheadMs: number }
+export type Hosts = Readonly<Record<MemberId, MeasuredHost | UnreachableStatus>>
+type Link = HostStatus['links'][number]
 
 export interface BeatSettings {
   readonly heartbeatMs: number
@@ -150,165 +22,260 @@ export interface BeatSettings {
   readonly hangAfterMs: number
 }
 
-/** The worst that was seen of both members and of every link. */
-export interface Evidence {
-  /** The longest that anything was held up: on its way, or by a host. */
-  readonly holdUpMs: number
-  /** Of the beats on the way. */
+/** The `--json` output. */
+export interface Diagnosis {
+  readonly pair: string
+  /** Whether `wrong` is empty. */
+  readonly isWell: boolean
+  /** The current settings. */
+  readonly present: BeatSettings
+  /** The shortest safe settings; undefined if there are none, or if a host was not measured. */
+  readonly advice: BeatSettings | undefined
+  /** The measurement that prevents shorter settings, if any. */
+  readonly limitedBy: string | undefined
+  /** Faults: settings that are too tight, dead links and unreachable hosts. */
+  readonly wrong: readonly string[]
+  /** The settings that are more than twice their recommended value. */
+  readonly slow: readonly string[]
+  /** Warnings about the hosts. */
+  readonly unusual: readonly string[]
+  readonly hosts: Hosts
+}
+
+/** The worst values over both members and all links. */
+export interface WorstCase {
+  /** The longest delay of a heartbeat, in the network or on a host. */
+  readonly delayMs: number
+  /** The share of heartbeats that were lost. */
   readonly lossShare: number
-  /** The longest that an event loop did not come round. */
-  readonly loopMs: number
-  /** Both beat threads run before ordinary ones. */
+  /** The longest event loop stall. */
+  readonly stallMs: number
+  /** Both heartbeat threads have real-time priority. */
   readonly isRealtime: boolean
-  /** It was measured for ten minutes or more. */
+  /** The measurement lasted at least `longMeasurementMs`. */
   readonly isLong: boolean
 }
 
+/** A measured value, in milliseconds or as a share, and where it was observed. */
+interface Observation {
+  readonly value: number
+  readonly text: string
+}
+
+type Observations = Readonly<Record<'delay' | 'loss' | 'stall', Observation>>
+
+/** Multiplies measured delays, because the worst of a minute is not the worst of a year. */
+const safetyFactor = 3
+/** The accepted probability that all probes of one window are lost. */
+const allProbesLostRisk = 1e-6
+/** On a saturated machine, a thread of normal priority wakes 19 ms late at p99. */
+const minWindowWithoutRealtimeMs = 100
 /**
- * What was longest in a minute is not the longest of a year. Three times it is what a silence must
- * take at least to be called one.
+ * The shortest window recommended without real-time priority, where a thread woke up to 195 ms
+ * late, or after a short measurement: a host with 1 ms at most over 8 s had 74 ms over 10 min.
  */
-const margin = 3
-/** Probes are lost, all of a row, at most this often. */
-const rarely = 1e-6
-/** A full machine keeps an ordinary thread waiting for 19 ms once in a hundred times. */
-const ordinaryWindowMs = 100
-/**
- * And for 195 ms at most. A short look is no surer: a host whose beat threads woke within 1 ms for
- * eight seconds has kept one of them waiting for 74 ms within ten minutes.
- */
-const unsureWindowMs = 250
-/** A collection of a large heap comes once in an hour, and is seen in no short look. */
-const usualHangMs = 500
-/** By default a window has so many beats. */
-const beatsInWindow = 5
-/** What may be named: below, the rarest stalls decide, which ten minutes do not show either. */
-const heartbeats = [10, 100, 1_000].flatMap((decade) =>
+const minUncertainWindowMs = 250
+const longMeasurementMs = 600_000
+/** A major collection of a large heap may occur once an hour, so measurements tend to miss it. */
+const minRecommendedHangMs = 500
+/** As in the default of `windowMs`. */
+const heartbeatsPerWindow = 5
+/** Starts at 10 ms. Below that, stalls too rare for a ten-minute measurement decide. */
+const candidateHeartbeatsMs = [10, 100, 1_000].flatMap((decade) =>
   [1, 1.5, 2, 2.5, 3, 4, 5, 6, 8].map((step) => step * decade),
 )
 
-/**
- * The least window that this pair bears with that heartbeat. Silence is probed from one and a half
- * heartbeats on; within the window one probe must have come back, however late.
- */
-export function leastWindowMs(heartbeatMs: number, { holdUpMs, ...seen }: Evidence): number {
-  // As native/heartbeat/timing.hpp has it.
-  const probePeriodMs = Math.min(10, Math.max(1, heartbeatMs / 4))
-  // A probe and its answer.
-  const lostThere = 1 - (1 - seen.lossShare) ** 2
-  const probes = Math.max(1, Math.ceil(Math.abs(Math.log(rarely) / Math.log(lostThere))))
-  const window = 1.5 * heartbeatMs + probes * probePeriodMs + margin * holdUpMs
-  return Math.ceil(Math.max(3 * heartbeatMs, window, seen.isRealtime ? 0 : ordinaryWindowMs))
+/** The share of time, for CPU steal and memory pressure, above which to warn. */
+const maxContention = 0.01
+/** Above this share of its memory limit, a process risks reclaim stalls or being killed. */
+const maxMemoryUsage = 0.9
+/** A new primary slews to its own clock at 0.5 ms per second, so this offset takes an hour. */
+const maxClockOffsetMs = 2_000
+
+export function isMeasured(host: MeasuredHost | UnreachableStatus): host is MeasuredHost {
+  return 'links' in host
 }
 
-/** The least `hangAfterMs` that this pair bears, its window aside. */
-export function leastHangMs({ loopMs }: Evidence): number {
-  return Math.ceil(margin * loopMs)
-}
-
-/** The shortest settings that this pair bears; undefined: none. */
-export function adviceOf(evidence: Evidence): BeatSettings | undefined {
-  const leastMs = evidence.isRealtime && evidence.isLong ? 0 : unsureWindowMs
-  const heartbeatMs = heartbeats.find(
-    (each) => Math.max(leastMs, leastWindowMs(each, evidence)) <= beatsInWindow * each,
-  )
-  if (heartbeatMs === undefined) return undefined
-  const windowMs = beatsInWindow * heartbeatMs
-  const hundreds = 100 * Math.ceil(leastHangMs(evidence) / 100)
-  const hangAfterMs = Math.max(usualHangMs, windowMs, hundreds)
-  const [, , longestHangMs] = numbersTable.hangAfterMs
-  return hangAfterMs > longestHangMs ? undefined : { heartbeatMs, windowMs, hangAfterMs }
-}
-
-/* MERGED beat-evidence.ts:
- * What the hosts of a pair have measured, as evidence for its beat settings: of each thing the
- * worst, and where it was. Pure.
- *
- * Each link must do alone, because the others are there for the day on which they fail; and by UDP
- * alone where that is let through, because TCP brings late what was lost.
- */
-
-export interface Finding {
-  /** In milliseconds, or a share. */
-  readonly size: number
-  readonly says: string
-}
-
-export interface Findings {
-  /** What has held something up the longest. */
-  readonly heldUp: Finding
-  readonly lost: Finding
-  /** An event loop. */
-  readonly stood: Finding
-  readonly isRealtime: boolean
-  readonly isLong: boolean
-}
-
-const longLookMs = 600_000
-
-/** `heartbeatMs`: with which it was measured. */
-export function findingsOf(hosts: readonly HostStatus[], heartbeatMs: number): Findings {
+export function diagnose(pair: string, current: BeatSettings, hosts: Hosts): Diagnosis {
+  const measured = [hosts.a, hosts.b].filter(isMeasured)
+  const observed: Observations = {
+    delay: largest(measured.flatMap((host) => delaysOf(host, current.heartbeatMs))),
+    loss: largest(measured.flatMap(lossesOf)),
+    stall: largest(measured.map(stallOf)),
+  }
+  const worst: WorstCase = {
+    delayMs: observed.delay.value,
+    lossShare: observed.loss.value,
+    stallMs: observed.stall.value,
+    isRealtime: measured.every(({ isRealtime }) => isRealtime),
+    // A timer may fire a fraction of a millisecond early.
+    isLong: measured.every(({ tookMs }) => Math.ceil(tookMs) >= longMeasurementMs),
+  }
+  const shortest = recommend(worst)
+  // Without data from both members, the real worst case is unknown.
+  const isComplete = measured.length === 2 && measured.every(({ links }) => links.some(isUp))
+  const advice = isComplete ? shortest : undefined
+  const limitedBy = limitingFactor(observed, worst, shortest)
+  const faults = [
+    ...(shortest === undefined
+      ? [`no settings are safe: ${limitedBy ?? observed.delay.text}`]
+      : settingFaults(current, worst)),
+    ...(['a', 'b'] as const).flatMap((member) => hostFaults(member, hosts[member])),
+  ]
+  const keys = ['heartbeatMs', 'windowMs', 'hangAfterMs'] as const
   return {
-    heldUp: worstOf(hosts.flatMap((host) => holdUpsOf(host, heartbeatMs))),
-    lost: worstOf(hosts.flatMap(lossesOf)),
-    stood: worstOf(
-      hosts.map(({ member, loopMs: { max } }) => ({
-        size: max,
-        says: `the event loop of ${member} stood still for ${duration(max)}`,
-      })),
-    ),
-    isRealtime: hosts.every(({ isRealtime }) => isRealtime),
-    // A timer may fire a fraction of a millisecond too early.
-    isLong: hosts.every(({ tookMs }) => Math.ceil(tookMs) >= longLookMs),
+    pair,
+    isWell: faults.length === 0,
+    present: current,
+    advice,
+    limitedBy: advice && limitedBy,
+    wrong: faults,
+    slow: keys.filter((key) => advice !== undefined && current[key] > 2 * advice[key]),
+    unusual: [...measured.flatMap(hostWarnings), ...clockWarnings(measured)],
+    hosts,
   }
 }
 
-export function evidenceOf({ heldUp, lost, stood, ...rest }: Findings): Evidence {
-  return { holdUpMs: heldUp.size, lossShare: lost.size, loopMs: stood.size, ...rest }
+/** The shortest safe settings, if there are any. */
+export function recommend(worst: WorstCase): BeatSettings | undefined {
+  const floorMs = worst.isRealtime && worst.isLong ? 0 : minUncertainWindowMs
+  const heartbeatMs = candidateHeartbeatsMs.find(
+    (each) => Math.max(floorMs, minWindowMs(each, worst)) <= heartbeatsPerWindow * each,
+  )
+  if (heartbeatMs === undefined) return undefined
+  const windowMs = heartbeatsPerWindow * heartbeatMs
+  const roundedHangMs = 100 * Math.ceil(minHangMs(worst) / 100)
+  const hangAfterMs = Math.max(minRecommendedHangMs, windowMs, roundedHangMs)
+  const [, , maxHangMs] = numbersTable.hangAfterMs
+  return hangAfterMs > maxHangMs ? undefined : { heartbeatMs, windowMs, hangAfterMs }
 }
 
-/** Whether beats come by this link. */
-export function isHeard({ udp, tcp }: HostStatus['links'][number]): boolean {
-  return udp.heard + tcp.heard > 0
+/**
+ * The shortest safe window for `heartbeatMs`. Probing starts after 1.5 heartbeats of silence, and
+ * one probe must be answered within the window, even with the worst delay.
+ */
+export function minWindowMs(heartbeatMs: number, worst: WorstCase): number {
+  const { delayMs, lossShare, isRealtime } = worst
+  // Must match native/heartbeat/timing.hpp.
+  const probePeriodMs = Math.min(10, Math.max(1, heartbeatMs / 4))
+  // A probe fails if either it or its reply is lost.
+  const probeLoss = 1 - (1 - lossShare) ** 2
+  const probes = Math.max(1, Math.ceil(Math.abs(Math.log(allProbesLostRisk) / Math.log(probeLoss))))
+  const windowMs = 1.5 * heartbeatMs + probes * probePeriodMs + safetyFactor * delayMs
+  return Math.ceil(Math.max(3 * heartbeatMs, windowMs, isRealtime ? 0 : minWindowWithoutRealtimeMs))
 }
 
-function holdUpsOf(host: HostStatus, heartbeatMs: number): readonly Finding[] {
+/** The shortest safe `hangAfterMs`, regardless of the window. */
+export function minHangMs({ stallMs }: WorstCase): number {
+  return Math.ceil(safetyFactor * stallMs)
+}
+
+/** Finds the factor whose removal would allow shorter settings than `shortest`. */
+function limitingFactor(
+  { delay, loss, stall }: Observations,
+  worst: WorstCase,
+  shortest: BeatSettings | undefined,
+): string | undefined {
+  const { windowMs = Infinity, hangAfterMs = Infinity } = shortest ?? {}
+  const certain = { ...worst, isRealtime: true, isLong: true }
+  const helps = (improvement: Partial<WorstCase>) =>
+    (recommend({ ...certain, ...improvement })?.windowMs ?? Infinity) < windowMs
+  if (helps({})) {
+    if (!worst.isRealtime) return 'a heartbeat thread has no real-time priority'
+    return 'shorter settings need a measurement of at least 10 minutes'
+  }
+  if (helps({ lossShare: 0 }) && !helps({ delayMs: 0 })) return loss.text
+  if (helps({ lossShare: 0, delayMs: 0 })) return delay.text
+  const hangWithoutStallMs = recommend({ ...worst, stallMs: 0 })?.hangAfterMs ?? Infinity
+  return hangWithoutStallMs < hangAfterMs ? stall.text : undefined
+}
+
+function settingFaults(current: BeatSettings, worst: WorstCase): readonly string[] {
+  const { heartbeatMs, windowMs, hangAfterMs } = current
+  const [window, hang] = [minWindowMs(heartbeatMs, worst), minHangMs(worst)]
+  const faults: string[] = []
+  if (windowMs < window) {
+    faults.push(`windowMs is ${windowMs}, but heartbeatMs ${heartbeatMs} needs at least ${window}`)
+  }
+  if (hangAfterMs < hang) faults.push(`hangAfterMs is ${hangAfterMs}, but must be at least ${hang}`)
+  return faults
+}
+
+function hostFaults(member: MemberId, host: MeasuredHost | UnreachableStatus): readonly string[] {
+  if (!isMeasured(host)) return [`cannot measure member ${member}: ${host.unseen}`]
+  return host.links.flatMap((link, index) =>
+    isUp(link) ? [] : [`${member} receives no heartbeats on link ${index + 1}`],
+  )
+}
+
+function hostWarnings(host: MeasuredHost): readonly string[] {
+  const { member, isRealtime, realtimeLimit, processors, waited, memory } = host
+  const { stolen = 0 } = processors
+  const lines: string[] = []
+  if (!isRealtime) {
+    const remedy = realtimeLimit === 0 ? '; allow it with LimitRTPRIO=1' : ''
+    lines.push(`the heartbeat thread of ${member} has no real-time priority${remedy}`)
+  }
+  if (stolen > maxContention) lines.push(`the host of ${member} has ${percent(stolen)} CPU steal`)
+  if ((waited.memory ?? 0) > maxContention) lines.push(`the host of ${member} is short of memory`)
+  const used = memory.usedBytes / memory.mostBytes
+  if (used > maxMemoryUsage) lines.push(`${member} uses ${percent(used)} of its memory limit`)
+  if (memory.swappedBytes) lines.push(`${member} has ${size(memory.swappedBytes)} swapped out`)
+  return lines
+}
+
+function clockWarnings([a, b]: readonly MeasuredHost[]): readonly string[] {
+  if (a === undefined || b === undefined) return []
+  const offsetMs = Math.abs(a.aheadMs - b.aheadMs)
+  return offsetMs > maxClockOffsetMs ? [`the hosts' clocks differ by ${duration(offsetMs)}`] : []
+}
+
+/** Every link counts, because each must suffice alone when the others fail. */
+function delaysOf(host: HostStatus, heartbeatMs: number): readonly Observation[] {
   const { member, links, silenceMs, latenessMs } = host
-  // One beat may be lost, and the next one ends the silence: the losses tell of that.
+  // A gap of two intervals is one lost heartbeat, which the loss share already covers.
   const overdueMs = Math.max(0, silenceMs.max - 2 * heartbeatMs)
   return [
     ...links.flatMap((link) => {
-      // The longest are of beats that were lost by UDP: TCP waits before it sends them again.
-      const trip = link.roundTripMs.p50
+      // The median, because the longest round trips are TCP retransmissions of lost heartbeats.
+      const roundTrip = link.roundTripMs.p50
       const jitter = pathOf(link).jitterMs.max
       return [
-        { size: trip, says: `a round trip takes ${duration(trip)}` },
-        { size: jitter, says: `a beat came to ${member} ${duration(jitter)} off its time` },
+        { value: roundTrip, text: `a round trip takes ${duration(roundTrip)}` },
+        { value: jitter, text: `heartbeat jitter at ${member} reached ${duration(jitter)}` },
       ]
     }),
-    { size: overdueMs, says: `${member} heard nothing for ${duration(silenceMs.max)}` },
+    { value: overdueMs, text: `${member} received no heartbeat for ${duration(silenceMs.max)}` },
     {
-      size: latenessMs.max,
-      says: `the beat thread of ${member} woke ${duration(latenessMs.max)} late`,
+      value: latenessMs.max,
+      text: `the heartbeat thread of ${member} woke ${duration(latenessMs.max)} late`,
     },
   ]
 }
 
-function lossesOf({ member, links }: HostStatus): readonly Finding[] {
+function lossesOf({ member, links }: HostStatus): readonly Observation[] {
   return links.map((link, index) => {
-    const { heard, lost } = pathOf(link)
-    const share = lost / Math.max(1, heard + lost)
+    const { heard: received, lost } = pathOf(link)
+    const share = lost / Math.max(1, received + lost)
     const name = links.length === 1 ? 'the link' : `link ${index + 1}`
-    return { size: share, says: `${name} to ${member} loses ${percent(share)} of the beats` }
+    return { value: share, text: `${name} to ${member} loses ${percent(share)} of heartbeats` }
   })
 }
 
-function pathOf({ udp, tcp }: HostStatus['links'][number]): PathStatus {
+function stallOf({ member, loopMs: { max } }: HostStatus): Observation {
+  return { value: max, text: `the event loop of ${member} stalled for ${duration(max)}` }
+}
+
+function isUp({ udp, tcp }: Link): boolean {
+  return udp.heard + tcp.heard > 0
+}
+
+/** UDP unless it is blocked, because TCP turns loss into delay. */
+function pathOf({ udp, tcp }: Link): PathStatus {
   return udp.heard > 0 ? udp : tcp
 }
 
-/** Of none: nothing. */
-function worstOf(findings: readonly Finding[]): Finding {
-  const nothing = { size: 0, says: 'nothing' }
-  return findings.reduce((one, other) => (other.size > one.size ? other : one), nothing)
+function largest(observations: readonly Observation[]): Observation {
+  const none = { value: 0, text: 'nothing' }
+  return observations.reduce((one, other) => (other.value > one.value ? other : one), none)
 }

@@ -1,171 +1,148 @@
-/**
- * `hotpair drill`: a rehearsal on a running pair, and how long it took.
- */
+/** `hotpair drill`: switches a running pair over and back, and reports the timings. */
 
+import { setTimeout as sleep } from 'node:timers/promises'
 import { reasonOf } from '../../api/errors.js'
-import { type OperatorClient, OperatorError, type SwitchoverAnswer } from '../../operator/client.js'
+import { OperatorError, type SwitchoverAnswer } from '../../operator/client.js'
 import { isSeen, type PairStatus } from '../../operator/status.js'
 import { counted, duration } from '../../operator/text/format.js'
 import { systemClock } from '../../runtime/clock.js'
-import { elapsed, type MemberId, millis, peerOf } from '../../util/branded.js'
-import { printable, printableData } from '../../util/printable.js'
-import { callOrRefuse, flagsIn, helpFlag, wholeNumber } from '../args.js'
+import { elapsed, type MemberId, peerOf } from '../../util/branded.js'
+import { printableData } from '../../util/printable.js'
+import { commonFlags, integerFlag, parseFlags, parseOrExit } from '../args.js'
+import { alignNumbers, printJson } from '../output.js'
 import {
-  answerOf,
-  askFlags,
-  askUsage,
-  clientsOf,
-  type Look,
-  lookAt,
-  nobodyAnswers,
+  createClients,
   primariesOf,
-  unanswered,
+  type QueryResult,
+  queryFlags,
+  queryPair,
+  queryUsage,
+  reportUnreachable,
 } from '../query.js'
-import { deadlineBounds, marginMs } from './switchover.js'
+import { deadlineBounds, requestMarginMs } from './switchover.js'
 
-const usage = `usage: hotpair drill [URL [URL]] [--rounds N] [--deadline MS] [--json]
-                     [--token-file FILE]
+const usage = `usage: hotpair drill [URL [URL]] [OPTION...]
 
-Gives the rule to the other member and takes it back, on the pair that runs, and tells how long
-that took. It is not begun, and does not go on, while the standby could not take over. Ctrl-C ends
-it after the round that is under way.
+Switch a running pair over and back, and report the timings. The drill runs only while the standby
+can take over. Ctrl-C stops it after the current round, which restores the original primary.
 
-${askUsage}
-  --rounds N         so often there and back, up to 100,000; default: 1
-  --deadline MS      for each delivery that is waited for; default: 5000
-  --json             one line of JSON
+options:
+${queryUsage}
+  --rounds N         Number of rounds of two switchovers, up to 100000 (default: 1)
+  --deadline MS      Time allowed for each switchover to deliver its outputs (default: 5000)
+  --json             Print the report as one line of JSON
 
 examples:
-  hotpair drill                                once, before you rely on it
+  hotpair drill
   hotpair drill control-a control-b --rounds 1000
 
-exit codes: 0 every round was done, 1 it was refused or has ended before, 2 the call is wrong, 3 no
-member answers`
+exit codes:
+  0  all rounds completed
+  1  the drill was refused or stopped early
+  2  invalid arguments
+  3  no member is reachable`
 
-interface Call {
-  readonly clients: readonly OperatorClient[]
-  readonly rounds: number
-  readonly deadlineMs: number
-  readonly isJson: boolean
-}
+/** Time that the members have to get back in sync between two switchovers. */
+const syncTimeoutMs = 10_000
+const syncPollMs = 10
+/** Keeps the line of JSON readable; a drill can have 200,000 steps. */
+const maxReportedSteps = 1_000
 
-/** Resolves when the rule is back, or cannot come back. */
-export async function drillCommand(args: readonly string[]): Promise<void> {
-  const call = callOrRefuse(() => callOf(args), usage)
-  if (call === 'help') return console.log(usage)
-  const look = await lookAt(call.clients)
-  if (look.pair === undefined) {
-    console.error(nobodyAnswers(look.failures))
-    process.exitCode = unanswered
-    return
-  }
-  const drilled = await begin(look, call)
-  const report = reportOf(look.pair, drilled, await lookAt(call.clients))
-  console.log(call.isJson ? printable(JSON.stringify(report)) : drillText(printableData(report)))
-  process.exitCode = report.isDone ? 0 : 1
-}
-
-async function begin({ pair, clients }: Look, call: Call): Promise<Drilled> {
-  const [ruler] = pair === undefined ? [] : primariesOf(pair)
-  if (pair === undefined || ruler === undefined) {
-    return { steps: [], because: 'the primary cannot be asked' }
-  }
-  const { state, because } = answerOf(pair)
-  if (state !== 'ok') return { steps: [], because: because ?? state }
-  let isEnded = false
-  for (const signal of ['SIGINT', 'SIGTERM'] as const) {
-    process.once(signal, () => {
-      isEnded = true
-    })
-  }
-  const { rounds, deadlineMs } = call
-  const limitMs = deadlineMs + marginMs
-  const plan = { clients, ruler: ruler.member, rounds, deadlineMs, limitMs }
-  return drill(plan, (round) => {
-    if (process.stderr.isTTY) process.stderr.write(`\rround ${round} of ${rounds}\r`)
-    return isEnded
-  })
-}
-
-function reportOf(before: PairStatus, { steps, because }: Drilled, { pair }: Look): DrillReport {
-  const [ruler] = pair === undefined ? [] : primariesOf(pair)
-  const sent = pair && repeatedIn(pair)
-  const sentBefore = repeatedIn(before)
-  return {
-    pair: before.pair,
-    isDone: because === undefined,
-    because,
-    rounds: Math.floor(steps.length / 2),
-    ruler: ruler?.member,
-    ...timesOf(steps),
-    repeated: sent === undefined || sentBefore === undefined ? undefined : sent - sentBefore,
-  }
-}
-
-/** Of both members; undefined where one is not seen. */
-function repeatedIn({ members: { a, b } }: PairStatus): number | undefined {
-  return isSeen(a) && isSeen(b) ? a.counts.repeated + b.counts.repeated : undefined
-}
-
-function callOf(args: readonly string[]): Call | 'help' {
-  const options = {
-    ...askFlags,
-    rounds: { type: 'string' },
-    deadline: { type: 'string' },
-    ...helpFlag,
-  } as const
-  const { values, positionals } = flagsIn({ args: [...args], options, allowPositionals: true })
-  if (values.help) return 'help'
-  const rounds = wholeNumber('--rounds', values.rounds, { usual: 1, least: 1, most: 100_000 })
-  const deadlineMs = wholeNumber('--deadline', values.deadline, deadlineBounds)
-  const clients = clientsOf(values, positionals, process.env)
-  return { clients, rounds, deadlineMs, isJson: values.json }
-}
-
-/* MERGED drill-rounds.ts:
- * A rehearsal on a running pair: the rule goes to the other member and comes back, as often as is
- * wished, and never while the standby could not take over.
- */
-
-/** From one switchover to the next both members have this long to be in sync again. */
-const patienceMs = 10_000
-/** Between two looks whether they are: longer than one takes, and short beside a person's wait. */
-const lookMs = millis(10)
-
-export interface Drill {
-  /** By the member that each asks; one may be missing. */
-  readonly clients: ReadonlyMap<MemberId, OperatorClient>
-  /** Who rules, and will again after each round. */
-  readonly ruler: MemberId
-  readonly rounds: number
-  readonly deadlineMs: number
-  /** How long the answer may take. */
-  readonly limitMs: number
-}
-
-/** One change of the rule, as the pair itself has measured it. */
+/** One switchover, as measured by the pair. */
 export interface DrillStep {
-  /** Who ruled then. */
+  /** The new primary. */
   readonly to: MemberId
   readonly tookMs: number
+  /** The part of `tookMs` without a primary, in which no output could be sent. */
   readonly silentMs: number
 }
 
-export interface Drilled {
-  readonly steps: readonly DrillStep[]
-  /** Why it has ended before its time. */
-  readonly because: string | undefined
+interface Percentiles {
+  readonly p50: number
+  readonly p90: number
+  readonly p99: number
+  readonly max: number
 }
 
-/** `isEnded` is asked before each round: a round that is begun is finished. */
-export async function drill(plan: Drill, isEnded: (round: number) => boolean): Promise<Drilled> {
+interface Timings {
+  /** Until pending outputs were delivered. Inputs wait meanwhile. */
+  readonly drainMs: Percentiles
+  readonly silentMs: Percentiles
+  readonly tookMs: Percentiles
+  /** The first `maxReportedSteps` switchovers. */
+  readonly steps: readonly DrillStep[]
+}
+
+/** The `--json` output. */
+export interface DrillReport extends Timings {
+  readonly pair: string
+  readonly isDone: boolean
+  /** Why the drill was refused or stopped early. */
+  readonly because: string | undefined
+  /** Completed rounds. */
+  readonly rounds: number
+  /** The primary after the drill. */
+  readonly ruler: MemberId | undefined
+  /** Outputs that the drill may have caused to be sent twice; undefined if unknown. */
+  readonly repeated: number | undefined
+}
+
+interface Plan {
+  /** One member may be missing. Its peer then relays the requests. */
+  readonly clients: QueryResult['clients']
+  readonly rounds: number
+  readonly deadlineMs: number
+}
+
+type Outcome = Pick<DrillReport, 'steps' | 'because'>
+
+export async function drillCommand(args: readonly string[]): Promise<void> {
+  const options = parseOrExit(() => parseOptions(args), usage)
+  if (options === 'help') return console.log(usage)
+  const { rounds, deadlineMs, isJson } = options
+  const { pair, clients, failures } = await queryPair(options.clients)
+  if (pair === undefined) return reportUnreachable(failures)
+  const outcome = await runRounds(pair, { clients, rounds, deadlineMs })
+  const report = reportOf(pair, outcome, (await queryPair(options.clients)).pair)
+  if (isJson) printJson(report)
+  else console.log(drillText(printableData(report)))
+  process.exitCode = report.isDone ? 0 : 1
+}
+
+function parseOptions(args: readonly string[]) {
+  const options = {
+    ...commonFlags,
+    ...queryFlags,
+    rounds: { type: 'string' },
+    deadline: { type: 'string' },
+  } as const
+  const { values, positionals } = parseFlags({ args: [...args], options, allowPositionals: true })
+  if (values.help) return 'help'
+  const rounds = integerFlag('--rounds', values.rounds, { default: 1, min: 1, max: 100_000 })
+  const deadlineMs = integerFlag('--deadline', values.deadline, deadlineBounds)
+  const clients = createClients(values, positionals, process.env)
+  return { clients, rounds, deadlineMs, isJson: values.json }
+}
+
+/** A signal takes effect between rounds, so that the original primary gets its role back. */
+async function runRounds(pair: PairStatus, plan: Plan): Promise<Outcome> {
   const steps: DrillStep[] = []
+  const [primary] = primariesOf(pair)
+  if (primary === undefined) return { steps, because: 'no primary is reachable' }
+  if (pair.outlook.state !== 'ok') return { steps, because: pair.outlook.because }
+  let isInterrupted = false
+  for (const signal of ['SIGINT', 'SIGTERM'] as const) {
+    process.once(signal, () => {
+      isInterrupted = true
+    })
+  }
   try {
     for (let round = 1; round <= plan.rounds; round += 1) {
-      if (isEnded(round)) return { steps, because: 'it was ended' }
-      for (const from of [plan.ruler, peerOf(plan.ruler)]) {
-        const { tookMs, silentMs } = await step(plan, from, `drill, round ${round}`)
-        steps.push({ to: peerOf(from), tookMs: tookMs ?? 0, silentMs: silentMs ?? tookMs ?? 0 })
+      if (process.stderr.isTTY) process.stderr.write(`\rround ${round} of ${plan.rounds}\r`)
+      if (isInterrupted) return { steps, because: 'interrupted' }
+      for (const to of [peerOf(primary.member), primary.member]) {
+        const { tookMs, silentMs } = await switchWhenReady(plan, to, `drill, round ${round}`)
+        steps.push({ to, tookMs: tookMs ?? 0, silentMs: silentMs ?? tookMs ?? 0 })
       }
     }
     return { steps, because: undefined }
@@ -174,130 +151,100 @@ export async function drill(plan: Drill, isEnded: (round: number) => boolean): P
   }
 }
 
-/** Waits until the standby could take over, and only then gives it the rule. */
-async function step(plan: Drill, from: MemberId, reason: string): Promise<SwitchoverAnswer> {
-  const { clients, deadlineMs, limitMs } = plan
-  const to = peerOf(from)
-  const client = clients.get(from) ?? clients.get(to)
-  if (client === undefined) throw new Error('nobody is left to ask')
-  const began = systemClock.now()
+async function switchWhenReady(
+  { clients, deadlineMs }: Plan,
+  to: MemberId,
+  reason: string,
+): Promise<SwitchoverAnswer> {
+  const client = clients.get(peerOf(to)) ?? clients.get(to)
+  if (client === undefined) throw new Error('no member is reachable')
+  const timeoutMs = deadlineMs + requestMarginMs
+  const start = systemClock.now()
   for (;;) {
     const { readiness } = await client.memberStatus()
-    const isLate = elapsed(began, systemClock.now()) > patienceMs
+    const isLate = elapsed(start, systemClock.now()) > syncTimeoutMs
     if (readiness.isReady) {
       try {
-        const answer = await client.switchover({ to, deadlineMs, reason }, limitMs)
-        if (answer.isDone) return answer
-        throw new Error(`somebody else has changed the roles: ${answer.says}`)
+        const reply = await client.switchover({ to, deadlineMs, reason }, timeoutMs)
+        if (reply.isDone) return reply
+        throw new Error(`the roles changed during the drill: ${reply.says}`)
       } catch (error) {
-        if (isLate || !isTooEarly(error)) throw error
+        if (isLate || !isNotInSyncYet(error)) throw error
       }
     } else if (isLate) throw new Error(readiness.because)
-    await new Promise<void>((resolve) => systemClock.setTimer(lookMs, resolve))
+    await sleep(syncPollMs)
   }
 }
 
-/** Nothing was begun: the members are about to be in sync again. */
-function isTooEarly(error: unknown): boolean {
+/** The switchover did not start, so it is safe to retry. */
+function isNotInSyncYet(error: unknown): boolean {
   return error instanceof OperatorError && error.code === 'ERR_HOTPAIR_SWITCHOVER_STATE'
 }
 
-/* MERGED drill-report.ts:
- * What a drill has shown: how long each part of a switchover took, half of the times, nearly always
- * and at worst. Pure.
- */
-
-export interface Spread {
-  readonly p50: number
-  readonly p90: number
-  readonly p99: number
-  readonly max: number
+function reportOf(before: PairStatus, outcome: Outcome, after?: PairStatus): DrillReport {
+  const { steps, because } = outcome
+  const [start, end] = [repeatedOutputs(before), after && repeatedOutputs(after)]
+  return {
+    pair: before.pair,
+    isDone: because === undefined,
+    because,
+    rounds: Math.floor(steps.length / 2),
+    ruler: after && primariesOf(after)[0]?.member,
+    ...timingsOf(steps),
+    repeated: start === undefined || end === undefined ? undefined : end - start,
+  }
 }
 
-export interface DrillReport {
-  readonly pair: string
-  /** Whether all rounds were done. */
-  readonly isDone: boolean
-  /** Why not. */
-  readonly because: string | undefined
-  /** There and back. */
-  readonly rounds: number
-  readonly ruler: MemberId | undefined
-  /** Until all that was taken in was delivered; inputs wait, outputs go on. */
-  readonly drainMs: Spread
-  /** Nobody ruled: no output could leave. */
-  readonly silentMs: Spread
-  readonly tookMs: Spread
-  /** Each change by itself; of more than a thousand the first ones. */
-  readonly steps: readonly DrillStep[]
-  /** Outputs begun again by it that may have been sent before; undefined: not known. */
-  readonly repeated: number | undefined
+/** The total of both members; undefined unless both replied. */
+function repeatedOutputs({ members: { a, b } }: PairStatus): number | undefined {
+  return isSeen(a) && isSeen(b) ? a.counts.repeated + b.counts.repeated : undefined
 }
 
-/** Of nothing all is 0. */
-export function spreadOf(values: readonly number[]): Spread {
+export function timingsOf(steps: readonly DrillStep[]): Timings {
+  return {
+    drainMs: percentilesOf(steps.map(({ tookMs, silentMs }) => Math.max(0, tookMs - silentMs))),
+    silentMs: percentilesOf(steps.map(({ silentMs }) => silentMs)),
+    tookMs: percentilesOf(steps.map(({ tookMs }) => tookMs)),
+    steps: steps.slice(0, maxReportedSteps),
+  }
+}
+
+/** Nearest-rank percentiles; all 0 without values. */
+export function percentilesOf(values: readonly number[]): Percentiles {
   const sorted = [...values].sort((one, other) => one - other)
   const at = (share: number) => sorted[Math.max(0, Math.ceil(share * sorted.length) - 1)] ?? 0
   return { p50: at(0.5), p90: at(0.9), p99: at(0.99), max: at(1) }
 }
 
-/** Enough to look at; a line of JSON with 200,000 is not. */
-const mostSteps = 1_000
-
-const drainOf = ({ tookMs, silentMs }: DrillStep) => Math.max(0, tookMs - silentMs)
-const silenceOf = ({ silentMs }: DrillStep) => silentMs
-const wholeOf = ({ tookMs }: DrillStep) => tookMs
-
-/** Each change, and of all of them each part of a switchover. */
-export function timesOf(
-  steps: readonly DrillStep[],
-): Pick<DrillReport, 'drainMs' | 'silentMs' | 'tookMs' | 'steps'> {
-  return {
-    drainMs: spreadOf(steps.map(drainOf)),
-    silentMs: spreadOf(steps.map(silenceOf)),
-    tookMs: spreadOf(steps.map(wholeOf)),
-    steps: steps.slice(0, mostSteps),
-  }
-}
-
 export function drillText(report: DrillReport): string {
-  const { pair, because, rounds, ruler, repeated } = report
-  const now = ruler === undefined ? 'nobody is known to rule' : `${ruler} is primary`
-  if (rounds === 0) return `REFUSED  ${pair}: no drill; ${now}: ${because}`
-  const done = `${pair}: the rule went there and back ${counted(rounds, 'time')}`
-  const sent = repeated === undefined ? 'not known' : counted(repeated, 'output')
+  const { pair, because, rounds, ruler: primary, repeated } = report
+  const roles = primary === undefined ? 'no known primary' : `${primary} is primary`
+  if (rounds === 0) return `REFUSED  ${pair}: no round completed; ${roles}: ${because}`
+  const result = `${pair}: ${counted(rounds, 'round')} completed; ${roles}`
   return [
-    because === undefined ? `OK  ${done}; ${now}` : `STOPPED  ${done}; ${now}: ${because}`,
+    because === undefined ? `OK  ${result}` : `STOPPED  ${result}: ${because}`,
     '',
-    ...rowsOf(report).map(aligned),
+    ...timingTable(report),
     '',
-    `sent again: ${sent}`,
+    `possible duplicates: ${repeated === undefined ? 'unknown' : counted(repeated, 'output')}`,
   ].join('\n')
 }
 
-/** Of two changes each is shown, of more how they spread. */
-function rowsOf({ steps, drainMs, silentMs, tookMs }: DrillReport): readonly (readonly string[])[] {
-  const each = (of: (step: DrillStep) => number) => steps.map((step) => duration(of(step)))
-  if (steps.length <= 2) {
-    return [
-      ['', ...steps.map(({ to }) => `to ${to}`)],
-      ['waited for deliveries', ...each(drainOf)],
-      ['nobody ruled', ...each(silenceOf)],
-      ['in all', ...each(wholeOf)],
-    ]
-  }
-  return [
-    ['', 'p50', 'p90', 'p99', 'most'],
-    row('waited for deliveries', drainMs),
-    row('nobody ruled', silentMs),
-    row('in all', tookMs),
+/** One column per switchover for a single round, percentiles otherwise. */
+function timingTable(timings: Timings): readonly string[] {
+  const { steps } = timings
+  const columns: readonly (readonly [title: string, Timings, keyof Percentiles])[] =
+    steps.length <= 2
+      ? steps.map((step) => [`to ${step.to}`, timingsOf([step]), 'max'])
+      : (['p50', 'p90', 'p99', 'max'] as const).map((rank) => [rank, timings, rank])
+  const row = (label: string, key: 'drainMs' | 'silentMs' | 'tookMs') => [
+    label,
+    ...columns.map(([, source, rank]) => duration(source[key][rank])),
   ]
-}
-
-function row(label: string, { p50, p90, p99, max }: Spread): readonly string[] {
-  return [label, ...[p50, p90, p99, max].map(duration)]
-}
-
-function aligned([label = '', ...cells]: readonly string[]): string {
-  return `${label.padEnd(21)}${cells.map((cell) => cell.padStart(11)).join('')}`
+  return alignNumbers([
+    ['', ...columns.map(([title]) => title)],
+    row('draining outputs', 'drainMs'),
+    row('no primary', 'silentMs'),
+    row('total', 'tookMs'),
+  ])
 }

@@ -1,146 +1,134 @@
-/**
- * `hotpair events`: what has happened, a line each, and what happens.
- */
+/** `hotpair events`: lists or follows the members' event logs, one event per line. */
 
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { OperatorClient } from '../../operator/client.js'
 import type { Entry } from '../../operator/event-log.js'
 import { eventText } from '../../operator/text/events.js'
 import { counted } from '../../operator/text/format.js'
-import { systemClock } from '../../runtime/clock.js'
-import { millis } from '../../util/branded.js'
-import { callOrRefuse, flagsIn, helpFlag, wholeNumber } from '../args.js'
-import { endWithReader, print, printError } from '../output.js'
+import { commonFlags, integerFlag, parseFlags, parseOrExit } from '../args.js'
+import { exitOnClosedOutput, print, printError, printJson } from '../output.js'
 import {
-  askFlags,
-  askUsage,
-  clientsOf,
-  needsToken,
-  nobodyAnswers,
-  unanswered,
-  whyNot,
+  createClients,
+  describeFailure,
+  isAuthError,
+  queryFlags,
+  queryUsage,
+  reportUnreachable,
+  unreachableExitCode,
 } from '../query.js'
 
-const usage = `usage: hotpair events [URL [URL]] [--follow] [--after N] [--json] [--token-file FILE]
+const usage = `usage: hotpair events [URL [URL]] [OPTION...]
 
-Each member tells its own events, and keeps the newest 1,000 since it was started.
+List the events of one or both members, ordered by time. Each member keeps its own newest 1,000
+events until it restarts.
 
-${askUsage}
-  --follow           goes on with each event as it comes, until it is ended; through broken
-                     connections, and says what was missed
-  --after N          only what came after the event of that number ("no" in --json); default: 0
-  --json             a line of JSON each
+options:
+${queryUsage}
+  --follow           Print new events as they occur; reconnect and report gaps after a disconnect
+  --after N          Skip events up to number N, the "no" field of --json (default: 0)
+  --json             Print each event as a line of JSON
 
 examples:
-  hotpair events control-a control-b           what both have told, in the order of their clocks
-  hotpair events --follow --json | jq .type    for a program
+  hotpair events control-a control-b
+  hotpair events --follow --json | jq .type
 
-exit codes: 0 they were shown, 2 the call is wrong, 3 no member answers`
+exit codes:
+  0  the events were listed
+  2  invalid arguments
+  3  no member is reachable`
 
-interface Call {
-  readonly clients: readonly OperatorClient[]
+const reconnectMs = 500
+
+/** The part of a client that `follow` uses, so that tests can replace it. */
+export type EventClient = Pick<OperatorClient, 'url' | 'follow' | 'memberStatus'>
+
+interface FollowOptions {
+  /** The number of the last event already seen. */
   readonly after: number
-  readonly isFollowing: boolean
-  readonly isJson: boolean
+  readonly show: (entry: Entry) => void
+  /** Reports disconnects, restarts and missed events. */
+  readonly notice: (message: string) => void
 }
 
-/** Resolves when all were shown; with `--follow` never, but it ends where a token is refused. */
+/** With `--follow`, runs until the process is ended or a member rejects the token. */
 export async function eventsCommand(args: readonly string[]): Promise<void> {
-  const call = callOrRefuse(() => callOf(args), usage)
-  if (call === 'help') return console.log(usage)
-  endWithReader()
-  const { clients, after, isFollowing, isJson } = call
-  const show = (entry: Entry) => print(isJson ? JSON.stringify(entry) : eventText(entry))
+  const options = parseOrExit(() => parseOptions(args), usage)
+  if (options === 'help') return console.log(usage)
+  exitOnClosedOutput()
+  const { clients, after, isFollowing, isJson } = options
+  const show = (entry: Entry) => (isJson ? printJson(entry) : print(eventText(entry)))
   if (isFollowing) {
     try {
-      return void (await Promise.all(
-        clients.map((client) => follow(client, { after, show, tell: printError })),
-      ))
+      await Promise.all(clients.map((each) => follow(each, { after, show, notice: printError })))
     } catch (error) {
-      printError(whyNot(error))
-      // The other one is still being followed.
-      process.exit(unanswered)
+      printError(describeFailure(error))
+      // The stream of the second member would keep the process alive.
+      process.exit(unreachableExitCode)
     }
+    return
   }
-  const answers = await Promise.allSettled(clients.map((client) => client.events(after)))
-  const found = answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : []))
-  const failures = answers.flatMap((answer) =>
-    answer.status === 'rejected' ? [whyNot(answer.reason)] : [],
+  const replies = await Promise.allSettled(clients.map((client) => client.events(after)))
+  const logs = replies.flatMap((reply) => (reply.status === 'fulfilled' ? [reply.value] : []))
+  const failures = replies.flatMap((reply) =>
+    reply.status === 'rejected' ? [describeFailure(reply.reason)] : [],
   )
-  for (const entry of found.flat().sort((one, other) => one.at - other.at)) show(entry)
-  if (found.length > 0) return failures.forEach(printError)
-  console.error(nobodyAnswers(failures))
-  process.exitCode = unanswered
+  if (logs.length === 0) return reportUnreachable(failures)
+  for (const entry of logs.flat().sort((one, other) => one.at - other.at)) show(entry)
+  failures.forEach(printError)
 }
 
-function callOf(args: readonly string[]): Call | 'help' {
+function parseOptions(args: readonly string[]) {
   const options = {
-    ...askFlags,
+    ...commonFlags,
+    ...queryFlags,
     follow: { type: 'boolean', default: false },
     after: { type: 'string' },
-    ...helpFlag,
   } as const
-  const { values, positionals } = flagsIn({ args: [...args], options, allowPositionals: true })
+  const { values, positionals } = parseFlags({ args: [...args], options, allowPositionals: true })
   if (values.help) return 'help'
-  const bounds = { usual: 0, least: 0, most: Number.MAX_SAFE_INTEGER }
-  const after = wholeNumber('--after', values.after, bounds)
-  const clients = clientsOf(values, positionals, process.env)
+  const bounds = { default: 0, min: 0, max: Number.MAX_SAFE_INTEGER }
+  const after = integerFlag('--after', values.after, bounds)
+  const clients = createClients(values, positionals, process.env)
   return { clients, after, isFollowing: values.follow, isJson: values.json }
 }
 
-/* MERGED follow.ts:
- * Follows the events of one member for as long as somebody wants to see them: through broken
- * connections, and through new starts of the member, whose events then count anew.
+/**
+ * Streams one member's events across disconnects and restarts. A restart resets the event numbers.
+ * Never resolves; rejects if the member rejects the token.
  */
-
-/** From a broken connection to the next try. */
-const againMs = millis(500)
-
-/** What is asked of a member. */
-export type Followed = Pick<OperatorClient, 'url' | 'follow' | 'memberStatus'>
-
-interface Following {
-  /** The number of the last event that was seen. */
-  readonly after: number
-  readonly show: (entry: Entry) => void
-  /** What the reader must know beside the events. */
-  readonly tell: (says: string) => void
-}
-
-/** Never resolves; rejects where the member wants another token. */
-export async function follow(client: Followed, following: Following): Promise<never> {
-  const { show, tell } = following
-  let { after } = following
-  let known: string | undefined
-  let trouble: string | undefined
+export async function follow(client: EventClient, options: FollowOptions): Promise<never> {
+  const { show, notice } = options
+  let { after } = options
+  let lastIncarnation: string | undefined
+  let isDisconnected = false
   for (;;) {
     try {
       const stream = await client.follow(after)
-      // Asked when the stream stands: so it is the same start of the member, or the stream ends.
+      // Queried after the stream is open: either both reach one incarnation, or the stream ends.
       const { incarnation, member, lastEvent } = await client.memberStatus()
-      const isAnew = known !== undefined && (known !== incarnation || lastEvent < after)
-      known = incarnation
-      if (isAnew) {
-        tell(`member ${member} was started anew; the last events before that may be missing`)
+      const hasRestarted =
+        lastIncarnation !== undefined && (lastIncarnation !== incarnation || lastEvent < after)
+      lastIncarnation = incarnation
+      if (hasRestarted) {
+        notice(`member ${member} restarted; its last events before the restart may be missing`)
         stream.close()
         after = 0
         continue
       }
-      if (trouble !== undefined) tell(`member ${member} answers again`)
-      trouble = undefined
+      if (isDisconnected) notice(`reconnected to member ${member}`)
+      isDisconnected = false
       for await (const entry of stream) {
-        const missed = entry.no - after - 1
-        if (missed > 0 && after > 0) tell(`${counted(missed, 'event')} of member ${member} missed`)
+        const gap = entry.no - after - 1
+        if (gap > 0 && after > 0) notice(`missed ${counted(gap, 'event')} of member ${member}`)
         after = entry.no
         show(entry)
       }
-      trouble = `${client.url.host} has ended the connection`
-      tell(`${trouble}; it is tried again`)
+      notice(`${client.url.host} closed the connection; retrying`)
     } catch (error) {
-      if (needsToken(error)) throw error
-      const why = whyNot(error)
-      if (trouble === undefined) tell(`${why}; it is tried again`)
-      trouble = why
+      if (isAuthError(error)) throw error
+      if (!isDisconnected) notice(`${describeFailure(error)}; retrying`)
     }
-    await new Promise<void>((resolve) => systemClock.setTimer(againMs, resolve))
+    isDisconnected = true
+    await sleep(reconnectMs)
   }
 }

@@ -7,20 +7,24 @@ import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { reasonOf } from '../../api/errors.js'
 import { checkBinding, packageRoot } from '../../native/load.js'
-import { callOrRefuse, flagsIn, helpFlag } from '../args.js'
+import { commonFlags, parseFlags, parseOrExit } from '../args.js'
 import { print, printError } from '../output.js'
 
 const usage = `usage: hotpair rebuild [--json]
 
-Compiles the native addon for this machine. Use it when the package has no binary for your platform
+Compile the native addon for this machine. Use it when the package has no binary for your platform
 or the binary is out of date. Needs a C++20 compiler, make, python3 and node-gyp (npx provides it).
 
-  --json  prints one line of JSON: { "path" }
+options:
+  --json  Print one line of JSON: { "path" }
 
 example:
   hotpair rebuild --json
 
-exit codes: 0 the addon was built, 1 the build failed, 2 invalid arguments`
+exit codes:
+  0  the addon was built
+  1  the build failed
+  2  invalid arguments`
 
 /** node-gyp-build prefers a binary at this path to a prebuilt one. */
 const binary = 'build/Release/hotpair.node'
@@ -28,8 +32,7 @@ const require = createRequire(import.meta.url)
 
 /** Builds the addon and prints its path. A failed build leaves the installed binary in place. */
 export function rebuildCommand(args: readonly string[]): void {
-  const options = { json: { type: 'boolean', default: false }, ...helpFlag } as const
-  const { values } = callOrRefuse(() => flagsIn({ args: [...args], options }), usage)
+  const { values } = parseOrExit(() => parseFlags({ args: [...args], options: commonFlags }), usage)
   if (values.help) return console.log(usage)
   try {
     const path = rebuild(packageRoot())

@@ -1,45 +1,54 @@
-/**
- * `hotpair record`: asks the arbiter of a pair once, as a member does, and shows what it keeps.
- */
+/** `hotpair record`: reads a pair's record from its arbiter, as a member would, and prints it. */
 
 import { ConfigError, isPairError, reasonOf } from '../../api/errors.js'
 import { openArbiter } from '../../arbiter/open.js'
 import { type ArbiterChoice, arbiterOf } from '../../config/arbiter.js'
 import { refuseUnknown, text } from '../../config/check.js'
 import { systemClock } from '../../runtime/clock.js'
-import { callOrRefuse, flagsIn, helpFlag, jsonAnyway, refuse } from '../args.js'
-import { readSettings, secretKeys, secretsOf, type Warn } from '../config-file.js'
+import { commonFlags, parseFlags, parseOrExit } from '../args.js'
+import {
+  readSecrets,
+  readSettings,
+  type SettingsObject,
+  secretKeys,
+  type Warn,
+} from '../config-file.js'
 import { checkMemberSettings } from '../member-config.js'
-import { print, printError } from '../output.js'
-import { bigintsAsText } from './witness.js'
+import { printError, printJson } from '../output.js'
 
 const usage = `usage: hotpair record --config FILE [--json]
 
-  --config FILE  JSON: that of a member, or { "pair", "secret" or "secretFile", "arbiter" } of it
-  --json         changes nothing: it says JSON anyway
+Print the arbiter's record for a pair as one line of JSON, or null if there is none.
 
-The record is one line of JSON on standard output: null where nothing was ever kept.
+options:
+  --config FILE  A member's settings file, or a file with only "pair", "arbiter", and "secret" or
+                 "secretFile"
+  --json         No effect; the output is always JSON
 
 example:
-  hotpair record --config /etc/line-4/arbiter.json
+  hotpair record --config /etc/line-4/a.jsonc
 
-exit codes: 0 it was read, 1 the arbiter does not answer or refuses, 2 the call or the file is
-wrong`
+exit codes:
+  0  the record was read
+  1  the arbiter is unreachable or refused the request
+  2  invalid arguments or settings`
 
-const known: ReadonlySet<string> = new Set(['pair', 'arbiter', ...secretKeys])
+const shortFileKeys: ReadonlySet<string> = new Set(['pair', 'arbiter', ...secretKeys])
 
-/** Resolves when it was shown. */
+interface RecordSettings {
+  readonly pair: string
+  readonly secrets: readonly string[]
+  readonly arbiter: ArbiterChoice
+}
+
 export async function recordCommand(args: readonly string[]): Promise<void> {
-  const path = pathOf(args)
-  if (path === 'help') {
-    console.log(usage)
-    return
-  }
-  const { pair, secrets, arbiter: choice } = settingsOf(path)
+  const settings = parseOrExit(() => recordSettings(args), usage)
+  if (settings === 'help') return console.log(usage)
+  const { pair, secrets } = settings
   const owner = { pair, member: 'a', secrets, clock: systemClock, random: Math.random } as const
-  const arbiter = await openArbiter(choice, owner)
+  const arbiter = await openArbiter(settings.arbiter, owner)
   try {
-    print(JSON.stringify((await arbiter?.read()) ?? null, bigintsAsText))
+    printJson((await arbiter?.read()) ?? null)
   } catch (error) {
     const code = isPairError(error) ? ` (${error.code})` : ''
     printError(`${reasonOf(error)}${code}`)
@@ -49,34 +58,22 @@ export async function recordCommand(args: readonly string[]): Promise<void> {
   }
 }
 
-function pathOf(args: readonly string[]): string {
-  const options = { config: { type: 'string' }, ...jsonAnyway, ...helpFlag } as const
-  const read = () => flagsIn({ args: [...args], options }).values
-  const { config, help } = callOrRefuse(read, usage)
+function recordSettings(args: readonly string[]): RecordSettings | 'help' {
+  const options = { config: { type: 'string' }, ...commonFlags } as const
+  const { config: path, help } = parseFlags({ args: [...args], options }).values
   if (help) return 'help'
-  return config ?? refuse('nothing says which pair: give --config FILE', usage)
-}
-
-interface RecordSettings {
-  readonly pair: string
-  readonly secrets: readonly string[]
-  readonly arbiter: ArbiterChoice
-}
-
-function settingsOf(path: string): RecordSettings {
-  return callOrRefuse(() => {
-    const settings = readSettings(path, (given, warn) =>
-      'members' in given ? checkMemberSettings(given, warn).config : fewSettings(given, warn),
-    )
+  if (path === undefined) throw new ConfigError('--config', 'missing --config FILE')
+  return readSettings(path, (given, warn) => {
+    const settings =
+      'members' in given ? checkMemberSettings(given, warn).config : checkShortFile(given, warn)
     if (settings.arbiter.kind !== 'none') return settings
-    const says = `in ${path}: arbiter is 'none': there is no record but the members'`
-    throw new ConfigError('arbiter', says)
-  }, usage)
+    throw new ConfigError('arbiter', "arbiter is 'none', so there is no record to read")
+  })
 }
 
-function fewSettings(given: Readonly<Record<string, unknown>>, warn: Warn): RecordSettings {
-  refuseUnknown(given, known, '')
-  const secrets = secretsOf('', given, warn)
+function checkShortFile(given: SettingsObject, warn: Warn): RecordSettings {
+  refuseUnknown(given, shortFileKeys, '')
+  const secrets = readSecrets('', given, warn)
   const arbiter = arbiterOf(given['arbiter'], secrets.length > 0)
   return { pair: text('pair', given['pair'], 1, 64), secrets, arbiter }
 }

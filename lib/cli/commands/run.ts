@@ -1,6 +1,6 @@
 /**
- * `hotpair run`: opens a member with the application of a module, and closes it in order, so that
- * the other one rules before this process ends.
+ * `hotpair run`: opens a member with the application from a module. On shutdown it closes the
+ * member first, so that the standby takes over before this process exits.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -13,122 +13,137 @@ import { type Operator, serveWith } from '../../operator/http/server.js'
 import { type Notifier, notifyRoles } from '../../operator/notify/index.js'
 import { describeCause, eventText } from '../../operator/text/events.js'
 import { printableBlock } from '../../util/printable.js'
-import { callOrRefuse, flagsIn, helpFlag, refuse } from '../args.js'
+import { commonFlags, exitWithUsage, parseFlags, parseOrExit } from '../args.js'
 import { type MemberSettings, memberSettings } from '../member-config.js'
-import { print, printError, printWarning } from '../output.js'
+import {
+  connectableUrl,
+  ignoreOutputErrors,
+  print,
+  printError,
+  printJson,
+  printWarning,
+} from '../output.js'
 
 const usage = `usage: hotpair run MODULE --config FILE [--quiet] [--json]
 
-  MODULE         exports \`app\`, as openMember takes it, \`appVersion\`, if it has one, and
-                 \`feed(member, { signal })\`, which is called once and brings the member its inputs
-                 (member.receive)
-  --config FILE  the options of openMember as JSON, in which comments may stand; "secretFile" in
-                 place of "secret", "operator": { "listen", "tokenFile", "peer" }, and "notify":
-                 { "command", "deadlineMs" }, a program that is run at each change of role.
-                 'hotpair init' writes one for each member
-  --quiet        says nothing on standard output, where else each event is a line, what operators
-                 do too, behind what this member cannot promise as it is configured
-  --json         these lines are JSON
+Run a member with the application that MODULE exports as \`app\`. MODULE may also export
+\`appVersion\`, and \`feed(member, { signal })\`, which is called once to connect the inputs.
 
-SIGTERM and SIGINT end it in order: a primary gives the rule to the other member first.
+The command prints the limits of the configuration, the URL of the status page, and one line per
+event. SIGTERM or SIGINT shuts it down cleanly; a primary hands over to its standby first.
+
+options:
+  --config FILE  The member's settings, as 'hotpair init' writes them: the options of openMember
+                 as JSON with comments, plus "secretFile", "operator" and "notify"
+  --quiet        Print only fatal errors and warnings
+  --json         Print each line as JSON
 
 example:
   hotpair run counter.mjs --config a.jsonc
 
-exit codes: 0 it was ended, 1 the member cannot be opened, or has stopped by itself, or feed
-threw, 2 the call, the file or the module is wrong`
+exit codes:
+  0  stopped by SIGTERM or SIGINT
+  1  the member could not start or stopped on its own, or feed threw
+  2  invalid arguments, settings or module`
 
 const handOverPollMs = 250
 
 /** Printed even with `--quiet`. */
 const stateLossCodes: readonly string[] = ['ERR_HOTPAIR_LAST_COPY', 'ERR_HOTPAIR_STATE_LOST']
 
-/** Called once, when the member is open; `signal` aborts when it is about to be closed. */
+/** Called once the member is open. `signal` aborts just before the member is closed. */
 type Feed = (
   member: Member<unknown>,
   context: { readonly signal: AbortSignal },
 ) => Promise<void> | void
 
-interface Call {
+interface RunOptions {
   readonly path: string
   readonly settings: MemberSettings
   readonly isQuiet: boolean
   readonly isJson: boolean
 }
 
-/** Runs until the process is ended. */
 export async function runCommand(args: readonly string[]): Promise<void> {
-  const call = callOrRefuse(() => callOf(args), usage)
-  if (call === 'help') return console.log(usage)
+  const options = parseOrExit(() => parseOptions(args), usage)
+  if (options === 'help') return console.log(usage)
   try {
-    const { app, appVersion, exports } = await appModule(call.path)
-    const feed = feedIn(exports['feed'], call.path)
+    const { app, appVersion, exports } = await appModule(options.path)
+    const feed = checkFeed(exports['feed'], options.path)
     const version = appVersion === undefined ? {} : { appVersion }
-    const member = await openMember({ ...call.settings.options, ...version, app })
-    await new Program(member, call).run(feed)
+    const member = await openMember({ ...options.settings.options, ...version, app })
+    await new MemberProcess(member, options).run(feed)
   } catch (error) {
-    if (error instanceof ConfigError) refuse(error.message, usage)
+    if (error instanceof ConfigError) exitWithUsage(error.message, usage)
     printError(reasonOf(error))
     process.exit(1)
   }
 }
 
-class Program {
+class MemberProcess {
   readonly #member: Member<unknown>
-  readonly #call: Call
-  readonly #ending = new AbortController()
+  readonly #options: RunOptions
+  readonly #shutdown = new AbortController()
   #operator: Operator | undefined
   #notifier: Notifier | undefined
-  #shown: string | undefined
+  /** The message and top stack frame of the error that was printed last. */
+  #lastOrigin: string | undefined
 
-  constructor(member: Member<unknown>, call: Call) {
+  constructor(member: Member<unknown>, options: RunOptions) {
     this.#member = member
-    this.#call = call
+    this.#options = options
   }
 
-  /** Begun in the turn in which the member was opened, so that no event is missed. */
+  /** Must be called in the turn in which the member was opened, so that no event is missed. */
   async run(feed: Feed | undefined): Promise<void> {
-    const { isQuiet, isJson, settings } = this.#call
-    // Nobody has to listen to what it says.
-    for (const stream of [process.stdout, process.stderr]) stream.on('error', () => {})
+    const { isQuiet, settings } = this.#options
+    ignoreOutputErrors()
     const events = new EventLog(this.#member, settings.config.member)
-    if (!isQuiet) {
-      for (const limit of this.#member.status().limits) {
-        print(isJson ? JSON.stringify({ type: 'limit', says: limit }) : `limit: ${limit}`)
-      }
-      events.follow((entry) => print(isJson ? JSON.stringify(entry) : eventText(entry)))
+    for (const limit of this.#member.status().limits) {
+      this.#log({ type: 'limit', says: limit }, `limit: ${limit}`)
     }
+    if (!isQuiet) events.follow((entry) => this.#log(entry, eventText(entry)))
     if (settings.notify) this.#notifier = notifyRoles(this.#member, settings.notify)
-    // A second signal ends the process at once, as if nobody listened.
+    // With `once`, a second signal gets the default action and ends the process immediately.
     for (const signal of ['SIGTERM', 'SIGINT'] as const) {
-      process.once(signal, () => void this.#end(0))
+      process.once(signal, () => void this.#exit(0))
     }
-    let last: PairError | undefined
+    let lastFault: PairError | undefined
     this.#member.on('fault', ({ error }) => {
-      last = error
-      if (error.code === 'ERR_HOTPAIR_PROCESS_THREW' && !isQuiet) this.#showPlace(error)
+      lastFault = error
+      if (error.code === 'ERR_HOTPAIR_PROCESS_THREW' && !isQuiet) this.#printStack(error)
       if (isQuiet && stateLossCodes.includes(error.code)) printWarning(error.message)
     })
     this.#member.on('role', ({ role, cause }) => {
-      if (role !== 'stopped' || this.#ending.signal.aborted) return
-      if (last !== undefined) this.#showPlace(last)
-      printError(`the member has stopped by itself: ${describeCause(cause, undefined)}`)
-      void this.#end(1)
+      if (role !== 'stopped' || this.#shutdown.signal.aborted) return
+      if (lastFault !== undefined) this.#printStack(lastFault)
+      printError(`the member stopped unexpectedly: ${describeCause(cause, undefined)}`)
+      void this.#exit(1)
     })
     try {
-      const { operatorConfig } = settings
-      if (operatorConfig) this.#operator = await serveWith(this.#member, operatorConfig, events)
-      await feed?.(this.#member, { signal: this.#ending.signal })
+      if (settings.operatorConfig) {
+        this.#operator = await serveWith(this.#member, settings.operatorConfig, events)
+        // `url` has the bound port, which matters if port 0 was configured.
+        const url = `${connectableUrl(this.#operator.url)}/`
+        this.#log({ type: 'status-page', url }, `status page: ${url}`)
+      }
+      await feed?.(this.#member, { signal: this.#shutdown.signal })
     } catch (error) {
-      if (this.#ending.signal.aborted) return
+      if (this.#shutdown.signal.aborted) return
       printError(reasonOf(error))
       await this.#untilStateIsSafe()
-      await this.#end(1)
+      await this.#exit(1)
     }
   }
 
+  #log(json: object, text: string): void {
+    if (this.#options.isQuiet) return
+    if (this.#options.isJson) printJson(json)
+    else print(text)
+  }
+
   /**
-   * A failed `feed` must not cost the state. Both members' feeds may fail together, as when their
+   * A failed `feed` must not lose the state. Both members' feeds may fail together, as when their
    * broker stops, so a primary hands over first and only a member that follows a primary exits.
    */
   async #untilStateIsSafe(): Promise<void> {
@@ -137,26 +152,26 @@ class Program {
       ['standby', 'loading', 'stopped'].includes(member.role) || member.status().counts.whole === 0
     if (isSafe()) return
     printWarning('this member exits once its peer has taken over the state; SIGTERM ends it now')
-    while (!isSafe() && !this.#ending.signal.aborted) {
-      // A switchover that fails is an event of its own, and is tried again.
+    while (!isSafe() && !this.#shutdown.signal.aborted) {
+      // A failed switchover is logged as an event, and the loop retries it.
       if (member.status().readiness.isReady) await member.switchover().catch(() => {})
       await sleep(handOverPollMs)
     }
   }
 
-  /** Events have the message alone: of a fault in the application its author needs the line. */
-  #showPlace({ cause }: PairError): void {
+  /** Events carry only the message, but the author of the application needs the stack trace. */
+  #printStack({ cause }: PairError): void {
     if (!(cause instanceof Error)) return
-    // Each frame may throw, and does so at the same place, whoever has called the application.
-    const place = cause.stack?.split('\n', 2).join()
-    if (place === this.#shown) return
-    this.#shown = place
+    // Every frame may throw at the same place. The callers further down the stack can differ.
+    const origin = cause.stack?.split('\n', 2).join()
+    if (origin === this.#lastOrigin) return
+    this.#lastOrigin = origin
     console.error(printableBlock(String(cause.stack)))
   }
 
-  async #end(code: number): Promise<void> {
-    if (this.#ending.signal.aborted) return
-    this.#ending.abort()
+  async #exit(code: number): Promise<void> {
+    if (this.#shutdown.signal.aborted) return
+    this.#shutdown.abort()
     await this.#member.close()
     await this.#operator?.close()
     await this.#notifier?.close()
@@ -164,33 +179,32 @@ class Program {
   }
 }
 
-function feedIn(given: unknown, path: string): Feed | undefined {
+function checkFeed(given: unknown, path: string): Feed | undefined {
   if (given === undefined) return undefined
-  // Nobody can look into a function: what it takes stands in the help.
+  // A function's signature cannot be checked at run time.
   if (typeof given === 'function') return given as Feed
   throw new ConfigError('module', `${path} exports \`feed\`, which must be a function`)
 }
 
-function callOf(args: readonly string[]): Call | 'help' {
+function parseOptions(args: readonly string[]): RunOptions | 'help' {
   const options = {
     config: { type: 'string' },
     quiet: { type: 'boolean', default: false },
-    json: { type: 'boolean', default: false },
-    ...helpFlag,
+    ...commonFlags,
   } as const
-  const { values, positionals } = flagsIn({ args: [...args], options, allowPositionals: true })
+  const { values, positionals } = parseFlags({ args: [...args], options, allowPositionals: true })
   if (values.help) return 'help'
   const [path, ...others] = positionals
   if (path === undefined || others.length > 0) {
-    throw new ConfigError('module', `give one module, not ${positionals.length}`)
+    throw new ConfigError('module', `expected one module, got ${positionals.length}`)
   }
-  if (values.config === undefined) {
-    throw new ConfigError('--config', 'nothing says which member this is: give --config FILE')
-  }
+  if (values.config === undefined) throw new ConfigError('--config', 'missing --config FILE')
   const settings = memberSettings(values.config)
   if (settings.config.hasRawSecret) {
     printWarning(
-      'secretFile has a byte order mark, UTF-16 or extra white space, so its raw form is accepted as a second secret; save it as plain UTF-8 once no member or witness runs 0.1.0',
+      'secretFile has a byte order mark, UTF-16 or extra white space, so its raw form is ' +
+        'accepted as a second secret; save it as plain UTF-8 once no member or witness ' +
+        'runs 0.1.0',
     )
   }
   return { path, settings, isQuiet: values.quiet, isJson: values.json }

@@ -1,9 +1,7 @@
-/**
- * `hotpair status`: both members at a glance, once or again and again.
- */
+/** `hotpair status`: a summary, a table of both members, and warnings. */
 
+import { setTimeout as sleep } from 'node:timers/promises'
 import { styleText } from 'node:util'
-import type { OperatorClient } from '../../operator/client.js'
 import {
   isSeen,
   type MemberStatus,
@@ -11,297 +9,274 @@ import {
   type UnreachableStatus,
 } from '../../operator/status.js'
 import { count, counted, dayAndTime, duration, size } from '../../operator/text/format.js'
-import { systemClock } from '../../runtime/clock.js'
-import { millis, peerOf } from '../../util/branded.js'
+import { peerOf } from '../../util/branded.js'
 import { printable, printableData } from '../../util/printable.js'
-import { callOrRefuse, flagsIn, helpFlag } from '../args.js'
-import { endWithReader, inColumns } from '../output.js'
+import { commonFlags, parseFlags, parseOrExit } from '../args.js'
+import { alignColumns, exitOnClosedOutput } from '../output.js'
 import {
-  type Answer,
-  answerOf,
-  askFlags,
-  askUsage,
-  clientsOf,
-  type Look,
-  lookAt,
-  nobodyAnswers,
-  unanswered,
+  createClients,
+  type QueryResult,
+  queryFlags,
+  queryPair,
+  queryUsage,
+  type Summary,
+  summarize,
+  unreachableExitCode,
+  unreachableText,
 } from '../query.js'
 
-const usage = `usage: hotpair status [URL [URL]] [--config FILE] [--watch] [--json] [--token-file FILE]
+const usage = `usage: hotpair status [URL [URL]] [OPTION...]
 
-${askUsage}
-  --watch            looks again every second, until it is ended
-  --json             one line of JSON: what both members say of themselves
+Show which member is primary and whether the standby can take over. One endpoint is enough, because
+each member queries its peer. Name both to get a reply when one is down.
+
+options:
+${queryUsage}
+  --watch            Refresh every second until interrupted
+  --json             Print one line of JSON with the full status of both members
 
 examples:
-  hotpair status                               the member on this host, and the other one through it
-  hotpair status control-a:7480 control-b:7480 each of them, also when the other one is down
-  hotpair status --config a.jsonc              the same, with addresses and token from the settings
-  hotpair status >/dev/null || page-somebody   the exit code is the answer
+  hotpair status
+  hotpair status control-a:7480 control-b:7480
+  hotpair status --config a.jsonc >/dev/null || send-alert
 
-exit codes: 0 a takeover would succeed now, 1 it would not, 2 the call is wrong, 3 no member
-answers`
+exit codes:
+  0  the pair is ready for a failover
+  1  the pair is at risk, down or split
+  2  invalid arguments
+  3  no member is reachable`
 
-/** Between two looks: as fast as a person reads, and no load for a member. */
-const againMs = millis(1_000)
-/** Back to the corner, and nothing left of what stood there. */
-const home = '\x1b[H\x1b[J'
+const watchIntervalMs = 1_000
+const clearScreen = '\x1b[H\x1b[J'
 
-interface Call {
-  readonly clients: readonly OperatorClient[]
-  readonly isWatching: boolean
-  readonly isJson: boolean
-}
+/** Share of a queue's limit above which to warn: throttling is near. */
+const maxQueueUsage = 0.5
+/** Share of the last minute's heartbeats. One loss is harmless; a burst looks like a failure. */
+const maxHeartbeatLoss = 0.01
+/** Two weeks, which leaves time to renew a certificate. */
+const expiryWarningMs = 1_209_600_000
+const maxLoopStallMs = 100
 
-/** Resolves when it was shown; with `--watch` only where a member refuses the token. */
-export async function statusCommand(args: readonly string[]): Promise<void> {
-  const call = callOrRefuse(() => callOf(args), usage)
-  if (call === 'help') return console.log(usage)
-  endWithReader()
-  const isScreen = process.stdout.isTTY === true
-  const hasColour = isScreen && !process.env['NO_COLOR']
-  for (;;) {
-    const look = await lookAt(call.clients)
-    process.exitCode = codeOf(look)
-    const says = call.isJson ? printable(json(look)) : text(look, hasColour)
-    // Whoever reads JSON reads it where it always comes.
-    if (!call.isWatching || look.isRefused)
-      return look.pair || call.isJson ? console.log(says) : console.error(says)
-    console.log(isScreen && !call.isJson ? `${home}${says}` : says)
-    await new Promise<void>((resolve) => systemClock.setTimer(againMs, resolve))
-  }
-}
-
-function callOf(args: readonly string[]): Call | 'help' {
-  const options = { ...askFlags, watch: { type: 'boolean', default: false }, ...helpFlag } as const
-  const { values, positionals } = flagsIn({ args: [...args], options, allowPositionals: true })
-  if (values.help) return 'help'
-  const clients = clientsOf(values, positionals, process.env)
-  return { clients, isWatching: values.watch, isJson: values.json }
-}
-
-function codeOf({ pair }: Look): number {
-  if (pair === undefined) return unanswered
-  return answerOf(pair).state === 'ok' ? 0 : 1
-}
-
-function json({ pair, failures }: Look): string {
-  return JSON.stringify({ ...(pair && { ...answerOf(pair), ...pair }), failures })
-}
-
-function text({ pair, failures }: Look, hasColour: boolean): string {
-  if (pair === undefined) return nobodyAnswers(failures)
-  return statusText(printableData(pair), { failures: failures.map(printable), hasColour })
-}
-
-/* MERGED status-text.ts:
- * The status of a pair as text: the answer, then since when and why, then both members side by
- * side, then what is unusual. Colour only repeats what a word says. Pure.
- */
-
-const words: Readonly<Record<Answer['state'], readonly [string, 'green' | 'yellow' | 'red']>> = {
+/** Colour only repeats what the label says. */
+const labels: Readonly<Record<Summary['state'], readonly [string, 'green' | 'yellow' | 'red']>> = {
   ok: ['OK', 'green'],
   'at-risk': ['AT RISK', 'yellow'],
   down: ['DOWN', 'red'],
   split: ['SPLIT', 'red'],
 }
 
-type Row = readonly [label: string, of: (sight: MemberStatus) => string]
+type Row = readonly [label: string, cell: (status: MemberStatus) => string]
 
 const rows: readonly Row[] = [
   ['role', ({ role, mode, phase = mode }) => (phase === undefined ? role : `${role}, ${phase}`)],
-  ['for', ({ at, since }) => (since === undefined ? 'not known' : duration(at - since))],
-  ['reign', ({ epoch }) => String(epoch)],
+  ['time in role', ({ at, since }) => (since === undefined ? 'unknown' : duration(at - since))],
+  ['epoch', ({ epoch }) => String(epoch)],
   ['last frame', ({ counts }) => count(counts.frameNo)],
-  ['lag', ({ counts }) => withTime(counts.lag, 'frame', counts.lagMs)],
-  [
-    'unacknowledged',
-    ({ counts }) => withTime(counts.unacknowledged, 'frame', counts.unacknowledgedMs),
-  ],
+  ['lag', ({ counts }) => backlogCell(counts.lag, counts.lagMs)],
+  ['unacknowledged', ({ counts }) => backlogCell(counts.unacknowledged, counts.unacknowledgedMs)],
   ['outbox', ({ counts }) => `${counted(counts.unsent, 'output')}, ${size(counts.outboxBytes)}`],
-  ['hears the other', ({ peer }) => heard(peer)],
+  ['peer heartbeat', heartbeatCell],
   ['data link', ({ isLinked }) => (isLinked ? 'up' : 'down')],
-  ['arbiter', arbiterOf],
-  ['process', ({ unit }) => (unit.place === 'embedded' ? `${unit.pid}` : `unit ${unit.pid}`)],
+  ['arbiter', arbiterCell],
+  ['pid', ({ unit }) => (unit.place === 'embedded' ? `${unit.pid}` : `unit ${unit.pid}`)],
 ]
 
-interface Showing {
-  /** Why somebody could not be asked from here. */
-  readonly failures: readonly string[]
-  readonly hasColour: boolean
+/** With `--watch`, resolves only if a member rejects the token. */
+export async function statusCommand(args: readonly string[]): Promise<void> {
+  const options = parseOrExit(() => parseOptions(args), usage)
+  if (options === 'help') return console.log(usage)
+  const { clients, isWatching, isJson } = options
+  exitOnClosedOutput()
+  const isTerminal = process.stdout.isTTY === true
+  const hasColour = isTerminal && !process.env['NO_COLOR']
+  for (;;) {
+    const result = await queryPair(clients)
+    process.exitCode = exitCodeOf(result)
+    const output = isJson ? renderJson(result) : renderText(result, hasColour)
+    // JSON goes to standard output even if no member replied.
+    if (!isWatching || result.isUnauthorized)
+      return result.pair || isJson ? console.log(output) : console.error(output)
+    console.log(isTerminal && !isJson ? `${clearScreen}${output}` : output)
+    await sleep(watchIntervalMs)
+  }
 }
 
-/** All of it, without a line end at the end. */
-export function statusText(pair: PairStatus, { failures, hasColour }: Showing): string {
-  const { state, answer, because, reign } = answerOf(pair)
-  const [word, colour] = words[state]
-  const shown = hasColour ? styleText(['bold', colour], word) : word
-  const oddities = new Set([...odditiesOf(pair), ...failures])
+function parseOptions(args: readonly string[]) {
+  const options = {
+    ...commonFlags,
+    ...queryFlags,
+    watch: { type: 'boolean', default: false },
+  } as const
+  const { values, positionals } = parseFlags({ args: [...args], options, allowPositionals: true })
+  if (values.help) return 'help'
+  const clients = createClients(values, positionals, process.env)
+  return { clients, isWatching: values.watch, isJson: values.json }
+}
+
+function exitCodeOf({ pair }: QueryResult): number {
+  if (pair === undefined) return unreachableExitCode
+  return pair.outlook.state === 'ok' ? 0 : 1
+}
+
+function renderJson({ pair, failures }: QueryResult): string {
+  return printable(JSON.stringify({ ...(pair && summarize(pair)), ...pair, failures }))
+}
+
+function renderText({ pair, failures }: QueryResult, hasColour: boolean): string {
+  if (pair === undefined) return unreachableText(failures)
+  return statusText(printableData(pair), { failures: failures.map(printable), hasColour })
+}
+
+/** The report without a final newline. The caller escapes `pair` and `failures`. */
+export function statusText(
+  pair: PairStatus,
+  { failures, hasColour }: { readonly failures: readonly string[]; readonly hasColour: boolean },
+): string {
+  const { state, answer, because, reign: promotion } = summarize(pair)
+  const [plain, colour] = labels[state]
+  const label = hasColour ? styleText(['bold', colour], plain) : plain
+  const warnings = [...new Set([...pairWarnings(pair), ...failures])]
   return [
-    `${shown}  ${pair.pair}: ${answer}${because === undefined ? '' : `: ${because}`}`,
-    ...(reign === undefined ? [] : [reign]),
+    `${label}  ${pair.pair}: ${answer}${because === undefined ? '' : `: ${because}`}`,
+    ...(promotion === undefined ? [] : [promotion]),
     '',
     ...table(pair),
-    ...(oddities.size === 0 ? [] : ['', 'unusual:', ...[...oddities].map((says) => `  ${says}`)]),
+    ...(warnings.length === 0 ? [] : ['', 'warnings:', ...warnings.map((line) => `  ${line}`)]),
   ].join('\n')
 }
 
 function table({ members: { a, b } }: PairStatus): readonly string[] {
-  const links = Math.max(...[a, b].map((sight) => (isSeen(sight) ? sight.links.length : 0)))
+  const links = Math.max(...[a, b].map((status) => (isSeen(status) ? status.links.length : 0)))
   const linkRows = Array.from({ length: links }, (_, index): Row => {
-    return [links === 1 ? 'link' : `link ${index + 1}`, (sight) => linkOf(sight, index)]
+    return [links === 1 ? 'link' : `link ${index + 1}`, (status) => linkCell(status, index)]
   })
-  const cells = [
-    ['', 'a', 'b'],
-    ...[...rows, ...linkRows].map(([label, of]) => [label, cell(a, of), cell(b, of)]),
-  ]
-  return inColumns(cells)
+  const body = [...rows, ...linkRows].map(([label, cell]) => [
+    label,
+    ...[a, b].map((status) => (isSeen(status) ? cell(status) : '?')),
+  ])
+  return alignColumns([['', 'a', 'b'], ...body])
 }
 
-function cell(sight: MemberStatus | UnreachableStatus, of: Row[1]): string {
-  return isSeen(sight) ? of(sight) : '?'
+function backlogCell(frames: number, ms: number): string {
+  return `${counted(frames, 'frame')}${frames === 0 ? '' : `, ${duration(ms)}`}`
 }
 
-function withTime(number: number, what: string, ms: number): string {
-  return number === 0 ? counted(number, what) : `${counted(number, what)}, ${duration(ms)}`
-}
-
-function heard(peer: MemberStatus['peer']): string {
+function heartbeatCell({ peer }: MemberStatus): string {
   if (peer === undefined) return 'never'
   return peer.condition === 'alive' ? `${duration(peer.silentMs)} ago` : peer.condition
 }
 
-function arbiterOf({ arbiter, problems }: MemberStatus): string {
+function arbiterCell({ arbiter, problems }: MemberStatus): string {
   if (arbiter === undefined) return 'none'
-  if (!arbiter.isReachable) return 'does not answer'
+  if (!arbiter.isReachable) return 'unreachable'
   if (problems?.some(({ kind }) => kind === 'arbiter-unwritable')) return 'cannot write'
-  return arbiter.isRecordLost ? 'has lost its record' : 'answers'
+  return arbiter.isRecordLost ? 'record lost' : 'reachable'
 }
 
-function linkOf({ links }: MemberStatus, index: number): string {
+function linkCell({ links }: MemberStatus, index: number): string {
   const link = links[index]
   if (link === undefined) return 'none'
-  const { heard, lost, roundTripMs } = link
-  if (heard === 0) return 'silent'
-  return `${duration(roundTripMs.p50)}, lost ${count(lost)} of ${count(lost + heard)}`
+  const { heard: received, lost, roundTripMs } = link
+  if (received === 0) return 'no heartbeats'
+  return `rtt ${duration(roundTripMs.p50)}, lost ${count(lost)} of ${count(lost + received)}`
 }
 
-/* MERGED oddities.ts:
- * What is not as it should be, or has happened since a member was started and wants a look: a
- * sentence each. Where nothing is, there is none. Pure.
- */
-
-type Compared = NonNullable<NonNullable<MemberStatus['mixed']>['compared']>
-
-/** Of a bound; beyond it somebody is soon throttled. */
-const muchUsed = 0.5
-/** Of the beats in about the last minute. A lost one is bridged; many at once look like a death. */
-const manyLost = 0.01
-/** Two weeks: time enough to have another one made. */
-const soonEndsMs = 1_209_600_000
-/** Milliseconds that an event loop may take to come round before it is worth a word. */
-const longVouchMs = 100
-
-export function odditiesOf({ members }: PairStatus): readonly string[] {
+function pairWarnings({ members }: PairStatus): readonly string[] {
   const { a, b } = members
-  const unseen = (['a', 'b'] as const).flatMap((id) => {
-    const sight = members[id]
-    if (isSeen(sight)) return []
-    return [`${id} is not seen: ${sight.unseen}${heardBy(members[peerOf(id)])}`]
+  const seen = [a, b].filter(isSeen)
+  const missing = (['a', 'b'] as const).flatMap((id) => {
+    const status = members[id]
+    if (isSeen(status)) return []
+    return [`no status from ${id}: ${status.unseen}${peerView(members[peerOf(id)])}`]
   })
-  const own = [a, b]
-    .filter(isSeen)
-    .flatMap((sight) => oddOf(sight).map((says) => `${sight.member} ${says}`))
-  const problems = [a, b]
-    .filter(isSeen)
-    .flatMap(({ member: asked, problems = [] }) =>
-      problems.filter(({ member }) => member === asked || !isSeen(members[member])),
+  // A member also lists its peer's problems. Those are used only if the peer did not reply.
+  const problems = seen
+    .flatMap(({ member: reporter, problems = [] }) =>
+      problems.filter(({ member }) => member === reporter || !isSeen(members[member])),
     )
     .map(({ member, message }) => `${member} reports: ${message}`)
-  return [...unseen, ...problems, ...own, ...(isSeen(a) && isSeen(b) ? differences(a, b) : [])]
+  const own = seen.flatMap((status) =>
+    [...currentWarnings(status), ...pastWarnings(status)].map((line) => `${status.member} ${line}`),
+  )
+  return [...missing, ...problems, ...own, ...(isSeen(a) && isSeen(b) ? differences(a, b) : [])]
 }
 
-/** What its beats tell the other one, which go on when HTTP does not: so it is known since when. */
-function heardBy(other: PairStatus['members']['a']): string {
-  if (!isSeen(other)) return ''
-  const { member, peer } = other
-  if (peer === undefined) return `; ${member} has never heard it`
-  if (peer.condition === 'alive') return `; ${member} hears it, as ${peer.role}`
-  return `; ${member} finds it ${peer.condition}, and last heard it ${duration(peer.silentMs)} ago`
+/** Heartbeats continue when HTTP fails, so `observer` may know what became of its peer. */
+function peerView(observer: MemberStatus | UnreachableStatus): string {
+  if (!isSeen(observer)) return ''
+  const { member, peer } = observer
+  if (peer === undefined) return `; ${member} has never received a heartbeat from it`
+  if (peer.condition === 'alive') return `; ${member} receives its heartbeats (${peer.role})`
+  return `; ${member} reports it ${peer.condition}, last heartbeat ${duration(peer.silentMs)} ago`
 }
 
-function oddOf(sight: MemberStatus): readonly string[] {
-  return [...nowOdd(sight), ...sinceStart(sight)]
+/** Conditions that hold now. Each line follows the member's name. */
+function currentWarnings(status: MemberStatus): readonly string[] {
+  const { at, arbiter, record, certificate, peer, isLinked, links, queues, mixed } = status
+  const lines: string[] = []
+  if (mixed?.compared) {
+    const { alike, otherwise, firstOtherwise } = mixed.compared
+    const rest = otherwise === 0 ? '' : `; ${otherwise} differ, first frame ${firstOtherwise}`
+    lines.push(`matches the outputs of the other version on ${counted(alike, 'frame')}${rest}`)
+  }
+  if (arbiter?.isReachable === false) lines.push(`cannot reach the arbiter (${arbiter.name})`)
+  if (record?.isFailing) lines.push(`cannot write its record in ${record.path}`)
+  if (certificate?.isFailing) lines.push(`cannot reload its certificate ${certificate.path}`)
+  if (certificate !== undefined && certificate.validUntil - at < expiryWarningMs) {
+    lines.push(`has a certificate that expires at ${dayAndTime(certificate.validUntil)}`)
+  }
+  if (peer?.condition === 'alive') {
+    if (!isLinked) lines.push('receives heartbeats, but the data link is down')
+    if (peer.vouchAgeMs > maxLoopStallMs) {
+      lines.push(`reports that its peer's event loop has stalled for ${duration(peer.vouchAgeMs)}`)
+    }
+  }
+  for (const [index, { heard: received, lost }] of links.entries()) {
+    const share = lost / Math.max(1, received + lost)
+    if (share <= maxHeartbeatLoss) continue
+    lines.push(`lost ${(100 * share).toFixed(0)} % of recent heartbeats on link ${index + 1}`)
+  }
+  for (const { name, used, most: limit } of queues) {
+    if (used <= maxQueueUsage * limit) continue
+    lines.push(`is at ${((100 * used) / limit).toFixed(0)} % of a queue limit: ${name}`)
+  }
+  return lines
 }
 
-function nowOdd(sight: MemberStatus): readonly string[] {
-  const { at, arbiter, record, certificate, peer, isLinked, links, queues, mixed } = sight
-  const says: string[] = []
-  if (mixed?.compared) says.push(comparedText(mixed.compared))
-  if (arbiter?.isReachable === false) says.push(`does not reach the arbiter, ${arbiter.name}`)
-  if (record?.isFailing) says.push(`cannot keep its record in ${record.path}`)
-  if (certificate?.isFailing) says.push(`cannot use its changed certificate, ${certificate.path}`)
-  if (certificate !== undefined && certificate.validUntil - at < soonEndsMs) {
-    says.push(`has a certificate that ends on ${dayAndTime(certificate.validUntil)}`)
+/** Incidents since the member started. Each line follows the member's name. */
+function pastWarnings(status: MemberStatus): readonly string[] {
+  const { member, refused, stateLost, skipped, orphanedFrames, orphaned, resync, counts } = status
+  const { beats: heartbeats, connections, links } = refused
+  const lines: string[] = []
+  if (heartbeats + connections + links > 0) {
+    const parts = [counted(heartbeats, 'heartbeat'), counted(connections, 'connection')]
+    lines.push(`rejected ${parts.join(', ')} and ${counted(links, 'link')} since it started`)
   }
-  if (peer?.condition === 'alive' && !isLinked) says.push('hears the other one without a data link')
-  if (peer !== undefined && peer.condition === 'alive' && peer.vouchAgeMs > longVouchMs) {
-    says.push(`hears that the event loop of the other one stands for ${duration(peer.vouchAgeMs)}`)
+  if (stateLost) {
+    const { at, formerHistory } = stateLost
+    lines.push(`started with empty state at ${dayAndTime(at)}; history ${formerHistory} is lost`)
   }
-  for (const [index, { heard, lost }] of links.entries()) {
-    const share = lost / Math.max(1, heard + lost)
-    if (share <= manyLost) continue
-    says.push(`has lost ${(100 * share).toFixed(0)} % of the beats of link ${index + 1} lately`)
-  }
-  for (const { name, used, most } of queues) {
-    if (used <= muchUsed * most) continue
-    says.push(`has used ${((100 * used) / most).toFixed(0)} % of a bound: ${name}`)
-  }
-  return says
-}
-
-function sinceStart(sight: MemberStatus): readonly string[] {
-  const { member, refused, skipped, orphanedFrames, orphaned, resync, counts } = sight
-  const { beats, connections, links } = refused
-  const says: string[] = []
-  if (beats + connections + links > 0) {
-    const parts = [counted(beats, 'beat'), counted(connections, 'connection')]
-    says.push(`has turned away ${parts.join(', ')} and ${counted(links, 'link')} since its start`)
-  }
-  if (sight.stateLost) {
-    const { at, formerHistory } = sight.stateLost
-    says.push(`started with empty state on ${dayAndTime(at)}; history ${formerHistory} is lost`)
-  }
-  if (skipped > 0) says.push(`has left out ${counted(skipped, 'frame')} in takeovers`)
+  if (skipped > 0) lines.push(`skipped ${counted(skipped, 'frame')} during failovers`)
   if (orphanedFrames > 0) {
-    const report = orphaned?.path === undefined ? '' : `: see ${orphaned.path}`
-    says.push(`has lost ${counted(orphanedFrames, 'frame')} with a state that gave way${report}`)
+    const report = orphaned?.path === undefined ? '' : `; see ${orphaned.path}`
+    lines.push(`discarded ${counted(orphanedFrames, 'frame')} of a superseded state${report}`)
   }
   if (resync?.reason === 'divergence' && resync.member === member) {
-    says.push(`has diverged from the other one, last on ${dayAndTime(resync.at)}`)
+    lines.push(`diverged from its peer, most recently at ${dayAndTime(resync.at)}`)
   }
   if (counts.repeated > 0) {
-    says.push(`has sent ${counted(counts.repeated, 'output')} that may have been sent before`)
+    lines.push(`sent ${counted(counts.repeated, 'output')} that may have been sent before`)
   }
-  return says
+  return lines
 }
 
-function comparedText({ alike, otherwise, firstOtherwise }: Compared): string {
-  const same = `says the same as the other version on ${counted(alike, 'frame')}`
-  return otherwise === 0
-    ? same
-    : `${same}, and otherwise on ${otherwise}, first on frame ${firstOtherwise}`
-}
-
-/** Members that differ in these do not stand by each other; in versions they may (`migrate`). */
+/** Members whose settings differ refuse to pair. Versions may differ during an upgrade. */
 function differences(a: MemberStatus, b: MemberStatus): readonly string[] {
-  const [one, other] = [versionsOf(a), versionsOf(b)]
+  const valuesOf = ({ hotpair, settings }: MemberStatus): Readonly<Record<string, string>> => {
+    return { hotpair: hotpair ?? 'an older version', ...settings }
+  }
+  const [one, other] = [valuesOf(a), valuesOf(b)]
   return Object.keys(one)
     .filter((key) => key in other && one[key] !== other[key])
     .map((key) => `${key} differs: ${one[key]} on a, ${other[key]} on b`)
-}
-
-function versionsOf({ hotpair, settings }: MemberStatus): Readonly<Record<string, string>> {
-  return { hotpair: hotpair ?? 'an earlier one', ...settings }
 }

@@ -1,15 +1,17 @@
 /**
- * `hotpair unit`: the system unit of a member as a process of its own. Operators and service
- * managers start it, and a server with `unit: 'process'` does by itself.
+ * `hotpair unit`: runs a member's unit as a separate process. It is started by an operator, by a
+ * service manager, or by a server with `unit: 'process'`. Keep the imports few: they add to the
+ * start-up time and memory of every unit process.
  *
- * It listens on a socket until it is ended by SIGTERM or SIGINT. A second one on the same socket
- * ends at once, and the first goes on; but one that a server has started gives way to one that
- * stays, or a service manager would start that in vain for as long as the server lives.
+ * A second unit on the same socket exits at once, with one exception: a permanent unit replaces a
+ * temporary one (`--once`, as a server starts it). Otherwise a service manager would fail to start
+ * its unit for as long as that server lives.
  */
 
 import { readdirSync, readFileSync, statSync } from 'node:fs'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { ConfigError, isPairError, reasonOf } from '../../api/errors.js'
-import { oneOf, refuseUnknown, text, within, wrong } from '../../config/check.js'
+import { oneOf, refuseUnknown, text, within } from '../../config/check.js'
 import { socketPath } from '../../config/unit.js'
 import {
   openUnit,
@@ -21,241 +23,154 @@ import type { Timer } from '../../ports/clock.js'
 import { systemClock } from '../../runtime/clock.js'
 import { unitSocketPath } from '../../unit/socket-path.js'
 import { millis } from '../../util/branded.js'
-import { callOrRefuse, flagsIn, helpFlag, jsonAnyway, refuse } from '../args.js'
-import { readSettings } from '../config-file.js'
-import { print, printError } from '../output.js'
+import { commonFlags, exitWithUsage, flag, parseFlags, parseOrExit } from '../args.js'
+import { readSettings, type SettingsObject } from '../config-file.js'
+import { ignoreOutputErrors, printError, printJson } from '../output.js'
 
-const usage = `usage: hotpair unit [--config FILE] [--socket PATH] [--once] [--linger MS] [--quiet]
-                    [--json]
+const usage = `usage: hotpair unit (--config FILE | --socket PATH) [OPTION...]
 
-  --config FILE  JSON: { "socket" } or { "pair", "member" }, and "once", "lingerMs", "quiet";
-                 an option of the command line counts before the file
-  --socket PATH  where the server of the member finds it: absolute, at most 107 bytes
-  --once         ends when its server closes in order
-  --linger MS    ends so long after its server has died, unless another comes; default: never
-  --quiet        says nothing on standard output, where else each change is a line of JSON
-  --json         changes nothing: it says JSON anyway
+Run a member's unit, which sends heartbeats and detects failures, as a separate process. Each state
+change is logged as a line of JSON. Supports systemd's Type=notify and watchdog.
 
-Under systemd (Type=notify) it says when it listens and what it does, and answers the watchdog.
+options:
+  --config FILE  JSON file with "socket", or "pair" and "member", and optionally "once",
+                 "lingerMs" and "quiet". Command-line options override it
+  --socket PATH  The socket to which the server connects: absolute, at most 107 bytes
+  --once         Exit when the server closes cleanly
+  --linger MS    Exit after MS milliseconds without a server (default: never)
+  --quiet        Do not log state changes
+  --json         No effect; the output is always JSON
 
 examples:
   hotpair unit --config /etc/line-4/unit.json
-  hotpair unit --socket /run/line-4/a --once      ends with its server
+  hotpair unit --socket /run/line-4/a --once
 
-exit codes: 0 it was ended, 1 it cannot listen (another unit does, or the path will not do) or its
-socket was removed, 2 the call or the file is wrong`
+exit codes:
+  0  stopped by a signal, --once or --linger
+  1  the unit cannot listen, or its socket was removed
+  2  invalid arguments or settings`
 
+/** Indexed by `UnitReport.phase`. */
 const phases = ['waiting', 'serving', 'gone'] as const
 
-/** How long a unit that was asked to give way may take, and how often it is looked for. */
-const givesWayMs = 2_000
-const givesWayLookMs = 20
-/** Between two looks whether a server would still find this unit. */
-const socketLookMs = 1_000
+/** How long to wait for a temporary unit to release the socket, and how often to retry. */
+const replaceTimeoutMs = 2_000
+const replaceRetryMs = 20
+const socketCheckMs = 1_000
+/** One day. To wait indefinitely, omit the setting. */
+const maxLingerMs = 86_400_000
+/** One year. */
+const maxWatchdogMicros = 31_536_000_000_000
 
-/** Runs until the process is ended. */
+const fileKeys = new Set(['socket', 'pair', 'member', 'once', 'lingerMs', 'quiet'])
+
+interface UnitSettings {
+  readonly socket: string
+  /** Exit when the server closes cleanly. */
+  readonly once: boolean
+  /** Exit after this long without a server. Undefined means never. */
+  readonly lingerMs: number | undefined
+  readonly quiet: boolean
+}
+
+/** Resolves once the unit listens. The process then runs until it is stopped. */
 export async function unitCommand(args: readonly string[]): Promise<void> {
-  const settings = settingsOf(args)
+  const settings = parseOrExit(() => unitSettings(args), usage)
   if (settings === 'help') console.log(usage)
-  else await new UnitProgram(settings).run()
+  else await new UnitProcess(settings).run()
 }
 
-function settingsOf(args: readonly string[]): UnitSettings | 'help' {
-  return callOrRefuse(() => unitSettings(args), usage)
-}
-
-class UnitProgram {
+class UnitProcess {
   readonly #settings: UnitSettings
   #unit: UnitHandle | undefined
-  /** The socket that it has made. */
-  #file = ''
-  /** Ends this process when nobody needs it any more. */
-  #lingering: Timer | undefined
+  /** The `fileId` of the socket that this unit created. */
+  #socketId = ''
+  #lingerTimer: Timer | undefined
 
   constructor(settings: UnitSettings) {
     this.#settings = settings
   }
 
   async run(): Promise<void> {
-    const unit = await open(this.#settings, (report) => this.#changed(report))
+    const unit = await listen(this.#settings, (report) => this.#onChange(report))
     this.#unit = unit
-    this.#file = fileAt(this.#settings.socket)
-    for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => this.#end())
-    // Nobody has to listen to what it says.
-    for (const stream of [process.stdout, process.stderr]) stream.on('error', () => {})
-    // The threads of the unit do not keep Node alive.
-    const stay = () => {
-      this.#look()
-      systemClock.setTimer(millis(socketLookMs), stay)
-    }
-    stay()
-    this.#changed(unit.report())
+    this.#socketId = fileId(this.#settings.socket)
+    for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => this.#exit())
+    ignoreOutputErrors()
+    this.#watchSocket()
+    this.#onChange(unit.report())
   }
 
-  #changed({ phase, incarnation, ...report }: UnitReport): void {
+  #onChange({ phase: index, incarnation: _, ...report }: UnitReport): void {
     const { once, lingerMs, quiet } = this.#settings
-    const { taken } = report
-    if (!quiet) print(JSON.stringify({ phase: phases[phase], ...report }))
-    this.#lingering?.clear()
-    if (phase === 0 && once && taken > 0) return this.#end()
-    if (phase === 1 || lingerMs === undefined) return
-    this.#lingering = systemClock.setTimer(millis(lingerMs), () => this.#end())
+    const phase = phases[index]
+    if (!quiet) printJson({ phase, ...report })
+    this.#lingerTimer?.clear()
+    if (phase === 'waiting' && once && report.taken > 0) return this.#exit()
+    if (phase === 'serving' || lingerMs === undefined) return
+    this.#lingerTimer = systemClock.setTimer(millis(lingerMs), () => this.#exit())
   }
 
-  /** Where its file is gone the next server cannot find it, nor have the ports that it holds. */
-  #look(): void {
+  /**
+   * Exits if the socket file is gone and no server is connected: the next server could neither
+   * reach this unit nor bind the ports that it holds. The timer also keeps the process alive,
+   * which the unit's native threads do not.
+   */
+  #watchSocket(): void {
     const { socket } = this.#settings
-    if (this.#unit?.report().phase === 1 || fileAt(socket) === this.#file) return
-    printError(`somebody has removed ${socket}: no server can find this unit any more`)
-    this.#end(1)
+    const isServing = phases[this.#unit?.report().phase ?? 0] === 'serving'
+    if (!isServing && fileId(socket) !== this.#socketId) {
+      printError(`the socket ${socket} was removed, so no server can connect to this unit`)
+      this.#exit(1)
+    }
+    systemClock.setTimer(millis(socketCheckMs), () => this.#watchSocket())
   }
 
-  #end(code = 0): never {
+  #exit(code = 0): never {
     this.#unit?.close()
     process.exit(code)
   }
 }
 
-/** In the place of a unit that ends with its server, too, if this one stays. */
-async function open(
+/** Opens the unit or exits. A permanent unit first stops a temporary one on its socket. */
+async function listen(
   { socket, once }: UnitSettings,
-  onRing: (report: UnitReport) => void,
+  onChange: (report: UnitReport) => void,
 ): Promise<UnitHandle> {
-  const until = systemClock.now() + givesWayMs
-  for (let givesWay = false; ; ) {
+  const deadline = systemClock.now() + replaceTimeoutMs
+  for (let isReplacing = false; ; ) {
     try {
-      return openUnit(socket, serviceManager(process.env, process.pid), onRing)
+      return openUnit(socket, serviceManager(process.env, process.pid), onChange)
     } catch (error) {
-      if (error instanceof ConfigError) return refuse(error.message, usage)
-      const isTaken = isPairError(error) && error.code === 'ERR_HOTPAIR_ADDRESS_IN_USE'
-      if (isTaken && !once) givesWay = endPassingUnits(socket) || givesWay
-      if (!givesWay || systemClock.now() > until) {
+      if (error instanceof ConfigError) return exitWithUsage(error.message, usage)
+      const isInUse = isPairError(error) && error.code === 'ERR_HOTPAIR_ADDRESS_IN_USE'
+      if (isInUse && !once) isReplacing = stopTemporaryUnits(socket) || isReplacing
+      if (!isReplacing || systemClock.now() > deadline) {
         printError(reasonOf(error))
         return process.exit(1)
       }
     }
-    await new Promise<void>((resolve) => systemClock.setTimer(millis(givesWayLookMs), resolve))
+    await sleep(replaceRetryMs)
   }
 }
-
-/* MERGED unit-settings.ts:
- * What `hotpair unit` is told, from its command line and its file, checked before anything is
- * opened.
- *
- * An option of the command line counts before the same setting of the file. A wrong value is named
- * with its bound and where it stands; an unknown one is refused, as in the options of a member.
- */
-
-export interface UnitSettings {
-  readonly socket: string
-  /** Ends when its server closes in order. */
-  readonly once: boolean
-  /** Ends so long after its server has died, unless another comes. Undefined: never. */
-  readonly lingerMs: number | undefined
-  readonly quiet: boolean
-}
-
-/** A day: whoever wants longer wants for ever, and leaves it out. */
-const longestLingerMs = 86_400_000
-
-const fileKeys = ['socket', 'pair', 'member', 'once', 'lingerMs', 'quiet'] as const
-const known: ReadonlySet<string> = new Set(fileKeys)
-type FromFile = { readonly [Key in (typeof fileKeys)[number]]?: unknown }
 
 /**
- * The settings, or `'help'` where that is asked for.
- *
- * @throws ConfigError with a sentence that names the option or the key.
+ * Sends SIGTERM to the temporary units on `socket`, and returns whether there were any. They are
+ * found by their command lines in /proc, so only on Linux.
  */
-export function unitSettings(args: readonly string[]): UnitSettings | 'help' {
-  const flags = flagsOf(args)
-  if (flags.help) return 'help'
-  const settings = flags.config === undefined ? ofFile({}) : readSettings(flags.config, ofFile)
-  const socket = flags.socket === undefined ? settings.socket : socketPath('--socket', flags.socket)
-  if (socket === undefined) {
-    throw new ConfigError(
-      'socket',
-      'nothing says which unit this is: give --socket, or --config with socket, or pair and member',
-    )
-  }
-  return {
-    socket,
-    once: flags.once || settings.once,
-    lingerMs: flags.linger === undefined ? settings.lingerMs : lingerOf(flags.linger),
-    quiet: flags.quiet || settings.quiet,
-  }
-}
-
-function flagsOf(args: readonly string[]) {
-  const options = {
-    config: { type: 'string' },
-    socket: { type: 'string' },
-    once: { type: 'boolean', default: false },
-    linger: { type: 'string' },
-    quiet: { type: 'boolean', default: false },
-    ...jsonAnyway,
-    ...helpFlag,
-  } as const
-  return flagsIn({ args: [...args], options }).values
-}
-
-function lingerOf(text: string): number {
-  const ms = /^\d+$/.test(text) ? Number(text) : text
-  return within('--linger', ms, 0, longestLingerMs, true)
-}
-
-function ofFile(given: FromFile) {
-  refuseUnknown(given, known, '')
-  const { socket, pair, member, once, lingerMs, quiet } = given
-  return {
-    socket: socketOf(socket, pair, member),
-    once: flag('once', once),
-    lingerMs:
-      lingerMs === undefined ? undefined : within('lingerMs', lingerMs, 0, longestLingerMs, true),
-    quiet: flag('quiet', quiet),
-  }
-}
-
-/** As the server finds it: by its path, or by the names of pair and member. */
-function socketOf(socket: unknown, pair: unknown, member: unknown): string | undefined {
-  const isNamed = pair !== undefined || member !== undefined
-  if (socket !== undefined) {
-    if (isNamed)
-      throw wrong('socket', 'stands beside pair or member: give one or the other', socket)
-    return socketPath('socket', socket)
-  }
-  if (!isNamed) return undefined
-  return unitSocketPath(text('pair', pair, 1, 64), oneOf('member', member, ['a', 'b']))
-}
-
-/** Whether a switch is on; off where it is left out. */
-export function flag(key: string, value: unknown): boolean {
-  if (value === undefined) return false
-  if (typeof value !== 'boolean') throw wrong(key, 'must be true or false', value)
-  return value
-}
-
-/* MERGED passing-unit.ts:
- * Units that end with their server (`--once`), as one that a server has started for itself, and
- * that stand where one wants to be that stays.
- *
- * They are found by their command lines, which only Linux shows as files; elsewhere nobody is.
- */
-
-/** Asks those that listen at `path` to end, and says whether there is one. */
-export function endPassingUnits(path: string): boolean {
-  const found = processes().filter((pid) => isPassing(pid, path))
-  for (const pid of found) {
+function stopTemporaryUnits(socket: string): boolean {
+  const pids = listPids().filter((pid) => isTemporaryUnit(pid, socket))
+  for (const pid of pids) {
     try {
       process.kill(Number(pid), 'SIGTERM')
     } catch {
-      // It has ended meanwhile.
+      // The process has already exited.
     }
   }
-  return found.length > 0
+  return pids.length > 0
 }
 
-function processes(): string[] {
+function listPids(): string[] {
   try {
     return readdirSync('/proc').filter((name) => /^\d+$/.test(name))
   } catch {
@@ -263,42 +178,92 @@ function processes(): string[] {
   }
 }
 
-function isPassing(pid: string, path: string): boolean {
+function isTemporaryUnit(pid: string, socket: string): boolean {
   try {
     const [, , command, ...rest] = readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0')
-    if (command !== 'unit' || !rest.includes('--once') || !rest.includes(path)) return false
-    // In a container, or with a /tmp of its own, another file may have that path.
-    return fileAt(`/proc/${pid}/root${path}`) === fileAt(path)
+    if (command !== 'unit' || !rest.includes('--once') || !rest.includes(socket)) return false
+    // In a container or a private /tmp, the same path may name a different file.
+    return fileId(`/proc/${pid}/root${socket}`) === fileId(socket)
   } catch {
     return false
   }
 }
 
-/** Which file it is; empty where there is none. */
-export function fileAt(path: string): string {
+/** The device and inode of a file; empty if it does not exist. */
+function fileId(path: string): string {
   const file = statSync(path, { throwIfNoEntry: false })
   return file === undefined ? '' : `${file.dev} ${file.ino}`
 }
 
-/* MERGED service-manager.ts:
- * Who has started this process as a service, by what it has left in the environment (sd_notify(3)).
- */
-
-/** A year: no watchdog waits longer. */
-const mostMicros = 31_536_000_000_000
-
 /**
- * The service manager of the process `pid`. A watchdog that waits for another process, as the
- * parent that this one was started by, is not ours to answer.
+ * Reads the sd_notify(3) variables. A watchdog meant for another process than `pid`, such as the
+ * parent, is ignored.
  *
- * @throws ConfigError when a variable is not what sd_notify(3) says.
+ * @throws ConfigError if WATCHDOG_USEC is invalid.
  */
 export function serviceManager(env: NodeJS.ProcessEnv, pid: number): ServiceManager {
-  const { NOTIFY_SOCKET: notifySocket = '', WATCHDOG_PID: guarded, WATCHDOG_USEC: wait } = env
-  const isOurs = guarded === undefined || guarded === String(pid)
-  if (notifySocket === '' || wait === undefined || !isOurs) {
+  const { NOTIFY_SOCKET: notifySocket = '', WATCHDOG_PID: watched, WATCHDOG_USEC: timeout } = env
+  const isOurs = watched === undefined || watched === String(pid)
+  if (notifySocket === '' || timeout === undefined || !isOurs) {
     return { notifySocket, watchdogMicros: 0 }
   }
-  const micros = /^\d+$/.test(wait) ? Number(wait) : wait
-  return { notifySocket, watchdogMicros: within('WATCHDOG_USEC', micros, 0, mostMicros, true) }
+  return { notifySocket, watchdogMicros: parseWhole('WATCHDOG_USEC', timeout, maxWatchdogMicros) }
+}
+
+/**
+ * Validates the arguments and the file; an option overrides the same setting in the file.
+ *
+ * @throws ConfigError that names the option or key.
+ */
+export function unitSettings(args: readonly string[]): UnitSettings | 'help' {
+  const options = {
+    config: { type: 'string' },
+    socket: { type: 'string' },
+    once: { type: 'boolean', default: false },
+    linger: { type: 'string' },
+    quiet: { type: 'boolean', default: false },
+    ...commonFlags,
+  } as const
+  const flags = parseFlags({ args: [...args], options }).values
+  if (flags.help) return 'help'
+  const file = flags.config === undefined ? checkFile({}) : readSettings(flags.config, checkFile)
+  const socket = flags.socket === undefined ? file.socket : socketPath('--socket', flags.socket)
+  if (socket === undefined) {
+    const remedy = 'pass --socket, or --config with "socket" or with "pair" and "member"'
+    throw new ConfigError('socket', `missing socket: ${remedy}`)
+  }
+  const { linger } = flags
+  return {
+    socket,
+    once: flags.once || file.once,
+    lingerMs: linger === undefined ? file.lingerMs : parseWhole('--linger', linger, maxLingerMs),
+    quiet: flags.quiet || file.quiet,
+  }
+}
+
+function parseWhole(key: string, given: string, max: number): number {
+  return within(key, /^\d+$/.test(given) ? Number(given) : given, 0, max, true)
+}
+
+function checkFile(given: SettingsObject) {
+  refuseUnknown(given, fileKeys, '')
+  const { once, lingerMs, quiet } = given
+  return {
+    socket: configuredSocket(given),
+    once: flag('once', once),
+    lingerMs:
+      lingerMs === undefined ? undefined : within('lingerMs', lingerMs, 0, maxLingerMs, true),
+    quiet: flag('quiet', quiet),
+  }
+}
+
+/** An explicit path, or the default path that the server derives from `pair` and `member`. */
+function configuredSocket({ socket, pair, member }: SettingsObject): string | undefined {
+  const isNamed = pair !== undefined || member !== undefined
+  if (socket !== undefined) {
+    if (isNamed) throw new ConfigError('socket', 'set either socket, or pair and member, not both')
+    return socketPath('socket', socket)
+  }
+  if (!isNamed) return undefined
+  return unitSocketPath(text('pair', pair, 1, 64), oneOf('member', member, ['a', 'b']))
 }

@@ -1,14 +1,11 @@
-/**
- * Files of two members against each other, and each by itself: what is wrong is named before
- * anything is started.
- */
+/** `hotpair check`: the files of two members, each alone and against each other. */
 
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parse } from 'jsonc-parser'
 import t from 'tap'
-import { misfits } from '#lib/cli/commands/check.js'
+import { pairErrors } from '#lib/cli/commands/check.js'
 import { settingsText } from '#lib/cli/commands/init.js'
 import { memberSettings } from '#lib/cli/member-config.js'
 
@@ -27,9 +24,9 @@ function settings(member: 'a' | 'b', changes: object = {}) {
   return memberSettings(path)
 }
 
-const found = (a: object, b: object) => misfits([settings('a', a), settings('b', b)])
+const found = (a: object, b: object) => pairErrors([settings('a', a), settings('b', b)])
 
-t.test('what init writes fits, for two hosts and for one', async (t) => {
+t.test('the files of init form a pair', async (t) => {
   t.same(found({}, {}), [])
   t.match(settings('b'), {
     options: { pair: 'line-4', member: 'b', secret: 'the secret of the pair' },
@@ -37,37 +34,39 @@ t.test('what init writes fits, for two hosts and for one', async (t) => {
   })
 })
 
-t.test('addresses that have changed places are told from others', async (t) => {
+t.test('swapped addresses have their own message', async (t) => {
   const swapped = { members: { a: 'control-b:7400', b: 'control-a:7400' } }
   t.same(found({}, swapped), [
-    'members have changed places: a is control-a:7400, and control-b:7400',
+    'members.a and members.b are swapped: a is control-a:7400 in one file, control-b:7400 in the other',
   ])
   const other = { members: { a: 'control-a:7400', b: 'control-c:7400' } }
   t.same(found({}, other), ['members.b differs: control-b:7400 and control-c:7400'])
 })
 
-t.test('what must be alike, and what must not', async (t) => {
+t.test('settings that must match, and one that must differ', async (t) => {
   t.same(found({ pair: 'line-5' }, {}), ["pair differs: 'line-5' and 'line-4'"])
-  t.same(found({ member: 'b' }, {}), ['both are member b: one must be a, and the other one b'])
+  t.same(found({ member: 'b' }, {}), [
+    'both files are for member b; one must be for a and one for b',
+  ])
   const secret = { secret: 'another secret of a pair', secretFile: undefined }
-  t.same(found(secret, {}), ['they have no secret in common'])
+  t.same(found(secret, {}), ['the members have no secret in common'])
   t.same(found({ heartbeatMs: 50, windowMs: 500 }, {}), ['heartbeatMs differs: 50 and 100'])
 })
 
-t.test("the operators' sides", async (t) => {
+t.test('the operator endpoints', async (t) => {
   const operator = (change: object) => ({
     operator: { listen: 'control-b:7480', tokenFile: join(folder, 'token'), ...change },
   })
   t.same(found({}, operator({ listen: 'control-b:80' })), [
-    'operator.peer is control-b:7480, and the other one listens on port 80',
+    'operator.peer is control-b:7480, but the peer listens on port 80',
   ])
   t.same(found({}, operator({ tokenFile: join(folder, 'secret') })), ['operator.token differs'])
   const here = { members: { a: '127.0.0.1:7400', b: '127.0.0.1:7402' }, operator: {} }
-  t.same(found(here, here), ['operator.listen is 127.0.0.1:7480 in both, on one host'])
+  t.same(found(here, here), ['operator.listen is 127.0.0.1:7480 for both members on one host'])
 })
 
-t.test('nobody listens on a port of a member', async (t) => {
-  const message = /operator\.listen must not be a port of a member.*, not "/
+t.test('the operator endpoint cannot use the port of a member', async (t) => {
+  const message = /operator\.listen must use a port other than a member's.*, not "/
   for (const listen of ['control-a:7400', 'control-a:7401', '0.0.0.0:7401', 'control-b:7400']) {
     const operator = { listen, token: 'a token of some length' }
     t.throws(() => settings('a', { operator }), { message }, listen)
@@ -83,7 +82,7 @@ t.test('nobody listens on a port of a member', async (t) => {
   }
 })
 
-t.test('a token that no request can show is refused', async (t) => {
+t.test('a token that HTTP cannot carry is refused', async (t) => {
   const message = /token must be of letters, digits and signs of ASCII, without a space/
   for (const token of [
     'an operator token\n',
@@ -98,16 +97,18 @@ t.test('a token that no request can show is refused', async (t) => {
 
 t.test('a wrong value is named with its file', async (t) => {
   t.throws(() => settings('a', { windowMs: 1 }), { message: /in .*a\.json: windowMs must be/ })
-  t.throws(() => settings('a', { app: './app.js' }), { message: /app cannot stand in a file/ })
+  t.throws(() => settings('a', { app: './app.js' }), {
+    message: /app must be omitted from a settings file/,
+  })
   t.throws(() => settings('a', { operator: { port: 1 } }), { message: /operator\.port is no opt/ })
 })
 
-t.test('a key that stands twice is refused: only the last one would count', async (t) => {
+t.test('a duplicate key is refused, because only the last would count', async (t) => {
   const text = settingsText({ pair: 'line-4', members, folder }, 'a')
   const path = join(folder, 'twice.jsonc')
-  // Whoever wants a witness takes the slashes off, and may leave the line below.
+  // A user who uncomments the witness may forget to remove the line below.
   writeFileSync(path, text.replace('// "arbiter"', '"arbiter"'))
-  t.throws(() => memberSettings(path), { message: /has "arbiter" twice, again in line 14/ })
+  t.throws(() => memberSettings(path), { message: /duplicate key "arbiter" at line 14/ })
   writeFileSync(path, text.replace('"listen"', '"peer": "http://b", "li\\u0073ten": "{", $&'))
-  t.throws(() => memberSettings(path), { message: /has "listen" twice/ })
+  t.throws(() => memberSettings(path), { message: /duplicate key "listen"/ })
 })

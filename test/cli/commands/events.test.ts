@@ -1,10 +1,7 @@
-/**
- * Following a member through broken connections and a new start: nothing is shown twice, and what
- * was missed is said.
- */
+/** Following a member across disconnects and a restart: no duplicates, and gaps are reported. */
 
 import t from 'tap'
-import { type Followed, follow } from '#lib/cli/commands/events.js'
+import { type EventClient, follow } from '#lib/cli/commands/events.js'
 import type { EntryStream } from '#lib/operator/client.js'
 import type { Entry } from '#lib/operator/event-log.js'
 import { eventually } from '../../member/support.js'
@@ -18,12 +15,12 @@ function entryOf(no: number): Entry {
 }
 
 /** Streams what each moment has, and never answers after the last. */
-function clientOf(moments: Moment[], asked: number[]): Followed {
+function clientOf(moments: Moment[], requested: number[]): EventClient {
   let now: Exclude<Moment, Error> | undefined
   return {
     url: new URL('http://control-a:7480'),
     async follow(after): Promise<EntryStream> {
-      asked.push(after)
+      requested.push(after)
       const moment = moments.shift() ?? (await new Promise<never>(() => {}))
       if (moment instanceof Error) throw moment
       now = moment
@@ -42,34 +39,34 @@ function clientOf(moments: Moment[], asked: number[]): Followed {
   }
 }
 
-t.test('it goes on where it was, and says what is missing', async (t) => {
-  const asked: number[] = []
+t.test('it resumes after the last event and reports gaps', async (t) => {
+  const requested: number[] = []
   const shown: number[] = []
-  const told: string[] = []
+  const notices: string[] = []
   const again = { incarnation: 'two', numbers: [1, 2] }
   const client = clientOf(
     [
       { incarnation: 'one', numbers: [1, 2, 3] },
-      new Error('nobody listens there'),
+      new Error('connection refused'),
       { incarnation: 'one', numbers: [1, 2, 3, 7] },
       again,
       again,
     ],
-    asked,
+    requested,
   )
   const show = ({ no }: Entry) => shown.push(no)
-  void follow(client, { after: 0, show, tell: (says) => told.push(says) })
-  await eventually(() => asked.length === 6, 'all moments are over')
-  t.same(asked, [0, 3, 3, 7, 0, 2])
+  void follow(client, { after: 0, show, notice: (message) => notices.push(message) })
+  await eventually(() => requested.length === 6, 'all moments are over')
+  t.same(requested, [0, 3, 3, 7, 0, 2])
   t.same(shown, [1, 2, 3, 7, 1, 2])
-  const ended = 'control-a:7480 has ended the connection; it is tried again'
-  t.same(told, [
+  const ended = 'control-a:7480 closed the connection; retrying'
+  t.same(notices, [
     ended,
-    'member a answers again',
-    '3 events of member a missed',
+    'reconnected to member a',
+    'missed 3 events of member a',
     ended,
-    'member a was started anew; the last events before that may be missing',
-    'member a answers again',
+    'member a restarted; its last events before the restart may be missing',
+    'reconnected to member a',
     ended,
   ])
 })

@@ -1,16 +1,14 @@
-/**
- * Who waits to hear of the unit, by what stands in its environment.
- */
+/** How the unit finds its service manager in the environment. */
 
 import t from 'tap'
 import { serviceManager } from '#lib/cli/commands/unit.js'
 
-t.test('nobody, unless a socket is named', async (t) => {
+t.test('there is none without NOTIFY_SOCKET', async (t) => {
   t.same(serviceManager({}, 7), { notifySocket: '', watchdogMicros: 0 })
   t.same(serviceManager({ WATCHDOG_USEC: '500' }, 7), { notifySocket: '', watchdogMicros: 0 })
 })
 
-t.test('a watchdog, if it waits for this process', async (t) => {
+t.test('a watchdog counts only if it watches this process', async (t) => {
   const env = { NOTIFY_SOCKET: '/run/notify', WATCHDOG_USEC: '2000000' }
   const notifySocket = '/run/notify'
   t.same(serviceManager(env, 7), { notifySocket, watchdogMicros: 2_000_000 })
@@ -23,7 +21,7 @@ t.test('a watchdog, if it waits for this process', async (t) => {
   })
 })
 
-t.test('a watchdog that is no number is refused by name', async (t) => {
+t.test('a watchdog that is not a number is refused by name', async (t) => {
   for (const wrong of ['soon', '-1', '1.5', '', '99999999999999']) {
     const env = { NOTIFY_SOCKET: '/run/notify', WATCHDOG_USEC: wrong }
     t.throws(() => serviceManager(env, 7), {

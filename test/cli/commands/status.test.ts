@@ -1,12 +1,11 @@
-/**
- * `hotpair status` as a person reads it: the first line has the answer, whatever is wrong.
- */
+/** The text of `hotpair status`. The first line always has the result. */
 
 import t from 'tap'
 import { statusText } from '#lib/cli/commands/status.js'
-import { answerOf } from '#lib/cli/query.js'
+import { summarize } from '#lib/cli/query.js'
+import { describeCause } from '#lib/operator/text/events.js'
 import { historyId } from '#lib/util/branded.js'
-import { night, pairOf } from '../statuses.js'
+import { night, pairOf, primary } from '../statuses.js'
 
 process.env['TZ'] = 'UTC'
 
@@ -14,68 +13,91 @@ const show = (...pair: Parameters<typeof pairOf>) =>
   statusText(pairOf(...pair), { failures: [], hasColour: false })
 const firstOf = (...pair: Parameters<typeof pairOf>) => show(...pair).split('\n')[0]
 
-t.test('a pair that is well', async (t) => {
+t.test('a healthy pair', async (t) => {
   const text = `OK  line-4: a is primary, b can take over
-a rules since 2026-12-20 03:10:00, for 5 min: it took over, the other one hung
+a became primary at 2026-12-20 03:10:00 (5 min ago): ${describeCause('takeover', 'hung')}
 
-                  a                        b
-role              primary, paired          standby
-for               5 min                    4 min
-reign             7                        7
-last frame        1,204,331                1,204,331
-lag               0 frames                 0 frames
-unacknowledged    0 frames                 0 frames
-outbox            0 outputs, 0 B           0 outputs, 0 B
-hears the other   42 ms ago                61 ms ago
-data link         up                       up
-arbiter           answers                  answers
-process           4711                     unit 4712
-link              0.16 ms, lost 0 of 600   0.16 ms, lost 0 of 600`
+                 a                            b
+role             primary, paired              standby
+time in role     5 min                        4 min
+epoch            7                            7
+last frame       1,204,331                    1,204,331
+lag              0 frames                     0 frames
+unacknowledged   0 frames                     0 frames
+outbox           0 outputs, 0 B               0 outputs, 0 B
+peer heartbeat   42 ms ago                    61 ms ago
+data link        up                           up
+arbiter          reachable                    reachable
+pid              4711                         unit 4712
+link             rtt 0.16 ms, lost 0 of 600   rtt 0.16 ms, lost 0 of 600`
   t.equal(show(), text)
 })
 
-t.test('who could not take over is said at once, and why', async (t) => {
-  const because = 'member b loads the state of member a'
+t.test('the first line says why the standby cannot take over', async (t) => {
+  const because = 'member b is receiving the state'
   const readiness = { isReady: false, because }
-  const says = 'AT RISK  line-4: a is primary, b CANNOT take over: '
-  t.equal(firstOf({ readiness }, { role: 'loading', readiness }), `${says}${because}`)
-  // The standby alone knows that it has stood still.
-  t.equal(firstOf({}, { readiness }), `${says}${because}`)
+  const line = 'AT RISK  line-4: a is primary, b CANNOT take over: '
+  t.equal(firstOf({ readiness }, { role: 'loading', readiness }), `${line}${because}`)
+  // Only the standby knows that it has stalled.
+  t.equal(firstOf({}, { readiness }), `${line}${because}`)
   const gone = { isReady: false, because: 'member b is process-gone' }
-  t.equal(firstOf({ readiness: gone }, { unseen: 'nobody listens' }), `${says}${gone.because}`)
+  t.equal(firstOf({ readiness: gone }, { unseen: 'nobody listens' }), `${line}${gone.because}`)
 })
 
-t.test('a primary that cannot be asked rules all the same, as its standby hears', async (t) => {
+t.test('a state that cannot be transferred still allows one failover', async (t) => {
+  const problem = { kind: 'state-not-transferable', member: 'a', message: 'a Decimal' } as const
+  const changes = { problems: [problem], readiness: { isReady: false, because: 'why' } }
+  const line = 'a is primary, b is standby, but no new standby could sync after a failover'
+  t.equal(firstOf(changes, changes), `AT RISK  line-4: ${line}: why`)
+  t.equal(firstOf({ unseen: 'no reply' }, changes), `AT RISK  line-4: ${line}: why`)
+
+  const cannot = 'AT RISK  line-4: a is primary, b CANNOT take over: why'
+  t.equal(firstOf({ ...changes, mode: 'solo' }, { ...changes, role: 'loading' }), cannot)
+  const gone = { ...primary.peer, condition: 'unreachable' } as const
+  t.equal(firstOf({ ...changes, peer: gone }, { unseen: 'no reply' }), cannot)
+  const arbiter = { ...primary.arbiter, isRecordLost: true }
+  t.equal(firstOf(changes, { ...changes, arbiter }), cannot)
+  for (const kind of ['arbiter-unreachable', 'arbiter-unwritable'] as const) {
+    const problems = [problem, { kind, member: 'b', message: 'down' } as const]
+    t.equal(firstOf(changes, { ...changes, problems }), cannot, kind)
+  }
+})
+
+t.test('an unreachable primary counts while its standby receives heartbeats', async (t) => {
   t.equal(firstOf({ unseen: 'it hangs' }), 'OK  line-4: a is primary, b can take over')
   t.match(
     show({ unseen: 'it hangs' }),
-    /\nrole +\? +standby\n.*\n {2}a is not seen: it hangs; b hears it, as primary$/s,
+    /\nrole +\? +standby\n.*\n {2}no status from a: it hangs; b receives its heartbeats \(primary\)$/s,
   )
 })
 
-t.test('who cannot be asked is told of by the other one, and since when', async (t) => {
+t.test('an unreachable member is described by its peer', async (t) => {
   const peer = { role: 'standby', epoch: 7, condition: 'process-gone', vouchAgeMs: 0 } as const
   const gone = show({ peer: { ...peer, silentMs: 300_000 } }, { unseen: 'nobody listens' })
-  const says = 'b is not seen: nobody listens; a finds it process-gone, and last heard it 5 min ago'
-  t.ok(gone.endsWith(`\n  ${says}`), gone)
-  t.match(show({ peer: undefined }, { unseen: 'no name' }), /; a has never heard it$/)
+  const line =
+    'no status from b: nobody listens; a reports it process-gone, last heartbeat 5 min ago'
+  t.ok(gone.endsWith(`\n  ${line}`), gone)
+  t.match(
+    show({ peer: undefined }, { unseen: 'no name' }),
+    /; a has never received a heartbeat from it$/,
+  )
 })
 
-t.test('one that starts or loads says how far it is', async (t) => {
+t.test('a loading member shows its phase', async (t) => {
   t.match(show({}, { role: 'loading', phase: 'catching-up' }), /\nrole .* loading, catching-up\n/)
 })
 
-t.test('nobody rules, or both do', async (t) => {
-  const readiness = { isReady: false, because: 'member a is blank, and nobody is heard to rule' }
+t.test('no primary, or two', async (t) => {
+  const readiness = { isReady: false, because: 'member a has no state' }
   const blank = { role: 'starting', mode: undefined, peer: undefined, readiness } as const
   const down = `DOWN  line-4: nobody is primary: ${readiness.because}`
   t.equal(firstOf(blank, { unseen: 'nobody listens' }), down)
   t.match(firstOf({}, { role: 'primary' }), /^SPLIT {2}line-4: both members are primary/)
-  t.equal(answerOf(pairOf({}, { role: 'primary' })).state, 'split')
+  t.equal(summarize(pairOf({}, { role: 'primary' })).state, 'split')
 })
 
-t.test('what is unusual stands below, and nothing else does', async (t) => {
-  t.notMatch(show(), 'unusual')
+t.test('warnings follow the table, and a healthy pair has none', async (t) => {
+  t.notMatch(show(), 'warnings')
   const ofOne = { at: night, member: 'b' } as const
   const resync = { type: 'resync', ...ofOne, reason: 'divergence', inARow: 1, waitMs: 0 } as const
   const orphaned = {
@@ -98,51 +120,55 @@ t.test('what is unusual stands below, and nothing else does', async (t) => {
       certificate: { path: '/etc/a.pem', validUntil: night + 86_400_000, isFailing: true },
     },
     {
-      ...{ isLinked: false, orphanedFrames: 3, orphaned, resync, hotpair: '0.3.0' },
+      isLinked: false,
+      orphanedFrames: 3,
+      orphaned,
+      resync,
+      hotpair: '0.3.0',
       settings: { appVersion: '8', node: '20.20.2' },
     },
   )
   t.equal(
-    lines.split('\nunusual:\n')[1],
-    `  a does not reach the arbiter, witness 10.0.0.3:7500
-  a cannot keep its record in /var/lib/line-4
-  a cannot use its changed certificate, /etc/a.pem
-  a has a certificate that ends on 2026-12-21 03:15:00
-  a has used 60 % of a bound: outbox
-  a has turned away 1 beat, 2,000 connections and 0 links since its start
-  a has left out 1 frame in takeovers
-  b hears the other one without a data link
-  b has lost 3 frames with a state that gave way: see /var/lib/line-4/b.orphans
-  b has diverged from the other one, last on 2026-12-20 03:15:00
+    lines.split('\nwarnings:\n')[1],
+    `  a cannot reach the arbiter (witness 10.0.0.3:7500)
+  a cannot write its record in /var/lib/line-4
+  a cannot reload its certificate /etc/a.pem
+  a has a certificate that expires at 2026-12-21 03:15:00
+  a is at 60 % of a queue limit: outbox
+  a rejected 1 heartbeat, 2,000 connections and 0 links since it started
+  a skipped 1 frame during failovers
+  b receives heartbeats, but the data link is down
+  b discarded 3 frames of a superseded state; see /var/lib/line-4/b.orphans
+  b diverged from its peer, most recently at 2026-12-20 03:15:00
   hotpair differs: 0.2.0 on a, 0.3.0 on b
   appVersion differs: 7 on a, 8 on b`,
   )
 })
 
-t.test('links: one of two that is silent, and one that loses beats', async (t) => {
+t.test('a dead link and a lossy link', async (t) => {
   const span = { p50: 0.2, p99: 1, max: 2 }
   const link = { sent: 600, heard: 540, lost: 60, late: 0, roundTripMs: span, jitterMs: span }
   const text = show({ links: [link, { ...link, heard: 0, lost: 600 }] })
-  t.match(text, /\nlink 1 +0\.2 ms, lost 60 of 600 .*\nlink 2 +silent +none\n/)
-  t.match(text, 'a has lost 10 % of the beats of link 1 lately')
+  t.match(text, /\nlink 1 +rtt 0\.2 ms, lost 60 of 600 .*\nlink 2 +no heartbeats +none\n/)
+  t.match(text, 'a lost 10 % of recent heartbeats on link 1')
 })
 
-t.test('a role that it had before anybody looked has no time', async (t) => {
+t.test('a role that predates the event log has no start time', async (t) => {
   const text = show({ since: undefined, cause: undefined, verdict: undefined })
-  t.notMatch(text, 'rules since')
-  t.match(text, /\nfor +not known +4 min\n/)
-  t.match(show({ since: night - 200_000_000 }), /for 2 d 7 h: /)
+  t.notMatch(text, 'became primary')
+  t.match(text, /\ntime in role +unknown +4 min\n/)
+  t.match(show({ since: night - 200_000_000 }), /\(2 d 7 h ago\): /)
 })
 
-t.test('colour repeats the word, and is asked for', async (t) => {
+t.test('colour is applied to the label only', async (t) => {
   // From Node.js 22 on, styleText drops colours unless standard output is a terminal.
   process.env['FORCE_COLOR'] = '1'
   const text = statusText(pairOf(), { failures: ['control-b has no name'], hasColour: true })
   t.ok(text.startsWith('\x1b[1m\x1b[32mOK\x1b[39m\x1b[22m  line-4'))
-  t.match(text, /\nunusual:\n {2}control-b has no name$/)
+  t.match(text, /\nwarnings:\n {2}control-b has no name$/)
 })
 
-t.test('each problem is shown once, even if its member cannot be asked', async (t) => {
+t.test('each problem is shown once, even if its member is unreachable', async (t) => {
   const problems = [{ kind: 'clock-offset', member: 'a', message: 'ctx.now is behind' }]
   for (const a of [{ problems }, { unseen: 'no answer' }]) {
     t.equal(show(a, { problems }).split('a reports: ctx.now is behind').length, 2)

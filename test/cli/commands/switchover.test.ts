@@ -1,6 +1,4 @@
-/**
- * What is shown before a member is forced: what both hold, and a warning where more would be lost.
- */
+/** The text shown before a member is forced: what each has, and what may be lost. */
 
 import t from 'tap'
 import { forceText } from '#lib/cli/commands/switchover.js'
@@ -12,12 +10,12 @@ function fenced(whole: number): Partial<MemberStatus> {
   return { role: 'fenced', mode: undefined, peer: undefined, counts }
 }
 
-/** What stands below the table. */
+/** The text below the table. */
 function below(text: string): string | undefined {
   return text.split('\n\n')[2]
 }
 
-t.test('both members stand side by side', async (t) => {
+t.test('both members are shown side by side', async (t) => {
   const text = forceText(pairOf(fenced(8_211), fenced(8_214)), 'b')
   t.equal(
     text,
@@ -26,24 +24,25 @@ t.test('both members stand side by side', async (t) => {
       '',
       '        a              b',
       'role    fenced         fenced',
-      'holds   8,211 frames   8,214 frames',
+      'state   8,211 frames   8,214 frames',
       '',
-      'What only a holds will be lost.',
+      'Data that only a has will be lost.',
     ].join('\n'),
   )
 })
 
-t.test('where the other one holds more, or is not seen, it warns', async (t) => {
+t.test('it warns if the peer has more data or is unreachable', async (t) => {
   t.equal(
     below(forceText(pairOf(fenced(8_214), fenced(8_211)), 'b')),
-    'WARNING: a holds more: 8,214 frames, b 8,211.\n' +
-      'What only a holds will be lost. Should it not be --to a?',
+    'WARNING: a has more data: 8,214 frames against 8,211 on b.\n' +
+      'Data that only a has will be lost. Did you mean --to a?',
   )
   t.equal(
-    below(forceText(pairOf({ unseen: 'control-a:7480 has ended the connection' }, fenced(1)), 'b')),
-    'WARNING: a is not seen (control-a:7480 has ended the connection).\n' +
-      'If it rules, both will; what only it holds is lost. Make sure that it is down.',
+    below(forceText(pairOf({ unseen: 'control-a:7480 closed the connection' }, fenced(1)), 'b')),
+    'WARNING: no status from a (control-a:7480 closed the connection).\n' +
+      'If a is still primary, this causes split brain. Make sure that it is down.\n' +
+      'Data that only a has will be lost.',
   )
   const blank = { ...fenced(0), role: 'starting' as const }
-  t.equal(below(forceText(pairOf(fenced(5), blank), 'a')), 'b holds nothing that could be lost.')
+  t.equal(below(forceText(pairOf(fenced(5), blank), 'a')), 'b has no data to lose.')
 })

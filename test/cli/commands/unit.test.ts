@@ -1,7 +1,4 @@
-/**
- * What `hotpair unit` is told: every wrong option, key and value is refused with a sentence that
- * names it, and the command line counts before the file.
- */
+/** The settings of `hotpair unit`: errors name the option or key, and options override the file. */
 
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -43,14 +40,14 @@ t.test('a file, by path or by the names that the server has', async (t) => {
   t.match(named, { socket: unitSocketPath('line-4', 'b') })
 })
 
-t.test('the command line counts before the file', async (t) => {
+t.test('options override the file', async (t) => {
   const path = file({ socket: '/run/unit.sock', lingerMs: 500 })
   const settings = unitSettings(['--config', path, '--socket', '/run/a.sock', '--linger', '7'])
   t.match(settings, { socket: '/run/a.sock', lingerMs: 7, once: false })
 })
 
 const wrongLines: readonly [readonly string[], RegExp][] = [
-  [[], /nothing says which unit this is/],
+  [[], /missing socket/],
   [['--sokcet', '/run/unit.sock'], /'--sokcet'/],
   [['--socket'], /--socket/],
   [['unit.json'], /'unit\.json'/],
@@ -62,22 +59,22 @@ const wrongLines: readonly [readonly string[], RegExp][] = [
 ]
 
 t.test('a wrong command line is refused by name', async (t) => {
-  for (const [args, sentence] of wrongLines) {
-    t.throws(() => unitSettings(args), { code: 'ERR_HOTPAIR_CONFIG', message: sentence })
+  for (const [args, message] of wrongLines) {
+    t.throws(() => unitSettings(args), { code: 'ERR_HOTPAIR_CONFIG', message })
   }
 })
 
 const wrongFiles: readonly [unknown, RegExp][] = [
-  ['{ "socket": ', /unit\.json is no JSON: .* column 12, in line 1$/],
-  ['{\n  "once" true\n}', /is no JSON: .* column 10, in line 2$/],
-  ['{\n  "once": yes, "quiet": true\n}', /is no JSON: .* column 11, in line 2$/],
-  [[], /must hold one JSON object/],
-  ['null', /must hold one JSON object/],
-  [{}, /nothing says which unit this is/],
+  ['{ "socket": ', /unit\.json is not valid JSON: .* line 1, column 12$/],
+  ['{\n  "once" true\n}', /is not valid JSON: .* line 2, column 10$/],
+  ['{\n  "once": yes, "quiet": true\n}', /is not valid JSON: .* line 2, column 11$/],
+  [[], /must contain one JSON object/],
+  ['null', /must contain one JSON object/],
+  [{}, /missing socket/],
   [{ sockets: '/run/unit.sock' }, /in .*unit\.json: sockets is no option; there are socket, pair/],
   [{ socket: 4 }, /in .*unit\.json: socket must be a string.*not 4/],
   [{ socket: 'unit.sock' }, /in .*unit\.json: socket must be an absolute path/],
-  [{ socket: '/run/unit.sock', member: 'a' }, /socket stands beside pair or member/],
+  [{ socket: '/run/unit.sock', member: 'a' }, /set either socket, or pair and member/],
   [{ pair: 'line-4' }, /member must be 'a' or 'b', not undefined/],
   [{ member: 'a' }, /pair must be a string of 1 to 64 characters, not undefined/],
   [{ pair: 'line-4', member: 'c' }, /member must be 'a' or 'b', not "c"/],
@@ -88,8 +85,8 @@ const wrongFiles: readonly [unknown, RegExp][] = [
 ]
 
 t.test('a wrong file is refused by its path and the key', async (t) => {
-  for (const [content, sentence] of wrongFiles) {
+  for (const [content, message] of wrongFiles) {
     const args = ['--config', file(content)]
-    t.throws(() => unitSettings(args), { code: 'ERR_HOTPAIR_CONFIG', message: sentence })
+    t.throws(() => unitSettings(args), { code: 'ERR_HOTPAIR_CONFIG', message })
   }
 })

@@ -1,7 +1,4 @@
-/**
- * What `hotpair witness` is told: every wrong option, key and value is refused with a sentence that
- * names it and never shows a secret.
- */
+/** The settings of `hotpair witness`: errors name the option or key, and never show a secret. */
 
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -57,8 +54,11 @@ const wrong: readonly [object, RegExp][] = [
   [{ pairs: undefined }, /pairs must be an object/],
   [{ pairs: {} }, /pairs must name 1 to 1000 pairs, not 0/],
   [{ pairs: { one: 7 } }, /pairs\.one must be an object/],
-  [{ pairs: { one: {} } }, /pairs\.one\.secret is missing.*10\.0\.0\.3, which is not loopback/],
-  [{ pairs: { one: { secret, secretFile } } }, /stands beside pairs\.one\.secretFile/],
+  [{ pairs: { one: {} } }, /pairs\.one\.secret is required.*10\.0\.0\.3, which is not loopback/],
+  [
+    { pairs: { one: { secret, secretFile } } },
+    /set either pairs\.one\.secret or pairs\.one\.secretFile/,
+  ],
   [{ pairs: { one: { secret: 'short' } } }, /at least 16 characters, not 5/],
   [{ pairs: { one: { secret: 7 } } }, /pairs\.one\.secret must be a string/],
   [{ pairs: { one: { secret: [] } } }, /one secret, or two/],
@@ -66,19 +66,19 @@ const wrong: readonly [object, RegExp][] = [
   [{ pairs: { one: { secretFile: '/nowhere' } } }, /\/nowhere cannot be read: ENOENT/],
   [{ pairs: { one: { sekret: secret } } }, /pairs\.one\.sekret is no option/],
   [{ pairs: { ['x'.repeat(65)]: { secret } } }, /a name in pairs must be a string of 1 to 64/],
-  [{ listen: '127.0.0.1:1', pairs: { one: {}, two: { secret } } }, /each one, or none/],
+  [{ listen: '127.0.0.1:1', pairs: { one: {}, two: { secret } } }, /for every pair or for none/],
   [{ quiet: 'yes' }, /quiet must be true or false/],
 ]
 
-t.test('what is wrong is refused by name, with the file that it stands in', async (t) => {
+t.test('an error names the key and the file', async (t) => {
   for (const [change, message] of wrong) {
     const refuse = () => settings(change)
     t.throws(refuse, { code: 'ERR_HOTPAIR_CONFIG', message }, JSON.stringify(change))
     t.throws(refuse, { message: /^in .*witness\.json: / })
   }
-  t.throws(() => witnessSettings([]), { message: /give --config FILE/ })
+  t.throws(() => witnessSettings([]), { message: /missing --config FILE/ })
   t.throws(() => witnessSettings(['--conf']), { message: /'--conf'/ })
-  t.throws(() => witnessSettings(['--config', file('{')]), { message: /is no JSON/ })
+  t.throws(() => witnessSettings(['--config', file('{')]), { message: /is not valid JSON/ })
   t.throws(() => witnessSettings(['--config', file([])]), { message: /one JSON object/ })
   t.throws(() => witnessSettings(['--config', '/nowhere']), { message: /cannot be read/ })
 })
