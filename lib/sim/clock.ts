@@ -1,9 +1,8 @@
 /**
- * Time that runs only when it is told to: a queue of events behind `ClockPort`.
+ * Virtual time: the global event queue, and the clocks that a host and a process derive from it.
  *
- * Everything that happens in a simulation is an entry of one queue, ordered by its time and then by
- * when it was put in, so that a run is a function of its seed. Between two entries the promises of
- * the code under test settle.
+ * Everything in a simulation is an entry in one queue, ordered by time and then by insertion, so a
+ * run depends only on its seed. Promises of the code under test settle between entries.
  */
 
 import type { ClockPort, Timer } from '../ports/clock.js'
@@ -28,10 +27,7 @@ class Entry implements Timer {
   }
 }
 
-/**
- * Rounds of settled promises between two entries: the longest chain of awaits in the code is
- * shorter.
- */
+/** Microtask rounds between two entries. Must exceed the longest chain of awaits in the library. */
 const promiseRounds = 5
 const settled = Promise.resolve()
 
@@ -40,16 +36,16 @@ export class VirtualClock implements ClockPort {
   #now = 0
   #order = 0
   #deferred: (() => void)[] = []
-  #watch: { readonly every: number; readonly look: () => void } | undefined
-  #untilLook = 0
-  /** Milliseconds since the epoch at virtual time 0. */
+  #watch: { readonly every: number; readonly callback: () => void } | undefined
+  #untilWatch = 0
+  /** Unix time in milliseconds at virtual time 0. */
   readonly wallAtStart: number
 
   constructor(wallAtStart = 1_700_000_000_000) {
     this.wallAtStart = wallAtStart
   }
 
-  /** Events so far. */
+  /** The number of entries scheduled so far. */
   get count(): number {
     return this.#order
   }
@@ -68,24 +64,24 @@ export class VirtualClock implements ClockPort {
   }
 
   setTimer(delay: Millis, fire: () => void): Timer {
-    return this.#put(this.#now + Math.max(delay, 0), fire, false)
+    return this.#schedule(this.#now + Math.max(delay, 0), fire, false)
   }
 
   /**
-   * As `setTimer`, for what settles no promise and defers nothing, such as a thread without
-   * JavaScript: nothing is waited for after it, which makes idle time cheap.
+   * A timer whose callback settles no promise and defers nothing, such as the tick of a native
+   * thread. No microtask rounds follow it, which makes idle time cheap to simulate.
    */
   setQuietTimer(delay: Millis, fire: () => void): void {
-    this.#put(this.#now + Math.max(delay, 0), fire, true)
+    this.#schedule(this.#now + Math.max(delay, 0), fire, true)
   }
 
-  /** Calls `look` after every so many entries in which JavaScript may have run. */
-  watch(every: number, look: () => void): void {
-    this.#watch = { every, look }
-    this.#untilLook = every
+  /** Calls `callback` once per `every` entries, not counting quiet ones. */
+  watch(every: number, callback: () => void): void {
+    this.#watch = { every, callback }
+    this.#untilWatch = every
   }
 
-  /** Whoever runs now has run for `ms`: what was due meanwhile, anywhere, is late. */
+  /** Accounts for `ms` of computation by the caller. All entries due meanwhile run late. */
   spend(ms: Millis): void {
     this.#now += ms
   }
@@ -95,32 +91,32 @@ export class VirtualClock implements ClockPort {
   }
 
   nextTurn(run: () => void): void {
-    this.#put(this.#now, run, false)
+    this.#schedule(this.#now, run, false)
   }
 
-  /** Runs everything up to `until` milliseconds. */
+  /** Runs all entries up to the virtual time `until`, in milliseconds. */
   run(until: number): Promise<void> {
     return new Promise((resolve, reject) => {
       let rounds = promiseRounds
-      const goOn = (): void => {
+      const pump = (): void => {
         try {
           if (this.#deferred.length > 0) this.#runDeferred()
           rounds -= 1
-          const isOver = rounds === 0 && !this.#runEntry(until)
-          if (isOver) return resolve()
+          const isDone = rounds === 0 && !this.#runEntry(until)
+          if (isDone) return resolve()
           if (rounds === 0) rounds = promiseRounds
-          void settled.then(goOn)
+          void settled.then(pump)
         } catch (error) {
           reject(error)
         }
       }
-      void settled.then(goOn)
+      void settled.then(pump)
     })
   }
 
-  /** Runs what is due next, and all that is quiet before it. False: nothing is left. */
+  /** Runs entries up to and including the first that is not quiet. False if there is none. */
   #runEntry(until: number): boolean {
-    this.#look()
+    this.#runWatch()
     for (;;) {
       const entry = this.#take(until)
       if (entry === undefined) break
@@ -134,12 +130,12 @@ export class VirtualClock implements ClockPort {
     return false
   }
 
-  #look(): void {
+  #runWatch(): void {
     if (this.#watch === undefined) return
-    this.#untilLook -= 1
-    if (this.#untilLook > 0) return
-    this.#untilLook = this.#watch.every
-    this.#watch.look()
+    this.#untilWatch -= 1
+    if (this.#untilWatch > 0) return
+    this.#untilWatch = this.#watch.every
+    this.#watch.callback()
   }
 
   #runDeferred(): void {
@@ -148,7 +144,7 @@ export class VirtualClock implements ClockPort {
     for (const run of deferred) run()
   }
 
-  #put(at: number, run: () => void, isQuiet: boolean): Entry {
+  #schedule(at: number, run: () => void, isQuiet: boolean): Entry {
     const entry = new Entry(at, this.#order, isQuiet, run)
     this.#order += 1
     this.#entries.push(entry)
@@ -165,21 +161,19 @@ function isBefore(one: Entry, other: Entry): boolean {
   return one.at < other.at || (one.at === other.at && one.order < other.order)
 }
 
-/* MERGED sim-time.ts:
- * Time as one host of a simulated pair has it: virtual time at another rate, from another start.
- *
- * Durations that the host measures are off by its rate, its wall clock by an offset that may jump.
- * Rates are what crystals show and a little more; the rules must hold for any two hosts.
- */
-
 /** How the clocks of one host differ from virtual time. */
 export interface Drift {
-  /** Milliseconds that this host counts in one millisecond of virtual time; 1: a true clock. */
+  /** Host milliseconds per virtual millisecond; 1 is an exact clock. */
   readonly rate: number
-  /** What the wall clock is ahead, in milliseconds. */
+  /** How far the wall clock is ahead. */
   readonly wallOffsetMs: number
 }
 
+/**
+ * The clocks of one host: virtual time with drift, and a wall clock that may jump. The protocol
+ * must be correct for any two hosts, so simulated drift is somewhat larger than that of real
+ * hardware.
+ */
 export class SimTime {
   readonly #clock: VirtualClock
   readonly #rate: number
@@ -199,8 +193,8 @@ export class SimTime {
     return this.#clock.wallAtStart + this.#clock.now() * this.#rate + this.#wallOffsetMs
   }
 
-  /** The operator, or a time server, sets the wall clock. */
-  setWallBy(ms: number): void {
+  /** Steps the wall clock, as an operator or NTP would. */
+  stepWallClock(ms: number): void {
     this.#wallOffsetMs += ms
   }
 
@@ -208,31 +202,31 @@ export class SimTime {
     return this.#clock.setTimer(millis(delay / this.#rate), fire)
   }
 
-  /** A timer of a thread that knows no promises. */
+  /** See `VirtualClock.setQuietTimer`. */
   setQuietTimer(delay: Millis, fire: () => void): void {
     this.#clock.setQuietTimer(millis(delay / this.#rate), fire)
   }
 }
 
-/** What time as one process has it needs of that process. */
+/** What `processClock` needs from a simulated process. */
 interface Process {
   readonly act: (run: () => void) => void
-  /** When the call ends, or has ended, inside which its event loop stands. */
+  /** Host time at which the latest blocking call returns, or returned. */
   readonly callEndsAt: () => number
 }
 
-/** Time as one process of that host has it: nothing fires but through `act`. */
+/** The clock of one process. Callbacks go through `act`, so they wait while it is blocked. */
 export function processClock(
   clock: VirtualClock,
   time: SimTime,
   { act, callEndsAt }: Process,
 ): ClockPort {
   return {
-    // What runs behind a call of the same turn runs when that call has returned.
+    // Code that follows a blocking call in the same turn sees the time at which that call returns.
     now: () => instant(Math.max(time.now(), callEndsAt())),
     wall: () => time.wall(),
     setTimer: (delay, fire) => {
-      // Taken back while it waits for an event loop that stands still, it does not fire either.
+      // A timer can still be cleared after it has expired and is waiting for a blocked event loop.
       let isSet = true
       const timer = time.setTimer(delay, () => act(() => isSet && fire()))
       return {

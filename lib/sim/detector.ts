@@ -1,55 +1,76 @@
 /**
- * What a simulated beat thread has heard of the other member, and what it concludes: freshness by
- * incarnation and number, silence, the verdict, and the last words of a unit whose server is dead.
+ * The failure detection of a simulated heartbeat thread: `SimDetector` judges the peer, and
+ * `SimLoopWatch` watches the member's own event loop. Neither sends anything. Times are host times.
  *
- * The part of the native thread that lies in freshness.cpp, suspicion.cpp and beat_receive.cpp. It
- * sends nothing. Times are those of the host.
+ * Models freshness.cpp, suspicion.cpp, beat_receive.cpp and beat_vouch.cpp in `native/heartbeat`,
+ * and must change with them.
  */
 
 import type { HeartbeatView } from '../native/heartbeat.js'
 import type { HeartbeatState, PeerMarks } from '../ports/heartbeat.js'
 import type { Incarnation } from '../util/branded.js'
-import type { SimTime } from './clock.js'
 
-export interface SimDetectorOptions {
+/** Offsets and role codes of the presence blob; see `lib/wire/presence.ts`. */
+const roleAt = 1
+const epochAt = 8
+const steppedDownAt = 56
+const askStepDownAt = 64
+const standbyRole = 2
+const primaryRole = 3
+
+/** The fields of a native heartbeat packet that affect the protocol. */
+export interface SimPacket {
+  readonly from: Incarnation
+  readonly seq: number
+  /** The last heartbeat received from the peer. `of` is undefined before the first. */
+  readonly echo: { readonly of: Incarnation | undefined; readonly seq: number }
+  readonly presence: Uint8Array
+  /** The state of the sender's event loop; see `HeartbeatState`. */
+  readonly loopStallMs: number
+  readonly isBusy: boolean
+  readonly frameNo: number
+  /** The sender's unit has seen its server die. */
+  readonly isGone: boolean
+  /** If set, this packet is not a heartbeat: it carries the delivery marks of a dead server. */
+  readonly marks: PeerMarks | undefined
+}
+
+interface SimDetectorOptions {
   readonly now: () => number
   readonly self: Incarnation
-  /** Listened for from the beginning, as if it had just been heard. */
+  /** A peer incarnation to monitor from the start, as if it had just been heard. */
   readonly known: Incarnation | undefined
-  /** See `SimBeatsOptions`. Nothing more is heard of whose place was taken. */
-  readonly newest: Map<Incarnation, number>
+  /**
+   * The highest sequence number heard per peer incarnation, or infinity once it was replaced.
+   * Outlives the detector, so that replays are still rejected after the heartbeat has moved.
+   */
+  readonly highestSeq: Map<Incarnation, number>
   readonly windowMs: number
   readonly hangAfterMs: number
   /**
-   * Somebody is to learn at once that it was heard. `echo`: it has not proved that it speaks now,
-   * so this one beat echoes it, and no other does.
+   * Sends a heartbeat at once. `echo` challenges a sender that has not yet proved freshness, and
+   * applies to this one heartbeat only.
    */
-  readonly answer: (echo?: SimBeat['echo']) => void
-  /** The number of the newest own beat. */
+  readonly reply: (echo?: SimPacket['echo']) => void
+  /** The sequence number of this member's latest heartbeat. */
   readonly ownSeq: () => number
 }
 
-/** What a view of the beats says of the other member. */
-type HeardView = Omit<HeartbeatView, 'ownSeq' | 'stallCount' | 'gateLapses' | 'renouncedNatively'>
+/** The part of `HeartbeatView` that describes the peer. */
+type PeerView = Omit<HeartbeatView, 'ownSeq' | 'stallCount' | 'gateLapses' | 'renouncedNatively'>
 
 const nothing = new Uint8Array(0)
-/** What a simulated thread does not see, or nobody asks it for. */
-const unseen = {
-  ...{ goneIncarnation: 0n, stallSeq: 0n, peerCounters: nothing, sameMember: 0, refused: 0 },
-  ...{ badMac: 0, malformed: 0, replayed: 0, otherPair: 0, unproved: 0 },
-  ...{ strangerFrom: undefined, peerKey: 1, roundTripMs: 0, linksUp: 1 },
-}
 
 export class SimDetector {
   readonly #options: SimDetectorOptions
-  /** The incarnation that has echoed one of our beats. */
+  /** The peer incarnation that has echoed one of this member's heartbeats. */
   known: Incarnation | undefined
   presence: Uint8Array = nothing
-  echo: SimBeat['echo'] = { of: undefined, seq: 0 }
+  echo: SimPacket['echo'] = { of: undefined, seq: 0 }
   marks: PeerMarks | undefined
   verdict: HeartbeatState['verdict'] = 'none'
   #answeredSeq = 0
-  #vouchAgeMs = 0
+  #loopStallMs = 0
   #isBusy = false
   /** The verdict `process-gone` rests on a firewall's refusals. */
   #isRejected = false
@@ -57,20 +78,19 @@ export class SimDetector {
   #heardAt = 0
   #silentSince = 0
   #verdictAt = 0
-  /** As in freshness.cpp: whoever takes a place must echo a later own beat. */
-  #floor: number
+  /** A new peer incarnation must echo a sequence number above this one (freshness.cpp). */
+  #echoFloor: number
 
   constructor(options: SimDetectorOptions) {
     this.#options = options
     this.known = options.known
     this.echo = { of: options.known, seq: 0 }
     this.#silentSince = options.now()
-    this.#floor = options.ownSeq()
+    this.#echoFloor = options.ownSeq()
   }
 
-  view(): HeardView {
+  view(): PeerView {
     return {
-      ...unseen,
       suspicion: this.known === undefined ? 'unheard' : 'alive',
       verdict: this.verdict,
       verdictAtMs: this.#verdictAt,
@@ -78,148 +98,142 @@ export class SimDetector {
       answeredSeq: BigInt(this.#answeredSeq),
       heardAtMs: this.#heardAt,
       presence: this.presence,
-      peerLoopStallMs: this.#vouchAgeMs,
+      peerLoopStallMs: this.#loopStallMs,
       isPeerBusy: this.#isBusy,
       peerInFrame: this.#inFrame,
+      // The rest is not simulated.
+      goneIncarnation: 0n,
+      stallSeq: 0n,
+      peerCounters: nothing,
+      sameMember: 0,
+      refused: 0,
+      badMac: 0,
+      malformed: 0,
+      replayed: 0,
+      otherPair: 0,
+      unproved: 0,
+      strangerFrom: undefined,
+      peerKey: 1,
+      roundTripMs: 0,
+      linksUp: 1,
     }
   }
 
-  /** The listener itself stood still for `ms`, which is no silence of the other. */
-  excuse(ms: number): void {
+  /** Discounts `ms` for which this thread was stalled: that is not the peer's silence. */
+  discountStall(ms: number): void {
     this.#silentSince = Math.min(this.#options.now(), this.#silentSince + ms)
   }
 
-  /** Every path to `incarnation` is refused. True: that is news. */
-  isFoundGone(incarnation: Incarnation): boolean {
+  /** All connections to `incarnation` are refused. True if the verdict changed. */
+  onRefused(incarnation: Incarnation): boolean {
     if (this.known === incarnation) this.#isRejected = false
     if (this.known !== incarnation || this.verdict === 'process-gone') return false
-    this.#find('process-gone')
+    this.#setVerdict('process-gone')
     return true
   }
 
-  /** A firewall refuses every path. True: that is news. */
-  isFoundRejected(): boolean {
+  /** A firewall refuses all connections. True if the verdict changed. */
+  onRejected(): boolean {
     if (this.known === undefined || this.verdict === 'process-gone') return false
-    this.#find('process-gone')
+    this.#setVerdict('process-gone')
     this.#isRejected = true
     return true
   }
 
-  /** True: nothing was heard for a window. */
-  isFoundSilent(): boolean {
-    const isOpen = this.verdict === 'none' || this.verdict === 'hung'
-    if (this.known === undefined || !isOpen) return false
+  /** Declares the peer unreachable after a window of silence. True if the verdict changed. */
+  checkSilence(): boolean {
+    const isUndecided = this.verdict === 'none' || this.verdict === 'hung'
+    if (this.known === undefined || !isUndecided) return false
     if (this.#options.now() - this.#silentSince < this.#options.windowMs) return false
-    this.#find('unreachable')
+    this.#setVerdict('unreachable')
     return true
   }
 
-  /** `news`: something that the event loop waits for. */
-  hear(beat: SimBeat): 'nothing' | 'fresh' | 'news' {
-    if (beat.marks !== undefined) return this.#hearMarks(beat)
-    const { self, newest, answer } = this.#options
-    const isKnown = beat.from === this.known
-    // One that is late, or played back, proves nothing.
-    if (beat.seq <= (newest.get(beat.from) ?? 0)) return 'nothing'
-    const isProof = beat.echo.of === self && (isKnown || beat.echo.seq > this.#floor)
+  /** Processes one packet. `changed` means that the event loop must be notified. */
+  receive(packet: SimPacket): 'ignored' | 'fresh' | 'changed' {
+    if (packet.marks !== undefined) return this.#receiveMarks(packet)
+    const { self, highestSeq, reply } = this.#options
+    const isKnown = packet.from === this.known
+    // A reordered or replayed heartbeat proves nothing.
+    if (packet.seq <= (highestSeq.get(packet.from) ?? 0)) return 'ignored'
+    const isProof = packet.echo.of === self && (isKnown || packet.echo.seq > this.#echoFloor)
     if (!isProof) {
-      answer({ of: beat.from, seq: beat.seq })
-      return 'nothing'
+      reply({ of: packet.from, seq: packet.seq })
+      return 'ignored'
     }
-    if (isKnown && this.verdict === 'process-gone' && !this.#isRejected) return 'nothing'
+    if (isKnown && this.verdict === 'process-gone' && !this.#isRejected) return 'ignored'
     this.#isRejected = false
-    this.echo = { of: beat.from, seq: beat.seq }
-    const verdict = verdictOf(beat, this.#options.hangAfterMs)
-    const isNews =
+    this.echo = { of: packet.from, seq: packet.seq }
+    const verdict = verdictOf(packet, this.#options.hangAfterMs)
+    const hasChanged =
       !isKnown ||
       this.verdict !== verdict ||
-      this.#isBusy !== beat.isBusy ||
-      Buffer.compare(beat.presence, this.presence) !== 0
-    if (!isKnown && this.known) newest.set(this.known, Number.POSITIVE_INFINITY)
-    this.known = beat.from
-    newest.set(beat.from, beat.seq)
-    this.#answeredSeq = beat.echo.seq
-    this.#floor = this.#options.ownSeq()
-    this.presence = beat.presence
+      this.#isBusy !== packet.isBusy ||
+      Buffer.compare(packet.presence, this.presence) !== 0
+    if (!isKnown && this.known) highestSeq.set(this.known, Number.POSITIVE_INFINITY)
+    this.known = packet.from
+    highestSeq.set(packet.from, packet.seq)
+    this.#answeredSeq = packet.echo.seq
+    this.#echoFloor = this.#options.ownSeq()
+    this.presence = packet.presence
     this.#heardAt = this.#options.now()
     this.#silentSince = this.#heardAt
-    this.#vouchAgeMs = beat.loopStallMs
-    this.#isBusy = beat.isBusy
-    this.#inFrame = beat.frameNo
-    if (!isKnown) answer()
+    this.#loopStallMs = packet.loopStallMs
+    this.#isBusy = packet.isBusy
+    this.#inFrame = packet.frameNo
+    if (!isKnown) reply()
     if (verdict === 'none') this.verdict = 'none'
-    else if (this.verdict !== verdict) this.#find(verdict)
-    return isNews ? 'news' : 'fresh'
+    else if (this.verdict !== verdict) this.#setVerdict(verdict)
+    return hasChanged ? 'changed' : 'fresh'
   }
 
-  /** They make nobody known, and are no sign of life. */
-  #hearMarks({ from, echo, marks }: SimBeat): 'nothing' {
+  /** Delivery marks neither identify a peer nor count as a sign of life. */
+  #receiveMarks({ from, echo, marks }: SimPacket): 'ignored' {
     if (from === this.known && echo.of === this.#options.self) this.marks = marks
-    return 'nothing'
+    return 'ignored'
   }
 
-  #find(verdict: HeartbeatState['verdict']): void {
+  #setVerdict(verdict: HeartbeatState['verdict']): void {
     this.verdict = verdict
     this.#verdictAt = this.#options.now()
   }
 }
 
-/** Of the other member, by its own account. */
-function verdictOf(
-  { isGone, loopStallMs: vouchAgeMs }: SimBeat,
-  hangAfterMs: number,
-): HeartbeatState['verdict'] {
-  if (isGone) return 'process-gone'
-  return vouchAgeMs >= hangAfterMs ? 'hung' : 'none'
-}
-
-/* MERGED sim-vouch.ts:
- * The part of a simulated beat thread that watches its own event loop and gives a reign up for it.
- *
- * The age of the vouch is how long the loop has stood still, not counting a block that was
- * announced. When the other member asks for the reign for which this one is armed, a standby gives
- * it up at once and a primary when its loop is found hung (docs/PROTOCOL.md#8). Times are those of
- * the host.
+/**
+ * Measures how long the member's own event loop has stalled, not counting announced blocks, and
+ * steps down on its behalf. When the peer requests a step-down from the armed epoch, a standby
+ * complies at once and a primary only if its loop hangs (docs/PROTOCOL.md, section 8).
  */
-
-/** Where the blob of `lib/wire/presence.ts` has what a beat thread reads and writes. */
-const roleAt = 1
-const epochAt = 8
-const renouncedAt = 56
-const askRenounceAt = 64
-const standbyRole = 2
-const primaryRole = 3
-
 export class SimLoopWatch {
   readonly hangAfterMs: number
   readonly #now: () => number
-  #standsSince: number | undefined
+  #stalledSince: number | undefined
   #blockUntil = 0
   #armed = 0n
-  /** Given up since `arm`, and not yet taken by `disarm`. */
-  #untaken = 0n
-  renounced = 0n
-  #mark = 0
-  /** The frame in whose `process` the loop stands. */
-  #stoodIn = 0
+  /** The epoch given up since `arm` and not yet collected by `disarm`, or 0. */
+  #uncollected = 0n
+  steppedDown = 0n
+  #frameNo = 0
+  /** The frame that was being processed when the loop stalled. */
+  #stalledInFrame = 0
 
   constructor(hangAfterMs: number, now: () => number) {
     this.hangAfterMs = hangAfterMs
     this.#now = now
   }
 
-  /** The frame that is being processed, as a beat says it. */
+  /** The current frame, as reported in heartbeats. */
   get frameNo(): number {
-    return this.#standsSince === undefined ? this.#mark : this.#stoodIn
+    return this.#stalledSince === undefined ? this.#frameNo : this.#stalledInFrame
   }
 
   set frameNo(frameNo: number) {
-    this.#mark = frameNo
+    this.#frameNo = frameNo
   }
 
-  /** Whole milliseconds, as a beat says it. */
-  get ageMs(): number {
-    const since = this.#standsSince
+  /** The stall time in whole milliseconds, as reported in heartbeats. */
+  get stallMs(): number {
+    const since = this.#stalledSince
     return since === undefined
       ? 0
       : Math.max(0, Math.floor(this.#now() - Math.max(since, this.#blockUntil)))
@@ -230,36 +244,36 @@ export class SimLoopWatch {
   }
 
   get isHung(): boolean {
-    return this.ageMs >= this.hangAfterMs
+    return this.stallMs >= this.hangAfterMs
   }
 
-  /** The gate stays shut until the event loop has taken note. */
+  /** The gate stays closed until the event loop has collected the step-down. */
   get isFenced(): boolean {
-    return this.#untaken !== 0n
+    return this.#uncollected !== 0n
   }
 
-  /** When the loop, should it still stand by then, counts as hung; undefined while it runs. */
+  /** When the current stall will count as a hang. Undefined while the loop runs. */
   get hungAt(): number | undefined {
-    const since = this.#standsSince
+    const since = this.#stalledSince
     return since === undefined ? undefined : Math.max(since, this.#blockUntil) + this.hangAfterMs
   }
 
-  /** The event loop stands still from now on, and counts as standing `unseenMs` later. */
-  loopStands(unseenMs = 0): void {
-    if (this.#standsSince !== undefined) return
-    this.#standsSince = this.#now() + unseenMs
-    // The rest of a simulated turn runs on; this thread sees where the loop stands. That a process
-    // is stopped as a whole says nothing of its frame.
-    this.#stoodIn = unseenMs > 0 ? 0 : this.#mark
+  /** The event loop stalls now, but the stall time only starts `unnoticedMs` later. */
+  loopStalled(unnoticedMs = 0): void {
+    if (this.#stalledSince !== undefined) return
+    this.#stalledSince = this.#now() + unnoticedMs
+    // The rest of the simulated turn still runs, so remember the current frame. A process that is
+    // stopped as a whole reports no frame.
+    this.#stalledInFrame = unnoticedMs > 0 ? 0 : this.#frameNo
   }
 
-  loopRuns(): void {
-    this.#standsSince = undefined
+  loopResumed(): void {
+    this.#stalledSince = undefined
   }
 
-  /** The thread itself stood still for `ms`, which does not count. */
-  slept(ms: number): void {
-    if (this.#standsSince !== undefined) this.#standsSince += ms
+  /** Discounts `ms` for which the heartbeat thread itself was stalled. */
+  discountStall(ms: number): void {
+    if (this.#stalledSince !== undefined) this.#stalledSince += ms
   }
 
   announceBlock(ms: number): void {
@@ -271,112 +285,67 @@ export class SimLoopWatch {
   }
 
   disarm(): bigint {
-    const taken = this.#untaken
+    const epoch = this.#uncollected
     this.#armed = 0n
-    this.#untaken = 0n
-    return taken
+    this.#uncollected = 0n
+    return epoch
   }
 
-  /** The other asks, as `peer` says; true when this thread has given its reign up for it. */
-  mayRenounce(own: Uint8Array | undefined, peer: Uint8Array): boolean {
+  /** Steps down if the presence `peer` requests it and that is allowed. True if it did. */
+  tryStepDown(own: Uint8Array | undefined, peer: Uint8Array): boolean {
     if (this.#armed === 0n || own === undefined) return false
-    if (read64(peer, askRenounceAt) !== this.#armed) return false
-    // One that has given up itself cannot go on from here.
-    if (read64(peer, renouncedAt) === this.#armed) return false
+    if (read64(peer, askStepDownAt) !== this.#armed) return false
+    // A peer that has itself stepped down from this epoch cannot take over.
+    if (read64(peer, steppedDownAt) === this.#armed) return false
     const isDue = own[roleAt] === standbyRole || (own[roleAt] === primaryRole && this.isHung)
     if (!isDue) return false
-    this.renounced = this.#armed
-    this.#untaken = this.#armed
+    this.steppedDown = this.#armed
+    this.#uncollected = this.#armed
     this.#armed = 0n
     return true
   }
 
   /**
-   * The loop hangs, its reign is given up, its gate is shut, and the other member, which does not
-   * hang, says now that it rules a later one (`native/heartbeat/beat_vouch.cpp`).
+   * True if this member hangs, has stepped down and has a closed gate, while a healthy peer is
+   * primary in a later epoch. Only then may the unit kill the server.
    */
-  isSuperseded(
-    own: Uint8Array,
-    other: { readonly verdict: string; readonly presence: Uint8Array },
-    gate: { readonly isOpen: boolean },
-  ): boolean {
+  isSuperseded(own: Uint8Array, peer: SimDetector, isGateOpen: boolean): boolean {
     const epoch = read64(own, epochAt)
-    if (!this.isHung || epoch === 0n || this.renounced !== epoch || gate.isOpen) return false
-    const { verdict, presence } = other
-    const reign = read64(presence, epochAt)
-    const rules = presence[roleAt] === primaryRole && read64(presence, renouncedAt) < reign
-    return verdict === 'none' && rules && reign > epoch
+    if (!this.isHung || epoch === 0n || this.steppedDown !== epoch || isGateOpen) return false
+    const { verdict, presence } = peer
+    const peerEpoch = read64(presence, epochAt)
+    const isPrimary =
+      presence[roleAt] === primaryRole && read64(presence, steppedDownAt) < peerEpoch
+    return verdict === 'none' && isPrimary && peerEpoch > epoch
   }
 
-  /** The server is dead, which acts in no reign: the one it had announced is given up. */
-  diedIn(presence: Uint8Array): void {
-    this.#untaken = read64(presence, epochAt)
-    this.renounced = this.#untaken
+  /** The server has died: steps down from the last epoch that it announced. */
+  serverDied(presence: Uint8Array): void {
+    this.#uncollected = read64(presence, epochAt)
+    this.steppedDown = this.#uncollected
     this.#armed = 0n
-    this.#standsSince = undefined
+    this.#stalledSince = undefined
   }
 
-  /** `presence` with what this thread has given up. */
+  /** Returns `presence` with this thread's step-down written into it. */
   overlay(presence: Uint8Array): Uint8Array {
-    if (this.#untaken === 0n) return presence
-    const said = presence.slice()
-    new DataView(said.buffer).setBigUint64(renouncedAt, this.#untaken, true)
-    return said
+    if (this.#uncollected === 0n) return presence
+    const copy = presence.slice()
+    new DataView(copy.buffer).setBigUint64(steppedDownAt, this.#uncollected, true)
+    return copy
   }
+}
+
+/** The verdict that follows from what the peer reports about itself. */
+function verdictOf(
+  { isGone, loopStallMs }: SimPacket,
+  hangAfterMs: number,
+): HeartbeatState['verdict'] {
+  if (isGone) return 'process-gone'
+  return loopStallMs >= hangAfterMs ? 'hung' : 'none'
 }
 
 function read64(bytes: Uint8Array, at: number): bigint {
   if (bytes.length < at + 8) return 0n
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength).getBigUint64(at, true)
-}
-
-/* MERGED sim-beat.ts:
- * One beat of a simulated member: what the native one says, as far as anybody reads it; and what a
- * thread is opened with that sends them.
- *
- * Apart, because the thread, its host and the network that carries it need it. Types only.
- */
-
-/** One beat on its way. */
-export interface SimBeat {
-  readonly from: Incarnation
-  readonly seq: number
-  /** The beat of the other side that was heard last; of no incarnation before any. */
-  readonly echo: { readonly of: Incarnation | undefined; readonly seq: number }
-  readonly presence: Uint8Array
-  /** Of the event loop behind it; see `BeatView`. */
-  readonly loopStallMs: number
-  readonly isBusy: boolean
-  readonly frameNo: number
-  /** The server is dead, as its unit has seen. */
-  readonly isGone: boolean
-  /** A packet of its own, which is no beat: what the dead server had begun and sent. */
-  readonly marks: PeerMarks | undefined
-}
-
-export interface SimHeartbeatOptions {
-  /** Of the host. */
-  readonly time: SimTime
-  readonly self: Incarnation
-  readonly intervalMs: number
-  readonly windowMs: number
-  readonly hangAfterMs: number
-  /** No packet that was sent before has a higher number. */
-  readonly firstSeq: number
-  /** The other's incarnation, if it was heard at the place before. */
-  readonly known: Incarnation | undefined
-  /** The highest number that this start of the member has heard of whom, at any place. */
-  readonly newest: Map<Incarnation, number>
-  /** The thread begins so long after the words were made; until then it reads and says nothing. */
-  readonly startsInMs: number
-  /** The process that it runs in; 0: the server's. */
-  readonly unitPid: number
-  /** All of them leave at once, one behind the other. */
-  readonly send: (...beats: readonly SimBeat[]) => void
-  /** Rings the doorbell of the event loop. */
-  readonly ring: () => void
-  /** Its server has closed it in order. */
-  readonly closed: () => void
-  /** Its server hangs, has given its reign up, and the other member rules a later one. */
-  readonly superseded: () => void
 }

@@ -1,9 +1,8 @@
 /**
- * The disk of a simulated host: a page cache over a platter, in virtual time.
+ * The disk of a simulated host: a page cache over durable storage, in virtual time.
  *
- * Each step takes its time, fails while the disk does, and is the last one where the process ends
- * that waits for it. What was written is seen at once and outlives the process; a power cut leaves
- * what was synced.
+ * Every I/O step takes time and can fail, and a process can die between any two steps. Writes are
+ * visible at once and outlive the process. Only synced data survives a power cut.
  */
 
 import type { ClockPort } from '../ports/clock.js'
@@ -19,16 +18,16 @@ const nothing = new Uint8Array(0)
 
 export class SimDisk {
   isFailing = false
-  readonly #step: () => Millis
+  readonly #latency: () => Millis
   #names = new Map<string, Content>()
   #durableNames = new Map<string, Content>()
 
-  /** `step`: what the next step takes. */
-  constructor(step: () => Millis) {
-    this.#step = step
+  /** `latency` returns the duration of the next I/O step. */
+  constructor(latency: () => Millis) {
+    this.#latency = latency
   }
 
-  /** Nothing is left but what was synced. */
+  /** Discards everything that was not synced. */
   cutPower(): void {
     this.#names = new Map(
       [...this.#durableNames].map(([name, { durable }]) => [name, { cached: durable, durable }]),
@@ -36,16 +35,16 @@ export class SimDisk {
     this.#durableNames = new Map(this.#names)
   }
 
-  /** What a power cut would leave of a file. */
+  /** The content that the file would have after a power cut. */
   durable(path: string): Uint8Array | undefined {
     return this.#durableNames.get(path)?.durable
   }
 
-  /** The disk as a process sees it whose time is `clock`. */
+  /** The file system as seen by the process that owns `clock`. */
   filesOf(clock: ClockPort): Files {
     const step = async (): Promise<void> => {
-      await new Promise<void>((resolve) => clock.setTimer(this.#step(), resolve))
-      if (this.isFailing) throw new Error('EIO: the disk fails')
+      await new Promise<void>((resolve) => clock.setTimer(this.#latency(), resolve))
+      if (this.isFailing) throw new Error('EIO: simulated disk failure')
     }
     return {
       read: async (path) => {

@@ -1,11 +1,10 @@
 /**
- * The beat thread of one simulated member behind `Heartbeat`, in virtual time, with the words that
- * it shares with the server: in the server's process, or in that of its unit.
+ * A simulated heartbeat thread, running in the server's process or in its unit's.
  *
- * It says and judges what the native one does, as far as the rules can see it: sequence numbers and
- * their echoes, freshness by incarnation and sequence, silence counted in its own on-time ticks,
- * stalls, a gate that lapses. It stands still with its process (SIGSTOP): what arrives meanwhile
- * is read when the stall was noted, as `BeatLoop::run` does. The words and the gate outlive it.
+ * It models what the core can observe of the native thread: sequence numbers and echoes, freshness,
+ * silence counted only in its own punctual ticks, stalls and gate expiry. SIGSTOP suspends it, and
+ * on resuming it records the stall before it reads queued packets, as `BeatLoop::run` does. The
+ * memory that it shares with the server, including the gate, outlives the thread.
  */
 
 import type { BeatStatistics } from '../api/status.js'
@@ -16,42 +15,89 @@ import { SentMarks } from '../native/sent-marks.js'
 import type { PeerMarks } from '../ports/heartbeat.js'
 import { crashAgeMs } from '../unit/unit.js'
 import { type Incarnation, millis } from '../util/branded.js'
-import { type SimBeat, SimDetector, type SimHeartbeatOptions, SimLoopWatch } from './detector.js'
+import type { SimTime } from './clock.js'
+import { SimDetector, SimLoopWatch, type SimPacket } from './detector.js'
+
+/** The layout of the delivery marks, as in `native/heartbeat/sent_marks.hpp`. */
+const layout: SentMarksFacts = {
+  epoch: 0,
+  lanes: 8,
+  lane: 16,
+  laneBytes: 16,
+  begun: 0,
+  sent: 8,
+  mostLanes: 256,
+}
+const marksBytes = layout.lane + layout.laneBytes * layout.mostLanes
+
+export interface SimHeartbeatOptions {
+  /** The host's clock. */
+  readonly time: SimTime
+  readonly self: Incarnation
+  readonly intervalMs: number
+  readonly windowMs: number
+  readonly hangAfterMs: number
+  /** At least the sequence number of every packet sent before. */
+  readonly firstSeq: number
+  /** The peer's incarnation, if it was heard before the heartbeat moved here. */
+  readonly known: Incarnation | undefined
+  /** See `SimDetectorOptions.highestSeq`. */
+  readonly highestSeq: Map<Incarnation, number>
+  /** The delay until the thread starts. It neither reads nor sends before then. */
+  readonly startsInMs: number
+  /** The unit process that runs the thread, or 0 if the server does. */
+  readonly unitPid: number
+  /** Sends the packets back to back. */
+  readonly send: (...packets: readonly SimPacket[]) => void
+  /** Notifies the server's event loop of a change. */
+  readonly ring: () => void
+  /** The server has closed the heartbeat cleanly. */
+  readonly closed: () => void
+  /** The server hangs and has been replaced; see `SimLoopWatch.isSuperseded`. */
+  readonly superseded: () => void
+}
 
 export class SimHeartbeat implements Heartbeat {
-  readonly marks: SentMarks = simMarks()
+  readonly marks: SentMarks = new SentMarks(new ArrayBuffer(marksBytes), layout)
   readonly unitPid: number
   readonly #options: SimHeartbeatOptions
-  readonly #vouch: SimLoopWatch
-  readonly #heard: SimDetector
+  readonly #loopWatch: SimLoopWatch
+  readonly #detector: SimDetector
   readonly #gate: SimGate
-  readonly #inbox: SimBeat[] = []
+  readonly #inbox: SimPacket[] = []
   #presence: Uint8Array | undefined
   #isStopped = false
   #isClosed = false
-  /** Its process has ended, and its server has learnt that. */
+  /** The unit process has ended, and the server knows. */
   #isLost = false
-  /** The server is dead, and the beats say so. */
+  /** The server is dead, and heartbeats report that. */
   #isGone = false
-  #hasToldGone = false
-  #crash: Pick<SimBeat, 'loopStallMs' | 'frameNo'> | undefined
+  #hasReportedGone = false
+  #crash: Pick<SimPacket, 'loopStallMs' | 'frameNo'> | undefined
   #due = 0
   #lastWork = 0
   #ownSeq: number
   #stallCount = 0
-  /** Every path to this incarnation is refused, and nobody has tried since. */
+  /** A peer incarnation that ended while this thread was stopped, to be probed on `wake`. */
   #refused: Incarnation | undefined
 
   constructor(options: SimHeartbeatOptions) {
-    const { self, known, newest, windowMs, intervalMs, hangAfterMs, startsInMs, time } = options
+    const { self, known, highestSeq, windowMs, intervalMs, hangAfterMs, startsInMs, time } = options
     this.#options = options
     const now = () => this.#now
     this.unitPid = options.unitPid
     this.#ownSeq = options.firstSeq
-    this.#vouch = new SimLoopWatch(hangAfterMs, now)
-    const answer = (echo?: SimBeat['echo']) => this.#beat(echo)
-    const own = { now, self, newest, answer, ownSeq: () => this.#ownSeq }
-    this.#heard = new SimDetector({ ...own, known, windowMs, hangAfterMs })
+    this.#loopWatch = new SimLoopWatch(hangAfterMs, now)
+    this.#detector = new SimDetector({
+      now,
+      self,
+      known,
+      highestSeq,
+      windowMs,
+      hangAfterMs,
+      reply: (echo) => this.#sendHeartbeat(echo),
+      ownSeq: () => this.#ownSeq,
+    })
     this.#due = this.#now + startsInMs
     this.#lastWork = this.#due
     this.#gate = new SimGate(now, windowMs - intervalMs, this.#due)
@@ -61,7 +107,7 @@ export class SimHeartbeat implements Heartbeat {
       time.setQuietTimer(millis(startsInMs), () => {
         this.#isStopped = false
         if (this.#read()) options.ring()
-        this.#beat()
+        this.#sendHeartbeat()
         this.#tick()
       })
   }
@@ -70,7 +116,7 @@ export class SimHeartbeat implements Heartbeat {
     return this.#options.self
   }
 
-  get isBeating(): boolean {
+  get isSending(): boolean {
     return !this.#isStopped && !this.#isClosed && !this.#isGone
   }
 
@@ -79,7 +125,7 @@ export class SimHeartbeat implements Heartbeat {
   }
 
   peerMarks(): PeerMarks | undefined {
-    return this.#heard.marks
+    return this.#detector.marks
   }
 
   statistics(): BeatStatistics {
@@ -88,17 +134,17 @@ export class SimHeartbeat implements Heartbeat {
 
   view(): HeartbeatView {
     return {
-      ...this.#heard.view(),
+      ...this.#detector.view(),
       ownSeq: BigInt(this.#ownSeq),
       stallCount: this.#stallCount,
       gateLapses: this.#gate.lapses,
-      renouncedNatively: this.#vouch.renounced,
+      renouncedNatively: this.#loopWatch.steppedDown,
     }
   }
 
   announce(presence: Uint8Array): void {
     this.#presence = presence
-    this.#beat()
+    this.#sendHeartbeat()
   }
 
   probe(): void {}
@@ -106,11 +152,11 @@ export class SimHeartbeat implements Heartbeat {
   setCounters(): void {}
 
   openGate(): void {
-    if (!this.#vouch.isFenced) this.#gate.open()
+    if (!this.#loopWatch.isFenced) this.#gate.open()
   }
 
   closeGate(): void {
-    this.#gate.shut()
+    this.#gate.close()
   }
 
   isGateOpen(): boolean {
@@ -118,32 +164,32 @@ export class SimHeartbeat implements Heartbeat {
   }
 
   arm(epoch: bigint): void {
-    this.#vouch.arm(epoch)
+    this.#loopWatch.arm(epoch)
   }
 
   disarm(): bigint {
-    return this.#vouch.disarm()
+    return this.#loopWatch.disarm()
   }
 
   announceBlock(ms: number): void {
-    this.#vouch.announceBlock(ms)
+    this.#loopWatch.announceBlock(ms)
   }
 
   markFrame(frameNo: number): void {
-    this.#vouch.frameNo = frameNo
+    this.#loopWatch.frameNo = frameNo
   }
 
   /**
-   * The server's event loop stands still, while this thread goes on; `unseenMs`: it takes so long
-   * until that counts, because nobody in the server says how long the loop had waited.
+   * The server's event loop stalls while this thread keeps running. `unnoticedMs` delays the start
+   * of the stall time, for a stopped server that cannot report how long its loop had been idle.
    */
-  loopStands(unseenMs = 0): void {
-    this.#vouch.loopStands(unseenMs)
+  loopStalled(unnoticedMs = 0): void {
+    this.#loopWatch.loopStalled(unnoticedMs)
     this.#watchLoop()
   }
 
-  loopRuns(): void {
-    this.#vouch.loopRuns()
+  loopResumed(): void {
+    this.#loopWatch.loopResumed()
   }
 
   close(): void {
@@ -153,61 +199,60 @@ export class SimHeartbeat implements Heartbeat {
     this.#options.closed()
   }
 
-  /** The process that it runs in is killed: nothing goes out or comes in any more. */
+  /** The process that runs this thread is killed: nothing more is sent or received. */
   end(): void {
     this.#isClosed = true
   }
 
-  /** The server has learnt that its unit has ended. */
+  /** Reports to the server that its unit has ended. */
   lose(): void {
     this.#isLost = true
     this.#options.ring()
   }
 
-  /** The unit has seen the server die: the gate is shut, marks go out, then beats that say so. */
+  /** The server has died: closes the gate, sends the delivery marks, then reports the death. */
   serverGone(): void {
     if (this.#isGone || this.#isClosed) return
     this.#isGone = true
-    this.#gate.shut()
-    this.#tellGone()
+    this.#gate.close()
+    this.#reportGone()
   }
 
-  /** The process is stopped: the thread stands still. */
+  /** SIGSTOP: suspends the thread. */
   stop(): void {
     this.#isStopped = true
   }
 
-  /** The process goes on: a late tick, what lies in the socket included. */
+  /** SIGCONT: runs a late tick, which also reads the queued packets. */
   wake(): void {
     this.#isStopped = false
-    this.#tellGone()
+    this.#reportGone()
     this.#work()
-    if (this.#refused !== undefined) this.findGone(this.#refused)
+    if (this.#refused !== undefined) this.onRefused(this.#refused)
   }
 
-  /** A beat arrives at this process. */
-  arrive(beat: SimBeat): void {
-    this.#inbox.push(beat)
+  arrive(packet: SimPacket): void {
+    this.#inbox.push(packet)
     if (this.#isStopped || this.#isClosed) return
     if (this.#read()) this.#options.ring()
   }
 
-  /** Every path to `incarnation` is refused. */
-  findGone(incarnation: Incarnation): void {
-    // A thread that stands still probes when it goes on.
+  /** All connections to the peer's `incarnation` are refused. */
+  onRefused(incarnation: Incarnation): void {
+    // A suspended thread probes when it resumes.
     this.#refused = this.#isStopped ? incarnation : undefined
-    if (!this.#isStopped && this.#heard.isFoundGone(incarnation)) this.#options.ring()
+    if (!this.#isStopped && this.#detector.onRefused(incarnation)) this.#options.ring()
   }
 
-  /** A firewall refuses every path to the peer. */
-  findRejected(): void {
-    if (!this.#isStopped && this.#heard.isFoundRejected()) this.#options.ring()
+  /** A firewall refuses all connections to the peer. */
+  onRejected(): void {
+    if (!this.#isStopped && this.#detector.onRejected()) this.#options.ring()
   }
 
   /** The server is crashing inside the marked frame, as its signal handler would report. */
   reportCrash(): void {
-    this.#crash = { loopStallMs: crashAgeMs, frameNo: this.#vouch.frameNo }
-    this.#beat()
+    this.#crash = { loopStallMs: crashAgeMs, frameNo: this.#loopWatch.frameNo }
+    this.#sendHeartbeat()
   }
 
   get #now(): number {
@@ -229,81 +274,82 @@ export class SimHeartbeat implements Heartbeat {
     const now = this.#now
     const lateness = now - this.#due
     const stalls = this.#stallCount + this.#gate.lapses
-    if (lateness > intervalMs / 2) this.#heard.excuse(lateness - intervalMs / 2)
+    if (lateness > intervalMs / 2) this.#detector.discountStall(lateness - intervalMs / 2)
     if (now - this.#lastWork >= windowMs) this.#stallCount += 1
-    if (lateness > intervalMs / 2) this.#vouch.slept(lateness)
-    const hasHeard = this.#read()
-    const hasFound = this.#heard.isFoundSilent()
+    if (lateness > intervalMs / 2) this.#loopWatch.discountStall(lateness)
+    const hasChanged = this.#read()
+    const isSilent = this.#detector.checkSilence()
     this.#gate.renew()
     this.#lastWork = now
     this.#due = now + intervalMs
-    this.#beat()
-    if (hasHeard || hasFound || stalls !== this.#stallCount + this.#gate.lapses) ring()
+    this.#sendHeartbeat()
+    if (hasChanged || isSilent || stalls !== this.#stallCount + this.#gate.lapses) ring()
   }
 
-  /** At the moment at which its own loop is found hung, the other is to know. */
+  /** Sends a heartbeat at the moment when the stall becomes a hang. */
   #watchLoop(): void {
-    const at = this.#vouch.hungAt
+    const at = this.#loopWatch.hungAt
     if (at === undefined) return
     this.#options.time.setQuietTimer(millis(Math.max(0, at - this.#now)), () => {
-      const due = this.#vouch.hungAt
+      const due = this.#loopWatch.hungAt
       if (due === undefined || this.#isClosed || this.#isGone) return
       if (due > this.#now + 1e-6) return this.#watchLoop()
       if (this.#isStopped) return
-      this.#beat()
-      this.#renounceIfAsked()
+      this.#sendHeartbeat()
+      this.#stepDownIfRequested()
     })
   }
 
-  /** Gives the reign up when the other asks for it and this member may: says so at once. */
-  #renounceIfAsked(): boolean {
-    if (!this.#vouch.mayRenounce(this.#presence, this.#heard.presence)) return false
-    this.#gate.shut()
-    this.#beat()
+  /** Steps down if the peer requests it and that is allowed, and reports it at once. */
+  #stepDownIfRequested(): boolean {
+    if (!this.#loopWatch.tryStepDown(this.#presence, this.#detector.presence)) return false
+    this.#gate.close()
+    this.#sendHeartbeat()
     this.#options.ring()
     return true
   }
 
-  /** Takes what lies in the socket. True: something that the event loop waits for. */
+  /** Processes the queued packets. True if the event loop must be notified. */
   #read(): boolean {
-    let isNews = false
-    for (const beat of this.#inbox.splice(0)) {
-      const found = this.#heard.hear(beat)
-      if (found === 'nothing') continue
-      isNews = this.#renounceIfAsked() || found === 'news' || isNews
+    let hasChanged = false
+    for (const packet of this.#inbox.splice(0)) {
+      const result = this.#detector.receive(packet)
+      if (result === 'ignored') continue
+      hasChanged = this.#stepDownIfRequested() || result === 'changed' || hasChanged
       const own = this.#presence
-      if (own && this.#vouch.isSuperseded(own, this.#heard, this.#gate)) this.#options.superseded()
+      if (own && this.#loopWatch.isSuperseded(own, this.#detector, this.#gate.isOpen))
+        this.#options.superseded()
     }
-    return isNews
+    return hasChanged
   }
 
-  /** Once, as soon as this thread runs. */
-  #tellGone(): void {
-    const isDue = this.#isGone && !this.#hasToldGone && !this.#isStopped && !this.#isClosed
+  /** Reports the server's death once, as soon as this thread runs. */
+  #reportGone(): void {
+    const isDue = this.#isGone && !this.#hasReportedGone && !this.#isStopped && !this.#isClosed
     if (!isDue || this.#presence === undefined) return
-    this.#hasToldGone = true
-    this.#vouch.diedIn(this.#presence)
+    this.#hasReportedGone = true
+    this.#loopWatch.serverDied(this.#presence)
     const marks = readMarks(this.marks, this.#options.self)
-    if (marks === undefined) return this.#beat()
-    const words = this.#compose(this.#presence, marks)
-    this.#options.send(words, this.#compose(this.#presence))
+    if (marks === undefined) return this.#sendHeartbeat()
+    const marksPacket = this.#compose(this.#presence, marks)
+    this.#options.send(marksPacket, this.#compose(this.#presence))
   }
 
-  #beat(echo = this.#heard.echo): void {
+  #sendHeartbeat(echo = this.#detector.echo): void {
     if (this.#presence === undefined || this.#isStopped || this.#isClosed) return
     this.#options.send({ ...this.#compose(this.#presence), echo })
   }
 
-  #compose(presence: Uint8Array, marks?: PeerMarks): SimBeat {
+  #compose(presence: Uint8Array, marks?: PeerMarks): SimPacket {
     this.#ownSeq += 1
     return {
       from: this.#options.self,
       seq: this.#ownSeq,
-      echo: this.#heard.echo,
-      presence: this.#vouch.overlay(presence),
-      loopStallMs: this.#vouch.ageMs,
-      isBusy: this.#vouch.isBusy,
-      frameNo: this.#vouch.frameNo,
+      echo: this.#detector.echo,
+      presence: this.#loopWatch.overlay(presence),
+      loopStallMs: this.#loopWatch.stallMs,
+      isBusy: this.#loopWatch.isBusy,
+      frameNo: this.#loopWatch.frameNo,
       isGone: this.#isGone,
       marks,
       ...this.#crash,
@@ -311,26 +357,24 @@ export class SimHeartbeat implements Heartbeat {
   }
 }
 
-/* MERGED sim-gate.ts:
- * The gate of one simulated member: the word "may send until", which its beat thread renews and
- * anybody may shut; the plain counterpart of native/heartbeat/gate.cpp. It says when it ends by
- * itself, whoever has died meanwhile.
+/**
+ * The deadline until which a member may send (`native/heartbeat/gate.cpp`). The heartbeat thread
+ * renews it and anyone may close it. It expires by itself, whichever process has died.
  */
-
-export class SimGate {
+class SimGate {
   readonly #now: () => number
   readonly #spanMs: number
-  /** Up to then it is open; 0: shut. */
+  /** The host time until which the gate is open; 0 if it is closed. */
   #until = 0
-  #lastBeat: number
-  /** Times that it had expired when it was to be renewed. */
+  #renewedAt: number
+  /** How often the gate had already expired when it was to be renewed. */
   lapses = 0
 
-  /** `openedAt`: the first beat, as far as the gate is concerned. */
+  /** `openedAt` counts as the time of the first heartbeat. */
   constructor(now: () => number, spanMs: number, openedAt: number) {
     this.#now = now
     this.#spanMs = spanMs
-    this.#lastBeat = openedAt
+    this.#renewedAt = openedAt
   }
 
   get isOpen(): boolean {
@@ -338,10 +382,10 @@ export class SimGate {
   }
 
   open(): void {
-    this.#until = this.#lastBeat + this.#spanMs
+    this.#until = this.#renewedAt + this.#spanMs
   }
 
-  shut(): void {
+  close(): void {
     this.#until = 0
   }
 
@@ -351,40 +395,20 @@ export class SimGate {
       this.#until = 0
       this.lapses += 1
     }
-    this.#lastBeat = now
+    this.#renewedAt = now
     if (this.#until > 0) this.#until = now + this.#spanMs
   }
 }
 
-/* MERGED sim-marks.ts:
- * The marks of what was begun and sent, as a simulated unit reads them when its server is dead: the
- * plain counterpart of native/heartbeat/sent_marks.cpp.
- */
-
-/** As in sent_marks.hpp. */
-const layout: SentMarksFacts = {
-  epoch: 0,
-  lanes: 8,
-  lane: 16,
-  laneBytes: 16,
-  begun: 0,
-  sent: 8,
-  mostLanes: 256,
-}
-
-export function simMarks(): SentMarks {
-  return new SentMarks(new ArrayBuffer(layout.lane + layout.laneBytes * layout.mostLanes), layout)
-}
-
-/** Undefined when they speak of no reign. */
-export function readMarks(marks: SentMarks, incarnation: Incarnation): PeerMarks | undefined {
-  const [epoch = 0, count = 0, ...words] = marks.copy()
+/** Reads a dead server's delivery marks, as sent_marks.cpp does. Undefined if it was no primary. */
+function readMarks(marks: SentMarks, incarnation: Incarnation): PeerMarks | undefined {
+  const [epoch = 0, count = 0, ...fields] = marks.copy()
   if (epoch === 0) return undefined
   const lanes = Array.from({ length: count }, (_, lane) => ({
-    begun: words[2 * lane] ?? 0,
-    sent: words[2 * lane + 1] ?? 0,
+    begun: fields[2 * lane] ?? 0,
+    sent: fields[2 * lane + 1] ?? 0,
   }))
-  // As the native reader: rubbish in one place, and all of it is believed no more.
+  // Like the native reader, discard all marks if one is inconsistent.
   if (lanes.some(({ begun, sent }) => sent > begun)) return undefined
   return { incarnation, epoch, lanes }
 }

@@ -1,7 +1,7 @@
 /**
- * One incarnation of one side of a simulated pair: the shipped server, runtime and unit in a
- * process of virtual time, which can be stopped, woken, killed and closed. All that it does goes
- * through `act`: it waits while the process is stopped and never happens after its death.
+ * One incarnation of a simulated member: the production core, runtime and server in a simulated
+ * process. All its work goes through `act`, so it waits while the process is stopped and ends when
+ * the process dies.
  */
 
 import { asPairError } from '../api/errors.js'
@@ -26,22 +26,26 @@ import { PacketDecoder } from '../wire/packet.js'
 import { migrateSetting, observeSetting } from '../wire/settings.js'
 import { processClock, type SimTime } from './clock.js'
 import type { SimDisk } from './disk.js'
-import { type SimHost, type SimSeat, takeSeat } from './host.js'
+import type { SimHost } from './host.js'
 import type { SimEndOwner } from './network.js'
 import type { GenericSimOptions, GenericSimWraps } from './options.js'
 import { openReferenceOutbox } from './outbox.js'
+import { placeHeartbeat, type SimPlacement } from './placement.js'
 import { SimProcess, SimSocket } from './process.js'
 import { openReferenceRegion } from './region.js'
 
-/** The default of the option. */
+/** The default of the `closeTimeoutMs` option. */
 const closeTimeoutMs = 20_000
 /** How long a service manager takes to restart a process. */
 const restartMs = millis(100)
 
+/** Frames between state digests. Low, so that a short run compares many. */
+const defaultDigestEvery = 50
+
 export type SimOptions<App> = GenericSimOptions<App, SimMember<App>>
 export type SimWraps<App> = GenericSimWraps<SimMember<App>>
 
-/** What a member needs of the simulated pair around it. */
+/** The part of `SimPair` that a member uses; an interface to avoid an import cycle. */
 export interface SimWorld<App> {
   readonly options: SimOptions<App>
   readonly hosts: Readonly<Record<MemberId, SimHost>>
@@ -53,26 +57,34 @@ export interface SimWorld<App> {
   end(id: MemberId): void
 }
 
+/** The server options that differ between members. */
+type MemberParts<App> = Pick<ServerOptions<App>, 'app' | 'settings' | 'clock' | 'marks'>
+
+/** The application that a member runs, and the handshake that describes it to the peer. */
+interface Program<App> extends Pick<ServerOptions<App>, 'app'> {
+  readonly hello: PeerHello
+}
+
 export class SimMember<App> implements SimEndOwner {
   readonly id: MemberId
   readonly incarnation: Incarnation
-  /** Of this incarnation, in sentences and keys. */
+  /** Identifies this incarnation in messages and map keys. */
   readonly name: string
   readonly hello: PeerHello
   readonly server: Server<App>
   readonly runtime: Runtime
-  readonly beats: HeartbeatPort
-  /** Time as this process has it: timers fire while it runs. */
+  readonly heartbeat: HeartbeatPort
+  /** This process's clock. Its timers fire only while the process runs. */
   readonly clock: ClockPort
   readonly #pair: SimWorld<App>
   readonly #assembly: Assembly<App>
   readonly #process: SimProcess
-  readonly #seat: SimSeat
-  /** On the clock of the host: when the call ends in which the loop stands. */
+  readonly #placement: SimPlacement
+  /** Host time at which the latest blocking call returns. */
   #callEndsAt = 0
   readonly #claims: ArbiterClaims | undefined
   #decoder: PacketDecoder | undefined
-  /** As it came, and as the server has it. */
+  /** The raw connection, and the wrapped one that the server uses. */
   #socket: PeerLink | undefined
   #link: PeerLink | undefined
 
@@ -86,8 +98,9 @@ export class SimMember<App> implements SimEndOwner {
     this.clock = processClock(pair.options.clock, pair.timeOf(id), own)
     const program = programOf(pair.options, this)
     this.hello = program.hello
-    this.#seat = this.#takeSeat()
-    this.beats = pair.options.wraps?.beats?.(this.#seat.beats, this) ?? this.#seat.beats
+    this.#placement = this.#placeHeartbeat()
+    this.heartbeat =
+      pair.options.wraps?.heartbeat?.(this.#placement.heartbeat, this) ?? this.#placement.heartbeat
     this.#assembly = this.#assemble(program)
     this.server = this.#assembly.server
     this.runtime = this.#assembly.runtime
@@ -99,7 +112,7 @@ export class SimMember<App> implements SimEndOwner {
         post: (input) => this.act(() => this.#assembly.post(input)),
         reach: () => {},
       })
-    this.#assembly.attachHeartbeat(this.beats)
+    this.#assembly.attachHeartbeat(this.heartbeat)
   }
 
   /** The stored record has been read and the core has started. */
@@ -115,13 +128,13 @@ export class SimMember<App> implements SimEndOwner {
     return this.#process.isRunning
   }
 
-  /** It runs, and so does what sends its beats. */
-  get isBeating(): boolean {
-    return this.isRunning && this.#seat.isBeating
+  /** Both the server and its heartbeat thread are running. */
+  get isSendingHeartbeats(): boolean {
+    return this.isRunning && this.#placement.isSending
   }
 
-  /** Something waits for its event loop. */
-  get isBehind(): boolean {
+  /** Callbacks are waiting for the event loop. */
+  get hasBacklog(): boolean {
     return this.#process.backlogCount > 0
   }
 
@@ -153,7 +166,7 @@ export class SimMember<App> implements SimEndOwner {
         this.#assembly.store = store
         this.act(() => this.#assembly.begin())
       },
-      // Stands for an exit and a restart: no peer knows this incarnation yet.
+      // Equivalent to an exit and a restart, because no peer knows this incarnation yet.
       (error) => {
         failed(error)
         clock.setTimer(restartMs, () => this.open())
@@ -167,7 +180,7 @@ export class SimMember<App> implements SimEndOwner {
     })
   }
 
-  /** How it ends comes as an event `switchover`. */
+  /** The result arrives as a `switchover` event. */
   switchover(deadlineMs: number): void {
     this.act(() => this.#assembly.post({ type: 'switchover-asked', deadline: millis(deadlineMs) }))
   }
@@ -176,14 +189,14 @@ export class SimMember<App> implements SimEndOwner {
     this.#assembly.close(closeTimeoutMs)
   }
 
-  /** kill -9. */
+  /** SIGKILL. */
   die(): void {
     this.#claims?.close()
     this.#process.die()
-    this.#seat.die()
+    this.#placement.die()
   }
 
-  /** It has ended in order. */
+  /** Exits after a clean close. */
   leave(): void {
     this.#assembly.unit?.close()
     this.#process.die()
@@ -191,29 +204,29 @@ export class SimMember<App> implements SimEndOwner {
 
   /** SIGSTOP. */
   stop(): void {
-    if (this.#process.stop()) this.#seat.stop()
+    if (this.#process.stop()) this.#placement.stop()
   }
 
-  /** The event loop stands still; the beat thread does not. */
+  /** Blocks the event loop. The heartbeat thread keeps running. */
   block(): void {
-    if (this.#process.block()) this.#seat.loopStands()
+    if (this.#process.block()) this.#placement.loopStalled()
   }
 
   unblock(): void {
-    if (this.#process.unblock()) this.#seat.loopRuns()
+    if (this.#process.unblock()) this.#placement.loopResumed()
   }
 
-  /** Each thing that this process does takes `ms` from now on; 0: no time, as before. */
+  /** Delays every callback by `ms` from now on; 0 restores normal speed. */
   slow(ms: number): void {
     this.#process.slow(ms)
   }
 
-  /** SIGCONT. Which thread runs first is chance; what waits runs in the order in which it came. */
+  /** SIGCONT. Either the heartbeat thread or the event loop resumes first, at random. */
   wake(): void {
-    const isBeatThreadFirst = this.#pair.options.random() < 0.5
+    const isHeartbeatFirst = this.#pair.options.random() < 0.5
     if (!this.#process.wake()) return
-    if (isBeatThreadFirst) return this.#seat.wake()
-    this.#pair.options.clock.nextTurn(() => this.#process.isStopped || this.#seat.wake())
+    if (isHeartbeatFirst) return this.#placement.wake()
+    this.#pair.options.clock.nextTurn(() => this.#process.isStopped || this.#placement.wake())
   }
 
   act(run: () => void): void {
@@ -258,38 +271,38 @@ export class SimMember<App> implements SimEndOwner {
     this.#pair.options.onFault?.(this, asPairError(error, 'ERR_HOTPAIR_INVARIANT'))
   }
 
-  #tell(event: UntimedEvent): void {
+  #emit(event: UntimedEvent): void {
     this.#pair.options.onEvent?.(this, event)
   }
 
-  #takeSeat(): SimSeat {
+  #placeHeartbeat(): SimPlacement {
     const { options, hosts } = this.#pair
-    return takeSeat({
+    return placeHeartbeat({
       host: hosts[this.id],
       incarnation: this.incarnation,
       clock: this.clock,
       act: (run) => this.act(run),
       nextTurn: (run) => options.clock.nextTurn(run),
-      look: () => this.#assembly?.onHeartbeatChange(),
-      hold: (ms) => this.#standInCall(ms),
-      moved: (place, reason) => this.#tell({ type: 'unit', place, reason }),
+      onChange: () => this.#assembly?.onHeartbeatChange(),
+      blockFor: (ms) => this.#blockInCall(ms),
+      moved: (place, reason) => this.#emit({ type: 'unit', place, reason }),
       stuck: (error) => this.fault(asPairError(error, 'ERR_HOTPAIR_UNIT')),
       wraps: options.wraps,
     })
   }
 
-  /** A call into the addon that takes `ms`: time passes inside it. */
-  #standInCall(ms: number): void {
+  /** Simulates a call into the addon that blocks for `ms`. */
+  #blockInCall(ms: number): void {
     this.#callEndsAt = this.clock.now() + ms
     this.#pair.block(this.id, ms)
-    this.#pair.options.onHold?.(this, ms)
+    this.#pair.options.onBlocked?.(this, ms)
   }
 
   #assemble({ app, hello }: Program<App>): Assembly<App> {
     const pair = this.#pair
     const { options } = pair
     const { server: wrapServer, ...wraps } = options.wraps ?? {}
-    const own = { app, settings: hello.settings, clock: this.clock, marks: this.#seat.marks }
+    const own = { app, settings: hello.settings, clock: this.clock, marks: this.#placement.marks }
     return new Assembly(
       {
         core: coreSettingsOf(options, this),
@@ -297,7 +310,7 @@ export class SimMember<App> implements SimEndOwner {
         wraps: { ...wraps, server: (server) => wrapServer?.(server, this) ?? server },
       },
       {
-        emit: (event) => this.#tell(event),
+        emit: (event) => this.#emit(event),
         fault: (error) => this.fault(error),
         takeover: (report) => options.onTakeover?.(this, report),
         orphaned: (orphans) => options.onOrphaned?.(this, orphans),
@@ -311,19 +324,9 @@ export class SimMember<App> implements SimEndOwner {
   }
 }
 
-/* MERGED sim-parts.ts:
- * What the shipped parts of a simulated member are opened with: the rules and the server.
- */
-
-/** Frames from one digest to the next: many digests in a short run. */
-const usualDigestEvery = 50
-
-/** What differs from member to member. */
-type Own<App> = Pick<ServerOptions<App>, 'app' | 'settings' | 'clock' | 'marks'>
-
 function serverOptionsOf<App>(
   options: SimOptions<App>,
-  own: Own<App>,
+  own: MemberParts<App>,
 ): AssemblyOptions<App>['server'] {
   const { limits, windowMs, ackTimeoutMs, inFlight, snapshot, deliverTimeoutMs, inDoubt } = options
   return {
@@ -336,7 +339,7 @@ function serverOptionsOf<App>(
     inDoubt,
     windowMs,
     ackTimeoutMs,
-    digestEvery: options.digestEvery ?? usualDigestEvery,
+    digestEvery: options.digestEvery ?? defaultDigestEvery,
     digestOf: options.wraps?.digestOf,
     outbox: openReferenceOutbox(outboxRoom(limits.outboxBytes)),
     snapshot,
@@ -345,10 +348,10 @@ function serverOptionsOf<App>(
   }
 }
 
-/** Where a shared state of the application lies. */
+/** The memory for the application's shared state, if it has one. */
 function regionOf<App>(
   { wraps }: SimOptions<App>,
-  { app, clock }: Own<App>,
+  { app, clock }: MemberParts<App>,
 ): RegionPort | undefined {
   if (app.state === undefined) return undefined
   const region = openReferenceRegion(app.state.bytes, clock)
@@ -373,16 +376,8 @@ function coreSettingsOf<App>(options: SimOptions<App>, member: SimMember<App>): 
   }
 }
 
-/* MERGED sim-program.ts:
- * What one simulated member runs: the application, its version, and what the other one is told.
- */
-
-export interface Program<App> extends Pick<ServerOptions<App>, 'app'> {
-  readonly hello: PeerHello
-}
-
-/** Called before the process takes a port: it may throw, and the next start needs that port. */
-export function programOf<App>(options: SimOptions<App>, member: SimMember<App>): Program<App> {
+/** Call before binding a port: this may throw, and the next start needs the port. */
+function programOf<App>(options: SimOptions<App>, member: SimMember<App>): Program<App> {
   const { id, incarnation } = member
   const app = options.app(member)
   const appVersion = options.appVersion?.(id) ?? ''

@@ -1,9 +1,6 @@
 /**
- * The network between two simulated members as beats see it: delay, loss, duplication, reordering,
- * and cuts of either direction.
- *
- * Losses in a row are bounded, because a run in which every beat of a window is lost is a cut, and
- * a cut is a fault of its own: whoever asks for one says so. Knows nothing of what it carries.
+ * The simulated network: `SimNet` carries heartbeats as datagrams, `SimLink` is a TCP connection,
+ * and `SimSides` opens the side connections that transfer a shared state.
  */
 
 import type { PeerHello, PeerLink, SideRequest } from '../ports/peer.js'
@@ -11,23 +8,30 @@ import type { SideHandlers, SideStream } from '../ports/region.js'
 import { type MemberId, type Millis, millis } from '../util/branded.js'
 import type { VirtualClock } from './clock.js'
 
-export interface SimNetOptions {
+/** How long a request for a side connection waits for the peer's matching request. */
+const sideTimeoutMs = millis(5_000)
+
+interface SimNetOptions {
   readonly clock: VirtualClock
-  /** 0 ≤ number < 1. */
+  /** Returns a number in [0, 1). */
   readonly random: () => number
-  /** One way, drawn for each beat: a later one may overtake. */
+  /** One-way delay, drawn for each packet, so packets can be reordered. */
   readonly delay: () => Millis
-  /** Share of beats that are lost, of those that come twice. */
+  /** The probabilities that a packet is lost, and that it is duplicated. */
   readonly loss: number
   readonly duplicates: number
-  /** Beats of one direction that may be lost one after the other. */
-  readonly mostLostInRow: number
+  /**
+   * The maximum of consecutive losses in one direction. Losing a whole window of heartbeats is a
+   * partition, which a test must inject explicitly.
+   */
+  readonly maxLostInRow: number
 }
 
+/** Carries heartbeats, with delay, loss, duplication, reordering and one-way partitions. */
 export class SimNet {
   readonly #options: SimNetOptions
   readonly #cut = new Set<MemberId>()
-  /** When the last beats that belong together arrive. */
+  /** The arrival time of the last burst, which later packets must not overtake. */
   readonly #notBefore: Record<MemberId, number> = { a: 0, b: 0 }
   readonly #lostInRow: Record<MemberId, number> = { a: 0, b: 0 }
 
@@ -35,12 +39,11 @@ export class SimNet {
     this.#options = options
   }
 
-  /** Whether anything gets through from `from`. */
   isCutFrom(from: MemberId): boolean {
     return this.#cut.has(from)
   }
 
-  get isWhole(): boolean {
+  get isConnected(): boolean {
     return this.#cut.size === 0
   }
 
@@ -53,22 +56,22 @@ export class SimNet {
   }
 
   /**
-   * Beats of `from` are on their way, one right behind the other; each of `arrivals` is called when
-   * that one gets there, perhaps twice. They take equally long, and each may be lost. What is sent
-   * later does not overtake several that belong together: one of the paths keeps the order.
+   * Sends a burst of packets. Each of `arrivals` is called when its packet arrives: once, twice or
+   * never. The packets share one delay. Later packets do not overtake a burst of several, because
+   * on a real network one of the paths preserves the order.
    */
   carry(from: MemberId, ...arrivals: readonly (() => void)[]): void {
     const { random, duplicates } = this.#options
     if (this.#cut.has(from)) return
-    const left = arrivals.filter(() => !this.#isLost(from))
-    if (left.length === 0) return
-    this.#send(from, left)
-    if (duplicates > 0 && random() < duplicates) this.#send(from, left)
+    const surviving = arrivals.filter(() => !this.#isLost(from))
+    if (surviving.length === 0) return
+    this.#send(from, surviving)
+    if (duplicates > 0 && random() < duplicates) this.#send(from, surviving)
   }
 
   #isLost(from: MemberId): boolean {
-    const { random, loss, mostLostInRow } = this.#options
-    const isLost = loss > 0 && random() < loss && this.#lostInRow[from] < mostLostInRow
+    const { random, loss, maxLostInRow } = this.#options
+    const isLost = loss > 0 && random() < loss && this.#lostInRow[from] < maxLostInRow
     this.#lostInRow[from] = isLost ? this.#lostInRow[from] + 1 : 0
     return isLost
   }
@@ -76,71 +79,67 @@ export class SimNet {
   #send(from: MemberId, arrivals: readonly (() => void)[]): void {
     const { clock, delay } = this.#options
     const now = clock.now()
-    const takes = millis(Math.max(delay(), this.#notBefore[from] - now))
-    if (arrivals.length > 1) this.#notBefore[from] = now + takes
-    clock.setQuietTimer(takes, () => {
+    const delayMs = millis(Math.max(delay(), this.#notBefore[from] - now))
+    if (arrivals.length > 1) this.#notBefore[from] = now + delayMs
+    clock.setQuietTimer(delayMs, () => {
       if (!this.#cut.has(from)) for (const arrive of arrivals) arrive()
     })
   }
 }
 
-/* MERGED sim-link.ts:
- * One connection between two simulated members, as a kernel behaves: bytes in order, late, and
- * back-pressure.
- *
- * What was written before its writer died still arrives, or dies with it (a reset); what is in
- * flight when the network between them breaks is lost or delivered up to a point. Each end learns
- * by itself, at its own time, that the connection is gone. Never tells an end anything while its
- * process stands still: that waits in the socket.
- */
-
-/** What an end of a connection calls. */
+/** The process at one end of a connection. */
 export interface SimEndOwner {
   readonly hello: PeerHello
-  /** Runs `run` when this process runs; never after its death. */
+  /** See `SimProcess.act`. */
   act(run: () => void): void
   linkUp(link: PeerLink): void
-  /** False: the bytes break the protocol, and the connection is to be closed. */
+  /** Returns false on a protocol violation, which closes the connection. */
   arrive(link: PeerLink, bytes: Uint8Array): boolean
   drained(link: PeerLink): void
   linkDown(link: PeerLink, reason: string): void
 }
 
-export interface SimLinkOptions {
+interface SimLinkOptions {
   readonly clock: VirtualClock
   readonly random: () => number
-  /** One way, drawn for each piece; order is kept all the same. */
+  /** One-way delay, drawn for each write. Order is still preserved. */
   readonly delay: () => Millis
   /**
-   * What each piece takes to leave, whatever its length: images of equal states differ in length
-   * (`v8.serialize` writes a number as it happens to be kept), and a run must not depend on that.
+   * The transmission time of each write, regardless of its length. Snapshots of equal states can
+   * differ in length, because `v8.serialize` writes a number in its current internal
+   * representation, and a run must not depend on that.
    */
   readonly pieceMs: number
-  /** Pieces written and not yet read at the other end: above, `write` says false. */
+  /** `write` returns false when more than this many writes are unread at the other end. */
   readonly highWaterPieces: number
 }
 
+/**
+ * A TCP connection: ordered bytes, delay and backpressure.
+ *
+ * Data written before a process dies still arrives, or is lost in a reset. Each end notices a
+ * broken connection at its own time. Events for a stopped or blocked process wait until it resumes.
+ */
 export class SimLink {
   readonly #options: SimLinkOptions
   readonly #ends: readonly [End, End]
   #isCut = false
   readonly sides: SimSides
-  /** What waits behind a cut of the network, by direction; undefined: nothing stands between. */
-  readonly #behindCut: [(() => void)[] | undefined, (() => void)[] | undefined] = [
+  /** Per direction, the deliveries waiting for a partition to heal. Undefined without one. */
+  readonly #heldBack: [(() => void)[] | undefined, (() => void)[] | undefined] = [
     undefined,
     undefined,
   ]
-  /** Bytes of either direction that arrive later than this are lost. */
+  /** Per direction, the time after which arriving bytes are lost. */
   readonly #lostAfter: [number, number] = [Number.POSITIVE_INFINITY, Number.POSITIVE_INFINITY]
 
   constructor(one: SimEndOwner, other: SimEndOwner, options: SimLinkOptions) {
     this.#options = options
-    const connect = (near: SimEndOwner, far: SimEndOwner) => new SimLink(near, far, options)
-    this.sides = new SimSides({ ...options, connect })
+    this.sides = new SimSides(options)
     const first = new End(this, 0, one, other.hello)
     const second = new End(this, 1, other, one.hello)
     this.#ends = [first, second]
-    // The side that accepts is up first, and nothing of it arrives before the other is up.
+    // The accepting end opens first, and its data arrives only after the other end has opened.
     const secondAfter = options.delay()
     this.#later(() => one.act(() => first.open()))
     this.#later(() => other.act(() => second.open()), secondAfter)
@@ -151,23 +150,23 @@ export class SimLink {
     return this.#ends.every(({ isOver }) => isOver)
   }
 
-  /** Nothing from `from` gets through until `letThrough`; its kernel tries again. */
+  /** Delays everything from `from` until `letThrough`, as TCP retransmission would. */
   holdBack(from: MemberId): void {
     this.sides.holdBack(from)
     const end = this.#endFrom(from)
-    if (end) this.#behindCut[end.index] ??= []
+    if (end) this.#heldBack[end.index] ??= []
   }
 
   letThrough(from: MemberId): void {
     this.sides.letThrough(from)
     const end = this.#endFrom(from)
     if (end === undefined) return
-    const waiting = this.#behindCut[end.index] ?? []
-    this.#behindCut[end.index] = undefined
+    const waiting = this.#heldBack[end.index] ?? []
+    this.#heldBack[end.index] = undefined
     for (const run of waiting) run()
   }
 
-  /** The network between the two breaks. Each end notices for itself. */
+  /** Resets the connection. Each end notices after its own delay. */
   cut(): void {
     if (this.#isCut) return
     this.#isCut = true
@@ -175,33 +174,36 @@ export class SimLink {
     const { clock, random, delay } = this.#options
     for (const end of this.#ends) {
       const noticedAfter = random() * 3 * delay()
-      // All in flight is lost, or arrives until the end has noticed.
+      // Data in flight is either all lost, or keeps arriving until this end notices.
       const isLost = random() < 0.5
       this.#lostAfter[1 - end.index] = clock.now() + (isLost ? 0 : noticedAfter)
-      this.#later(() => end.fall('the connection was reset'), noticedAfter)
+      this.#later(() => end.remoteEnded('the connection was reset'), noticedAfter)
     }
   }
 
-  /** The process of `owner` has ended: its last bytes arrive, or are reset away; then the end. */
-  endOf(owner: SimEndOwner): void {
-    this.sides.endOf(owner)
+  /** `owner` has exited. Its last bytes arrive or are lost in a reset, then the peer sees EOF. */
+  ownerExited(owner: SimEndOwner): void {
+    this.sides.ownerExited(owner)
     const end = this.#ends.find((one) => one.owner === owner)
     if (end === undefined) return
     const { clock, random } = this.#options
     const isReset = random() < 0.3
     end.die()
-    const lastArrival = isReset ? clock.now() + random() : end.kernelHas
+    const lastArrival = isReset ? clock.now() + random() : end.lastArrival
     this.#lostAfter[end.index] = Math.min(this.#lostAfter[end.index], lastArrival)
     const after = isReset ? random() : Math.max(0, end.lastArrival - clock.now())
     const other = this.otherOf(end)
-    this.#later(() => this.#cross(end, () => other.fall('the other end is gone')), after + random())
+    this.#later(
+      () => this.#cross(end, () => other.remoteEnded('the peer has exited')),
+      after + random(),
+    )
   }
 
   otherOf(end: End): End {
     return this.#ends[end.index === 0 ? 1 : 0]
   }
 
-  /** `bytes` of `end` leave; `arrived` is called when the other end has read them. */
+  /** Sends `bytes` from `end`, and calls `arrived` once the other end has read them. */
   carry(end: End, bytes: Uint8Array, arrived: () => void): void {
     const { clock, delay, pieceMs } = this.#options
     const now = clock.now()
@@ -221,12 +223,12 @@ export class SimLink {
     })
   }
 
-  /** `end` has closed: what it wrote is flushed, then the other one sees the end. */
+  /** `end` has closed: its data is flushed, then the peer sees EOF. */
   closedBy(end: End): void {
     const after = Math.max(0, end.lastArrival - this.#options.clock.now())
     const other = this.otherOf(end)
     this.#later(
-      () => this.#cross(end, () => other.fall('the other end has closed')),
+      () => this.#cross(end, () => other.remoteEnded('the peer closed the connection')),
       after + this.#options.delay(),
     )
   }
@@ -243,9 +245,9 @@ export class SimLink {
     return this.#ends.find(({ owner }) => owner.hello.member === from)
   }
 
-  /** What comes from `end` crosses the network, now or when that is whole again. */
+  /** Runs a delivery from `end` now, or when the partition heals. */
   #cross(end: End, run: () => void): void {
-    const waiting = this.#behindCut[end.index]
+    const waiting = this.#heldBack[end.index]
     if (waiting) waiting.push(run)
     else run()
   }
@@ -261,7 +263,7 @@ class End implements PeerLink {
   readonly owner: SimEndOwner
   readonly index: 0 | 1
   readonly #link: SimLink
-  /** When the last byte written so far has left, and when it arrives. */
+  /** When the last byte written so far leaves, and when it arrives. */
   leftAt = 0
   lastArrival = 0
   #bufferedBytes = 0
@@ -284,11 +286,6 @@ class End implements PeerLink {
     return this.#bufferedBytes
   }
 
-  /** What the kernel had taken of a process that died has arrived by then. */
-  get kernelHas(): number {
-    return this.lastArrival
-  }
-
   open(): void {
     if (this.#state !== 'opening') return
     this.#state = 'up'
@@ -309,37 +306,33 @@ class End implements PeerLink {
     return new Promise((resolve) => {
       this.#link.nextTurn(() =>
         this.owner.act(() => {
-          this.#close('read out')
+          this.close('read out')
           resolve()
         }),
       )
     })
   }
 
-  openSide(wish: SideRequest): () => void {
-    return this.#link.sides.wish(this.index, this.owner, wish)
+  openSide(request: SideRequest): () => void {
+    return this.#link.sides.request(this.index, this.owner, request)
   }
 
-  close(reason: string): void {
-    this.#close(reason)
-  }
-
-  /** The other end is gone: its last bytes have been read. */
-  fall(reason: string): void {
+  /** The connection has ended remotely, and its last bytes have been read. */
+  remoteEnded(reason: string): void {
     this.owner.act(() => this.#end(reason))
   }
 
-  /** This end's process is gone; nobody is told. */
+  /** This end's process has died, so no callback is made. */
   die(): void {
     this.#state = 'over'
   }
 
   read(bytes: Uint8Array): void {
     if (this.#state !== 'up' && this.#state !== 'silent') return
-    if (!this.owner.arrive(this, bytes)) this.#close('the other side broke the protocol')
+    if (!this.owner.arrive(this, bytes)) this.close('the peer violated the protocol')
   }
 
-  #close(reason: string): void {
+  close(reason: string): void {
     if (this.isOver) return
     this.#link.closedBy(this)
     this.#end(reason)
@@ -360,107 +353,83 @@ class End implements PeerLink {
   }
 }
 
-/* MERGED sim-side.ts:
- * Side connections between two simulated members: each is a connection as the link is, wished for
- * by both ends, and shares the fate of the network.
- *
- * One that is broken alone is a fault of its own. Never tells an end anything while its process
- * stands still.
- */
-
-/** The connection itself. */
-export interface SimCarrier {
-  readonly isOver: boolean
-  cut(): void
-  endOf(owner: SimEndOwner): void
-  holdBack(from: MemberId): void
-  letThrough(from: MemberId): void
-}
-
-export interface SimSidesOptions {
-  readonly clock: VirtualClock
-  readonly delay: () => Millis
-  readonly connect: (one: SimEndOwner, other: SimEndOwner) => SimCarrier
-}
-
-/** How long a wish waits for the other end's. */
-const wishMs = millis(5_000)
-
-interface Wanted {
+interface PendingSide {
   readonly owner: SimEndOwner
-  readonly wish: SideRequest
+  readonly request: SideRequest
 }
 
-/** The side connections of one link. */
-export class SimSides {
-  readonly #options: SimSidesOptions
-  readonly #wanted: [Wanted | undefined, Wanted | undefined] = [undefined, undefined]
-  #open: { readonly carrier: SimCarrier; readonly ends: readonly SimSideEnd[] } | undefined
+/**
+ * The side connections of one link. Each is a `SimLink` that opens once both ends request it. It
+ * suffers the faults of the main link, and can also be broken alone.
+ */
+class SimSides {
+  readonly #options: SimLinkOptions
+  readonly #pending: [PendingSide | undefined, PendingSide | undefined] = [undefined, undefined]
+  #open: { readonly link: SimLink; readonly ends: readonly SimSideEnd[] } | undefined
 
-  constructor(options: SimSidesOptions) {
+  constructor(options: SimLinkOptions) {
     this.#options = options
   }
 
-  wish(index: 0 | 1, owner: SimEndOwner, wish: SideRequest): () => void {
-    const wanted: Wanted = { owner, wish }
-    this.#wanted[index] = wanted
+  request(index: 0 | 1, owner: SimEndOwner, request: SideRequest): () => void {
+    const pending: PendingSide = { owner, request }
+    this.#pending[index] = pending
     const { clock, delay } = this.#options
-    const fail = () => this.#fail(index, wanted)
-    clock.setTimer(wishMs, () => owner.act(fail))
-    // Three trips: to dial, to be greeted.
-    clock.setTimer(millis(3 * delay()), () => this.#meet())
+    const fail = () => this.#fail(index, pending)
+    clock.setTimer(sideTimeoutMs, () => owner.act(fail))
+    // Connecting and the handshake take three one-way trips.
+    clock.setTimer(millis(3 * delay()), () => this.#connectIfMatched())
     return () => {
-      if (this.#wanted[index] === wanted) this.#wanted[index] = undefined
+      if (this.#pending[index] === pending) this.#pending[index] = undefined
     }
   }
 
-  /** The side connection breaks, by itself or with all. */
   cut(): void {
-    this.#open?.carrier.cut()
+    this.#open?.link.cut()
   }
 
-  endOf(owner: SimEndOwner): void {
+  ownerExited(owner: SimEndOwner): void {
     const end = this.#open?.ends.find((one) => one.owner === owner)
-    if (end) this.#open?.carrier.endOf(end)
+    if (end) this.#open?.link.ownerExited(end)
   }
 
   holdBack(from: MemberId): void {
-    this.#open?.carrier.holdBack(from)
+    this.#open?.link.holdBack(from)
   }
 
   letThrough(from: MemberId): void {
-    this.#open?.carrier.letThrough(from)
+    this.#open?.link.letThrough(from)
   }
 
-  #meet(): void {
-    const [one, other] = this.#wanted
-    if (one === undefined || other === undefined || one.wish.ask !== other.wish.ask) return
-    this.#wanted[0] = undefined
-    this.#wanted[1] = undefined
+  #connectIfMatched(): void {
+    const [one, other] = this.#pending
+    if (one === undefined || other === undefined || one.request.ask !== other.request.ask) return
+    this.#pending[0] = undefined
+    this.#pending[1] = undefined
     const ends = [new SimSideEnd(one), new SimSideEnd(other)] as const
-    this.#open = { carrier: this.#options.connect(...ends), ends }
+    this.#open = { link: new SimLink(...ends, this.#options), ends }
   }
 
-  #fail(index: 0 | 1, wanted: Wanted): void {
-    if (this.#wanted[index] !== wanted) return
-    this.#wanted[index] = undefined
-    wanted.wish.failed('the side connection of the load did not come up in time')
+  #fail(index: 0 | 1, pending: PendingSide): void {
+    if (this.#pending[index] !== pending) return
+    this.#pending[index] = undefined
+    pending.request.failed('the side connection for the state transfer timed out')
   }
 }
 
 class SimSideEnd implements SimEndOwner, SideStream {
   readonly descriptor = undefined
   readonly owner: SimEndOwner
-  readonly #wish: SideRequest
+  readonly #request: SideRequest
   #link: PeerLink | undefined
   #handlers: SideHandlers | undefined
   #isPaused = false
   #isClosed = false
   readonly #waiting: Uint8Array[] = []
 
-  constructor({ owner, wish }: Wanted) {
+  constructor({ owner, request }: PendingSide) {
     this.owner = owner
-    this.#wish = wish
+    this.#request = request
   }
 
   get hello(): PeerHello {
@@ -473,7 +442,7 @@ class SimSideEnd implements SimEndOwner, SideStream {
 
   linkUp(link: PeerLink): void {
     this.#link = link
-    this.#wish.opened(this)
+    this.#request.opened(this)
   }
 
   arrive(_link: PeerLink, bytes: Uint8Array): boolean {

@@ -1,6 +1,5 @@
 /**
- * What one simulated pair is like: times, sizes and shares, where its parts differ from the shipped
- * ones, and whom it tells. Types only.
+ * The options of a simulated pair: timing, fault rates, test replacements and callbacks.
  */
 
 import type { PairError } from '../api/errors.js'
@@ -17,20 +16,21 @@ import type { UntimedEvent } from '../ports/runtime.js'
 import type { ServerOptions, ServerPort, TakeoverReport } from '../ports/server.js'
 import type { MemberId, Millis } from '../util/branded.js'
 import type { Drift, VirtualClock } from './clock.js'
-import type { SimBeat } from './detector.js'
+import type { SimPacket } from './detector.js'
 import type { SimDisk } from './disk.js'
-import type { SeatWraps, SimUnitOptions } from './host.js'
+import type { SimUnitOptions } from './host.js'
+import type { PlacementWraps } from './placement.js'
 import type { ReferenceRegion } from './region.js'
 
-/** The options of a simulated pair. `member.ts` binds `Member`, as `SimOptions`. */
+/** `Member` is generic only to avoid an import cycle; `member.ts` binds it as `SimOptions`. */
 export interface GenericSimOptions<State, Member> {
   readonly clock: VirtualClock
-  /** 0 ≤ number < 1; the only randomness of a run. */
+  /** Returns a number in [0, 1). The only source of randomness in a run. */
   readonly random: () => number
   readonly app: (member: Member) => Application<State>
-  /** Of that application, when `id` is started. Default: `''` for both. */
+  /** The application version, read whenever `id` starts. Default: `''`. */
   readonly appVersion?: (id: MemberId) => string
-  /** Who only observes. Default: nobody. */
+  /** The member that runs with `observe: true`. Default: none. */
   readonly observer?: MemberId | undefined
   readonly limits: Limits
   readonly snapshot: SnapshotPort
@@ -41,68 +41,63 @@ export interface GenericSimOptions<State, Member> {
   readonly deliverTimeoutMs: number
   readonly inFlight: number
   readonly onLoss: 'wait' | 'go'
-  /** Frames from one digest of the state to the next. Default 50: many in a short run. */
+  /** Frames between state digests. Default: 50. */
   readonly digestEvery?: number
   readonly onSuspect: 'retry' | 'skip' | 'halt'
   readonly onStuckDeliver: 'retry' | 'switch'
   readonly reunion: 'more-work' | 'halt'
   readonly inDoubt: ServerOptions<State>['inDoubt']
-  /** One way on the data connection, and for a beat: drawn anew each time. */
+  /** One-way delays of the data link and of heartbeats, drawn for each packet. */
   readonly linkDelay: () => Millis
   readonly beatDelay: () => Millis
   /** See `SimNetOptions`. */
   readonly beatLoss: number
   readonly beatDuplicates: number
   readonly mostBeatsLostInRow: number
-  /** How the clocks of the two hosts run. */
   readonly drift: Readonly<Record<MemberId, Drift>>
   /** See `SimLinkOptions`. */
   readonly pieceMs: number
   readonly highWaterPieces: number
-  /** From a death, seen from the other side, to the verdict `process-gone`. */
+  /** From a member's death until its peer's verdict `process-gone`, excluding network delay. */
   readonly detectMs: number
-  /** Members whose unit is a process of its own, and what that is like. Default: none. */
+  /** The members that have a unit process, with its timing. Default: none. */
   readonly units?: Readonly<Partial<Record<MemberId, SimUnitOptions>>>
-  /** Where the members keep their records. Default: in memory. */
+  /** Where the members store their records. Default: in memory. */
   readonly disks?: Readonly<Record<MemberId, SimDisk>>
-  /** The arbiter, as the member `id` reaches it. Default: none. */
+  /** Returns the arbiter connection of `id`. Default: no arbiter. */
   readonly arbiter?: (id: MemberId) => ArbiterPort
-  /** Something else in the place of shipped parts. */
   readonly wraps?: GenericSimWraps<Member>
   readonly onFault?: (member: Member, error: PairError) => void
   readonly onOrphaned?: (member: Member, orphans: Orphans) => void
   readonly onTakeover?: (member: Member, report: TakeoverReport) => void
-  /** The event loop stands for `ms` inside a call: it joins a unit that takes its time. */
-  readonly onHold?: (member: Member, ms: number) => void
-  /** The unit of `id` has killed its server, which hung while the other member ruled. */
+  /** The event loop blocks for `ms` inside a call, waiting for a unit. */
+  readonly onBlocked?: (member: Member, ms: number) => void
+  /** The unit of `id` has killed its hung, superseded server. */
   readonly onKilled?: (id: MemberId) => void
   readonly onEvent?: (member: Member, event: UntimedEvent) => void
-  /** A beat has come to the host of `to`: whoever is on the network has it too. */
-  readonly onBeat?: (beat: SimBeat, to: MemberId) => void
+  /** A heartbeat has reached the host of `to`. Lets a test record it for replay. */
+  readonly onPacket?: (packet: SimPacket, to: MemberId) => void
 }
 
-/* MERGED sim-wraps.ts:
- * What a simulation may put in the place of shipped parts: each wrap is given the part and returns
- * what stands in for it.
- *
- * So a test breaks one rule at a time without a line of it in shipped code. Types only.
+/**
+ * Test replacements for production parts. A wrapper receives the part and returns its substitute,
+ * so a test can inject one bug at a time without hooks in production code.
  */
-
-export interface GenericSimWraps<Member> extends Omit<AssemblyWraps, 'server'>, SeatWraps {
-  /** What the runtime has the server do. */
+export interface GenericSimWraps<Member> extends Omit<AssemblyWraps, 'server'>, PlacementWraps {
+  /** The server, as the runtime calls it. */
   readonly server?: (server: ServerPort, member: Member) => ServerPort
-  /** One end of the data connection, as the server of `member` has it. */
+  /** The end of the data link that the server of `member` uses. */
   readonly link?: (link: PeerLink, member: MemberId) => PeerLink
-  /** What the rules see of the beats. */
-  readonly beats?: (beats: HeartbeatPort, member: Member) => HeartbeatPort
-  /** One beat, as it leaves the host of `from`. */
-  readonly beat?: (beat: SimBeat, from: MemberId) => SimBeat
-  /** What the states of both members are compared by. */
+  /** The heartbeat thread, as the server sees it. */
+  readonly heartbeat?: (heartbeat: HeartbeatPort, member: Member) => HeartbeatPort
+  /** Each heartbeat packet as it leaves the host of `from`. */
+  readonly packet?: (packet: SimPacket, from: MemberId) => SimPacket
+  /** The digest by which the members compare their states. */
   readonly digestOf?: (value: unknown) => bigint
-  /** Where a shared state lies. */
+  /** The memory of a shared state. */
   readonly region?: (region: ReferenceRegion) => RegionPort
-  /** Where each start of a member writes down what it processes. */
+  /** Opens the journal of each incarnation. */
   readonly journal?: () => JournalPort
-  /** The arbiter, as one member reaches it. */
+  /** One member's arbiter connection. */
   readonly arbiter?: (arbiter: ArbiterPort) => ArbiterPort
 }

@@ -1,10 +1,9 @@
 /**
- * The outbox in plain TypeScript: what `OutboxPort` means, said as simply as possible.
+ * The reference implementation of `OutboxPort`, written for clarity and not for speed.
  *
- * The simulator runs on it, and the addon is compared with it operation by operation, so it
- * shares no code with it. Two maps per channel hold the difference; the memory of the addon
- * (blocks of 4 KiB, a chain for each channel) is only counted, so that both are full at the same
- * batch. Slow on purpose.
+ * The simulator uses it, and tests compare the addon with it operation by operation, so the two
+ * share no code. It only counts the addon's memory (a chain of 4 KiB blocks per channel), so that
+ * both become full at the same batch.
  */
 
 import { ClosedError } from '../api/errors.js'
@@ -19,7 +18,7 @@ const entryBytes = (stored: number) => 16 + roundUp(stored, 16)
 const outputRecordBytes = (length: number) => roundUp(16 + length, 8)
 const sentRecordBytes = 24
 
-/** The bytes of the entries of one channel and where in its first block they begin. */
+/** A channel's memory in the addon: the offset in its first block, and the bytes in use. */
 interface Chain {
   readonly first: number
   readonly used: number
@@ -35,9 +34,11 @@ const shorter = ({ first, used }: Chain, by: number): Chain =>
 class Channel {
   produced: number
   sent: number
-  /** Numbers up to this one are known as sent, their digests are not. */
+  /** Outputs up to this number are known to be sent, but their digests are unknown. */
   unseen: number
+  /** Outputs produced here and not yet sent. */
   readonly pending = new Map<number, { data: Uint8Array; digest: number }>()
+  /** Notices of outputs that the peer has sent and this member has not yet produced. */
   readonly ahead = new Map<number, { bytes: number; digest: number }>()
   chain: Chain = emptyChain
 
@@ -48,7 +49,7 @@ class Channel {
   }
 }
 
-/** Opens an outbox that behaves as the addon's with the same limit. */
+/** Opens an outbox that behaves like the addon's with the same limit. */
 export function openReferenceOutbox(limitBytes: number): OutboxPort {
   if (!(limitBytes >= blockBytes)) {
     throw new RangeError(`the limit must be at least ${blockBytes} bytes, not ${limitBytes}`)
@@ -75,7 +76,7 @@ class ReferenceOutbox implements OutboxPort {
     this.#checkOpen()
     const digests = new Uint32Array(records.length)
     const size = records.reduce((sum, { data }) => sum + outputRecordBytes(data.length), 0)
-    const refusal = size > this.limitBytes ? 'full' : this.#refuseProduce(records)
+    const refusal = size > this.limitBytes ? 'full' : this.#checkProduce(records)
     if (refusal) return { status: refusal, digests }
     let status: OutboxStatus = 'ok'
     for (const [index, record] of records.entries()) {
@@ -89,7 +90,7 @@ class ReferenceOutbox implements OutboxPort {
   peerSent(records: readonly OutboxSent[]): { status: OutboxStatus } {
     this.#checkOpen()
     const isTooLarge = records.length * sentRecordBytes > this.limitBytes
-    const refusal = isTooLarge ? 'full' : this.#refusePeerSent(records)
+    const refusal = isTooLarge ? 'full' : this.#checkPeerSent(records)
     if (refusal) return { status: refusal }
     let status: OutboxStatus = 'ok'
     for (const record of records) {
@@ -100,12 +101,12 @@ class ReferenceOutbox implements OutboxPort {
 
   sent(channel: number, number: number): void {
     this.#checkOpen()
-    const at = this.#at(channel)
-    if (number <= at.sent) return
-    if (number > at.produced) {
+    const state = this.#channel(channel)
+    if (number <= state.sent) return
+    if (number > state.produced) {
       throw new RangeError('an output cannot be sent before it was produced')
     }
-    while (at.sent < number) this.#dropPending(at)
+    while (state.sent < number) this.#dropPending(state)
   }
 
   divergence(): { channel: number; number: number } | undefined {
@@ -113,11 +114,11 @@ class ReferenceOutbox implements OutboxPort {
     return this.#divergence
   }
 
-  pending(channel: number, from: number, mostBytes: number): OutboxRecord[] {
+  pending(channel: number, from: number, maxBytes: number): OutboxRecord[] {
     this.#checkOpen()
     const records: OutboxRecord[] = []
-    let left = mostBytes
-    for (const [number, { data }] of this.#at(channel).pending) {
+    let left = maxBytes
+    for (const [number, { data }] of this.#channel(channel).pending) {
       if (number < from) continue
       left -= outputRecordBytes(data.length)
       if (left < 0 && records.length > 0) break
@@ -153,7 +154,7 @@ class ReferenceOutbox implements OutboxPort {
     if (this.#isClosed) throw new ClosedError('the outbox is closed')
   }
 
-  #at(channel: number): Channel {
+  #channel(channel: number): Channel {
     const known = this.#channels.get(channel) ?? new Channel(0, 0)
     this.#channels.set(channel, known)
     return known
@@ -165,38 +166,38 @@ class ReferenceOutbox implements OutboxPort {
     return sum
   }
 
-  #refuseProduce(records: readonly OutboxRecord[]): OutboxStatus | undefined {
+  #checkProduce(records: readonly OutboxRecord[]): OutboxStatus | undefined {
     const last = new Map<number, number>()
     const kept: { channel: number; bytes: number }[] = []
     for (const { channel, number, data } of records) {
-      const { produced, sent } = this.#at(channel)
+      const { produced, sent } = this.#channel(channel)
       if (number !== (last.get(channel) ?? produced) + 1) return 'gap'
       last.set(channel, number)
       if (number > sent) kept.push({ channel, bytes: entryBytes(data.length) })
     }
-    return this.#refuseSize(kept)
+    return this.#checkSize(kept)
   }
 
-  #refusePeerSent(records: readonly OutboxSent[]): OutboxStatus | undefined {
+  #checkPeerSent(records: readonly OutboxSent[]): OutboxStatus | undefined {
     const last = new Map<number, number>()
     const kept: { channel: number; bytes: number }[] = []
     for (const { channel, number } of records) {
-      const { produced, sent } = this.#at(channel)
+      const { produced, sent } = this.#channel(channel)
       const before = last.get(channel) ?? sent
       if (number <= before) continue
       if (number > before + 1) return 'gap'
       last.set(channel, number)
       if (number > produced) kept.push({ channel, bytes: entryBytes(0) })
     }
-    return this.#refuseSize(kept)
+    return this.#checkSize(kept)
   }
 
-  // Counts what the batch would keep, and nothing that it would drop.
-  #refuseSize(kept: readonly { channel: number; bytes: number }[]): OutboxStatus | undefined {
+  // Counts only the entries that the batch adds, not those that it frees.
+  #checkSize(kept: readonly { channel: number; bytes: number }[]): OutboxStatus | undefined {
     const chains = new Map<number, Chain>()
     let blocks = this.#blocks()
     for (const { channel, bytes } of kept) {
-      const before = chains.get(channel) ?? this.#at(channel).chain
+      const before = chains.get(channel) ?? this.#channel(channel).chain
       const after = longer(before, bytes)
       chains.set(channel, after)
       blocks += blocksOf(after) - blocksOf(before)
@@ -204,39 +205,41 @@ class ReferenceOutbox implements OutboxPort {
     return blocks > Math.floor(this.limitBytes / blockBytes) ? 'full' : undefined
   }
 
+  /** False if the output differs from the peer's notice. */
   #takeProduced({ channel, number, data }: OutboxRecord, digest: number): boolean {
-    const at = this.#at(channel)
-    at.produced = number
-    if (number > at.sent) {
-      at.pending.set(number, { data: data.slice(), digest })
-      at.chain = longer(at.chain, entryBytes(data.length))
+    const state = this.#channel(channel)
+    state.produced = number
+    if (number > state.sent) {
+      state.pending.set(number, { data: data.slice(), digest })
+      state.chain = longer(state.chain, entryBytes(data.length))
       return true
     }
-    if (number <= at.unseen) return true
-    const notice = at.ahead.get(number)
-    at.ahead.delete(number)
-    at.chain = shorter(at.chain, entryBytes(0))
+    if (number <= state.unseen) return true
+    const notice = state.ahead.get(number)
+    state.ahead.delete(number)
+    state.chain = shorter(state.chain, entryBytes(0))
     return notice?.bytes === data.length && notice.digest === digest
   }
 
+  /** False if the notice differs from the output produced here. */
   #takePeerSent({ channel, number, bytes, digest }: OutboxSent): boolean {
-    const at = this.#at(channel)
-    if (number <= at.sent) return true
-    if (number > at.produced) {
-      at.sent = number
-      at.ahead.set(number, { bytes, digest })
-      at.chain = longer(at.chain, entryBytes(0))
+    const state = this.#channel(channel)
+    if (number <= state.sent) return true
+    if (number > state.produced) {
+      state.sent = number
+      state.ahead.set(number, { bytes, digest })
+      state.chain = longer(state.chain, entryBytes(0))
       return true
     }
-    const produced = this.#dropPending(at)
+    const produced = this.#dropPending(state)
     return produced?.data.length === bytes && produced.digest === digest
   }
 
-  #dropPending(at: Channel): { data: Uint8Array; digest: number } | undefined {
-    at.sent += 1
-    const dropped = at.pending.get(at.sent)
-    at.pending.delete(at.sent)
-    at.chain = shorter(at.chain, entryBytes(dropped?.data.length ?? 0))
+  #dropPending(state: Channel): { data: Uint8Array; digest: number } | undefined {
+    state.sent += 1
+    const dropped = state.pending.get(state.sent)
+    state.pending.delete(state.sent)
+    state.chain = shorter(state.chain, entryBytes(dropped?.data.length ?? 0))
     return dropped
   }
 

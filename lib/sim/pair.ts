@@ -1,18 +1,15 @@
 /**
- * A pair in one process and in virtual time: the shipped rules, runtime, unit, sync and server,
- * twice.
+ * Two members in one process and in virtual time, with methods that inject faults.
  *
- * What is simulated is only what lies outside them: the network between the members, the beat
- * threads, the clock, the outbox and the serializer (their plain counterparts). Faults are methods
- * here: kill, stop and wake, break the connection. A run is a function of the options' `random`.
+ * The core, runtime, unit and server are the production code. The network, clocks, heartbeat
+ * threads, outbox and snapshot serializer are simulated. A run depends only on `options.random`.
  */
 
 import { type Incarnation, incarnationOf, type MemberId, millis, peerOf } from '../util/branded.js'
 import { SimTime } from './clock.js'
 import type { SimDisk } from './disk.js'
-import { type HostBeats, SimHost } from './host.js'
-import type { SimOptions } from './member.js'
-import { SimMember } from './member.js'
+import { type HostHeartbeatOptions, SimHost } from './host.js'
+import { SimMember, type SimOptions } from './member.js'
 import { SimLink, SimNet } from './network.js'
 
 /** An incarnation that has ended. */
@@ -26,10 +23,10 @@ export class SimPair<State> {
   readonly net: SimNet
   readonly hosts: Readonly<Record<MemberId, SimHost>>
   readonly #members = new Map<MemberId, SimMember<State>>()
-  /** The living ones. */
+  /** The live members. */
   members: readonly SimMember<State>[] = []
-  /** Dead incarnations whose end could not be seen from the other side. */
-  readonly #unseen = new Set<Dead>()
+  /** Dead incarnations whose death a partition hides from the peer. */
+  readonly #undetected = new Set<Dead>()
   readonly #word = new BigUint64Array(1)
   readonly #halves = new Uint32Array(this.#word.buffer)
   #link: SimLink | undefined
@@ -44,44 +41,42 @@ export class SimPair<State> {
       delay: options.beatDelay,
       loss: options.beatLoss,
       duplicates: options.beatDuplicates,
-      mostLostInRow: options.mostBeatsLostInRow,
+      maxLostInRow: options.mostBeatsLostInRow,
     })
     this.hosts = { a: this.#makeHost('a'), b: this.#makeHost('b') }
   }
 
-  /** The clocks of the host of `id`. */
   timeOf(id: MemberId): SimTime {
     return this.hosts[id].time
   }
 
-  /** Where `id` keeps its record, if it keeps one. */
   diskOf(id: MemberId): SimDisk | undefined {
     return this.options.disks?.[id]
   }
 
-  /** The living incarnation of `id`. */
+  /** The live incarnation of `id`. */
   member(id: MemberId): SimMember<State> | undefined {
     return this.#members.get(id)
   }
 
-  /** The member that rules, if exactly one does. */
+  /** The primary, if there is exactly one. */
   get primary(): SimMember<State> | undefined {
     const [one, other] = this.members
     if (one?.role !== 'primary') return other?.role === 'primary' ? other : undefined
     return other?.role === 'primary' ? undefined : one
   }
 
-  /** Both believe it, and neither has a reason to doubt. */
+  /** The members are primary and standby in one epoch, and neither has an unconfirmed stall. */
   get isPaired(): boolean {
     const { primary } = this
-    const ruling = primary?.state
+    const primaryState = primary?.state
     const state = primary && this.member(peerOf(primary.id))?.state
     return (
-      ruling?.role === 'primary' &&
-      ruling.mode === 'paired' &&
-      ruling.distrustsBefore === undefined &&
+      primaryState?.role === 'primary' &&
+      primaryState.mode === 'paired' &&
+      primaryState.distrustsBefore === undefined &&
       state?.role === 'standby' &&
-      state.epoch === ruling.epoch &&
+      state.epoch === primaryState.epoch &&
       state.distrustsBefore === undefined
     )
   }
@@ -94,7 +89,7 @@ export class SimPair<State> {
     return member
   }
 
-  /** kill -9 of the server; its unit lives, if it is a process of its own. */
+  /** SIGKILL of the server. A unit process survives. */
   kill(id: MemberId): void {
     this.#remove(id, (member) => member.die())
   }
@@ -104,21 +99,21 @@ export class SimPair<State> {
     const member = this.member(id)
     if (member === undefined) return
     member.block()
-    this.hosts[id].beatsFor(member.incarnation)?.reportCrash()
+    this.hosts[id].heartbeatOf(member.incarnation)?.reportCrash()
     this.options.clock.setTimer(millis(2 * this.options.beatDelay()), () => this.kill(id))
   }
 
-  /** The server of `id` ends in order. */
+  /** The server of `id` exits after a clean close. */
   end(id: MemberId): void {
     this.#remove(id, (member) => member.leave())
   }
 
-  /** kill -9 of the unit, where that is a process of its own. */
+  /** SIGKILL of the unit process, if there is one. */
   killUnit(id: MemberId): void {
     this.hosts[id].unit?.kill()
   }
 
-  /** The connection between unit and server breaks, where they are two processes; both live. */
+  /** Breaks the connection between the server and its unit process. Both survive. */
   cutUnit(id: MemberId): void {
     this.hosts[id].unit?.cut()
   }
@@ -141,7 +136,7 @@ export class SimPair<State> {
     })
   }
 
-  /** The event loop of `id` stands still for `ms`; its beats go on. */
+  /** Blocks the event loop of `id` for `ms`. Its heartbeats continue. */
   block(id: MemberId, ms: number): void {
     const member = this.member(id)
     if (member === undefined) return
@@ -152,25 +147,25 @@ export class SimPair<State> {
     })
   }
 
-  /** Each thing that `id` does takes `each` ms, for `ms`. */
-  slow(id: MemberId, each: number, ms: number): void {
+  /** Delays every callback of `id` by `eachMs`, for the next `ms`. */
+  slow(id: MemberId, eachMs: number, ms: number): void {
     const member = this.member(id)
     if (member === undefined) return
-    member.slow(each)
+    member.slow(eachMs)
     this.options.clock.setTimer(millis(ms), () => member.slow(0))
   }
 
-  /** The data connection breaks; beats still go. */
+  /** Breaks the data link. Heartbeats continue. */
   breakLink(): void {
     this.#link?.cut()
   }
 
-  /** The side connection of a load breaks, if there is one; the link goes on. */
+  /** Breaks the side connection of a state transfer, if any. The data link survives. */
   breakSide(): void {
     this.#link?.sides.cut()
   }
 
-  /** Nothing gets from `from` to the other member until `heal`. */
+  /** Blocks all traffic from `from` to its peer until `heal`. */
   cutFrom(from: MemberId): void {
     this.net.cutFrom(from)
     this.#link?.holdBack(from)
@@ -182,17 +177,17 @@ export class SimPair<State> {
    */
   reject(id: MemberId): void {
     this.breakLink()
-    this.hosts[id].findRejected()
+    this.hosts[id].onRejected()
   }
 
   heal(from: MemberId): void {
     this.net.heal(from)
     this.#link?.letThrough(from)
-    for (const dead of this.#unseen) this.#tellGone(dead)
+    for (const dead of this.#undetected) this.#probeDead(dead)
     this.dial()
   }
 
-  /** Connects, after a pause, if both are there and nothing stands between them. */
+  /** Connects the members after a short delay, if both are ready and not partitioned. */
   dial(): void {
     if (this.#isDialling) return
     this.#isDialling = true
@@ -212,27 +207,27 @@ export class SimPair<State> {
 
   #makeHost(id: MemberId): SimHost {
     const { clock, heartbeatMs, windowMs, hangAfterMs, drift, wraps, units } = this.options
-    const beats: HostBeats = {
+    const heartbeat: HostHeartbeatOptions = {
       time: new SimTime(clock, drift[id]),
       intervalMs: heartbeatMs,
       windowMs,
       hangAfterMs,
-      send: (...beats) => {
-        const arrivals = beats.map((beat) => {
-          const said = wraps?.beat?.(beat, id) ?? beat
+      send: (...packets) => {
+        const arrivals = packets.map((packet) => {
+          const sent = wraps?.packet?.(packet, id) ?? packet
           return () => {
-            this.hosts[peerOf(id)].arrive(said)
-            this.options.onBeat?.(said, peerOf(id))
+            this.hosts[peerOf(id)].arrive(sent)
+            this.options.onPacket?.(sent, peerOf(id))
           }
         })
         this.net.carry(id, ...arrivals)
       },
     }
     return new SimHost({
-      beats,
+      heartbeat: heartbeat,
       unit: units?.[id],
       ended: (incarnation) => this.#ended({ id, incarnation }),
-      // In a turn of its own: whoever heard the beat is not done with it yet.
+      // Deferred, because the caller is still processing the heartbeat.
       killHung: (incarnation) => clock.nextTurn(() => this.#killHung(id, incarnation)),
     })
   }
@@ -249,44 +244,44 @@ export class SimPair<State> {
     this.#members.delete(id)
     this.members = [...this.#members.values()]
     end(member)
-    this.#link?.endOf(member)
+    this.#link?.ownerExited(member)
     this.#ended(member)
   }
 
-  /** If nothing of an incarnation is left, neither server nor unit, every path to it refuses. */
+  /** Once neither its server nor its unit is left, connections to an incarnation are refused. */
   #ended(dead: Dead): void {
     const { id, incarnation } = dead
     if (this.member(id)?.incarnation === incarnation) return
-    if (this.hosts[id].beatsFor(incarnation) !== undefined) return
+    if (this.hosts[id].heartbeatOf(incarnation) !== undefined) return
     const { clock, detectMs, beatDelay } = this.options
-    clock.setTimer(millis(beatDelay() + detectMs), () => this.#tellGone(dead))
+    clock.setTimer(millis(beatDelay() + detectMs), () => this.#probeDead(dead))
   }
 
-  /** The other side probes every path and is refused on all, if anything gets there and back. */
-  #tellGone(dead: Dead): void {
-    if (!this.net.isWhole) {
-      this.#unseen.add(dead)
+  /** The peer probes and is refused, which needs a network that works in both directions. */
+  #probeDead(dead: Dead): void {
+    if (!this.net.isConnected) {
+      this.#undetected.add(dead)
       return
     }
-    this.#unseen.delete(dead)
-    this.hosts[peerOf(dead.id)].findGone(dead.incarnation)
+    this.#undetected.delete(dead)
+    this.hosts[peerOf(dead.id)].onRefused(dead.incarnation)
   }
 
   #connect(): void {
     const [a, b] = [this.member('a'), this.member('b')]
     if (a === undefined || b === undefined) return
     const areReady = [a, b].every(({ isRunning, isBegun }) => isRunning && isBegun)
-    if (!areReady || a.isLinked || b.isLinked) return this.#again()
-    if (!this.net.isWhole) return
-    if (this.#link && !this.#link.isOver) return this.#again()
+    if (!areReady || a.isLinked || b.isLinked) return this.#redial()
+    if (!this.net.isConnected) return
+    if (this.#link && !this.#link.isOver) return this.#redial()
     if (a.role === 'stopped' || b.role === 'stopped') return
     const { clock, random, linkDelay, pieceMs, highWaterPieces } = this.options
     const options = { clock, random, delay: linkDelay, pieceMs, highWaterPieces }
     this.#link = new SimLink(a, b, options)
   }
 
-  /** One end still has to notice, or cannot take part: tried again. */
-  #again(): void {
+  /** Redials if a member has no link or is not running. */
+  #redial(): void {
     const ends = this.members.filter(({ isLinked }) => isLinked).length
     if (ends < this.members.length || this.members.some(({ isRunning }) => !isRunning)) this.dial()
   }

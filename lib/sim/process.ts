@@ -1,9 +1,8 @@
 /**
- * The event loop of a simulated process: what it does now, later, slowly, or never.
+ * The event loop of a simulated process, and its sockets.
  *
- * It may be stopped and blocked at once, each as often as it likes; while it stands still what
- * comes waits and then runs in the order in which it came, one thing a turn. A dead one does
- * nothing.
+ * A process can be stopped (SIGSTOP) and blocked (busy event loop) at the same time, and both nest.
+ * Meanwhile callbacks queue up; they later run in order, one per turn. A dead process runs nothing.
  */
 
 import type { PeerHello, PeerLink, SideRequest } from '../ports/peer.js'
@@ -31,11 +30,12 @@ export class SimProcess {
     return this.isAlive && this.#stops === 0 && this.#blocks === 0
   }
 
-  /** What waits for the event loop. */
+  /** The number of callbacks waiting for the event loop. */
   get backlogCount(): number {
     return this.#backlog.length
   }
 
+  /** Runs `run` now if the event loop is free, otherwise queues it. */
   act(run: () => void): void {
     if (!this.isAlive) return
     const isFree = this.isRunning && !this.#isDraining && this.#slowMs === 0
@@ -49,33 +49,33 @@ export class SimProcess {
     this.#backlog.length = 0
   }
 
-  /** SIGSTOP. True: it stands still from now on. */
+  /** SIGSTOP. True if the process was not stopped already. */
   stop(): boolean {
     this.#stops += 1
     return this.#stops === 1
   }
 
-  /** SIGCONT of one stop. True: its threads go on. */
+  /** Undoes one `stop`. True if it was the last, so that the threads resume. */
   wake(): boolean {
     this.#stops = Math.max(0, this.#stops - 1)
     this.#drain()
     return this.#stops === 0
   }
 
-  /** True: the loop stands still from now on. */
+  /** Blocks the event loop. True if it was not blocked already. */
   block(): boolean {
     this.#blocks += 1
     return this.#blocks === 1
   }
 
-  /** One block ends. True: it was the last. */
+  /** Undoes one `block`. True if it was the last. */
   unblock(): boolean {
     this.#blocks = Math.max(0, this.#blocks - 1)
     this.#drain()
     return this.#blocks === 0
   }
 
-  /** Each thing takes `ms` from now on. */
+  /** Delays every callback by `ms` from now on. */
   slow(ms: number): void {
     this.#slowMs = ms
   }
@@ -92,14 +92,12 @@ export class SimProcess {
   }
 }
 
-/* MERGED sim-socket.ts:
- * One end of a simulated connection as its process has it: what an event loop that stands still
- * would write later is written later.
+/**
+ * One end of a connection that holds back writes while its process is stopped or blocked.
  *
- * The code under test cannot really be held inside a call: when the program hangs in `process`, the
- * rest of that turn runs on. Nothing of it may leave before the loop goes on.
+ * The simulator cannot suspend code inside a call: when the application hangs in `process`, the
+ * rest of that turn still runs. Nothing that it writes may leave before the event loop resumes.
  */
-
 export class SimSocket implements PeerLink {
   readonly #end: PeerLink
   readonly #process: SimProcess
@@ -131,8 +129,8 @@ export class SimSocket implements PeerLink {
     return this.#end.readOut(limitMs)
   }
 
-  openSide(wish: SideRequest): () => void {
-    return this.#end.openSide(wish)
+  openSide(request: SideRequest): () => void {
+    return this.#end.openSide(request)
   }
 
   close(reason: string): void {

@@ -1,10 +1,9 @@
 /**
- * A region in plain TypeScript: what `RegionPort` means, said as simply as possible.
+ * The reference implementation of `RegionPort`, the memory of a shared state, for the simulator.
  *
- * The simulator runs on it. Written pages are found by comparison with what was sent, so it is
- * exact whoever wrote; memory and time are as wasteful as that sounds. Rounds are made by timers
- * of the clock that it is given, and the bytes on the wire are its own: both ends must be of this
- * kind.
+ * It finds dirty pages by comparing them with a copy of what was sent, which is exact but slow.
+ * Timers of the given clock drive the copy rounds. The wire format is its own, so it cannot talk to
+ * a native region.
  */
 
 import { ClosedError, PairError } from '../api/errors.js'
@@ -23,21 +22,52 @@ import { Hash64 } from '../util/hash64.js'
 import { BodyReader } from '../wire/body.js'
 import { PacketDecoder, PacketWriter } from '../wire/packet.js'
 
-/** Bytes of a page. */
 export const pageBytes = 4_096
 
-/** Marks that are kept, the newest first: a standby that is one behind still finds its own. */
-const mostMarks = 2
+/** Two marks are kept, so that a standby that is one mark behind can still use its own. */
+const maxMarks = 2
+
+/** The most dirty pages with which a transfer is nearly done, and with which `finish` succeeds. */
+const nearlyDonePages = 4
+const maxFinalPages = 8
+/** The pages sent in one burst, and the time that a burst takes. */
+const burstPages = 4
+const burstMs = millis(0.25)
+/** How long the sender waits for `finish` before it starts another round. */
+const finishTimeoutMs = millis(5)
+const maxRounds = 64
+
+/** Enough for a `want` that lists tens of thousands of pages. */
+const maxPacketBytes = 1_048_576
+
+const typeCodes = { want: 1, pages: 2, end: 3, done: 4 } as const
+
+/** The receiver's opening message, which says what it already has. */
+interface Want {
+  readonly ask: number
+  /** The digests of the pages that the receiver already has. */
+  readonly digests: ReadonlyMap<number, bigint>
+  /** The receiver has the state of this mark, except for the pages in `changed`; 0 for none. */
+  readonly mark: number
+  readonly changed: readonly number[]
+}
+
+/** The messages of a transfer, framed by `wire/packet`. */
+type RegionMessage =
+  | ({ readonly type: 'want' } & Want)
+  | { readonly type: 'page'; readonly index: number; readonly bytes: Uint8Array }
+  | { readonly type: 'end'; readonly digest: bigint }
+  | { readonly type: 'done'; readonly digest: bigint }
+
+interface ArrivalParts {
+  readonly ask: number
+  readonly side: SideStream
+  readonly basis: RegionBasis
+  readonly handlers: RegionHandlers
+}
 
 export function openReferenceRegion(bytes: number, clock: ClockPort): ReferenceRegion {
   return new ReferenceRegion(Math.ceil(bytes / pageBytes) * pageBytes, clock)
-}
-
-/** A page, or all of them. */
-export function digestOfBytes(bytes: Uint8Array): bigint {
-  const hash = new Hash64()
-  hash.bytes(bytes)
-  return hash.digest()
 }
 
 export class ReferenceRegion implements RegionPort {
@@ -45,10 +75,10 @@ export class ReferenceRegion implements RegionPort {
   readonly way = 'shadow'
   readonly refusal = 'the region is simulated'
   readonly clock: ClockPort
-  /** What has come of loads, page by page. */
+  /** Received pages that are not yet installed, by index. */
   readonly staged: Map<number, Uint8Array> = new Map()
   #marks: { readonly number: number; readonly bytes: Uint8Array }[] = []
-  #load: { cancel(): void } | undefined
+  #transfer: { cancel(): void } | undefined
   #isClosed = false
 
   constructor(bytes: number, clock: ClockPort) {
@@ -69,21 +99,21 @@ export class ReferenceRegion implements RegionPort {
   }
 
   digest(): bigint {
-    this.#mustBeOpen()
+    this.#checkOpen()
     return digestOfBytes(this.bytes)
   }
 
   mark(number: number): void {
-    this.#mustBeOpen()
+    this.#checkOpen()
     const others = this.#marks.filter((mark) => mark.number !== number)
-    this.#marks = [{ number, bytes: this.bytes.slice() }, ...others].slice(0, mostMarks)
+    this.#marks = [{ number, bytes: this.bytes.slice() }, ...others].slice(0, maxMarks)
   }
 
   get marked(): number | undefined {
     return this.#marks[0]?.number
   }
 
-  /** The pages that were changed since `mark`; undefined: that is not known. */
+  /** The pages changed since `mark`, or undefined if that mark is not kept. */
   changedSince(mark: number): readonly number[] | undefined {
     const marked = this.#marks.find(({ number }) => number === mark)?.bytes
     if (marked === undefined) return undefined
@@ -94,21 +124,26 @@ export class ReferenceRegion implements RegionPort {
     })
   }
 
-  send(ask: number, side: SideStream, to: RegionHandlers): RegionSending {
+  send(ask: number, side: SideStream, handlers: RegionHandlers): RegionSending {
     this.#begin()
-    const sending = new ReferenceSending(this, ask, side, to)
-    this.#load = sending
+    const sending = new ReferenceSending(this, ask, side, handlers)
+    this.#transfer = sending
     return sending
   }
 
-  receive(ask: number, side: SideStream, basis: RegionBasis, to: RegionHandlers): RegionArrival {
+  receive(
+    ask: number,
+    side: SideStream,
+    basis: RegionBasis,
+    handlers: RegionHandlers,
+  ): RegionArrival {
     this.#begin()
-    const arrival = new ReferenceArrival(this, { ask, side, basis, to })
-    this.#load = arrival
+    const arrival = new ReferenceArrival(this, { ask, side, basis, handlers })
+    this.#transfer = arrival
     return arrival
   }
 
-  /** Puts what is staged in place. */
+  /** Copies the staged pages into the live region. */
   install(): void {
     for (const [index, bytes] of this.staged) this.page(index).set(bytes)
     this.staged.clear()
@@ -118,68 +153,53 @@ export class ReferenceRegion implements RegionPort {
   close(): void {
     if (this.#isClosed) return
     this.#isClosed = true
-    this.#load?.cancel()
+    this.#transfer?.cancel()
     structuredClone(this.buffer, { transfer: [this.buffer] })
   }
 
   #begin(): void {
-    this.#mustBeOpen()
-    this.#load?.cancel()
+    this.#checkOpen()
+    this.#transfer?.cancel()
   }
 
-  #mustBeOpen(): void {
+  #checkOpen(): void {
     if (this.#isClosed) throw new ClosedError('the region is closed')
   }
 }
 
-/** A load that broke off. */
-export function broken(why: string): PairError {
-  return new PairError('ERR_HOTPAIR_LOAD', `the load of the shared state broke off: ${why}`)
-}
-
-/* MERGED reference-arrival.ts:
- * A reference region on its way in: pages beside the region in use, until all is there and right.
- */
-
-export interface ArrivalParts {
-  readonly ask: number
-  readonly side: SideStream
-  readonly basis: RegionBasis
-  readonly to: RegionHandlers
-}
-
-export class ReferenceArrival {
+/** Receives a region. Pages are staged beside the live region until all are there and verified. */
+class ReferenceArrival implements RegionArrival {
   readonly #region: ReferenceRegion
   readonly #side: SideStream
-  readonly #to: RegionHandlers
-  readonly #decoder = new PacketDecoder(mostPacketBytes)
-  /** Whether the region in use stands where nothing is staged. */
-  readonly #isOverLive: boolean
+  readonly #handlers: RegionHandlers
+  readonly #decoder = new PacketDecoder(maxPacketBytes)
+  /** Whether a page that is not staged is taken from the live region. */
+  readonly #usesLive: boolean
   #isOver = false
   #bytes = 0
   arrived: bigint | undefined
 
-  constructor(region: ReferenceRegion, { ask, side, basis, to }: ArrivalParts) {
+  constructor(region: ReferenceRegion, { ask, side, basis, handlers: to }: ArrivalParts) {
     this.#region = region
     this.#side = side
-    this.#to = to
+    this.#handlers = to
     const changed = basis.type === 'changed' ? region.changedSince(basis.mark) : undefined
     const isChanged = basis.type === 'changed' && changed !== undefined
-    this.#isOverLive = basis.type === 'changed' || (basis.type === 'digests' && basis.withLive)
-    // Of another time than the mark, what is staged is of no use.
+    this.#usesLive = basis.type === 'changed' || (basis.type === 'digests' && basis.withLive)
+    // Pages staged by an earlier transfer do not match the mark.
     if (basis.type === 'nothing' || isChanged) region.staged.clear()
     const mark = isChanged ? basis.mark : 0
-    const digests = isChanged || basis.type === 'nothing' ? new Map() : this.#held()
+    const digests = isChanged || basis.type === 'nothing' ? new Map() : this.#localDigests()
     side.open({
       data: (bytes) => this.#onData(bytes),
       drained: () => {},
-      ended: (reason) => this.#fail(broken(reason)),
+      ended: (reason) => this.#fail(transferError(reason)),
     })
     side.write(writeRegionMessage({ type: 'want', ask, mark, digests, changed: changed ?? [] }))
   }
 
   install(): void {
-    if (this.arrived === undefined) throw new RangeError('the load has not arrived')
+    if (this.arrived === undefined) throw new RangeError('the transfer is not complete')
     this.#side.close()
     this.#isOver = true
     this.arrived = undefined
@@ -196,7 +216,7 @@ export class ReferenceArrival {
     return { rounds: 0, bytes: this.#bytes, bytesPerSecond: 0, writtenPermille: 0, holdNs: 0 }
   }
 
-  #held(): Map<number, bigint> {
+  #localDigests(): Map<number, bigint> {
     const digests = new Map<number, bigint>()
     for (let index = 0; index < this.#region.pageCount; index += 1) {
       const bytes = this.#page(index)
@@ -206,14 +226,12 @@ export class ReferenceArrival {
   }
 
   #page(index: number): Uint8Array | undefined {
-    return (
-      this.#region.staged.get(index) ?? (this.#isOverLive ? this.#region.page(index) : undefined)
-    )
+    return this.#region.staged.get(index) ?? (this.#usesLive ? this.#region.page(index) : undefined)
   }
 
   #onData(bytes: Uint8Array): void {
     const fault = this.#decoder.push(Buffer.from(bytes), (body) => this.#onMessage(body))
-    if (fault !== undefined) this.#fail(broken('the sender broke the protocol'))
+    if (fault !== undefined) this.#fail(transferError('the sender violated the protocol'))
   }
 
   #onMessage(body: Uint8Array): void {
@@ -227,88 +245,77 @@ export class ReferenceArrival {
       this.#bytes += pageBytes
       this.#region.staged.set(message.index, message.bytes.slice())
     } else if (message?.type === 'end') this.#end(message.digest)
-    else this.#fail(broken('that was not expected'))
+    else this.#fail(transferError('unexpected message'))
   }
 
   #end(digest: bigint): void {
     const whole = new Uint8Array(this.#region.buffer.byteLength)
     for (let index = 0; index < this.#region.pageCount; index += 1) {
       const page = this.#page(index)
-      if (page === undefined) return this.#fail(broken(`page ${index} has not come`))
+      if (page === undefined) return this.#fail(transferError(`page ${index} is missing`))
       whole.set(page, index * pageBytes)
     }
     if (digestOfBytes(whole) !== digest) {
       this.#region.staged.clear()
-      return this.#fail(broken('what came is not what was sent'))
+      return this.#fail(transferError('digest mismatch'))
     }
     this.arrived = digest
     this.#side.write(writeRegionMessage({ type: 'done', digest }))
     this.#region.clock.nextTurn(() => {
-      if (!this.#isOver) this.#to.done(digest)
+      if (!this.#isOver) this.#handlers.done(digest)
     })
   }
 
   #fail(error: PairError): void {
-    // Once all has arrived the sender may close.
+    // The sender may close the connection once everything has arrived.
     if (this.#isOver || this.arrived !== undefined) return
     this.#isOver = true
     this.#side.close()
-    this.#to.failed(error)
+    this.#handlers.failed(error)
   }
 }
 
-/* MERGED reference-sending.ts:
- * A reference region on its way out: rounds over what the receiver lacks, until so little was
- * written meanwhile that the writer may be held for it.
+/**
+ * Sends a region by iterative pre-copy: each round sends the pages that the receiver lacks, until
+ * so few are dirty that the application can be paused for the rest.
  */
-
-/** Pages that may be left when it is nearly done, and that `finish` takes. */
-const fewPages = 4
-const mostHeldPages = 8
-/** Pages that leave at once, and what they take. */
-const burstPages = 4
-const burstMs = millis(0.25)
-/** How long it waits for `finish` until it makes another round. */
-const patienceMs = millis(5)
-const mostRounds = 64
-
-export class ReferenceSending {
+class ReferenceSending implements RegionSending {
   readonly #region: ReferenceRegion
-  readonly #ask: number
+  readonly #requestNo: number
   readonly #side: SideStream
-  readonly #to: RegionHandlers
-  readonly #decoder = new PacketDecoder(mostPacketBytes)
-  /** What the receiver holds of each page, as far as is known. */
+  readonly #handlers: RegionHandlers
+  readonly #decoder = new PacketDecoder(maxPacketBytes)
+  /** The receiver's copy of each page, where known. */
   readonly #sent = new Map<number, Uint8Array>()
   #pending: number[] = []
-  #phase: 'greeting' | 'copying' | 'nearly' | 'closing' | 'over' = 'greeting'
+  #phase: 'handshake' | 'copying' | 'nearly' | 'closing' | 'over' = 'handshake'
   #isWritable = true
-  #isResting = false
-  /** The digest of what was taken. */
+  #isInBurst = false
+  /** The region's digest at the moment of `finish`. */
   #digest = 0n
   #rounds = 0
   #bytes = 0
   #written = 0
 
-  constructor(region: ReferenceRegion, ask: number, side: SideStream, to: RegionHandlers) {
+  constructor(region: ReferenceRegion, ask: number, side: SideStream, handlers: RegionHandlers) {
     this.#region = region
-    this.#ask = ask
+    this.#requestNo = ask
     this.#side = side
-    this.#to = to
+    this.#handlers = handlers
     side.open({
       data: (bytes) => this.#onData(bytes),
       drained: () => {
         this.#isWritable = true
-        this.#goOn()
+        this.#sendBurst()
       },
-      ended: (reason) => this.#fail(broken(reason)),
+      ended: (reason) => this.#fail(transferError(reason)),
     })
   }
 
   finish(): 'taken' | 'not-yet' | 'too-much' {
     if (this.#phase !== 'nearly') return 'not-yet'
     const dirty = this.#dirty()
-    if (dirty.length > mostHeldPages) {
+    if (dirty.length > maxFinalPages) {
       this.#copy(dirty)
       return 'too-much'
     }
@@ -326,40 +333,40 @@ export class ReferenceSending {
   }
 
   progress(): RegionProgress {
-    const writtenPermille = this.#written
     return {
       rounds: this.#rounds,
       bytes: this.#bytes,
       bytesPerSecond: 0,
-      writtenPermille,
+      writtenPermille: this.#written,
       holdNs: 0,
     }
   }
 
   #onData(bytes: Uint8Array): void {
     const fault = this.#decoder.push(Buffer.from(bytes), (body) => this.#onMessage(body))
-    if (fault !== undefined) this.#fail(broken('the receiver broke the protocol'))
+    if (fault !== undefined) this.#fail(transferError('the receiver violated the protocol'))
   }
 
   #onMessage(body: Uint8Array): void {
     const message = readRegionMessage(body)
-    if (message?.type === 'want' && this.#phase === 'greeting') return this.#greet(message)
+    if (message?.type === 'want' && this.#phase === 'handshake') return this.#onWant(message)
     const isDone = message?.type === 'done' && message.digest === this.#digest
-    if (!isDone || this.#phase !== 'closing') return this.#fail(broken('that was not expected'))
+    if (!isDone || this.#phase !== 'closing') return this.#fail(transferError('unexpected message'))
     this.#phase = 'over'
     this.#side.close()
-    this.#to.done(this.#digest)
+    this.#handlers.done(this.#digest)
   }
 
-  #greet(want: Want): void {
-    if (want.ask !== this.#ask) return this.#fail(broken('the receiver waits for another load'))
+  #onWant(want: Want): void {
+    if (want.ask !== this.#requestNo)
+      return this.#fail(transferError('the receiver expects another transfer'))
     const own = want.mark === 0 ? undefined : this.#region.changedSince(want.mark)
     const changed = new Set([...(own ?? []), ...want.changed])
     for (let index = 0; index < this.#region.pageCount; index += 1) {
       const bytes = this.#region.page(index)
-      const isHeld =
+      const isPresent =
         own === undefined ? want.digests.get(index) === digestOfBytes(bytes) : !changed.has(index)
-      if (isHeld) this.#sent.set(index, bytes.slice())
+      if (isPresent) this.#sent.set(index, bytes.slice())
     }
     this.#copy(this.#dirty())
   }
@@ -368,33 +375,33 @@ export class ReferenceSending {
     this.#phase = 'copying'
     this.#pending = pages
     this.#rounds += 1
-    this.#goOn()
+    this.#sendBurst()
   }
 
-  /** A few pages at a time, so that time passes while they leave. */
-  #goOn(): void {
-    if (this.#phase !== 'copying' || !this.#isWritable || this.#isResting) return
+  /** Sends one burst at a time, so that virtual time passes during a round. */
+  #sendBurst(): void {
+    if (this.#phase !== 'copying' || !this.#isWritable || this.#isInBurst) return
     for (const index of this.#pending.splice(0, burstPages)) this.#sendPage(index)
     if (this.#pending.length === 0) return this.#endRound()
-    this.#isResting = true
+    this.#isInBurst = true
     this.#region.clock.setTimer(burstMs, () => {
-      this.#isResting = false
-      this.#goOn()
+      this.#isInBurst = false
+      this.#sendBurst()
     })
   }
 
   #endRound(): void {
     const dirty = this.#dirty()
     this.#written = Math.round((1_000 * dirty.length) / this.#region.pageCount)
-    if (dirty.length > fewPages) {
-      if (this.#rounds < mostRounds) return this.#copy(dirty)
-      return this.#fail(broken('the program writes faster than the connection takes'))
+    if (dirty.length > nearlyDonePages) {
+      if (this.#rounds < maxRounds) return this.#copy(dirty)
+      return this.#fail(transferError('the application writes pages faster than they can be sent'))
     }
     this.#phase = 'nearly'
     this.#region.clock.nextTurn(() => {
-      if (this.#phase === 'nearly') this.#to.nearly?.()
+      if (this.#phase === 'nearly') this.#handlers.nearly?.()
     })
-    this.#region.clock.setTimer(patienceMs, () => {
+    this.#region.clock.setTimer(finishTimeoutMs, () => {
       if (this.#phase === 'nearly') this.#copy(this.#dirty())
     })
   }
@@ -425,80 +432,67 @@ export class ReferenceSending {
     if (this.#phase === 'over') return
     this.#phase = 'over'
     this.#side.close()
-    this.#to.failed(error)
+    this.#handlers.failed(error)
   }
 }
 
-/* MERGED reference-wire.ts:
- * What the two ends of a reference region's load say to each other, as packets of `wire/packet`.
- */
-
-const type = { want: 1, pages: 2, end: 3, done: 4 } as const
-
-export interface Want {
-  readonly ask: number
-  /** Of the pages that the receiver holds. */
-  readonly digests: ReadonlyMap<number, bigint>
-  /** It holds the state of this mark but for `changed`; 0: of none. */
-  readonly mark: number
-  readonly changed: readonly number[]
+function digestOfBytes(bytes: Uint8Array): bigint {
+  const hash = new Hash64()
+  hash.bytes(bytes)
+  return hash.digest()
 }
 
-export type RegionMessage =
-  | ({ readonly type: 'want' } & Want)
-  | { readonly type: 'page'; readonly index: number; readonly bytes: Uint8Array }
-  | { readonly type: 'end'; readonly digest: bigint }
-  | { readonly type: 'done'; readonly digest: bigint }
+function transferError(reason: string): PairError {
+  return new PairError('ERR_HOTPAIR_LOAD', `the transfer of the shared state failed: ${reason}`)
+}
 
-/** Longest packet: a want of some ten thousand pages. */
-export const mostPacketBytes = 1_048_576
-
-export function writeRegionMessage(message: RegionMessage): Uint8Array {
-  const to = new PacketWriter(mostPacketBytes)
+function writeRegionMessage(message: RegionMessage): Uint8Array {
+  const writer = new PacketWriter(maxPacketBytes)
   switch (message.type) {
     case 'want':
-      to.begin(type.want).u48(message.ask).u48(message.mark).u32(message.digests.size)
-      for (const [index, digest] of message.digests) to.u32(index).u64(digest)
-      to.u32(message.changed.length)
-      for (const index of message.changed) to.u32(index)
+      writer.begin(typeCodes.want).u48(message.ask).u48(message.mark).u32(message.digests.size)
+      for (const [index, digest] of message.digests) writer.u32(index).u64(digest)
+      writer.u32(message.changed.length)
+      for (const index of message.changed) writer.u32(index)
       break
     case 'page':
-      to.begin(type.pages).u32(message.index).raw(message.bytes)
+      writer.begin(typeCodes.pages).u32(message.index).raw(message.bytes)
       break
     case 'end':
-      to.begin(type.end).u64(message.digest)
+      writer.begin(typeCodes.end).u64(message.digest)
       break
     case 'done':
-      to.begin(type.done).u64(message.digest)
+      writer.begin(typeCodes.done).u64(message.digest)
       break
   }
-  return to.end().take()
+  return writer.end().take()
 }
 
-/** Undefined: it is none. */
-export function readRegionMessage(body: Uint8Array): RegionMessage | undefined {
-  const from = new BodyReader().of(body)
-  switch (from.u8()) {
-    case type.want: {
-      const ask = from.u48()
-      const mark = from.u48()
+/** Undefined if `body` is malformed. */
+function readRegionMessage(body: Uint8Array): RegionMessage | undefined {
+  const reader = new BodyReader().of(body)
+  switch (reader.u8()) {
+    case typeCodes.want: {
+      const ask = reader.u48()
+      const mark = reader.u48()
       const digests = new Map<number, bigint>()
-      for (let left = from.u32(); left > 0 && from.isSound; left -= 1) {
-        digests.set(from.u32(), from.u64())
+      for (let left = reader.u32(); left > 0 && reader.isSound; left -= 1) {
+        digests.set(reader.u32(), reader.u64())
       }
       const changed: number[] = []
-      for (let left = from.u32(); left > 0 && from.isSound; left -= 1) changed.push(from.u32())
-      return from.isComplete ? { type: 'want', ask, mark, digests, changed } : undefined
+      for (let left = reader.u32(); left > 0 && reader.isSound; left -= 1)
+        changed.push(reader.u32())
+      return reader.isComplete ? { type: 'want', ask, mark, digests, changed } : undefined
     }
-    case type.pages:
-      return { type: 'page', index: from.u32(), bytes: from.rest() }
-    case type.end: {
-      const digest = from.u64()
-      return from.isComplete ? { type: 'end', digest } : undefined
+    case typeCodes.pages:
+      return { type: 'page', index: reader.u32(), bytes: reader.rest() }
+    case typeCodes.end: {
+      const digest = reader.u64()
+      return reader.isComplete ? { type: 'end', digest } : undefined
     }
-    case type.done: {
-      const digest = from.u64()
-      return from.isComplete ? { type: 'done', digest } : undefined
+    case typeCodes.done: {
+      const digest = reader.u64()
+      return reader.isComplete ? { type: 'done', digest } : undefined
     }
     default:
       return undefined

@@ -1,54 +1,48 @@
 /**
- * The snapshot serializer in plain TypeScript: what `SnapshotPort` means, said as simply as
- * possible.
+ * The reference implementation of `SnapshotPort`, which splits a snapshot into checksummed chunks
+ * and reassembles it.
  *
- * The simulator runs on it, and the addon is compared with it: chunks cut by one are taken by the
- * other. One flag per byte says what is there, so it is for images of tests only.
+ * The simulator uses it, and tests check that it and the addon accept each other's chunks. The
+ * reader keeps one flag per byte, so it suits only small snapshots.
  */
 
 import { ClosedError, NativeError } from '../api/errors.js'
 import type { ChunkReader, ChunkVerdict, ChunkWriter, SnapshotPort } from '../ports/outbox.js'
 import { crc32c } from '../wire/crc32c.js'
 
+// Chunk header, little-endian: offset u64, length u32, CRC-32C u32 of all other bytes.
 const headerBytes = 16
-const sumAt = 12
+const checksumAt = 12
 const wordSize = 2 ** 32
-// A reader takes chunks in any order, but no more than this many separate parts at once.
-const mostParts = 1024
+// A reader accepts chunks in any order, but tracks at most this many disjoint ranges.
+const maxRanges = 1024
 
-/** The serializer in plain TypeScript. */
 export const referenceSnapshot: SnapshotPort = { cut, stage }
 
-function sumOf(chunk: Uint8Array): number {
-  return crc32c(chunk.subarray(headerBytes), crc32c(chunk.subarray(0, sumAt)))
+function checksumOf(chunk: Uint8Array): number {
+  return crc32c(chunk.subarray(headerBytes), crc32c(chunk.subarray(0, checksumAt)))
 }
 
-function cut(image: Uint8Array, chunkBytes: number): ChunkWriter {
+function cut(snapshot: Uint8Array, chunkBytes: number): ChunkWriter {
   if (!(chunkBytes >= 1)) {
     throw new RangeError(`a chunk must carry at least 1 byte, not ${chunkBytes}`)
   }
-  return cutTo(image, (offset) => offset + chunkBytes)
+  return cutTo(snapshot, (offset) => offset + chunkBytes)
 }
 
-/**
- * As `cut`, into `count` chunks whose lengths differ by at most one byte, or as many as there are
- * bytes: where the count must not depend on the length.
- */
-export function cutEvenly(image: Uint8Array, count: number): ChunkWriter {
-  const { length } = image
-  return cutTo(image, (_, no) => Math.ceil(((no + 1) * length) / Math.min(count, length)))
-}
-
-/** Cuts chunk `no`, which begins at `offset`, up to where `endOf` says. */
-function cutTo(image: Uint8Array, endOf: (offset: number, no: number) => number): ChunkWriter {
+/** Splits `snapshot` into chunks. `endOf` returns the end offset of each. */
+export function cutTo(
+  snapshot: Uint8Array,
+  endOf: (offset: number, index: number) => number,
+): ChunkWriter {
   let offset = 0
-  let no = 0
+  let index = 0
   let isClosed = false
   return {
     next(): Uint8Array | undefined {
       if (isClosed) throw new ClosedError('the chunk writer is closed')
-      const data = image.subarray(offset, endOf(offset, no))
-      no += 1
+      const data = snapshot.subarray(offset, endOf(offset, index))
+      index += 1
       if (data.length === 0) return undefined
       const chunk = new Uint8Array(headerBytes + data.length)
       const view = new DataView(chunk.buffer)
@@ -56,7 +50,7 @@ function cutTo(image: Uint8Array, endOf: (offset: number, no: number) => number)
       view.setUint32(4, offset / wordSize, true)
       view.setUint32(8, data.length, true)
       chunk.set(data, headerBytes)
-      view.setUint32(sumAt, sumOf(chunk), true)
+      view.setUint32(checksumAt, checksumOf(chunk), true)
       offset += data.length
       return chunk
     },
@@ -66,28 +60,27 @@ function cutTo(image: Uint8Array, endOf: (offset: number, no: number) => number)
   }
 }
 
-function stage(imageBytes: number): ChunkReader {
-  if (!Number.isSafeInteger(imageBytes) || imageBytes < 1) {
-    throw new RangeError(`an image must have at least 1 byte, not ${imageBytes}`)
+function stage(snapshotBytes: number): ChunkReader {
+  if (!Number.isSafeInteger(snapshotBytes) || snapshotBytes < 1) {
+    throw new RangeError(`a snapshot must have at least 1 byte, not ${snapshotBytes}`)
   }
-  return new ReferenceReader(imageBytes)
+  return new ReferenceReader(snapshotBytes)
 }
 
 class ReferenceReader implements ChunkReader {
   #staging: Uint8Array | undefined
-  readonly #isThere: Uint8Array
-  /** Bytes that are missing. */
-  #missing: number
-  /** Parts that are there, each apart from the others. */
-  #parts = 0
+  readonly #received: Uint8Array
+  #missingBytes: number
+  /** The number of disjoint ranges received. */
+  #ranges = 0
 
-  constructor(imageBytes: number) {
-    this.#missing = imageBytes
+  constructor(snapshotBytes: number) {
+    this.#missingBytes = snapshotBytes
     try {
-      this.#staging = new Uint8Array(imageBytes)
-      this.#isThere = new Uint8Array(imageBytes)
+      this.#staging = new Uint8Array(snapshotBytes)
+      this.#received = new Uint8Array(snapshotBytes)
     } catch (cause) {
-      const message = `staging of ${imageBytes} bytes cannot be allocated`
+      const message = `staging of ${snapshotBytes} bytes cannot be allocated`
       throw new NativeError('ERR_HOTPAIR_NO_MEMORY', message, { cause })
     }
   }
@@ -99,25 +92,26 @@ class ReferenceReader implements ChunkReader {
     const begin = view.getUint32(0, true) + view.getUint32(4, true) * wordSize
     const data = chunk.subarray(headerBytes)
     if (view.getUint32(8, true) !== data.length) return 'corrupt'
-    if (view.getUint32(sumAt, true) !== sumOf(chunk)) return 'corrupt'
+    if (view.getUint32(checksumAt, true) !== checksumOf(chunk)) return 'corrupt'
     const end = begin + data.length
     if (end > staging.length) return 'outside'
-    if (this.#isThere.subarray(begin, end).includes(1)) return 'overlap'
+    if (this.#received.subarray(begin, end).includes(1)) return 'overlap'
 
-    const neighbours = (this.#isThere[begin - 1] ?? 0) + (this.#isThere[end] ?? 0)
-    if (neighbours === 0 && this.#parts === mostParts) return 'outside'
-    this.#parts += 1 - neighbours
-    this.#missing -= data.length
-    this.#isThere.fill(1, begin, end)
+    const neighbours = (this.#received[begin - 1] ?? 0) + (this.#received[end] ?? 0)
+    if (neighbours === 0 && this.#ranges === maxRanges) return 'outside'
+    this.#ranges += 1 - neighbours
+    this.#missingBytes -= data.length
+    this.#received.fill(1, begin, end)
     staging.set(data, begin)
-    return this.#missing === 0 ? 'complete' : 'ok'
+    return this.#missingBytes === 0 ? 'complete' : 'ok'
   }
 
   take(): Uint8Array {
-    const image = this.#open()
-    if (this.#missing > 0) throw new RangeError('the image cannot be taken before it is complete')
+    const snapshot = this.#open()
+    if (this.#missingBytes > 0)
+      throw new RangeError('the image cannot be taken before it is complete')
     this.#staging = undefined
-    return image
+    return snapshot
   }
 
   close(): void {

@@ -1,37 +1,37 @@
 /**
- * The outside world of a simulated pair, as a well-behaved one: senders that keep each input until
- * it is accepted and give it to every member, and receivers that confirm what they have taken.
+ * Well-behaved clients of a simulated pair: senders that offer each input to both members until it
+ * is accepted, and receivers that record and check every output.
  *
- * It shares no code with the pair, so what it has seen can be held against the pair.
+ * They share no code with the library, so their records are an independent check on it.
  */
 
 import type { Output } from '../api/options.js'
 import type { MemberId } from '../util/branded.js'
 
-/** Inputs of one sender that one member may have unanswered. */
-const mostUnanswered = 256
+/** The most inputs of one sender that may await a reply from one member. */
+const maxUnanswered = 256
 
-/** Whoever takes inputs: a member while it lives. */
-export interface Taker {
-  /** Of this start of it. */
+/** A live member, as a sender sees it. */
+interface InputTarget {
+  /** Unique to this incarnation. */
   readonly name: string
   receive(data: Uint8Array, source: string, seq: number): Promise<unknown>
 }
 
-/** One source: counts its inputs from 1 on, and gives each again until one member has taken it. */
+/** One source. It numbers its inputs from 1 and resends each until a member accepts it. */
 export class Sender {
   readonly #source: string
   readonly #inputs: Uint8Array[] = []
   readonly #accepted = new Set<number>()
-  /** What each start of a member gets next, and what it has not answered. */
-  readonly #given = new Map<string, { next: number; unanswered: number }>()
-  #firstOpen = 1
+  /** Per incarnation: the next input to send, and how many await a reply. */
+  readonly #progress = new Map<string, { next: number; unanswered: number }>()
+  #firstUnaccepted = 1
 
   constructor(source: string) {
     this.#source = source
   }
 
-  /** Its number. */
+  /** Queues an input and returns its sequence number. */
   add(data: Uint8Array): number {
     return this.#inputs.push(data)
   }
@@ -40,7 +40,7 @@ export class Sender {
     return this.#accepted.size === this.#inputs.length
   }
 
-  get openCount(): number {
+  get unacceptedCount(): number {
     return this.#inputs.length - this.#accepted.size
   }
 
@@ -48,25 +48,28 @@ export class Sender {
     return this.#accepted.has(seq)
   }
 
-  /** Gives `taker` what it has not had yet, in order. */
-  pour(taker: Taker): void {
-    const given = this.#given.get(taker.name) ?? { next: this.#firstOpen, unanswered: 0 }
-    this.#given.set(taker.name, given)
-    while (given.next <= this.#inputs.length && given.unanswered < mostUnanswered) {
-      const seq = given.next
+  /** Sends `member` the inputs that it has not had yet, in order. */
+  sendTo(member: InputTarget): void {
+    const progress = this.#progress.get(member.name) ?? {
+      next: this.#firstUnaccepted,
+      unanswered: 0,
+    }
+    this.#progress.set(member.name, progress)
+    while (progress.next <= this.#inputs.length && progress.unanswered < maxUnanswered) {
+      const seq = progress.next
       const data = this.#inputs[seq - 1]
       if (data === undefined) return
-      given.next += 1
-      given.unanswered += 1
-      taker.receive(data, this.#source, seq).then(
+      progress.next += 1
+      progress.unanswered += 1
+      member.receive(data, this.#source, seq).then(
         () => {
-          given.unanswered -= 1
+          progress.unanswered -= 1
           this.#accept(seq)
         },
         () => {
-          given.unanswered -= 1
-          // From there on again: a member takes the inputs of a source without gaps.
-          if (!this.#accepted.has(seq)) given.next = Math.min(given.next, seq)
+          progress.unanswered -= 1
+          // Rewind, because a member accepts a source's inputs only without gaps.
+          if (!this.#accepted.has(seq)) progress.next = Math.min(progress.next, seq)
         },
       )
     }
@@ -74,25 +77,25 @@ export class Sender {
 
   #accept(seq: number): void {
     this.#accepted.add(seq)
-    while (this.#accepted.has(this.#firstOpen)) this.#firstOpen += 1
+    while (this.#accepted.has(this.#firstUnaccepted)) this.#firstUnaccepted += 1
   }
 }
 
-/** An output that has arrived at its receiver, and the member that has sent it. */
+/** An output that has reached its receiver, with the member that sent it. */
 export interface Delivered extends Output {
   readonly member: MemberId
 }
 
-/** The receivers of all channels, and what each has seen. */
+/** The receivers of all channels. */
 export class Receivers {
-  /** All that has arrived, repeats too, in its order. */
+  /** Every output in order of arrival, including repeats. */
   readonly delivered: Delivered[] = []
-  /** What the pair has done that it must not do, in sentences. */
+  /** Descriptions of the delivery guarantees that the pair has violated. */
   readonly violations: string[] = []
   readonly #refusing = new Set<string>()
   readonly #streams = new Map<string, Delivered[]>()
 
-  /** While it refuses, whatever arrives on `channel` is lost, and the pair is told so. */
+  /** Makes deliveries on `channel` fail until `accept`. */
   refuse(channel: string): void {
     this.#refusing.add(channel)
   }
@@ -101,39 +104,42 @@ export class Receivers {
     this.#refusing.delete(channel)
   }
 
-  /** What came on `channel`, each output once. */
+  /** The outputs received on `channel`, without repeats. */
   stream(channel: string): readonly Delivered[] {
     return this.#streams.get(channel) ?? []
   }
 
   has({ channel, history, number }: Output): boolean {
-    return this.stream(channel).some((one) => one.history === history && one.number === number)
+    return this.stream(channel).some(
+      (received) => received.history === history && received.number === number,
+    )
   }
 
-  /** False: it is refused. */
+  /** Records and checks an output. Returns false if its channel is refusing. */
   take(output: Output, member: MemberId): boolean {
     if (this.#refusing.has(output.channel)) return false
-    const one = { ...output, data: Uint8Array.from(output.data), member }
-    this.delivered.push(one)
+    const received = { ...output, data: Uint8Array.from(output.data), member }
+    this.delivered.push(received)
     const stream = this.#streams.get(output.channel) ?? []
     this.#streams.set(output.channel, stream)
-    const last = stream.findLast(({ history }) => history === one.history)
+    const last = stream.findLast(({ history }) => history === received.history)
     const number = last?.number ?? 0
-    if (one.number <= number) this.#compare(stream, one)
-    else if (one.number > number + 1) this.#violate(one, `came right behind number ${number}`)
-    if (one.number > number) stream.push(one)
+    if (received.number <= number) this.#compare(stream, received)
+    else if (received.number > number + 1)
+      this.#violate(received, `arrived directly after output ${number}`)
+    if (received.number > number) stream.push(received)
     return true
   }
 
-  #compare(stream: readonly Delivered[], one: Delivered): void {
+  #compare(stream: readonly Delivered[], received: Delivered): void {
     const known = stream.find(({ history, number }) => {
-      return history === one.history && number === one.number
+      return history === received.history && number === received.number
     })
     if (known === undefined) return
-    if (Buffer.compare(known.data, one.data) !== 0) {
-      this.#violate(one, `had other bytes when ${known.member} sent it`)
-    } else if (!one.isRepeat) {
-      this.#violate(one, 'came again and was not marked as a repeat')
+    if (Buffer.compare(known.data, received.data) !== 0) {
+      this.#violate(received, `differs from the copy that ${known.member} sent`)
+    } else if (!received.isRepeat) {
+      this.#violate(received, 'arrived again without being marked as a repeat')
     }
   }
 

@@ -1,7 +1,6 @@
 /**
- * `hotpair/testing`: takeover tests of a user's own application, in virtual time.
- *
- * The public list of names, and nothing else. The guide is docs/TESTING-YOUR-APP.md.
+ * `hotpair/testing`: failover tests for an application, in virtual time. See
+ * docs/TESTING-YOUR-APP.md.
  */
 
 export type { Delivered } from './clients.js'

@@ -1,10 +1,10 @@
 /**
- * A pair for a user's own tests: the shipped rules and server, twice, around the user's
- * application, in one process and in virtual time. A takeover takes some real milliseconds, a run
- * is a function of its seed, and nothing of it waits, listens or reads a clock.
+ * A simulated pair for application tests: the production core and server run the application twice,
+ * in one process and in virtual time. A run uses no sockets or real timers and depends only on its
+ * seed, so a takeover takes a few real milliseconds.
  *
- * The application's `deliver`, `wasReceived` and `prepare` are not called: they are the way to the
- * real world. Receivers of the simulation stand in their place and keep what came.
+ * The application's `deliver`, `wasReceived` and `prepare` are never called, because they reach the
+ * outside world. Simulated receivers record the outputs instead.
  */
 
 import { AssertionError } from 'node:assert'
@@ -21,41 +21,100 @@ import { referenceSnapshot } from '../sim/snapshot.js'
 import { type MemberId, type Millis, millis, peerOf } from '../util/branded.js'
 import { type Delivered, Receivers, Sender } from './clients.js'
 
-/** `down`: there is no such process. */
-export type SimulatedRole = SimMember<unknown>['role'] | 'down'
+/** The time that a kernel takes to refuse connections to a dead process. */
+const detectMs = 0.5
 
 const ids: readonly MemberId[] = ['a', 'b']
-/** From one look at the pair to the next, in virtual ms. */
+/** Virtual milliseconds between two checks of a condition. */
 const stepMs = 1
-/** For the pair to be whole again after anything: some windows and a load. */
-const usualPatienceMs = 10_000
+/** Long enough to recover from any fault: several windows and a state transfer. */
+const defaultTimeoutMs = 10_000
 
-/** Starts both members, and resolves when they are paired. */
+/** A member's role, or `down` if its process is not running. */
+export type SimulatedRole = SimMember<unknown>['role'] | 'down'
+
+/** The parts of an application that the simulation uses. A complete application is accepted. */
+export type SimulatedApp<State> =
+  | Pick<PlainApp<State>, 'state' | 'init' | 'process' | 'migrate'>
+  | Pick<SharedApp<State>, 'state' | 'init' | 'process'>
+
+/** Options of {@link simulatePair}. Durations are in virtual milliseconds. */
+export interface SimulatedPairOptions<State> {
+  /**
+   * The application, or a factory that is called at each start of a member. Prefer the factory:
+   * with a single object, anything kept outside the state is shared by both members and survives
+   * restarts.
+   */
+  readonly app: SimulatedApp<State> | ((member: MemberId) => SimulatedApp<State>)
+  /** The version of `app`. Default: `''`. */
+  readonly appVersion?: string
+  /** A safe integer that determines all delays and random IDs. Default: 1. */
+  readonly seed?: number
+  /** The mean one-way network delay. Above 0 and at most `windowMs / 4`. Default: 0.2. */
+  readonly latencyMs?: number
+  /** As in `openMember`. At least 1. Default: 20. */
+  readonly heartbeatMs?: number
+  /** As in `openMember`. At least 3 × `heartbeatMs`. Default: 5 × `heartbeatMs`. */
+  readonly windowMs?: number
+  /** As in `openMember`. Default: 500, or `windowMs` if that is larger. */
+  readonly hangAfterMs?: number
+  /** As in `openMember`. Default: 10,000. */
+  readonly deliverTimeoutMs?: number
+  /** This and the following options are as in `openMember`, with the same defaults. */
+  readonly inFlight?: number
+  readonly onLoss?: 'wait' | 'go'
+  readonly onSuspect?: 'retry' | 'skip' | 'halt'
+  readonly onStuckDeliver?: 'retry' | 'switch'
+  readonly reunion?: 'more-work' | 'halt'
+  readonly inDoubt?: Readonly<Record<string, InDoubtPolicy>>
+  readonly limits?: Partial<Limits>
+}
+
+/** One version of an application, for {@link SimulatedPair.install}. */
+export interface Program<State> {
+  readonly app: SimulatedPairOptions<State>['app']
+  readonly appVersion: string
+}
+
+/** The simulator options that do not depend on the `SimulatedPair` instance. */
+type Settings<State> = Omit<SimOptions<State>, 'app' | 'clock' | 'onFault' | 'onEvent'>
+
+/**
+ * Creates a simulated pair, starts both members and resolves once they are paired.
+ *
+ * @throws ConfigError `ERR_HOTPAIR_CONFIG` if an option is invalid.
+ * @throws AssertionError if the members are not paired within 10,000 virtual ms.
+ */
 export async function simulatePair<State>(
   options: SimulatedPairOptions<State>,
 ): Promise<SimulatedPair<State>> {
   const pair = new SimulatedPair(options)
   for (const id of ids) pair.start(id)
-  await pair.until(() => pair.isPaired, usualPatienceMs)
+  await pair.until(() => pair.isPaired, defaultTimeoutMs)
   return pair
 }
 
+/**
+ * Two members in virtual time, with methods to feed inputs, inject faults and inspect outputs. Time
+ * passes only inside `advance`, `until` and `assertWhole`.
+ */
 export class SimulatedPair<State> {
-  /** What the pair has told: `fault` events stand in `faults`. */
+  /** The events of both members, with their virtual time. Faults are in `faults` instead. */
   readonly events: {
     readonly member: MemberId
     readonly atMs: number
     readonly event: UntimedEvent
   }[] = []
+  /** The errors that the members have reported as `fault` events. */
   readonly faults: { readonly member: MemberId; readonly error: PairError }[] = []
   readonly #clock = new VirtualClock()
   readonly #pair: SimPair<State>
   readonly #senders = new Map<string, Sender>()
   readonly #receivers = new Receivers()
-  /** What each runs from its next start on. */
+  /** The program that each member runs at its next start. */
   readonly #programs: Record<MemberId, Program<State>>
 
-  /** With no member started: see `simulatePair`. */
+  /** Creates a pair with both members down. {@link simulatePair} also starts them. */
   constructor(options: SimulatedPairOptions<State>) {
     const { app, appVersion = '', latencyMs = 0.2 } = options
     this.#programs = { a: { app, appVersion }, b: { app, appVersion } }
@@ -69,36 +128,40 @@ export class SimulatedPair<State> {
     })
   }
 
-  /** Virtual time since the beginning, in ms. */
+  /** Virtual milliseconds since the pair was created. */
   get nowMs(): number {
     return this.#clock.now()
   }
 
-  /** Who rules, if exactly one does. */
+  /** The primary, if there is exactly one. */
   get primary(): MemberId | undefined {
     return this.#pair.primary?.id
   }
 
-  /** One rules and the other is in sync. */
+  /** True if one member is primary and its peer is an in-sync standby. */
   get isPaired(): boolean {
     return this.#pair.isPaired
   }
 
+  /** The current role of `id`. */
   role(id: MemberId): SimulatedRole {
     return this.#pair.member(id)?.role ?? 'down'
   }
 
-  /** The state of `id`, to look at; undefined while it has none. */
+  /** The live state of `id`, or undefined if it has none. Do not modify it. */
   state(id: MemberId): State | undefined {
     return this.#pair.member(id)?.server.held?.state
   }
 
-  /** The last frame that `id` has processed. */
+  /** The last frame that `id` has processed, or undefined if it has no state. */
   frameNo(id: MemberId): number | undefined {
     return this.#pair.member(id)?.server.held?.frameNo
   }
 
-  /** One input from outside, to both members, until one has accepted it. Its number in `source`. */
+  /**
+   * Sends an input to both members, and resends it until one accepts it. Returns its sequence
+   * number within `source` (default `'test'`), starting at 1.
+   */
   feed(data: Uint8Array | string, source = 'test'): number {
     const bytes = typeof data === 'string' ? Buffer.from(data) : Uint8Array.from(data)
     let sender = this.#senders.get(source)
@@ -107,106 +170,117 @@ export class SimulatedPair<State> {
       this.#senders.set(source, sender)
     }
     const seq = sender.add(bytes)
-    this.#pour()
+    this.#sendInputs()
     return seq
   }
 
-  /** Whether the sender was told that this input is kept. */
+  /** Whether the pair has confirmed input `seq` of `source` to its sender. */
   isAccepted(seq: number, source = 'test'): boolean {
     return this.#senders.get(source)?.isAccepted(seq) ?? false
   }
 
-  /** What the receiver of `channel` has, each output once. */
+  /** The outputs received on `channel`, in order and without repeats. */
   outputs(channel = 'default'): readonly Delivered[] {
     return this.#receivers.stream(channel)
   }
 
-  /** All that has arrived at any receiver, what was sent again too. */
+  /** The outputs received on all channels in order of arrival, including repeats. */
   get delivered(): readonly Delivered[] {
     return this.#receivers.delivered
   }
 
-  /** The receiver of `channel` refuses what comes, until it accepts again. */
+  /** Makes deliveries on `channel` fail until {@link accept} is called. */
   refuse(channel = 'default'): void {
     this.#receivers.refuse(channel)
   }
 
+  /** Lets deliveries on `channel` succeed again after {@link refuse}. */
   accept(channel = 'default'): void {
     this.#receivers.accept(channel)
   }
 
-  /** What `id` runs from its next start on: for an upgrade (docs/UPGRADING.md). */
+  /**
+   * Sets the program that `id` runs from its next start, to test an upgrade (docs/UPGRADING.md).
+   */
   install(id: MemberId, program: Program<State>): void {
     this.#programs[id] = program
   }
 
-  /** Without a state, as a new process: where `app` makes the application, it makes one. */
+  /** Starts `id` as a new, empty process, unless it is running. Calls `app` if it is a factory. */
   start(id: MemberId): void {
     if (this.#pair.member(id) === undefined) this.#pair.start(id)
   }
 
-  /** kill -9. */
+  /** Kills `id`, as SIGKILL would. */
   kill(id: MemberId): void {
     this.#pair.kill(id)
   }
 
-  /** Killed, if it lives, and started at once. */
+  /** Kills `id` if it is running, and starts it again at once. */
   restart(id: MemberId): void {
     this.kill(id)
     this.start(id)
   }
 
-  /** SIGSTOP, and SIGCONT after `ms`. */
+  /** Pauses `id` for `ms`, including its heartbeats, as SIGSTOP and SIGCONT would. */
   stop(id: MemberId, ms: number): void {
     this.#pair.stall(id, ms)
   }
 
-  /** Its event loop stands still for `ms`; its beats go on. */
+  /** Blocks the event loop of `id` for `ms`. Its heartbeats continue. */
   hang(id: MemberId, ms: number): void {
     this.#pair.block(id, ms)
   }
 
-  /** `member.close()`. */
+  /** Starts a clean shutdown of `id`, as `member.close()` does. */
   close(id: MemberId): void {
     this.#pair.member(id)?.close()
   }
 
-  /** The primary is asked to give its rule to the other; how that ends comes as an event. */
+  /**
+   * Asks the primary to switch roles with the standby within `deadlineMs` (default 5,000). The
+   * result appears in `events` as a `switchover` event.
+   */
   switchover(deadlineMs = 5_000): void {
     this.#pair.primary?.switchover(deadlineMs)
   }
 
-  /** Nothing gets from this member to the other; without one: either way. */
+  /** Blocks all traffic from `from` to its peer, or in both directions if `from` is omitted. */
   cut(from?: MemberId): void {
     for (const id of from === undefined ? ids : [from]) this.#pair.cutFrom(id)
   }
 
+  /** Ends all partitions made by {@link cut}. */
   heal(): void {
     for (const id of ids) if (this.#pair.net.isCutFrom(id)) this.#pair.heal(id)
   }
 
-  /** The data connection breaks and is made anew; beats go on. */
+  /** Breaks the data connection, which the members then reopen. Heartbeats continue. */
   breakLink(): void {
     this.#pair.breakLink()
   }
 
-  /** Time passes; what is to happen meanwhile happens. */
+  /** Runs the simulation for `ms` of virtual time. */
   async advance(ms: number): Promise<void> {
     const end = this.nowMs + ms
     while (this.nowMs < end) {
-      // In one go where no sender waits for an answer: beats alone are cheap.
+      // With no input to resend, run straight to the end: heartbeats alone are cheap.
       const next = this.#isAllAccepted ? end : Math.min(end, this.nowMs + stepMs)
       await this.#clock.run(next)
-      this.#pour()
+      this.#sendInputs()
     }
   }
 
-  /** Time passes until `holds` does. Rejects when it does not within so much virtual time. */
-  async until(holds: () => boolean, withinMs: number = usualPatienceMs): Promise<void> {
+  /**
+   * Runs the simulation until `condition` returns true, checking every virtual millisecond.
+   *
+   * @throws AssertionError if that takes longer than `withinMs` (default 10,000).
+   */
+  async until(condition: () => boolean, withinMs: number = defaultTimeoutMs): Promise<void> {
     const end = this.nowMs + withinMs
-    while (!holds()) {
+    while (!condition()) {
       if (this.nowMs >= end) {
-        const message = `it did not come within ${withinMs} ms: ${this.describe()}`
+        const message = `the condition was not met within ${withinMs} ms: ${this.describe()}`
         throw new AssertionError({ message, operator: 'until' })
       }
       await this.advance(stepMs)
@@ -214,22 +288,26 @@ export class SimulatedPair<State> {
   }
 
   /**
-   * All is well again, within so much virtual time: both members live and are in sync, every input
-   * is accepted and every output sent, the members of one version have never diverged, and each
-   * channel came without a gap, without a number that had other bytes, and without a repeat that
-   * was not marked. Rejects with the reason.
+   * Waits until the members are paired, every input is accepted and every output is delivered. Then
+   * checks that members of the same version never diverged, and that no channel had a gap, two
+   * different outputs under one number, or an unmarked repeat.
+   *
+   * @throws AssertionError if a check fails, or the wait exceeds `withinMs` (default 10,000).
    */
-  async assertWhole(withinMs: number = usualPatienceMs): Promise<void> {
-    await this.until(() => this.#isAtRest, withinMs)
-    const found = [...this.#receivers.violations, ...this.#divergences()]
-    if (found.length === 0) return
-    throw new AssertionError({ message: found.join('; '), operator: 'assertWhole' })
+  async assertWhole(withinMs: number = defaultTimeoutMs): Promise<void> {
+    await this.until(() => this.#isSettled, withinMs)
+    const problems = [...this.#receivers.violations, ...this.#divergences()]
+    if (problems.length === 0) return
+    throw new AssertionError({ message: problems.join('; '), operator: 'assertWhole' })
   }
 
-  /** What there is, in a line. */
+  /** A one-line summary of roles, outstanding work and faults, for assertion messages. */
   describe(): string {
     const members = ids.map((id) => `${id} is ${this.role(id)} at frame ${this.frameNo(id) ?? 0}`)
-    const open = [...this.#senders.values()].reduce((sum, { openCount }) => sum + openCount, 0)
+    const open = [...this.#senders.values()].reduce(
+      (sum, { unacceptedCount: openCount }) => sum + openCount,
+      0,
+    )
     const { pending = 0 } = this.#pair.primary?.server.counts ?? {}
     const faults = this.faults.map(({ member, error }) => `${member}: ${error.code}`)
     const rest = faults.length > 0 ? `, faults ${faults.join(', ')}` : ''
@@ -238,13 +316,14 @@ export class SimulatedPair<State> {
   }
 
   /**
-   * Where `process` made different things of the same inputs. What the members have told comes
-   * first: the standby has loaded since, and the states are equal again.
+   * Finds evidence that `process` is not deterministic. A reported divergence is checked first,
+   * because the standby has resynchronized since and the states are equal again.
    */
   #divergences(): readonly string[] {
-    const help = 'node_modules/hotpair/docs/DETERMINISM.md says what to use instead'
-    const told = this.faults.find(({ error }) => error.code === 'ERR_HOTPAIR_DIVERGED')
-    if (told !== undefined) return [`${told.member} told: ${told.error.message} ${help}`]
+    const help = 'node_modules/hotpair/docs/DETERMINISM.md lists deterministic alternatives'
+    const reported = this.faults.find(({ error }) => error.code === 'ERR_HOTPAIR_DIVERGED')
+    if (reported !== undefined)
+      return [`${reported.member} reported: ${reported.error.message} ${help}`]
     const versions = this.#pair.members.map(({ hello }) => hello.settings['appVersion'])
     if (new Set(versions).size > 1) return []
     const [a, b] = ids.map((id) => digestOf(this.state(id)))
@@ -253,7 +332,7 @@ export class SimulatedPair<State> {
     return [`${where}. Look for a clock, randomness or I/O in process(). ${help}`]
   }
 
-  get #isAtRest(): boolean {
+  get #isSettled(): boolean {
     const { primary } = this.#pair
     if (primary === undefined || !this.isPaired) return false
     if (!this.#isAllAccepted) return false
@@ -265,13 +344,13 @@ export class SimulatedPair<State> {
     return [...this.#senders.values()].every(({ isDone }) => isDone)
   }
 
-  #pour(): void {
+  #sendInputs(): void {
     for (const member of this.#pair.members) {
-      for (const sender of this.#senders.values()) sender.pour(member)
+      for (const sender of this.#senders.values()) sender.sendTo(member)
     }
   }
 
-  /** The user's program, made for this start, and receivers of the simulation. */
+  /** The application for one start of `id`, connected to the simulated receivers. */
   #appOf(id: MemberId, latency: Millis): App<State> {
     const { app } = this.#programs[id]
     const trip = () => new Promise<void>((arrive) => this.#clock.setTimer(latency, arrive))
@@ -280,7 +359,8 @@ export class SimulatedPair<State> {
       deliver: async (output: Output) => {
         const copy = { ...output, data: Uint8Array.from(output.data) }
         await trip()
-        if (!this.#receivers.take(copy, id)) throw new Error('the receiver refuses it')
+        if (!this.#receivers.take(copy, id))
+          throw new Error('the simulated receiver refused the output')
         await trip()
       },
       wasReceived: async (output: Output) => {
@@ -291,70 +371,18 @@ export class SimulatedPair<State> {
   }
 }
 
-/* MERGED simulated-options.ts:
- * What a user's test says of its simulated pair. Types only.
- */
-
-/** What is used of an application: all of it may be handed in. */
-export type SimulatedApp<State> =
-  | Pick<PlainApp<State>, 'state' | 'init' | 'process' | 'migrate'>
-  | Pick<SharedApp<State>, 'state' | 'init' | 'process'>
-
-export interface SimulatedPairOptions<State> {
-  /**
-   * Makes the application at each start of a member, as a new process does. Or one for all starts
-   * of both: then what it keeps outside of the state is shared, and outlives its process.
-   */
-  readonly app: SimulatedApp<State> | ((member: MemberId) => SimulatedApp<State>)
-  /** Of that application. Default `''`. */
-  readonly appVersion?: string
-  /** Another one is another run: delays and identities. A whole number; default 1. */
-  readonly seed?: number
-  /** One way from member to member, on average, in ms. Default 0.2. */
-  readonly latencyMs?: number
-  /** As in `openMember`; the defaults are those for a fast pair: 20, 100, 500 and 10,000 ms. */
-  readonly heartbeatMs?: number
-  readonly windowMs?: number
-  readonly hangAfterMs?: number
-  readonly deliverTimeoutMs?: number
-  /** As in `openMember`, with the same defaults. */
-  readonly inFlight?: number
-  readonly onLoss?: 'wait' | 'go'
-  readonly onSuspect?: 'retry' | 'skip' | 'halt'
-  readonly onStuckDeliver?: 'retry' | 'switch'
-  readonly reunion?: 'more-work' | 'halt'
-  readonly inDoubt?: Readonly<Record<string, InDoubtPolicy>>
-  readonly limits?: Partial<Limits>
-}
-
-/** A version of an application. */
-export interface Program<State> {
-  readonly app: SimulatedPairOptions<State>['app']
-  readonly appVersion: string
-}
-
-/* MERGED simulated-settings.ts:
- * What a simulated pair of a user's test is like: the options with their defaults, as the simulator
- * takes them. A fast pair on a quiet network; faults are what the test does to it.
- */
-
-/** Takes the application, the clock and whom to tell from elsewhere. */
-type Settings<State> = Omit<SimOptions<State>, 'app' | 'clock' | 'onFault' | 'onEvent'>
-
-/** From the end of a process, seen from the other side, to the verdict: what a kernel takes. */
-const detectMs = 0.5
-
-export function settingsOf<State>(options: SimulatedPairOptions<State>): Settings<State> {
+/** Validates the options and applies the defaults: a fast pair on a lossless network. */
+function settingsOf<State>(options: SimulatedPairOptions<State>): Settings<State> {
   const { seed = 1, latencyMs = 0.2, heartbeatMs = 20 } = options
   const { windowMs = 5 * heartbeatMs } = options
   const { hangAfterMs = Math.max(500, windowMs), deliverTimeoutMs = 10_000 } = options
   if (!Number.isSafeInteger(seed)) throw wrong('seed', 'must be a whole number', seed)
   const isTooShort = !(heartbeatMs >= 1 && windowMs >= 3 * heartbeatMs)
   if (isTooShort) throw wrong('windowMs', 'must be at least 3 × heartbeatMs', windowMs)
-  const isFar = !(latencyMs > 0 && latencyMs * 4 <= windowMs)
-  if (isFar)
+  const isBadLatency = !(latencyMs > 0 && latencyMs * 4 <= windowMs)
+  if (isBadLatency)
     throw wrong('latencyMs', 'must be above 0 and at most a quarter of windowMs', latencyMs)
-  const random = generator(seed)
+  const random = seededRandom(seed)
   const delay = () => millis(latencyMs * (0.5 + random()))
   const drift = { rate: 1, wallOffsetMs: 0 }
   return {
@@ -384,31 +412,32 @@ export function settingsOf<State>(options: SimulatedPairOptions<State>): Setting
   }
 }
 
-/** What is used of the application, apart from the rest of it. */
-export function programOf<State>(
+/** Validates `app` and keeps only the functions that the simulation calls. */
+function programOf<State>(
   app: SimulatedApp<State>,
 ):
   | Pick<PlainApp<State>, 'init' | 'process' | 'migrate'>
   | Pick<SharedApp<State>, 'state' | 'init' | 'process'> {
-  // As from JavaScript, where an arrow function that returns nothing is quickly written.
-  const isMade = typeof app?.init === 'function' || app?.state !== undefined
-  if (!isMade || typeof app.process !== 'function') {
+  // A JavaScript caller can easily pass a factory that returns nothing.
+  const hasState = typeof app?.init === 'function' || app?.state !== undefined
+  if (!hasState || typeof app.process !== 'function') {
     throw wrong('app', 'must be, or return, an object with init (or state) and process', app)
   }
   const { state, init } = app
-  const process: SimulatedApp<State>['process'] = (...given) => app.process(...given)
+  const process: SimulatedApp<State>['process'] = (...args) => app.process(...args)
   if (state === undefined) {
     const { migrate } = app
     return {
-      ...{ init: () => app.init(), process },
+      init: () => app.init(),
+      process,
       ...(migrate && { migrate: (state, from) => migrate.call(app, state, from) }),
     }
   }
-  return { state, process, ...(init && { init: (made: State) => init.call(app, made) }) }
+  return { state, process, ...(init && { init: (initial: State) => init.call(app, initial) }) }
 }
 
-/** The same numbers for the same seed, 0 ≤ number < 1 (mulberry32). */
-function generator(seed: number): () => number {
+/** A seeded generator of numbers in [0, 1) (mulberry32). */
+function seededRandom(seed: number): () => number {
   let state = Math.imul(seed, 0x9e37_79b1)
   return () => {
     state = (state + 0x6d2b_79f5) | 0

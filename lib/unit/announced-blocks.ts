@@ -1,45 +1,42 @@
 /**
- * Blocks of the event loop that were announced, as one: the beat thread knows only when the last of
- * them ends at the latest.
+ * Merges announced blocks of the event loop into the single deadline that the heartbeat thread
+ * knows.
  *
- * The library announces its own (a load taken or put in place), the user announces others; they may
- * lie inside each other, and each ends by itself.
+ * The library announces a block when it takes or installs a snapshot, and the application can
+ * announce its own. Blocks may overlap, and each ends independently.
  */
 
 import type { ClockPort } from '../ports/clock.js'
 
 export class AnnouncedBlocks {
   readonly #clock: ClockPort
-  /** The end of the last block, in milliseconds from now; 0: there is none. */
-  readonly #tell: (ms: number) => void
-  readonly #untils = new Set<{ readonly at: number }>()
+  /** Receives the milliseconds until the last block ends, or 0 if there is none. */
+  readonly #report: (ms: number) => void
+  readonly #deadlines = new Set<{ readonly at: number }>()
 
-  constructor(clock: ClockPort, tell: (ms: number) => void) {
+  constructor(clock: ClockPort, report: (ms: number) => void) {
     this.#clock = clock
-    this.#tell = tell
+    this.#report = report
   }
 
-  /**
-   * The event loop is about to stand still for at most `atMostMs`. Returns what ends it early; that
-   * may be called again.
-   */
-  announce(atMostMs: number): () => void {
-    const until = { at: this.#clock.now() + atMostMs }
-    this.#untils.add(until)
-    this.#say()
+  /** Announces a block of at most `maxMs`. Returns an idempotent function that ends it early. */
+  announce(maxMs: number): () => void {
+    const deadline = { at: this.#clock.now() + maxMs }
+    this.#deadlines.add(deadline)
+    this.#update()
     return () => {
-      if (this.#untils.delete(until)) this.#say()
+      if (this.#deadlines.delete(deadline)) this.#update()
     }
   }
 
-  #say(): void {
+  #update(): void {
     const now = this.#clock.now()
     let last: number = now
-    for (const until of this.#untils) {
-      // Over without having been ended: it was at most that long.
-      if (until.at <= now) this.#untils.delete(until)
-      else last = Math.max(last, until.at)
+    for (const deadline of this.#deadlines) {
+      // A block that was never ended expires at its deadline.
+      if (deadline.at <= now) this.#deadlines.delete(deadline)
+      else last = Math.max(last, deadline.at)
     }
-    this.#tell(last - now)
+    this.#report(last - now)
   }
 }

@@ -1,17 +1,17 @@
 /**
- * What is derived from the pair's name and secret for the beats.
+ * Keys and digests derived from the pair's name, secrets and settings. The labels are part of the
+ * protocol.
  *
- * Keys are per direction, so that no beat can be played back to its sender; freshness comes from
- * the echo of the receiver's incarnation and not from the key, so one key serves every session and
- * beats need no connection first. Without a secret (loopback only) the key keeps pairs apart,
- * nothing more.
+ * Each direction has its own heartbeat key, so a heartbeat cannot be reflected to its sender.
+ * Freshness comes from echoing the receiver's incarnation, so one key serves all sessions and
+ * heartbeats need no handshake. Without a secret (loopback only), the key merely separates pairs.
  */
 
 import { createHash, hkdfSync } from 'node:crypto'
 
 /**
- * Of each secret 32 bytes: the SipHash key of beats from a to b, then that of beats from b to a.
- * Without one, as of an empty secret.
+ * Returns 32 bytes per secret: the SipHash key for heartbeats from a to b, then the one from b to
+ * a. No secret is treated as one empty secret.
  */
 export function beatKeys(pair: string, secrets: readonly string[]): Uint8Array {
   const each = secrets.length === 0 ? [''] : secrets
@@ -19,17 +19,17 @@ export function beatKeys(pair: string, secrets: readonly string[]): Uint8Array {
   return Buffer.concat(keys.map((key) => new Uint8Array(key)))
 }
 
-/** 16 bytes: the key of the digests by which pages of a shared state are compared. */
+/** The 16-byte key of the digests that compare pages of a shared state. */
 export function regionKey(pair: string, secret: string | undefined): Uint8Array {
   return new Uint8Array(hkdfSync('sha256', secret ?? '', pair, 'hotpair region key 1', 16))
 }
 
-/** 64 bits that stand for the pair's name in each beat. */
+/** The 64-bit digest that identifies the pair in each heartbeat. */
 export function pairDigest(pair: string): bigint {
   return digest64(`hotpair pair ${pair}`)
 }
 
-/** 64 bits that stand for all settings that must match. */
+/** The 64-bit digest of the settings on which both members must agree. */
 export function settingsDigest(settings: Readonly<Record<string, string>>): bigint {
   return digest64(
     JSON.stringify(Object.entries(settings).sort(([one], [other]) => (one < other ? -1 : 1))),

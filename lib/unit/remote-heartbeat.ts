@@ -1,10 +1,10 @@
 /**
- * The beats of a member whose unit is a process of its own.
+ * The heartbeat of a member whose unit is a separate process.
  *
- * While the unit lives its beat thread sends them, and outlives this process. When the unit ends,
- * this process sends them itself, at once and under the same incarnation: the other member hears a
- * connection end, asks, and is answered, so no role changes. A new unit is started behind that, and
- * takes over again. The rules see one `BeatsPort` all the time.
+ * The unit sends the heartbeats, and can outlive the server. If the unit exits, the server at once
+ * sends them itself under the same incarnation: the peer sees a connection end, probes and gets an
+ * answer, so no role changes. The server then starts a new unit and moves the heartbeat back. The
+ * process that currently sends is the heartbeat's *place*. Callers see one `HeartbeatPort`.
  */
 
 import { NativeError, reasonOf } from '../api/errors.js'
@@ -15,207 +15,257 @@ import type { ClockPort, Timer } from '../ports/clock.js'
 import type { HeartbeatPort, MarksPort, PeerMarks } from '../ports/heartbeat.js'
 import { type Millis, millis } from '../util/branded.js'
 
+/** Exponential backoff for binding the ports while an exiting unit still holds them. */
+const minBindMs = 2
+const maxBindMs = 256
+/** Exponential backoff for restarting a lost unit. */
+const minRestartMs = 1_000
+const maxRestartMs = 30_000
+/** The time that a new unit is given to start listening. */
+const startupMs = 500
+
+/** More packets than the previous place can have sent since its sequence number was read. */
+const seqMargin = 1n << 32n
+
+/**
+ * The minimum time between watchdog checks. Long, so that a busy host does not look like a stall.
+ */
+const minCheckMs = 1_000
+/** The heartbeats that are due between two checks. */
+const heartbeatsPerCheck = 3
+/**
+ * Consecutive checks without a heartbeat after which the unit counts as stalled. One is not enough:
+ * the whole host may have been paused, with this process the first to resume.
+ */
+const maxSilentChecks = 2
+
+/** The state with which a new place starts. */
+export interface HeartbeatStart {
+  /** At least the sequence number of every packet sent before. */
+  readonly firstSeq: bigint
+  /**
+   * The peer's incarnation, or 0n if it was never heard or is lost. Without it, a new place would
+   * not detect the death of a peer that it has not yet heard.
+   */
+  readonly known: bigint
+}
+
+/** Opens the heartbeat in this process or in the unit, and manages the unit process. */
+export interface HeartbeatHosts {
+  here(start: HeartbeatStart): Heartbeat
+  atUnit(start: HeartbeatStart): Heartbeat
+  /** Starts a unit, which listens a little later. Calls `ended` if it cannot start, or exits. */
+  startUnit(ended: (reason: string) => void): void
+  /** Kills the stalled unit `pid` with SIGKILL. */
+  endUnit(pid: number): void
+}
+
 export interface RemoteHeartbeatOptions {
   readonly clock: ClockPort
   readonly heartbeatMs: number
   readonly places: HeartbeatHosts
-  /** The beats are sent by another process than before. */
+  /** The heartbeat has moved to `place`, or has to stay there. */
   readonly moved: (place: 'embedded' | 'process', reason: string) => void
   /**
-   * Nobody sends them for longer than a unit takes to end, or a unit stood still. Told once until
-   * somebody does.
+   * No heartbeats are being sent: the ports stayed bound for longer than a unit takes to exit, or
+   * the unit stalled. Called once per outage.
    */
   readonly stuck: (error: unknown) => void
-  /** There may be something new to see. */
+  /** The heartbeat state may have changed. */
   readonly ring: () => void
 }
 
-/** Between two tries while the unit that ends still holds a port, doubled up to the longest. */
-const firstBindMs = 2
-const longestBindMs = 256
-/** Until a lost unit is started again, and between tries, doubled up to the longest. */
-const firstRestartMs = 1_000
-const longestRestartMs = 30_000
-/** How long a unit that was started may take until it listens. */
-const startupMs = 500
+/** The state carried from one place to the next. */
+interface Carried {
+  readonly start: HeartbeatStart
+  /** The gate was still open when the previous place closed. */
+  readonly isOpen: boolean
+  readonly marks: Float64Array
+}
+
+interface UnitSample {
+  readonly pid: number
+  /** Increases with every heartbeat. */
+  readonly seq: bigint
+}
 
 export class RemoteHeartbeat implements HeartbeatPort {
   readonly #options: RemoteHeartbeatOptions
   readonly marks: MarksPort = {
-    beginEpoch: (epoch, lanes) => this.#at?.marks.beginEpoch(epoch, lanes),
-    begun: (channel, number) => this.#at?.marks.begun(channel, number),
-    sent: (channel, number) => this.#at?.marks.sent(channel, number),
-    end: () => this.#at?.marks.end(),
+    beginEpoch: (epoch, lanes) => this.#current?.marks.beginEpoch(epoch, lanes),
+    begun: (channel, number) => this.#current?.marks.begun(channel, number),
+    sent: (channel, number) => this.#current?.marks.sent(channel, number),
+    end: () => this.#current?.marks.end(),
   }
-  /** Undefined while a new unit could not be joined and the ports are not free again. */
-  #at: Heartbeat | undefined
-  #last: HeartbeatView
+  /** The current place. Undefined after a failed join, until the ports can be bound again. */
+  #current: Heartbeat | undefined
+  #previousView: HeartbeatView
   #peerMarks: PeerMarks | undefined
   #isAtUnit = true
   #isClosed = false
   #presence: Uint8Array | undefined
-  /** As the rules have it. */
+  /** The gate state and the armed epoch that the core last requested. */
   #wantsOpen = false
   #armed = 0n
-  /** Renounced natively where nobody looks any more. */
-  #renounced = 0n
-  readonly #hosts = new Map<number, string>()
-  readonly #watch: UnitWatch
-  /** What former places have shown. */
-  #renouncedBefore = 0n
+  /** An epoch from which a previous place stepped down, until `disarm` collects it. */
+  #uncollectedStepDown = 0n
+  readonly #peerHosts = new Map<number, string>()
+  readonly #watchdog: UnitWatchdog
+  /** The last step-down and the counters of previous places. */
+  #previousStepDown = 0n
   #statistics = noStatistics
   #lapses = 0
   #stalls = 0
   #retry: Timer | undefined
-  #bindMs = firstBindMs
-  #restartMs = firstRestartMs
+  #bindMs = minBindMs
+  #restartMs = minRestartMs
 
-  /** `current`: at the unit, which was joined. */
+  /** `current` is the heartbeat in the unit that the server has joined. */
   constructor(options: RemoteHeartbeatOptions, current: Heartbeat) {
     this.#options = options
-    this.#at = current
-    this.#last = current.view()
+    this.#current = current
+    this.#previousView = current.view()
     const { clock, heartbeatMs } = options
-    const still = (pid: number, forMs: number) => this.#endStill(pid, forMs)
-    this.#watch = new UnitWatch(clock, heartbeatMs, () => this.#pulse(), still)
+    const onStall = (pid: number, forMs: number) => this.#killStalledUnit(pid, forMs)
+    this.#watchdog = new UnitWatchdog(clock, heartbeatMs, () => this.#sampleUnit(), onStall)
   }
 
-  /** The doorbell of the present place has rung. */
+  /** Handles a notification from the current place. */
   rung(): void {
-    const isLost = this.#isAtUnit && this.#at?.isLost() === true
+    const isLost = this.#isAtUnit && this.#current?.isLost() === true
     if (isLost && !this.#isClosed && this.#retry === undefined) this.#fallBack()
     this.#options.ring()
   }
 
   view(): HeartbeatView {
-    const view = this.#seen(this.#at?.view() ?? this.#last)
+    const view = this.#merged(this.#current?.view() ?? this.#previousView)
     return {
       ...view,
-      renouncedNatively: view.renouncedNatively || this.#renouncedBefore,
+      renouncedNatively: view.renouncedNatively || this.#previousStepDown,
       gateLapses: view.gateLapses + this.#lapses,
       stallCount: view.stallCount + this.#stalls,
     }
   }
 
-  #seen(view: HeartbeatView): HeartbeatView {
-    return stillKnown(view, this.#last)
+  #merged(view: HeartbeatView): HeartbeatView {
+    return mergeViews(view, this.#previousView)
   }
 
-  /** 0 while this process sends the beats. */
+  /** 0 while this process sends the heartbeats. */
   get unitPid(): number {
-    return this.#isAtUnit ? (this.#at?.unitPid ?? 0) : 0
+    return this.#isAtUnit ? (this.#current?.unitPid ?? 0) : 0
   }
 
-  /** The server before this one hung, and the unit has killed it. */
+  /** True if the unit killed the previous server because it hung. */
   get hasKilledFormer(): boolean {
-    return this.#isAtUnit && this.#at?.hasKilledFormer === true
+    return this.#isAtUnit && this.#current?.hasKilledFormer === true
   }
 
   peerMarks(): PeerMarks | undefined {
-    return this.#at?.peerMarks() ?? this.#peerMarks
+    return this.#current?.peerMarks() ?? this.#peerMarks
   }
 
   announce(presence: Uint8Array): void {
     this.#presence = presence
-    this.#at?.announce(presence)
+    this.#current?.announce(presence)
   }
 
   probe(): void {
-    this.#at?.probe()
+    this.#current?.probe()
   }
 
   setPeerHost(link: number, host: string): void {
-    this.#hosts.set(link, host)
-    this.#at?.setPeerHost(link, host)
+    this.#peerHosts.set(link, host)
+    this.#current?.setPeerHost(link, host)
   }
 
   openGate(): void {
     this.#wantsOpen = true
-    this.#at?.openGate()
+    this.#current?.openGate()
   }
 
   closeGate(): void {
     this.#wantsOpen = false
-    this.#at?.closeGate()
+    this.#current?.closeGate()
   }
 
   isGateOpen(): boolean {
-    return this.#at?.isGateOpen() ?? false
+    return this.#current?.isGateOpen() ?? false
   }
 
   arm(epoch: bigint): void {
     this.#armed = epoch
-    this.#at?.arm(epoch)
+    this.#current?.arm(epoch)
   }
 
   disarm(): bigint {
     this.#armed = 0n
-    const renounced = this.#renounced
-    this.#renounced = 0n
-    const now = this.#at?.disarm() ?? 0n
-    return now === 0n ? renounced : now
+    const steppedDown = this.#uncollectedStepDown
+    this.#uncollectedStepDown = 0n
+    const now = this.#current?.disarm() ?? 0n
+    return now === 0n ? steppedDown : now
   }
 
   announceBlock(ms: number): void {
-    this.#at?.announceBlock(ms)
+    this.#current?.announceBlock(ms)
   }
 
   markFrame(frameNo: number): void {
-    this.#at?.markFrame(frameNo)
+    this.#current?.markFrame(frameNo)
   }
 
-  /** Of all places together, so that a later look never shows less than an earlier one. */
+  /** Summed over all places, so that no counter ever decreases. */
   statistics(since?: BeatStatistics): BeatStatistics {
-    const present = this.#at?.statistics() ?? noStatistics
+    const present = this.#current?.statistics() ?? noStatistics
     const all = together(this.#statistics, present)
     return since === undefined ? all : between(since, all)
   }
 
   close(): void {
     this.#isClosed = true
-    this.#watch.close()
+    this.#watchdog.close()
     this.#retry?.clear()
-    this.#at?.close()
+    this.#current?.close()
   }
 
-  /** Of a unit that has something to send: while the member opens, it has not. */
-  #pulse(): Pulse | undefined {
-    const at = this.#at
-    if (this.unitPid === 0 || at === undefined || at.isLost()) return undefined
+  /** Undefined unless a unit should be sending, which it does not before the first `announce`. */
+  #sampleUnit(): UnitSample | undefined {
+    const current = this.#current
+    if (this.unitPid === 0 || current === undefined || current.isLost()) return undefined
     if (this.#presence === undefined) return undefined
-    return { pid: this.unitPid, seq: at.view().ownSeq }
+    return { pid: this.unitPid, seq: current.view().ownSeq }
   }
 
-  /** Its end brings the beats here, as any. */
-  #endStill(pid: number, forMs: number): void {
+  /** Kills a stalled unit. Its exit then moves the heartbeat here, like any other exit. */
+  #killStalledUnit(pid: number, forMs: number): void {
     const { places, stuck } = this.#options
-    const why = `the unit, process ${pid}, has sent no beat for ${forMs} ms, and was killed`
+    const reason = `the unit, process ${pid}, sent no heartbeat for ${forMs} ms and was killed`
     places.endUnit(pid)
-    stuck(new NativeError('ERR_HOTPAIR_UNIT', why))
+    stuck(new NativeError('ERR_HOTPAIR_UNIT', reason))
   }
 
-  /** The unit has ended: its ports are free now, or will be when it is wholly gone. */
+  /** Moves the heartbeat here. The unit's ports are free now, or will be once it has exited. */
   #fallBack(): void {
-    const former = this.#at
-    if (former === undefined) return
+    const previous = this.#current
+    if (previous === undefined) return
     this.#openHere(
-      () => this.#options.places.here(startAfter(this.#seen(former.view()))),
-      // Until then its gate goes on by its own time.
-      () => this.#leave(former),
-      'the unit has ended, or the connection to it',
+      () => this.#options.places.here(startAfter(this.#merged(previous.view()))),
+      // Leave only once the ports are bound. Until then the old gate runs to its deadline.
+      () => this.#leave(previous),
+      'the unit has exited or its connection has closed',
     )
   }
 
   #restart(): void {
     const { clock, places, moved } = this.#options
     this.#retry = clock.setTimer(millis(this.#restartMs), () => {
-      this.#restartMs = Math.min(2 * this.#restartMs, longestRestartMs)
+      this.#restartMs = Math.min(2 * this.#restartMs, maxRestartMs)
       let failure: string | undefined
-      places.startUnit((why) => {
-        failure = why
+      places.startUnit((reason) => {
+        failure = reason
       })
       this.#retry = clock.setTimer(millis(startupMs), () => {
-        if (failure === undefined) return this.#return()
+        if (failure === undefined) return this.#moveToUnit()
         // Keep the ports: without free descriptors they could not be opened again.
         this.#restart()
         moved('embedded', `no unit could be started: ${failure}`)
@@ -223,134 +273,97 @@ export class RemoteHeartbeat implements HeartbeatPort {
     })
   }
 
-  /** To the new unit: it binds the ports that this process holds, so those are let go first. */
-  #return(): void {
+  /** Moves the heartbeat to the new unit, first releasing the ports that it has to bind. */
+  #moveToUnit(): void {
     const { clock, places, moved, ring } = this.#options
     this.#retry = undefined
-    if (this.#at === undefined) return
+    if (this.#current === undefined) return
     const leftAt = clock.now()
-    const carried = this.#leave(this.#at)
-    this.#at = undefined
-    // The gate that was left was open for a beat longer at least: the window has three of them, one
-    // was its margin, and its last beat was younger than one. Later it would have lapsed.
-    const take = () => ({
+    const carried = this.#leave(this.#current)
+    this.#current = undefined
+    // The old gate had at least one interval left: a window has three or more, one is the margin,
+    // and the last heartbeat was less than one ago. After a slower move it counts as expired.
+    const carry = () => ({
       ...carried,
       isOpen: carried.isOpen && clock.now() - leftAt < this.#options.heartbeatMs,
     })
     try {
-      this.#arrive(places.atUnit(carried.start), take)
+      this.#arrive(places.atUnit(carried.start), carry)
       this.#isAtUnit = true
-      this.#restartMs = firstRestartMs
+      this.#restartMs = minRestartMs
       moved('process', 'a new unit was started')
     } catch (error) {
-      const why = `no unit could be joined: ${reasonOf(error)}`
-      this.#openHere(() => places.here(carried.start), take, why)
+      const reason = `no unit could be joined: ${reasonOf(error)}`
+      this.#openHere(() => places.here(carried.start), carry, reason)
     }
     ring()
   }
 
-  /** This process sends the beats, as soon as it can have the ports. */
-  #openHere(open: () => Heartbeat, take: () => Carried, why: string): void {
+  /** Moves the heartbeat into this process, retrying until the ports can be bound. */
+  #openHere(open: () => Heartbeat, carry: () => Carried, reason: string): void {
     const { clock, moved, ring, stuck } = this.#options
     this.#retry = undefined
     let opened: Heartbeat
     try {
       opened = open()
     } catch (error) {
-      if (this.#bindMs === longestBindMs) stuck(error)
-      const wait = millis(Math.min(this.#bindMs, longestBindMs))
+      if (this.#bindMs === maxBindMs) stuck(error)
+      const wait = millis(Math.min(this.#bindMs, maxBindMs))
       this.#bindMs *= 2
-      this.#retry = clock.setTimer(wait, () => this.#openHere(open, take, why))
+      this.#retry = clock.setTimer(wait, () => this.#openHere(open, carry, reason))
       return
     }
-    this.#bindMs = firstBindMs
+    this.#bindMs = minBindMs
     this.#isAtUnit = false
-    this.#arrive(opened, take)
-    moved('embedded', why)
+    this.#arrive(opened, carry)
+    moved('embedded', reason)
     this.#restart()
     ring()
   }
 
-  /** Ends the beats at a place; returns what goes along to the next. */
-  #leave(former: Heartbeat): Carried {
-    const view = this.#seen(former.view())
-    const isOpen = former.isGateOpen()
-    const renounced = former.disarm()
-    if (renounced !== 0n) this.#renounced = renounced
-    if (view.renouncedNatively !== 0n) this.#renouncedBefore = view.renouncedNatively
+  /** Closes the heartbeat at `previous` and returns the state to carry to the next place. */
+  #leave(previous: Heartbeat): Carried {
+    const view = this.#merged(previous.view())
+    const isOpen = previous.isGateOpen()
+    const steppedDown = previous.disarm()
+    if (steppedDown !== 0n) this.#uncollectedStepDown = steppedDown
+    if (view.renouncedNatively !== 0n) this.#previousStepDown = view.renouncedNatively
     this.#lapses += view.gateLapses
     this.#stalls += view.stallCount
-    this.#last = { ...view, gateLapses: 0, stallCount: 0, renouncedNatively: 0n }
-    this.#peerMarks = former.peerMarks() ?? this.#peerMarks
-    const marks = former.marks.copy()
-    former.close()
-    // Those that it had at its end.
-    this.#statistics = together(this.#statistics, former.statistics())
+    this.#previousView = { ...view, gateLapses: 0, stallCount: 0, renouncedNatively: 0n }
+    this.#peerMarks = previous.peerMarks() ?? this.#peerMarks
+    const marks = previous.marks.copy()
+    previous.close()
+    // Read after `close`, so that these are the final figures.
+    this.#statistics = together(this.#statistics, previous.statistics())
     return { start: startAfter(view), isOpen, marks }
   }
 
-  /** Goes on at `next` from where the former place stood. */
-  #arrive(next: Heartbeat, take: () => Carried): void {
-    const { isOpen, marks } = take()
-    this.#at = next
+  /** Continues at `next` with the state of the previous place. */
+  #arrive(next: Heartbeat, carry: () => Carried): void {
+    const { isOpen, marks } = carry()
+    this.#current = next
     next.marks.restore(marks)
-    for (const [link, host] of this.#hosts) next.setPeerHost(link, host)
+    for (const [link, host] of this.#peerHosts) next.setPeerHost(link, host)
     if (this.#presence) next.announce(this.#presence)
     if (this.#wantsOpen && isOpen) next.openGate()
-    // It has expired while nobody beat: as after any stall the rules must know.
+    // The gate expired during the move. The core must learn of that, as of any stall.
     else if (this.#wantsOpen) this.#lapses += 1
-    if (this.#renounced === 0n) next.arm(this.#armed)
+    if (this.#uncollectedStepDown === 0n) next.arm(this.#armed)
   }
 }
 
-/* MERGED beats-places.ts:
- * Where the beats of a member may be sent from, and what goes along from one place to the next.
- *
- * A place begins without having heard anything. Were the other member unknown to it as well, its
- * death in that moment would never be missed; so it is told whom to listen for, and until it has
- * heard somebody the rules are shown what was known before.
- */
-
-/** What the beats at a place begin with. */
-export interface HeartbeatStart {
-  /** No packet that was sent before has a higher number. */
-  readonly firstSeq: bigint
-  /** The other's incarnation, if it was heard at the former place and not found lost; else 0n. */
-  readonly known: bigint
-}
-
-/** Opens the beats. */
-export interface HeartbeatHosts {
-  here(start: HeartbeatStart): Heartbeat
-  atUnit(start: HeartbeatStart): Heartbeat
-  /** Starts a unit, which listens a little later. Calls `ended` if it cannot start, or exits. */
-  startUnit(ended: (why: string) => void): void
-  /** Ends the unit `pid`, which is there and stands still, by SIGKILL. */
-  endUnit(pid: number): void
-}
-
-/** What goes along from one place to the next. */
-export interface Carried {
-  readonly start: HeartbeatStart
-  /** The gate was open to the last. */
-  readonly isOpen: boolean
-  readonly marks: Float64Array
-}
-
-/** More packets than may have left since their number was read. */
-const seqMargin = 1n << 32n
-
-/** How the place goes on that comes after one which has shown `view` last. */
-export function startAfter({ ownSeq, peerIncarnation, verdict }: HeartbeatView): HeartbeatStart {
+/** The starting state for the successor of a place with the given last view. */
+function startAfter({ ownSeq, peerIncarnation, verdict }: HeartbeatView): HeartbeatStart {
   const isLost = verdict === 'process-gone' || verdict === 'unreachable'
   return { firstSeq: ownSeq + seqMargin, known: isLost ? 0n : peerIncarnation }
 }
 
 /**
- * What a place shows, with what the place before had shown `last` of the other member as long as
- * nothing was heard here; what is found here counts at once.
+ * Until the current place has heard the peer, fills in what the previous place knew (`last`). A
+ * verdict reached at the current place takes precedence.
  */
-export function stillKnown(view: HeartbeatView, last: HeartbeatView): HeartbeatView {
+function mergeViews(view: HeartbeatView, last: HeartbeatView): HeartbeatView {
   if (view.heardAtMs > 0 || last.heardAtMs === 0) return view
   const found = view.verdict === 'none' ? last : view
   return {
@@ -369,72 +382,55 @@ export function stillKnown(view: HeartbeatView, last: HeartbeatView): HeartbeatV
   }
 }
 
-/* MERGED unit-watch.ts:
- * Sees whether the unit of a living server still sends beats.
- *
- * One that is stopped by a signal, frozen or stuck keeps its connection and its ports, so nothing
- * else tells of it. Its gate has shut by itself and the other member rules, but this server would
- * hear of neither, and stay a primary that can say nothing.
- */
-
-/** The least time between two looks: four of them and a beat thread that only waits its turn. */
-const leastLookMs = 1_000
-/** Beats that are due between two looks. */
-const beatsALook = 3
 /**
- * Looks in a row that find no new beat. After one alone the whole host may have stood still, and
- * this process be the first to wake.
+ * Detects a unit that is alive but sends no heartbeats.
+ *
+ * A stopped, frozen or stuck unit keeps its connection and ports, so nothing else reveals it. Its
+ * gate expires and the peer takes over, but this server would learn of neither and remain a primary
+ * that cannot send.
  */
-const quietLooks = 2
-
-export interface Pulse {
-  readonly pid: number
-  /** Grows with every beat. */
-  readonly seq: bigint
-}
-
-export class UnitWatch {
+class UnitWatchdog {
   readonly #clock: ClockPort
   readonly #everyMs: Millis
-  readonly #feel: () => Pulse | undefined
-  readonly #still: (pid: number, forMs: number) => void
+  readonly #sample: () => UnitSample | undefined
+  readonly #onStall: (pid: number, forMs: number) => void
   #timer: Timer | undefined
-  #last: Pulse | undefined
-  #quiet = 0
+  #last: UnitSample | undefined
+  #silentChecks = 0
 
-  /** `feel`: of the unit that should beat now, if there is one. `still`: it does not. */
+  /** `sample` reads the unit that should be sending, if any. `onStall` reports that it is not. */
   constructor(
     clock: ClockPort,
     heartbeatMs: number,
-    feel: () => Pulse | undefined,
-    still: (pid: number, forMs: number) => void,
+    sample: () => UnitSample | undefined,
+    onStall: (pid: number, forMs: number) => void,
   ) {
     this.#clock = clock
-    this.#everyMs = millis(Math.max(leastLookMs, beatsALook * heartbeatMs))
-    this.#feel = feel
-    this.#still = still
-    this.#wait()
+    this.#everyMs = millis(Math.max(minCheckMs, heartbeatsPerCheck * heartbeatMs))
+    this.#sample = sample
+    this.#onStall = onStall
+    this.#schedule()
   }
 
   close(): void {
     this.#timer?.clear()
   }
 
-  #wait(): void {
+  #schedule(): void {
     this.#timer = this.#clock.setTimer(this.#everyMs, () => {
-      this.#look()
-      this.#wait()
+      this.#check()
+      this.#schedule()
     })
   }
 
-  #look(): void {
+  #check(): void {
     const last = this.#last
-    const pulse = this.#feel()
-    this.#last = pulse
-    const isQuiet = pulse !== undefined && pulse.pid === last?.pid && pulse.seq === last.seq
-    this.#quiet = isQuiet ? this.#quiet + 1 : 0
-    if (!isQuiet || this.#quiet < quietLooks) return
-    this.#quiet = 0
-    this.#still(pulse.pid, quietLooks * this.#everyMs)
+    const current = this.#sample()
+    this.#last = current
+    const isSilent = current !== undefined && current.pid === last?.pid && current.seq === last.seq
+    this.#silentChecks = isSilent ? this.#silentChecks + 1 : 0
+    if (!isSilent || this.#silentChecks < maxSilentChecks) return
+    this.#silentChecks = 0
+    this.#onStall(current.pid, maxSilentChecks * this.#everyMs)
   }
 }

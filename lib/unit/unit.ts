@@ -1,10 +1,9 @@
 /**
- * The system unit inside the server's process: it turns what the beat thread finds into events of
- * the rules.
+ * The server's side of the unit: turns the heartbeat thread's state into inputs for the core.
  *
- * The beat thread judges, this reads: after each ring of the doorbell one look at the board, and
- * whatever is new becomes `stalled`, `fenced`, `hung`, `heard` or `found`: a member that stood
- * still must distrust before it believes what it hears. It decides nothing about roles.
+ * After each notification it reads that state once and posts what has changed. The member's own
+ * `stalled` and `fenced` come before anything about the peer, because a member that has stalled
+ * must know so before it acts on a heartbeat. The unit decides no roles.
  */
 
 import type { CoreInput } from '../core/event.js'
@@ -15,187 +14,189 @@ import type { UnitPort, UntimedEvent } from '../ports/runtime.js'
 import { type Epoch, epochOf, incarnationOf, millis } from '../util/branded.js'
 import { decodePresence, encodePresence } from '../wire/presence.js'
 
-/** As `peerVouchAgeMs`: the peer crashed inside `peerInFrame` (`kCrashAgeMs` in the addon). */
+/** The `peerLoopStallMs` that reports a crash inside `peerInFrame` (`kCrashAgeMs` in the addon). */
 export const crashAgeMs: number = 2 ** 32 - 1
 
 export interface UnitOptions {
   readonly clock: ClockPort
   readonly heartbeatMs: number
-  readonly post: (happening: CoreInput) => void
+  readonly post: (input: CoreInput) => void
   readonly emit: (event: UntimedEvent) => void
-  /** The other member was heard: a data link may be had now. */
+  /** The peer was heard, so a data link may be possible now. */
   readonly peerHeard: () => void
-  /** The other's server has died, and its unit has told what it had sent: before the finding. */
+  /** Receives the delivery marks of the peer's dead server, before the verdict is posted. */
   readonly lastWords?: (marks: PeerMarks) => void
 }
 
 export class Unit implements UnitPort {
   readonly #options: UnitOptions
-  readonly #beats: HeartbeatPort
-  #seen: HeartbeatState | undefined
-  /** What was posted of the other member last. */
+  readonly #heartbeat: HeartbeatPort
+  #lastView: HeartbeatState | undefined
+  /** The peer incarnation and verdict that were last posted to the core. */
   #posted: { readonly incarnation: bigint; readonly verdict: HeartbeatState['verdict'] } | undefined
   /** The frame that was posted with the last `hung`. */
-  #hungIn = 0
+  #hungInFrame = 0
   #presence: Uint8Array | undefined
   #answered = 0n
-  #watching: Timer | undefined
-  #hasToldTwin = false
+  #pollTimer: Timer | undefined
+  #hasReportedDuplicate = false
 
-  constructor(beats: HeartbeatPort, options: UnitOptions) {
-    this.#beats = beats
+  constructor(heartbeat: HeartbeatPort, options: UnitOptions) {
+    this.#heartbeat = heartbeat
     this.#options = options
   }
 
   announce(presence: Presence): void {
-    this.#beats.announce(encodePresence(presence))
+    this.#heartbeat.announce(encodePresence(presence))
   }
 
   openGate(): void {
-    this.#beats.openGate()
+    this.#heartbeat.openGate()
   }
 
   closeGate(): void {
-    this.#beats.closeGate()
+    this.#heartbeat.closeGate()
   }
 
   arm(epoch: Epoch): void {
-    this.#beats.arm(BigInt(epoch))
+    this.#heartbeat.arm(BigInt(epoch))
   }
 
   disarm(): Epoch {
-    return epochOf(Number(this.#beats.disarm()))
+    return epochOf(Number(this.#heartbeat.disarm()))
   }
 
   isGateOpen(): boolean {
-    return this.#beats.isGateOpen()
+    return this.#heartbeat.isGateOpen()
   }
 
-  /** The data link ended, or something else says that the other may be gone: look now. */
+  /** Checks at once whether the peer is gone, for example after the data link has ended. */
   probe(): void {
-    this.#beats.probe()
+    this.#heartbeat.probe()
   }
 
-  /** The other member's name of link `link` was resolved anew. */
+  /** Updates the peer's address on heartbeat link `link` after a DNS change. */
   setPeerHost(link: number, host: string): void {
-    this.#beats.setPeerHost(link, host)
+    this.#heartbeat.setPeerHost(link, host)
   }
 
+  /** Polls four times per heartbeat interval while the core waits for the peer's reply. */
   watch(isAwaitingAnswer: boolean): void {
-    if (isAwaitingAnswer === (this.#watching !== undefined)) return
-    this.#watching?.clear()
-    this.#watching = undefined
-    if (isAwaitingAnswer) this.#watchOnce()
+    if (isAwaitingAnswer === (this.#pollTimer !== undefined)) return
+    this.#pollTimer?.clear()
+    this.#pollTimer = undefined
+    if (isAwaitingAnswer) this.#schedulePoll()
   }
 
-  /** The doorbell rang. */
+  /** Reads the heartbeat thread's state and posts the changes. */
   look(): void {
-    const view = this.#beats.view()
-    const before = this.#seen
-    this.#seen = view
+    const view = this.#heartbeat.view()
+    const before = this.#lastView
+    this.#lastView = view
     const stalls = view.stallCount + view.gateLapses
     if (before !== undefined && stalls > before.stallCount + before.gateLapses) {
-      // The next own beat is the first that is certainly younger than the stall.
+      // The next heartbeat is the first that is certain to be sent after the stall.
       this.#options.post({ type: 'stalled', seq: view.ownSeq + 1n })
     }
     const { renouncedNatively } = view
     if (renouncedNatively !== (before?.renouncedNatively ?? 0n)) {
       this.#options.post({ type: 'fenced', epoch: epochOf(Number(renouncedNatively)) })
     }
-    if (view.sameMember > (before?.sameMember ?? 0)) this.#tellTwin()
-    if (view.peerIncarnation !== 0n) this.#lookAtPeer(view)
+    if (view.sameMember > (before?.sameMember ?? 0)) this.#reportDuplicate()
+    if (view.peerIncarnation !== 0n) this.#checkPeer(view)
   }
 
   close(): void {
     this.watch(false)
-    this.#beats.close()
+    this.#heartbeat.close()
   }
 
-  #watchOnce(): void {
+  #schedulePoll(): void {
     const { clock, heartbeatMs } = this.#options
-    this.#watching = clock.setTimer(millis(heartbeatMs / 4), () => {
-      this.#watchOnce()
+    this.#pollTimer = clock.setTimer(millis(heartbeatMs / 4), () => {
+      this.#schedulePoll()
       this.look()
     })
   }
 
-  #lookAtPeer(view: HeartbeatState): void {
-    const { post, emit: tell, peerHeard } = this.#options
+  #checkPeer(view: HeartbeatState): void {
+    const { post, emit, peerHeard } = this.#options
     const incarnation = incarnationOf(view.peerIncarnation)
-    const isAnother = this.#posted?.incarnation !== view.peerIncarnation
+    const isNewPeer = this.#posted?.incarnation !== view.peerIncarnation
     const wasLost = isLost(this.#posted?.verdict)
     const isBack = wasLost && !isLost(view.verdict)
-    // The unit of a dead server answers a new place of the beats too: that brings nobody back.
-    const isAwaited = this.#watching !== undefined && this.#posted?.verdict !== 'process-gone'
+    // A dead server's unit also answers after this member's heartbeat has moved to another process.
+    // That answer must not revive the peer.
+    const isAwaited = this.#pollTimer !== undefined && this.#posted?.verdict !== 'process-gone'
     const isAnswered = isAwaited && view.answeredSeq > this.#answered
-    if (isAnother) this.#hasToldTwin = false
+    if (isNewPeer) this.#hasReportedDuplicate = false
     const isGone = view.verdict === 'process-gone' && this.#posted?.verdict !== 'process-gone'
-    // Heard before this look, a newborn is what tells of the end of the one that was known.
-    if (isAnother) this.#tellLastWords(this.#posted?.incarnation)
-    if (isGone) this.#tellLastWords(view.peerIncarnation)
-    // How a loop hung that is heard to have renounced is known before that is heard.
-    if (!isAnother && !wasLost) this.#lookAtLoop(view)
-    if (isAnother || isBack || isAnswered || !isSame(view.presence, this.#presence)) {
+    // If the peer restarted between two polls, its new incarnation is the only sign of its death.
+    if (isNewPeer) this.#reportFinalMarks(this.#posted?.incarnation)
+    if (isGone) this.#reportFinalMarks(view.peerIncarnation)
+    // Post a hang before the step-down that it caused, so that the core knows the suspect frame.
+    if (!isNewPeer && !wasLost) this.#checkPeerLoop(view)
+    if (isNewPeer || isBack || isAnswered || !isSame(view.presence, this.#presence)) {
       const presence = decodePresence(view.presence)
       this.#presence = view.presence
       this.#answered = view.answeredSeq
-      const isHung = !isAnother && this.#posted?.verdict === 'hung'
+      const isHung = !isNewPeer && this.#posted?.verdict === 'hung'
       this.#posted = { incarnation: view.peerIncarnation, verdict: isHung ? 'hung' : 'none' }
-      if (isBack && !isAnother) tell({ type: 'verdict', verdict: 'alive', silenceMs: 0 })
+      if (isBack && !isNewPeer) emit({ type: 'verdict', verdict: 'alive', silenceMs: 0 })
       if (presence) post({ type: 'heard', incarnation, presence, answered: view.answeredSeq })
       peerHeard()
     }
-    if (!isLost(view.verdict)) return this.#lookAtLoop(view)
+    if (!isLost(view.verdict)) return this.#checkPeerLoop(view)
     if (this.#posted?.verdict === view.verdict) return
     this.#posted = { incarnation: view.peerIncarnation, verdict: view.verdict }
     const silenceMs = Math.max(0, view.verdictAtMs - view.heardAtMs)
-    tell({ type: 'verdict', verdict: view.verdict, silenceMs })
+    emit({ type: 'verdict', verdict: view.verdict, silenceMs })
     post({ type: 'found', incarnation, verdict: view.verdict })
   }
 
-  /** Of the incarnation that has ended. */
-  #tellLastWords(ended: bigint | undefined): void {
-    const marks = this.#beats.peerMarks()
+  /** Reports the delivery marks of the incarnation `ended`, if its unit sent any. */
+  #reportFinalMarks(ended: bigint | undefined): void {
+    const marks = this.#heartbeat.peerMarks()
     if (marks !== undefined && marks.incarnation === ended) this.#options.lastWords?.(marks)
   }
 
-  /** How the event loop of a member does that is heard. */
-  #lookAtLoop(view: HeartbeatState): void {
-    const { post, emit: tell } = this.#options
+  /** Posts hangs, crashes and recoveries of the peer's event loop. */
+  #checkPeerLoop(view: HeartbeatState): void {
+    const { post, emit } = this.#options
     const incarnation = incarnationOf(view.peerIncarnation)
     const wasHung = this.#posted?.verdict === 'hung'
     const frameNo = view.peerInFrame
     // The process may be gone already when its crash report is read.
     const hasCrashed = view.peerLoopStallMs === crashAgeMs
     if (view.verdict === 'hung' || hasCrashed) {
-      if (wasHung && frameNo === this.#hungIn) return
+      if (wasHung && frameNo === this.#hungInFrame) return
       this.#posted = { incarnation: view.peerIncarnation, verdict: 'hung' }
-      this.#hungIn = frameNo
+      this.#hungInFrame = frameNo
       if (!wasHung && !hasCrashed)
-        tell({ type: 'verdict', verdict: 'hung', silenceMs: view.peerLoopStallMs })
+        emit({ type: 'verdict', verdict: 'hung', silenceMs: view.peerLoopStallMs })
       return post({ type: 'hung', incarnation, frameNo })
     }
     if (view.verdict !== 'none' || !wasHung) return
     this.#posted = { incarnation: view.peerIncarnation, verdict: 'none' }
-    tell({ type: 'verdict', verdict: 'alive', silenceMs: 0 })
+    emit({ type: 'verdict', verdict: 'alive', silenceMs: 0 })
     post({ type: 'vouched', incarnation })
   }
 
-  /** Once until another incarnation of the peer is heard: a twin beats on and on. */
-  #tellTwin(): void {
-    if (this.#hasToldTwin) return
-    this.#hasToldTwin = true
+  /** Reported once per peer incarnation, because the duplicate keeps sending. */
+  #reportDuplicate(): void {
+    if (this.#hasReportedDuplicate) return
+    this.#hasReportedDuplicate = true
     this.#options.emit({
       type: 'refused',
       code: 'ERR_HOTPAIR_PEER_MEMBER',
       message:
-        'two processes beat under the same member name; give each side its own, a and b, and start each once',
+        'two processes send heartbeats under the same member name; run one as a and one as b',
       address: 'heartbeat',
     })
   }
 }
 
-/** Nothing is heard of the other member any more. */
+/** True if the verdict means that the peer is no longer heard. */
 function isLost(
   verdict: HeartbeatState['verdict'] | undefined,
 ): verdict is 'process-gone' | 'unreachable' {

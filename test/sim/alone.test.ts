@@ -1,13 +1,13 @@
 /**
- * A primary that rules alone answers an input at once, and its bytes are its sender's again: what a
- * mirror is sent of it later must be what was taken in.
+ * A solo primary accepts an input at once, after which the sender may reuse its buffer. A follower
+ * must still receive the original bytes.
  */
 
 import t from 'tap'
 import { Play } from './play.js'
 
-t.test('a sender may reuse its buffer while another member loads', async (t) => {
-  // So large that the load takes some milliseconds, in which frames have to wait.
+t.test('a sender may reuse its buffer during a state transfer', async (t) => {
+  // Large enough that the transfer takes several milliseconds, during which frames queue up.
   const filler = 'x'.repeat(4_000_000)
   for (let seed = 1; seed <= 5; seed += 1) {
     const play = new Play<{ taken: string[] }>({
@@ -36,8 +36,8 @@ t.test('a sender may reuse its buffer while another member loads', async (t) => 
     }
     await play.run(50)
     const [first, second] = pair.members
-    t.ok(pair.isPaired, `seed ${seed}: whole`)
+    t.ok(pair.isPaired, `seed ${seed}: recovered`)
     t.strictSame(play.state(second), play.state(first), `seed ${seed}: both have read the same`)
-    t.same(play.faults, [], `seed ${seed}: nothing had to be mended`)
+    t.same(play.faults, [], `seed ${seed}: no repair was needed`)
   }
 })

@@ -1,11 +1,10 @@
 /**
- * An arbiter on a simulated network: it is slow, cannot be reached by a member, loses answers, and
- * does late what it was asked for and everybody has given up.
+ * An arbiter on a simulated network. It can be slow or unreachable, lose replies, and apply a
+ * request after its client has timed out.
  *
- * What it keeps is the reference's; a request and its answer travel apart, and a client that has
- * heard nothing for `timeoutMs` says that the outcome is not known. Who watches looks as the
- * clients of `lib/arbiter` do, every half time-out; a witness tells of changes besides, an etcd
- * does not.
+ * `ReferenceArbiter` holds the record. Requests and replies travel separately, and a client without
+ * a reply after `timeoutMs` reports an unknown outcome. Watchers poll every half timeout, like the
+ * clients in `lib/arbiter`. A witness also pushes changes; etcd does not.
  */
 
 import { ClosedError, PairError } from '#lib/api/errors.js'
@@ -29,7 +28,7 @@ export interface SimArbiterOptions {
   readonly delay: () => Millis
   readonly timeoutMs: number
   /** Whether who watches is told of a change when it is made. */
-  readonly tellsChanges: boolean
+  readonly pushesChanges: boolean
 }
 
 /** How the arbiter's network does to one member. */
@@ -124,26 +123,26 @@ export class SimArbiter {
     })
   }
 
-  #watch(way: Way, listener: (sight: ArbiterNotice) => void): () => void {
-    const { clock, delay, timeoutMs, tellsChanges } = this.#options
-    let told: { readonly is: ArbiterRecord | undefined } | undefined
+  #watch(way: Way, listener: (notice: ArbiterNotice) => void): () => void {
+    const { clock, delay, timeoutMs, pushesChanges } = this.#options
+    let last: { readonly is: ArbiterRecord | undefined } | undefined
     let isOver = false
-    const tell = (record: ArbiterRecord | undefined) => {
-      if (isOver || (told !== undefined && areSameRecords(told.is, record))) return
-      told = { is: record }
+    const notify = (record: ArbiterRecord | undefined) => {
+      if (isOver || (last !== undefined && areSameRecords(last.is, record))) return
+      last = { is: record }
       listener({ kind: 'record', record })
     }
-    const look = () => {
+    const poll = () => {
       if (way.isCut) return
       const record = this.#reference.read()
-      clock.setTimer(delay(), () => tell(record))
+      clock.setTimer(delay(), () => notify(record))
     }
     const lookAround = () => {
       if (isOver) return
-      look()
+      poll()
       clock.setTimer(millis(timeoutMs / 2), lookAround)
     }
-    const ignore = tellsChanges ? this.#reference.onChange(look) : () => {}
+    const ignore = pushesChanges ? this.#reference.onChange(poll) : () => {}
     lookAround()
     return () => {
       isOver = true
@@ -222,21 +221,21 @@ class ReferenceClient implements ArbiterPort {
     return this.#arbiter.swap(expected, next)
   }
 
-  watch(listener: (sight: ArbiterNotice) => void): () => void {
+  watch(listener: (notice: ArbiterNotice) => void): () => void {
     const since = this.#clock.now()
-    const tell = (sight: ArbiterNotice): void => {
-      this.#clock.defer(() => void (this.#ends.has(end) && listener(sight)))
+    const notify = (notice: ArbiterNotice): void => {
+      this.#clock.defer(() => void (this.#ends.has(end) && listener(notice)))
     }
-    const look = (): void => tell({ kind: 'record', record: this.#arbiter.read() })
-    const ignore = this.#arbiter.onChange(look)
+    const poll = (): void => notify({ kind: 'record', record: this.#arbiter.read() })
+    const ignore = this.#arbiter.onChange(poll)
     const end = (): void => {
       ignore()
       this.#ends.delete(end)
     }
     if (this.#isClosed) ignore()
     else this.#ends.add(end)
-    tell({ kind: 'reach', isReachable: true, since, error: undefined })
-    look()
+    notify({ kind: 'reach', isReachable: true, since, error: undefined })
+    poll()
     return end
   }
 

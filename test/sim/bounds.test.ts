@@ -1,7 +1,6 @@
 /**
- * Bounds reached on purpose: an outbox that is full, more notices than a packet holds, queues
- * without room, a program that closes its member from inside. At each the pair keeps what it
- * promises, slower.
+ * Limits reached on purpose: a full outbox, more notices than fit in a packet, full queues, and an
+ * application that closes its member from `process`. The pair slows down but keeps its guarantees.
  */
 
 import t from 'tap'
@@ -28,64 +27,73 @@ const burstOrders = (count: number, bytes: number) =>
 const isOverfull = ({ pair, plan }: Stage) =>
   (pair.primary?.server.counts.outboxBytes ?? 0) > outboxRoom(plan.outboxBytes)
 
-t.test('outputs of one turn above the outbox leave when the receivers are back', async (t) => {
-  const stage = await aloneWith(burstOrders(140, 100_000), { rate: 1_000, pace: 1 })
-  stage.sink.down.add(channelName(0))
-  await stage.play(stage.clock.now() + 200)
-  t.ok(isOverfull(stage))
-  stage.sink.down.clear()
-  await stage.play(stage.clock.now() + 3_000)
-  t.ok(stage.isDone, `all is accepted: ${stage.describe()}`)
-  stage.pair.start('b')
-  await stage.heal()
-  stage.check()
-  t.same(stage.problems, [], 'and sent')
-})
+t.test(
+  'outputs of one turn that exceed the outbox are sent when the receivers recover',
+  async (t) => {
+    const stage = await aloneWith(burstOrders(140, 100_000), { rate: 1_000, pace: 1 })
+    stage.sink.down.add(channelName(0))
+    await stage.play(stage.clock.now() + 200)
+    t.ok(isOverfull(stage))
+    stage.sink.down.clear()
+    await stage.play(stage.clock.now() + 3_000)
+    t.ok(stage.isDone, `all is accepted: ${stage.describe()}`)
+    stage.pair.start('b')
+    await stage.heal()
+    stage.check()
+    t.same(stage.problems, [], 'and sent')
+  },
+)
 
-t.test('a load that is taken while the outbox is full carries what waits for room', async (t) => {
-  const stage = await aloneWith(burstOrders(100, 100_000), { rate: 1_000, pace: 1 })
-  stage.sink.down.add(channelName(0))
-  await stage.play(stage.clock.now() + 100)
-  t.ok(isOverfull(stage))
-  stage.pair.start('b')
-  await stage.play(stage.clock.now() + 100)
-  stage.sink.down.clear()
-  await stage.heal()
-  stage.downUntil.set('a', stage.clock.now() + windowMs)
-  stage.pair.kill('a')
-  await stage.play(stage.clock.now() + 3_000)
-  await stage.heal()
-  stage.check()
-  t.same(stage.problems, [], 'nothing is missing at the successor')
-})
+t.test(
+  'a snapshot taken while the outbox is full includes the outputs waiting for room',
+  async (t) => {
+    const stage = await aloneWith(burstOrders(100, 100_000), { rate: 1_000, pace: 1 })
+    stage.sink.down.add(channelName(0))
+    await stage.play(stage.clock.now() + 100)
+    t.ok(isOverfull(stage))
+    stage.pair.start('b')
+    await stage.play(stage.clock.now() + 100)
+    stage.sink.down.clear()
+    await stage.heal()
+    stage.downUntil.set('a', stage.clock.now() + windowMs)
+    stage.pair.kill('a')
+    await stage.play(stage.clock.now() + 3_000)
+    await stage.heal()
+    stage.check()
+    t.same(stage.problems, [], 'nothing is missing at the successor')
+  },
+)
 
-t.test('a burst above the outbox for a receiver that is away costs no standby', async (t) => {
-  const stage = await aloneWith(burstOrders(90, 50_000), { rate: 1_000, pace: 1 })
-  const { pair, plan, sink } = stage
-  stage.downUntil.delete('b')
-  pair.start('b')
-  while (!pair.isPaired) await stage.clock.run(stage.clock.now() + 1)
-  sink.down.add(channelName(0))
-  while (!stage.isDone && stage.clock.now() < 5_000) await stage.play(stage.clock.now() + 1)
-  const [bytes = 0, ...others] = pair.members.map(({ server }) => server.counts.outboxBytes)
-  t.ok(Math.min(bytes, ...others) > plan.outboxBytes, 'both keep more than the limit')
-  let lost = 0
-  for (let look = 0; look < 1_000; look += 1) {
-    await stage.play(stage.clock.now() + 1)
-    if (!pair.isPaired) lost += 1
-  }
-  t.equal(lost, 0, 'they stay in sync')
-  stage.downUntil.set('a', stage.clock.now() + windowMs)
-  pair.kill('a')
-  await stage.play(stage.clock.now() + 1_000)
-  t.equal(pair.primary?.id, 'b')
-  sink.down.clear()
-  await stage.heal()
-  stage.check()
-  t.same(stage.problems, [], 'its heir sends all of it')
-})
+t.test(
+  'a burst that exceeds the outbox while a receiver is down does not drop the standby',
+  async (t) => {
+    const stage = await aloneWith(burstOrders(90, 50_000), { rate: 1_000, pace: 1 })
+    const { pair, plan, sink } = stage
+    stage.downUntil.delete('b')
+    pair.start('b')
+    while (!pair.isPaired) await stage.clock.run(stage.clock.now() + 1)
+    sink.down.add(channelName(0))
+    while (!stage.isDone && stage.clock.now() < 5_000) await stage.play(stage.clock.now() + 1)
+    const [bytes = 0, ...others] = pair.members.map(({ server }) => server.counts.outboxBytes)
+    t.ok(Math.min(bytes, ...others) > plan.outboxBytes, 'both keep more than the limit')
+    let lost = 0
+    for (let look = 0; look < 1_000; look += 1) {
+      await stage.play(stage.clock.now() + 1)
+      if (!pair.isPaired) lost += 1
+    }
+    t.equal(lost, 0, 'they stay in sync')
+    stage.downUntil.set('a', stage.clock.now() + windowMs)
+    pair.kill('a')
+    await stage.play(stage.clock.now() + 1_000)
+    t.equal(pair.primary?.id, 'b')
+    sink.down.clear()
+    await stage.heal()
+    stage.check()
+    t.same(stage.problems, [], 'the new primary sends all of it')
+  },
+)
 
-t.test('more notices than one packet holds are told in several', async (t) => {
+t.test('notices that exceed one packet are split into several', async (t) => {
   const orders = plainOrders(3).map((order) => ({ ...order, copies: 12_000 }))
   const slow = { synchronous: 1, linkDelayMs: 5, highWaterPieces: 1, chunks: 50 }
   const stage = await aloneWith(orders, slow)
@@ -93,11 +101,11 @@ t.test('more notices than one packet holds are told in several', async (t) => {
   stage.deafUntil.set('b', Number.POSITIVE_INFINITY)
   stage.pair.start('b')
   await stage.play(stage.clock.now() + 60)
-  t.equal(stage.pair.member('b')?.role, 'loading', 'a load is under way')
+  t.equal(stage.pair.member('b')?.role, 'loading', 'a state transfer is in progress')
   await stage.play(stage.clock.now() + 1_000)
   await stage.heal()
   stage.check()
-  t.same(stage.problems, [], 'the mirror follows')
+  t.same(stage.problems, [], 'the follower keeps up')
 })
 
 for (const closes of ['a', 'b'] as const) {
@@ -113,7 +121,7 @@ for (const closes of ['a', 'b'] as const) {
       while (!stage.isDone) await stage.play(stage.clock.now() + 10)
       await stage.heal()
       stage.check()
-      t.same(stage.problems, [], 'the other one goes on')
+      t.same(stage.problems, [], 'the peer continues')
     })
   }
 }
@@ -140,7 +148,7 @@ t.test('queues with room for a few inputs refuse the rest, and lose none', async
 })
 
 t.test(
-  'runs of a sender under new names: the oldest are forgotten, none is mixed up',
+  'with many sources, the oldest are forgotten and none is confused with another',
   async (t) => {
     const sources = Array.from({ length: 12 }, (_, source) =>
       plainOrders(20).map((order) => ({ ...order, source })),

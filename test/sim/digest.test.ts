@@ -1,6 +1,6 @@
 /**
- * Digests of the state over the shipped code: a divergence that no output shows is found, its frame
- * is named, and the standby loads again.
+ * State digests: a divergence that no output shows is detected and located, and the standby
+ * resynchronizes.
  */
 
 import t from 'tap'
@@ -50,7 +50,7 @@ async function feed(play: Play<State>, count: number, kind = ''): Promise<void> 
   }
 }
 
-t.test('equal states stay a pair', async (t) => {
+t.test('members with equal states stay paired', async (t) => {
   const play = await played(7)
   await feed(play, 300)
   t.ok(play.pair.isPaired)
@@ -58,7 +58,7 @@ t.test('equal states stay a pair', async (t) => {
 })
 
 t.test(
-  'a state that differs is found within digestEvery frames, and the frame named',
+  'a divergence is detected within digestEvery frames, and its frame is reported',
   async (t) => {
     const play = await played(10)
     await feed(play, 95)
@@ -73,12 +73,12 @@ t.test(
     t.equal(play.faults.length, 1)
     await play.whole()
     await feed(play, 50)
-    t.ok(play.pair.isPaired, 'it has loaded again and is in step')
-    t.equal(play.faults.length, 1, 'the load has made both equal')
+    t.ok(play.pair.isPaired, 'the standby has resynchronized')
+    t.equal(play.faults.length, 1, 'the transfer made the states equal')
   },
 )
 
-t.test('half of a change, left by a frame that threw, is looked for at once', async (t) => {
+t.test('a frame that throws triggers a comparison at once', async (t) => {
   const play = await played(1_000)
   await feed(play, 50)
   await feed(play, 1, 'throws')
@@ -95,7 +95,7 @@ t.test('with digestEvery 0 nothing is compared', async (t) => {
   t.ok(play.pair.isPaired)
 })
 
-// ---- the digest of a load ----
+// ---- the digest of a snapshot ----
 
 function replicaOf(app: App<State>): Replica<State> {
   const limits = { outboxBytes: 20_000, sources: 4, channels: 4, timers: 4 }
@@ -109,7 +109,7 @@ function replicaOf(app: App<State>): Replica<State> {
 const data = Buffer.from('1:')
 const frame = { frameNo: 1, stamp: 5, kind: 'input', source: 's', seq: 1, data } as const
 
-t.test('a load that does not give back what went in is refused, and nothing changes', (t) => {
+t.test('a snapshot that does not restore the original state is rejected', (t) => {
   const from = replicaOf(appOf())
   from.apply(frame)
   const image = from.snapshot(101 as never, () => [])
@@ -129,7 +129,7 @@ t.test('a load that does not give back what went in is refused, and nothing chan
   t.end()
 })
 
-t.test('a state that a load would change is not sent', (t) => {
+t.test('a state that a transfer would alter is not sent', (t) => {
   class Account {
     readonly at = 1
   }

@@ -1,7 +1,6 @@
 /**
- * A standby that stood still while its primary died may lack something, and waits. When it begins
- * over its state after all, nothing that it holds is left out: not the inputs either that it has
- * not processed yet (docs/PROTOCOL.md#23).
+ * A standby that was stalled when its primary died may lack frames, so it waits. If it is forced,
+ * it keeps everything that it holds, including unprocessed inputs (docs/PROTOCOL.md, section 23).
  */
 
 import t from 'tap'
@@ -33,7 +32,7 @@ async function missing(seed: number, onLoss: 'wait' | 'go') {
   })
   await play.whole()
   const former = play.pair.primary?.id ?? 'a'
-  const heir = play.pair.member(peerOf(former))
+  const successor = play.pair.member(peerOf(former))
   const feed = async (count: number) => {
     for (let fed = 0; fed < count; fed += 1) {
       play.feed()
@@ -45,18 +44,18 @@ async function missing(seed: number, onLoss: 'wait' | 'go') {
   await feed(3)
   play.pair.kill(former)
   await play.run(4 * windowMs)
-  const { role, server, runtime } = heir ?? {}
+  const { role, server, runtime } = successor ?? {}
   const lag = server?.counts.lag ?? 0
   const waited = role === 'fenced'
   if (onLoss === 'wait') runtime?.post({ type: 'force-asked' })
   await play.run(10 * windowMs)
-  const taken = new Set(play.state(heir)?.taken)
+  const taken = new Set(play.state(successor)?.taken)
   const lost = [...play.accepted].filter((input) => !taken.has(input) || !delivered.has(input))
-  return { waited, lag, role: heir?.role, lost, lagAfter: heir?.server.counts.lag }
+  return { waited, lag, role: successor?.role, lost, lagAfter: successor?.server.counts.lag }
 }
 
 for (const onLoss of ['wait', 'go'] as const) {
-  t.test(`onLoss '${onLoss}': what is held goes on`, async (t) => {
+  t.test(`onLoss '${onLoss}': buffered inputs survive`, async (t) => {
     let held = 0
     for (let seed = 1; seed <= 12; seed += 1) {
       const { waited, lag, ...after } = await missing(seed, onLoss)
@@ -64,11 +63,11 @@ for (const onLoss of ['wait', 'go'] as const) {
       t.same(after, { role: 'primary', lost: [], lagAfter: 0 }, `seed ${seed}`)
       held += lag
     }
-    t.ok(held > 0, 'some of them held what was not processed')
+    t.ok(held > 0, 'some seeds had unprocessed frames')
   })
 }
 
-t.test('a member that was catching up goes on with all that it holds', async (t) => {
+t.test('a member that was catching up continues with everything that it holds', async (t) => {
   let held = 0
   for (let seed = 1; seed <= 12; seed += 1) {
     const play = new Play<State>({
@@ -105,13 +104,13 @@ t.test('a member that was catching up goes on with all that it holds', async (t)
     t.strictSame(
       play.state(b)?.taken,
       Array.from({ length: before + again }, (_, index) => index + 1),
-      `seed ${seed}: nothing is missing between`,
+      `seed ${seed}: no gap`,
     )
   }
-  t.ok(held > 0, 'some of them held what was not processed')
+  t.ok(held > 0, 'some seeds had unprocessed frames')
 })
 
-t.test('a member that halted before a suspect frame is forced to go on behind it', async (t) => {
+t.test('a member that halted at a suspect frame can be forced past it', async (t) => {
   const skipped: UntimedEvent[] = []
   const play = new Play<State>({
     ...{ seed: 3, onSuspect: 'halt' },
@@ -127,26 +126,26 @@ t.test('a member that halted before a suspect frame is forced to go on behind it
   })
   await play.whole()
   const former = play.pair.primary?.id ?? 'a'
-  const heir = play.pair.member(peerOf(former))
+  const successor = play.pair.member(peerOf(former))
   for (let fed = 0; fed < 10; fed += 1) play.feed()
   await play.run(20)
   const poison = play.feed('poison')
   for (let fed = 0; fed < 10; fed += 1) play.feed()
   await play.run(20 * windowMs)
   t.match(play.faults.join('\n'), 'ERR_HOTPAIR_SUSPECT')
-  t.equal(heir?.role, 'fenced')
+  t.equal(successor?.role, 'fenced')
   play.pair.kill(former)
   await play.run(2 * windowMs)
-  heir?.runtime.post({ type: 'force-asked' })
+  successor?.runtime.post({ type: 'force-asked' })
   await play.run(5 * windowMs)
-  t.equal(heir?.role, 'primary')
-  const taken = play.state(heir)?.taken ?? []
+  t.equal(successor?.role, 'primary')
+  const taken = play.state(successor)?.taken ?? []
   const lost = [...play.accepted].filter((input) => !taken.includes(input))
   t.strictSame(lost, [poison], 'only that one is left out')
-  t.match(skipped, [{ source: 's', seq: poison }], 'and said so')
+  t.match(skipped, [{ source: 's', seq: poison }], 'and it is reported')
 })
 
-t.test('what was under way leaves marked, though it has another number now', async (t) => {
+t.test('an output in flight is marked as a repeat even if it is renumbered', async (t) => {
   const begun: { readonly text: string; readonly history: string; readonly isRepeat: boolean }[] =
     []
   const play = new Play<State>({
@@ -169,7 +168,7 @@ t.test('what was under way leaves marked, though it has another number now', asy
   await play.run(10)
   play.pair.kill(peerOf(former))
   await play.run(20 * windowMs)
-  t.equal(play.pair.primary?.id, former, 'it goes on by itself')
+  t.equal(play.pair.primary?.id, former, 'it continues without an operator')
   play.feed('next')
   await play.run(20)
   const [first, again, next] = begun

@@ -1,10 +1,8 @@
 /**
- * Planned switchovers over the shipped code in virtual time: back and forth under load, and with
- * something going wrong at every step of one.
- *
- * A step is a moment of the whole switchover, from the call to the first frame of the new reign and
- * a while beyond. Never may two rule, and behind the receiver's helper the stream must be that of
- * one uninterrupted process (docs/PROTOCOL.md#17).
+ * Switchovers in virtual time: back and forth under load, and with a fault at every step from the
+ * request until shortly after the new epoch's first frame. There must never be two primaries, and
+ * the deduplicated output must equal that of one uninterrupted process (docs/PROTOCOL.md, section
+ * 17).
  */
 
 import t, { type Test } from 'tap'
@@ -17,9 +15,9 @@ t.setTimeout(240_000)
 const steps = 8
 const deadlineMs = 5 * windowMs
 /** A slower link, so that a switchover has many moments. */
-const slow: Partial<Plan> = { linkDelayMs: 1, beatDelayMs: 1, deliverMs: 1, pace: 0.5 }
+const slow: Partial<Plan> = { linkDelayMs: 1, heartbeatDelayMs: 1, deliverMs: 1, pace: 0.5 }
 
-/** A pair in sync under load, a ruling. */
+/** A pair under load, with `a` as primary. */
 async function pairedStage(changes: Partial<Plan> = {}): Promise<Stage> {
   const stage = new Stage(calm({ ...slow, sources: [plainOrders(300)], ...changes }))
   stage.pair.start('a')
@@ -45,7 +43,7 @@ function switchOver(stage: Stage): void {
   stage.pair.primary?.switchover(deadlineMs)
 }
 
-/** From the call to the new reign's first frame at the former primary, about. */
+/** Roughly the time from the request until the former primary has the new epoch's first frame. */
 async function switchoverMs(): Promise<number> {
   const stage = await pairedStage()
   const begun = stage.clock.now()
@@ -75,7 +73,7 @@ async function atEachStep(
   return outcomes
 }
 
-t.test('the rule goes back and forth under load, and nothing is sent twice', async (t) => {
+t.test('repeated switchovers under load send nothing twice', async (t) => {
   const stage = await pairedStage()
   for (let round = 1; round <= 20; round += 1) {
     const { primary } = stage.pair
@@ -83,40 +81,40 @@ t.test('the rule goes back and forth under load, and nothing is sent twice', asy
     switchOver(stage)
     await stage.play(stage.clock.now() + 20)
     const next = stage.pair.primary
-    t.not(next?.id, primary?.id, `round ${round}: the other one rules`)
+    t.not(next?.id, primary?.id, `round ${round}: the peer is primary`)
     t.ok(stage.pair.isPaired, `round ${round}: in sync from its first frame on`)
-    const reign = next?.state.role === 'primary' ? next.state.epoch : 0
-    t.ok(reign > epoch, `round ${round}: in a higher reign`)
+    const epochNo = next?.state.role === 'primary' ? next.state.epoch : 0
+    t.ok(epochNo > epoch, `round ${round}: in a higher epoch`)
   }
   t.same(new Set(stage.switchovers), new Set(['done']))
   t.equal(stage.switchovers.length, 20)
   t.same(stage.takeovers, [], 'without a takeover')
   await finish(t, stage, 'the stream is that of one process')
   const repeats = [...stage.sink.begun.values()].filter(({ length }) => length > 1)
-  t.same(repeats, [], 'nothing was begun twice')
+  t.same(repeats, [], 'no delivery started twice')
 })
 
-t.test('handover-lost: the link breaks at any step', async (t) => {
+t.test('the link breaks at any step', async (t) => {
   const outcomes = await atEachStep(t, 'the link breaks', (stage) => stage.pair.breakLink())
   t.ok(outcomes.has('standby-lost'), 'before the hand-over it is rolled back')
-  t.ok(outcomes.has('refused'), 'a hand-over that is lost is given up by the other one')
+  t.ok(outcomes.has('refused'), 'the standby gives up on a lost hand-over')
   t.ok(outcomes.has('done'), 'and one that has arrived is taken')
 })
 
 for (const victim of ['a', 'b'] as const) {
-  const who = victim === 'a' ? 'the one that hands over' : 'the one that takes over'
-  t.test(`handover-lost: ${who} dies at any step`, async (t) => {
+  const who = victim === 'a' ? 'the former primary' : 'the new primary'
+  t.test(`${who} dies at any step`, async (t) => {
     await atEachStep(t, `${victim} dies`, (stage) => {
       stage.downUntil.set(victim, stage.clock.now() + 2 * windowMs * stage.random())
       stage.pair.kill(victim)
     })
   })
 
-  t.test(`handover-lost: the link breaks, and ${who} dies soon after`, async (t) => {
+  t.test(`the link breaks, and ${who} dies soon after`, async (t) => {
     await atEachStep(t, `the link breaks, ${victim} dies`, async (stage) => {
       stage.pair.breakLink()
       await stage.play(stage.clock.now() + 30 * stage.random())
-      // A member that gave its place up waits for the other one; without it all would be gone.
+      // A member that has stepped down waits for its peer, without which the state would be lost.
       if (!holdsAll(stage, peerOf(victim))) return
       stage.downUntil.set(victim, stage.clock.now() + 2 * windowMs * stage.random())
       stage.pair.kill(victim)
@@ -128,7 +126,7 @@ for (const victim of ['a', 'b'] as const) {
       await atEachStep(t, `${victim} is stopped for ${ms}`, (stage) => stage.pair.stall(victim, ms))
     })
 
-    t.test(`the loop of ${who} stands still for ${ms} ms at any step`, async (t) => {
+    t.test(`the event loop of ${who} is blocked for ${ms} ms at any step`, async (t) => {
       await atEachStep(t, `${victim} is blocked for ${ms}`, (stage) => stage.pair.block(victim, ms))
     })
 
@@ -184,26 +182,23 @@ function epochOf(stage: Stage): number {
   return state?.role === 'primary' ? state.epoch : 0
 }
 
-t.test(
-  'a receiver that is down: rolled back at the deadline, and nothing has changed',
-  async (t) => {
-    const stage = await pairedStage()
-    const epoch = epochOf(stage)
-    stage.sink.down.add('default')
-    await stage.play(stage.clock.now() + 5)
-    switchOver(stage)
-    await stage.play(stage.clock.now() + deadlineMs - 20)
-    t.same(stage.switchovers, [], 'it waits')
-    await stage.play(stage.clock.now() + 40)
-    t.same(stage.switchovers, ['timeout'])
-    t.equal(stage.pair.primary?.id, 'a')
-    t.equal(epochOf(stage), epoch, 'in the same reign')
-    stage.sink.down.clear()
-    await finish(t, stage, 'the intake goes on')
-  },
-)
+t.test('with a receiver down, the switchover rolls back at its deadline', async (t) => {
+  const stage = await pairedStage()
+  const epoch = epochOf(stage)
+  stage.sink.down.add('default')
+  await stage.play(stage.clock.now() + 5)
+  switchOver(stage)
+  await stage.play(stage.clock.now() + deadlineMs - 20)
+  t.same(stage.switchovers, [], 'it waits')
+  await stage.play(stage.clock.now() + 40)
+  t.same(stage.switchovers, ['timeout'])
+  t.equal(stage.pair.primary?.id, 'a')
+  t.equal(epochOf(stage), epoch, 'in the same epoch')
+  stage.sink.down.clear()
+  await finish(t, stage, 'inputs are accepted again')
+})
 
-t.test('asked of whom it is not possible: nothing is begun', async (t) => {
+t.test('a member that cannot switch over refuses the request', async (t) => {
   const stage = await pairedStage()
   stage.pair.member('b')?.switchover(deadlineMs)
   t.same(stage.switchovers, ['not-possible'], 'a standby')
@@ -211,7 +206,7 @@ t.test('asked of whom it is not possible: nothing is begun', async (t) => {
   stage.downUntil.set('b', Number.POSITIVE_INFINITY)
   await stage.play(stage.clock.now() + windowMs)
   stage.pair.member('a')?.switchover(deadlineMs)
-  t.same(stage.switchovers, ['not-possible', 'not-possible'], 'a primary alone')
+  t.same(stage.switchovers, ['not-possible', 'not-possible'], 'a solo primary')
   stage.downUntil.delete('b')
-  await finish(t, stage, 'all goes on')
+  await finish(t, stage, 'service continues')
 })

@@ -1,7 +1,6 @@
 /**
- * Event loops that hang, in virtual time and over the shipped code: a hung primary is taken over by
- * its renunciation, a hung standby let go, a busy one left alone; and of the frames only the one
- * inside which a primary hung is ever suspect.
+ * Hung event loops in virtual time: a hung primary steps down and is replaced, a hung standby is
+ * dropped, and a busy one is left alone. Only the frame in which a primary hung is suspect.
  */
 
 import t from 'tap'
@@ -12,7 +11,7 @@ import { idOf, logOf } from './world.js'
 
 t.setTimeout(300_000)
 
-/** From the beginning of a hang to the question that finds no answer, and a beat each way. */
+/** From the start of a hang until it is detected, plus one heartbeat each way. */
 const findingMs = hangAfterMs / 4 + 5
 /** The poisonous input of `poisoned`. */
 const poison = { source: 0, seq: 120 }
@@ -25,7 +24,7 @@ async function pairedStage(changes: Partial<Plan> = {}): Promise<Stage> {
   stage.downUntil.clear()
   stage.pair.start('b')
   await stage.play(stage.clock.now() + 40)
-  if (!stage.pair.isPaired) throw new Error('no pair to begin with')
+  if (!stage.pair.isPaired) throw new Error('the members did not pair')
   return stage
 }
 
@@ -44,9 +43,9 @@ async function finish(stage: Stage): Promise<void> {
 }
 
 /** Runs until `isDue`, at most `mostMs`; the milliseconds that it took. */
-async function until(stage: Stage, isDue: () => boolean, mostMs: number): Promise<number> {
+async function until(stage: Stage, isDue: () => boolean, maxMs: number): Promise<number> {
   const begun = stage.clock.now()
-  while (!isDue() && stage.clock.now() - begun < mostMs) {
+  while (!isDue() && stage.clock.now() - begun < maxMs) {
     await stage.clock.run(stage.clock.now() + 0.5)
   }
   return stage.clock.now() - begun
@@ -59,27 +58,34 @@ function roleOf(stage: Stage, id: MemberId): string | undefined {
 for (const ms of [0.5, 0.9, 1.3, 2, 10].map((part) => part * hangAfterMs)) {
   const isHang = ms > hangAfterMs + findingMs
   t.test(
-    `a primary whose loop stands still for ${ms} ms ${isHang ? 'is taken over' : 'rules on'}`,
+    `a primary blocked for ${ms} ms ${isHang ? 'is replaced' : 'stays primary'}`,
     async (t) => {
       for (let seed = 1; seed <= 5; seed += 1) {
         const stage = await pairedStage({ seed, pace: 0.3 })
         stage.pair.block('a', ms)
         const took = await until(stage, () => roleOf(stage, 'b') === 'primary', ms)
         if (isHang) {
-          t.ok(took >= hangAfterMs && took <= hangAfterMs + findingMs, `b rules after ${took} ms`)
+          t.ok(
+            took >= hangAfterMs && took <= hangAfterMs + findingMs,
+            `b is primary after ${took} ms`,
+          )
           t.match(stage.takeovers, [{ verdict: 'hung', suspect: undefined }])
-          t.equal(stage.pair.member('a')?.beats.isGateOpen(), false, 'and the gate of a is shut')
+          t.equal(
+            stage.pair.member('a')?.heartbeat.isGateOpen(),
+            false,
+            'and the gate of a is closed',
+          )
         } else if (ms < hangAfterMs) {
-          t.equal(stage.takeovers.length, 0, 'b does not rule')
+          t.equal(stage.takeovers.length, 0, 'b is not primary')
         }
         await finish(stage)
-        t.same(stage.problems, [], `seed ${seed}: nothing is lost, nothing said twice`)
+        t.same(stage.problems, [], `seed ${seed}: nothing is lost or sent twice`)
       }
     },
   )
 }
 
-t.test('a zombie says nothing: its first event is that it has renounced', async (t) => {
+t.test('a replaced primary sends nothing: its first event is its step-down', async (t) => {
   const stage = await pairedStage({ pace: 1, rate: 3 })
   stage.pair.block('a', 4 * hangAfterMs)
   await until(stage, () => roleOf(stage, 'b') === 'primary', 3 * hangAfterMs)
@@ -88,68 +94,62 @@ t.test('a zombie says nothing: its first event is that it has renounced', async 
   const before = begun().length
   await stage.play(stage.clock.now() + 4 * hangAfterMs)
   t.not(roleOf(stage, 'a'), 'primary')
-  t.equal(begun().length, before, 'it has begun nothing since')
+  t.equal(begun().length, before, 'it has started no delivery since')
   await finish(stage)
   t.same(stage.problems, [])
 })
 
 for (const ms of [0.5, 1.5, 3, 8].map((part) => part * hangAfterMs)) {
-  t.test(
-    `a standby whose loop stands still for ${ms} ms costs no more than its time-out`,
-    async (t) => {
-      for (let seed = 1; seed <= 5; seed += 1) {
-        const stage = await pairedStage({ seed, pace: 1 })
-        stage.pair.block('b', ms)
-        const primary = stage.pair.member('a')
-        // The time-out of acknowledgements is a window; it is looked at four times in one.
-        const mostMs = 1.6 * windowMs
-        const took = await until(stage, () => primary?.mode === 'solo', ms)
-        if (ms > mostMs) t.ok(took <= mostMs, `a goes on alone after ${took} ms`)
-        t.equal(stage.takeovers.length, 0)
-        await finish(stage)
-        t.same(stage.problems, [], `seed ${seed}`)
-      }
-    },
-  )
+  t.test(`a standby blocked for ${ms} ms delays the primary by at most the timeout`, async (t) => {
+    for (let seed = 1; seed <= 5; seed += 1) {
+      const stage = await pairedStage({ seed, pace: 1 })
+      stage.pair.block('b', ms)
+      const primary = stage.pair.member('a')
+      // The time-out of acknowledgements is a window; it is looked at four times in one.
+      const maxMs = 1.6 * windowMs
+      const took = await until(stage, () => primary?.mode === 'solo', ms)
+      if (ms > maxMs) t.ok(took <= maxMs, `a goes solo after ${took} ms`)
+      t.equal(stage.takeovers.length, 0)
+      await finish(stage)
+      t.same(stage.problems, [], `seed ${seed}`)
+    }
+  })
 }
 
 t.test('a block that was announced is no hang', async (t) => {
   const stage = await pairedStage({ pace: 0.1 })
   const a = stage.pair.member('a')
-  a?.beats.announceBlock(4 * hangAfterMs)
+  a?.heartbeat.announceBlock(4 * hangAfterMs)
   stage.pair.block('a', 4 * hangAfterMs)
   await stage.play(stage.clock.now() + 4 * hangAfterMs)
   t.equal(stage.takeovers.length, 0)
   t.equal(roleOf(stage, 'a'), 'primary')
   await finish(stage)
   t.same(stage.problems, [])
-  stage.pair.member('a')?.beats.announceBlock(hangAfterMs)
+  stage.pair.member('a')?.heartbeat.announceBlock(hangAfterMs)
   stage.pair.block('a', 4 * hangAfterMs)
   await stage.play(stage.clock.now() + 3 * hangAfterMs)
   t.match(stage.takeovers, [{ verdict: 'hung' }], 'but one that lasts longer is')
 })
 
-t.test(
-  'who asked and dies takes the rule with it: nobody rules, and the other one waits',
-  async (t) => {
-    const stage = await pairedStage({ pace: 0.2 })
-    stage.pair.block('a', 6 * hangAfterMs)
-    const given = () => stage.pair.member('a')?.beats.view().renouncedNatively !== 0n
-    while (!given()) await stage.clock.run(stage.clock.now() + 0.05)
-    t.equal(roleOf(stage, 'b'), 'standby', 'b does not know it yet')
-    stage.downUntil.set('b', Number.POSITIVE_INFINITY)
-    stage.pair.kill('b')
-    await stage.play(stage.clock.now() + 8 * hangAfterMs)
-    t.equal(roleOf(stage, 'a'), 'fenced')
-    stage.pair.start('b')
-    await stage.play(stage.clock.now() + 5 * windowMs)
-    t.equal(roleOf(stage, 'a'), 'fenced', 'an operator decides')
-    t.equal(roleOf(stage, 'b'), 'starting', 'a blank one begins nothing over it')
-    t.same(stage.problems, [])
-  },
-)
+t.test('if the standby dies after requesting a step-down, the former primary waits', async (t) => {
+  const stage = await pairedStage({ pace: 0.2 })
+  stage.pair.block('a', 6 * hangAfterMs)
+  const given = () => stage.pair.member('a')?.heartbeat.view().renouncedNatively !== 0n
+  while (!given()) await stage.clock.run(stage.clock.now() + 0.05)
+  t.equal(roleOf(stage, 'b'), 'standby', 'b does not know it yet')
+  stage.downUntil.set('b', Number.POSITIVE_INFINITY)
+  stage.pair.kill('b')
+  await stage.play(stage.clock.now() + 8 * hangAfterMs)
+  t.equal(roleOf(stage, 'a'), 'fenced')
+  stage.pair.start('b')
+  await stage.play(stage.clock.now() + 5 * windowMs)
+  t.equal(roleOf(stage, 'a'), 'fenced', 'an operator decides')
+  t.equal(roleOf(stage, 'b'), 'starting', 'an empty member starts no new history')
+  t.same(stage.problems, [])
+})
 
-t.test('poison-or-bystander: retry processes the frame again', async (t) => {
+t.test('onSuspect: retry processes the frame again', async (t) => {
   const stage = await pairedStage(poisoned(3 * hangAfterMs))
   while (stage.takeovers.length === 0) await stage.play(stage.clock.now() + 1)
   const suspect = stage.takeovers[0]?.suspect ?? 0
@@ -157,28 +157,28 @@ t.test('poison-or-bystander: retry processes the frame again', async (t) => {
   t.ok(suspect >= poison.seq, 'the frame is named')
   await finish(stage)
   t.same(stage.problems, [])
-  t.equal(stage.takeovers.length, 1, 'alone, the second one hangs without being taken over')
+  t.equal(stage.takeovers.length, 1, 'the new primary hangs too, with nobody to take over')
   const held = stage.pair.primary?.server.held
   t.ok(held && logOf(held.state).includes(idOf(poison)), 'it is in the history')
   t.same(stage.skippedIds(), [])
 })
 
-t.test('poison-or-bystander: skip leaves out that frame and no other', async (t) => {
+t.test('onSuspect: skip leaves out that frame and no other', async (t) => {
   const stage = await pairedStage({ ...poisoned(3 * hangAfterMs), onSuspect: 'skip' })
   while (stage.takeovers.length === 0) await stage.play(stage.clock.now() + 1)
   await finish(stage)
   t.same(stage.problems, [])
   t.same(stage.skippedIds(), [idOf(poison)])
-  const told = stage.told.filter(({ event }) => event.type === 'skipped')
+  const told = stage.events.filter(({ event }) => event.type === 'skipped')
   t.match(told, [{ member: 'b', event: { source: 'source 0', seq: poison.seq } }])
   const [a, b] = [stage.pair.member('a')?.server, stage.pair.member('b')?.server]
-  t.same(a?.skipped, b?.skipped, 'whoever returns knows of it')
+  t.same(a?.skipped, b?.skipped, 'the returning member knows of the skip')
   const logs = [a, b].map((server) => server?.held && logOf(server.held.state))
   t.same(logs[0], logs[1], 'and holds the same state')
   t.notOk(logs[0]?.includes(idOf(poison)), 'without that input')
 })
 
-t.test('poison-or-bystander: halt stops before the frame and waits', async (t) => {
+t.test('onSuspect: halt stops before the frame and waits', async (t) => {
   const stage = await pairedStage({ ...poisoned(3 * hangAfterMs), onSuspect: 'halt' })
   while (roleOf(stage, 'b') === 'standby') await stage.play(stage.clock.now() + 1)
   await stage.play(stage.clock.now() + 10 * hangAfterMs)
@@ -187,10 +187,10 @@ t.test('poison-or-bystander: halt stops before the frame and waits', async (t) =
   t.same(stage.faults, ['b ERR_HOTPAIR_SUSPECT'])
   const held = stage.pair.member('b')?.server.held
   const log = held ? [...logOf(held.state)] : []
-  t.equal(log.at(-1), idOf({ ...poison, seq: poison.seq - 1 }), 'it stands before the frame')
+  t.equal(log.at(-1), idOf({ ...poison, seq: poison.seq - 1 }), 'it has stopped before the frame')
 })
 
-t.test('poison-or-bystander: who hangs or dies beside a frame makes none suspect', async (t) => {
+t.test('a hang or death outside a frame makes no frame suspect', async (t) => {
   for (let seed = 1; seed <= 20; seed += 1) {
     const stage = await pairedStage({ seed, onSuspect: 'skip', pace: 1, rate: 3 })
     await stage.clock.run(stage.clock.now() + stage.random() * 20)

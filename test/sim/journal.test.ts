@@ -1,7 +1,6 @@
 /**
- * The journal of every start of a member, through deaths, takeovers, planned changes of places,
- * broken links, loads, and reigns beside each other: each is gone through again, and comes out as
- * it was.
+ * The journal of every incarnation replays to the same result, through deaths, takeovers,
+ * switchovers, broken links, state transfers and split brain.
  */
 
 import t from 'tap'
@@ -22,7 +21,7 @@ const app: PlainApp<State> = {
     state.total += Number(number) + ctx.random()
     state.seen.set(timer ?? text, ctx.now)
     if (text === 'set') ctx.setTimer(`timer ${Number(number) % 5}`, 20, data)
-    if (text === 'throw') throw new Error('as it was told')
+    if (text === 'throw') throw new Error('as reported')
     ctx.send(Buffer.from(`${state.total}`), { channel: text.slice(0, 2) || 'timers' })
     // As a program that decodes in place: the journal has what arrived.
     data.fill(0)
@@ -33,7 +32,7 @@ const app: PlainApp<State> = {
 const runs = 40
 const ids = ['a', 'b'] as const
 
-/** Both rule, each with inputs of its own; then they meet. */
+/** Both become primary and accept different inputs, then they reconnect. */
 async function apart(play: Play<State>): Promise<void> {
   await play.whole()
   for (const id of ids) play.pair.cutFrom(id)
@@ -81,7 +80,7 @@ function journaledPlay(seed: number, maxBytes: number, onOrphaned = (_: MemberId
   return { play, journals }
 }
 
-t.test('whatever happens to a pair, the journals of its members replay equal', async (t) => {
+t.test('the journals of both members replay identically after any faults', async (t) => {
   let frames = 0
   let reunions = 0
   for (let seed = 1; seed <= runs; seed += 1) {
@@ -101,40 +100,33 @@ t.test('whatever happens to a pair, the journals of its members replay equal', a
     }
   }
   t.ok(frames > 500 * runs, `${frames} frames`)
-  t.ok(reunions > runs / 4, `${reunions} states gave way`)
+  t.ok(reunions > runs / 4, `${reunions} split brains were resolved`)
 })
 
-t.test(
-  'a state that gives way to another one ends a stretch, and the other begins one',
-  async (t) => {
-    const gaveWay: MemberId[] = []
-    const { play, journals } = journaledPlay(3, 1_000_000, (id) => gaveWay.push(id))
-    await play.whole()
-    play.feed('some')
-    await play.run(20)
-    await apart(play)
-    await play.whole()
-    play.feed('text')
-    await play.run(100)
-    const [loser = 'a'] = gaveWay
-    t.equal(gaveWay.length, 1)
-    const [[file = new Uint8Array(0)] = []] = journals
-      .filter((_, index) => ids[index] === loser)
-      .map(({ files }) => files())
-    const places = stepsIn(file).flatMap((step) => {
-      if (step.type === 'rename') return []
-      return [step.type === 'frame' ? step.frame.frameNo : `${step.state} behind ${step.frameNo}`]
-    })
-    const { frameNo = 0 } = play.pair.member(loser)?.server.held ?? {}
-    t.equal(places.at(0), 'image behind 0')
-    t.same(places.slice(-2), [`image behind ${frameNo - 1}`, frameNo])
-    t.ok(places.length > 6, 'what was lost stands before')
-    const player = played(app, file, limits)
-    t.equal(player.departure, undefined)
-    t.same(
-      player.held[0],
-      play.state(play.pair.member(loser)),
-      'it ends with the state that is there',
-    )
-  },
-)
+t.test('losing a split brain ends a journal segment, and the new state starts one', async (t) => {
+  const gaveWay: MemberId[] = []
+  const { play, journals } = journaledPlay(3, 1_000_000, (id) => gaveWay.push(id))
+  await play.whole()
+  play.feed('some')
+  await play.run(20)
+  await apart(play)
+  await play.whole()
+  play.feed('text')
+  await play.run(100)
+  const [loser = 'a'] = gaveWay
+  t.equal(gaveWay.length, 1)
+  const [[file = new Uint8Array(0)] = []] = journals
+    .filter((_, index) => ids[index] === loser)
+    .map(({ files }) => files())
+  const places = stepsIn(file).flatMap((step) => {
+    if (step.type === 'rename') return []
+    return [step.type === 'frame' ? step.frame.frameNo : `${step.state} behind ${step.frameNo}`]
+  })
+  const { frameNo = 0 } = play.pair.member(loser)?.server.held ?? {}
+  t.equal(places.at(0), 'image behind 0')
+  t.same(places.slice(-2), [`image behind ${frameNo - 1}`, frameNo])
+  t.ok(places.length > 6, 'the lost frames are in the earlier segment')
+  const player = played(app, file, limits)
+  t.equal(player.departure, undefined)
+  t.same(player.held[0], play.state(play.pair.member(loser)), 'it ends with the current state')
+})

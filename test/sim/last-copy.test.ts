@@ -1,4 +1,4 @@
-/** Everyday trouble during a transfer or a frame does not cost the state. Virtual time. */
+/** Ordinary failures during a state transfer or a frame must not lose the state. */
 
 import t from 'tap'
 import { sharedState } from '#lib/index.js'
@@ -176,7 +176,7 @@ t.test('a corrected wall clock shows as an offset of ctx.now', async (t) => {
   const { pair, a, run, stream } = await solo()
   await stream(1, 1)
   t.equal(a.server.causes['clock-offset'], undefined)
-  pair.timeOf('a').setWallBy(3_600_000)
+  pair.timeOf('a').stepWallClock(3_600_000)
   await run(1)
   t.match(a.server.causes['clock-offset'], '3600 s behind')
 })

@@ -1,6 +1,6 @@
 /**
- * A pair at its limits in virtual time: who may accept while its right is in doubt, a standby that
- * is slow, stuck, or loses step again and again, and receivers that answer nothing.
+ * A pair at its limits in virtual time: a primary that may have been replaced, a standby that is
+ * slow, stuck or keeps losing sync, and receivers that never answer.
  */
 
 import t, { type Test } from 'tap'
@@ -36,67 +36,67 @@ async function pairedStage(changes: Partial<Plan> = {}): Promise<Stage> {
 
 /** What `member` has told of resyncs: reason, count and wait of each. */
 function resyncsOf(stage: Stage, member: MemberId) {
-  return stage.told.flatMap(({ at, member: teller, event }) =>
-    teller === member && event.type === 'resync' ? [{ at, ...event }] : [],
+  return stage.events.flatMap(({ at, member: emitter, event }) =>
+    emitter === member && event.type === 'resync' ? [{ at, ...event }] : [],
   )
 }
 
 function alarmsOf(stage: Stage, member: MemberId): readonly string[] {
-  return stage.told.flatMap(({ member: teller, event }) => {
+  return stage.events.flatMap(({ member: emitter, event }) => {
     const isAlarm = event.type === 'fault' && event.error.code === 'ERR_HOTPAIR_RESYNC'
-    return teller === member && isAlarm ? [event.error.message] : []
+    return emitter === member && isAlarm ? [event.error.message] : []
   })
 }
 
 t.setTimeout(300_000)
 
-t.test('alone, it accepts nothing while its right is in doubt, and all of it after', async (t) => {
-  for (const ms of [windowMs / 2, windowMs - 10, windowMs + 10, 3 * windowMs, 20 * windowMs]) {
-    const stage = await soloStage({ seed: Math.ceil(ms), pace: 0.3 })
-    await stage.play(stage.clock.now() + 20)
-    const a = stage.pair.member('a')
-    stage.pair.stall('a', ms)
-    await stage.clock.run(stage.clock.now() + ms - 0.1)
-    const [order] = stage.plan.sources[0]?.slice(stage.sources[0]?.accepted.size) ?? []
-    if (a === undefined || order === undefined) throw new Error('there is nothing to accept')
-    const isOpenAt: boolean[] = []
-    void a.receive(encode(order), 'source 0', order.seq).then(() => {
-      isOpenAt.push(a.beats.isGateOpen())
-    })
-    while (isOpenAt.length === 0 && stage.clock.now() < 20_000) {
-      await stage.clock.run(stage.clock.now() + 0.1)
-    }
-    t.strictSame(isOpenAt, [true], `stopped for ${ms} ms: accepted behind an open gate`)
-    await finish(t, stage)
-  }
-})
-
 t.test(
-  'outputs go on past a standby that takes no notices, with no input to wait for',
+  'a solo primary accepts nothing while it may have been replaced, and catches up later',
   async (t) => {
-    const orders = plainOrders(1).map((order) => ({ ...order, copies: 50 }))
-    const stage = await pairedStage({ sources: [orders], inFlight: 1, pace: 0 })
-    const [order] = orders
-    const a = stage.pair.member('a')
-    if (a === undefined || order === undefined) throw new Error('no pair')
-    let isAccepted = false
-    void a.receive(encode(order), 'source 0', order.seq).then(() => {
-      isAccepted = true
-    })
-    while (!isAccepted) await stage.clock.run(stage.clock.now() + 0.05)
-    stage.pair.block('b', 20 * windowMs)
-    const begun = stage.clock.now()
-    while (a.server.counts.pending > 0 && stage.clock.now() < begun + 19 * windowMs) {
-      await stage.clock.run(stage.clock.now() + 1)
+    for (const ms of [windowMs / 2, windowMs - 10, windowMs + 10, 3 * windowMs, 20 * windowMs]) {
+      const stage = await soloStage({ seed: Math.ceil(ms), pace: 0.3 })
+      await stage.play(stage.clock.now() + 20)
+      const a = stage.pair.member('a')
+      stage.pair.stall('a', ms)
+      await stage.clock.run(stage.clock.now() + ms - 0.1)
+      const [order] = stage.plan.sources[0]?.slice(stage.sources[0]?.accepted.size) ?? []
+      if (a === undefined || order === undefined) throw new Error('there is nothing to accept')
+      const isOpenAt: boolean[] = []
+      void a.receive(encode(order), 'source 0', order.seq).then(() => {
+        isOpenAt.push(a.heartbeat.isGateOpen())
+      })
+      while (isOpenAt.length === 0 && stage.clock.now() < 20_000) {
+        await stage.clock.run(stage.clock.now() + 0.1)
+      }
+      t.strictSame(isOpenAt, [true], `stopped for ${ms} ms: accepted behind an open gate`)
+      await finish(t, stage)
     }
-    t.equal(a.server.counts.pending, 0, 'all is sent while b still stands')
-    const tookMs = stage.clock.now() - begun
-    // ackTimeout is a window, looked at four times; then b is found hung, or asked, within another.
-    t.ok(tookMs < 4 * windowMs, `after ${tookMs.toFixed(0)} ms`)
   },
 )
 
-t.test('who loses step over and over waits longer each time, and both say why', async (t) => {
+t.test('outputs continue without inputs when the standby acknowledges no notices', async (t) => {
+  const orders = plainOrders(1).map((order) => ({ ...order, copies: 50 }))
+  const stage = await pairedStage({ sources: [orders], inFlight: 1, pace: 0 })
+  const [order] = orders
+  const a = stage.pair.member('a')
+  if (a === undefined || order === undefined) throw new Error('no pair')
+  let isAccepted = false
+  void a.receive(encode(order), 'source 0', order.seq).then(() => {
+    isAccepted = true
+  })
+  while (!isAccepted) await stage.clock.run(stage.clock.now() + 0.05)
+  stage.pair.block('b', 20 * windowMs)
+  const begun = stage.clock.now()
+  while (a.server.counts.pending > 0 && stage.clock.now() < begun + 19 * windowMs) {
+    await stage.clock.run(stage.clock.now() + 1)
+  }
+  t.equal(a.server.counts.pending, 0, 'everything is sent while b is still blocked')
+  const tookMs = stage.clock.now() - begun
+  // ackTimeout is a window, looked at four times; then b is found hung, or asked, within another.
+  t.ok(tookMs < 4 * windowMs, `after ${tookMs.toFixed(0)} ms`)
+})
+
+t.test('a standby that keeps losing sync backs off, and both members report why', async (t) => {
   const orders = plainOrders(4_000).map((order) => ({ ...order, diverges: order.seq < 3_000 }))
   const stage = await pairedStage({ sources: [orders], rate: 1, pace: 1 })
   const source = stage.sources[0]
@@ -115,7 +115,7 @@ t.test('who loses step over and over waits longer each time, and both say why', 
   }
   const counts = resyncs.map(({ inARow }) => inARow)
   const heard = resyncsOf(stage, 'a').map(({ inARow }) => inARow)
-  t.strictSame(heard, counts, 'the primary has told the same')
+  t.strictSame(heard, counts, 'the primary reported the same')
   for (const id of ['a', 'b'] as const) {
     const alarms = alarmsOf(stage, id)
     t.equal(alarms.length, counts.length - 2, `${id} has raised the alarm`)
@@ -123,11 +123,11 @@ t.test('who loses step over and over waits longer each time, and both say why', 
   }
   while (!stage.pair.isPaired) await stage.play(stage.clock.now() + 10)
   await stage.play(stage.clock.now() + 11 * windowMs)
-  t.match(stage.pair.member('b')?.state, { resyncs: 0 }, 'whole for a while: forgotten')
+  t.match(stage.pair.member('b')?.state, { resyncs: 0 }, 'the count resets after a while in sync')
   await finish(t, stage)
 })
 
-t.test('a primary whose deliveries are stuck gives the rule away, once', async (t) => {
+t.test('a primary with stuck deliveries steps down, but only once', async (t) => {
   const timeoutMs = 200
   const stage = await pairedStage({
     sources: [plainOrders(1_500)],
@@ -137,33 +137,33 @@ t.test('a primary whose deliveries are stuck gives the rule away, once', async (
     onStuckDeliver: 'switch',
   })
   const { pair, sink, clock } = stage
-  const ruling = () => pair.primary?.id
+  const primaryState = () => pair.primary?.id
   await stage.play(clock.now() + 50)
   sink.hanging.add('a')
   await stage.play(clock.now() + 1.5 * timeoutMs)
-  t.equal(ruling(), 'b', 'from b the receivers can be reached')
-  const causes = stage.told.flatMap(({ member, event }) =>
+  t.equal(primaryState(), 'b', 'from b the receivers can be reached')
+  const causes = stage.events.flatMap(({ member, event }) =>
     event.type === 'role' ? [`${member} ${event.cause}`] : [],
   )
   t.ok(causes.includes('a deliver-stuck'), causes.join(', '))
   await stage.play(clock.now() + 100)
-  t.ok(pair.isPaired, 'a has loaded')
+  t.ok(pair.isPaired, 'a has resynchronized')
   sink.hanging.add('b')
   await stage.play(clock.now() + 2 * timeoutMs)
-  t.equal(ruling(), 'a', 'b has delivered, so it may give the rule back')
+  t.equal(primaryState(), 'a', 'b has delivered, so it may step down')
   await stage.play(clock.now() + 6 * timeoutMs)
-  t.equal(ruling(), 'a', 'a has not: it keeps the rule while the receivers are down')
+  t.equal(primaryState(), 'a', 'a has not, so it stays primary while the receivers are down')
   t.ok(pair.isPaired)
   sink.hanging.clear()
   await stage.play(clock.now() + 2 * timeoutMs)
   sink.hanging.add('a')
   await stage.play(clock.now() + 2 * timeoutMs)
-  t.equal(ruling(), 'b', 'once it has, it may')
+  t.equal(primaryState(), 'b', 'once it has, it may')
   sink.hanging.clear()
   await finish(t, stage)
 })
 
-t.test('a receiver that is asked gets nothing twice that it says it has', async (t) => {
+t.test("with inDoubt 'ask', outputs that the receiver has are not resent", async (t) => {
   let asked = 0
   for (let seed = 1; seed <= 10; seed += 1) {
     const stage = await pairedStage({

@@ -1,7 +1,7 @@
 /**
- * An arbiter that has lost what it kept, as a witness whose disk was not mounted: a whole pair
- * works on, nobody gets a right from it, and nobody's state is lost. An operator's word is the way
- * out (docs/PROTOCOL.md#21).
+ * An arbiter that has lost its record, such as a witness whose disk was not mounted. A healthy pair
+ * keeps working, no claim is granted and no state is lost. An operator recovers with `force`
+ * (docs/PROTOCOL.md, section 21).
  */
 
 import t from 'tap'
@@ -22,7 +22,7 @@ async function play(hasFolders = false) {
     seed: 5,
     arbiter: (clock) => {
       const delay = () => millis(0.1)
-      arbiter = new SimArbiter({ clock, delay, timeoutMs: 100, tellsChanges: true })
+      arbiter = new SimArbiter({ clock, delay, timeoutMs: 100, pushesChanges: true })
       return arbiter
     },
     ...(hasFolders && { disks: { a: disk(), b: disk() } }),
@@ -38,7 +38,7 @@ async function play(hasFolders = false) {
   arbiter?.forget()
   await work(made)
   const { primary } = made.pair
-  if (primary === undefined) throw new Error('nobody rules')
+  if (primary === undefined) throw new Error('there is no primary')
   return { made, former: primary.id }
 }
 
@@ -50,7 +50,7 @@ async function work(made: Play<State>): Promise<void> {
   await made.run(20)
 }
 
-/** Accepted, and in the state of nobody who rules. */
+/** Inputs that were accepted but are missing from the primary's state. */
 function lost(made: Play<State>): readonly number[] {
   const taken = new Set(made.state()?.taken)
   return [...made.accepted].filter((input) => !taken.has(input))
@@ -60,22 +60,22 @@ function force(made: Play<State>, id: MemberId): void {
   made.pair.member(id)?.runtime.post({ type: 'force-asked' })
 }
 
-t.test('a whole pair works on', async (t) => {
+t.test('a healthy pair keeps working', async (t) => {
   const { made } = await play()
   t.ok(made.pair.isPaired)
   t.equal(made.accepted.size, 100)
   t.strictSame(lost(made), [])
 })
 
-t.test('the heir of a dead primary waits, and is forced', async (t) => {
+t.test('the standby of a dead primary waits until it is forced', async (t) => {
   const { made, former } = await play()
-  const heir = peerOf(former)
+  const successor = peerOf(former)
   made.pair.kill(former)
   await made.run(10 * windowMs)
-  t.equal(made.pair.member(heir)?.role, 'standby')
-  force(made, heir)
+  t.equal(made.pair.member(successor)?.role, 'standby')
+  force(made, successor)
   await made.run(2 * windowMs)
-  t.equal(made.pair.primary?.id, heir)
+  t.equal(made.pair.primary?.id, successor)
   await made.whole()
   await work(made)
   t.ok(made.pair.isPaired, 'and pairs again, by the record that it has written')
@@ -88,7 +88,7 @@ t.test('a primary whose standby is dead sends nothing, and is forced', async (t)
   await made.run(10 * windowMs)
   made.pair.start(peerOf(former))
   await made.run(10 * windowMs)
-  t.notOk(made.pair.isPaired, 'whoever comes back is not let in')
+  t.notOk(made.pair.isPaired, 'a returning member is not admitted')
   t.equal(made.pair.member(former)?.mode, 'paired')
   force(made, former)
   await made.run(2 * windowMs)
@@ -99,7 +99,7 @@ t.test('a primary whose standby is dead sends nothing, and is forced', async (t)
   t.strictSame(lost(made), [])
 })
 
-t.test('a member that is started again believes its own folder', async (t) => {
+t.test('a restarted member trusts its own folder', async (t) => {
   const { made, former } = await play(true)
   const other = peerOf(former)
   for (const id of ['a', 'b'] as const) made.pair.cutFrom(id)
@@ -107,10 +107,10 @@ t.test('a member that is started again believes its own folder', async (t) => {
   await made.run(windowMs)
   made.pair.start(former)
   await made.run(20 * windowMs)
-  t.equal(made.pair.member(former)?.role, 'starting', 'the other one may hold the state')
+  t.equal(made.pair.member(former)?.role, 'starting', 'the peer may hold the state')
   for (const id of ['a', 'b'] as const) made.pair.heal(id)
   await made.run(10 * windowMs)
-  t.equal(made.pair.primary, undefined, 'which cannot get a right either')
+  t.equal(made.pair.primary, undefined, 'and cannot get a claim granted either')
   force(made, other)
   await made.run(20 * windowMs)
   t.equal(made.pair.primary?.id, other)

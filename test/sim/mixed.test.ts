@@ -1,6 +1,6 @@
 /**
- * A pair whose members run two versions of the application, in virtual time: the way of an upgrade
- * and back, and what becomes of a death on that way (docs/PROTOCOL.md#24).
+ * A pair whose members run different application versions, in virtual time: upgrade, rollback and
+ * deaths during either (docs/PROTOCOL.md, section 24).
  */
 
 import t from 'tap'
@@ -78,7 +78,7 @@ async function upgrade(pair: SimulatedPair<State>, id: MemberId, to: Program<Sta
   await pair.until(() => pair.isPaired)
 }
 
-t.test('an upgrade without a stop, and the way back', async (t) => {
+t.test('an upgrade and a rollback without downtime', async (t) => {
   const pair = await simulatePair<State>({ app: one.app, appVersion: '1' })
   await work(pair)
   const second = other(pair.primary)
@@ -90,7 +90,7 @@ t.test('an upgrade without a stop, and the way back', async (t) => {
   pair.switchover()
   await work(pair)
   await pair.assertWhole()
-  t.equal(pair.primary, second, 'the new version rules')
+  t.equal(pair.primary, second, 'the new version is primary')
   t.match(texts(pair).at(-1), /^the total is/)
 
   pair.switchover()
@@ -105,12 +105,12 @@ t.test('an upgrade without a stop, and the way back', async (t) => {
     'nothing is missing',
   )
   const histories = new Set(pair.outputs().map(({ history }) => history))
-  t.equal(histories.size, 1, 'numbers have gone on')
+  t.equal(histories.size, 1, 'output numbers continue')
   t.same(pair.faults, [])
 })
 
 t.test(
-  'a death is taken over by the other version: all is said, perhaps in both words',
+  'after a takeover by the other version, every output is sent by at least one version',
   async (t) => {
     const pair = await simulatePair<State>({ app: one.app, appVersion: '1', latencyMs: 1 })
     await upgrade(pair, other(pair.primary), two)
@@ -127,10 +127,10 @@ t.test(
     )
     const [former, present] = new Set(pair.outputs().map(({ history }) => history))
     const first = pair.outputs().findIndex(({ history }) => history === present)
-    t.not(present, undefined, 'numbers count anew')
+    t.not(present, undefined, 'output numbers restart')
     t.not(former, present)
     t.equal(pair.outputs()[first]?.number, 1)
-    t.ok(said.length - new Set(said).size <= 10, 'only what was under way is said by both')
+    t.ok(said.length - new Set(said).size <= 10, 'only outputs in flight are sent by both')
     t.match(texts(pair).at(-1), /^the total is/)
   },
 )
@@ -153,7 +153,7 @@ function ticking(appVersion: string, own: string): Program<{ count: number }> {
   }
 }
 
-t.test('a timer that both versions set fires once, whoever rules', async (t) => {
+t.test('a timer that both versions set fires once, whichever is primary', async (t) => {
   const pair = await simulatePair(ticking('1', 'one'))
   const second = other(pair.primary)
   pair.install(second, ticking('2', 'two'))
@@ -212,21 +212,24 @@ function upTo(last: number): number[] {
   return Array.from({ length: last }, (_, i) => i + 1)
 }
 
-t.test('what waits in a channel that the other version has not is said in another', async (t) => {
-  const pair = await simulatePair(counting('1', 'former'))
-  const [first = 'a', second] = [pair.primary, other(pair.primary)]
-  pair.install(second, counting('2', 'present'))
-  pair.restart(second)
-  await pair.until(() => pair.isPaired)
-  await give(pair, 5)
-  pair.refuse('former')
-  await give(pair, 20)
-  pair.kill(first)
-  await give(pair, 5)
-  t.same(counted(pair, 'former', 'present'), upTo(30))
-})
+t.test(
+  'outputs pending on a channel that the other version lacks are sent on another',
+  async (t) => {
+    const pair = await simulatePair(counting('1', 'former'))
+    const [first = 'a', second] = [pair.primary, other(pair.primary)]
+    pair.install(second, counting('2', 'present'))
+    pair.restart(second)
+    await pair.until(() => pair.isPaired)
+    await give(pair, 5)
+    pair.refuse('former')
+    await give(pair, 20)
+    pair.kill(first)
+    await give(pair, 5)
+    t.same(counted(pair, 'former', 'present'), upTo(30))
+  },
+)
 
-t.test('what waits is said through two deaths, and asked for or dropped as ever', async (t) => {
+t.test('pending outputs survive two deaths, and inDoubt still applies', async (t) => {
   for (const [inDoubt, lost] of [
     ['resend', 0],
     ['ask', 0],
@@ -255,7 +258,7 @@ t.test('what waits is said through two deaths, and asked for or dropped as ever'
   }
 })
 
-t.test('numbers go on where a switchover comes to nothing', async (t) => {
+t.test('output numbers continue after a failed switchover', async (t) => {
   const outcomes = new Set<string>()
   for (let seed = 1; seed <= 40; seed += 1) {
     const pair = await simulatePair({ ...counting('1', 'only'), seed, latencyMs: 1 })
@@ -288,8 +291,8 @@ const faults: readonly ((pair: SimulatedPair<State>, id: MemberId) => void)[] = 
   (pair) => pair.switchover(),
 ]
 
-t.test('whatever happens to a mixed pair, nothing is lost', async (t) => {
-  // A member of the former version that is started again loads from the new one.
+t.test('a mixed pair loses nothing under any faults', async (t) => {
+  // A restarted member of the old version gets its state from the new one.
   const { process } = one.app
   const migrate = (state: unknown): State => {
     const sum: unknown = Reflect.get(Object(state), 'sum')
@@ -319,7 +322,7 @@ t.test('whatever happens to a mixed pair, nothing is lost', async (t) => {
     }
     const said = new Set(texts(pair).map((text) => Number(text.split(' ').at(-1))))
     const missing = Array.from({ length: fed }, (_, i) => i + 1).filter((n) => !said.has(n))
-    if (missing.length > 0) t.fail(`seed ${seed}: never said: ${missing.join()}`)
+    if (missing.length > 0) t.fail(`seed ${seed}: never sent: ${missing.join()}`)
     const codes = pair.faults.map(({ error }) => error.code)
     if (codes.length > 0) t.fail(`seed ${seed}: ${codes.join()}`)
   }

@@ -1,15 +1,13 @@
 /**
- * What a primary begins while its standby does not know yet what was sent: at most `inFlight`
- * outputs of a channel, from the moment at which the standby may be told that it is in sync.
- *
- * Found by a seed: the bound came into force with the next commit only, so a primary that worked
- * off a backlog alone began one output too many, of which its heir knew nothing.
+ * A primary starts at most `inFlight` outputs per channel past the last acknowledged notice. The
+ * limit must apply from the start of pairing, not from the next commit: otherwise a solo primary
+ * working off a backlog starts an output that its successor does not know to be in doubt.
  */
 
 import t from 'tap'
 import { Play } from './play.js'
 
-t.test('the bound by notices is in force when pairing begins, without an input', async (t) => {
+t.test('the inFlight limit applies as soon as pairing begins, even without inputs', async (t) => {
   const begun: string[] = []
   const settle: (() => void)[] = []
   const play = new Play<object>({
@@ -29,12 +27,12 @@ t.test('the bound by notices is in force when pairing begins, without an input',
   while (pair.primary === undefined) await play.run(5)
   for (let i = 0; i < 3; i += 1) play.feed()
   await play.run(1)
-  t.strictSame(begun, ['a 1'], 'alone, with a backlog')
+  t.strictSame(begun, ['a 1'], 'solo, with a backlog')
   await play.whole()
   settle.shift()?.()
   // Every promise settles, and no time passes: nothing of it has reached the standby.
   await play.run(0)
   t.strictSame(begun, ['a 1'], 'the standby does not know that 1 is sent')
   await play.run(5)
-  t.strictSame(begun, ['a 1', 'a 2'], 'it has said that it does')
+  t.strictSame(begun, ['a 1', 'a 2'], 'the standby has acknowledged the notice')
 })

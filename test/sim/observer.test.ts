@@ -1,6 +1,6 @@
 /**
- * A member that observes, in virtual time: it tells what an ordinary standby would have done in its
- * place, and the other one does what it would have done alone.
+ * An observer in virtual time: it reports what a normal standby would have done, and its peer
+ * behaves as if it were alone.
  */
 
 import t from 'tap'
@@ -35,7 +35,7 @@ const unit: SimUnitOptions = {
 
 /** Each way to run a member, made anew for each run. */
 const ways: Readonly<Record<string, () => Options>> = {
-  'as it comes': () => ({}),
+  'with defaults': () => ({}),
   "onLoss 'go'": () => ({ onLoss: 'go' }),
   'with folders': () => {
     const disk = () => new SimDisk(() => millis(0.5))
@@ -43,10 +43,10 @@ const ways: Readonly<Record<string, () => Options>> = {
   },
   'with an arbiter': () => ({
     arbiter: (clock) => {
-      return new SimArbiter({ clock, delay: () => millis(0.5), timeoutMs: 50, tellsChanges: true })
+      return new SimArbiter({ clock, delay: () => millis(0.5), timeoutMs: 50, pushesChanges: true })
     },
   }),
-  'with units of their own': () => ({ units: { a: unit, b: unit } }),
+  'with unit processes': () => ({ units: { a: unit, b: unit } }),
 }
 
 interface Come {
@@ -55,7 +55,7 @@ interface Come {
   readonly taken: string[]
 }
 
-/** a rules, b follows if it is there, and inputs come. */
+/** `a` is primary and receives inputs; `b` follows if it runs. */
 async function begin(options: Options, others: readonly MemberId[] = ['b']): Promise<Come> {
   const taken: string[] = []
   const play: Play<number[]> = new Play({
@@ -66,7 +66,7 @@ async function begin(options: Options, others: readonly MemberId[] = ['b']): Pro
       if (id !== 'b') return
       const isTakeover = event.type === 'role' && event.cause === 'takeover'
       if (event.type !== 'observed' && !isTakeover) return
-      // A unit renounces for a server that has died: what is heard of first is chance.
+      // A unit steps down for its dead server, and either the step-down or the death is seen first.
       const { verdict = 'renounced' } = event
       taken.push(verdict === 'process-gone' ? 'renounced' : verdict)
     },
@@ -110,7 +110,7 @@ const faults: Readonly<Record<string, Fault>> = {
 }
 
 for (const [way, optionsOf] of Object.entries(ways)) {
-  t.test(`${way}, it tells each takeover of an ordinary standby, once`, async (t) => {
+  t.test(`${way}, it reports each takeover that a standby would make, once`, async (t) => {
     for (const [name, fault] of Object.entries(faults)) {
       const both: string[][] = []
       for (const observer of [undefined, 'b'] as const) {
@@ -124,7 +124,7 @@ for (const [way, optionsOf] of Object.entries(ways)) {
   })
 }
 
-/** How long it takes until a rules again after it was started anew. */
+/** The time from a restart of `a` until it is primary again. */
 async function restart(options: Options, others: readonly MemberId[], fault: Fault = () => {}) {
   const { play } = await begin(options, others)
   await fault(play)
@@ -138,7 +138,7 @@ async function restart(options: Options, others: readonly MemberId[], fault: Fau
   return play.clock.now() - begun
 }
 
-t.test('a primary that is started again rules as soon as alone', async (t) => {
+t.test('an observer does not delay the restart of the primary', async (t) => {
   const troubles: Readonly<Record<string, Fault>> = {
     'beside it': () => {},
     'while it hangs': ({ pair }) => pair.block('b', 4_000),
@@ -156,7 +156,7 @@ t.test('a primary that is started again rules as soon as alone', async (t) => {
   }
 })
 
-t.test('whatever happens to the observer, a rules alone and answers at once', async (t) => {
+t.test('whatever happens to the observer, a stays solo and answers at once', async (t) => {
   const storms: readonly Fault[] = [
     ({ pair }) => pair.kill('b'),
     ({ pair }) => pair.block('b', 900),

@@ -1,9 +1,5 @@
 /**
- * What happens in one run of the swarm, as a function of its seed: sizes, delays, and which faults
- * are on.
- *
- * Every run turns some kinds of fault off, so that rare ones are not hidden behind frequent ones. A
- * failing seed is replayed by the command that the test prints.
+ * The parameters of a run on a `Stage`: sizes, delays and fault rates.
  */
 
 import type { InDoubtPolicy } from '#lib/api/options.js'
@@ -12,10 +8,10 @@ import type { Order } from './world.js'
 export interface Plan {
   readonly seed: number
   readonly linkDelayMs: number
-  readonly beatDelayMs: number
+  readonly heartbeatDelayMs: number
   readonly pieceMs: number
   readonly highWaterPieces: number
-  /** Chunks of a load. */
+  /** Chunks per snapshot. */
   readonly chunks: number
   readonly ballastBytes: number
   readonly queueBytes: number
@@ -58,7 +54,7 @@ export function calm(changes: Partial<Plan> = {}): Plan {
   return {
     seed: 1,
     linkDelayMs: 0.2,
-    beatDelayMs: 0.2,
+    heartbeatDelayMs: 0.2,
     pieceMs: 0.01,
     highWaterPieces: 16,
     chunks: 5,

@@ -1,6 +1,6 @@
 /**
- * A small pair in virtual time for one program: one source that gives both members the same inputs,
- * and a look at what each has made of them. What happens to the pair is the test's to say.
+ * A small simulated pair for one application, with one source that sends the same inputs to both
+ * members. The test injects the faults.
  */
 
 import type { Orphans } from '#lib/api/events.js'

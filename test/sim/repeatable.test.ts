@@ -2,7 +2,7 @@ import t from 'tap'
 import { scriptOf } from './swarm/generate.js'
 import { Trial } from './swarm/trial.js'
 
-t.test('a run is a function of its seed, whatever ran before it', async (t) => {
+t.test('a run depends only on its seed, not on earlier runs', async (t) => {
   // The engine optimizes what runs often: the first seeds run in other code than the last.
   const seeds = Array.from({ length: 12 }, (_, index) => 1_198 + index)
   const runOf = async (seed: number) => {

@@ -1,7 +1,6 @@
 /**
- * The load of a shared state between two simulated regions, and between the members of a simulated
- * pair: what comes, how much of it, and what a break leaves behind. Copies of the bytes are the
- * oracle.
+ * Transfers of a shared state between two reference regions and within a simulated pair: what
+ * arrives, how much is sent, and what a broken transfer leaves. Copies of the bytes are the oracle.
  */
 
 import fc from 'fast-check'
@@ -47,7 +46,7 @@ interface Ended {
   readonly failures: readonly PairError[]
   /** Bytes of pages on the wire. */
   readonly bytes: number
-  /** What was sent, as of the moment of the load. */
+  /** The sender's region at the moment when the transfer finished. */
   readonly taken: Buffer | undefined
 }
 
@@ -61,7 +60,9 @@ class Bench {
     this.from.page(page)[page] = value
   }
 
-  /** One load, written meanwhile, cut after `cutMs`; installed where it has arrived. */
+  /**
+   * Runs one transfer with concurrent writes, cuts it after `cutMs`, and installs it if complete.
+   */
   async load(
     basis: RegionBasis,
     { writes = [], cutMs }: { writes?: readonly number[]; cutMs?: number } = {},
@@ -106,7 +107,7 @@ const nothing: RegionBasis = { type: 'nothing' }
 const rest: RegionBasis = { type: 'digests', withLive: false }
 const difference: RegionBasis = { type: 'digests', withLive: true }
 
-t.test('what has arrived is what was there at the moment of the load', async (t) => {
+t.test('the receiver gets the region as it was when the transfer finished', async (t) => {
   const page = fc.nat({ max: pages - 1 })
   await fc.assert(
     fc.asyncProperty(fc.array(page, { maxLength: 60 }), async (writes) => {
@@ -120,13 +121,13 @@ t.test('what has arrived is what was there at the moment of the load', async (t)
 })
 
 t.test(
-  'a load that breaks leaves the region as it was, and the next one brings the rest',
+  'a broken transfer leaves the region unchanged, and the next one sends the rest',
   async (t) => {
     const bench = new Bench()
     for (let index = 0; index < pages; index += 1) bench.write(index, index + 1)
     const cut = await bench.load(nothing, { cutMs: 1.5 })
     t.equal(cut.sent, undefined)
-    t.equal(cut.failures.length, 2, 'both ends say so')
+    t.equal(cut.failures.length, 2, 'both ends report the failure')
     t.ok(
       bench.to.bytes.every((byte) => byte === 0),
       'nothing was touched',
@@ -138,7 +139,7 @@ t.test(
   },
 )
 
-t.test('who was only cut off gets what either side has changed', async (t) => {
+t.test('after a partition, only the pages that either side changed are sent', async (t) => {
   const bench = new Bench()
   for (let index = 0; index < pages; index += 1) bench.write(index, index + 1)
   await bench.load(nothing)
@@ -151,20 +152,20 @@ t.test('who was only cut off gets what either side has changed', async (t) => {
   t.equal(bytes, 2 * pageBytes)
 })
 
-t.test('a mark that the sender does not know is no basis; digests are', async (t) => {
+t.test('a mark unknown to the sender is no basis for a transfer, but digests are', async (t) => {
   const bench = new Bench()
   bench.to.mark(77)
   bench.write(3, 99)
   const { taken, bytes } = await bench.load({ type: 'changed', mark: 77 })
   t.ok(taken?.equals(bench.to.bytes))
-  t.equal(bytes, pages * pageBytes, 'all of it comes')
+  t.equal(bytes, pages * pageBytes, 'everything is sent')
   bench.write(5, 1)
   const again = await bench.load(difference)
   t.ok(again.taken?.equals(bench.to.bytes))
   t.equal(again.bytes, pageBytes)
 })
 
-t.test('a program that writes faster than the connection takes is not loaded', async (t) => {
+t.test('a transfer fails if the application writes faster than pages are sent', async (t) => {
   const bench = new Bench()
   // A round of all pages takes some 2 ms: by then each of them was written again.
   for (let at = 0; at < 500; at += 1) {

@@ -1,9 +1,8 @@
 /**
- * One source of inputs: a run of a sender that counts without gaps and feeds both members, as
- * README tells senders to.
+ * A source that numbers its inputs without gaps and feeds both members, as the README recommends.
  *
- * It sends a few ahead, repeats what nobody has accepted, goes back to the number that a refusal
- * names, and sends the first number of its run alone. A door that is deaf gets nothing.
+ * It sends its first input alone and then a few ahead, resends what is not accepted, and rewinds to
+ * the number that a refusal names. A `deaf` member receives nothing.
  */
 
 import { InputError } from '#lib/api/errors.js'
@@ -33,11 +32,11 @@ export class Source {
   }
 
   /** Gives `member` the next few. */
-  feed(member: SimMember<State>, most: number, now: number): void {
+  feed(member: SimMember<State>, maxCount: number, now: number): void {
     if ((this.#pausedUntil.get(member) ?? 0) > now) return
     let next = this.#next.get(member) ?? this.#done + 1
     const limit = this.#done === 0 ? 1 : this.#done + ahead
-    const until = Math.min(this.orders.length, limit, next + most - 1)
+    const until = Math.min(this.orders.length, limit, next + maxCount - 1)
     for (; next <= until; next += 1) this.#send(member, next, now)
     this.#next.set(member, next)
   }

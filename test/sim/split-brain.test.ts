@@ -1,9 +1,8 @@
 /**
- * Two members that cannot hear each other both rule; when they meet, one goes on and the other one
- * tells of all that only it had (docs/PROTOCOL.md#9).
+ * Split brain in virtual time: partitioned members both become primary. When they reconnect, one
+ * continues and its peer reports its orphans (docs/PROTOCOL.md, section 9).
  *
- * The shipped code in virtual time. Each input is given to one member or to both, so what either
- * has accepted is known here; the report must be exactly what is missing afterwards.
+ * The test knows which member accepted each input, so the report must list exactly what is missing.
  */
 
 import t, { type Test } from 'tap'
@@ -61,7 +60,7 @@ class Split {
     }
   }
 
-  /** Nothing passes between the members until both rule; then `meanwhile`, and they meet. */
+  /** Partitions the members until both are primary, runs `meanwhile`, then reconnects them. */
   async apart(meanwhile: () => void): Promise<void> {
     const { play } = this
     for (const id of ids) play.pair.cutFrom(id)
@@ -78,18 +77,18 @@ class Split {
 
 function checkReport(t: Test, split: Split, what: string): void {
   const { accepted, orphans } = split
-  const ruling = new Set(split.taken())
-  const missing = ids.flatMap((id) => [...accepted[id]].filter((input) => !ruling.has(input)))
+  const primaryState = new Set(split.taken())
+  const missing = ids.flatMap((id) => [...accepted[id]].filter((input) => !primaryState.has(input)))
   const told = orphans.flatMap(({ orphans: { frames } }) =>
     frames
       .filter(({ isTaken }) => !isTaken)
       .map(({ source, data }) => `${source} ${Buffer.from(data)}`),
   )
-  t.strictSame(new Set(told), new Set(missing), `${what}: what is missing is what is told of`)
+  t.strictSame(new Set(told), new Set(missing), `${what}: exactly the missing inputs are reported`)
   t.equal(told.length, new Set(told).size, `${what}: once`)
 }
 
-t.test('the one that has accepted more goes on, and the other one tells of the rest', async (t) => {
+t.test('the member with more work continues, and its peer reports the orphans', async (t) => {
   for (let seed = 1; seed <= 60; seed += 1) {
     const split = new Split(seed)
     const { play } = split
@@ -105,19 +104,19 @@ t.test('the one that has accepted more goes on, and the other one tells of the r
     })
     await play.run(5 * windowMs)
     const what = `seed ${seed}`
-    t.ok(play.pair.isPaired, `${what}: whole again`)
+    t.ok(play.pair.isPaired, `${what}: recovered`)
     t.equal(play.pair.primary?.id, more, `${what}: ${more} goes on`)
     checkReport(t, split, what)
     const [first, second] = play.pair.members
     t.strictSame(split.taken(first), split.taken(second), `${what}: both hold the same`)
     split.feed('s', ids)
     await play.run(10)
-    t.ok(split.taken().at(-1)?.startsWith('s '), `${what}: it works on`)
+    t.ok(split.taken().at(-1)?.startsWith('s '), `${what}: the pair keeps working`)
   }
   t.end()
 })
 
-t.test("with reunion 'halt' both wait for an operator, who says which one stays", async (t) => {
+t.test("with reunion 'halt', both wait until an operator picks one", async (t) => {
   const split = new Split(7, { reunion: 'halt' })
   const { play } = split
   await play.whole()
@@ -137,10 +136,10 @@ t.test("with reunion 'halt' both wait for an operator, who says which one stays"
   t.ok(play.pair.isPaired, 'whole again')
   t.equal(play.pair.primary?.id, 'a', 'the one that was chosen')
   checkReport(t, split, 'halted')
-  t.equal(split.orphans.length, 1, 'told of once')
+  t.equal(split.orphans.length, 1, 'reported once')
 })
 
-t.test('with one that has accepted nothing the other one goes on in any case', async (t) => {
+t.test('a member that has accepted nothing always yields', async (t) => {
   const split = new Split(8, { reunion: 'halt' })
   await split.play.whole()
   await split.apart(() => split.feed('b', ['b']))
@@ -149,19 +148,19 @@ t.test('with one that has accepted nothing the other one goes on in any case', a
   t.same(split.orphans, [], 'nothing is lost')
 })
 
-t.test('a blank member that began anew yields to the one that holds the work', async (t) => {
+t.test('a member that restarted empty yields to the one that holds the work', async (t) => {
   const split = new Split(9)
   const { play } = split
   await play.whole()
   for (let count = 0; count < 20; count += 1) split.feed('s', ids)
   await play.run(20)
   const { pair } = play
-  const newborn = peerOf(pair.primary?.id ?? 'a')
+  const restarted = peerOf(pair.primary?.id ?? 'a')
   for (const id of ids) pair.cutFrom(id)
-  pair.kill(newborn)
-  pair.start(newborn)
+  pair.kill(restarted)
+  pair.start(restarted)
   while (!pair.members.every(({ role }) => role === 'primary')) await play.run(10)
-  for (let count = 0; count < 3; count += 1) split.feed(newborn, [newborn])
+  for (let count = 0; count < 3; count += 1) split.feed(restarted, [restarted])
   await play.run(windowMs)
   for (const id of ids) pair.heal(id)
   await play.run(5 * windowMs)
@@ -171,7 +170,7 @@ t.test('a blank member that began anew yields to the one that holds the work', a
   t.equal(split.orphans[0]?.orphans.frameCount, 3)
 })
 
-t.test('what there was no room for is counted', async (t) => {
+t.test('orphans beyond the limit are counted', async (t) => {
   const split = new Split(10, { orphanBytes: 4_096 })
   await split.play.whole()
   await split.apart(() => {

@@ -1,9 +1,8 @@
 /**
- * A pair on a stage: sources that feed it, receivers that take from it, and what must hold at the
- * end.
+ * A simulated pair with sources, receivers and final checks.
  *
- * A scenario does what it likes to the pair and calls `heal`, which gives it 5 s of virtual time to
- * be whole again and to deliver all, and then `check`. Nothing here does any harm.
+ * A test injects faults, calls `heal`, which allows 5 s of virtual time to recover and deliver
+ * everything, and then calls `check`. The stage injects no faults itself.
  */
 
 import type { SwitchoverOutcome } from '#lib/api/events.js'
@@ -59,7 +58,7 @@ export class Stage {
   readonly random: () => number
   readonly takeovers: TakeoverReport[] = []
   /** Everything that the members told their users. */
-  readonly told: {
+  readonly events: {
     readonly at: number
     readonly member: MemberId
     readonly event: UntimedEvent
@@ -137,8 +136,8 @@ export class Stage {
     for (const member of this.pair.members) {
       if ((this.deafUntil.get(member.id) ?? 0) > at) continue
       for (const source of this.sources) {
-        const most = 1 + Math.floor(this.random() * this.plan.rate)
-        if (this.random() < this.plan.pace) source.feed(member, most, at)
+        const maxCount = 1 + Math.floor(this.random() * this.plan.rate)
+        if (this.random() < this.plan.pace) source.feed(member, maxCount, at)
         if (this.random() < 0.01) source.repeat(member, this.random(), at)
         if (this.random() < 0.005) source.skip(member)
       }
@@ -161,9 +160,9 @@ export class Stage {
       await clock.run(clock.now() + 5)
       this.raise(Number.POSITIVE_INFINITY)
     }
-    if (!this.isHealed) this.#problems.push(`not whole after ${healMs} ms: ${this.describe()}`)
+    if (!this.isHealed) this.#problems.push(`not recovered after ${healMs} ms: ${this.describe()}`)
     await clock.run(clock.now() + 2 * windowMs)
-    if (!pair.isPaired) this.#problems.push(`fell apart by itself: ${this.describe()}`)
+    if (!pair.isPaired) this.#problems.push(`the pair broke up without a fault: ${this.describe()}`)
   }
 
   check(): void {
@@ -207,7 +206,7 @@ export class Stage {
     }
   }
 
-  /** The inputs that the ruling member lists as left out. */
+  /** The inputs that the primary lists as skipped. */
   skippedIds(): readonly number[] {
     const listed = this.pair.primary?.server.skipped ?? []
     return listed.map(({ source, seq }) => {
@@ -291,7 +290,7 @@ export class Stage {
       inDoubt: plan.inDoubt,
       hangAfterMs,
       linkDelay: around(plan.linkDelayMs),
-      beatDelay: around(plan.beatDelayMs),
+      beatDelay: around(plan.heartbeatDelayMs),
       beatLoss: 0,
       beatDuplicates: 0,
       mostBeatsLostInRow: 0,
@@ -308,7 +307,7 @@ export class Stage {
       },
       onTakeover: (member, report) => this.#onTakeover(member, report),
       onEvent: (member, event) => {
-        this.told.push({ at: clock.now(), member: member.id, event })
+        this.events.push({ at: clock.now(), member: member.id, event })
         if (event.type === 'switchover') {
           this.switchovers.push(event.outcome)
           return this.note(`${member.id} switchover ${event.outcome} ${event.epoch}`)
@@ -322,15 +321,16 @@ export class Stage {
   }
 }
 
-/**
- * The plain serializer with smaller chunks, some of them damaged, and images that cannot be read.
- */
+/** The reference serializer with smaller chunks, corrupt chunks and unreadable snapshots. */
 function snapshotOf(plan: Plan, random: () => number): SnapshotPort {
   return {
-    cut: (image) =>
-      referenceSnapshot.cut(image, Math.min(chunkBytes, Math.ceil(image.length / plan.chunks))),
-    stage: (imageBytes) => {
-      const reader = referenceSnapshot.stage(imageBytes)
+    cut: (snapshot) =>
+      referenceSnapshot.cut(
+        snapshot,
+        Math.min(chunkBytes, Math.ceil(snapshot.length / plan.chunks)),
+      ),
+    stage: (snapshotBytes) => {
+      const reader = referenceSnapshot.stage(snapshotBytes)
       return {
         put: (chunk) => {
           if (random() >= plan.corruptChunks) return reader.put(chunk)
@@ -340,8 +340,8 @@ function snapshotOf(plan: Plan, random: () => number): SnapshotPort {
           return reader.put(damaged)
         },
         take: () => {
-          const image = reader.take()
-          return random() < plan.failedRestores ? image.subarray(image.length >> 1) : image
+          const snapshot = reader.take()
+          return random() < plan.failedRestores ? snapshot.subarray(snapshot.length >> 1) : snapshot
         },
         close: () => reader.close(),
       }

@@ -1,9 +1,6 @@
 /**
- * The shipped rules, runtime, unit, sync and server under mixed faults in virtual time: a fixed
- * batch of seeds, in which no promise is broken.
- *
- * `npm run sim` runs as many as one likes, replays one, and makes a failing one small: see
- * docs/TESTING.md. `SIM_SEEDS` and `SIM_SEED` say another batch.
+ * A fixed batch of simulator seeds under mixed faults, which must pass all checks. `SIM_SEEDS` and
+ * `SIM_SEED` select another batch. `npm run sim` runs, replays and shrinks seeds (docs/TESTING.md).
  */
 
 import { availableParallelism } from 'node:os'
@@ -17,17 +14,17 @@ const timeout = 300_000 + count * 1_000
 
 t.setTimeout(timeout)
 
-t.test('a pair under mixed faults keeps what it promises', { timeout }, async (t) => {
+t.test('a pair keeps its guarantees under mixed faults', { timeout }, async (t) => {
   const threads = Math.min(Math.ceil(count / 100), availableParallelism())
   const work = { first, count, threads, seconds: undefined, canary: undefined }
-  const { sums, least, failures } = await runSeeds({ ...work, isFirstEnough: false })
+  const { sums, min, failures } = await runSeeds({ ...work, isFirstEnough: false })
   t.equal(sums.seeds, count, 'every seed was run to its end')
   for (const { seed, violations } of failures) {
     const replay = `npm run sim -- --seed ${seed} --seeds 1 --trace`
     t.fail(`seed ${seed}; replay it by: ${replay}`, { violations })
   }
-  t.ok(least.virtualMs >= 60_000, 'each lasts a minute of virtual time')
-  t.ok(least.frames >= 1_000, 'each has a thousand frames')
-  t.ok(least.faults >= 5, 'each has five faults')
+  t.ok(min.virtualMs >= 60_000, 'each lasts a minute of virtual time')
+  t.ok(min.frames >= 1_000, 'each has a thousand frames')
+  t.ok(min.faults >= 5, 'each has five faults')
   t.ok(sums.takeovers > count, `there were takeovers: ${sums.takeovers}`)
 })

@@ -1,6 +1,6 @@
 /**
- * Timers of the program over the shipped code, on members whose clocks differ: each fires once, in
- * order, whoever rules, and pair time never goes back.
+ * Application timers on members whose clocks differ: each fires once and in order, whichever member
+ * is primary, and pair time never goes back.
  */
 
 import t, { type Test } from 'tap'
@@ -45,7 +45,7 @@ const logOf = (play: Play<State>): readonly string[] => play.state()?.log ?? []
 
 const stampOf = (entry: string) => Number(entry.slice(entry.indexOf('@') + 1))
 
-/** What must hold of the log of one history, whoever has ruled meanwhile. */
+/** Checks the log of one history, across all its primaries. */
 function check(t: Test, log: readonly string[], what: string): void {
   const backward = log.findIndex((entry, at) => stampOf(entry) < stampOf(log[at - 1] ?? entry))
   if (backward >= 0) t.fail(`${what}: time goes back at ${log[backward]}`)
@@ -63,7 +63,7 @@ function check(t: Test, log: readonly string[], what: string): void {
 
 t.setTimeout(300_000)
 
-t.test('timers fire by pair time on a primary alone, in order of due time', async (t) => {
+t.test('on a solo primary, timers fire by pair time in order of due time', async (t) => {
   const play = playOf(1, { a: 0, b: 0 })
   play.pair.start('a')
   await play.run(3 * windowMs)
@@ -84,28 +84,31 @@ t.test('timers fire by pair time on a primary alone, in order of due time', asyn
   t.strictSame(play.faults, [])
 })
 
-t.test('what is due while nobody rules fires at once in the next reign, in order', async (t) => {
-  const play = playOf(2, { a: 0, b: 3_600_000 })
-  play.pair.start('a')
-  await play.run(3 * windowMs)
-  await play.whole()
-  for (const delay of [60, 40, 50, 2_000]) play.feed(delay)
-  await play.run(20)
-  play.pair.stall('a', 5_000)
-  await play.run(3 * windowMs)
-  t.equal(play.pair.member('b')?.role, 'primary')
-  const owns = play.state(play.pair.member('b'))?.log.filter((e) => e.startsWith('own')) ?? []
-  t.strictSame(
-    owns.map((entry) => entry.split(' ')[1]),
-    ['2', '3', '1'],
-  )
-  const [first = '', , last = ''] = owns
-  t.ok(stampOf(last) - stampOf(first) <= 1, 'together')
-  check(t, play.state(play.pair.member('b'))?.log ?? [], 'after the takeover')
-  t.strictSame(play.faults, [])
-})
+t.test(
+  'timers due while there is no primary fire in order at the start of the next epoch',
+  async (t) => {
+    const play = playOf(2, { a: 0, b: 3_600_000 })
+    play.pair.start('a')
+    await play.run(3 * windowMs)
+    await play.whole()
+    for (const delay of [60, 40, 50, 2_000]) play.feed(delay)
+    await play.run(20)
+    play.pair.stall('a', 5_000)
+    await play.run(3 * windowMs)
+    t.equal(play.pair.member('b')?.role, 'primary')
+    const owns = play.state(play.pair.member('b'))?.log.filter((e) => e.startsWith('own')) ?? []
+    t.strictSame(
+      owns.map((entry) => entry.split(' ')[1]),
+      ['2', '3', '1'],
+    )
+    const [first = '', , last = ''] = owns
+    t.ok(stampOf(last) - stampOf(first) <= 1, 'together')
+    check(t, play.state(play.pair.member('b'))?.log ?? [], 'after the takeover')
+    t.strictSame(play.faults, [])
+  },
+)
 
-t.test('an idle primary hands on pair time with a load', async (t) => {
+t.test('an idle primary passes pair time on in a state transfer', async (t) => {
   const play = playOf(3, { a: 0, b: -5_000 })
   play.pair.start('a')
   await play.run(3 * windowMs)
@@ -124,7 +127,7 @@ t.test('an idle primary hands on pair time with a load', async (t) => {
   t.ok(stampOf(log()[0] ?? '') - due < 300, `${begun}: late by the silence alone`)
 })
 
-t.test('one-source-two-doors: clocks that differ by -5 s and by +1 h', async (t) => {
+t.test('one source feeds members whose clocks are off by -5 s and +1 h', async (t) => {
   let changes = 0
   let fired = 0
   for (let seed = 1; seed <= 30; seed += 1) {
@@ -152,7 +155,7 @@ t.test('one-source-two-doors: clocks that differ by -5 s and by +1 h', async (t)
       await play.whole()
     }
     await play.run(1_000)
-    t.ok(pair.isPaired, `seed ${seed}: whole again`)
+    t.ok(pair.isPaired, `seed ${seed}: recovered`)
     check(t, logOf(play), `seed ${seed}`)
     for (const seq of play.accepted) {
       for (const what of [`input ${seq}:`, `own ${seq} `]) {
@@ -163,5 +166,5 @@ t.test('one-source-two-doors: clocks that differ by -5 s and by +1 h', async (t)
     fired += play.accepted.size
     t.strictSame(play.faults, [], `seed ${seed}`)
   }
-  t.ok(changes > 50 && fired > 2_500, `${changes} changes of the rule, ${fired} timers`)
+  t.ok(changes > 50 && fired > 2_500, `${changes} changes of primary, ${fired} timers`)
 })

@@ -1,6 +1,6 @@
 /**
- * What the work of the program itself does to a pair: bursts of large outputs, and frames that take
- * longer than the timers which they set.
+ * The effect of the application's own work on a pair: bursts of large outputs, and frames that
+ * outlast the timers they set.
  */
 
 import t, { type Test } from 'tap'
@@ -50,8 +50,8 @@ function checkNumbers(t: Test, delivered: readonly number[], count: number): voi
 }
 
 for (const isAlone of [true, false]) {
-  const who = isAlone ? 'a primary alone' : 'a pair'
-  t.test(`${who}: outputs that find no room leave when there is some`, async (t) => {
+  const who = isAlone ? 'a solo primary' : 'a pair'
+  t.test(`${who}: outputs that do not fit in the outbox are sent once there is room`, async (t) => {
     const delivered: number[] = []
     const made = play(delivered)
     await begin(made, isAlone)
@@ -67,7 +67,7 @@ for (const isAlone of [true, false]) {
     await made.run(2_000)
     t.equal(made.accepted.size, 661)
     checkNumbers(t, delivered, 661)
-    t.equal(made.pair.isPaired, !isAlone, 'whoever had no room either has loaded again')
+    t.equal(made.pair.isPaired, !isAlone, 'a standby that overflowed has resynchronized')
   })
 
   t.test(`${who}: a timer that is due when its frame ends fires at once`, async (t) => {

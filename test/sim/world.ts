@@ -1,9 +1,8 @@
 /**
- * The outside of a simulated pair: the application, its sources, its receivers, and an oracle.
+ * The environment of a `Stage`: the application, its sources, its receivers and an oracle.
  *
- * The application keeps, as part of its state, the list of all inputs it has processed; so a ruling
- * member's state says what the history is, and the oracle computes from that list alone what every
- * channel must have sent. Nothing here looks into the code under test.
+ * The application's state includes a log of all processed inputs. From the primary's log alone, the
+ * oracle computes what every channel must have sent. Nothing here inspects the code under test.
  */
 
 import type { App, Output } from '#lib/api/options.js'
@@ -48,7 +47,7 @@ export interface Order {
   readonly padding: string
 }
 
-/** Typed arrays, because the image of plain numbers differs in length from run to run. */
+/** Typed arrays, because the snapshot of plain numbers varies in length between runs. */
 export interface State {
   /** Every input processed, as source × 2^20 + seq; the first `count` of it. */
   log: Uint32Array
@@ -94,7 +93,7 @@ function compute(
   if (order.throws) throw new Error('the program throws on this input')
 }
 
-/** What a ruling member with this log must have sent: one list a channel. */
+/** The outputs, per channel, that a primary with this log must have sent. */
 export function oracle(log: Uint32Array, orders: ReadonlyMap<number, Order>): Uint8Array[][] {
   const channels: Uint8Array[][] = []
   const state = emptyState()
@@ -152,24 +151,26 @@ export class Sink {
   readonly #receiver = createReceiver()
   #highestEpoch = 0
 
-  /** A ruling member begins to deliver. */
+  /** A primary starts a delivery. */
   begin(member: string, output: Output): void {
     const { history, channel, number, epoch, digest, isRepeat } = output
     const key = `${history} ${channel} ${number}`
     const before = this.begun.get(key) ?? []
     this.begun.set(key, [...before, { member, epoch, isRepeat, digest }])
-    if (this.confessed.has(key)) this.problems.push(`${key} was begun again though it is there`)
+    if (this.confessed.has(key))
+      this.problems.push(`${key} was resent although the receiver has it`)
     if (before.length > 0 && !isRepeat) {
-      this.problems.push(`${key} was begun again in ${epoch} and not marked as a repeat`)
+      this.problems.push(`${key} was resent in epoch ${epoch} without a repeat mark`)
     }
     const isOther = before.some((one) => one.digest !== digest)
-    if (isOther && channel !== divergingChannel) this.problems.push(`${key}: other bytes`)
+    if (isOther && channel !== divergingChannel)
+      this.problems.push(`${key} was resent with different bytes`)
     if (epoch < this.#highestEpoch) {
-      this.problems.push(`${key} was begun in ${epoch} below ${this.#highestEpoch}`)
+      this.problems.push(`${key} was sent in epoch ${epoch}, superseded by ${this.#highestEpoch}`)
     }
     this.#highestEpoch = Math.max(this.#highestEpoch, epoch)
     const isFirst = number === 1 || this.begun.has(`${history} ${channel} ${number - 1}`)
-    if (!isFirst) this.problems.push(`${key} was begun before the one before it`)
+    if (!isFirst) this.problems.push(`${key} was sent before its predecessor`)
   }
 
   /** Whether the receiver has this output. */

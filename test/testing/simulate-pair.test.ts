@@ -1,6 +1,6 @@
 /**
- * `hotpair/testing` itself: that the example holds, that a broken application is found, and that a
- * run is a function of its seed.
+ * `hotpair/testing` itself: the example passes, a broken application is detected, and a run depends
+ * only on its seed.
  */
 
 import { spawnSync } from 'node:child_process'
@@ -37,7 +37,7 @@ t.test('the example passes', async (t) => {
   t.match(stdout, /pass 4\b/)
 })
 
-t.test('through deaths, cuts, hangs and a change of places each output comes once', async (t) => {
+t.test('each output arrives once through deaths, partitions, hangs and a switchover', async (t) => {
   const pair = await simulatePair({ app: adding, seed: 3 })
   const faults = [
     () => pair.restart(pair.primary ?? 'a'),
@@ -67,7 +67,7 @@ t.test('through deaths, cuts, hangs and a change of places each output comes onc
   t.ok(pair.events.some(({ event }) => event.type === 'switchover'))
 })
 
-t.test('a cut that heals: one rules in the end, and nobody sends what contradicts', async (t) => {
+t.test('after a partition heals there is one primary, and no outputs conflict', async (t) => {
   const pair = await simulatePair({ app: adding })
   const first = pair.primary
   pair.feed(Uint8Array.of(5))
@@ -106,7 +106,7 @@ function forgetful(): SimulatedApp<Sum> {
   }
 }
 
-t.test('what lies outside of the state ends with its process', async (t) => {
+t.test('data outside the state is lost with its process', async (t) => {
   const made: string[] = []
   const app = (member: string) => {
     made.push(member)
@@ -124,14 +124,14 @@ t.test('what lies outside of the state ends with its process', async (t) => {
   }
   await say()
   t.same(made, ['a', 'b', 'a', 'b'])
-  t.equal(pair.outputs().length, 2, 'said again by whoever has forgotten it')
+  t.equal(pair.outputs().length, 2, 'sent again by the member that forgot it')
   pair.install('b', { app, appVersion: '' })
   pair.restart('b')
   await pair.until(() => pair.isPaired)
   await t.rejects(say(), /differ/, 'one has forgotten it, the other has not')
 })
 
-t.test('an application that cannot be made starts nothing', async (t) => {
+t.test('a factory that throws starts no member', async (t) => {
   const pair = await simulatePair({ app: adding })
   const app = () => {
     throw new Error('no such file')
@@ -155,7 +155,7 @@ t.test('a program that is not deterministic is found', async (t) => {
   await t.rejects(pair.assertWhole(500), said)
 })
 
-t.test('a divergence is found that a load has hidden since', async (t) => {
+t.test('a divergence is reported even after a resync has hidden it', async (t) => {
   const app = diverging()
   const pair = await simulatePair({ app })
   for (let i = 0; i < 50; i += 1) pair.feed(Uint8Array.of(1))
@@ -167,7 +167,7 @@ t.test('a divergence is found that a load has hidden since', async (t) => {
   await t.rejects(pair.assertWhole(), said, 'and stays found')
 })
 
-t.test('an output that a successor makes otherwise is found', async (t) => {
+t.test('an output that the standby produces differently is detected', async (t) => {
   const app = (member: string): SimulatedApp<Sum> => ({
     init: () => ({ total: 0 }),
     process: (_state, _frame, ctx) => ctx.send(Buffer.from(member)),
@@ -175,11 +175,11 @@ t.test('an output that a successor makes otherwise is found', async (t) => {
   const pair = await simulatePair({ app })
   for (let i = 0; i < 5; i += 1) pair.feed(Uint8Array.of(1))
   await pair.advance(200)
-  t.ok(pair.faults.length > 0, 'the members tell of it')
+  t.ok(pair.faults.length > 0, 'the members report it')
   await t.rejects(pair.assertWhole(), /output 1 of channel "default", of frame 1, differs/)
 })
 
-t.test('what does not come is told with all that there is', async (t) => {
+t.test('a timeout of until() describes the pair', async (t) => {
   const pair = await simulatePair({ app: adding })
   pair.kill('a')
   pair.kill('b')
@@ -188,7 +188,7 @@ t.test('what does not come is told with all that there is', async (t) => {
   await t.rejects(pair.assertWhole(100), said)
 })
 
-t.test('a run is a function of its seed', async (t) => {
+t.test('a run depends only on its seed', async (t) => {
   const run = async (seed: number) => {
     const pair = await simulatePair({ app: adding, seed })
     pair.feed(Uint8Array.of(1))
@@ -201,7 +201,7 @@ t.test('a run is a function of its seed', async (t) => {
   t.not(String(await run(5)), String(await run(6)))
 })
 
-t.test('options that make no sense are refused', async (t) => {
+t.test('invalid options are rejected', async (t) => {
   for (const wrong of [{ seed: 0.5 }, { windowMs: 10 }, { latencyMs: 0 }, { latencyMs: 90 }]) {
     await t.rejects(simulatePair({ app: adding, ...wrong }), ConfigError, JSON.stringify(wrong))
   }
@@ -213,33 +213,30 @@ t.test('options that make no sense are refused', async (t) => {
   }
 })
 
-t.test(
-  'a receiver tells a gap, other bytes under a number, and a repeat without its mark',
-  async (t) => {
-    const output = (number: number, text: string, isRepeat = false): Output => {
-      const reign = { pair: 'p', history: historyId('f'.repeat(32)), epoch: 1, firstOfEpoch: 1 }
-      const data = Buffer.from(text)
-      return { ...reign, channel: 'c', number, digest: 0, data, frameNo: number, isRepeat }
-    }
-    const receivers = new Receivers()
-    receivers.take(output(1, 'one'), 'a')
-    receivers.take(output(1, 'one', true), 'b')
-    receivers.refuse('c')
-    t.notOk(receivers.take(output(2, 'two'), 'b'), 'lost, and told')
-    receivers.accept('c')
-    t.same(receivers.violations, [], 'so far all is well')
-    receivers.take(output(1, 'eins', true), 'b')
-    receivers.take(output(1, 'one'), 'b')
-    receivers.take(output(3, 'three'), 'b')
-    t.same(receivers.violations, [
-      "output 1 of 'c', sent by b, had other bytes when a sent it",
-      "output 1 of 'c', sent by b, came again and was not marked as a repeat",
-      "output 3 of 'c', sent by b, came right behind number 1",
-    ])
-    t.same(
-      receivers.stream('c').map(({ number }) => number),
-      [1, 3],
-    )
-    t.equal(receivers.delivered.length, 5)
-  },
-)
+t.test('receivers detect gaps, conflicting outputs and unmarked repeats', async (t) => {
+  const output = (number: number, text: string, isRepeat = false): Output => {
+    const envelope = { pair: 'p', history: historyId('f'.repeat(32)), epoch: 1, firstOfEpoch: 1 }
+    const data = Buffer.from(text)
+    return { ...envelope, channel: 'c', number, digest: 0, data, frameNo: number, isRepeat }
+  }
+  const receivers = new Receivers()
+  receivers.take(output(1, 'one'), 'a')
+  receivers.take(output(1, 'one', true), 'b')
+  receivers.refuse('c')
+  t.notOk(receivers.take(output(2, 'two'), 'b'), 'refused')
+  receivers.accept('c')
+  t.same(receivers.violations, [], 'no violation so far')
+  receivers.take(output(1, 'eins', true), 'b')
+  receivers.take(output(1, 'one'), 'b')
+  receivers.take(output(3, 'three'), 'b')
+  t.same(receivers.violations, [
+    "output 1 of 'c', sent by b, differs from the copy that a sent",
+    "output 1 of 'c', sent by b, arrived again without being marked as a repeat",
+    "output 3 of 'c', sent by b, arrived directly after output 1",
+  ])
+  t.same(
+    receivers.stream('c').map(({ number }) => number),
+    [1, 3],
+  )
+  t.equal(receivers.delivered.length, 5)
+})

@@ -1,8 +1,6 @@
 /**
- * `hotpair/testing` in types: the state is that of the application, members are named `a` and `b`,
- * and what is there to be read cannot be changed.
- *
- * Compiling this file is the test; nothing here is run.
+ * The types of `hotpair/testing`: the state has the application's type, members are `a` and `b`,
+ * and results are read-only. Compiling this file is the test; it is never run.
  */
 
 import { type SimulatedPair, simulatePair } from '#lib/testing/index.js'

@@ -1,5 +1,5 @@
 /**
- * A member whose unit dies and comes back: who sends the beats, and what is carried along.
+ * A member whose unit dies and returns: which process sends heartbeats, and what is carried over.
  */
 
 import t from 'tap'
@@ -55,7 +55,7 @@ class Place implements Heartbeat {
     this.seen = { ...blankView, ownSeq: start.firstSeq, peerIncarnation: start.known }
   }
 
-  /** Its unit sends no beats, though it lives. */
+  /** Its unit is alive but sends no heartbeats. */
   isStill = false
 
   view = () => {
@@ -83,7 +83,7 @@ class Place implements Heartbeat {
   }
   announceBlock = () => {}
   markFrame = () => {}
-  /** Beats that it has sent. */
+  /** The number of heartbeats sent. */
   sent = 0
   statistics = () => ({ ...noStatistics, links: [linkOf(this.sent)] })
   close = () => void this.calls.push('close')
@@ -113,7 +113,7 @@ function stage() {
     return made
   }
   const first = place(100, { firstSeq: 0n, known: 0n })
-  const beats = new RemoteHeartbeat(
+  const heartbeat = new RemoteHeartbeat(
     {
       clock,
       heartbeatMs: 100,
@@ -145,18 +145,18 @@ function stage() {
   const last = () => all.at(-1) ?? first
   const lose = () => {
     last().isDead = true
-    beats.rung()
+    heartbeat.rung()
   }
-  return { clock: time, beats, first, all, last, moves, held, lose }
+  return { clock: time, heartbeat, first, all, last, moves, held, lose }
 }
 
-t.test('the server goes on from where its dead unit stood', async (t) => {
-  const { beats, first, last, moves, lose } = stage()
-  beats.setPeerHost(0, '10.0.0.2')
-  beats.announce(Uint8Array.of(7))
-  beats.openGate()
-  beats.arm(1001n)
-  beats.marks.beginEpoch(1001, [{ begun: 3, sent: 3 }])
+t.test('the server takes over the heartbeat of its dead unit', async (t) => {
+  const { heartbeat, first, last, moves, lose } = stage()
+  heartbeat.setPeerHost(0, '10.0.0.2')
+  heartbeat.announce(Uint8Array.of(7))
+  heartbeat.openGate()
+  heartbeat.arm(1001n)
+  heartbeat.marks.beginEpoch(1001, [{ begun: 3, sent: 3 }])
   first.seen = { ...first.seen, ownSeq: 500n, gateLapses: 2, stallCount: 1 }
   lose()
   const now = last()
@@ -166,33 +166,33 @@ t.test('the server goes on from where its dead unit stood', async (t) => {
   t.ok(now.isOpen, 'the gate is as open as it was')
   t.same(now.marks.copy(), first.marks.copy())
   t.ok(first.calls.includes('close'))
-  t.equal(beats.unitPid, 0)
-  t.equal(beats.view().gateLapses, 2, 'no lapse is forgotten, and none is seen twice')
-  t.equal(beats.view().stallCount, 1)
-  t.match(moves, ['embedded: the unit has ended'])
+  t.equal(heartbeat.unitPid, 0)
+  t.equal(heartbeat.view().gateLapses, 2, 'no lapse is forgotten, and none is seen twice')
+  t.equal(heartbeat.view().stallCount, 1)
+  t.match(moves, ['embedded: the unit has exited'])
 })
 
-t.test('a gate that has expired stays shut, and the rules learn of it', async (t) => {
-  const { beats, first, last, lose } = stage()
-  beats.openGate()
+t.test('an expired gate stays closed, and the core learns of it', async (t) => {
+  const { heartbeat, first, last, lose } = stage()
+  heartbeat.openGate()
   first.isOpen = false
   lose()
   t.notOk(last().isOpen)
-  t.equal(beats.view().gateLapses, 1)
+  t.equal(heartbeat.view().gateLapses, 1)
 })
 
-t.test('one that the rules have shut is no lapse', async (t) => {
-  const { beats, last, lose } = stage()
-  beats.openGate()
-  beats.closeGate()
+t.test('a gate that the core closed does not count as expired', async (t) => {
+  const { heartbeat, last, lose } = stage()
+  heartbeat.openGate()
+  heartbeat.closeGate()
   lose()
   t.notOk(last().isOpen)
-  t.equal(beats.view().gateLapses, 0)
+  t.equal(heartbeat.view().gateLapses, 0)
 })
 
-t.test('what the unit had renounced is told once, and not armed again', async (t) => {
-  const { beats, first, last, lose } = stage()
-  beats.arm(1001n)
+t.test('a step-down by the unit is reported once, and the epoch is not rearmed', async (t) => {
+  const { heartbeat, first, last, lose } = stage()
+  heartbeat.arm(1001n)
   first.renounced = 1001n
   first.seen = { ...first.seen, renouncedNatively: 1001n }
   lose()
@@ -200,12 +200,12 @@ t.test('what the unit had renounced is told once, and not armed again', async (t
     last().calls.filter((call) => call.startsWith('arm')),
     [],
   )
-  t.equal(beats.view().renouncedNatively, 1001n, 'it does not seem to be taken back')
-  t.equal(beats.disarm(), 1001n)
-  t.equal(beats.disarm(), 0n)
+  t.equal(heartbeat.view().renouncedNatively, 1001n, 'it does not seem to be taken back')
+  t.equal(heartbeat.disarm(), 1001n)
+  t.equal(heartbeat.disarm(), 0n)
 })
 
-t.test('while a port is still held it is tried again', async (t) => {
+t.test('binding is retried while a port is in use', async (t) => {
   const { clock, first, last, held, lose } = stage()
   held.isPortTaken = true
   lose()
@@ -217,83 +217,83 @@ t.test('while a port is still held it is tried again', async (t) => {
   t.same(held.stuck, [])
 })
 
-t.test('a unit that lives and sends no beats is ended, and the server goes on', async (t) => {
-  const { clock, beats, first, last, held } = stage()
+t.test('a live unit that sends no heartbeats is killed, and the server takes over', async (t) => {
+  const { clock, heartbeat, first, last, held } = stage()
   first.isStill = true
   await clock.run(clock.now() + 60_000)
   t.same(held.killed, [], 'it has nothing to send while the member opens')
   first.isStill = false
-  beats.announce(Uint8Array.of(7))
+  heartbeat.announce(Uint8Array.of(7))
   await clock.run(clock.now() + 60_000)
-  t.same(held.killed, [], 'one that beats is left alone')
+  t.same(held.killed, [], 'a unit that sends is left alone')
   first.isStill = true
   await clock.run(clock.now() + 1_100)
-  t.same(held.killed, [], 'perhaps the whole host stood still')
+  t.same(held.killed, [], 'the whole host may have been paused')
   await clock.run(clock.now() + 2_000)
   t.same(held.killed, [100])
   t.not(last(), first)
-  t.match(held.stuck, [/the unit, process 100, has sent no beat for 2000 ms, and was killed/])
+  t.match(held.stuck, [/the unit, process 100, sent no heartbeat for 2000 ms and was killed/])
   await clock.run(clock.now() + 60_000)
-  t.same(held.killed, [100], 'the next one beats')
-  t.equal(beats.unitPid, 200)
-  beats.close()
+  t.same(held.killed, [100], 'the next unit sends')
+  t.equal(heartbeat.unitPid, 200)
+  heartbeat.close()
   last().isStill = true
   await clock.run(clock.now() + 60_000)
-  t.same(held.killed, [100], 'whoever has closed looks no more')
+  t.same(held.killed, [100], 'the watchdog stops on close')
 })
 
-t.test('a port that does not come free is told once, and what was renounced is kept', async (t) => {
-  const { clock, beats, first, last, held, lose } = stage()
-  beats.arm(1001n)
+t.test('a port that stays in use is reported once, and a step-down is kept', async (t) => {
+  const { clock, heartbeat, first, last, held, lose } = stage()
+  heartbeat.arm(1001n)
   first.renounced = 1001n
   held.isPortTaken = true
   lose()
   await clock.run(clock.now() + 5_000)
   t.equal(held.stuck.length, 1)
-  beats.announce(Uint8Array.of(8))
+  heartbeat.announce(Uint8Array.of(8))
   held.isPortTaken = false
   await clock.run(clock.now() + 300)
   t.not(last(), first)
-  t.equal(beats.disarm(), 1001n)
+  t.equal(heartbeat.disarm(), 1001n)
 })
 
-t.test('neither a unit nor the ports: nobody beats until they are free', async (t) => {
-  const { clock, beats, last, held, lose } = stage()
-  beats.openGate()
+t.test('without a unit or the ports, heartbeats pause until the ports are free', async (t) => {
+  const { clock, heartbeat, last, held, lose } = stage()
+  heartbeat.openGate()
   lose()
   const here = last()
   held.hasUnit = false
   held.isPortTaken = true
   await clock.run(clock.now() + 1_600)
   t.ok(here.calls.includes('close'))
-  t.notOk(beats.isGateOpen())
-  beats.announce(Uint8Array.of(9))
-  beats.arm(1003n)
-  beats.openGate()
+  t.notOk(heartbeat.isGateOpen())
+  heartbeat.announce(Uint8Array.of(9))
+  heartbeat.arm(1003n)
+  heartbeat.openGate()
   held.isPortTaken = false
   await clock.run(clock.now() + 300)
   t.not(last(), here)
   t.same(last().calls.slice(0, 2), ['announce 9', 'arm 1003'])
-  t.equal(beats.view().gateLapses, 1, 'the rules learn that the gate was shut meanwhile')
+  t.equal(heartbeat.view().gateLapses, 1, 'the core learns that the gate expired meanwhile')
 })
 
-t.test('a new unit takes over again; without one the server goes on', async (t) => {
-  const { clock, beats, last, held, moves, lose } = stage()
-  beats.announce(Uint8Array.of(7))
-  beats.openGate()
-  beats.marks.beginEpoch(1001, [{ begun: 3, sent: 3 }])
+t.test('a new unit takes the heartbeat back; without one the server keeps it', async (t) => {
+  const { clock, heartbeat, last, held, moves, lose } = stage()
+  heartbeat.announce(Uint8Array.of(7))
+  heartbeat.openGate()
+  heartbeat.marks.beginEpoch(1001, [{ begun: 3, sent: 3 }])
   held.hasUnit = false
   lose()
   await clock.run(clock.now() + 1_600)
   t.equal(held.started, 1)
-  t.equal(beats.unitPid, 0)
+  t.equal(heartbeat.unitPid, 0)
   t.ok(last().isOpen, 'the gate stays open through a unit that did not come')
   t.equal(last().marks.copy()[0], 1001)
   t.match(moves[1], /^embedded: no unit could be joined: nobody is there/)
   held.hasUnit = true
   await clock.run(clock.now() + 3_000)
   t.equal(held.started, 2)
-  t.equal(beats.unitPid, 200)
+  t.equal(heartbeat.unitPid, 200)
   t.ok(last().isOpen)
   t.same(last().calls, ['announce 7', 'arm 0'])
 })
@@ -302,17 +302,17 @@ for (const [outcome, hasUnit] of [
   ['that came at last', true],
   ['that did not come', false],
 ] as const) {
-  t.test(`a gate that would have lapsed while a unit was joined ${outcome} is shut`, async (t) => {
-    const { clock, beats, last, held, lose } = stage()
-    beats.openGate()
+  t.test(`a gate that expires while joining a unit ${outcome} stays closed`, async (t) => {
+    const { clock, heartbeat, last, held, lose } = stage()
+    heartbeat.openGate()
     lose()
     t.ok(last().isOpen)
     held.hasUnit = hasUnit
     held.joinMs = 150
     await clock.run(clock.now() + 1_600)
     t.equal(last().unitPid, hasUnit ? 200 : 0)
-    t.notOk(last().isOpen, 'the other may rule by now')
-    t.equal(beats.view().gateLapses, 1, 'and the rules must ask')
+    t.notOk(last().isOpen, 'the peer may be primary by now')
+    t.equal(heartbeat.view().gateLapses, 1, 'and the core must check')
   })
 }
 
@@ -321,41 +321,41 @@ const peerOf = {
   presence: Uint8Array.of(3),
 }
 
-t.test('the other is known at the next place before it is heard there', async (t) => {
-  const { beats, first, last, lose } = stage()
+t.test('a new place knows the peer before hearing it', async (t) => {
+  const { heartbeat, first, last, lose } = stage()
   first.seen = { ...first.seen, ...peerOf, verdict: 'hung' }
   lose()
   t.equal(last().start.known, 9n, 'its silence counts')
-  t.match(beats.view(), { ...peerOf, verdict: 'hung' })
+  t.match(heartbeat.view(), { ...peerOf, verdict: 'hung' })
   last().seen = { ...last().seen, verdict: 'process-gone' }
-  t.match(beats.view(), { ...peerOf, verdict: 'process-gone' }, 'its end is found')
+  t.match(heartbeat.view(), { ...peerOf, verdict: 'process-gone' }, 'its death is detected')
   last().seen = { ...last().seen, ...peerOf, heardAtMs: 60, presence: Uint8Array.of(4) }
-  t.match(beats.view(), { heardAtMs: 60, presence: Uint8Array.of(4), verdict: 'process-gone' })
+  t.match(heartbeat.view(), { heardAtMs: 60, presence: Uint8Array.of(4), verdict: 'process-gone' })
 })
 
-t.test('what was found at a place that is gone is not forgotten', async (t) => {
-  const { beats, first, last, lose } = stage()
+t.test('a verdict of the previous place is kept', async (t) => {
+  const { heartbeat, first, last, lose } = stage()
   first.seen = { ...first.seen, ...peerOf, verdict: 'process-gone' }
   first.told = { incarnation: 9n, epoch: 1001, lanes: [{ begun: 4, sent: 3 }] }
   lose()
-  t.equal(last().start.known, 0n, 'nobody is to be missed')
-  t.match(beats.view(), { ...peerOf, verdict: 'process-gone' })
-  t.equal(beats.peerMarks()?.epoch, 1001)
+  t.equal(last().start.known, 0n, 'a lost peer is not monitored')
+  t.match(heartbeat.view(), { ...peerOf, verdict: 'process-gone' })
+  t.equal(heartbeat.peerMarks()?.epoch, 1001)
 })
 
 t.test('a closed member does not move', async (t) => {
-  const { beats, all, first, lose } = stage()
-  beats.close()
+  const { heartbeat, all, first, lose } = stage()
+  heartbeat.close()
   lose()
   t.same(all, [first])
 })
 
-t.test('statistics never go back, wherever the beats are sent from', async (t) => {
-  const { clock, beats, first, last, held, lose } = stage()
-  const sent = (since?: BeatStatistics) => beats.statistics(since).links[0]?.udp.sent
+t.test('statistics never decrease when the heartbeat moves', async (t) => {
+  const { clock, heartbeat, first, last, held, lose } = stage()
+  const sent = (since?: BeatStatistics) => heartbeat.statistics(since).links[0]?.udp.sent
   first.sent = 100
   t.equal(sent(), 100)
-  const since = beats.statistics()
+  const since = heartbeat.statistics()
   lose()
   t.equal(sent(), 100, 'what the unit has sent counts')
   last().sent = 30
@@ -368,16 +368,16 @@ t.test('statistics never go back, wherever the beats are sent from', async (t) =
   held.hasUnit = true
   held.isPortTaken = false
   await clock.run(clock.now() + 10_000)
-  t.equal(beats.unitPid, 200)
+  t.equal(heartbeat.unitPid, 200)
   last().sent = 5
   t.equal(sent(), 135)
   t.equal(sent(since), 35)
-  beats.close()
+  heartbeat.close()
   t.equal(sent(), 135)
 })
 
 t.test('the server keeps its ports while no unit can be spawned', async (t) => {
-  const { clock, beats, last, held, lose } = stage()
+  const { clock, heartbeat, last, held, lose } = stage()
   held.canSpawn = false
   lose()
   const embedded = last()
@@ -385,6 +385,6 @@ t.test('the server keeps its ports while no unit can be spawned', async (t) => {
   t.notOk(embedded.calls.includes('close'))
   held.canSpawn = true
   await clock.run(60_000)
-  t.equal(beats.unitPid, 200)
-  beats.close()
+  t.equal(heartbeat.unitPid, 200)
+  heartbeat.close()
 })

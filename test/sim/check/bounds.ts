@@ -1,7 +1,6 @@
 /**
- * S8: every count that a member shows stays within the limit that it was given, at every look.
- *
- * Knows the limits and the counts, and what one turn may add beside them.
+ * S8: at every sample, each count that a member reports is within its configured limit, plus what
+ * one turn may add.
  */
 
 import type { Limits } from '#lib/api/options.js'
@@ -12,7 +11,7 @@ import type { Findings } from './violation.js'
 /** What a primary numbers before it processes, at most. */
 const framesAtOnce = 128
 /** The smallest input of a simulation. */
-const leastInputBytes = 8
+const minInputBytes = 8
 
 export class BoundCheck {
   readonly #findings: Findings
@@ -38,15 +37,16 @@ export class BoundCheck {
     if (heldBytes > queueBytes) {
       this.#findings.report('S8', `${id} as ${role} holds ${heldBytes} bytes of inputs`)
     }
-    if (waiting * leastInputBytes > queueBytes) {
+    if (waiting * minInputBytes > queueBytes) {
       this.#findings.report('S8', `${id} as ${role} has ${waiting} inputs waiting`)
     }
-    // One more shows that it is out of step. Whoever loads may lag: its primary bounds the bytes.
+    // A standby detects lag at one frame over the limit. A loading member may lag further, because
+    // its primary limits the bytes.
     if (role === 'standby' && lag > lagFrames + 1) {
       this.#findings.report('S8', `${id} holds ${lag} frames that it has not processed`)
     }
-    // There is room for twice the limit. What one turn produces may wait beside it, and goes along
-    // in a load.
+    // The outbox has room for twice the limit. One turn's outputs may wait beside it, and are
+    // included in a snapshot.
     if (used > outboxBytes * 2 + framesAtOnce * this.#burstBytes) {
       this.#findings.report('S8', `${id} as ${role} keeps ${used} bytes of outputs`)
     }

@@ -1,8 +1,8 @@
 /**
- * Exact knowledge after the death of a server whose unit lives: what it had sent is not sent again,
- * and in doubt is nothing but what it had begun and not sent.
+ * Checks the exact in-doubt range after a server dies and its unit survives: completed outputs are
+ * not resent, and only outputs that were started but not completed are in doubt.
  *
- * Knows when each `deliver` was called and when it resolved, and in whose process.
+ * Observes when and in which process each `deliver` was called and resolved.
  */
 
 import type { Output } from '#lib/api/options.js'
@@ -23,7 +23,7 @@ interface Channel {
 /** A takeover that must know exactly. */
 interface Expected {
   readonly dead: string
-  readonly heir: MemberId
+  readonly successor: MemberId
   /** As it stood at the death, by history and channel. */
   readonly stood: ReadonlyMap<string, { readonly begun: number; readonly sent: number }>
 }
@@ -31,7 +31,7 @@ interface Expected {
 export class DoubtCheck {
   readonly #findings: Findings
   readonly #channels = new Map<string, Channel>()
-  #ruler: string | undefined
+  #primary: string | undefined
   /** Until it has been met. */
   #expected: Expected | undefined
   /** The last one that counts: nobody may begin again what was sent then. */
@@ -49,29 +49,29 @@ export class DoubtCheck {
     channel.begun = Math.max(channel.begun, number)
     const over = this.#last?.stood.get(`${history} ${name}`)?.sent ?? 0
     if (number > over) return
-    const text = `${name} ${number} is sent again, though a unit knew that all up to ${over} were`
+    const text = `${name} ${number} was resent, although the unit's marks covered up to ${over}`
     this.#findings.report('S3', text)
   }
 
-  /** From here on `by` rules: what others learn late of what they had begun, it does not know. */
-  rules(by: string): void {
-    this.#ruler = by
+  /** `by` is now primary. It cannot know what others later learn about their own deliveries. */
+  becamePrimary(by: string): void {
+    this.#primary = by
   }
 
   /** `deliver` has resolved in the process `by`, which lives. */
   sent(by: string, { history, channel: name, number }: Output): void {
-    if (by !== this.#ruler) return
+    if (by !== this.#primary) return
     const channel = this.#channel(history, name)
     channel.later.add(number)
     while (channel.later.delete(channel.sent + 1)) channel.sent += 1
   }
 
   /** `dead` dies now, alone, as primary of a pair that is whole, and its unit sees it. */
-  expect(dead: string, heir: MemberId): void {
+  expect(dead: string, successor: MemberId): void {
     const stood = new Map(
       [...this.#channels].map(([key, { begun, sent }]) => [key, { begun, sent }] as const),
     )
-    this.#expected = { dead, heir, stood }
+    this.#expected = { dead, successor, stood }
     this.#last = this.#expected
   }
 
@@ -81,15 +81,15 @@ export class DoubtCheck {
     this.#expected = undefined
   }
 
-  takenOver(heir: MemberId, history: string, report: TakeoverReport): void {
-    this.#compare(heir, history, report)
+  takenOver(successor: MemberId, history: string, report: TakeoverReport): void {
+    this.#compare(successor, history, report)
     this.#forget(history, report)
   }
 
-  #compare(heir: MemberId, history: string, { inDoubt }: TakeoverReport): void {
+  #compare(successor: MemberId, history: string, { inDoubt }: TakeoverReport): void {
     const expected = this.#expected
     this.#expected = undefined
-    if (expected?.heir !== heir) return
+    if (expected?.successor !== successor) return
     this.met += 1
     for (const { channel: name, number } of inDoubt) {
       if (name === divergingChannel) continue

@@ -1,13 +1,13 @@
 /**
- * What went in: S2 for accepted inputs, and that no question stays without an answer.
+ * S2 for inputs: accepted inputs survive, and every `receive()` settles.
  *
- * Knows what `receive()` resolved with, for whom, and the log of the member that rules at the end.
+ * Observes the result of each `receive()` and the log of the final primary.
  */
 
-import { type Inputs, idOf, isTimer, type Order, seqOf, told } from '../swarm/order.js'
+import { describeInput, type Inputs, idOf, isTimer, type Order, seqOf } from '../swarm/order.js'
 import type { Findings } from './violation.js'
 
-/** One history as the ruling member has it: all that was processed, and the frame of each. */
+/** The primary's view of one history: every processed input and its frame. */
 export interface Line {
   readonly history: string
   readonly log: Uint32Array
@@ -21,7 +21,7 @@ export class InputCheck {
   readonly accepted = new Set<number>()
   /** A history may begin in the middle of a source, because the one before has been lost. */
   #mayBeginLate = false
-  /** The highest reign in which anybody began to rule. */
+  /** The highest epoch that has had a primary. */
   #highest = 0
   /** Questions without an answer, by the name of the incarnation that was asked. */
   readonly #open = new Map<string, number>()
@@ -42,21 +42,21 @@ export class InputCheck {
     this.#open.set(by, (this.#open.get(by) ?? 0) - 1)
   }
 
-  /** Somebody begins to rule in `epoch`. */
-  rules(epoch: number): void {
+  /** A member becomes primary in `epoch`. */
+  becamePrimary(epoch: number): void {
     this.#highest = Math.max(this.#highest, epoch)
   }
 
   /**
-   * `by` has refused an input because this one is to come first; `reign`: the one that it rules. A
-   * primary that was replaced may do so until it hears of it (docs/PROTOCOL.md#12): false, it needs
-   * nothing.
+   * `by`, primary in `epoch`, refused an input and requests this one first. Returns false if `by`
+   * was replaced and does not know yet, so that nothing need be resent (docs/PROTOCOL.md, section
+   * 12).
    */
-  askedFor(order: Order, by: string, reign: number | undefined): boolean {
-    if (reign !== undefined && reign < this.#highest) return false
+  askedFor(order: Order, by: string, epochNo: number | undefined): boolean {
+    if (epochNo !== undefined && epochNo < this.#highest) return false
     const id = idOf(order)
     if (this.accepted.has(id) && !this.#mayBeginLate) {
-      this.#findings.report('S2', `${told(id)} was accepted, and ${by} asks for it`)
+      this.#findings.report('S2', `${describeInput(id)} was accepted, but ${by} requests it again`)
     }
     return true
   }
@@ -69,7 +69,7 @@ export class InputCheck {
     this.#histories.set(history, frames)
     const before = frames.get(id)
     if (before !== undefined && frameNo !== undefined && before !== frameNo) {
-      const text = `${told(id)} was accepted as frame ${before}, then by ${by} as ${frameNo}`
+      const text = `${describeInput(id)} was accepted as frame ${before}, then by ${by} as ${frameNo}`
       this.#findings.report('S2', text)
     }
     frames.set(id, frameNo ?? before)
@@ -80,7 +80,8 @@ export class InputCheck {
     const accepted = this.#histories.get(history) ?? new Map<number, undefined>()
     const frameOf = new Map<number, number>()
     for (const [index, id] of log.entries()) {
-      if (frameOf.has(id)) this.#findings.report('order', `${told(id)} was processed twice`)
+      if (frameOf.has(id))
+        this.#findings.report('order', `${describeInput(id)} was processed twice`)
       frameOf.set(id, frames[index] ?? 0)
     }
     for (const [id, frameNo] of accepted) {
@@ -89,20 +90,20 @@ export class InputCheck {
       if (this.#mayBeginLate && frameNo === undefined) continue
       if (found !== undefined && (frameNo === undefined || frameNo === found)) continue
       const what = found === undefined ? 'is lost' : `is frame ${found}`
-      const text = `${told(id)} was accepted as frame ${frameNo} and ${what} (${by})`
+      const text = `${describeInput(id)} was accepted as frame ${frameNo} and ${what} (${by})`
       return this.#findings.report('S2', text)
     }
   }
 
   /**
-   * What was accepted in the history that rules stands in it; `living`: whose answers are due.
+   * Checks that the history has all inputs accepted in it, and that `living` members have replied.
    */
   atEnd(line: Line, inputs: Inputs, living: readonly string[]): void {
     this.#checkOrder(line.log, inputs)
     this.areHeldBy(line, 'the end')
     for (const name of living) {
       const open = this.#open.get(name) ?? 0
-      if (open > 0) this.#findings.report('S6', `${name} has left ${open} inputs without answer`)
+      if (open > 0) this.#findings.report('S6', `${name} has left ${open} inputs unanswered`)
     }
   }
 
@@ -115,7 +116,7 @@ export class InputCheck {
       const isLate = this.#mayBeginLate || this.#findings.isVoid('S2')
       const expected = next.get(source) ?? (isLate ? seq : 1)
       if (seq !== expected || source >= inputs.sources) {
-        this.#findings.report('order', `${told(id)} stands where ${expected} is next`)
+        this.#findings.report('order', `${describeInput(id)} is out of order: expected ${expected}`)
         return
       }
       next.set(source, seq + 1)

@@ -1,8 +1,8 @@
 /**
- * What left the pair: S1, S3 and S4 at the moment at which each output is begun, and at the end the
- * strongest test of all, that each channel is what one uninterrupted process would have sent.
+ * S1, S3 and S4, checked as each delivery starts. At the end, each channel must equal the output of
+ * one uninterrupted process.
  *
- * Knows the envelopes, how each `deliver` ended, and what takeovers listed as in doubt.
+ * Observes the outputs, the result of each `deliver` and the in-doubt lists of takeovers.
  */
 
 import type { Output } from '#lib/api/options.js'
@@ -40,10 +40,10 @@ interface Repeat {
 export interface OutputOptions {
   readonly now: () => number
   readonly inFlight: number
-  /** A member that was cut off may still send what its heir holds. */
+  /** How long a partitioned former primary may still send outputs that its successor has. */
   readonly hasArbiter: boolean
   /** After so long a sender counts a `deliver` as failed that has not settled. */
-  readonly patienceMs: number
+  readonly timeoutMs: number
 }
 
 export class OutputCheck {
@@ -54,11 +54,11 @@ export class OutputCheck {
   /** The same, whoever takes over. */
   readonly #listed = new Set<string>()
   readonly #repeats: Repeat[] = []
-  /** In which anybody has ruled. */
+  /** The histories that have had a primary. */
   readonly #histories = new Set<string>()
   /** Histories that may have begun: one, and one more for each time that all was lost. */
   allowed = 1
-  /** Highest reign that has begun an output, by history. */
+  /** Per history, the highest epoch that has started a delivery. */
   readonly #highestEpochs = new Map<string, number>()
   count = 0
   /** Outputs begun once more, by whomever. */
@@ -74,11 +74,11 @@ export class OutputCheck {
     this.count += 1
     if (output.channel === divergingChannel) return
     const channel = this.#channel(output)
-    const what = `${output.channel} ${output.number} of reign ${output.epoch}`
+    const what = `${output.channel} ${output.number} of epoch ${output.epoch}`
     const highest = this.#highestEpochs.get(output.history) ?? 0
     if (output.epoch < highest && this.#isLate(channel, output)) return
     if (output.epoch < highest) {
-      this.#findings.report('S1', `${what} was begun by ${by} below reign ${highest}`)
+      this.#findings.report('S1', `${what} was sent by ${by} after epoch ${highest} began`)
     }
     this.#highestEpochs.set(output.history, Math.max(highest, output.epoch))
     const before = channel.numbers.get(output.number)
@@ -91,8 +91,8 @@ export class OutputCheck {
   }
 
   /**
-   * A former primary that does not know it yet sends what its heir holds too: the same number, the
-   * same bytes, and listed as in doubt.
+   * A primary that is unaware of its replacement may send outputs that its successor also has: with
+   * the same number and bytes, and listed as in doubt.
    */
   #isLate({ name, numbers }: Channel, { number, digest }: Output): boolean {
     const known = numbers.get(number)
@@ -114,11 +114,11 @@ export class OutputCheck {
     }
     for (const [channel, count] of counts) {
       if (count <= this.#options.inFlight) continue
-      this.#findings.report('S3', `${by} lists ${count} of ${channel} in doubt in reign ${epoch}`)
+      this.#findings.report('S3', `${by} lists ${count} of ${channel} in doubt in epoch ${epoch}`)
     }
   }
 
-  /** Whether anybody has ruled. */
+  /** Whether there has been a primary. */
   get hasBegun(): boolean {
     return this.#histories.size > 0
   }
@@ -129,7 +129,7 @@ export class OutputCheck {
     return first === history
   }
 
-  /** `line`: what rules at the end. `streams`: what the helper let through. */
+  /** `line` is the final primary's history, and `streams` the deduplicated outputs. */
   atEnd(
     { history, log }: Line,
     inputs: Inputs,
@@ -144,25 +144,25 @@ export class OutputCheck {
   }
 
   /**
-   * `line`: what has just taken over, or rules while receivers still have to take. All that was
-   * begun so far in its history is in it, under the numbers that it bears.
+   * Checks that `line`, the history of a new primary or of one with undelivered outputs, contains
+   * every output started so far under the same number.
    */
   isHeldBy({ history, log }: Line, inputs: Inputs, by: string): void {
     const counts = countsOf(log, inputs)
     for (const [index, count] of counts.entries()) {
       const channel = this.#channels.get(`${history} ${channelName(index)}`)
       if (channel === undefined || channel.highest <= count) continue
-      const text = `output ${channel.highest} of ${channel.name} was begun, ${by} holds ${count}`
+      const text = `output ${channel.highest} of ${channel.name} was sent, but ${by} has only ${count}`
       this.#findings.report('S1', text)
     }
   }
 
-  /** A member rules in `history`. */
-  ruled(history: string, by: string): void {
+  /** A member becomes primary in `history`. */
+  becamePrimary(history: string, by: string): void {
     if (this.#histories.has(history)) return
     this.#histories.add(history)
     if (this.#histories.size <= this.allowed) return
-    this.#findings.report('S1', `${by} has begun a new history`)
+    this.#findings.report('S1', `${by} started a new history`)
   }
 
   #channel({ history, channel: name, epoch, firstOfEpoch }: Output): Channel {
@@ -176,7 +176,7 @@ export class OutputCheck {
 
   #first(channel: Channel, { number }: Output, what: string): void {
     if (number !== channel.highest + 1) {
-      this.#findings.report('S4', `${what} was begun after ${channel.highest}`)
+      this.#findings.report('S4', `${what} was sent directly after ${channel.highest}`)
     }
   }
 
@@ -185,24 +185,25 @@ export class OutputCheck {
     { by, output, what }: { readonly by: string; readonly output: Output; readonly what: string },
   ): void {
     this.repeats += 1
-    if (!output.isRepeat) this.#findings.report('S3', `${what} was begun again, and not marked`)
-    if (before.digest !== output.digest) this.#findings.report('S3', `${what} has other bytes`)
+    if (!output.isRepeat) this.#findings.report('S3', `${what} was resent without a repeat mark`)
+    if (before.digest !== output.digest)
+      this.#findings.report('S3', `${what} was resent with different bytes`)
     // Its own attempt has failed, or has not settled in time; any other must have been listed.
-    const { now, patienceMs } = this.#options
-    const isOver = before.hasFailed || now() - before.atMs >= patienceMs
+    const { now, timeoutMs } = this.#options
+    const isOver = before.hasFailed || now() - before.atMs >= timeoutMs
     if (before.by === by && isOver) return
     this.#repeats.push({ what, by, channel: output.channel, number: output.number })
   }
 
   /**
-   * A reign sends from the first number that is not known as sent: at most `inFlight` behind all
-   * that was begun before it.
+   * An epoch starts at the first number not known to be sent, which is at most `inFlight` below the
+   * highest one started before.
    */
   #checkFirstOfEpoch(channel: Channel, output: Output, what: string): void {
     const { epoch, firstOfEpoch, number } = output
     if (epoch > channel.epoch) {
       if (firstOfEpoch <= channel.highest - this.#options.inFlight) {
-        const text = `${what} says that its reign began with ${firstOfEpoch}, after ${channel.highest}`
+        const text = `${what} has firstOfEpoch ${firstOfEpoch}, after ${channel.highest}`
         this.#findings.report('S3', text)
       }
       channel.epoch = epoch
@@ -210,7 +211,7 @@ export class OutputCheck {
     }
     const isOther = epoch === channel.epoch && firstOfEpoch !== channel.firstOfEpoch
     if (isOther || firstOfEpoch > number) {
-      this.#findings.report('S3', `${what} says that its reign began with ${firstOfEpoch}`)
+      this.#findings.report('S3', `${what} has firstOfEpoch ${firstOfEpoch}`)
     }
   }
 
@@ -218,7 +219,10 @@ export class OutputCheck {
   checkRepeats(): void {
     for (const { what, by, channel, number } of this.#repeats) {
       if (this.#inDoubt.has(`${by} ${channel} ${number}`)) continue
-      this.#findings.report('S3', `${what} was sent again by ${by}, which had not listed it`)
+      this.#findings.report(
+        'S3',
+        `${what} was resent by ${by}, which had not listed it as in doubt`,
+      )
     }
   }
 

@@ -1,9 +1,8 @@
 /**
- * S6 under faults: after one fault of a primary whose standby is in sync, and no other, the standby
- * rules within a stated time. And without faults: nobody is found dead, nobody takes over, and a
- * pair that is whole stays as it is.
+ * S6: after a single fault of a primary with an in-sync standby, the standby takes over within a
+ * deadline. Without a fault there is no verdict, no takeover and no role change in a healthy pair.
  *
- * Knows when faults were put in, how long they last, and what members say of themselves.
+ * Observes when faults start and end, and the members' events.
  */
 
 import type { VirtualClock } from '#lib/sim/clock.js'
@@ -43,19 +42,19 @@ export class RoleCheck {
     this.#stillUntil = this.#clock.now() + ms
   }
 
-  /** `who` finds the other one dead, or takes over. */
+  /** `who` reaches a verdict on its peer, or takes over. */
   found(who: string, what: string): void {
     const past = this.#clock.now() - this.#excusedUntil
     if (past <= 0) return
-    this.#findings.report('S6', `${who} ${what}, ${past.toFixed(1)} ms after any fault`)
+    this.#findings.report('S6', `${who} ${what}, ${past.toFixed(1)} ms after the last fault`)
   }
 
   changed(who: string, what: string): void {
     if (this.#clock.now() >= this.#stillUntil) return
-    this.#findings.report('S6', `${who} ${what} though the pair was whole`)
+    this.#findings.report('S6', `${who} ${what} although the pair was healthy`)
   }
 
-  expectRuler(id: MemberId, withinMs: number, why: string): void {
+  expectPrimary(id: MemberId, withinMs: number, why: string): void {
     const disturbances = this.#disturbances
     this.#clock.setTimer(millis(withinMs), () => {
       if (disturbances !== this.#disturbances) return

@@ -1,8 +1,6 @@
 /**
- * S5: two members in step hold the same state: what one has processed is a beginning of what the
- * other has, and at the end both are alike to the last byte.
- *
- * Knows the states of both applications, and computes its own digest of each.
+ * S5: the log of one in-sync member is a prefix of its peer's, and their final states are equal.
+ * Reads both application states and computes its own digests.
  */
 
 import { createHash } from 'node:crypto'
@@ -20,21 +18,22 @@ export class StateCheck {
   }
 
   /** Both believe that the one follows the other. */
-  inStep(ruling: State, mirror: State, what: string): void {
+  inStep(primaryState: State, standbyState: State, what: string): void {
     this.looks += 1
-    const log = logOf(ruling)
-    const other = logOf(mirror)
+    const log = logOf(primaryState)
+    const other = logOf(standbyState)
     const shorter = Math.min(log.length, other.length)
     if (Buffer.compare(bytesOf(log, shorter), bytesOf(other, shorter)) === 0) return
     const at = other.findIndex((id, index) => log[index] !== id)
     this.#findings.report('S5', `${what}: frame ${at + 1} differs between the members`)
   }
 
-  atEnd(ruling: State, mirror: State): void {
-    this.inStep(ruling, mirror, 'at the end')
-    const lag = logOf(ruling).length - logOf(mirror).length
-    if (lag !== 0) return this.#findings.report('S5', `at the end the mirror is ${lag} behind`)
-    if (digestOf(ruling) === digestOf(mirror)) return
+  atEnd(primaryState: State, standbyState: State): void {
+    this.inStep(primaryState, standbyState, 'at the end')
+    const lag = logOf(primaryState).length - logOf(standbyState).length
+    if (lag !== 0)
+      return this.#findings.report('S5', `at the end the standby is ${lag} frames behind`)
+    if (digestOf(primaryState) === digestOf(standbyState)) return
     this.#findings.report('S5', 'at the end the two states have different digests')
   }
 }

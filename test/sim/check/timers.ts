@@ -1,10 +1,9 @@
 /**
- * Each timer once, in order of due time, never before it is due, and none forgotten.
- *
- * Knows the log of the member that rules at the end; that none is early is checked when it fires.
+ * Every timer fires exactly once, and only after it was set, according to the log of the final
+ * primary. The application checks due times and their order as each timer fires.
  */
 
-import { type Inputs, isTimer, timerOf, told } from '../swarm/order.js'
+import { describeInput, type Inputs, isTimer, timerOf } from '../swarm/order.js'
 import type { Findings } from './violation.js'
 
 export class TimerCheck {
@@ -25,13 +24,14 @@ export class TimerCheck {
         continue
       }
       this.count += 1
-      if (fired.has(id)) this.#findings.report('timers', `${told(id)} has fired twice`)
-      if (!set.has(id)) this.#findings.report('timers', `${told(id)} fires before it is set`)
+      if (fired.has(id)) this.#findings.report('timers', `${describeInput(id)} has fired twice`)
+      if (!set.has(id))
+        this.#findings.report('timers', `${describeInput(id)} fires before it is set`)
       fired.add(id)
     }
     for (const id of set) {
       if (fired.has(id)) continue
-      this.#findings.report('timers', `${told(id)} has never fired`)
+      this.#findings.report('timers', `${describeInput(id)} has never fired`)
       return
     }
   }

@@ -1,11 +1,11 @@
 /**
- * What the checkers of a simulation find, and where they put it.
+ * The violations that checkers find.
  *
- * Checkers know what went in, what came out at the receivers, what promises resolved with, and what
- * the pair says of itself; never how it works. Each names the promise that it watches.
+ * Checkers see only inputs, outputs, promise results and what the pair reports, never its
+ * internals. Each violation names the property that was broken.
  */
 
-/** S1 to S8 as in the design; the others by name. */
+/** The checked properties. docs/TESTING.md defines S1 to S8. */
 export type Promised =
   | 'S1'
   | 'S2'
@@ -18,7 +18,7 @@ export type Promised =
   | 'order'
   | 'pair time'
   | 'timers'
-  | 'rules'
+  | 'invariants'
 
 export interface Violation {
   readonly promise: Promised
@@ -26,13 +26,13 @@ export interface Violation {
   readonly text: string
 }
 
-/** Most that are kept of one run: the first ones say what happened. */
-const mostKept = 8
+/** The violations kept per run. The first ones show the cause. */
+const maxKept = 8
 
 /** Collects what was found in one run. */
 export class Findings {
   readonly #now: () => number
-  /** Promises that the faults of this run have made void, and since when. */
+  /** The properties that this run's faults have disabled. */
   readonly #void = new Set<Promised>()
   readonly violations: Violation[] = []
 
@@ -40,7 +40,7 @@ export class Findings {
     this.#now = now
   }
 
-  /** From now on these are not promised any more in this run. */
+  /** Stops checking these properties for the rest of the run. */
   makeVoid(...promises: readonly Promised[]): void {
     for (const promise of promises) this.#void.add(promise)
   }
@@ -50,7 +50,7 @@ export class Findings {
   }
 
   report(promise: Promised, text: string): void {
-    if (this.#void.has(promise) || this.violations.length >= mostKept) return
+    if (this.#void.has(promise) || this.violations.length >= maxKept) return
     this.violations.push({ promise, atMs: this.#now(), text })
   }
 }

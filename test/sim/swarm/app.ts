@@ -1,9 +1,8 @@
 /**
- * The application of a simulated pair, and the oracle that says what it must have sent.
+ * The simulated application, and the oracle that computes its expected outputs.
  *
- * The application keeps, as part of its state, the list of all inputs it has processed; so a ruling
- * member's state says what the history is, and the oracle computes from that list alone what every
- * channel must have sent. Nothing here looks into the code under test.
+ * The state includes a log of all processed inputs. From the primary's log alone, the oracle
+ * computes what every channel must have sent. Nothing here inspects the code under test.
  */
 
 import type { App } from '#lib/api/options.js'
@@ -15,7 +14,7 @@ import type { Sink } from './sink.js'
 /** What is sent here differs on purpose, so that forks are what must come of it. */
 export const divergingChannel = 'diverging'
 
-/** Typed arrays, because the image of plain numbers differs in length from run to run. */
+/** Typed arrays, because the snapshot of plain numbers varies in length between runs. */
 export interface State {
   /** Every input and every timer processed, by its id; the first `sums[0]` of it. */
   log: Uint32Array
@@ -28,8 +27,8 @@ export interface State {
   /** Pair time at which the last timer that has fired was due. */
   readonly due: Float64Array
   /**
-   * A whole number that was computed from fractions, seldom: V8 keeps and writes it in another way
-   * than the one that a load gives back, and both are equal.
+   * Occasionally an integer computed from fractions. V8 stores and serializes it differently from
+   * the equal number that a snapshot restores.
    */
   readonly means: Map<string, number>
   ballast: Uint8Array
@@ -101,7 +100,7 @@ function compute(
   }
 }
 
-/** What a ruling member with this log must have sent: one list a channel. */
+/** The outputs, per channel, that a primary with this log must have sent. */
 export function oracle(log: Uint32Array, inputs: Inputs): Uint8Array[][] {
   const channels: Uint8Array[][] = []
   const state = emptyState()

@@ -1,6 +1,5 @@
 /**
- * Known bugs of whoever asks an arbiter, of the arbiter itself, and of what a member keeps; see
- * `canaries.ts`.
+ * Canaries in the arbiter, its clients and the stored record; see `canaries.ts`.
  */
 
 import type { ArbiterRecord } from '#lib/core/state.js'
@@ -9,7 +8,7 @@ import type { ArbiterPort } from '#lib/ports/arbiter.js'
 import { over } from './over.js'
 import type { Wraps } from './trial.js'
 
-type Rules = typeof step
+type StepFunction = typeof step
 
 /** The arbiter with another swap. */
 function swap(change: (own: ArbiterPort) => ArbiterPort['swap']): Wraps {
@@ -35,7 +34,7 @@ export const arbiterCanaries: Readonly<Record<string, () => Wraps>> = {
   /** A claim counts as granted when it was sent. */
   'claim-taken-for-granted': () => ({
     step:
-      (own: Rules): Rules =>
+      (own: StepFunction): StepFunction =>
       (state, event, config) => {
         const first = own(state, event, config)
         const asked = first.effects.find((effect) => effect.type === 'claim')
@@ -47,11 +46,11 @@ export const arbiterCanaries: Readonly<Record<string, () => Wraps>> = {
       },
   }),
 
-  /** The record is compared by its reign alone, and a blank member does not look who is in sync. */
-  'compared-by-the-reign-alone': () => ({
+  /** Records are compared by epoch only, and an empty member ignores who is in sync. */
+  'compared-by-the-epoch-alone': () => ({
     ...laxly((expected, found) => expected?.epoch === found.epoch),
     step:
-      (own: Rules): Rules =>
+      (own: StepFunction): StepFunction =>
       (state, event, config) => {
         const { kept } = state
         if (state.role !== 'starting' || typeof kept !== 'object') return own(state, event, config)
@@ -65,7 +64,7 @@ export const arbiterCanaries: Readonly<Record<string, () => Wraps>> = {
   /** A claim that was not answered for a while is forgotten. */
   'claim-given-up': () => ({
     step:
-      (own: Rules): Rules =>
+      (own: StepFunction): StepFunction =>
       (state, event, config) =>
         event.type === 'heard'
           ? own({ ...state, claim: undefined }, event, config)

@@ -1,9 +1,8 @@
 /**
- * Known bugs, to be put in one at a time: each must be found by the checkers within a thousand
- * seeds, or the simulator is blind for its kind.
+ * Canaries: deliberate bugs, injected one at a time. The checkers must find each within 1,000
+ * seeds, or the simulator is blind to that kind of bug.
  *
- * A canary wraps a port, the rules or the application; not a line of it is in shipped code. Each
- * says in its comment what it breaks.
+ * A canary wraps a port, the core or the application, so none of it is in production code.
  */
 
 import { createHash } from 'node:crypto'
@@ -11,7 +10,7 @@ import { serialize } from 'node:v8'
 import type { step } from '#lib/core/step.js'
 import type { ServerPort } from '#lib/ports/server.js'
 import { refusal } from '#lib/server/input/standby-buffer.js'
-import type { SimBeat } from '#lib/sim/detector.js'
+import type { SimPacket } from '#lib/sim/detector.js'
 import type { SimMember } from '#lib/sim/member.js'
 import { nextEpoch, peerOf } from '#lib/util/branded.js'
 import type { State } from './app.js'
@@ -22,11 +21,13 @@ import { sharedCanaries } from './shared-canaries.js'
 import type { Wraps } from './trial.js'
 import { unitCanaries } from './unit-canaries.js'
 
-type Rules = typeof step
-type Found = ReturnType<Rules>
+type StepFunction = typeof step
+type Found = ReturnType<StepFunction>
 
-/** The rules with another answer to some events; undefined: theirs. */
-function rules(change: (own: Rules, ...asked: Parameters<Rules>) => Found | undefined): Wraps {
+/** Overrides the core's transition for some events; undefined keeps the original. */
+function overrideCore(
+  change: (own: StepFunction, ...asked: Parameters<StepFunction>) => Found | undefined,
+): Wraps {
   return {
     step:
       (own) =>
@@ -59,9 +60,9 @@ export const canaries: Readonly<Record<string, () => Wraps>> = {
     ...server(() => ({ closeGate: () => {} })),
   }),
 
-  /** Whoever has installed a load counts itself in sync. */
-  'load-without-pairing': () =>
-    rules((own, state, event, config) => {
+  /** A member considers itself in sync as soon as it has installed a snapshot. */
+  'transfer-without-pairing': () =>
+    overrideCore((own, state, event, config) => {
       if (event.type !== 'load-installed') return undefined
       const first = own(state, event, config)
       if (first.state.role !== 'loading') return first
@@ -72,8 +73,8 @@ export const canaries: Readonly<Record<string, () => Wraps>> = {
     }),
 
   /** A standby that acknowledges too late, or hangs, is let go without having been asked. */
-  'dropped-without-renouncing': () =>
-    rules((own, state, event, config) => {
+  'dropped-without-step-down': () =>
+    overrideCore((own, state, event, config) => {
       const isLate = event.type === 'ack-timeout' || event.type === 'hung'
       if (
         !isLate ||
@@ -90,11 +91,15 @@ export const canaries: Readonly<Record<string, () => Wraps>> = {
 
   /** A member that stood still believes what it knew before. */
   'in-sync-after-a-pause': () =>
-    rules((_, state, event) => (event.type === 'stalled' ? { state, effects: [] } : undefined)),
+    overrideCore((_, state, event) =>
+      event.type === 'stalled' ? { state, effects: [] } : undefined,
+    ),
 
-  /** A reign that the beat thread has given up is gone on with. */
+  /** A primary continues an epoch from which its heartbeat thread has stepped down. */
   'deaf-to-its-fence': () =>
-    rules((_, state, event) => (event.type === 'fenced' ? { state, effects: [] } : undefined)),
+    overrideCore((_, state, event) =>
+      event.type === 'fenced' ? { state, effects: [] } : undefined,
+    ),
 
   /** An output counts as sent when a socket took it. */
   'notice-when-the-socket-took-it': () => ({
@@ -119,7 +124,7 @@ export const canaries: Readonly<Record<string, () => Wraps>> = {
 
   /** A standby takes news of its primary for its end. */
   'alarm-for-nothing': () =>
-    rules((own, state, event, config) => {
+    overrideCore((own, state, event, config) => {
       if (event.type !== 'heard' || state.role !== 'standby') return undefined
       if (event.now < 20_000) return undefined
       const { now, wall, entropy } = event
@@ -132,7 +137,7 @@ export const canaries: Readonly<Record<string, () => Wraps>> = {
 
   /** A blank member that hears one with a state begins a history. */
   'blank-over-state': () =>
-    rules((own, state, event, config) => {
+    overrideCore((own, state, event, config) => {
       if (event.type !== 'heard' || state.role !== 'starting') return undefined
       const { isBlank, role } = event.presence
       if (isBlank || role === 'primary') return undefined
@@ -161,7 +166,7 @@ export const canaries: Readonly<Record<string, () => Wraps>> = {
       },
     })),
 
-  /** The first number of a reign is that of the first reign. */
+  /** Every epoch reports the first output number of the first epoch. */
   'numbers-not-reset': () => ({
     app: (app) => ({
       ...app,
@@ -181,9 +186,9 @@ export const canaries: Readonly<Record<string, () => Wraps>> = {
     },
   }),
 
-  /** Whoever gave its rule away takes it back when it hears nothing of it for a window. */
+  /** A primary that has handed over resumes after a window of silence. */
   'rollback-on-silence': () =>
-    rules((own, state, event, config) => {
+    overrideCore((own, state, event, config) => {
       const isDue = event.type === 'timer' && event.name === 'handover'
       if (!isDue || state.role !== 'standby' || state.handover === undefined) return undefined
       const { now, wall, entropy } = event
@@ -191,7 +196,7 @@ export const canaries: Readonly<Record<string, () => Wraps>> = {
       return own(state, { ...found, now, wall, entropy }, config)
     }),
 
-  /** Whoever is handed the rule sends what the other one does not hold. */
+  /** The new primary of a switchover sends outputs whose frames its peer lacks. */
   'hand-over-into-solo': () =>
     server(({ replicator: feeding, switchover: handing }) => ({
       switchover: over(handing, {
@@ -217,22 +222,22 @@ export const canaries: Readonly<Record<string, () => Wraps>> = {
       return {}
     }),
 
-  /** Whatever number a beat bears, who hears it takes it for the newest. */
-  'old-beats-believed': () => {
+  /** Every heartbeat is accepted as the newest, whatever its sequence number. */
+  'old-heartbeats-believed': () => {
     let newest = 0
-    const beat = (own: SimBeat): SimBeat => ({
+    const packet = (own: SimPacket): SimPacket => ({
       ...own,
       get seq() {
         newest += 1
         return newest
       },
     })
-    return { beat }
+    return { packet: packet }
   },
 
-  /** Who rules a lower reign is believed to rule the highest. */
-  'lower-reign-believed': () =>
-    rules((own, state, event, config) => {
+  /** The primary of a lower epoch is taken for that of the highest. */
+  'lower-epoch-believed': () =>
+    overrideCore((own, state, event, config) => {
       if (event.type !== 'heard' || !('epoch' in state)) return undefined
       const { presence } = event
       if (presence.role !== 'primary' || presence.epoch >= state.epoch) return undefined

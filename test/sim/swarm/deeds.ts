@@ -1,9 +1,9 @@
 /**
- * Does to a pair what the steps of a scenario say, and knows which promises that leaves.
+ * Applies the steps of a scenario to a pair, and tracks which guarantees still hold.
  *
- * Under `arbiter: 'none'` the two must hear each other: a cut that lasts nearly a window while both
- * live makes S1 to S4 void from then on (docs/PROTOCOL.md#9). A step marked `if spare` is left out
- * when it would take away the last member that holds all, which no pair survives.
+ * With `arbiter: 'none'`, a partition of nearly a window between live members disables S1 to S4
+ * (docs/PROTOCOL.md, section 9). A step marked `if spare` is skipped if it would remove the last
+ * complete copy of the state, which no pair survives.
  */
 
 import type { State } from '#lib/core/state.js'
@@ -17,13 +17,13 @@ import type { Trial } from './trial.js'
 const detectMs = 0.5
 /** Turns of event loops, barriers and retries of a takeover, with room. */
 const turnsMs = 15
-/** How long a member that was closed may take to end; then it is looked for again. */
+/** How long a closing member waits for its receivers and its peer. */
 const closingMs = 20
 
 /**
- * Whoever has asked the only other one to give up, or the arbiter for a reign without it, is the
- * last that is sure to hold all: the record may leave the other one out already, and nobody who is
- * left out takes over (docs/PROTOCOL.md#21).
+ * A member that has asked its peer to step down, or has claimed an epoch without it, is the last
+ * certain to hold everything. The record may already exclude the peer, which then cannot take over
+ * (docs/PROTOCOL.md, section 21).
  */
 export function hasAsked(state: State): boolean {
   const asked = state.claim?.purpose.type
@@ -68,9 +68,9 @@ export class Deeds {
   readonly #known = new Map<MemberId, { incarnation: Incarnation; at: number }>()
   /** From then on a record may not have been kept. */
   #hasDiskFailed = false
-  /** Up to then a server stands in a call, and nobody beats for it. */
+  /** Until this time a server is blocked in a call, and sends no heartbeats. */
   readonly #heldUntil: Record<MemberId, number> = { a: 0, b: 0 }
-  /** Whose server beats for itself, and will join a new unit. */
+  /** Members whose server sends its own heartbeats and will join a new unit. */
   readonly #rejoining = new Set<MemberId>()
 
   constructor(trial: Trial) {
@@ -116,7 +116,7 @@ export class Deeds {
       if (this.#downUntil.has(id)) this.#comeBack(id, closingMs)
       return
     }
-    const { tornDownInMs } = pair.hosts[id]
+    const { portFreeInMs: tornDownInMs } = pair.hosts[id]
     if (tornDownInMs > 0) return this.#comeBack(id, tornDownInMs + 1)
     this.#downUntil.delete(id)
     this.#rejoining.delete(id)
@@ -135,12 +135,12 @@ export class Deeds {
     this.disturbed(ms + this.#findsMs)
   }
 
-  /** It cannot hear the other one, which is silent though it lives: as with a cut at its start. */
+  /** It cannot hear its peer, which is alive but silent. That equals a partition at startup. */
   #startsUnheard(): void {
     this.#trial.findings.makeVoid('S1', 'S2', 'S3', 'S4')
   }
 
-  /** A server beats for itself, and will join a new unit, which may take its time. */
+  /** A server sends its own heartbeats and will join a new unit, which may be slow. */
   lostUnit(id: MemberId): void {
     this.#rejoining.add(id)
     this.#lasts(this.#unitBackMs)
@@ -148,12 +148,12 @@ export class Deeds {
 
   /** Its unit has killed the server of `id`, which hung; its service manager starts it again. */
   killed(id: MemberId): void {
-    this.#trial.note(`${id} hangs while the other one rules, and is killed by its unit`)
+    this.#trial.note(`${id} is hung and superseded, and its unit kills it`)
     this.disturbed(this.#findsMs)
     this.#comeBack(id, restartMs)
   }
 
-  /** `id` is in sync with the other one. */
+  /** `id` is in sync with its peer. */
   isPaired(id: MemberId): void {
     const other = this.#trial.pair.member(peerOf(id))
     if (other) this.#known.set(id, { incarnation: other.incarnation, at: this.#now })
@@ -191,12 +191,12 @@ export class Deeds {
       case 'receiver': {
         const channel = channelName(deed.channel)
         sink[deed.how].add(channel)
-        if (deed.how === 'stuck') this.stuckUntil = this.#now + deed.forMs + this.#patienceMs
+        if (deed.how === 'stuck') this.stuckUntil = this.#now + deed.forMs + this.#timeoutMs
         clock.setTimer(millis(deed.forMs), () => sink[deed.how].delete(channel))
         return
       }
       case 'wall':
-        return pair.timeOf(who).setWallBy(deed.byMs)
+        return pair.timeOf(who).stepWallClock(deed.byMs)
       case 'unit-kill':
       case 'unit-cut': {
         const isUnnoticed = isCalm && this.#isUnitSpare(who)
@@ -205,7 +205,7 @@ export class Deeds {
       }
       default:
         this.disturbed(this.#consequencesMs(deed))
-        if (isCalm) this.#expectHeir(deed, who)
+        if (isCalm) this.#expectTakeover(deed, who)
         return this.#harmMember(deed, who)
     }
   }
@@ -284,7 +284,7 @@ export class Deeds {
     if (forMs > 2 * settings.windowMs) clock.setTimer(millis(forMs / 2), () => pair.breakLink())
   }
 
-  /** One member alone holds the state, and the other one, which does not, knows that it may. */
+  /** Only one member holds the state, and its peer knows that it may. */
   #isOneHeldBack(): boolean {
     const { pair } = this.#trial
     const { primary } = pair
@@ -326,22 +326,28 @@ export class Deeds {
     clock.setTimer(millis(forMs), () => set(false))
   }
 
-  /** Silence that no window is filled by, with the beats that may be lost around it. */
+  /** The longest silence that cannot fill a window, even with lost heartbeats around it. */
   get #harmlessCutMs(): number {
-    const { windowMs, heartbeatMs, beatDelayMs, mostBeatsLostInRow } = this.#trial.settings
-    return windowMs - (2 + mostBeatsLostInRow) * heartbeatMs - 1.5 * beatDelayMs
+    const {
+      windowMs,
+      heartbeatMs,
+      heartbeatDelayMs,
+      maxHeartbeatsLostInRow: mostBeatsLostInRow,
+    } = this.#trial.settings
+    return windowMs - (2 + mostBeatsLostInRow) * heartbeatMs - 1.5 * heartbeatDelayMs
   }
 
-  /** Whether `id` may go away: the other one is in sync, or `id` is no holder that counts. */
+  /** Whether `id` may be removed: its peer is in sync, or it holds no state that counts. */
   #isSpare(id: MemberId): boolean {
     const { pair } = this.#trial
     const other = pair.member(peerOf(id))
     const own = pair.member(id)
-    if (other === undefined || own === undefined || !other.isBeating || !own.isRunning) return false
+    if (other === undefined || own === undefined || !other.isSendingHeartbeats || !own.isRunning)
+      return false
     const { state } = other
     // One that stood still a moment ago finds out with its next look, and trusts itself no more.
     const { heartbeatMs, joinMs } = this.#trial.settings
-    // It may stand still before it has heard that the other one leaves.
+    // It may stall before it hears that its peer is leaving.
     if (this.#rejoining.has(other.id) && joinMs > this.#harmlessCutMs) return false
     if (hasAsked(own.state) || this.#now < this.#unsteadyUntil + heartbeatMs) return false
     if (state.role === 'primary') {
@@ -390,8 +396,8 @@ export class Deeds {
   }
 
   /**
-   * A server that has just started, and whose unit fails, cannot hear whether another one is there:
-   * it may be first up beside it, as one that a cut keeps from hearing.
+   * A new server whose unit fails cannot hear its peer, so it may start a second history, as in a
+   * partition.
    */
   #hasUnit(id: MemberId): boolean {
     const { pair } = this.#trial
@@ -404,11 +410,11 @@ export class Deeds {
     const server = this.#trial.pair.member(id)
     // The ports are tried again after a pause that doubles.
     const silentMs = ipcMs + 2 * portsMs + 4
-    return server?.isRunning === true && !server.isBehind && silentMs < this.#harmlessCutMs
+    return server?.isRunning === true && !server.hasBacklog && silentMs < this.#harmlessCutMs
   }
 
   /** A `deliver` that does not settle has failed by then: some looks a timeout, and retries. */
-  get #patienceMs(): number {
+  get #timeoutMs(): number {
     return 1.3 * this.#trial.settings.deliverTimeoutMs
   }
 
@@ -419,30 +425,30 @@ export class Deeds {
   }
 
   get #tripsMs(): number {
-    const { beatDelayMs, linkDelayMs } = this.#trial.settings
-    return 4.5 * (beatDelayMs + linkDelayMs) + turnsMs + this.#rightMs
+    const { heartbeatDelayMs, linkDelayMs } = this.#trial.settings
+    return 4.5 * (heartbeatDelayMs + linkDelayMs) + turnsMs + this.#rightMs
   }
 
-  /** From the death of a server with a unit that lives to the reign of its heir. */
+  /** From the death of a server whose unit survives until the standby is primary. */
   get #goneMs(): number {
-    const { ipcMs, beatDelayMs, linkDelayMs } = this.#trial.settings
-    return 3 * ipcMs + 1.6 * beatDelayMs + 4.5 * linkDelayMs + turnsMs + this.#rightMs
+    const { ipcMs, heartbeatDelayMs, linkDelayMs } = this.#trial.settings
+    return 3 * ipcMs + 1.6 * heartbeatDelayMs + 4.5 * linkDelayMs + turnsMs + this.#rightMs
   }
 
-  /** A primary that goes away alone has an heir within a stated time. */
-  #expectHeir(deed: Harm, who: MemberId): void {
+  /** If only the primary fails, the standby must take over within a deadline. */
+  #expectTakeover(deed: Harm, who: MemberId): void {
     const { pair, settings, roles } = this.#trial
     const { windowMs, heartbeatMs, hangAfterMs } = settings
-    if (!pair.isPaired || pair.primary?.id !== who || pair.net.isWhole === false) return
+    if (!pair.isPaired || pair.primary?.id !== who || pair.net.isConnected === false) return
     // One that stands still already: which of the two counts, and from when, is not said here.
-    if (!pair.members.every(({ isBeating }) => isBeating)) return
+    if (!pair.members.every(({ isSendingHeartbeats: isBeating }) => isBeating)) return
     if (pair.members.some(({ state }) => hasAsked(state))) return
     const trips = this.#tripsMs
-    const heir = peerOf(who)
-    const lossMs = settings.beatLoss > 0 ? settings.mostBeatsLostInRow * heartbeatMs : 0
+    const successor = peerOf(who)
+    const lossMs = settings.heartbeatLoss > 0 ? settings.maxHeartbeatsLostInRow * heartbeatMs : 0
     if (deed.do === 'close') {
       const withinMs = settleMs + windowMs + trips
-      return roles.expectRuler(heir, withinMs, `the clean stop of ${who}`)
+      return roles.expectPrimary(successor, withinMs, `the clean stop of ${who}`)
     }
     const hungMs = 1.25 * hangAfterMs + 2 * lossMs + 2 * heartbeatMs + trips
     const unheardMs = 1.02 * windowMs + 2 * heartbeatMs + trips
@@ -452,31 +458,35 @@ export class Deeds {
       // The next server joins before its death was said often enough: then it is missed.
       const { forMs = Number.POSITIVE_INFINITY } = deed
       if (lossMs > 0 && forMs < settings.ipcMs + lossMs + heartbeatMs) {
-        return roles.expectRuler(
-          heir,
+        return roles.expectPrimary(
+          successor,
           unheardMs,
-          `the end of ${who}, whose place was taken at once`,
+          `the end of ${who}, which restarted at once`,
         )
       }
       // No window and no probe: its unit has seen it die and says so.
-      if (lossMs === 0) this.#trial.doubts.expect(pair.primary.name, heir)
+      if (lossMs === 0) this.#trial.doubts.expect(pair.primary.name, successor)
       const goneMs = this.#goneMs + 2 * lossMs
-      return roles.expectRuler(heir, goneMs, `the death of ${who}, which its unit has seen`)
+      return roles.expectPrimary(successor, goneMs, `the death of ${who}, which its unit has seen`)
     }
     if (deed.do === 'kill' || deed.do === 'both-kill') {
-      return roles.expectRuler(heir, detectMs + trips, `the end of ${who}`)
+      return roles.expectPrimary(successor, detectMs + trips, `the end of ${who}`)
     }
     if (isWatched && deed.do === 'stop') {
-      // Its unit beats on: the question to its event loop stays without an answer.
+      // Its unit keeps sending heartbeats, and finds the event loop unresponsive.
       if (deed.forMs <= 1.05 * hungMs) return
-      return roles.expectRuler(heir, 1.05 * hungMs, `the stop of ${who}, whose unit goes on`)
+      return roles.expectPrimary(
+        successor,
+        1.05 * hungMs,
+        `the stop of ${who}, whose unit keeps running`,
+      )
     }
     const isSilent = deed.do === 'stop' || (deed.do === 'unit-stop' && isWatched)
     if (isSilent && deed.forMs > unheardMs) {
-      return roles.expectRuler(heir, unheardMs, `the stop of ${who}`)
+      return roles.expectPrimary(successor, unheardMs, `the stop of ${who}`)
     }
     if (deed.do === 'block' && deed.forMs > hungMs) {
-      roles.expectRuler(heir, hungMs, `the block of ${who}`)
+      roles.expectPrimary(successor, hungMs, `the block of ${who}`)
     }
   }
 }

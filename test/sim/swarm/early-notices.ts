@@ -1,6 +1,6 @@
 /**
- * The canary that tells the standby of outputs as sent when they have only been begun: it rewrites
- * the progress messages of a primary on their way into the data connection.
+ * The canary that reports outputs as sent when their delivery has only started. It rewrites the
+ * primary's progress messages on their way into the data link.
  */
 
 import type { Output } from '#lib/api/options.js'
@@ -11,7 +11,7 @@ import { PacketDecoder, PacketWriter } from '#lib/wire/packet.js'
 import { readMessage } from '#lib/wire/read-message.js'
 import type { Wraps } from './trial.js'
 
-const mostPacketBytes = 16_777_216
+const maxPacketBytes = 16_777_216
 
 /** What was begun of one channel, by number. */
 type Begun = Map<number, { readonly bytes: number; readonly digest: number }>
@@ -74,8 +74,8 @@ export function early(): Wraps {
 }
 
 function rewritten(bytes: Uint8Array, notices: EarlyNotices): Uint8Array {
-  const decoder = new PacketDecoder(mostPacketBytes)
-  const writer = new PacketWriter(mostPacketBytes)
+  const decoder = new PacketDecoder(maxPacketBytes)
+  const writer = new PacketWriter(maxPacketBytes)
   decoder.push(bytes, (body) => {
     const message = readMessage(body)
     if (message) writeMessage(writer, notices.rewrite(message))
@@ -92,7 +92,7 @@ function withWrite(link: PeerLink, change: (bytes: Uint8Array) => Uint8Array): P
     },
     write: (bytes) => link.write(change(bytes)),
     readOut: (limitMs) => link.readOut(limitMs),
-    openSide: (wish) => link.openSide(wish),
+    openSide: (request) => link.openSide(request),
     close: (reason) => link.close(reason),
   }
 }

@@ -1,8 +1,8 @@
 /**
- * Gives both members what the sources have, a few inputs a millisecond while there are any.
+ * Feeds the sources' inputs to both members, a few per millisecond. A `deaf` member gets nothing.
  *
- * Idle time costs nothing: when all is accepted, or nobody takes anything, it looks seldom or not
- * at all. A deaf door is given nothing.
+ * It polls rarely or not at all while everything is accepted or refused, which keeps idle time
+ * cheap.
  */
 
 import type { SimPair } from '#lib/sim/pair.js'

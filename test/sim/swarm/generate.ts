@@ -1,10 +1,10 @@
 /**
- * A scenario for each seed: what the pair is like, and episodes of faults that belong together.
+ * Generates a scenario from a seed: the settings, and episodes of related faults.
  *
- * Swarm style: each seed has some kinds of fault and not others, so that rare ones are not hidden
- * behind frequent ones. An episode is what one night brings: a stop, and a death at the moment of
- * the verdict; a slow standby, and a link that breaks. Between episodes the pair has time to be
- * whole again. Every seed lasts a minute at least, has a thousand inputs and ten faults or more.
+ * This is swarm testing: each seed enables only some kinds of fault, so that frequent ones do not
+ * mask rare ones. An episode is, for example, a stop followed by a death at the moment of the
+ * verdict. The pair has time to recover between episodes. Every seed has at least a minute, 1,000
+ * inputs and ten faults.
  */
 
 import { generator, streamOf } from './random.js'
@@ -23,7 +23,7 @@ const trickle = 4
 interface Draw {
   readonly random: () => number
   readonly chance: (share: number) => boolean
-  readonly between: (least: number, most: number) => number
+  readonly between: (min: number, max: number) => number
   readonly pick: <Of>(...values: readonly [Of, ...Of[]]) => Of
 }
 
@@ -31,7 +31,7 @@ function drawOf(random: () => number): Draw {
   return {
     random,
     chance: (share) => random() < share,
-    between: (least, most) => least + random() * (most - least),
+    between: (min, max) => min + random() * (max - min),
     pick: (...values) => values[Math.floor(random() * values.length)] ?? values[0],
   }
 }
@@ -42,9 +42,9 @@ export function scriptOf(seed: number): Script {
   const units = unitsOf(alone, drawOf(streamOf(seed, 'units')))
   const arbiter = arbiterOf(drawOf(streamOf(seed, 'arbiter')))
   const folder = folderOf(drawOf(streamOf(seed, 'folder')))
-  const stranger = strangerOf(drawOf(streamOf(seed, 'stranger')))
+  const replays = replaysOf(drawOf(streamOf(seed, 'stranger')))
   const work = workOf(drawOf(streamOf(seed, 'work')))
-  const settings = { ...alone, ...units, ...arbiter, ...folder, ...stranger, ...work }
+  const settings = { ...alone, ...units, ...arbiter, ...folder, ...replays, ...work }
   const kinds = kindsOf(settings, draw)
   const episodes = new Episodes(settings, kinds, draw)
   return {
@@ -71,9 +71,9 @@ function settingsOf(seed: number, draw: Draw): Settings {
     ackTimeoutMs: windowMs,
     deliverTimeoutMs: pick(1_000, 10_000),
     linkDelayMs,
-    beatDelayMs: pick(0.05, 0.1, 0.1, 1, 5, isFast ? 5 : 50),
-    ...(chance(0.3) ? { beatLoss: between(0.01, 0.3), mostBeatsLostInRow: 1 } : {}),
-    beatDuplicates: chance(0.3) ? 0.1 : 0,
+    heartbeatDelayMs: pick(0.05, 0.1, 0.1, 1, 5, isFast ? 5 : 50),
+    ...(chance(0.3) ? { heartbeatLoss: between(0.01, 0.3), maxHeartbeatsLostInRow: 1 } : {}),
+    heartbeatDuplicates: chance(0.3) ? 0.1 : 0,
     rateA: chance(0.3) ? between(0.995, 1.005) : 1,
     rateB: chance(0.3) ? between(0.995, 1.005) : 1,
     wallA: chance(0.3) ? pick(-5_000, 3_600_000, 800) : 0,
@@ -151,7 +151,7 @@ function workOf({ chance, pick }: Draw): Partial<Settings> {
 }
 
 /** In some seeds somebody is on the network who keeps what he hears. */
-function strangerOf({ chance, pick }: Draw): Partial<Settings> {
+function replaysOf({ chance, pick }: Draw): Partial<Settings> {
   return chance(0.4) ? { playedBack: pick(0.01, 0.05) } : {}
 }
 
@@ -227,8 +227,8 @@ function kindsOf(settings: Settings, { chance }: Draw): readonly Kind[] {
       case 'both-kill primary':
       case 'moved primary':
         return !isDiverging
-      // A primary that closes waits for its receivers. A standby that has to load again meanwhile
-      // finds nobody to load from.
+      // A closing primary waits for its receivers. A standby that must resynchronize meanwhile
+      // finds no member to get the state from.
       case 'close primary':
         return isCloseSafe
       case 'receiver down':
@@ -280,8 +280,8 @@ class Episodes {
   }
 
   /**
-   * The end of a pair: who holds all goes away, and what is left must not rule over it. The news
-   * that the other went on alone does not get through, or is late.
+   * The final episode: the member that holds everything dies, and its peer must not take over. The
+   * news that the primary went solo is lost or late.
    */
   #end(): void {
     const { pick, between, chance } = this.#draw
@@ -295,14 +295,14 @@ class Episodes {
       this.#after(10, { do: 'feed', count: 5 })
       this.#after(between(0, 5), { do: 'kill', who: 'standby', forMs: 1, ifSpare: false })
       this.#after(1, { do: 'feed', count: 60 })
-      const loadMs = chance(0.5) ? 0 : between(0, 10 + 8 * linkDelayMs)
-      const isReady = loadMs === 0
+      const transferMs = chance(0.5) ? 0 : between(0, 10 + 8 * linkDelayMs)
+      const isReady = transferMs === 0
       if (isReady) this.#after(0, { do: 'seek', until: 'standby is standby', withinMs: 200 })
-      this.#after(loadMs, { do: 'kill', who: 'primary', forMs: undefined, ifSpare: false })
+      this.#after(transferMs, { do: 'kill', who: 'primary', forMs: undefined, ifSpare: false })
       return rest()
     }
     if (chance(0.3)) {
-      // Whoever is to rule stands still when it is told, and the other one has to take it back.
+      // The intended primary stalls during the hand-over, so its peer has to resume.
       this.#after(0, { do: 'switchover', who: 'primary', withinMs: 1_000 })
       const forMs = 4 * windowMs
       const victim = pick('a', 'b')
@@ -321,7 +321,7 @@ class Episodes {
     this.#after(between(0, 3), { do: verb, who, forMs, ifSpare: true })
     this.#after(between(0, 3), { do: 'feed', count: 10 })
     if (chance(0.5)) {
-      // Deaf before the other one asks for anything.
+      // Cut it off before its peer requests anything.
       this.#after(between(0.9, 1.2) * windowMs, {
         do: 'cut',
         from: 'other',
@@ -413,7 +413,7 @@ class Episodes {
         return this.#at(at, { do: deed, who, forMs: this.#downMs(), ifSpare: true })
       }
       case 'moved primary': {
-        // Its beats are at a new unit when it dies, amid its work.
+        // It dies under load, after its heartbeat has moved to a new unit.
         const later = at + movedMs + this.#settings.joinMs + between(0, 300)
         this.#at(at, { do: 'unit-kill', who, ifSpare: true })
         this.#feed(later - between(0, 10), 15)
@@ -490,17 +490,22 @@ class Episodes {
   /** Half of the time while a restarted standby is still empty. */
   #reject(at: number): void {
     const { pick, between, chance } = this.#draw
-    const { windowMs, beatDelayMs } = this.#settings
+    const { windowMs, heartbeatDelayMs } = this.#settings
     if (chance(0.5)) this.#at(at, { do: 'kill', who: 'standby', forMs: 1, ifSpare: true })
-    const later = at + 1 + between(0, 5 + 5 * beatDelayMs)
+    const later = at + 1 + between(0, 5 + 5 * heartbeatDelayMs)
     const forMs = between(0.1, 4) * windowMs
     this.#at(later, { do: 'reject', from: pick('a', 'b', 'both'), forMs })
   }
 
   /** A cut that no window is filled by, whatever is lost around it. */
   #blinkMs(): number {
-    const { windowMs, heartbeatMs, beatDelayMs, mostBeatsLostInRow } = this.#settings
-    const most = windowMs - (2 + mostBeatsLostInRow) * heartbeatMs - 1.5 * beatDelayMs
-    return this.#draw.between(0, Math.max(1, most - 5))
+    const {
+      windowMs,
+      heartbeatMs,
+      heartbeatDelayMs,
+      maxHeartbeatsLostInRow: mostBeatsLostInRow,
+    } = this.#settings
+    const max = windowMs - (2 + mostBeatsLostInRow) * heartbeatMs - 1.5 * heartbeatDelayMs
+    return this.#draw.between(0, Math.max(1, max - 5))
   }
 }

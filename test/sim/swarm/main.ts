@@ -1,8 +1,8 @@
 /**
- * `npm run sim`: many seeds, one seed with all that happens in it, a scenario, or the canaries.
+ * `npm run sim`: runs a range of seeds, one traced seed, a scenario file or the canaries.
  *
- * The last line with `--json` is `{"seeds":n,"violations":[],"events":n,"seconds":x}`. The exit
- * code is 1 when a promise was broken, a canary lived, or a seed was shorter than it must be.
+ * With `--json`, the last line is `{"seeds":n,"violations":[],"events":n,"seconds":x}`. The exit
+ * code is 1 if a property was violated, a canary was missed or a seed was too short.
  */
 
 import { availableParallelism } from 'node:os'
@@ -17,16 +17,17 @@ import { printStep } from './step-line.js'
 import { Trial, type Wraps } from './trial.js'
 
 const usage = `npm run sim -- [options]
-  --seeds N        seeds to run (1,000)
-  --seed S         the first of them (1)
-  --seconds X      begin no seed after so long
-  --workers W      threads (as many as there are processors, at most 4)
-  --json           the result as the last line
-  --trace          with one seed: what is done and what comes of it
-  --canary NAME    put a known bug in; the run ends when it is found
-  --canaries       every canary in turn, each in at most --seeds
-  --replay FILE    a scenario of test/scenarios/ instead of seeds
-  --shrink NAME    make the seed small and write it to test/scenarios/NAME.json`
+  --seeds N        number of seeds to run (default 1000)
+  --seed S         first seed (default 1)
+  --seconds X      start no new seed after X seconds
+  --workers W      worker threads (default: one per core, at most 4)
+  --json           print the result as JSON on the last line
+  --trace          print every step and event (with --seeds 1 or --replay)
+  --canary NAME    inject a known bug and stop when it is found
+  --canaries       check that every canary is found within --seeds seeds
+  --replay FILE    run a scenario file instead of seeds
+  --shrink NAME    reduce the failing --seed and write it to test/scenarios/NAME.json
+  --help           print this text`
 
 const { values } = parseArgs({
   options: {
@@ -44,21 +45,22 @@ const { values } = parseArgs({
   },
 })
 
-interface Told {
+interface Reported {
   readonly seed: number
   readonly promise: string
   readonly text: string
   readonly replay: string
 }
 
-const whole = (text: string, name: string) => {
+const integer = (text: string, name: string) => {
   const value = Number(text)
-  if (!Number.isSafeInteger(value) || value < 0) throw new Error(`--${name} ${text} is no number`)
+  if (!Number.isSafeInteger(value) || value < 0)
+    throw new Error(`--${name} must be a non-negative integer, not ${text}`)
   return value
 }
-const count = whole(values.seeds, 'seeds')
-const first = whole(values.seed, 'seed')
-const threads = Math.max(1, Math.min(whole(values.workers, 'workers'), count))
+const count = integer(values.seeds, 'seeds')
+const first = integer(values.seed, 'seed')
+const threads = Math.max(1, Math.min(integer(values.workers, 'workers'), count))
 const { canary } = values
 const wraps = (): Wraps => (canary ? (canaries[canary]?.() ?? {}) : {})
 const print = (text: string) => process.stdout.write(`${text}\n`)
@@ -67,7 +69,7 @@ const replayOf = (seed: number) =>
 
 async function main(): Promise<number> {
   if (canary !== undefined && canaries[canary] === undefined) {
-    print(`no canary ${canary}; there are ${Object.keys(canaries).join(', ')}`)
+    print(`unknown canary ${canary}; choose from ${Object.keys(canaries).join(', ')}`)
     return 1
   }
   if (values.help) return say(usage)
@@ -83,27 +85,27 @@ function say(text: string): number {
   return 0
 }
 
-/** Seeds on all threads. */
+/** Runs the seeds on worker threads. */
 async function runMany(): Promise<number> {
   const began = performance.now()
   const seconds = values.seconds === undefined ? undefined : Number(values.seconds)
   const isFirstEnough = canary !== undefined
   const report = await runSeeds({ first, count, threads, seconds, canary, isFirstEnough })
   const took = (performance.now() - began) / 1_000
-  const told = violationsOf(report)
+  const reported = violationsOf(report)
   printSums(report, took)
-  for (const { seed, promise, text, replay } of told) {
-    print(`seed ${seed} breaks ${promise} ${text}\n  replay it by: ${replay}`)
+  for (const { seed, promise, text, replay } of reported) {
+    print(`seed ${seed} violates ${promise} ${text}\n  replay with: ${replay}`)
   }
   const { seeds, events } = report.sums
   if (values.json) {
     const rounded = Math.round(took * 1_000) / 1_000
-    print(JSON.stringify({ seeds, violations: told, events, seconds: rounded }))
+    print(JSON.stringify({ seeds, violations: reported, events, seconds: rounded }))
   }
-  return told.length > 0 ? 1 : 0
+  return reported.length > 0 ? 1 : 0
 }
 
-function violationsOf({ failures }: Report): readonly Told[] {
+function violationsOf({ failures }: Report): readonly Reported[] {
   return failures.flatMap(({ seed, violations }) =>
     violations.slice(0, 1).map(({ promise, text }) => ({
       seed,
@@ -114,26 +116,26 @@ function violationsOf({ failures }: Report): readonly Told[] {
   )
 }
 
-function printSums({ sums, least }: Report, took: number): void {
+function printSums({ sums, min: least }: Report, took: number): void {
   const line = (name: string, value: string, beside = '') =>
     print(`${name.padEnd(14)}${value.padStart(14)}  ${beside}`.trimEnd())
   const total = (value: number) => Math.round(value).toLocaleString('en')
-  line('seeds', total(sums.seeds), `${total((sums.seeds / took) * 60)} a minute`)
-  line('virtual time', `${total(sums.virtualMs / 3_600_000)} h`, `least ${least.virtualMs} ms`)
-  line('frames', total(sums.frames), `least ${least.frames} a seed`)
-  line('faults', total(sums.faults), `least ${least.faults} a seed`)
+  line('seeds', total(sums.seeds), `${total((sums.seeds / took) * 60)} per minute`)
+  line('virtual time', `${total(sums.virtualMs / 3_600_000)} h`, `min ${least.virtualMs} ms`)
+  line('frames', total(sums.frames), `min ${least.frames} per seed`)
+  line('faults', total(sums.faults), `min ${least.faults} per seed`)
   line('takeovers', total(sums.takeovers))
-  line('outputs', total(sums.outputs), `${total(sums.repeats)} begun again`)
-  line('looks', total(sums.looks))
+  line('outputs', total(sums.outputs), `${total(sums.repeats)} resent`)
+  line('samples', total(sums.looks))
   line('events', total(sums.events))
   line('seconds', took.toFixed(1), `${threads} threads`)
 }
 
-/** A few scripts on this thread, with all that happens in them if that is wanted. */
+/** Runs the scripts on this thread, with a trace if requested. */
 async function runScripts(scripts: readonly Script[]): Promise<number> {
   const began = performance.now()
   let events = 0
-  const told: Told[] = []
+  const reported: Reported[] = []
   for (const script of scripts) {
     const outcome = await new Trial(script, wraps(), values.trace).run()
     const seed = script.settings.seed ?? 1
@@ -141,16 +143,16 @@ async function runScripts(scripts: readonly Script[]): Promise<number> {
     if (values.trace) for (const line of script.story) print(line)
     for (const line of outcome.trail) print(line)
     for (const { promise, atMs, text } of outcome.violations) {
-      print(`seed ${seed} breaks ${promise} at ${atMs.toFixed(1)} ms: ${text}`)
-      told.push({ seed, promise, text, replay: `npm run sim -- --replay ${values.replay}` })
+      print(`seed ${seed} violates ${promise} at ${atMs.toFixed(1)} ms: ${text}`)
+      reported.push({ seed, promise, text, replay: `npm run sim -- --replay ${values.replay}` })
     }
   }
   const seconds = Math.round(performance.now() - began) / 1_000
-  print(`${scripts.length} runs, ${told.length} violations`)
+  print(`${scripts.length} runs, ${reported.length} violations`)
   if (values.json) {
-    print(JSON.stringify({ seeds: scripts.length, violations: told, events, seconds }))
+    print(JSON.stringify({ seeds: scripts.length, violations: reported, events, seconds }))
   }
-  return told.length > 0 ? 1 : 0
+  return reported.length > 0 ? 1 : 0
 }
 
 async function runCanaries(): Promise<number> {
@@ -173,8 +175,8 @@ async function runCanaries(): Promise<number> {
 async function shrinkSeed(name: string): Promise<number> {
   const script = values.replay === undefined ? scriptOf(first) : readScenario(values.replay)[0]
   const shrunk = script && (await shrink(script, wraps))
-  if (shrunk === undefined) return say(`seed ${first} breaks nothing`)
-  const story = [`Breaks ${shrunk.promise}: ${shrunk.text}`, `Found by seed ${first}.`]
+  if (shrunk === undefined) return say(`seed ${first} has no violation to shrink`)
+  const story = [`Violates ${shrunk.promise}: ${shrunk.text}`, `Found by seed ${first}.`]
   const path = writeScenario(name, { ...shrunk.script, story })
   for (const step of shrunk.script.steps) print(printStep(step))
   return say(`${shrunk.promise}: ${shrunk.text}\n${path}, after ${shrunk.runs} runs`)

@@ -1,8 +1,6 @@
 /**
- * Inputs of a simulation: what each tells `process` to do, and its bytes.
- *
- * An input's bytes name it and nothing more; what it means is looked up here, by the application
- * and by the oracle alike. Sources are endless.
+ * The inputs of a simulation. An input's bytes only identify it; the application and the oracle
+ * both look up here what it tells `process` to do. Sources are endless.
  */
 
 import { generator } from './random.js'
@@ -54,8 +52,8 @@ export function setterOf(id: number): number {
 }
 
 /** An id in a sentence. */
-export function told(id: number): string {
-  if (isTimer(id)) return `the timer of ${told(setterOf(id))}`
+export function describeInput(id: number): string {
+  if (isTimer(id)) return `the timer of ${describeInput(setterOf(id))}`
   return `input ${Math.floor(id / seqSpan)}/${id % seqSpan}`
 }
 
@@ -124,7 +122,7 @@ function draw(settings: Settings, source: number, seq: number): Order {
     return isLarge && random() < 0.1 ? 100_000 : 30
   })
   const isPoison = random() < poisons
-  // What was put in is taken out by every eighth input at the latest, so that loads go on.
+  // The value is removed within eight inputs, so that state transfers can succeed again.
   const takesOut = poisons > 0 && seq % 8 === 0
   const doesThrow = random() < throws
   const order: Order = {
@@ -153,5 +151,5 @@ export function decode(data: Uint8Array, inputs: Inputs): Order {
   const view = new DataView(data.buffer, data.byteOffset, data.byteLength)
   const order = inputs.order(view.getUint32(0, true), view.getUint32(4, true))
   if (Buffer.compare(data, inputs.bytesOf(order)) === 0) return order
-  throw new Error(`input ${order.source}/${order.seq} has changed on its way`)
+  throw new Error(`input ${order.source}/${order.seq} was altered in transit`)
 }

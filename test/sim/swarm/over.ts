@@ -1,5 +1,5 @@
 /**
- * A port with some of its methods replaced: what canaries are made of.
+ * Overrides some methods of a port. Canaries are built from this.
  */
 
 /** `port` with some of its methods replaced. */

@@ -1,8 +1,8 @@
 /**
- * Runs many seeds on several threads; whoever is free takes the next few.
+ * Runs seeds on a pool of worker threads, each taking the next few when it is free.
  *
- * Threads of their own also because a test runner watches every promise of the thread it runs in,
- * which makes a simulation several times as slow.
+ * Workers also escape the test runner, which tracks every promise on its own thread and would make
+ * a simulation several times slower.
  */
 
 import { once } from 'node:events'
@@ -31,7 +31,7 @@ export interface Sums {
 }
 
 /** The least of each that a seed had which ran to its end. */
-export interface Least {
+export interface Minimums {
   readonly virtualMs: number
   readonly frames: number
   readonly faults: number
@@ -39,7 +39,7 @@ export interface Least {
 
 export interface Report {
   readonly sums: Sums
-  readonly least: Least
+  readonly min: Minimums
   readonly failures: readonly SeedReport[]
 }
 
@@ -72,7 +72,7 @@ const nothing: Report = {
     looks: 0,
     events: 0,
   },
-  least: {
+  min: {
     virtualMs: Number.POSITIVE_INFINITY,
     frames: Number.POSITIVE_INFINITY,
     faults: Number.POSITIVE_INFINITY,
@@ -82,7 +82,7 @@ const nothing: Report = {
 
 export function added(one: Report, other: Report): Report {
   const sum = (of: keyof Sums) => one.sums[of] + other.sums[of]
-  const least = (of: keyof Least) => Math.min(one.least[of], other.least[of])
+  const min = (of: keyof Minimums) => Math.min(one.min[of], other.min[of])
   return {
     sums: {
       seeds: sum('seeds'),
@@ -95,7 +95,7 @@ export function added(one: Report, other: Report): Report {
       looks: sum('looks'),
       events: sum('events'),
     },
-    least: { virtualMs: least('virtualMs'), frames: least('frames'), faults: least('faults') },
+    min: { virtualMs: min('virtualMs'), frames: min('frames'), faults: min('faults') },
     failures: [...one.failures, ...other.failures],
   }
 }

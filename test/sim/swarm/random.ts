@@ -1,11 +1,11 @@
 /**
- * The randomness of a simulation: a function of its seed, and one stream for each use.
+ * Seeded random numbers, with a separate stream for each purpose.
  *
- * Streams apart from each other keep a run alike while it is shrunk: a fault that is dropped does
- * not change how long the deliveries take.
+ * Separate streams keep a run similar while it is shrunk: removing a fault does not change how long
+ * deliveries take.
  */
 
-/** 0 ≤ number < 1, a function of `seed`. */
+/** A seeded generator of numbers in [0, 1). */
 export function generator(seed: number): () => number {
   let state = Math.imul(seed, 0x9e37_79b1)
   return () => {
@@ -16,7 +16,7 @@ export function generator(seed: number): () => number {
   }
 }
 
-/** A stream of its own for `use` of a run. */
+/** The stream for one purpose. `use` is hashed into the seed, so renaming it changes every run. */
 export function streamOf(seed: number, use: string): () => number {
   let mixed = seed | 0
   for (let index = 0; index < use.length; index += 1) {

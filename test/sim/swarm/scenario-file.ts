@@ -1,7 +1,7 @@
 /**
- * Scenarios as files: JSON whose steps are lines of text. docs/TESTING.md has the grammar.
+ * Reads and writes scenario files: JSON with one line of text per step (see docs/TESTING.md).
  *
- * A scenario may have a sweep: the letter T in its steps then takes so many values, one run each.
+ * With a `sweep`, the scenario runs once for each value of `T` in its steps.
  */
 
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -19,7 +19,7 @@ interface Written {
   readonly steps: readonly string[]
 }
 
-/** Where the scenarios stand, from the root of the project. */
+/** Relative to the project root. */
 export const scenarioFolder = 'test/scenarios'
 
 export function scenarioNames(folder = scenarioFolder): readonly string[] {
@@ -44,7 +44,7 @@ function scriptOf(written: Written, sweep: number, index: number): Script {
   const { story, settings, lastsMs, steps } = written
   return {
     story,
-    // Each run of a sweep has a seed of its own: the same moment, other delays.
+    // Each run of a sweep has its own seed, and so different delays.
     settings: { ...settings, seed: (settings.seed ?? 1) + index },
     ...(lastsMs === undefined ? {} : { lastsMs }),
     steps: steps.filter((line) => !line.startsWith('#')).map((line) => parseStep(line, sweep)),

@@ -1,8 +1,7 @@
 /**
- * A thread that replays scenarios; its own for the reason that `pool.ts` gives.
- *
- * It reports each as it ends, with all of its runs. With `hasArbiter` those that know of none have
- * one too, and the others are left out.
+ * A worker thread that replays scenarios and reports each after its last run; `pool.ts` explains
+ * why it is a thread. With `hasArbiter`, it adds an arbiter to the scenarios without one and skips
+ * the rest.
  */
 
 import { parentPort, workerData } from 'node:worker_threads'

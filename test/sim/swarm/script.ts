@@ -1,23 +1,29 @@
 /**
- * A scenario: what a pair is like, what is done to it and when, and what must hold, as one readable
- * record that a seed is generated into, a shrinker shortens, and a test replays for ever.
- *
- * One line a step, in the order in which they happen. docs/TESTING.md has the grammar.
+ * A scenario: settings, timed steps and expectations. Seeds generate scenarios, the shrinker
+ * reduces them, and tests replay them from files. docs/TESTING.md has the grammar.
  */
 
 import type { Settings } from './settings.js'
 
 /**
- * A member by name, by what it is when the step comes, or as the one that last stood still
- * (`victim`) and the other one.
+ * A member by name, by its current role, or as the last one stopped or blocked (`victim`) and its
+ * peer (`other`).
  */
 export type Who = 'a' | 'b' | 'primary' | 'standby' | 'victim' | 'other'
 
 /** `solo` and `paired` are modes of a primary; the others are roles. */
-export type What = 'solo' | 'paired' | 'starting' | 'loading' | 'standby' | 'fenced' | 'stopped'
+export type What =
+  | 'primary'
+  | 'solo'
+  | 'paired'
+  | 'starting'
+  | 'loading'
+  | 'standby'
+  | 'fenced'
+  | 'stopped'
 
 /** What may be waited for, and asserted. */
-export type Condition = 'paired' | 'whole' | 'nobody rules' | `${Who} rules` | `${Who} is ${What}`
+export type Condition = 'paired' | 'whole' | 'no primary' | `${Who} is ${What}`
 
 export interface When {
   /** Milliseconds from the start, or after the step before. */
@@ -30,8 +36,8 @@ export type Deed =
   | { readonly do: 'feed'; readonly count: number }
   | { readonly do: 'start'; readonly who: Who }
   /**
-   * The server, or it and its unit. `forMs` undefined: it stays down. `ifSpare`: only if the other
-   * one holds all.
+   * Ends the server, or server and unit. Without `forMs` it stays down. With `ifSpare`, the step is
+   * skipped unless the peer holds everything.
    */
   | {
       readonly do: 'kill' | 'close' | 'both-kill'
@@ -39,7 +45,7 @@ export type Deed =
       readonly forMs: number | undefined
       readonly ifSpare: boolean
     }
-  /** It is asked to hand its rule over; how that ends stands in the trace. */
+  /** Requests a switchover. The result appears in the trace. */
   | {
       readonly do: 'switchover'
       readonly who: Who
@@ -49,7 +55,9 @@ export type Deed =
   | { readonly do: 'powercut'; readonly forMs: number }
   /** The unit alone, or the connection to it, where it is a process of its own. */
   | { readonly do: 'unit-kill' | 'unit-cut'; readonly who: Who; readonly ifSpare: boolean }
-  /** SIGSTOP and SIGCONT, of the unit alone too; a loop that stands still while beats go on. */
+  /**
+   * Pauses the server or the unit (SIGSTOP), or blocks the event loop while heartbeats continue.
+   */
   | {
       readonly do: 'stop' | 'block' | 'unit-stop'
       readonly who: Who

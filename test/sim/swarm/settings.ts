@@ -1,8 +1,7 @@
 /**
- * What a simulated pair and its outside are like: times, sizes and shares, as one flat record.
+ * The settings of a simulated pair and its environment. A scenario lists what differs from `calm`.
  *
- * A scenario names what differs from `calm`. Times are in virtual milliseconds, sizes in bytes,
- * shares between 0 and 1.
+ * Times are in virtual milliseconds, sizes in bytes, and probabilities between 0 and 1.
  */
 
 export interface Settings {
@@ -16,18 +15,18 @@ export interface Settings {
   readonly onLoss: 'wait' | 'go'
   /** One way, between half and one and a half of it. */
   readonly linkDelayMs: number
-  readonly beatDelayMs: number
-  readonly beatLoss: number
-  readonly beatDuplicates: number
-  readonly mostBeatsLostInRow: number
-  /** Share of beats after which a stranger plays back an old one. */
+  readonly heartbeatDelayMs: number
+  readonly heartbeatLoss: number
+  readonly heartbeatDuplicates: number
+  readonly maxHeartbeatsLostInRow: number
+  /** The probability that a heartbeat triggers the replay of an old one. */
   readonly playedBack: number
   /** What the clocks of the two hosts count in a millisecond, and by what their wall clocks err. */
   readonly rateA: number
   readonly rateB: number
   readonly wallA: number
   readonly wallB: number
-  /** Whether an arbiter gives the right to rule, and one way to it. */
+  /** Whether there is an arbiter, and the one-way delay to it. */
   readonly hasArbiter: boolean
   readonly arbiterMs: number
   /** Whether it tells of changes, as a witness does; who watches an etcd has to look. */
@@ -45,12 +44,12 @@ export interface Settings {
   readonly unitStartMs: number
   /** How long the ports of a killed unit stay taken. */
   readonly portsMs: number
-  /** Whether a unit kills its server when that hangs and the other member rules. */
+  /** Whether a unit kills its hung server once the peer is primary. */
   readonly killsHung: boolean
   /** What a piece on the data connection takes to leave; pieces above which a writer waits. */
   readonly pieceMs: number
   readonly highWaterPieces: number
-  /** Chunks of a load; what the state weighs beside its log. */
+  /** Chunks per snapshot, and the size of the state apart from its log. */
   readonly chunks: number
   readonly ballastBytes: number
   readonly queueBytes: number
@@ -64,7 +63,7 @@ export interface Settings {
   readonly lost: number
   readonly synchronous: number
   readonly throwing: number
-  /** Shares of chunks damaged and of whole images that cannot be read, until the faults end. */
+  /** The probabilities of a corrupt chunk and of an unreadable snapshot, until the faults end. */
   readonly corruptChunks: number
   readonly failedRestores: number
   readonly sources: number
@@ -99,10 +98,10 @@ export const calm: Settings = {
   deliverTimeoutMs: 10_000,
   onLoss: 'wait',
   linkDelayMs: 0.2,
-  beatDelayMs: 0.2,
-  beatLoss: 0,
-  beatDuplicates: 0,
-  mostBeatsLostInRow: 0,
+  heartbeatDelayMs: 0.2,
+  heartbeatLoss: 0,
+  heartbeatDuplicates: 0,
+  maxHeartbeatsLostInRow: 0,
   playedBack: 0,
   rateA: 1,
   rateB: 1,

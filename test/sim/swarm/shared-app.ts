@@ -1,10 +1,9 @@
 /**
- * The application of a simulated pair with its state in a region: the same program, whose log and
- * sums are views of shared memory.
+ * The simulated application with its log and sums in a shared state. It computes the same as the
+ * plain one, so the oracle and all checkers apply.
  *
- * Each frame writes to some page that another does not, so that a load meets pages that were
- * written behind it; and its side connection breaks now and then. What it computes is what the
- * plain one does, so that the oracle and every checker serve both.
+ * Frames write to varying pages, so that pages get dirty during a transfer, and the side connection
+ * breaks now and then.
  */
 
 import type { PairError } from '#lib/api/errors.js'
@@ -17,8 +16,8 @@ import { millis } from '#lib/util/branded.js'
 import { type AppParts, makeApp, type State } from './app.js'
 
 /** More than a seed has inputs and timers. */
-const mostFrames = 4_096
-const leastBallast = 65_536
+const maxFrames = 4_096
+const minBallast = 65_536
 
 /** The plain application keeps it as a map, which a region cannot hold. */
 class NoMeans extends Map<string, number> {
@@ -33,9 +32,9 @@ function stateOf(ballastBytes: number): SharedState<State> {
     sums: { u32: 2 },
     now: { f64: 1 },
     due: { f64: 1 },
-    log: { u32: mostFrames },
-    frames: { u32: mostFrames },
-    ballast: { bytes: Math.max(ballastBytes, leastBallast) },
+    log: { u32: maxFrames },
+    frames: { u32: maxFrames },
+    ballast: { bytes: Math.max(ballastBytes, minBallast) },
   })
   const layout = { places: [], bytes: plan.bytes, text: plan.digest }
   return new SharedState(layout, (buffer) => {
@@ -63,10 +62,10 @@ export function makeSharedApp(parts: AppParts, member: SimMember<State>): App<St
   }
 }
 
-/** Until the side connection of a load breaks, if it does: most loads take less. */
+/** The latest time at which a side connection is broken. Most transfers are shorter. */
 const breakMs = 15
 
-/** Breaks the side connection of the load that begins, by chance. */
+/** Randomly breaks the side connection of the transfer that is starting. */
 export function breakSide(
   pair: Pick<SimPair<State>, 'breakSide'>,
   clock: VirtualClock,
@@ -75,7 +74,7 @@ export function breakSide(
   if (random() < 0.4) clock.setTimer(millis(breakMs * random()), () => pair.breakSide())
 }
 
-/** Whether that is what must come of such a break, and of no other failure of a load. */
+/** Whether this failure is the expected result of such a break. */
 export function isSideBroken({ code, message }: PairError): boolean {
   return (
     code === 'ERR_HOTPAIR_LOAD' && /^the (load of the shared state broke|side conn)/.test(message)

@@ -1,5 +1,5 @@
 /**
- * Known bugs in the load of a shared state, to be put in one at a time.
+ * Canaries in the transfer of a shared state; see `canaries.ts`.
  */
 
 import type { RegionPort } from '#lib/ports/region.js'
@@ -24,7 +24,7 @@ function regionWith(
 /** A new one for each trial. */
 export const sharedCanaries: Readonly<Record<string, () => Wraps>> = {
   /** What travels beside the pages is taken before the last of them are. */
-  'pages-after-the-image': () => ({
+  'pages-after-the-snapshot': () => ({
     region: (region) =>
       regionWith(region, {
         send: (...asked) => {
@@ -46,7 +46,7 @@ export const sharedCanaries: Readonly<Record<string, () => Wraps>> = {
       }),
   }),
 
-  /** One page of a load that has arrived is not put in place. */
+  /** One received page is not installed. */
   'page-not-in-place': () => ({
     region: (region) =>
       regionWith(region, {

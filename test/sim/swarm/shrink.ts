@@ -1,8 +1,8 @@
 /**
- * Makes a failing scenario small: drops steps, calms settings, feeds less, brings steps together
- * and rounds their times, as long as it still breaks the same promise in the same way.
+ * Shrinks a failing scenario: drops steps, resets settings, feeds fewer inputs, and shortens and
+ * rounds times, as long as the same violation remains.
  *
- * Greedy and bounded by runs, not by time, so that it gives the same answer again.
+ * It is greedy and bounded by a number of runs rather than by time, so its result is repeatable.
  */
 
 import type { Promised } from '../check/violation.js'
@@ -11,7 +11,7 @@ import { calm, differing, type Settings } from './settings.js'
 import { Trial, type Wraps } from './trial.js'
 
 /** Trials of one shrinking: some minutes at most, and far less as the scenario gets shorter. */
-const mostRuns = 1_500
+const maxRuns = 1_500
 
 export interface Shrunk {
   readonly script: Script
@@ -57,7 +57,7 @@ class Shrinker {
 
   /** Whether `script` still breaks the promise; then it is the best so far. */
   async #isBetter(script: Script): Promise<boolean> {
-    if (this.#runs >= mostRuns) return false
+    if (this.#runs >= maxRuns) return false
     this.#runs += 1
     const { violations } = await new Trial(script, this.#wraps()).run()
     const found = violations.find(({ promise, text }) => this.#isSame(promise, text))

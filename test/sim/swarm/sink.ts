@@ -1,8 +1,8 @@
 /**
- * The receivers of a simulated pair: each confirms after a while what its helper takes.
+ * The receivers of a simulated pair. Each deduplicates outputs and confirms them after a delay.
  *
- * A receiver may be down (refuses) or stuck (never answers); a confirmation may be lost. What a
- * sender had written when it died may still arrive, or not: its kernel decides.
+ * A receiver can be down (refuses) or stuck (never answers), and a confirmation can be lost. What a
+ * sender wrote just before its death may or may not arrive.
  */
 
 import type { Output } from '#lib/api/options.js'

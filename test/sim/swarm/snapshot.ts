@@ -1,21 +1,27 @@
 /**
- * The plain serializer with chunks of the size of a scenario, some of them damaged, and images that
- * cannot be read.
+ * The reference serializer with a scenario's chunk count, corrupt chunks and unreadable snapshots.
  */
 
-import type { SnapshotPort } from '#lib/ports/outbox.js'
-import { cutEvenly, referenceSnapshot } from '#lib/sim/snapshot.js'
+import type { ChunkWriter, SnapshotPort } from '#lib/ports/outbox.js'
+import { cutTo, referenceSnapshot } from '#lib/sim/snapshot.js'
 import { chunkBytes } from '#lib/wire/limits.js'
 import type { Settings } from './settings.js'
+
+/** Splits `snapshot` into `count` chunks of nearly equal length, or one per byte if it is shorter. */
+function cutEvenly(snapshot: Uint8Array, count: number): ChunkWriter {
+  const { length } = snapshot
+  return cutTo(snapshot, (_, no) => Math.ceil(((no + 1) * length) / Math.min(count, length)))
+}
 
 export function snapshotOf(settings: Settings, random: () => number): SnapshotPort {
   const { chunks, corruptChunks, failedRestores } = settings
   return {
-    // The same count however the engine writes a number: an image differs in length by some bytes
-    // from run to run, and a run must be a function of its seed alone.
-    cut: (image) => cutEvenly(image, Math.max(chunks, Math.ceil(image.length / chunkBytes))),
-    stage: (imageBytes) => {
-      const reader = referenceSnapshot.stage(imageBytes)
+    // A snapshot's length varies by a few bytes with how V8 writes numbers. A fixed chunk count
+    // keeps the run a function of its seed.
+    cut: (snapshot) =>
+      cutEvenly(snapshot, Math.max(chunks, Math.ceil(snapshot.length / chunkBytes))),
+    stage: (snapshotBytes) => {
+      const reader = referenceSnapshot.stage(snapshotBytes)
       return {
         put: (chunk) => {
           if (random() >= corruptChunks) return reader.put(chunk)
@@ -25,8 +31,8 @@ export function snapshotOf(settings: Settings, random: () => number): SnapshotPo
           return reader.put(damaged)
         },
         take: () => {
-          const image = reader.take()
-          return random() < failedRestores ? image.subarray(image.length >> 1) : image
+          const snapshot = reader.take()
+          return random() < failedRestores ? snapshot.subarray(snapshot.length >> 1) : snapshot
         },
         close: () => reader.close(),
       }

@@ -1,12 +1,10 @@
 /**
- * One source of inputs: a run of a sender that counts without gaps and feeds both members, as
- * README tells senders to.
+ * A source that numbers its inputs without gaps and feeds both members, as the README recommends.
  *
- * It sends a few ahead, repeats what nobody has accepted, goes back to the number that a refusal
- * names, and sends the first number of its run alone. Every other source drops what one member has
- * accepted, and the other one, which may never have been given it, must not ask for it; behind a
- * split it may, and then the source keeps what it sends. How many inputs there are so far is said
- * from outside; nothing here knows about faults.
+ * It sends its first input alone and then a few ahead, resends what is not accepted, and rewinds to
+ * the number that a refusal names. Every second source discards an input once one member accepts
+ * it, so the peer must never request it. A split brain lifts that guarantee, and the source then
+ * keeps its inputs. The caller sets the number of inputs; this file knows nothing about faults.
  */
 
 import { InputError } from '#lib/api/errors.js'
@@ -65,12 +63,12 @@ export class Source {
   }
 
   /** Gives `member` the next few; true when there were any. */
-  feed(member: SimMember<State>, most: number, now: number): boolean {
+  feed(member: SimMember<State>, maxCount: number, now: number): boolean {
     if ((this.#pausedUntil.get(member) ?? 0) > now) return true
     const unsent = this.#next.get(member) ?? this.#done + 1
     const first = this.#dropsAccepted ? Math.max(unsent, this.#done + 1) : unsent
     const limit = this.#done === 0 ? 1 : this.#done + ahead
-    const until = Math.min(this.#limit, limit, first + most - 1)
+    const until = Math.min(this.#limit, limit, first + maxCount - 1)
     for (let next = first; next <= until; next += 1) this.#send(member, next, now)
     this.#next.set(member, Math.max(first, until + 1))
     return until >= first
@@ -121,12 +119,12 @@ export class Source {
     const expected = error instanceof InputError ? error.expectedSeq : undefined
     if (expected !== undefined) {
       const { name, state } = member
-      const reign = state.role === 'primary' ? state.epoch : undefined
-      // One that does not rule passes on what the other has said, maybe before it took that one.
-      const isOld = reign === undefined && expected > doneBefore
+      const epochNo = state.role === 'primary' ? state.epoch : undefined
+      // A follower relays the primary's refusal, which may predate the acceptance of that input.
+      const isOld = epochNo === undefined && expected > doneBefore
       const order = this.#inputs.order(this.index, expected)
-      const isWanted = !isOld && this.#check.askedFor(order, name, reign)
-      // What was accepted in a reign that has yielded is lost, and this one cannot go on without.
+      const isWanted = !isOld && this.#check.askedFor(order, name, epochNo)
+      // Inputs accepted by the loser of a split brain are lost, and must be resent to continue.
       if (isWanted && expected <= this.#done) this.#dropsAccepted = false
     }
     const again = Math.min(seq, expected ?? seq)

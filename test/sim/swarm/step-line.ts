@@ -1,14 +1,13 @@
 /**
- * Steps of a scenario as lines of text, and back: `at 1200 kill primary for 300 if spare`.
- *
- * Pure. A line that is not understood is an error with the line in it; there are no defaults that a
- * reader would have to know.
+ * Prints and parses scenario steps, such as `at 1200 kill primary for 300 if spare`. The grammar
+ * has no defaults, and a parse error quotes the line.
  */
 
 import type { Condition, Deed, Step, What, Who } from './script.js'
 
 const members: readonly Who[] = ['a', 'b', 'primary', 'standby', 'victim', 'other']
 const roles: readonly What[] = [
+  'primary',
   'solo',
   'paired',
   'starting',
@@ -20,8 +19,7 @@ const roles: readonly What[] = [
 const conditions: readonly Condition[] = [
   'paired',
   'whole',
-  'nobody rules',
-  ...members.map((who): Condition => `${who} rules`),
+  'no primary',
   ...members.flatMap((who) => roles.map((what): Condition => `${who} is ${what}`)),
 ]
 const ways: readonly (Who | 'both')[] = ['both', ...members]
@@ -80,7 +78,7 @@ function printDeed(deed: Deed): string {
   }
 }
 
-/** Three digits behind the point: what a step needs to happen at the same moment again. */
+/** Three decimals are enough to reproduce the moment of a step. */
 function round(ms: number): number {
   return Math.round(ms * 1_000) / 1_000
 }
@@ -160,7 +158,7 @@ function parseDeed(words: Words): Deed {
       return { do: verb, that: words.condition(), isMeant }
     }
     default:
-      throw words.fault(`no such deed: ${verb}`)
+      throw words.fault(`unknown action: ${verb}`)
   }
 }
 
@@ -178,7 +176,7 @@ class Words {
 
   next(): string {
     const word = this.#words.shift()
-    if (word === undefined) throw this.fault('it ends too early')
+    if (word === undefined) throw this.fault('unexpected end of line')
     return word
   }
 
@@ -187,14 +185,14 @@ class Words {
     // T, or a sum of it: T+5.
     const [base, plus] = word.startsWith('T') ? [this.#sweep, word.slice(1)] : [0, word]
     const value = base + Number(plus)
-    if (Number.isNaN(value)) throw this.fault(`${word} is no number`)
+    if (Number.isNaN(value)) throw this.fault(`${word} is not a number`)
     return value
   }
 
   oneOf<Of extends string>(values: readonly Of[]): Of {
     const word = this.next()
     const found = values.find((value) => value === word)
-    if (found === undefined) throw this.fault(`${word} is none of ${values.join(', ')}`)
+    if (found === undefined) throw this.fault(`${word} is not one of ${values.join(', ')}`)
     return found
   }
 
@@ -218,12 +216,12 @@ class Words {
     const end = stop === undefined ? -1 : this.#words.indexOf(stop)
     const text = this.#words.splice(0, end < 0 ? this.#words.length : end).join(' ')
     const found = conditions.find((condition) => condition === text)
-    if (found === undefined) throw this.fault(`${text} is no condition`)
+    if (found === undefined) throw this.fault(`${text} is not a condition`)
     return found
   }
 
   end(): void {
-    if (this.#words.length > 0) throw this.fault(`nobody reads ${this.#words.join(' ')}`)
+    if (this.#words.length > 0) throw this.fault(`unexpected ${this.#words.join(' ')}`)
   }
 
   fault(why: string): Error {

@@ -1,7 +1,6 @@
 /**
- * A thread that runs seeds until there are none left, or it is told to stop; see `pool.ts`.
- *
- * It asks a shared counter for the next few, and reports after each few.
+ * A worker of `pool.ts`. It takes batches of seeds from a shared counter and reports after each,
+ * until none are left or it is stopped.
  */
 
 import { parentPort, workerData } from 'node:worker_threads'
@@ -40,7 +39,7 @@ function reportOf(seed: number, { violations, counts }: Outcome): Report {
   const { virtualMs, frames, faults } = counts
   return {
     sums: { seeds: 1, ...counts },
-    least: hasFailed
+    min: hasFailed
       ? { virtualMs: never, frames: never, faults: never }
       : { virtualMs, frames, faults },
     failures: hasFailed ? [{ seed, violations: told }] : [],
@@ -53,6 +52,6 @@ function shortOf(counts: Outcome['counts']): { promise: string; text: string }[]
     .filter((key) => counts[key] < atLeast[key])
     .map((key) => ({
       promise: 'length',
-      text: `a seed has ${counts[key]} ${key}, ${atLeast[key]} are the least`,
+      text: `the seed has ${counts[key]} ${key}, below the minimum of ${atLeast[key]}`,
     }))
 }

@@ -1,9 +1,8 @@
 /**
- * One run of one scenario: a pair, its outside, what is done to it, and the checkers that watch.
+ * One run of one scenario: the pair, its environment, the faults and the checkers.
  *
- * Safety is watched all the time; behind the last step everything is healed, and within a stated
- * time the pair must be whole, all inputs accepted and all outputs sent. Runs what ships; decides
- * nothing about what should happen but by the checkers.
+ * Safety is checked throughout. After the last step all faults end, and within a deadline the
+ * members must be paired, with all inputs accepted and all outputs delivered.
  */
 
 import type { App, Limits } from '#lib/api/options.js'
@@ -115,7 +114,7 @@ export class Trial {
   readonly #sides: () => number
   readonly #around: (use: string) => (ms: number) => () => number
   #hasHealed = false
-  /** Up to then somebody said that it waits before it loads again. */
+  /** The end of the latest resync backoff that a member has reported. */
   #resyncAt = 0
 
   constructor(script: Script, wraps: Wraps = {}, isTraced = false) {
@@ -135,7 +134,7 @@ export class Trial {
       inFlight: settings.inFlight,
       hasArbiter: settings.hasArbiter,
       // As the clock of any host counts it.
-      patienceMs: 0.99 * settings.deliverTimeoutMs,
+      timeoutMs: 0.99 * settings.deliverTimeoutMs,
     })
     this.doubts = new DoubtCheck(this.findings)
     this.#inputCheck = new InputCheck(this.findings)
@@ -163,7 +162,7 @@ export class Trial {
   /** Both members are there, in sync, and all is accepted and delivered. */
   get isWhole(): boolean {
     const { pair, feeder } = this
-    // Whoever was asked to renounce will, when it hears it, and a claim may be granted.
+    // A pending step-down request will still be obeyed, and a claim may still be granted.
     const { primary } = pair
     if (!pair.isPaired || primary === undefined) return false
     if (pair.members.some(({ state }) => hasAsked(state))) return false
@@ -180,7 +179,7 @@ export class Trial {
       if (this.findings.violations.length > 0) return this.#outcome()
     }
     await this.clock.run(Math.max(this.clock.now(), this.#script.lastsMs ?? 0))
-    this.#checkHeir()
+    this.#checkNewPrimary()
     return this.#outcome()
   }
 
@@ -192,11 +191,10 @@ export class Trial {
     const { pair } = this
     if (condition === 'paired') return pair.isPaired
     if (condition === 'whole') return this.isWhole
-    if (condition === 'nobody rules') return !pair.members.some(({ role }) => role === 'primary')
-    const [who = '', what] = condition.split(/ is | /)
+    if (condition === 'no primary') return !pair.members.some(({ role }) => role === 'primary')
+    const [who = '', what] = condition.split(' is ')
     const id = this.#deeds.find(who as Who)
     const member = id && pair.member(id)
-    if (what === 'rules') return member?.role === 'primary'
     return member?.mode === what || member?.role === what
   }
 
@@ -251,9 +249,8 @@ export class Trial {
   }
 
   /**
-   * How long a pair may take to be whole from now on: to find out, to load, to work off what has
-   * piled up, of which some is refused and tried again, and what it said itself that it would wait
-   * for.
+   * The deadline for recovery from now: detection, state transfer, the backlog with its retries,
+   * and any backoff that the members have reported.
    */
   get #healMs(): number {
     const { windowMs, hangAfterMs, linkDelayMs, deliverMs } = this.settings
@@ -264,8 +261,8 @@ export class Trial {
   }
 
   /**
-   * Whose loads have failed again and again waits longer and longer before it asks anew
-   * (docs/PROTOCOL.md#4); one that is under way may still bring a chunk that was damaged before.
+   * Repeated transfer failures cause a growing backoff (docs/PROTOCOL.md, section 4), and a
+   * transfer in progress may still deliver a chunk that was corrupted earlier.
    */
   get #asksMs(): number {
     const waits = this.pair.members.map(({ state }) =>
@@ -291,7 +288,7 @@ export class Trial {
       if (this.#resyncAt > waitedFor) until = Math.max(until, this.#resyncAt + healMs)
     }
     if (!this.isWhole) {
-      findings.report('S6', `not whole after ${healMs} ms: ${this.describe()}`)
+      findings.report('S6', `not recovered after ${healMs} ms: ${this.describe()}`)
       return
     }
     if (settings.diverges === 0) this.roles.expectStillness(timersMs)
@@ -301,19 +298,20 @@ export class Trial {
     const isDue = settings.diverges > 0 || settings.unitA || settings.unitB
     const last = clock.now() + (isDue ? healMs : 0)
     while (clock.now() < last && !this.isWhole) await this.#pass(5, last)
-    if (!this.isWhole) findings.report('S6', `it fell apart by itself: ${this.describe()}`)
+    if (!this.isWhole)
+      findings.report('S6', `the pair broke up without a fault: ${this.describe()}`)
     else this.#checkEnd()
   }
 
   #checkEnd(): void {
     const { primary } = this.pair
-    const ruling = primary?.server.held?.state
-    const mirror = primary && this.pair.member(peerOf(primary.id))?.server.held?.state
-    if (ruling === undefined || mirror === undefined) {
-      this.findings.report('S5', 'a member of a whole pair has no state')
+    const primaryState = primary?.server.held?.state
+    const standbyState = primary && this.pair.member(peerOf(primary.id))?.server.held?.state
+    if (primaryState === undefined || standbyState === undefined) {
+      this.findings.report('S5', 'a paired member has no state')
       return
     }
-    this.#states.atEnd(ruling, mirror)
+    this.#states.atEnd(primaryState, standbyState)
     const line = this.#lineOf(primary)
     if (line === undefined) return
     const { log } = line
@@ -323,8 +321,8 @@ export class Trial {
     this.outputs.atEnd(line, this.inputs, this.sink.streams)
   }
 
-  /** However it ends: whoever rules in the first history holds all that was accepted in it. */
-  #checkHeir(): void {
+  /** In any outcome, a primary of the first history must hold every input accepted in it. */
+  #checkNewPrimary(): void {
     const { primary } = this.pair
     const line = this.#lineOf(primary)
     if (primary === undefined || line === undefined) return
@@ -335,15 +333,15 @@ export class Trial {
   }
 
   /** Whoever starts blank where nobody is left that holds anything begins anew, and by right. */
-  #rules(member: SimMember<State>, { from, history, epoch }: RoleChange): void {
-    this.#inputCheck.rules(epoch)
+  #onPrimary(member: SimMember<State>, { from, history, epoch }: RoleChange): void {
+    this.#inputCheck.becamePrimary(epoch)
     const isLeft = this.pair.members.some((one) => one !== member && one.server.held)
     if (from === 'starting' && !isLeft && this.outputs.hasBegun) {
       this.outputs.allowed += 1
       this.#inputCheck.historyEnds()
     }
-    this.outputs.ruled(String(history), member.name)
-    this.doubts.rules(member.name)
+    this.outputs.becamePrimary(String(history), member.name)
+    this.doubts.becamePrimary(member.name)
   }
 
   /** Nobody lives who could be taken for dead. */
@@ -351,7 +349,7 @@ export class Trial {
     if (this.pair.member(peerOf(id)) !== undefined) this.roles.found(id, what)
   }
 
-  /** At the moment at which it rules it holds all that the former primary accepted and began. */
+  /** A new primary must hold everything that the former primary accepted or started to send. */
   #checkTakeover(member: SimMember<State>): void {
     const line = this.#lineOf(member)
     if (line === undefined) return
@@ -375,9 +373,9 @@ export class Trial {
 
   #compare(what: string): void {
     const { primary } = this.pair
-    const ruling = primary?.server.held?.state
-    const mirror = primary && this.pair.member(peerOf(primary.id))?.server.held?.state
-    if (ruling && mirror) this.#states.inStep(ruling, mirror, what)
+    const primaryState = primary?.server.held?.state
+    const standbyState = primary && this.pair.member(peerOf(primary.id))?.server.held?.state
+    if (primaryState && standbyState) this.#states.inStep(primaryState, standbyState, what)
   }
 
   #outcome(): Outcome {
@@ -410,7 +408,7 @@ export class Trial {
       unacknowledgedBytes,
       outboxBytes,
       orphanBytes: 1_048_576,
-      // A load has the outputs that wait, too.
+      // A snapshot also contains the pending outputs.
       stateBytes: 67_108_864,
       sources: 4,
       channels: 8,
@@ -445,24 +443,27 @@ export class Trial {
     const { settings, clock, findings, arbiter } = this
     const { rateA, rateB, wallA, wallB } = settings
     const expected = expectedFaults(settings)
-    const loads = streamOf(settings.seed, 'loads')
+    const transfers = streamOf(settings.seed, 'loads')
     const link = this.#around('link')(settings.linkDelayMs)
-    const beat = this.#around('beats')(settings.beatDelayMs)
+    const heartbeatDelay = this.#around('beats')(settings.heartbeatDelayMs)
     return {
       ...settings,
-      ...this.#tells(),
+      ...this.#callbacks(),
       clock,
       random: streamOf(settings.seed, 'pair'),
       app: (member) => this.#makeApp(member),
       limits: this.#limits,
-      snapshot: snapshotOf(settings, () => (this.#hasHealed ? 1 : loads())),
+      snapshot: snapshotOf(settings, () => (this.#hasHealed ? 1 : transfers())),
       onSuspect: 'retry',
       onStuckDeliver: 'retry',
       reunion: 'more-work',
       inDoubt: {},
       digestEvery: framesADigest,
       linkDelay: () => millis(link()),
-      beatDelay: () => millis(beat()),
+      beatDelay: () => millis(heartbeatDelay()),
+      beatLoss: settings.heartbeatLoss,
+      beatDuplicates: settings.heartbeatDuplicates,
+      mostBeatsLostInRow: settings.maxHeartbeatsLostInRow,
       drift: {
         a: { rate: rateA, wallOffsetMs: wallA },
         b: { rate: rateB, wallOffsetMs: wallB },
@@ -480,7 +481,7 @@ export class Trial {
         }
         const { cause } = error
         const why = cause instanceof Error ? ` (${cause.stack})` : ''
-        findings.report('rules', `${member.id} ${error.code} ${error.message}${why}`)
+        findings.report('invariants', `${member.id} ${error.code} ${error.message}${why}`)
       },
     }
   }
@@ -489,11 +490,11 @@ export class Trial {
     const { clock, settings } = this
     if (!settings.hasArbiter) return undefined
     const way = this.#around('arbiter')(settings.arbiterMs)
-    const { arbiterTells: tellsChanges } = settings
-    return new SimArbiter({ clock, delay: () => millis(way()), timeoutMs: 500, tellsChanges })
+    const { arbiterTells: pushesChanges } = settings
+    return new SimArbiter({ clock, delay: () => millis(way()), timeoutMs: 500, pushesChanges })
   }
 
-  /** The side connection of the load that begins may break. */
+  /** The side connection of this transfer may break. */
   #breakSide(): void {
     if (this.settings.isShared && !this.#hasHealed) breakSide(this.pair, this.clock, this.#sides)
   }
@@ -505,10 +506,13 @@ export class Trial {
     return { ...(unitA ? { a: unit } : {}), ...(unitB ? { b: unit } : {}) }
   }
 
-  #tells(): Pick<SimOptions<State>, 'onBeat' | 'onEvent' | 'onTakeover' | 'onHold' | 'onKilled'> {
+  #callbacks(): Pick<
+    SimOptions<State>,
+    'onPacket' | 'onEvent' | 'onTakeover' | 'onBlocked' | 'onKilled'
+  > {
     return {
-      onBeat: (beat, to) => this.#replays.heard(this.pair, beat, to),
-      onHold: (member, ms) => {
+      onPacket: (heartbeatDelay, to) => this.#replays.heard(this.pair, heartbeatDelay, to),
+      onBlocked: (member, ms) => {
         this.note(`${member.id} waits for its unit for ${ms.toFixed(1)} ms`)
         this.#deeds.held(member.id, ms)
       },
@@ -518,7 +522,7 @@ export class Trial {
         this.outputs.takenOver(member.name, report)
         const { state } = member
         const history = 'history' in state ? String(state.history) : ''
-        this.doubts.rules(member.name)
+        this.doubts.becamePrimary(member.name)
         this.doubts.takenOver(member.id, history, report)
         this.note(`${member.id} takes over in ${report.epoch} (${report.verdict})`)
         this.#found(member, `takes over (${report.verdict})`)
@@ -526,14 +530,14 @@ export class Trial {
       },
       onEvent: (member: SimMember<State>, event) => {
         if (event.type === 'unit') {
-          this.note(`${member.id} beats by ${event.place}: ${event.reason}`)
+          this.note(`${member.id} moves its heartbeat to ${event.place}: ${event.reason}`)
           // It counts every silence anew, and may find what it finds a window later.
           this.roles.disturbed(0)
           if (event.place === 'embedded') this.#deeds.lostUnit(member.id)
           else this.#deeds.foundUnit(member.id)
         }
         if (event.type === 'verdict') {
-          const what = `finds the other ${event.verdict}`
+          const what = `finds its peer ${event.verdict}`
           this.note(`${member.id} ${what}`)
           if (event.verdict !== 'alive') this.#found(member, what)
         }
@@ -551,9 +555,9 @@ export class Trial {
         if (event.type !== 'role') return
         this.note(`${member.id} is ${event.role} in ${event.epoch} (${event.cause})`)
         this.roles.changed(member.id, `is ${event.role} (${event.cause})`)
-        if (event.role === 'primary') this.#rules(member, event)
+        if (event.role === 'primary') this.#onPrimary(member, event)
         if (event.role === 'loading') this.#breakSide()
-        if (event.role === 'standby') this.#compare(`when ${member.id} stands by`)
+        if (event.role === 'standby') this.#compare(`when ${member.id} becomes standby`)
       },
     }
   }

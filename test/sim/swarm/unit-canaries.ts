@@ -1,6 +1,6 @@
 /**
- * Known bugs of a unit that is a process of its own, of its server, and of what goes along when the
- * beats move from one to the other; see `canaries.ts`.
+ * Canaries in the unit process, its server, and the state carried when the heartbeat moves between
+ * them; see `canaries.ts`.
  */
 
 import type { Heartbeat } from '#lib/native/heartbeat.js'
@@ -8,7 +8,7 @@ import type { HeartbeatHosts, HeartbeatStart } from '#lib/unit/remote-heartbeat.
 import { over } from './over.js'
 import type { Wraps } from './trial.js'
 
-/** Every place of the beats with something about it changed, and what it begins with. */
+/** Wraps every heartbeat place, and the state with which it starts. */
 function places(
   change: (place: Heartbeat) => Partial<Heartbeat>,
   start: (start: HeartbeatStart) => HeartbeatStart = (same) => same,
@@ -54,21 +54,21 @@ export const unitCanaries: Readonly<Record<string, () => Wraps>> = {
   /** Nobody looks whether the unit still lives. */
   'unit-death-unnoticed': () => places(() => ({ isLost: () => false })),
 
-  /** A server that beats for its dead unit counts its packets from the beginning. */
+  /** A server that takes over from its dead unit restarts its sequence numbers. */
   'numbers-begin-anew': () =>
     places(
       () => ({}),
       ({ known }) => ({ firstSeq: 0n, known }),
     ),
 
-  /** Who beats from another place does not know whom it has to miss. */
+  /** After a move, the heartbeat thread does not know which peer to monitor. */
   'peer-forgotten-by-a-move': () =>
     places(
       () => ({}),
       ({ firstSeq }) => ({ firstSeq, known: 0n }),
     ),
 
-  /** The marks stay behind when the beats move. */
+  /** The delivery marks are lost when the heartbeat moves. */
   'marks-left-behind': () => places(({ marks }) => ({ marks: over(marks, { restore: () => {} }) })),
 
   /** An output is marked as begun when it is sent. */
@@ -85,12 +85,12 @@ export const unitCanaries: Readonly<Record<string, () => Wraps>> = {
       }),
   }),
 
-  /** Words about a reign that is long over are believed. */
-  'marks-of-another-reign': () => ({
-    server: (port, { server, beats }) =>
+  /** Delivery marks of an old epoch are accepted. */
+  'marks-of-another-epoch': () => ({
+    server: (port, { server, heartbeat }) =>
       over(port, {
         takeOver: (...asked) => {
-          const marks = beats.peerMarks()
+          const marks = heartbeat.peerMarks()
           const { epoch } = server.standby
           if (marks && epoch !== undefined) server.takeover.lastWords.tell({ ...marks, epoch })
           port.takeOver(...asked)
@@ -101,13 +101,14 @@ export const unitCanaries: Readonly<Record<string, () => Wraps>> = {
   /** The gate that has lapsed between two places is opened at the second one. */
   'gate-reopened-by-a-move': () => ({ places: stillOpen }),
 
-  /** A gate that has lapsed is not told to the rules. */
+  /** An expired gate is not reported to the core. */
   'lapse-not-told': () => ({
-    beats: (beats) => over(beats, { view: () => ({ ...beats.view(), gateLapses: 0 }) }),
+    heartbeat: (heartbeat) =>
+      over(heartbeat, { view: () => ({ ...heartbeat.view(), gateLapses: 0 }) }),
   }),
 
-  /** What a unit has heard and renounced before it died is forgotten with it. */
-  'renunciation-forgotten': () =>
+  /** What a unit has heard, and its step-down, are lost when it dies. */
+  'step-down-forgotten': () =>
     places((place) => ({
       disarm: () => {
         const renounced = place.disarm()
@@ -119,13 +120,13 @@ export const unitCanaries: Readonly<Record<string, () => Wraps>> = {
       },
     })),
 
-  /** A unit goes on to say that its server is dead when another one has joined it. */
+  /** A unit keeps reporting its server as dead after a new one has joined. */
   'gone-after-a-new-server': () => {
     const hasGone = { a: false, b: false }
     return {
-      beat: (beat, from) => {
-        hasGone[from] ||= beat.isGone
-        return beat.isGone === hasGone[from] ? beat : { ...beat, isGone: true }
+      packet: (packet, from) => {
+        hasGone[from] ||= packet.isGone
+        return packet.isGone === hasGone[from] ? packet : { ...packet, isGone: true }
       },
     }
   },

@@ -1,5 +1,5 @@
 /**
- * What the other's unit told when its server died reaches the server here before the finding.
+ * The delivery marks of the peer's dead server reach the local server before the verdict.
  */
 
 import t from 'tap'
@@ -28,14 +28,14 @@ function stage(told: PeerMarks | undefined) {
     ...{ stallCount: 0, gateLapses: 0, sameMember: 0, refused: 0, roundTripMs: 0, linksUp: 1 },
     ...{ peerLoopStallMs: 0, isPeerBusy: false, peerInFrame: 0, renouncedNatively: 0n },
   } as HeartbeatState
-  const beats = { view: () => view, peerMarks: () => told } as unknown as HeartbeatPort
-  const unit = new Unit(beats, {
+  const heartbeat = { view: () => view, peerMarks: () => told } as unknown as HeartbeatPort
+  const unit = new Unit(heartbeat, {
     clock: new VirtualClock(),
     heartbeatMs: millis(100),
-    post: (happening: CoreInput) => trail.push(happening.type),
+    post: (input: CoreInput) => trail.push(input.type),
     emit: () => {},
     peerHeard: () => {},
-    lastWords: ({ incarnation }) => trail.push(`words of ${incarnation}`),
+    lastWords: ({ incarnation }) => trail.push(`marks of ${incarnation}`),
   })
   const look = (news: Partial<HeartbeatState>) => {
     view = { ...view, ...news }
@@ -47,24 +47,24 @@ function stage(told: PeerMarks | undefined) {
   return look
 }
 
-t.test('they come before the finding, once', async (t) => {
+t.test('the marks are reported once, before the verdict', async (t) => {
   const look = stage(marks)
-  t.same(look({ verdict: 'process-gone' }), ['words of 7', 'found'])
+  t.same(look({ verdict: 'process-gone' }), ['marks of 7', 'found'])
   t.same(look({ heardAtMs: 2 }), [])
 })
 
-t.test('they come before a newborn that was heard in the same look', async (t) => {
+t.test('the marks are reported before a new incarnation seen in the same poll', async (t) => {
   const look = stage(marks)
-  t.same(look({ peerIncarnation: 8n, presence: presence(0) }), ['words of 7', 'heard'])
+  t.same(look({ peerIncarnation: 8n, presence: presence(0) }), ['marks of 7', 'heard'])
 })
 
-t.test('those of an incarnation before that are not told', async (t) => {
+t.test('the marks of an earlier incarnation are not reported', async (t) => {
   const look = stage({ ...marks, incarnation: 6n })
   t.same(look({ verdict: 'process-gone' }), ['found'])
   t.same(look({ peerIncarnation: 8n, verdict: 'none', presence: presence(0) }), ['heard'])
 })
 
-t.test('without a unit there are none', async (t) => {
+t.test('there are no marks without a unit process', async (t) => {
   const look = stage(undefined)
   t.same(look({ verdict: 'process-gone' }), ['found'])
 })
