@@ -121,7 +121,7 @@ t.test('a snapshot that does not restore the original state is rejected', (t) =>
   const before = into.digest()
   t.throws(() => into.restore(damaged, expected, instant(1)), {
     code: 'ERR_HOTPAIR_LOAD',
-    message: /otherwise than it went in/,
+    message: /state digest mismatch/,
   })
   t.equal(into.digest(), before)
   into.restore(image, expected, instant(1))

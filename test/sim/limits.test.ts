@@ -119,7 +119,7 @@ t.test('a standby that keeps losing sync backs off, and both members report why'
   for (const id of ['a', 'b'] as const) {
     const alarms = alarmsOf(stage, id)
     t.equal(alarms.length, counts.length - 2, `${id} has raised the alarm`)
-    t.match(alarms[0], /^member b has lost step 3 times in a row .* an output differed/)
+    t.match(alarms[0], /^member b has lost sync 3 times in a row .* an output differed/)
   }
   while (!stage.pair.isPaired) await stage.play(stage.clock.now() + 10)
   await stage.play(stage.clock.now() + 11 * windowMs)

@@ -175,7 +175,7 @@ t.test('a transfer fails if the application writes faster than pages are sent', 
   }
   const { sent, failures } = await bench.load(nothing)
   t.equal(sent, undefined)
-  t.match(failures[0]?.message, /faster than the connection/)
+  t.match(failures[0]?.message, /faster than they can be sent/)
   t.ok(
     bench.to.bytes.every((byte) => byte === 0),
     'nothing was touched',

@@ -162,7 +162,7 @@ t.test('a divergence is reported even after a resync has hidden it', async (t) =
   await pair.until(() => pair.faults.length > 0)
   await pair.until(() => pair.isPaired)
   t.same(pair.state('a'), pair.state('b'))
-  const said = /told: the states .* differ after frame 50.* Look for a clock.*DETERMINISM\.md/
+  const said = /reported: the states .* differ after frame 50.* Look for a clock.*DETERMINISM\.md/
   await t.rejects(pair.assertWhole(), said)
   await t.rejects(pair.assertWhole(), said, 'and stays found')
 })

@@ -36,7 +36,7 @@ function stateOf(ballastBytes: number): SharedState<State> {
     frames: { u32: maxFrames },
     ballast: { bytes: Math.max(ballastBytes, minBallast) },
   })
-  const layout = { places: [], bytes: plan.bytes, text: plan.digest }
+  const layout = { fields: [], bytes: plan.bytes, text: plan.digest }
   return new SharedState(layout, (buffer) => {
     const { state, canonicalise } = plan.open(buffer)
     const { sums, now, due, log, frames, ballast } = state

@@ -17,7 +17,7 @@ function places(
     places: (own) => ({
       here: (asked) => changed(own.here(start(asked)), change),
       atUnit: (asked) => changed(own.atUnit(start(asked)), change),
-      startUnit: () => own.startUnit(),
+      startUnit: (ended) => own.startUnit(ended),
       endUnit: (pid) => own.endUnit(pid),
     }),
   }
@@ -44,7 +44,7 @@ function stillOpen(own: HeartbeatHosts): HeartbeatHosts {
   return {
     here: (start) => watched(() => own.here(start)),
     atUnit: (start) => watched(() => own.atUnit(start)),
-    startUnit: () => own.startUnit(),
+    startUnit: (ended) => own.startUnit(ended),
     endUnit: (pid) => own.endUnit(pid),
   }
 }
