@@ -116,8 +116,8 @@ export class Deeds {
       if (this.#downUntil.has(id)) this.#comeBack(id, closingMs)
       return
     }
-    const { portFreeInMs: tornDownInMs } = pair.hosts[id]
-    if (tornDownInMs > 0) return this.#comeBack(id, tornDownInMs + 1)
+    const { portFreeInMs } = pair.hosts[id]
+    if (portFreeInMs > 0) return this.#comeBack(id, portFreeInMs + 1)
     this.#downUntil.delete(id)
     this.#rejoining.delete(id)
     this.#trial.note(`start ${id}`)
@@ -441,7 +441,7 @@ export class Deeds {
     const { windowMs, heartbeatMs, hangAfterMs } = settings
     if (!pair.isPaired || pair.primary?.id !== who || pair.net.isConnected === false) return
     // One that stands still already: which of the two counts, and from when, is not said here.
-    if (!pair.members.every(({ isSendingHeartbeats: isBeating }) => isBeating)) return
+    if (!pair.members.every(({ isSendingHeartbeats }) => isSendingHeartbeats)) return
     if (pair.members.some(({ state }) => hasAsked(state))) return
     const trips = this.#tripsMs
     const successor = peerOf(who)

@@ -133,7 +133,7 @@ function unitsOf({ seed, windowMs }: Settings, { chance, pick, between }: Draw):
 /** Half of the seeds have an arbiter, near or far. */
 function arbiterOf({ chance, pick }: Draw): Partial<Settings> {
   if (chance(0.5)) return {}
-  return { hasArbiter: true, arbiterMs: pick(0.1, 0.3, 5, 30), arbiterTells: chance(0.5) }
+  return { hasArbiter: true, arbiterMs: pick(0.1, 0.3, 5, 30), arbiterPushes: chance(0.5) }
 }
 
 /** Half of the seeds have folders, on disks that are fast or slow. */

@@ -116,14 +116,14 @@ function violationsOf({ failures }: Report): readonly Reported[] {
   )
 }
 
-function printSums({ sums, min: least }: Report, took: number): void {
+function printSums({ sums, min }: Report, took: number): void {
   const line = (name: string, value: string, beside = '') =>
     print(`${name.padEnd(14)}${value.padStart(14)}  ${beside}`.trimEnd())
   const total = (value: number) => Math.round(value).toLocaleString('en')
   line('seeds', total(sums.seeds), `${total((sums.seeds / took) * 60)} per minute`)
-  line('virtual time', `${total(sums.virtualMs / 3_600_000)} h`, `min ${least.virtualMs} ms`)
-  line('frames', total(sums.frames), `min ${least.frames} per seed`)
-  line('faults', total(sums.faults), `min ${least.faults} per seed`)
+  line('virtual time', `${total(sums.virtualMs / 3_600_000)} h`, `min ${min.virtualMs} ms`)
+  line('frames', total(sums.frames), `min ${min.frames} per seed`)
+  line('faults', total(sums.faults), `min ${min.faults} per seed`)
   line('takeovers', total(sums.takeovers))
   line('outputs', total(sums.outputs), `${total(sums.repeats)} resent`)
   line('samples', total(sums.looks))

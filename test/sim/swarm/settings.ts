@@ -30,7 +30,7 @@ export interface Settings {
   readonly hasArbiter: boolean
   readonly arbiterMs: number
   /** Whether it tells of changes, as a witness does; who watches an etcd has to look. */
-  readonly arbiterTells: boolean
+  readonly arbiterPushes: boolean
   /** Whether members keep their records in folders, and what one step of a disk takes. */
   readonly hasFolder: boolean
   readonly diskMs: number
@@ -109,7 +109,7 @@ export const calm: Settings = {
   wallB: 0,
   hasArbiter: false,
   arbiterMs: 0.3,
-  arbiterTells: true,
+  arbiterPushes: true,
   hasFolder: false,
   diskMs: 0.1,
   unitA: false,

@@ -490,7 +490,7 @@ export class Trial {
     const { clock, settings } = this
     if (!settings.hasArbiter) return undefined
     const way = this.#around('arbiter')(settings.arbiterMs)
-    const { arbiterTells: pushesChanges } = settings
+    const { arbiterPushes: pushesChanges } = settings
     return new SimArbiter({ clock, delay: () => millis(way()), timeoutMs: 500, pushesChanges })
   }
 
