@@ -37,7 +37,7 @@ export interface CoreSettings extends Omit<CoreConfig, 'startWindow' | 'window' 
 }
 
 /** What the assembled member reports to the process around it. */
-export interface AssemblyOwner extends Pick<RuntimePorts, 'emit' | 'trace' | 'entropy'> {
+interface AssemblyOwner extends Pick<RuntimePorts, 'emit' | 'trace' | 'entropy'> {
   fault(error: PairError, frameNo?: number, channel?: string): void
   takeover(report: TakeoverReport): void
   orphaned(orphans: Orphans): void
@@ -173,8 +173,8 @@ export class Assembly<State> implements LoopPort {
     this.guard?.markFrame(frameNo)
   }
 
-  announceBlock(atMostMs: number): () => void {
-    return this.#blocks.announce(atMostMs)
+  announceBlock(maxMs: number): () => void {
+    return this.#blocks.announce(maxMs)
   }
 
   #ports(wraps: AssemblyWraps): RuntimePorts {

@@ -7,7 +7,7 @@ import { millis } from '../util/branded.js'
 
 const pollMs = millis(10)
 
-export interface ShutdownOptions {
+interface ShutdownOptions {
   readonly clock: ClockPort
   readonly runtime: { readonly state: State; readonly config: CoreConfig }
   readonly timeoutMs: number

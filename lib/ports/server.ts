@@ -1,5 +1,6 @@
 /**
- * The seam between the server of a member and what hosts it: options in, events out. Types only.
+ * The interface of a member's server: the options it is built from, the events it reports, and the
+ * methods by which the runtime applies the core's effects. Types only.
  */
 
 import type { PairError } from '../api/errors.js'
@@ -14,83 +15,92 @@ import type { JournalPort } from './journal.js'
 import type { OutboxPort, SnapshotPort } from './outbox.js'
 import type { RegionPort } from './region.js'
 
-/** What the beat thread is told of this event loop. */
+/** Informs the heartbeat thread of what the event loop is doing, for hang detection. */
 export interface LoopPort {
-  /** The frame that is being processed from now on; 0: none. Cheap: called twice a frame. */
+  /** Sets the frame being processed, or 0 for none. Called twice per frame, so it must be cheap. */
   markFrame(frameNo: number): void
   /**
-   * The event loop is about to stand still for at most `atMostMs`, and does not hang by that.
-   * Returns what ends it early.
+   * Declares that the event loop will block for up to `maxMs` and is not hung meanwhile. Returns a
+   * function that ends the block early.
    */
-  announceBlock(atMostMs: number): () => void
+  announceBlock(maxMs: number): () => void
 }
 
-/** What a server is made from. */
+/** Settings that share a name with a member option are documented in `api/options.ts`. */
 export interface ServerOptions<State> {
   readonly pair: string
   readonly app: App<State>
-  /** What this member tells the other one of itself, its versions among them. */
+  /** The settings that this member sends in the handshake, including its versions. */
   readonly settings?: Readonly<Record<string, string>> | undefined
   readonly limits: Limits
   readonly inFlight: number
-  /** What becomes of a frame inside which a primary hung. Default: it is tried again. */
+  /** What to do with the frame in which a primary hung or crashed. Default: `'retry'`. */
   readonly onSuspect?: 'retry' | 'skip' | 'halt' | undefined
   readonly deliverTimeoutMs: number
   readonly askReceiverTimeoutMs: number
   readonly inDoubt: Readonly<Record<string, InDoubtPolicy>>
   readonly windowMs: number
   readonly ackTimeoutMs: number
-  /** Frames from one digest of the state to the next; 0: none is taken. */
+  /** Frames between state digests; 0 disables them. */
   readonly digestEvery: number
-  /** What the states of both are compared by. Default: the canonical walk. */
+  /** Computes a state digest. Default: the canonical walk (docs/PROTOCOL.md#16). */
   readonly digestOf?: ((value: unknown) => bigint) | undefined
   readonly clock: ClockPort
   readonly outbox: OutboxPort
   readonly snapshot: SnapshotPort
-  /** Where the state lives, if it is a shared one. */
+  /** The memory of a shared state; undefined for a plain state. */
   readonly region?: RegionPort | undefined
-  /** Whether the gate is open at this moment. */
+  /** Whether this member may accept inputs and send outputs right now. */
   readonly isGateOpen: () => boolean
   readonly loop: LoopPort
-  /** Where what is begun and sent is written down; undefined: nobody would read it. */
+  /** Records delivery marks; undefined if no unit would outlive the server to send them. */
   readonly marks?: MarksPort | undefined
-  /** Where every frame and what came of it is written down; undefined: nowhere. */
+  /** Records every frame and its results; undefined if the journal is off. */
   readonly journal?: JournalPort | undefined
 }
 
-/** What a server reports: most become events of the rules, some go to the user. */
+/** What a server reports. The last four events go to the user, and all others to the core. */
 export interface ServerEvents {
-  loadAsked(from: Incarnation, highest: Epoch): void
-  resumeAsked(from: Incarnation, epoch: Epoch, history: HistoryId): void
+  /** `highest` is the highest epoch that the requester may have used. */
+  transferRequested(from: Incarnation, highest: Epoch): void
+  resumeRequested(from: Incarnation, epoch: Epoch, history: HistoryId): void
   resumeRefused(from: Incarnation): void
-  loadInstalled(epoch: Epoch, history: HistoryId): void
-  /** `isLasting`: a retry would fail the same way. */
-  loadFailed(isLasting?: boolean): void
-  near(mirror: Incarnation): void
-  covered(mirror: Incarnation): void
-  /** `addressee` was told by `from` that it is in sync. */
+  snapshotInstalled(epoch: Epoch, history: HistoryId): void
+  /** `isLasting` means that a retry would fail in the same way. */
+  transferFailed(isLasting?: boolean): void
+  /** The follower lags so little that pairing can begin. */
+  nearlyCaughtUp(follower: Incarnation): void
+  /** The follower has acknowledged everything that existed when pairing began. */
+  caughtUp(follower: Incarnation): void
+  /** The primary `from` has declared `addressee` in sync. */
   inSyncReceived(addressee: Incarnation, from: Incarnation, epoch: Epoch): void
-  outOfStep(reason: OutOfStep): void
+  lostSync(reason: OutOfStep): void
+  /** The follower has left a frame or notice unacknowledged for `ackTimeoutMs`. */
   ackTimeout(): void
-  /** Nothing of a channel has settled for `deliverTimeoutMs`. */
-  stuck(hasDelivered: boolean): void
+  /** No delivery on some channel has settled for `deliverTimeoutMs`. */
+  deliveryStuck(hasDelivered: boolean): void
+  /** Input is paused for a switchover, and no frame, output or notice is outstanding. */
   drained(): void
-  weighed(weight: Omit<Weight, 'against'>): void
+  /** How much work this member holds, for split-brain resolution. */
+  workCounted(work: Omit<Weight, 'against'>): void
+  /** The primary offers its role. `isExact` means that this member's counts match the offer. */
   handedOver(from: Incarnation, former: Epoch, epoch: Epoch, isExact: boolean): void
   fault(error: PairError, frameNo?: number, channel?: string): void
-  takeover(found: TakeoverReport): void
-  /** A suspect frame was left out. */
+  takeover(report: TakeoverReport): void
+  /** A suspect frame was skipped. */
   skipped(frame: SkippedFrame): void
-  /** The state has given way to another one, which lacks some of its frames. */
+  /** The state was replaced by one that lacks some of its frames. */
   orphaned(orphans: Orphans): void
 }
 
-/** What the runtime has a server do: each method is the effect of that name. */
+/** Each method here and in the three ports below applies one effect of `core/effect.ts`. */
 export interface ServerPort {
   readonly replicator: ReplicatorPort
   readonly standby: StandbyPort
   readonly switchover: SwitchoverPort
-  begin(beginning: HistoryStart): void
+  /** Starts a history, with this member as its solo primary. */
+  begin(start: HistoryStart): void
+  /** Continues as primary in a new epoch, without waiting for acknowledgements. */
   goSolo(epoch: Epoch): void
   takeOver(
     epoch: Epoch,
@@ -98,56 +108,73 @@ export interface ServerPort {
     times: TakeoverTimes,
     suspect: Suspect | undefined,
   ): void
-  /** Goes on to the frame before `frameNo`, no further, and reports why. */
+  /** Processes the frames before the suspect frame `frameNo`, then stops and reports a fault. */
   halt(frameNo: number): void
+  /** Stops being primary. Uncommitted inputs are buffered if identified, and rejected otherwise. */
   demote(): void
+  /** Counts this member's work after a split brain and reports `workCounted`. */
   weigh(): void
   openGate(): void
   closeGate(): void
+  /** Rejects all further inputs, because the member is closing. */
   stopIntake(): void
-  settle(limitMs: number): Promise<void>
-  readOut(limitMs: number): Promise<void>
+  /** Waits until all inputs are answered and all outputs delivered and noticed, up to a timeout. */
+  settle(timeoutMs: number): Promise<void>
+  /** Reads what a lost primary had already sent on the data link, which is down afterwards. */
+  readOut(timeoutMs: number): Promise<void>
 }
 
-/** The primary's end of the link. */
+/** The primary's end of the data link. */
 export interface ReplicatorPort {
+  /** Answers the pending transfer request with a snapshot, followed by every later frame. */
   sendLoad(to: Incarnation): void
+  /** Refuses the pending transfer request, which the follower will repeat. */
   postponeLoad(): void
+  /** Continues the stream over a new link, from the frame that the standby has named. */
   resumeStream(to: Incarnation): void
   refuseResume(): void
+  /** Ends the stream and informs the follower, if it is connected. */
   dropStream(): void
+  /** Begins pairing: commits only acknowledged frames from now on, and reports `caughtUp`. */
   hold(): void
+  /** Abandons pairing: commits frames at once again. */
   release(): void
   sendInSync(epoch: Epoch): void
 }
 
-/** The mirror's end of the link. */
+/** The follower's end of the data link. */
 export interface StandbyPort {
-  /** `highest`: no reign up to that one is free. */
+  /** Requests a state transfer. `highest` is the highest epoch this member may have used. */
   askLoad(highest: Epoch): void
+  /** Abandons the state transfer and discards the unprocessed frames. The state is kept. */
   dropLoad(): void
+  /** Asks the primary to continue the stream after the last frame received. */
   askResume(epoch: Epoch, history: HistoryId): void
   stopAcknowledging(): void
 }
 
-/** The planned switchover, at either end. */
+/** Both ends of a switchover. */
 export interface SwitchoverPort {
+  /** Stops numbering inputs, and reports `drained` once nothing is outstanding. */
   holdIntake(): void
+  /** Numbers inputs again after a cancelled switchover. */
   releaseIntake(): void
+  /** Ends the epoch `former`, offers `epoch` to the standby and follows it. */
   handOver(former: Epoch, epoch: Epoch): void
-  succeed(epoch: Epoch, mirror: Incarnation): void
+  /** Becomes primary in `epoch`, with the former primary in sync from the next frame on. */
+  succeed(epoch: Epoch, formerPrimary: Incarnation): void
 }
 
-/** When the steps of a takeover were done that come before the server's own. */
+/** When the takeover steps that precede the server's own were completed. */
 export interface TakeoverTimes {
   readonly decidedAt: Instant
-  /** Nothing is acknowledged any more, and the record of the new reign is kept. */
+  /** Acknowledgements have stopped, and the record of the new epoch is stored. */
   readonly recordedAt: Instant
 }
 
-/** What a takeover found and did. */
+/** The server's part of the `takeover` event. */
 export type TakeoverReport = Pick<TakeoverEvent, 'epoch' | 'verdict' | 'inDoubt' | 'tookMs'> & {
-  /** What came before is not the server's. */
+  /** The server does not see the two phases before the decision. */
   readonly phases: Omit<TakeoverEvent['phases'], 'detectMs' | 'confirmMs'>
   readonly frameNo: number
   readonly suspect: number | undefined

@@ -1,15 +1,16 @@
 /**
- * The outputs of a mixed pair, whose members run two versions of the application: what a primary
- * tells its mirror of them, and what the mirror makes of that (docs/PROTOCOL.md#24).
+ * Replication between members that run different versions, as during a rolling upgrade
+ * (docs/PROTOCOL.md#24). It changes how the follower matches its outputs with the primary's.
  *
- * The mirror cannot go by numbers. It takes an output of its own for sent when the primary has
- * sent all that it says on the same frame in that channel; and it compares, frame by frame, for
- * whoever wants to know what the other version would say.
+ * Two versions may produce different outputs for one frame, so output numbers cannot be matched.
+ * The primary reports by frame instead, in `said` messages. The follower counts an output as sent
+ * once the primary has sent all of its own outputs for that frame and channel. It also compares the
+ * outputs of each frame, to show an operator how the versions differ.
  */
 
 import { PairError } from '../api/errors.js'
 import type { Compared } from '../api/status.js'
-import type { PeerHello, PeerLink } from '../ports/peer.js'
+import type { PeerHello } from '../ports/peer.js'
 import { type Epoch, type HistoryId, historyId } from '../util/branded.js'
 import { Hash64 } from '../util/hash64.js'
 import {
@@ -30,96 +31,101 @@ const nothingCompared: Compared = { alike: 0, otherwise: 0, firstOtherwise: unde
 
 type Versions = Readonly<Record<string, string>>
 
-/** What the members run: this one, and whoever was met last on the data link. */
+/** Compares this member's versions with those in the peer's most recent handshake. */
 export class VersionComparison {
-  readonly #own: Versions
-  #met: PeerHello | undefined
+  readonly #local: Versions
+  #peer: PeerHello | undefined
 
-  /** `own`: what this member says of itself; what it does not say is not compared. */
-  constructor(own: Versions) {
-    this.#own = own
+  /** A version that is missing from `local` is not compared. */
+  constructor(local: Versions) {
+    this.#local = local
   }
 
-  meet({ hello }: PeerLink): void {
-    this.#met = hello
+  setPeer(hello: PeerHello): void {
+    this.#peer = hello
   }
 
-  /** Where the versions of the other member differ: its own. Undefined: nowhere. */
+  /** The peer's versions that differ from the local ones; undefined if none does. */
   get differences(): Versions | undefined {
-    const { settings = {} } = this.#met ?? {}
+    const { settings = {} } = this.#peer ?? {}
     const differing = versionKeys.flatMap((key) => {
-      const [own, other] = [this.#own[key], settings[key]]
-      return own === undefined || other === undefined || own === other ? [] : [[key, other]]
+      const [local, peer] = [this.#local[key], settings[key]]
+      return local === undefined || peer === undefined || local === peer ? [] : [[key, peer]]
     })
     return differing.length === 0 ? undefined : Object.fromEntries(differing)
   }
 
-  /** The other member never rules. */
-  get isObserved(): boolean {
-    return this.#met !== undefined && isObserver(this.#met)
+  get isPeerObserver(): boolean {
+    return this.#peer !== undefined && isObserver(this.#peer)
   }
 
-  /** The version of its application, where that is not the own one. */
-  get otherApp(): string | undefined {
+  /** The peer's application version, if it differs from the local one. */
+  get peerAppVersion(): string | undefined {
     return this.differences?.['appVersion']
   }
 
-  /** Why the other member cannot load from this one; undefined: it can. */
-  get obstacle(): PairError | undefined {
-    const isFine = this.otherApp === undefined || this.#met === undefined || canMigrate(this.#met)
-    if (isFine) return undefined
-    const [own, other] = [this.#own['appVersion'], this.otherApp].map((it) => JSON.stringify(it))
-    const text = `the other member runs version ${other} without app.migrate: it cannot load the state of version ${own}`
+  /** Why the peer cannot use this member's state; undefined if it can. */
+  get migrationError(): PairError | undefined {
+    const { peerAppVersion } = this
+    if (peerAppVersion === undefined || this.#peer === undefined) return undefined
+    if (canMigrate(this.#peer)) return undefined
+    const local = JSON.stringify(this.#local['appVersion'])
+    const text = `the peer runs version ${JSON.stringify(peerAppVersion)} without app.migrate, so it cannot use the state of version ${local}`
     return new PairError('ERR_HOTPAIR_MIGRATE', text)
   }
 }
 
+// On the primary
+
 /**
- * What `ledger` has to say to a mirror of another version before it reports `done`. `inFlight`: how
- * much of a channel may be under way.
+ * Builds the `said` messages that precede a progress message for the frames up to `processed`.
+ * There are none if the follower runs the same version.
  */
-export function sayingOf(
+export function saidMessages(
   ledger: Ledger,
   { epoch, inFlight }: { readonly epoch: Epoch; readonly inFlight: number },
-  done: number,
+  processed: number,
 ): readonly SaidMessage[] {
   if (ledger.words === undefined) return []
-  // What waits for room has no digest yet: these frames are left out of the comparison.
-  const words = ledger.isFull ? undefined : ledger.words
-  const first = { from: words?.from ?? done, frames: words?.take(done) ?? [] }
-  const all = progressIn(ledger, inFlight, done)
-  const before = all.reduce((least, channel) => Math.min(least, channel.before), done + 1)
+  // Outputs that wait for room in the outbox have no digest yet, so these frames are not compared.
+  const digests = ledger.isFull ? undefined : ledger.words
+  let from = digests?.from ?? processed
+  let frames = digests?.take(processed) ?? []
+  const all = channelProgress(ledger, inFlight, processed)
+  const before = all.reduce((min, channel) => Math.min(min, channel.before), processed + 1)
   const ahead = ledger.words.answeredFrom(before)
   const named = all.filter(({ name, begun }) => ahead.has(name) || begun !== anyFrame)
-  const said: SaidMessage[] = []
+  const messages: SaidMessage[] = []
   do {
-    const what = said.length === 0 ? first : { from: done, frames: [] }
     const channels = named.splice(0, maxNamedChannels)
-    said.push({ type: 'said', epoch, ...what, channels, before })
+    messages.push({ type: 'said', epoch, from, frames, channels, before })
+    // Further messages only add channels.
+    from = processed
+    frames = []
   } while (named.length > 0)
-  return said
+  return messages
 }
 
-/** How far each channel is, of frames up to `done`. */
-function progressIn(
+/** For each channel, the first frame with unsent outputs and the last that may have started any. */
+function channelProgress(
   { channels, waiting }: Ledger,
   inFlight: number,
-  done: number,
+  processed: number,
 ): readonly ChannelSaid[] {
-  const unsent = new Map<string, number>()
-  // The outbox may be full: what waits for room comes behind what has found some.
+  // Outputs that wait for room in a full outbox come after those in it.
+  const firstWaiting = new Map<string, number>()
   for (const { owner, frameNo } of waiting) {
-    if (!unsent.has(owner.name)) unsent.set(owner.name, frameNo)
+    if (!firstWaiting.has(owner.name)) firstWaiting.set(owner.name, frameNo)
   }
   return Array.from(channels, ({ name, pending }) => {
-    const next = pending.first?.frameNo ?? unsent.get(name) ?? done + 1
-    const begun = pending.at(inFlight - 1)?.frameNo ?? anyFrame
-    return { name, before: Math.min(next, done + 1), begun }
+    const firstUnsent = pending.first?.frameNo ?? firstWaiting.get(name) ?? processed + 1
+    const lastStarted = pending.at(inFlight - 1)?.frameNo ?? anyFrame
+    return { name, before: Math.min(firstUnsent, processed + 1), begun: lastStarted }
   })
 }
 
-/** The numbers of all channels, for the heir of another version that goes on from them. */
-export function numbersOf({ channels }: Ledger, epoch: Epoch): readonly NumbersMessage[] {
+/** Lists each channel's last number, from which the new primary continues after a switchover. */
+export function numbersMessages({ channels }: Ledger, epoch: Epoch): readonly NumbersMessage[] {
   const all = channels.list().map(({ name, sent }) => ({ name, sent }))
   const { series } = channels
   const messages: NumbersMessage[] = []
@@ -129,8 +135,10 @@ export function numbersOf({ channels }: Ledger, epoch: Epoch): readonly NumbersM
   return messages
 }
 
-/** In what the numbers of a reign count that takes over from another version. */
-export function seriesOf(history: HistoryId, epoch: Epoch): HistoryId {
+// On the follower
+
+/** The series in which outputs are numbered after a takeover from a different version. */
+export function deriveSeries(history: HistoryId, epoch: Epoch): HistoryId {
   const halves = [0, 1].map((half) => {
     const hash = new Hash64()
     hash.text(history)
@@ -142,8 +150,8 @@ export function seriesOf(history: HistoryId, epoch: Epoch): HistoryId {
 }
 
 /**
- * A timer's frame, as a mirror has to process it. Settings are counted by each version, so the own
- * one of that name is meant, if it is due as well; none is of number 0.
+ * Maps a timer frame to the local timer of the same name, because each version numbers its own
+ * settings. If that timer is not due, the frame gets setting 0, which matches no timer.
  */
 export function ownTimer(frame: LoggedFrame, timers: Timers): LoggedFrame {
   const { kind, source, stamp } = frame
@@ -152,37 +160,38 @@ export function ownTimer(frame: LoggedFrame, timers: Timers): LoggedFrame {
   return { ...frame, seq, data }
 }
 
-/** The mirror's part. */
-export class Hearing {
-  readonly #ledger: Ledger
-  readonly #settledAt: number | undefined
-  #channels: ReadonlyMap<string, ChannelSaid> = new Map()
+/** Applies the `said` messages of one stream to the follower's outputs. */
+export class MixedOutputTracker {
   compared: Compared = nothingCompared
+  readonly #ledger: Ledger
+  /** The frame at which the stream began, if no output was pending then. */
+  readonly #idleAt: number | undefined
+  #channels: ReadonlyMap<string, ChannelSaid> = new Map()
 
-  /** From the last frame on that is processed, behind which both have said nothing yet. */
+  /** The stream begins after `frameNo`, the last frame processed. */
   constructor(ledger: Ledger, frameNo: number) {
     this.#ledger = ledger
-    const isSettled = ledger.channels.pendingCount === 0 && !ledger.isFull
-    this.#settledAt = isSettled ? frameNo : undefined
+    const isIdle = ledger.channels.pendingCount === 0 && !ledger.isFull
+    this.#idleAt = isIdle ? frameNo : undefined
     ledger.words = new FrameDigests(frameNo)
   }
 
   /**
-   * Whether the primary may have sent anything in its own words, if frames up to `acked` are
-   * acknowledged. Until then the numbers of both are the same.
+   * Whether the primary may have sent any output in this stream, given the last acknowledged frame.
+   * Until it has, both members have the same output numbers.
    */
-  hasSpoken(acked: number): boolean {
-    return acked !== this.#settledAt
+  peerMayHaveSent(acked: number): boolean {
+    return acked !== this.#idleAt
   }
 
-  /** The last frame of which the primary may have begun something in `channel`. */
-  begunIn(channel: string): number {
+  /** The last frame whose outputs in `channel` the primary may have started to deliver. */
+  lastStartedFrame(channel: string): number {
     return this.#channels.get(channel)?.begun ?? anyFrame
   }
 
-  /** Requires: all frames up to `done` are processed. */
-  hear({ from, frames, channels, before }: SaidMessage, done: number): void {
-    this.#compare(from, frames, done)
+  /** All frames up to `processed` must have been processed here. */
+  apply({ from, frames, channels, before }: SaidMessage, processed: number): void {
+    this.#compare(from, frames, processed)
     this.#channels = new Map(channels.map((channel) => [channel.name, channel]))
     for (const channel of this.#ledger.channels) {
       const end = this.#channels.get(channel.name)?.before ?? before
@@ -192,21 +201,21 @@ export class Hearing {
     }
   }
 
-  #compare(from: number, theirs: readonly FrameWords[], done: number): void {
-    const { words } = this.#ledger
-    if (words === undefined) return
-    // What one of the two does not know any more is not compared.
-    words.take(from)
-    const begun = words.from
-    const own = new Map(words.take(done).map(({ frameNo, digest }) => [frameNo, digest]))
-    const other = new Map(theirs.map(({ frameNo, digest }) => [frameNo, digest]))
-    const numbers = new Set([...own.keys(), ...other.keys()])
-    const apart = [...numbers].filter((no) => no > begun && own.get(no) !== other.get(no))
+  #compare(from: number, peerFrames: readonly FrameWords[], processed: number): void {
+    const digests = this.#ledger.words
+    if (digests === undefined) return
+    // Frames that either member has forgotten are not compared.
+    digests.take(from)
+    const start = digests.from
+    const local = new Map(digests.take(processed).map(({ frameNo, digest }) => [frameNo, digest]))
+    const peer = new Map(peerFrames.map(({ frameNo, digest }) => [frameNo, digest]))
+    const frameNos = new Set([...local.keys(), ...peer.keys()])
+    const differing = [...frameNos].filter((no) => no > start && local.get(no) !== peer.get(no))
     const { alike, otherwise, firstOtherwise } = this.compared
     this.compared = {
-      alike: alike + Math.max(0, done - begun) - apart.length,
-      otherwise: otherwise + apart.length,
-      firstOtherwise: firstOtherwise ?? (apart.length > 0 ? Math.min(...apart) : undefined),
+      alike: alike + Math.max(0, processed - start) - differing.length,
+      otherwise: otherwise + differing.length,
+      firstOtherwise: firstOtherwise ?? (differing.length > 0 ? Math.min(...differing) : undefined),
     }
   }
 }

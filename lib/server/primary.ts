@@ -1,80 +1,100 @@
 /**
- * The duties of a primary: take inputs, number them, process them, feed the mirror, deliver.
+ * The primary's side of the data path: it numbers inputs, replicates the frames, processes them and
+ * delivers their outputs.
  *
- * Work is done once a turn: everything that arrived is numbered and put on the wire first, so that
- * the mirror's acknowledgement travels while this member processes. What may be answered and
- * delivered follows from one number, `committed`: all frames while this member may send
- * unacknowledged, the acknowledged ones otherwise (docs/PROTOCOL.md#5).
+ * Work is done in *turns* of about `turnMs` at most, between which the event loop runs. A batch of
+ * frames is written to the link before it is processed, so that the acknowledgement travels while
+ * this member works. One number, `committed`, then determines which inputs are answered and which
+ * outputs may leave (docs/PROTOCOL.md#5).
  */
 
 import { reasonOf } from '../api/errors.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
-import type { MarksPort } from '../ports/heartbeat.js'
+import type { ServerOptions } from '../ports/server.js'
 import { type Epoch, elapsed, type Instant, instant, type Millis, millis } from '../util/branded.js'
 import type { AcknowledgeMessage, SentNotice } from '../wire/message.js'
-import { FlowControl, type FlowControlOptions, turnMs } from './input/flow-control.js'
-import type { Input, InputQueue } from './input/queue.js'
+import type { ServerContext } from './context.js'
+import { FlowControl, turnMs } from './input/flow-control.js'
+import { type Input, InputQueue } from './input/queue.js'
 import { Sequencer } from './input/sequencer.js'
 import { letGo, marksOf } from './output/channel-queue.js'
 import type { Channel, OutputItem } from './output/channels.js'
-import { Delivery, type DeliveryOptions } from './output/delivery.js'
+import { Delivery } from './output/delivery.js'
 import type { LoggedFrame } from './replica/frame-log.js'
 import type { Replica } from './replica/replica.js'
 import type { SoloLog } from './replica/solo-log.js'
 import type { OutboundStream } from './replication/outbound.js'
 import { TransferThrottle } from './replication/snapshot-send.js'
 
-export interface PrimaryOptions extends FlowControlOptions, DigestOptions {
-  readonly soloLog: SoloLog
-  readonly delivery: Omit<DeliveryOptions, 'reload' | 'onSent'>
-  /** Whether the right to accept and to send is beyond doubt at this moment. */
-  readonly isGateOpen: () => boolean
-  readonly marks?: MarksPort | undefined
-  /** More than `unacknowledgedBytes` wait for a mirror that loads: it takes the tail too slowly. */
-  readonly onOverflow: () => void
-}
-
-/** Who must hold a frame before it counts: nobody else (solo), or the mirror. */
-export type Release = 'all' | 'acknowledged'
-
 /** The transfer throttle opens with time and with the bytes sent; neither has an event here. */
 const throttlePollMs = millis(5)
 
+/** The longest acceptable digest: half of a visible stall, a fifth of the default `hangAfterMs`. */
+const maxDigestMs = 100
+/** The pause after a digest as a multiple of its duration, so digests take 1 % of the time. */
+const digestPauseFactor = 99
+/** Estimated serialized bytes that a slow host digests in a millisecond. */
+const digestBytesPerMs = 40_000
+/** The pause after a slow or failed digest. It doubles each time, up to the maximum. */
+const minDigestRetryMs = 10_000
+const maxDigestRetryMs = 3_600_000
+
 export class Primary<State> {
-  readonly drain: DrainTracker
-  readonly throttle: TransferThrottle
-  readonly #replica: Replica<State>
-  readonly #queue: InputQueue
+  readonly queue: InputQueue
   readonly delivery: Delivery
-  readonly #options: PrimaryOptions
-  readonly #sequencer: Sequencer<State>
   readonly digests: DigestScheduler
+  readonly throttle: TransferThrottle
+  readonly drain: DrainTracker
+  readonly #options: ServerOptions<State>
+  readonly #replica: Replica<State>
+  readonly #soloLog: SoloLog
+  readonly #sequencer: Sequencer<State>
+  readonly #flowControl: FlowControl
+  readonly #onOverflow: () => void
   #epoch: Epoch | undefined
-  #last = 0
+  #lastNumbered = 0
+  /** The last frame that the follower has acknowledged. It outlasts `#outbound`. */
   #acked = 0
   #outbound: OutboundStream | undefined
+  /** The outputs delivered since the last progress report. */
   #notices: SentNotice[] = []
   #isScheduled = false
   #throttlePoll: Timer | undefined
-  readonly #flowControl: FlowControl
 
-  constructor(replica: Replica<State>, queue: InputQueue, options: PrimaryOptions) {
+  /** `onOverflow` is called when a loading follower lags by more than `unacknowledgedBytes`. */
+  constructor(context: ServerContext<State>, onOverflow: () => void) {
+    const { options, events, replica, soloLog } = context
+    const { app, clock, onSuspect, ackTimeoutMs } = options
+    const { queueBytes, outboxBytes, unacknowledgedBytes } = options.limits
+    this.#options = options
     this.#replica = replica
-    this.#queue = queue
+    this.#soloLog = soloLog
+    this.#onOverflow = onOverflow
+    this.queue = new InputQueue(queueBytes)
     this.delivery = new Delivery({
-      ...options.delivery,
+      pair: options.pair,
+      clock,
+      inFlight: options.inFlight,
+      timeoutMs: options.deliverTimeoutMs,
+      askTimeoutMs: options.askReceiverTimeoutMs,
+      isGateOpen: options.isGateOpen,
+      marks: options.marks,
+      deliver: (output, deliveryContext) => app.deliver(output, deliveryContext),
+      wasReceived: (...args) => (app.wasReceived ? app.wasReceived(...args) : false),
       reload: (item) => replica.ledger.reload(item),
       onSent: (channel, item) => this.#onSent(channel, item),
+      onFault: (error, channel, frameNo) => events.fault(error, frameNo, channel),
+      onStuck: (hasDelivered) => events.deliveryStuck(hasDelivered),
     })
-    this.#options = options
-    this.#sequencer = new Sequencer(replica, queue, options)
+    this.#sequencer = new Sequencer(replica, this.queue, { clock, soloLog })
     this.digests = new DigestScheduler(replica, options)
-    this.throttle = new TransferThrottle(options)
-    this.#flowControl = new FlowControl(options, replica.ledger)
-    this.drain = new DrainTracker(queue, this.delivery, () => this.#held())
+    this.throttle = new TransferThrottle({ clock, unacknowledgedBytes, ackTimeoutMs })
+    const flowOptions = { clock, outboxBytes, unacknowledgedBytes, onSuspect }
+    this.#flowControl = new FlowControl(flowOptions, replica.ledger)
+    this.drain = new DrainTracker(this.queue, this.delivery, () => this.#drainState())
   }
 
-  /** The reign, while this member rules. */
+  /** Undefined unless this member is primary. */
   get epoch(): Epoch | undefined {
     return this.#epoch
   }
@@ -83,46 +103,59 @@ export class Primary<State> {
     return this.#epoch !== undefined
   }
 
-  /** Last frame whose input is accepted and whose outputs may leave. */
+  /** The last frame whose input is accepted and whose outputs may be delivered. */
   get committed(): number {
-    return this.#isAlone ? this.#last : this.#acked
+    return this.isSolo ? this.#lastNumbered : this.#acked
   }
 
-  // What this member alone holds counts.
-  get #isAlone(): boolean {
+  /** Whether frames commit without an acknowledgement. False from the start of pairing. */
+  get isSolo(): boolean {
     return !this.delivery.isBoundByNotices
   }
 
+  /** The replication stream to the follower, if there is one. */
   get outbound(): OutboundStream | undefined {
     return this.#outbound
   }
 
-  /**
-   * A reign begins here, or goes on as another one, from the last processed frame on: alone, or
-   * with a mirror that is in sync from there.
-   */
-  beginEpoch(epoch: Epoch, release: Release = 'all'): void {
+  /** Becomes primary, or continues in a new epoch, after the last frame processed. */
+  beginEpoch(epoch: Epoch, mode: 'solo' | 'paired'): void {
     this.#epoch = epoch
-    this.#last = this.#replica.frameNo
-    this.delivery.isBoundByNotices = release === 'acknowledged'
+    this.#lastNumbered = this.#replica.frameNo
+    this.delivery.isBoundByNotices = mode === 'paired'
     this.#replica.beginEpoch(epoch)
-    const { epochHistory: line, formerFrames, ledger } = this.#replica
-    this.#options.soloLog.beginEpoch(line.frames, formerFrames, release === 'all')
+    const { epochHistory, formerFrames, ledger } = this.#replica
+    this.#soloLog.beginEpoch(epochHistory.frames, formerFrames, mode === 'solo')
     ledger.channels.beginEpoch()
     this.delivery.beginEpoch(ledger.channels.series, epoch)
     this.#options.marks?.beginEpoch(
       epoch,
-      Array.from(ledger.channels, (each) => marksOf(each, this.delivery.pending(each))),
+      Array.from(ledger.channels, (channel) => marksOf(channel, this.delivery.pending(channel))),
     )
     this.schedule()
   }
 
-  /** The last frame after which the mirror was told what the state is. */
-  get comparedAt(): number {
-    return this.digests.frameNo
+  /** Stops being primary. Returns the unanswered inputs, which the caller must handle. */
+  end(): readonly Input[] {
+    const accepted = this.isActive ? this.committed : undefined
+    this.#epoch = undefined
+    this.dropStream()
+    if (accepted !== undefined) this.#soloLog.end(accepted)
+    this.#sequencer.clearWakeUp()
+    this.delivery.clear()
+    this.#options.marks?.end()
+    const inputs = this.queue.drain()
+    this.drain.check()
+    this.drain.resumeInput()
+    return inputs
   }
 
-  /** A mirror was given a load or goes on: every further frame goes to it too. */
+  /** Stops turning timers into frames. A closing member leaves them to its peer. */
+  stopTimers(): void {
+    this.#sequencer.stopTimers()
+  }
+
+  /** Sends every further frame to `outbound`, which replaces any previous stream. */
   replicateTo(outbound: OutboundStream): void {
     this.#outbound?.close()
     this.#outbound = outbound
@@ -131,31 +164,135 @@ export class Primary<State> {
     this.#notices = []
   }
 
-  /** What the mirror has not acknowledged is held here alone. */
+  /** Stops replicating. Unacknowledged frames move to the solo log: the peer may lack them. */
   dropStream(): void {
     const { channels } = this.#replica.ledger
-    const items = () => [...channels].flatMap((channel) => this.delivery.pending(channel))
-    if (this.#outbound) this.#options.soloLog.adopt(this.#outbound.unacknowledged, items)
+    const pending = () => [...channels].flatMap((channel) => this.delivery.pending(channel))
+    if (this.#outbound) this.#soloLog.adopt(this.#outbound.unacknowledged, pending)
     this.#outbound?.close()
     this.#outbound = undefined
     this.#notices = []
   }
 
-  /** Release only what is acknowledged from now on. */
-  hold(): void {
+  /** Commits only acknowledged frames from now on. */
+  beginPairing(): void {
     this.delivery.isBoundByNotices = true
-    this.#tellProgress()
-    this.#outbound?.hold()
+    this.#reportProgress()
+    this.#outbound?.beginPairing()
   }
 
-  /** Release everything again. */
-  release(): void {
+  /** Commits frames without an acknowledgement again. */
+  cancelPairing(): void {
     this.delivery.isBoundByNotices = false
     this.commit()
     this.schedule()
   }
 
-  /** Commits what the standby has acknowledged. Returns false for a protocol violation. */
+  // The hot path, in the order in which an input takes it
+
+  receive(input: Input): void {
+    this.queue.push(input)
+    this.schedule()
+  }
+
+  /** Schedules a turn. With `afterIo`, acknowledgements and deliveries are handled first. */
+  schedule(afterIo = false): void {
+    if (this.#isScheduled || this.#epoch === undefined) return
+    this.#isScheduled = true
+    const shouldYield = afterIo || this.#flowControl.isLoopStarved
+    this.#options.clock[shouldYield ? 'nextTurn' : 'defer'](() => this.#turn())
+  }
+
+  #turn(): void {
+    this.#isScheduled = false
+    if (this.#epoch === undefined) return
+    const isGateOpen = this.#options.isGateOpen()
+    if (isGateOpen) this.#runBatches()
+    this.#reportProgress()
+    this.#outbound?.pump()
+    this.#replica.sources.seal()
+    // The throttle gives up on a stalled peer, and never applies to an observer.
+    if (this.isSolo && this.#flowControl.isOverflowing(this.#outbound)) this.#onOverflow()
+    this.commit()
+    // The application may have closed the member from a callback.
+    if (!this.isActive) return
+    this.#sequencer.setWakeUp(() => this.schedule())
+    if (!isGateOpen || !this.#sequencer.hasWork) return
+    // Work is left. If throttled, the acknowledgement or delivery that makes room schedules a turn.
+    if (!this.#isThrottled()) return this.schedule(true)
+    if (!this.throttle.isActive) return
+    this.#throttlePoll ??= this.#options.clock.setTimer(throttlePollMs, () => {
+      this.#throttlePoll = undefined
+      this.schedule()
+    })
+  }
+
+  /** Numbers, replicates and processes batches until the turn's frames or time are used up. */
+  #runBatches(): void {
+    const { clock } = this.#options
+    // All frames of a turn share this timestamp.
+    const now = clock.now()
+    let remaining = this.#flowControl.maxPerTurn
+    this.#sequencer.beginTurn(remaining, now)
+    // Deliveries may have made room for outputs that did not fit into the outbox before.
+    this.flushOutputs()
+    while (remaining > 0 && this.isActive && elapsed(now, clock.now()) < turnMs) {
+      if (this.#flowControl.mustWaitForLink(this.#outbound, !this.isSolo)) return
+      const frames = this.#numberBatch(Math.min(remaining, this.#flowControl.maxPerBatch), now)
+      if (frames.length === 0) return
+      this.#outbound?.pump()
+      this.#processBatch(frames)
+      remaining -= frames.length
+    }
+  }
+
+  /** Numbers up to `maxFrames` frames, as flow control allows, and queues them for the follower. */
+  #numberBatch(maxFrames: number, now: Instant): readonly LoggedFrame[] {
+    const frames: LoggedFrame[] = []
+    while (frames.length < maxFrames && !this.#isThrottled()) {
+      const frame = this.#sequencer.next(this.#lastNumbered + 1)
+      if (frame === undefined) break
+      this.#lastNumbered = frame.frameNo
+      this.#outbound?.push(frame, now)
+      frames.push(frame)
+    }
+    return frames
+  }
+
+  /** Whether inputs must wait: for a state transfer, a switchover or room in a queue. */
+  #isThrottled(): boolean {
+    if (this.isSolo && this.throttle.isThrottled(this.#lastNumbered)) return true
+    return this.drain.isInputPaused || this.#flowControl.isThrottled(this.#outbound, !this.isSolo)
+  }
+
+  #processBatch(frames: readonly LoggedFrame[]): void {
+    const { ledger } = this.#replica
+    const startedAt = this.#options.clock.now()
+    const bytesBefore = ledger.addedBytes
+    for (const frame of frames) {
+      this.#replica.apply(frame)
+      this.digests.afterFrame(this.#outbound, startedAt)
+      if (ledger.isBatchLarge) this.flushOutputs()
+    }
+    this.flushOutputs()
+    const duration = elapsed(startedAt, this.#options.clock.now())
+    this.#flowControl.recordBatch(frames.length, ledger.addedBytes - bytesBefore, duration)
+  }
+
+  /** Stores new outputs in the outbox and queues them for delivery. */
+  flushOutputs(): void {
+    const items = this.#soloLog.note(this.#replica.ledger.flush())
+    for (const item of items) this.delivery.enqueue(item)
+  }
+
+  /** Reports to the follower which frames are processed and which outputs are delivered. */
+  #reportProgress(): void {
+    const notices = this.#notices
+    this.#notices = []
+    this.#outbound?.progress(this.#replica.frameNo, notices, this.#options.clock.now())
+  }
+
+  /** Commits what the follower has acknowledged. Returns false for a protocol violation. */
   onAcknowledge(message: AcknowledgeMessage): boolean {
     const outbound = this.#outbound
     const result = outbound?.acknowledge(message, this.#options.clock.now())
@@ -175,7 +312,20 @@ export class Primary<State> {
     return result !== 'invalid'
   }
 
-  /** The receiver has confirmed an output. The standby gets a notice in the next turn. */
+  /**
+   * Answers the inputs and releases the outputs of all committed frames. Behind a closed gate it
+   * does neither: this member may have been replaced, and would lose them (docs/PROTOCOL.md#8).
+   */
+  commit(): void {
+    const epoch = this.#epoch
+    if (epoch === undefined || !this.#options.isGateOpen()) return
+    const committed = this.committed
+    this.queue.commit(committed, epoch)
+    this.delivery.release(committed)
+    this.drain.check()
+  }
+
+  /** The receiver has confirmed an output. The follower gets a notice in the next turn. */
   #onSent(channel: Channel, item: OutputItem): void {
     this.#replica.ledger.sent(channel, item.number)
     letGo(item)
@@ -183,199 +333,60 @@ export class Primary<State> {
     this.schedule()
   }
 
-  /** An input for this primary. */
-  take(input: Input): void {
-    this.#queue.push(input)
-    this.schedule()
-  }
-
-  /** `isLater`: acknowledgements and deliveries come through first. */
-  schedule(isLater = false): void {
-    if (this.#isScheduled || this.#epoch === undefined) return
-    this.#isScheduled = true
-    const waits = isLater || this.#flowControl.isRoundLong
-    this.#options.clock[waits ? 'nextTurn' : 'defer'](() => this.#turn())
-  }
-
-  /**
-   * Everything due is answered and may leave. Behind a shut gate the right is in doubt: an input
-   * that is accepted there would be lost with this reign (docs/PROTOCOL.md#8).
-   */
-  commit(): void {
-    const epoch = this.#epoch
-    if (epoch === undefined || !this.#options.isGateOpen()) return
-    const committed = this.committed
-    this.#queue.commit(committed, epoch)
-    this.delivery.release(committed)
-    this.drain.check()
-  }
-
-  /** No timer becomes a frame any more: this member ends, and the other will see to them. */
-  holdTimers(): void {
-    this.#sequencer.holdTimers(true)
-  }
-
-  /** This member rules no more. Returns the inputs that were not answered. */
-  end(): readonly Input[] {
-    const accepted = this.isActive ? this.committed : undefined
-    this.#epoch = undefined
-    this.dropStream()
-    if (accepted !== undefined) this.#options.soloLog.end(accepted)
-    this.#sequencer.end()
-    this.delivery.clear()
-    this.#options.marks?.end()
-    const inputs = this.#queue.drain()
-    this.drain.check()
-    this.drain.release()
-    return inputs
-  }
-
-  #held(): DrainState {
+  #drainState(): DrainState {
     const outbound = this.#outbound
-    // Whoever loads is not in sync, so nothing rests on what it was told.
-    const isNoticed = this.#notices.length === 0 && (outbound?.isNoticed ?? true)
-    const isAcknowledged = outbound?.acked === this.#last && this.#replica.frameNo === this.#last
-    // Nothing is answered or delivered behind a shut gate, however long it is waited for.
-    const isShut = !this.#options.isGateOpen()
-    const { isFull } = this.#replica.ledger
-    return { isShut, isAlone: this.#isAlone, isFull, isNoticed, isAcknowledged }
-  }
-
-  #turn(): void {
-    this.#isScheduled = false
-    const epoch = this.#epoch
-    if (epoch === undefined) return
-    const isOpen = this.#options.isGateOpen()
-    if (isOpen) this.#takeIn()
-    this.#tellProgress()
-    this.#outbound?.pump()
-    this.#replica.sources.seal()
-    // The throttle gives up on a stalled peer, and never applies to an observer.
-    if (this.#isAlone && this.#flowControl.isTailTooLong(this.#outbound)) this.#options.onOverflow()
-    this.commit()
-    // The program may have closed its own member.
-    if (!this.isActive) return
-    this.#sequencer.arm(() => this.schedule())
-    // More waits than one turn may take.
-    if (!isOpen || !this.#sequencer.hasWork) return
-    if (!this.#isThrottled()) return this.schedule(true)
-    if (!this.throttle.isActive) return
-    this.#throttlePoll ??= this.#options.clock.setTimer(throttlePollMs, () => {
-      this.#throttlePoll = undefined
-      this.schedule()
-    })
-  }
-
-  #apply(frames: readonly LoggedFrame[]): void {
-    const { ledger } = this.#replica
-    const began = this.#options.clock.now()
-    const before = ledger.addedBytes
-    for (const frame of frames) {
-      this.#replica.apply(frame)
-      this.digests.processed(this.#outbound, began)
-      if (ledger.isBatchLarge) this.keep()
+    const last = this.#lastNumbered
+    return {
+      areNoticesAcked: this.#notices.length === 0 && (outbound?.areNoticesAcked ?? true),
+      areFramesAcked: outbound?.acked === last && this.#replica.frameNo === last,
+      isGateOpen: this.#options.isGateOpen(),
+      isOutboxFull: this.#replica.ledger.isFull,
+      isSolo: this.isSolo,
     }
-    this.keep()
-    const took = elapsed(began, this.#options.clock.now())
-    this.#flowControl.learn(frames.length, ledger.addedBytes - before, took)
-  }
-
-  /** The mirror is to know what is processed and what was sent. */
-  #tellProgress(): void {
-    const notices = this.#notices
-    this.#notices = []
-    this.#outbound?.progress(this.#replica.frameNo, notices, this.#options.clock.now())
-  }
-
-  /** Numbers and processes what waits, until a turn is full or has taken long enough. */
-  #takeIn(): void {
-    const { clock } = this.#options
-    // One moment for all of a turn.
-    const now = clock.now()
-    let left = this.#flowControl.maxPerTurn
-    this.#sequencer.begin(left, now)
-    // What has found no room in the outbox: deliveries have made some since.
-    this.keep()
-    while (left > 0 && this.isActive && elapsed(now, clock.now()) < turnMs) {
-      if (this.#flowControl.isWireBusy(this.#outbound, !this.#isAlone)) return
-      const frames = this.#number(Math.min(left, this.#flowControl.maxPerBatch), now)
-      if (frames.length === 0) return
-      this.#outbound?.pump()
-      this.#apply(frames)
-      left -= frames.length
-    }
-  }
-
-  /** Numbers at most `most` frames, as far as the bounds allow; hands them to the feed. */
-  #number(most: number, now: Instant): readonly LoggedFrame[] {
-    const frames: LoggedFrame[] = []
-    while (frames.length < most && !this.#isThrottled()) {
-      const frame = this.#sequencer.next(this.#last + 1)
-      if (frame === undefined) break
-      this.#last = frame.frameNo
-      this.#outbound?.push(frame, now)
-      frames.push(frame)
-    }
-    return frames
-  }
-
-  /** Intake waits where the bounds say so, and while the rule is being given away. */
-  #isThrottled(): boolean {
-    if (this.#isAlone && this.throttle.isThrottled(this.#last)) return true
-    return this.drain.isHolding || this.#flowControl.isThrottled(this.#outbound, !this.#isAlone)
-  }
-
-  /** Puts what was produced into the outbox, and from there in line for delivery. */
-  keep(): void {
-    const items = this.#options.soloLog.note(this.#replica.ledger.flush())
-    for (const item of items) this.delivery.enqueue(item)
   }
 }
 
-/* MERGED settling.ts:
- * When all that a primary took in is settled: for a member that closes, and for one that gives its
- * rule away.
+interface DrainState {
+  readonly areNoticesAcked: boolean
+  /** Every numbered frame is both processed and acknowledged. */
+  readonly areFramesAcked: boolean
+  readonly isGateOpen: boolean
+  /** Outputs are waiting for room in the outbox, so delivery does not count them yet. */
+  readonly isOutboxFull: boolean
+  readonly isSolo: boolean
+}
+
+/**
+ * Waits for the primary's outstanding work to finish.
  *
- * Settled is what is answered, delivered, and noticed where a standby must know it. Who gives the
- * rule away holds its intake meanwhile: what waits to be numbered waits on, and the standby must
- * hold every frame.
+ * - Before closing, it must be *settled*: all inputs are answered, all outputs are delivered, and
+ *   the standby, if any, has acknowledged their notices.
+ * - Before a switchover, it must be *drained*: the same holds for all numbered inputs while the
+ *   others stay queued, and the standby has acknowledged every frame.
  */
-
-/** What the mirror holds of what there is, and whether the gate is shut. */
-export interface DrainState {
-  readonly isShut: boolean
-  /** Nobody is in sync that would have to know anything. */
-  readonly isAlone: boolean
-  /** Outputs wait for room in the outbox, and delivery does not know of them yet. */
-  readonly isFull: boolean
-  readonly isNoticed: boolean
-  readonly isAcknowledged: boolean
-}
-
-export class DrainTracker {
+class DrainTracker {
   readonly #queue: InputQueue
   readonly #delivery: Delivery
-  readonly #held: () => DrainState
-  #settled: (() => void) | undefined
-  #drained: (() => void) | undefined
-  #isHolding = false
+  readonly #getState: () => DrainState
+  #onSettled: (() => void) | undefined
+  #onDrained: (() => void) | undefined
+  #isInputPaused = false
 
-  constructor(queue: InputQueue, delivery: Delivery, held: () => DrainState) {
+  constructor(queue: InputQueue, delivery: Delivery, getState: () => DrainState) {
     this.#queue = queue
     this.#delivery = delivery
-    this.#held = held
+    this.#getState = getState
   }
 
-  /** Whether nothing may be numbered. */
-  get isHolding(): boolean {
-    return this.#isHolding
+  get isInputPaused(): boolean {
+    return this.#isInputPaused
   }
 
-  /** Resolves when all that was taken in is settled, or after `limit`. */
-  settle(clock: ClockPort, limit: Millis): Promise<void> {
+  /** Resolves when the primary is settled, or after `timeout`. */
+  settle(clock: ClockPort, timeout: Millis): Promise<void> {
     return new Promise((resolve) => {
-      const timer = clock.setTimer(limit, resolve)
-      this.#settled = () => {
+      const timer = clock.setTimer(timeout, resolve)
+      this.#onSettled = () => {
         timer.clear()
         resolve()
       }
@@ -383,148 +394,129 @@ export class DrainTracker {
     })
   }
 
-  /** Holds the intake; `drained` is called once, when all that was numbered is settled. */
-  hold(drained: () => void): void {
-    this.#isHolding = true
-    this.#drained = drained
+  /** Stops the numbering of frames, and calls `onDrained` once when the primary is drained. */
+  pauseInput(onDrained: () => void): void {
+    this.#isInputPaused = true
+    this.#onDrained = onDrained
     this.check()
   }
 
-  /** The intake goes on. */
-  release(): void {
-    this.#isHolding = false
-    this.#drained = undefined
+  resumeInput(): void {
+    this.#isInputPaused = false
+    this.#onDrained = undefined
   }
 
-  /** Something was answered, delivered, noticed or acknowledged. */
+  /** Call after every commit and acknowledgement. */
   check(): void {
-    if (this.#settled !== undefined && this.#isSettled) {
-      this.#settled()
-      this.#settled = undefined
+    if (this.#onSettled !== undefined && this.#isSettled) {
+      this.#onSettled()
+      this.#onSettled = undefined
     }
-    if (this.#drained !== undefined && this.#isDrained) {
-      const drained = this.#drained
-      this.#drained = undefined
-      drained()
+    if (this.#onDrained !== undefined && this.#isDrained) {
+      const onDrained = this.#onDrained
+      this.#onDrained = undefined
+      onDrained()
     }
   }
 
   get #isSettled(): boolean {
-    const { isShut, isAlone, isFull, isNoticed } = this.#held()
-    if (isShut) return true
-    if (isFull || !this.#queue.isEmpty || this.#delivery.count('pending') > 0) return false
-    return isAlone || isNoticed
+    const { isGateOpen, isSolo, isOutboxFull, areNoticesAcked } = this.#getState()
+    // Nothing is answered or delivered behind a closed gate, so waiting would not help.
+    if (!isGateOpen) return true
+    if (isOutboxFull || !this.#queue.isEmpty || this.#delivery.count('pending') > 0) return false
+    // The follower of a solo primary cannot take over, so it needs no notices.
+    return isSolo || areNoticesAcked
   }
 
   get #isDrained(): boolean {
-    if (!this.#queue.isAnswered || this.#delivery.count('pending') > 0) return false
-    const { isShut, isAlone, isFull, isNoticed, isAcknowledged } = this.#held()
-    return !isShut && !isAlone && !isFull && isNoticed && isAcknowledged
+    if (this.#queue.hasUncommitted || this.#delivery.count('pending') > 0) return false
+    const { isGateOpen, isSolo, isOutboxFull, areNoticesAcked, areFramesAcked } = this.#getState()
+    return isGateOpen && !isSolo && !isOutboxFull && areNoticesAcked && areFramesAcked
   }
 }
 
-/* MERGED digesting.ts:
- * When a primary takes a digest of its state for the mirror: every so many frames, and never so
- * often that it costs more than a hundredth of the loop's time.
- *
- * A digest blocks the loop, here and at the mirror, whose acknowledgements wait meanwhile: what
- * would take longer than a bound is not begun. One slow digest may have been a pause of the host or
- * a passing large state, so it is retried, at growing intervals, if the state seems small enough.
- *
- * A frame whose `process` has thrown may have left half of a change behind: the next digest is
- * taken as soon as time allows, without waiting for the count. Who never has a mirror pays nothing.
- */
+type DigestSource = Pick<
+  Replica<unknown>,
+  'frameNo' | 'faultAt' | 'digest' | 'digestMs' | 'markEqual'
+>
 
 /**
- * Longest that a digest may take, in milliseconds, beside a quarter of what the mirror may leave
- * unacknowledged: half of what is seen as a stall on a screen, a fifth of `hangAfterMs`.
+ * Decides when to send the follower a state digest (docs/PROTOCOL.md#16): every `digestEvery`
+ * frames, and after `process` has thrown, since that may have left a change half done.
+ *
+ * A digest blocks the event loop of both members and delays acknowledgements, so one that is
+ * expected to be too slow is not started. One slow digest may be due to a pause of the host or a
+ * briefly large state, so it is retried at growing intervals if the state seems small enough.
  */
-const longestMs = 100
-
-/** A digest that took so long is followed by this many times as long without one. */
-const restFactor = 99
-
-/** Estimated serialized bytes that a slow host digests in a millisecond. */
-const bytesPerMs = 40_000
-/** The wait after a slow or failed digest: doubled each time, up to the maximum. */
-const firstRetryMs = 10_000
-const maxRetryMs = 3_600_000
-
-export interface DigestOptions {
-  readonly clock: ClockPort
-  /** Frames from one digest to the next; 0: none is taken. */
-  readonly digestEvery: number
-  readonly ackTimeoutMs: number
-}
-
-/** What is digested: the parts of a `Replica` that this takes. */
-type Digested = Pick<Replica<unknown>, 'frameNo' | 'faultAt' | 'digest' | 'digestMs' | 'markEqual'>
-
 export class DigestScheduler {
   /** The estimated size of the state, once it has been measured. */
   stateBytes: number = Number.POSITIVE_INFINITY
-  #error: string | undefined
-  #retryMs = firstRetryMs
-  readonly #replica: Digested
+  readonly #replica: DigestSource
   readonly #clock: ClockPort
-  readonly #every: number
-  readonly #longestMs: number
-  #frameNo = 0
-  #restUntil: Instant = instant(0)
+  readonly #digestEvery: number
+  readonly #maxMs: number
+  #comparedAt = 0
+  #pausedUntil: Instant = instant(0)
+  #retryMs = minDigestRetryMs
+  #error: string | undefined
 
-  constructor(replica: Digested, { clock, digestEvery, ackTimeoutMs }: DigestOptions) {
+  constructor(
+    replica: DigestSource,
+    options: Pick<ServerOptions<unknown>, 'clock' | 'digestEvery' | 'ackTimeoutMs'>,
+  ) {
     this.#replica = replica
-    this.#clock = clock
-    this.#every = digestEvery
-    this.#longestMs = Math.min(longestMs, ackTimeoutMs / 4)
+    this.#clock = options.clock
+    this.#digestEvery = options.digestEvery
+    this.#maxMs = Math.min(maxDigestMs, options.ackTimeoutMs / 4)
   }
 
-  /** The last frame whose digest was told, or as of which a mirror was given all. */
-  get frameNo(): number {
-    return this.#frameNo
+  /** The last frame for which the follower was sent a digest or a snapshot. */
+  get comparedAt(): number {
+    return this.#comparedAt
   }
 
   /** Why states are not being compared although `digestEvery` asks for it. */
   get failure(): string | undefined {
     const { digestMs } = this.#replica
-    if (this.#every === 0 || digestMs <= this.#longestMs) return this.#error
-    return `a digest takes ${Math.ceil(digestMs)} ms, above the limit of ${this.#longestMs} ms`
+    if (this.#digestEvery === 0 || digestMs <= this.#maxMs) return this.#error
+    return `a digest takes ${Math.ceil(digestMs)} ms, above the limit of ${this.#maxMs} ms`
   }
 
-  /** A mirror follows from `frameNo` on, where both states were equal. */
+  /** A new stream starts after `frameNo`, where both states are equal. */
   begin(frameNo: number): void {
-    if (this.#retryMs > firstRetryMs) this.#restUntil = instant(0)
-    this.#frameNo = frameNo
+    if (this.#retryMs > minDigestRetryMs) this.#pausedUntil = instant(0)
+    this.#comparedAt = frameNo
   }
 
   /**
-   * The next frame is processed, in a batch that began at `batchAt`: its digest is told through
-   * `feed`, if one is due. A rest may last to the end of a batch; no frame has to read the clock.
+   * Sends the digest of the frame just processed, if one is due. The pause is checked against the
+   * start of the batch, which saves a clock read per frame.
    */
-  processed(
+  afterFrame(
     outbound: Pick<OutboundStream, 'digest' | 'epoch'> | undefined,
-    batchAt: Instant,
+    batchStartedAt: Instant,
   ): void {
     const { frameNo, faultAt, digestMs } = this.#replica
-    if (outbound === undefined || this.#every === 0) return
-    if (frameNo - this.#frameNo < this.#every && faultAt <= this.#frameNo) return
-    if (batchAt < this.#restUntil) return
-    const expectedMs = Math.min(digestMs / 2, this.stateBytes / bytesPerMs)
-    if (expectedMs > this.#longestMs) return
-    const begun = this.#clock.now()
+    if (outbound === undefined || this.#digestEvery === 0) return
+    if (frameNo - this.#comparedAt < this.#digestEvery && faultAt <= this.#comparedAt) return
+    if (batchStartedAt < this.#pausedUntil) return
+    const expectedMs = Math.min(digestMs / 2, this.stateBytes / digestBytesPerMs)
+    if (expectedMs > this.#maxMs) return
+    const startedAt = this.#clock.now()
     try {
       outbound.digest(frameNo, this.#replica.digest())
-      // The mirror finds out whether that is so; if it is not, its own mark stays another one.
+      // Safe before the comparison: a follower whose digest differs does not set the same mark.
       this.#replica.markEqual(outbound.epoch)
-      this.#frameNo = frameNo
+      this.#comparedAt = frameNo
       this.#error = undefined
     } catch (error) {
       this.#error = reasonOf(error)
     }
-    const ended = this.#clock.now()
-    this.#replica.digestMs = elapsed(begun, ended)
+    const endedAt = this.#clock.now()
+    this.#replica.digestMs = elapsed(startedAt, endedAt)
     const hasFailed = this.failure !== undefined
-    this.#restUntil = instant(ended + (hasFailed ? this.#retryMs : restFactor * (ended - begun)))
-    this.#retryMs = hasFailed ? Math.min(maxRetryMs, 2 * this.#retryMs) : firstRetryMs
+    const pauseMs = hasFailed ? this.#retryMs : digestPauseFactor * (endedAt - startedAt)
+    this.#pausedUntil = instant(endedAt + pauseMs)
+    this.#retryMs = hasFailed ? Math.min(maxDigestRetryMs, 2 * this.#retryMs) : minDigestRetryMs
   }
 }

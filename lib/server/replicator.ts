@@ -1,25 +1,23 @@
 /**
- * The primary's end of the link: loads on request, resumption, pairing, inputs that the other
- * forwards.
+ * The primary's end of the data link. It answers the follower's requests for a state transfer or a
+ * resumption, and accepts the inputs that the follower forwards.
  *
- * One mirror at a time. What it holds is known by its acknowledgements alone; what follows from
- * that is the rules' to decide. A state that cannot be cloned is refused with its reason, never
- * half sent.
+ * It sets up the `OutboundStream` through which `Primary` then replicates every frame. There is one
+ * follower at a time, and the core decides whether a request is granted. If the state cannot be
+ * serialized, the request is refused with the reason before any of the snapshot is sent.
  */
 
 import { asPairError, InputError, type PairError } from '../api/errors.js'
 import type { RegionProgress } from '../api/status.js'
-import type { ClockPort } from '../ports/clock.js'
-import type { SnapshotPort } from '../ports/outbox.js'
 import type { PeerLink } from '../ports/peer.js'
 import type { RegionPort } from '../ports/region.js'
-import type { ReplicatorPort, ServerEvents } from '../ports/server.js'
+import type { ReplicatorPort, ServerEvents, ServerOptions } from '../ports/server.js'
 import type { Epoch, Incarnation } from '../util/branded.js'
-import { chunkBytes } from '../wire/limits.js'
+import { chunkBytes, packetLimit } from '../wire/limits.js'
 import { type Message, writeMessage } from '../wire/message.js'
 import { PacketWriter } from '../wire/packet.js'
-import { sayingOf, type VersionComparison } from './mixed-version.js'
-import type { Delivery } from './output/delivery.js'
+import type { ServerContext } from './context.js'
+import { saidMessages, type VersionComparison } from './mixed-version.js'
 import { FrameDigests } from './output/frame-digests.js'
 import type { Primary } from './primary.js'
 import type { Replica } from './replica/replica.js'
@@ -28,50 +26,37 @@ import { sealSnapshot } from './replica/state-store.js'
 import { OutboundStream, type StreamStart } from './replication/outbound.js'
 import { PageSender, TransferAttempts } from './replication/snapshot-send.js'
 
-export interface ReplicatorOptions {
-  readonly soloLog: SoloLog
-  readonly versions: VersionComparison
-  readonly clock: ClockPort
-  readonly inFlight: number
-  readonly snapshot: SnapshotPort
-  /** Where a shared state lies. */
-  readonly region: RegionPort | undefined
-  /** Longest packet body that the other side takes. */
-  readonly packetBytes: number
-}
+const postponedReason = 'not at the moment'
 
 export class Replicator<State> implements ReplicatorPort {
-  readonly #replica: Replica<State>
-  readonly #primary: Primary<State>
-  readonly #delivery: Delivery
-  readonly #options: ReplicatorOptions
+  readonly #options: ServerOptions<State>
   readonly #events: ServerEvents
+  readonly #replica: Replica<State>
+  readonly #soloLog: SoloLog
+  readonly #versions: VersionComparison
+  readonly #primary: Primary<State>
+  readonly #maxPacketBytes: number
   readonly #writer: PacketWriter
   #link: PeerLink | undefined
-  /** The newest question for a load that is not answered yet. */
-  #ask: number | undefined
-  /** From which frame on the mirror would go on; set while a question of this link is decided. */
+  /** The latest transfer request on this link, until it is answered. */
+  #requestNo: number | undefined
+  /** The last frame that the standby holds, according to its resume request on this link. */
   #resumeFrom: number | undefined
-  /** Of a shared state, on their way before the load. */
+  /** Set while the pages of a shared state are being sent, ahead of the snapshot. */
   #pages: PageSender | undefined
   #attempts: TransferAttempts
 
-  constructor(
-    parts: {
-      readonly replica: Replica<State>
-      readonly primary: Primary<State>
-      readonly delivery: Delivery
-    },
-    options: ReplicatorOptions,
-    events: ServerEvents,
-  ) {
-    this.#replica = parts.replica
-    this.#primary = parts.primary
-    this.#delivery = parts.delivery
+  constructor(context: ServerContext<State>, primary: Primary<State>) {
+    const { options } = context
     this.#options = options
-    this.#events = events
+    this.#events = context.events
+    this.#replica = context.replica
+    this.#soloLog = context.soloLog
+    this.#versions = context.versions
+    this.#primary = primary
     this.#attempts = new TransferAttempts(options.clock)
-    this.#writer = new PacketWriter(options.packetBytes)
+    this.#maxPacketBytes = packetLimit(options.limits.inputBytes)
+    this.#writer = new PacketWriter(this.#maxPacketBytes)
   }
 
   /** Why the last transfer over this link failed, until one succeeds. */
@@ -84,155 +69,237 @@ export class Replicator<State> implements ReplicatorPort {
     return this.#attempts.failureCount > 1 && !this.#primary.outbound && !this.#pages
   }
 
+  /** Undefined unless the pages of a shared state are being sent. */
+  get pageProgress(): RegionProgress | undefined {
+    return this.#pages?.progress
+  }
+
+  // The link
+
   attach(link: PeerLink): void {
     this.#link = link
   }
 
   detach(): void {
     this.#link = undefined
-    this.#ask = undefined
+    this.#requestNo = undefined
     this.#resumeFrom = undefined
-    this.endPages()
+    this.stopSendingPages()
     this.#primary.outbound?.detach()
-    this.#forgetAttempts()
+    this.#resetAttempts()
   }
 
-  #forgetAttempts(): void {
-    this.#attempts = new TransferAttempts(this.#options.clock)
-    this.#primary.throttle.reset()
+  /** Sends one message outside the stream. Does nothing without a link. */
+  send(message: Message): void {
+    if (this.#link === undefined) return
+    writeMessage(this.#writer, message)
+    this.#link.write(this.#writer.take())
   }
 
-  /** The peer cannot use the snapshot that answered `ask`. */
-  rejected(ask: number, reason: string): void {
-    const { outbound } = this.#primary
-    if (outbound?.ask !== ask || !outbound.isCatchingUp || this.#delivery.isBoundByNotices) return
-    this.#attempts.failed(reason)
-    this.#primary.dropStream()
-    this.#primary.schedule()
-  }
-
-  drained(): void {
-    this.#primary.outbound?.drained()
-  }
-
-  sendLoad(to: Incarnation): void {
-    const link = this.#link
-    const ask = this.#ask
-    const { epoch } = this.#primary
-    if (link?.hello.incarnation !== to || epoch === undefined || ask === undefined) return
-    const { region } = this.#options
-    this.endPages()
-    this.#ask = undefined
-    const obstacle = this.#options.versions.obstacle
-    if (obstacle) return this.#objectTo(ask, obstacle)
-    if (region !== undefined) return this.#sendPages(region, link, ask)
-    const { frameNo } = this.#replica
-    if (this.#attempts.isResting(frameNo)) return this.#refuse(ask, 'not at the moment')
-    const image = this.#image(epoch, ask)
-    if (image !== undefined) this.#begin(this.#openStream(to, { ask, epoch, frameNo }), link, image)
-  }
-
-  /**
-   * The pages of a shared state first. The load is of the moment at which the last of them are
-   * taken; it begins when they have arrived.
-   */
-  #sendPages(region: RegionPort, link: PeerLink, ask: number): void {
-    const to = link.hello.incarnation
-    let load: { readonly outbound: OutboundStream; readonly image: Uint8Array } | undefined
-    this.send({ type: 'begin-pages', ask })
-    if (!this.#options.versions.isObserved) this.#primary.throttle.beginPages(this.#replica.frameNo)
-    this.#pages = new PageSender(region, link, ask, {
-      blocking: (run) => this.#replica.blocking(run),
-      taken: () => {
-        const { epoch } = this.#primary
-        const image = epoch && this.#image(epoch, ask)
-        if (!image) return this.endPages()
-        this.#replica.markEqual(epoch)
-        const { frameNo } = this.#replica
-        load = { outbound: this.#openStream(to, { ask, epoch, frameNo }), image }
-      },
-      arrived: (digest) => {
-        this.endPages()
-        // Given up meanwhile, it has been said so.
-        if (load === undefined || load.outbound !== this.#primary.outbound) return
-        this.#begin(load.outbound, link, sealSnapshot(load.image, digest))
-      },
-      outrun: () => this.#primary.throttle.pagesOutrun(this.#replica.frameNo),
-      failed: (reason) => {
-        this.#attempts.failed(reason)
-        this.endPages()
-        this.#refuse(ask, reason)
-        if (load !== undefined && load.outbound === this.#primary.outbound)
-          this.#primary.dropStream()
-      },
-    })
-  }
-
-  /** From the next frame on, all goes to `to` too. */
-  #openStream(to: Incarnation, basis: StreamStart): OutboundStream {
-    const { ledger } = this.#replica
-    const outbound = new OutboundStream(to, basis, this.#options.packetBytes, {
-      said: (done) => sayingOf(ledger, { ...this.#options, ...basis }, done),
-      // Whoever never rules is not in sync, and nothing waits for it.
-      near: () => {
-        this.#forgetAttempts()
-        if (!this.#options.versions.isObserved) this.#events.near(to)
-      },
-      covered: () => this.#events.covered(to),
-    })
-    const { differences } = this.#options.versions
-    ledger.words = differences === undefined ? undefined : new FrameDigests(basis.frameNo)
-    this.#delivery.noticeAll()
-    this.#primary.replicateTo(outbound)
-    return outbound
-  }
-
-  #begin(outbound: OutboundStream, link: PeerLink, image: Uint8Array): void {
-    const { history } = this.#replica
-    const { snapshot, versions } = this.#options
-    if (!versions.isObserved)
-      this.#primary.throttle.beginSnapshot(outbound, this.#attempts.snapshotMs)
-    try {
-      outbound.begin(link, { history, imageBytes: image.length }, snapshot.cut(image, chunkBytes))
-    } catch (error) {
-      this.#primary.dropStream()
-      this.#objectTo(outbound.ask, asPairError(error, 'ERR_HOTPAIR_LOAD'))
+  /** Returns undefined if the message is not one for a primary. */
+  onMessage(message: Message, from: Incarnation): true | undefined {
+    switch (message.type) {
+      case 'ask-load':
+        this.#requestNo = message.ask
+        this.#events.transferRequested(from, message.highest)
+        return true
+      case 'ask-resume':
+        this.#resumeFrom = message.frameNo
+        this.#events.resumeRequested(from, message.epoch, message.history)
+        return true
+      case 'forward':
+        this.#onForward(message)
+        return true
+      default:
+        return undefined
     }
   }
 
-  /** How far the pages of a shared state are; undefined: none are on their way. */
-  get progress(): RegionProgress | undefined {
-    return this.#pages?.progress
+  /** Accepts an input that only the follower received. Its frame serves as the answer. */
+  #onForward({ source, seq, data }: Extract<Message, { type: 'forward' }>): void {
+    if (!this.#primary.isActive) return
+    const reject = (error: Error) => {
+      // Only a gap needs action from the sender. Otherwise the follower keeps its copy and retries.
+      if (!(error instanceof InputError) || error.expectedSeq === undefined) return
+      const { code, expectedSeq } = error
+      this.send({ type: 'refuse-forward', source, seq, code, expected: expectedSeq })
+    }
+    const answer = { resolve: () => {}, reject }
+    this.#primary.receive({ data: new Uint8Array(data), source, seq, answer })
   }
 
-  /** No page of a shared state is sent any more. */
-  endPages(): void {
+  // State transfer (docs/PROTOCOL.md#4)
+
+  sendLoad(to: Incarnation): void {
+    const link = this.#link
+    const requestNo = this.#requestNo
+    const { epoch } = this.#primary
+    if (link?.hello.incarnation !== to || epoch === undefined || requestNo === undefined) return
+    const { region } = this.#options
+    this.stopSendingPages()
+    this.#requestNo = undefined
+    const { migrationError } = this.#versions
+    if (migrationError) return this.#failTransfer(requestNo, migrationError)
+    if (region !== undefined) return this.#sendPages(region, link, requestNo)
+    const { frameNo } = this.#replica
+    if (this.#attempts.isBackingOff(frameNo)) return this.#refuse(requestNo, postponedReason)
+    const snapshot = this.#takeSnapshot(epoch, requestNo)
+    if (snapshot === undefined) return
+    this.#sendSnapshot(this.#openStream(to, { requestNo, epoch, frameNo }), link, snapshot)
+  }
+
+  postponeLoad(): void {
+    if (this.#requestNo !== undefined) this.#refuse(this.#requestNo, postponedReason)
+    this.#requestNo = undefined
+  }
+
+  /**
+   * Transfers a shared state (docs/PROTOCOL.md#19). The snapshot is taken together with the last
+   * pages, and sent once the follower has confirmed them.
+   */
+  #sendPages(region: RegionPort, link: PeerLink, requestNo: number): void {
+    const to = link.hello.incarnation
+    const primary = this.#primary
+    let pending: { readonly outbound: OutboundStream; readonly snapshot: Uint8Array } | undefined
+    this.send({ type: 'begin-pages', ask: requestNo })
+    if (!this.#versions.isPeerObserver) primary.throttle.beginPages(this.#replica.frameNo)
+    this.#pages = new PageSender(region, link, requestNo, {
+      blocking: (run) => this.#replica.blocking(run),
+      captured: () => {
+        const { epoch } = primary
+        const snapshot = epoch && this.#takeSnapshot(epoch, requestNo)
+        if (!snapshot) return this.stopSendingPages()
+        this.#replica.markEqual(epoch)
+        const { frameNo } = this.#replica
+        pending = { outbound: this.#openStream(to, { requestNo, epoch, frameNo }), snapshot }
+      },
+      confirmed: (digest) => {
+        this.stopSendingPages()
+        // If the stream was dropped meanwhile, the follower has already been informed.
+        if (pending === undefined || pending.outbound !== primary.outbound) return
+        this.#sendSnapshot(pending.outbound, link, sealSnapshot(pending.snapshot, digest))
+      },
+      outrun: () => primary.throttle.pagesOutrun(this.#replica.frameNo),
+      failed: (reason) => {
+        this.#attempts.failed(reason)
+        this.stopSendingPages()
+        this.#refuse(requestNo, reason)
+        if (pending !== undefined && pending.outbound === primary.outbound) primary.dropStream()
+      },
+    })
+  }
+
+  stopSendingPages(): void {
     this.#pages?.cancel()
     this.#pages = undefined
     this.#primary.throttle.endPages()
   }
 
-  /**
-   * Goes on with a mirror that holds all up to `basis.frameNo`: it handed its rule over, and needs
-   * no load. Without a link to it, it will ask to resume.
-   */
-  takeOn(mirror: Incarnation, basis: StreamStart): void {
-    const outbound = this.#openStream(mirror, basis)
-    const link = this.#link
-    if (link?.hello.incarnation === mirror) outbound.resume(link, basis.frameNo)
+  /** If the state cannot be serialized, refuses the request and returns undefined. */
+  #takeSnapshot(epoch: Epoch, requestNo: number): Uint8Array | undefined {
+    try {
+      const { clock } = this.#options
+      const { ledger, frameNo } = this.#replica
+      // Timers run on pair time, which must advance even when there are no frames.
+      this.#replica.clock.stamp(clock.now(), clock.wall())
+      const maxVersion = this.#link?.hello.protocol === 1 ? 5 : 6
+      const snapshot = this.#attempts.measure(frameNo, () =>
+        this.#replica.snapshot(epoch, (channel) => ledger.pending(channel), maxVersion),
+      )
+      // The digest accounts for about half of that time.
+      this.#replica.digestMs = this.#attempts.snapshotMs / 2
+      return snapshot
+    } catch (error) {
+      this.#failTransfer(requestNo, asPairError(error, 'ERR_HOTPAIR_STATE'))
+      return undefined
+    }
   }
 
-  postponeLoad(): void {
-    if (this.#ask !== undefined) this.#refuse(this.#ask, 'not at the moment')
-    this.#ask = undefined
+  #sendSnapshot(outbound: OutboundStream, link: PeerLink, snapshot: Uint8Array): void {
+    const { history } = this.#replica
+    if (!this.#versions.isPeerObserver) {
+      this.#primary.throttle.beginSnapshot(outbound, this.#attempts.snapshotMs)
+    }
+    try {
+      const chunks = this.#options.snapshot.cut(snapshot, chunkBytes)
+      outbound.begin(link, { history, snapshotBytes: snapshot.length }, chunks)
+    } catch (error) {
+      this.#primary.dropStream()
+      this.#failTransfer(outbound.requestNo, asPairError(error, 'ERR_HOTPAIR_LOAD'))
+    }
+  }
+
+  /** The follower cannot use the snapshot that answered its request. */
+  onTransferRejected(requestNo: number, reason: string): void {
+    const { outbound, isSolo } = this.#primary
+    if (outbound?.requestNo !== requestNo || !outbound.isCatchingUp || !isSolo) return
+    this.#attempts.failed(reason)
+    this.#primary.dropStream()
+    this.#primary.schedule()
+  }
+
+  /** Abandons the transfer to a follower that catches up too slowly. */
+  onOverflow(): void {
+    const reason = 'the inputs behind the snapshot exceeded limits.unacknowledgedBytes'
+    this.#attempts.failed(reason)
+    this.#primary.throttle.overflowed()
+    this.#endStream(reason)
+  }
+
+  #failTransfer(requestNo: number, error: PairError): void {
+    this.#attempts.failed(error.message)
+    this.#events.fault(error)
+    this.#refuse(requestNo, error.message)
+  }
+
+  #refuse(requestNo: number, reason: string): void {
+    this.send({ type: 'refuse-load', ask: requestNo, reason })
+  }
+
+  #resetAttempts(): void {
+    this.#attempts = new TransferAttempts(this.#options.clock)
+    this.#primary.throttle.reset()
+  }
+
+  // The stream
+
+  /** Starts replicating all frames after `start.frameNo`. They queue until it is given a link. */
+  #openStream(to: Incarnation, start: StreamStart): OutboundStream {
+    const { ledger } = this.#replica
+    const stream = { epoch: start.epoch, inFlight: this.#options.inFlight }
+    const outbound = new OutboundStream(to, start, this.#maxPacketBytes, {
+      saidMessages: (processed) => saidMessages(ledger, stream, processed),
+      nearlyCaughtUp: () => {
+        this.#resetAttempts()
+        // An observer is never paired, so nothing waits for it.
+        if (!this.#versions.isPeerObserver) this.#events.nearlyCaughtUp(to)
+      },
+      caughtUp: () => this.#events.caughtUp(to),
+    })
+    const isMixed = this.#versions.differences !== undefined
+    ledger.words = isMixed ? new FrameDigests(start.frameNo) : undefined
+    this.#primary.delivery.noticeAll()
+    this.#primary.replicateTo(outbound)
+    return outbound
+  }
+
+  /**
+   * Replicates to the former primary after a switchover, which needs no snapshot. If the link is
+   * down, it will ask to resume over the next one.
+   */
+  replicateToFormerPrimary(to: Incarnation, start: StreamStart): void {
+    const outbound = this.#openStream(to, start)
+    const link = this.#link
+    if (link?.hello.incarnation === to) outbound.resume(link, start.frameNo)
   }
 
   resumeStream(to: Incarnation): void {
     const { outbound } = this.#primary
     const from = this.#resumeFrom
-    if (outbound?.standby !== to || this.#link === undefined || from === undefined) return
-    // Whoever was held up asks for each link that came meanwhile, all on the last: one answer does.
-    if (outbound.goesOver(this.#link)) return
+    if (outbound?.follower !== to || this.#link === undefined || from === undefined) return
+    // A standby that was stalled sends one request for each link that came up meanwhile, all over
+    // the last one. One answer is enough.
+    if (outbound.usesLink(this.#link)) return
     if (!outbound.resume(this.#link, from)) this.refuseResume()
   }
 
@@ -240,120 +307,34 @@ export class Replicator<State> implements ReplicatorPort {
     this.send({ type: 'refuse-resume' })
   }
 
-  dropStream(): void {
-    this.#endStream('this load and what follows it have ended: ask again')
-  }
-
   hold(): void {
-    this.#primary.hold()
+    this.#primary.beginPairing()
   }
 
   release(): void {
-    this.#primary.release()
+    this.#primary.cancelPairing()
   }
 
   sendInSync(epoch: Epoch): void {
-    this.#options.soloLog.cover()
+    this.#soloLog.cover()
     this.#primary.outbound?.sendInSync(epoch)
   }
 
-  /** A mirror that loads takes the tail too slowly: its load is given up. */
-  overflow(): void {
-    const reason = 'the inputs behind the snapshot exceeded limits.unacknowledgedBytes'
-    this.#attempts.failed(reason)
-    this.#primary.throttle.overflowed()
-    this.#endStream(reason)
+  dropStream(): void {
+    this.#endStream('the replication stream has ended: request a new one')
   }
 
-  /** False when the message does not fit; undefined when it is not for a primary. */
-  onMessage(message: Message, from: Incarnation): boolean | undefined {
-    switch (message.type) {
-      case 'ask-load':
-        this.#ask = message.ask
-        this.#events.loadAsked(from, message.highest)
-        return true
-      case 'ask-resume':
-        this.#resumeFrom = message.frameNo
-        this.#events.resumeAsked(from, message.epoch, message.history)
-        return true
-      case 'forward':
-        takeForwarded(this.#primary, message, (refusal) => this.send(refusal))
-        return true
-      default:
-        return undefined
-    }
-  }
-
-  #image(epoch: Epoch, ask: number): Uint8Array | undefined {
-    try {
-      const { clock } = this.#options
-      const { ledger, frameNo } = this.#replica
-      // Timers count by pair time: it goes on where no frame does.
-      this.#replica.clock.stamp(clock.now(), clock.wall())
-      const maxVersion = this.#link?.hello.protocol === 1 ? 5 : 6
-      const image = this.#attempts.measure(frameNo, () =>
-        this.#replica.snapshot(epoch, (channel) => ledger.pending(channel), maxVersion),
-      )
-      // About half of it went into the digest.
-      this.#replica.digestMs = this.#attempts.snapshotMs / 2
-      return image
-    } catch (error) {
-      this.#objectTo(ask, asPairError(error, 'ERR_HOTPAIR_STATE'))
-      return undefined
-    }
-  }
-
-  #objectTo(ask: number, fault: PairError): void {
-    this.#attempts.failed(fault.message)
-    this.#events.fault(fault)
-    this.#refuse(ask, fault.message)
-  }
-
-  #refuse(ask: number, reason: string): void {
-    this.send({ type: 'refuse-load', ask, reason })
-  }
-
-  /** A mirror that is left without a word would wait for frames for ever. */
+  /** Informs the follower, which would otherwise wait for frames forever. */
   #endStream(reason: string): void {
     const { outbound } = this.#primary
-    const ask = this.#pages?.ask
-    this.endPages()
+    const pagesRequestNo = this.#pages?.requestNo
+    this.stopSendingPages()
     if (outbound === undefined) {
-      if (ask !== undefined) this.#refuse(ask, reason)
+      if (pagesRequestNo !== undefined) this.#refuse(pagesRequestNo, reason)
       return
     }
-    const isLinked = this.#link?.hello.incarnation === outbound.standby
-    if (isLinked) this.send({ type: 'refuse-load', ask: outbound.ask, reason })
+    const isConnected = this.#link?.hello.incarnation === outbound.follower
+    if (isConnected) this.#refuse(outbound.requestNo, reason)
     this.#primary.dropStream()
   }
-
-  /** Says one thing to the other member, if there is a link. */
-  send(message: Message): void {
-    if (this.#link === undefined) return
-    writeMessage(this.#writer, message)
-    this.#link.write(this.#writer.take())
-  }
-}
-
-/* MERGED forwarded.ts:
- * Inputs that only the other member was given, and has forwarded to this primary.
- */
-
-type Forwarded = Extract<Message, { type: 'forward' }>
-
-/** `refuse`: answers the other member, which keeps its copy until it hears of it. */
-export function takeForwarded<State>(
-  primary: Primary<State>,
-  { source, seq, data }: Forwarded,
-  refuse: (message: Message) => void,
-): void {
-  if (!primary.isActive) return
-  const reject = (error: Error) => {
-    // Only a gap is the sender's to mend; for anything else the other member keeps its copy.
-    if (!(error instanceof InputError) || error.expectedSeq === undefined) return
-    const { code, expectedSeq: expected } = error
-    refuse({ type: 'refuse-forward', source, seq, code, expected })
-  }
-  const answer = { resolve: () => {}, reject }
-  primary.take({ data: new Uint8Array(data), source, seq, answer })
 }

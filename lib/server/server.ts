@@ -1,26 +1,35 @@
 /**
- * The server of one member: it does what the rules decide, and reports what they need to know.
+ * The data path of one member. An input passes through four stages, each with its own folder:
  *
- * Two duties exclude each other, ruling (with `feeding` as its end of the link) and following, over
- * one replica. This class joins them and hands packets to the right one. It decides nothing about
- * roles: every method of the ports is the effect of that name.
+ * ```
+ *            input/            replication/        replica/          output/
+ * primary    queue, number ->  send frames     ->  process       ->  deliver once acknowledged
+ *                                 |     ^
+ *                          frames v     | acknowledgements
+ * standby    buffer copies     receive frames  ->  process       ->  keep until reported as sent
+ * ```
+ *
+ * `Primary` (with `Replicator` as its end of the link) drives the upper row and `Standby` the lower
+ * one. At most one of them is active, and both work on the same `Replica`. `Takeover` and
+ * `Switchover` move a member between the rows.
+ *
+ * `Server` builds these parts and routes inputs and messages to them. It decides no roles: it
+ * reports events to the core and applies the core's effects (`ports/server.ts` describes both).
  */
 
 import { ClosedError, InputError, PairError } from '../api/errors.js'
 import type { SkippedFrame } from '../api/events.js'
 import type { Causes } from '../api/problems.js'
-import type { MixedStatus, RegionProgress, ServerCounts, SharedStatus } from '../api/status.js'
-import type { ClockPort, Timer } from '../ports/clock.js'
+import type { MixedStatus, ServerCounts, SharedStatus } from '../api/status.js'
+import type { HistoryStart } from '../core/effect.js'
+import type { Timer } from '../ports/clock.js'
 import type { PeerLink } from '../ports/peer.js'
-import type { RegionPort } from '../ports/region.js'
 import type { ServerEvents, ServerOptions, ServerPort } from '../ports/server.js'
 import { type Epoch, type Incarnation, millis } from '../util/branded.js'
-import { packetLimit } from '../wire/limits.js'
 import type { Message } from '../wire/message.js'
 import { readMessage } from '../wire/read-message.js'
-import { type Input, InputQueue } from './input/queue.js'
+import type { Input } from './input/queue.js'
 import { VersionComparison } from './mixed-version.js'
-import type { Delivery } from './output/delivery.js'
 import { Primary } from './primary.js'
 import { Replica } from './replica/replica.js'
 import { SoloLog } from './replica/solo-log.js'
@@ -30,7 +39,7 @@ import { Standby } from './standby.js'
 import { Switchover } from './switchover.js'
 import { Takeover } from './takeover.js'
 
-/** Hosts with any time synchronization are far closer than this. */
+/** Pair time is reported as off beyond this. Hosts with any time synchronization are far closer. */
 const maxClockOffsetMs = 5_000
 
 export class Server<State> implements ServerPort {
@@ -38,234 +47,59 @@ export class Server<State> implements ServerPort {
   readonly standby: Standby<State>
   readonly switchover: Switchover<State>
   readonly takeover: Takeover<State>
+  /** The problems that the peer has reported over the current link. */
+  peerCauses: Causes = {}
   readonly #options: ServerOptions<State>
   readonly #events: ServerEvents
-  readonly #clock: ClockPort
   readonly #replica: Replica<State>
-  readonly #queue: InputQueue
-  readonly #delivery: Delivery
-  readonly #primary: Primary<State>
-  #link: PeerLink | undefined
-  /** What the peer has reported over the present link. */
-  peerCauses: Causes = {}
-  /** What this member has reported over it, as JSON. */
-  #sharedCauses = '{}'
-  #isClosed = false
-  #isOver = false
-  readonly #waits: TimeoutMonitor
   readonly #soloLog: SoloLog
   readonly #versions: VersionComparison
+  readonly #primary: Primary<State>
+  #link: PeerLink | undefined
+  /** The problems that this member has reported over the current link, as JSON. */
+  #sentCauses = '{}'
+  #timeoutCheck: Timer | undefined
+  #isInputStopped = false
+  /** Once set, the outbox and the region must not be accessed. */
+  #isClosed = false
 
   constructor(options: ServerOptions<State>, events: ServerEvents) {
-    const { limits, clock, app, outbox, loop } = options
+    const { app, limits, outbox, loop, journal } = options
+    const stateStore = createStateStore(app, options.region, options.digestOf)
+    const replica = new Replica(app, outbox, limits, loop, events, stateStore, journal)
+    const soloLog = new SoloLog(limits.orphanBytes)
+    const versions = new VersionComparison(options.settings ?? {})
     this.#options = options
     this.#events = events
-    this.#clock = clock
-    const holding = createStateStore(app, options.region, options.digestOf)
-    this.#replica = new Replica(app, outbox, limits, loop, events, holding, options.journal)
-    this.#queue = new InputQueue(limits.queueBytes)
-    const alone = new SoloLog(limits.orphanBytes)
-    this.#soloLog = alone
-    const { snapshot, region, windowMs, inFlight } = options
-    const packetBytes = packetLimit(limits.inputBytes)
-    this.#primary = new Primary(this.#replica, this.#queue, {
-      ...options,
-      ...limits,
-      soloLog: alone,
-      delivery: {
-        pair: options.pair,
-        deliver: (output, context) => app.deliver(output, context),
-        clock,
-        inFlight,
-        timeoutMs: options.deliverTimeoutMs,
-        wasReceived: (...asked) => (app.wasReceived ? app.wasReceived(...asked) : false),
-        askTimeoutMs: options.askReceiverTimeoutMs,
-        isGateOpen: options.isGateOpen,
-        marks: options.marks,
-        onFault: (error, channel, frameNo) => events.fault(error, frameNo, channel),
-        onStuck: (hasDelivered) => events.stuck(hasDelivered),
-      },
-      onOverflow: () => this.replicator.overflow(),
-    })
-    this.#delivery = this.#primary.delivery
-    const parts = { replica: this.#replica, primary: this.#primary, delivery: this.#delivery }
-    this.#versions = new VersionComparison(options.settings ?? {})
-    const own = { soloLog: alone, clock, versions: this.#versions }
-    const link = { ...own, inFlight, snapshot, region, packetBytes }
-    this.replicator = new Replicator(parts, link, events)
-    this.standby = new Standby(this.#replica, { ...limits, ...link, windowMs }, events)
-    const { replicator, standby } = this
-    this.switchover = new Switchover({ ...parts, replicator, standby }, limits.channels, events)
-    const takeoverParts = {
-      ...parts,
-      standby,
-      becomePrimary: (epoch: Epoch) => this.#becomePrimary(epoch),
-    }
-    this.takeover = new Takeover(takeoverParts, options, events)
-    this.#waits = new TimeoutMonitor({
-      ...options,
-      forwardOverdue: () => this.standby.forwardOverdue(),
-      waitingSince: () => this.#primary.outbound?.waitingSince,
-      ackTimeout: () => events.ackTimeout(),
-    })
+    this.#replica = replica
+    this.#soloLog = soloLog
+    this.#versions = versions
+
+    const context = { options, events, replica, soloLog, versions }
+    this.#primary = new Primary(context, () => this.replicator.onOverflow())
+    this.replicator = new Replicator(context, this.#primary)
+    this.standby = new Standby(context)
+    this.switchover = new Switchover(context, this.#primary, this.replicator, this.standby)
+    this.takeover = new Takeover(context, this.#primary, this.standby)
+
+    this.#scheduleTimeoutCheck()
   }
 
-  /** The state and its frame, once there is one. */
-  get held(): { readonly state: State; readonly frameNo: number } | undefined {
-    const { held } = this.#replica
-    // Of a region that was given back nothing is left to read.
-    if (this.#isOver && this.#options.region) return undefined
-    return held && { state: held.state, frameNo: this.#replica.frameNo }
-  }
+  // Inputs and the data link
 
-  /** Of a shared state; undefined: it is a plain one. */
-  get shared(): SharedStatus | undefined {
-    const { region } = this.#options
-    return region && sharedStatus(region, this.replicator.progress, this.standby.progress)
-  }
-
-  /** The newest frames of this history that a takeover has left out. */
-  get skipped(): readonly SkippedFrame[] {
-    return this.#replica.skipped
-  }
-
-  /** The other member never rules. */
-  get isObserved(): boolean {
-    return this.#versions.isObserved
-  }
-
-  get isActive(): boolean {
-    return this.#primary.isActive
-  }
-
-  /** While the other member runs other versions. */
-  get mixed(): MixedStatus | undefined {
-    const versions = this.#versions.differences
-    const compared = this.#primary.isActive ? undefined : this.standby.divergence.compared
-    return versions && { versions, compared }
-  }
-
-  /** The problems that replication has found. */
-  get causes(): Causes {
-    const { isActive, outbound, digests: digesting } = this.#primary
-    const transfer = (isActive ? this.replicator : this.standby).transferFailure
-    const digest = isActive ? outbound && digesting.failure : this.standby.divergence.failure
-    const offset = isActive
-      ? this.#replica.clock.offsetFrom(this.#clock.now(), this.#clock.wall())
-      : 0
-    const distance = `${Math.round(Math.abs(offset) / 1_000)} s ${offset > 0 ? 'ahead of' : 'behind'}`
-    return {
-      'transfer-failing': transfer && `the state transfer failed: ${transfer}`,
-      'comparison-stopped': digest && `state comparison has stopped: ${digest}`,
-      'clock-offset':
-        Math.abs(offset) > maxClockOffsetMs ? `ctx.now is ${distance} the wall clock` : undefined,
-    }
-  }
-
-  /** Sends all problems of this member to the peer, if they have changed. */
-  shareProblems(causes: Causes): void {
-    const json = JSON.stringify(causes)
-    if (json === this.#sharedCauses || (this.#link?.hello.protocol ?? 0) < 2) return
-    this.#sharedCauses = json
-    this.replicator.send({ type: 'problems', causes })
-  }
-
-  stateMeasured(estimatedBytes: number): void {
-    this.#primary.digests.stateBytes = estimatedBytes
-  }
-
-  get counts(): ServerCounts {
-    return countsOf({
-      replica: this.#replica,
-      queue: this.#queue,
-      delivery: this.#delivery,
-      primary: this.#primary,
-      standby: this.standby,
-      now: this.#clock.now(),
-      isOver: this.#isOver,
-    })
-  }
-
-  /** One input of the application: see `Member.receive`. */
+  /** Takes one input from the application; see `Member.receive`. */
   receive(input: Input): void {
-    if (this.#isClosed) return input.answer.reject(new ClosedError())
-    if (this.#primary.isActive) return this.#primary.take(input)
+    if (this.#isInputStopped) return input.answer.reject(new ClosedError())
+    if (this.#primary.isActive) return this.#primary.receive(input)
     if (input.source !== undefined) return this.standby.take(input, input.source)
     const text =
-      'this member does not rule: give the input a (source, seq), or give it to the primary'
+      'this member is not the primary; send the input to the primary, or pass { source, seq } so that it can be forwarded'
     input.answer.reject(new InputError('ERR_HOTPAIR_NOT_PRIMARY', text))
-  }
-
-  stopIntake(): void {
-    this.#isClosed = true
-    this.#primary.holdTimers()
-    refuse(this.standby.drainHeld(), new ClosedError())
-  }
-
-  begin(...[{ history, epoch, over, skip }]: Parameters<ServerPort['begin']>): void {
-    if (over === 'nothing') this.#replica.init(history)
-    else this.takeover.beginAnew(history, skip)
-    this.#becomePrimary(epoch)
-  }
-
-  goSolo(epoch: Epoch): void {
-    this.#primary.beginEpoch(epoch)
-    this.#primary.commit()
-  }
-
-  openGate(): void {
-    this.#delivery.open()
-    this.#primary.commit()
-    this.#primary.schedule()
-  }
-
-  closeGate(): void {
-    this.#delivery.shut()
-  }
-
-  /** Inputs with an identity are held again, others are refused. */
-  demote(): void {
-    const error = new InputError(
-      'ERR_HOTPAIR_DEMOTED',
-      'this member lost its role before the input was held by both; it may still have been taken: send it again with the same (source, seq)',
-    )
-    this.replicator.endPages()
-    for (const input of this.#primary.end()) {
-      if (input.source === undefined || this.#isClosed) input.answer.reject(error)
-      else this.standby.holdAgain(input, input.source)
-    }
-  }
-
-  /** Reports what this member holds, which has just stopped ruling beside another one. */
-  weigh(): void {
-    const { inputs: alone, from } = this.#soloLog
-    this.#events.weighed({ alone, from, whole: this.#replica.epochHistory.frames })
-  }
-
-  /** Resolves when all that was taken in has left and the standby knows it, or after `limitMs`. */
-  settle(limitMs: number): Promise<void> {
-    return this.#primary.drain.settle(this.#clock, millis(limitMs))
-  }
-
-  /** Reads out what the lost primary had sent; then the link is down. */
-  async readOut(limitMs: number): Promise<void> {
-    await this.#link?.readOut(limitMs)
-  }
-
-  takeOver(...asked: Parameters<ServerPort['takeOver']>): void {
-    this.takeover.takeOver(...asked)
-  }
-
-  /** Whoever is forced to go on from here leaves that frame out, and processes those behind it. */
-  halt(frameNo: number): void {
-    this.standby.finish({ before: frameNo })
-    const text = `the former primary hung or crashed inside frame ${frameNo}; as onSuspect 'halt' has it, this member has stopped before that frame and waits for an operator, who may force it to go on without that one`
-    this.#events.fault(new PairError('ERR_HOTPAIR_SUSPECT', text), frameNo)
   }
 
   linkUp(link: PeerLink): void {
     this.#link = link
-    this.#versions.meet(link)
+    this.#versions.setPeer(link.hello)
     this.replicator.attach(link)
     this.standby.attach(link)
   }
@@ -273,39 +107,29 @@ export class Server<State> implements ServerPort {
   linkDown(): void {
     this.#link = undefined
     this.peerCauses = {}
-    this.#sharedCauses = '{}'
+    this.#sentCauses = '{}'
     this.standby.detach()
     this.replicator.detach()
   }
 
+  /** The link's socket accepts writes again. */
   drained(): void {
-    this.replicator.drained()
+    this.#primary.outbound?.onWritable()
   }
 
-  /** Throws ERR_HOTPAIR_PEER_PROTOCOL for what the protocol does not allow. */
+  /** Handles one packet from the peer. Throws `ERR_HOTPAIR_PEER_PROTOCOL` if it is invalid. */
   packet(link: PeerLink, body: Uint8Array): void {
     if (link !== this.#link) return
     const message = readMessage(body)
     if (message !== undefined && this.#onMessage(message, link.hello.incarnation)) return
-    const what = message === undefined ? `a packet of type ${body[0]}` : `a message ${message.type}`
-    throw new PairError('ERR_HOTPAIR_PEER_PROTOCOL', `${what} does not fit here`)
+    const text =
+      message === undefined
+        ? `the peer sent a malformed or unknown packet of type ${body[0]}`
+        : `the peer sent an unexpected ${message.type} message`
+    throw new PairError('ERR_HOTPAIR_PEER_PROTOCOL', text)
   }
 
-  close(): void {
-    this.stopIntake()
-    this.#waits.end()
-    refuse(this.#primary.end(), new ClosedError())
-    this.replicator.endPages()
-    this.standby.close()
-    this.#isOver = true
-    this.#options.outbox.close()
-  }
-
-  /** Gives the region back, which takes up to a second: when the last word has left. */
-  release(): void {
-    this.#options.region?.close()
-  }
-
+  /** Returns false for a protocol violation. */
   #onMessage(message: Message, from: Incarnation): boolean {
     const events = this.#events
     switch (message.type) {
@@ -315,8 +139,8 @@ export class Server<State> implements ServerPort {
         events.resumeRefused(from)
         return true
       case 'refuse-load':
-        if (this.isActive) this.replicator.rejected(message.ask, message.reason)
-        else if (this.standby.isNewest(message.ask)) events.loadFailed()
+        if (this.isActive) this.replicator.onTransferRejected(message.ask, message.reason)
+        else if (this.standby.isLatestRequest(message.ask)) events.transferFailed()
         return true
       case 'problems':
         this.peerCauses = message.causes
@@ -325,126 +149,218 @@ export class Server<State> implements ServerPort {
         events.inSyncReceived(message.incarnation, from, message.epoch)
         return true
       case 'numbers':
-        this.switchover.numbered(message)
+        this.switchover.onNumbers(message)
         return true
       case 'hand-over':
-        this.switchover.handedOver(message, from)
+        this.switchover.onHandOver(message, from)
         return true
       default:
         return this.replicator.onMessage(message, from) ?? this.standby.onMessage(message)
     }
   }
 
-  #becomePrimary(epoch: Epoch): void {
-    this.#primary.beginEpoch(epoch)
-    this.#primary.keep()
-    for (const input of this.standby.drainHeld()) this.#primary.take(input)
-    this.#primary.commit()
-  }
-}
-
-function refuse(inputs: readonly Input[], error: Error): void {
-  for (const { answer } of inputs) answer.reject(error)
-}
-
-/* MERGED waits.ts:
- * Looks after what waits, four times in the shorter of two times: inputs that are held too long are
- * forwarded, and a mirror that is silent for too long is reported.
- */
-
-export interface TimeoutMonitorOptions {
-  readonly clock: ClockPort
-  readonly windowMs: number
-  readonly ackTimeoutMs: number
-  readonly forwardOverdue: () => void
-  /** Since when the mirror has acknowledged nothing though something waits. */
-  readonly waitingSince: () => number | undefined
-  readonly ackTimeout: () => void
-}
-
-export class TimeoutMonitor {
-  readonly #options: TimeoutMonitorOptions
-  #timer: Timer | undefined
-
-  constructor(options: TimeoutMonitorOptions) {
-    this.#options = options
-    this.#watch()
-  }
-
-  end(): void {
-    this.#timer?.clear()
-  }
-
-  #watch(): void {
+  /** Periodically forwards overdue inputs and reports a follower that has stopped acknowledging. */
+  #scheduleTimeoutCheck(): void {
     const { clock, windowMs, ackTimeoutMs } = this.#options
-    const period = Math.min(windowMs, ackTimeoutMs) / 4
-    const due = clock.now() + period
-    this.#timer = clock.setTimer(millis(period), () => {
-      this.#options.forwardOverdue()
+    const periodMs = Math.min(windowMs, ackTimeoutMs) / 4
+    const dueAt = clock.now() + periodMs
+    this.#timeoutCheck = clock.setTimer(millis(periodMs), () => {
+      this.standby.forwardOverdue()
       const now = clock.now()
-      const waiting = this.#options.waitingSince()
-      const isOverdue = waiting !== undefined && now - waiting > ackTimeoutMs
-      // Who slept has acknowledgements lying in its buffers: they are read before anybody is
-      // blamed.
-      if (isOverdue && now - due < period) this.#options.ackTimeout()
-      this.#watch()
+      const waitingSince = this.#primary.outbound?.waitingSince
+      const isOverdue = waitingSince !== undefined && now - waitingSince > ackTimeoutMs
+      // If this timer fired late, acknowledgements may be unread in the socket buffer. Skip the
+      // timeout check this round.
+      if (isOverdue && now - dueAt < periodMs) this.#events.ackTimeout()
+      this.#scheduleTimeoutCheck()
     })
   }
-}
 
-/* MERGED counts.ts:
- * What a server counts, for people.
- */
+  // Effects of the core, documented in `ServerPort`
 
-export interface Counted<State> {
-  readonly replica: Replica<State>
-  readonly queue: InputQueue
-  readonly delivery: Delivery
-  readonly primary: Primary<State>
-  readonly standby: Standby<State>
-  /** On the clock of `waitingSince`. */
-  readonly now: number
-  /** The outbox is closed, and must not be asked. */
-  readonly isOver: boolean
-}
+  begin(start: HistoryStart): void {
+    this.takeover.beginHistory(start)
+  }
 
-export function countsOf<State>(parts: Counted<State>): ServerCounts {
-  const { replica, queue, delivery, primary, standby, now, isOver } = parts
-  const { outbound, isActive } = primary
-  const { ledger } = replica
-  return {
-    frameNo: replica.frameNo,
-    whole: replica.epochHistory.frames + standby.waiting.length,
-    committed: isActive ? primary.committed : standby.acked,
-    unacknowledged: outbound?.unacknowledgedCount ?? 0,
-    unacknowledgedMs: now - (outbound?.waitingSince ?? now),
-    lag: standby.waiting.length,
-    lagMs: standby.waiting.spanMs,
-    comparedAt: isActive ? primary.comparedAt : standby.divergence.equalAt,
-    waiting: queue.waitingCount,
-    waitingBytes: queue.waitingBytes,
-    unacknowledgedBytes: outbound?.unacknowledgedBytes ?? 0,
-    heldBytes: standby.heldBytes,
-    outboxBytes: isOver ? 0 : ledger.bytes,
-    pending: delivery.count('pending'),
-    begun: delivery.count('begun'),
-    unsent: ledger.channels.pendingCount,
-    suppressed: ledger.suppressedCount,
-    repeated: delivery.repeatCount,
+  takeOver(...args: Parameters<ServerPort['takeOver']>): void {
+    this.takeover.takeOver(...args)
+  }
+
+  goSolo(epoch: Epoch): void {
+    this.#primary.beginEpoch(epoch, 'solo')
+    this.#primary.commit()
+  }
+
+  openGate(): void {
+    this.#primary.delivery.open()
+    this.#primary.commit()
+    this.#primary.schedule()
+  }
+
+  closeGate(): void {
+    this.#primary.delivery.shut()
+  }
+
+  demote(): void {
+    const error = new InputError(
+      'ERR_HOTPAIR_DEMOTED',
+      'this member stopped being primary before the input was replicated; it may have been accepted, so send it again with the same { source, seq }',
+    )
+    this.replicator.stopSendingPages()
+    for (const input of this.#primary.end()) {
+      if (input.source === undefined || this.#isInputStopped) input.answer.reject(error)
+      else this.standby.bufferInput(input, input.source)
+    }
+  }
+
+  /** The suspect frame and later ones stay buffered, so that `force()` can continue from them. */
+  halt(frameNo: number): void {
+    this.standby.finish({ before: frameNo })
+    const text = `the former primary hung or crashed in frame ${frameNo}; this member has stopped before that frame because onSuspect is 'halt'; force it to become primary to continue without the frame`
+    this.#events.fault(new PairError('ERR_HOTPAIR_SUSPECT', text), frameNo)
+  }
+
+  weigh(): void {
+    this.#events.workCounted({
+      alone: this.#soloLog.inputs,
+      from: this.#soloLog.from,
+      whole: this.#replica.epochHistory.frames,
+    })
+  }
+
+  async readOut(timeoutMs: number): Promise<void> {
+    await this.#link?.readOut(timeoutMs)
+  }
+
+  stopIntake(): void {
+    this.#isInputStopped = true
+    this.#primary.stopTimers()
+    rejectAll(this.standby.takeBufferedInputs(), new ClosedError())
+  }
+
+  settle(timeoutMs: number): Promise<void> {
+    return this.#primary.drain.settle(this.#options.clock, millis(timeoutMs))
+  }
+
+  // Shutdown
+
+  close(): void {
+    this.stopIntake()
+    this.#timeoutCheck?.clear()
+    rejectAll(this.#primary.end(), new ClosedError())
+    this.replicator.stopSendingPages()
+    this.standby.close()
+    this.#isClosed = true
+    this.#options.outbox.close()
+  }
+
+  /** Frees the region. That takes up to a second, so call it after the last heartbeat has left. */
+  release(): void {
+    this.#options.region?.close()
+  }
+
+  // Status
+
+  /** Whether this member is doing the work of a primary. */
+  get isActive(): boolean {
+    return this.#primary.isActive
+  }
+
+  /** Whether the peer is an observer, which never becomes primary. */
+  get isObserved(): boolean {
+    return this.#versions.isPeerObserver
+  }
+
+  /** The application's state and the last frame processed; undefined while the member is empty. */
+  get held(): { readonly state: State; readonly frameNo: number } | undefined {
+    const current = this.#replica.held
+    if (this.#isClosed && this.#options.region) return undefined
+    return current && { state: current.state, frameNo: this.#replica.frameNo }
+  }
+
+  /** The most recent frames of this history that a takeover has skipped. */
+  get skipped(): readonly SkippedFrame[] {
+    return this.#replica.skipped
+  }
+
+  /** Undefined unless the state is a shared one. */
+  get shared(): SharedStatus | undefined {
+    const { region } = this.#options
+    if (region === undefined) return undefined
+    const sending = this.replicator.pageProgress
+    const receiving = this.standby.pageProgress
+    const { way, refusal } = region
+    const incoming = receiving && ({ direction: 'in', ...receiving } as const)
+    const load = sending ? ({ direction: 'out', ...sending } as const) : incoming
+    return { bytes: region.buffer.byteLength, way, refusal, load }
+  }
+
+  /** Undefined unless the peer runs different versions. */
+  get mixed(): MixedStatus | undefined {
+    const versions = this.#versions.differences
+    const compared = this.isActive ? undefined : this.standby.divergence.mixedOutputs?.compared
+    return versions && { versions, compared }
+  }
+
+  get counts(): ServerCounts {
+    const now = this.#options.clock.now()
+    const replica = this.#replica
+    const primary = this.#primary
+    const { standby } = this
+    const { ledger } = replica
+    const { isActive, queue, outbound, delivery } = primary
+    return {
+      frameNo: replica.frameNo,
+      whole: replica.epochHistory.frames + standby.backlog.length,
+      committed: isActive ? primary.committed : standby.acked,
+      unacknowledged: outbound?.unacknowledgedCount ?? 0,
+      unacknowledgedMs: now - (outbound?.waitingSince ?? now),
+      lag: standby.backlog.length,
+      lagMs: standby.backlog.spanMs,
+      comparedAt: isActive ? primary.digests.comparedAt : standby.divergence.equalAt,
+      waiting: queue.waitingCount,
+      waitingBytes: queue.waitingBytes,
+      unacknowledgedBytes: outbound?.unacknowledgedBytes ?? 0,
+      heldBytes: standby.bufferedInputBytes,
+      outboxBytes: this.#isClosed ? 0 : ledger.bytes,
+      pending: delivery.count('pending'),
+      begun: delivery.count('begun'),
+      unsent: ledger.channels.pendingCount,
+      suppressed: ledger.suppressedCount,
+      repeated: delivery.repeatCount,
+    }
+  }
+
+  /** The problems that replication has found. */
+  get causes(): Causes {
+    const { clock } = this.#options
+    const { isActive, outbound, digests } = this.#primary
+    const transfer = (isActive ? this.replicator : this.standby).transferFailure
+    const digest = isActive ? outbound && digests.failure : this.standby.divergence.failure
+    const offsetMs = isActive ? this.#replica.clock.offsetFrom(clock.now(), clock.wall()) : 0
+    const seconds = Math.round(Math.abs(offsetMs) / 1_000)
+    const offset = `ctx.now is ${seconds} s ${offsetMs > 0 ? 'ahead of' : 'behind'} the wall clock`
+    return {
+      'transfer-failing': transfer && `the state transfer failed: ${transfer}`,
+      'comparison-stopped': digest && `state comparison has stopped: ${digest}`,
+      'clock-offset': Math.abs(offsetMs) > maxClockOffsetMs ? offset : undefined,
+    }
+  }
+
+  /** Sends all problems of this member to the peer, if they have changed. */
+  shareProblems(causes: Causes): void {
+    const json = JSON.stringify(causes)
+    if (json === this.#sentCauses || (this.#link?.hello.protocol ?? 0) < 2) return
+    this.#sentCauses = json
+    this.replicator.send({ type: 'problems', causes })
+  }
+
+  /** Takes a new estimate of the state's size, from which the cost of a digest is predicted. */
+  stateMeasured(estimatedBytes: number): void {
+    this.#primary.digests.stateBytes = estimatedBytes
   }
 }
 
-/* MERGED shared-status.ts:
- * What a server says about its shared state, for people. Types and one function.
- */
-
-export function sharedStatus(
-  region: RegionPort,
-  out: RegionProgress | undefined,
-  into: RegionProgress | undefined,
-): SharedStatus {
-  const { way, refusal } = region
-  const coming = into && ({ direction: 'in', ...into } as const)
-  const load = out ? ({ direction: 'out', ...out } as const) : coming
-  return { bytes: region.buffer.byteLength, way, refusal, load }
+function rejectAll(inputs: readonly Input[], error: Error): void {
+  for (const { answer } of inputs) answer.reject(error)
 }

@@ -1,20 +1,18 @@
 /**
- * The duties of a member that does not rule: follow the primary's stream over the replica, and hold
- * inputs.
+ * The follower's side of the data path, for a standby or a loading member. It applies the primary's
+ * stream (`InboundStream`) to the replica and delivers nothing: outputs stay in the outbox until
+ * the primary reports them as sent.
  *
- * It holds what it is given until the twin is announced, forwards what the primary never announces,
- * and hands everything over when this member rules. What a frame or notice reveals (divergence, a
- * full outbox) is reported; what follows from it is decided by the rules.
+ * Inputs given to this member are buffered until their frames arrive, and forwarded if they do not.
+ * Divergence or a full outbox is only reported here; the core decides what follows.
  */
 
 import { PairError, reasonOf } from '../api/errors.js'
-import type { Compared, RegionProgress } from '../api/status.js'
+import type { RegionProgress } from '../api/status.js'
 import type { OutOfStep } from '../core/event.js'
 import type { ClockPort } from '../ports/clock.js'
-import type { SnapshotPort } from '../ports/outbox.js'
 import type { PeerLink } from '../ports/peer.js'
-import type { RegionPort } from '../ports/region.js'
-import type { ServerEvents, StandbyPort } from '../ports/server.js'
+import type { ServerEvents, ServerOptions, StandbyPort } from '../ports/server.js'
 import {
   type Epoch,
   elapsed,
@@ -23,95 +21,93 @@ import {
   type Instant,
   instant,
 } from '../util/branded.js'
+import { packetLimit } from '../wire/limits.js'
 import type { Message } from '../wire/message.js'
+import type { ServerContext } from './context.js'
 import { turnMs } from './input/flow-control.js'
 import type { Input } from './input/queue.js'
 import { refusal, StandbyBuffer } from './input/standby-buffer.js'
-import { Hearing, ownTimer, type VersionComparison } from './mixed-version.js'
+import { MixedOutputTracker, ownTimer, type VersionComparison } from './mixed-version.js'
 import type { LoggedFrame } from './replica/frame-log.js'
 import type { Replica } from './replica/replica.js'
 import { replaceState, type SoloLog } from './replica/solo-log.js'
-import {
-  type InboundHandlers,
-  type InboundLimits,
-  InboundStream,
-  type Report,
-} from './replication/inbound.js'
-import { Arriving, type LoadHeader } from './replication/snapshot-install.js'
+import { type InboundHandlers, InboundStream, type OutputReport } from './replication/inbound.js'
+import { PageReceiver, type SnapshotHeader } from './replication/snapshot-install.js'
 
-/** Held inputs that are forwarded at once: what a link takes in some milliseconds. */
-const forwardBytes = 1_048_576
+/** Bytes of inputs forwarded at once: what a link carries in a few milliseconds. */
+const maxForwardBytes = 1_048_576
 
-export interface StandbyOptions extends InboundLimits {
-  readonly soloLog: SoloLog
-  readonly versions: VersionComparison
-  readonly clock: ClockPort
-  readonly snapshot: SnapshotPort
-  readonly region: RegionPort | undefined
-  readonly queueBytes: number
-  readonly windowMs: number
-}
+/** Frames between clock reads, as long as that many take less than a quarter of a turn. */
+const framesPerClockRead = 16
+
+const divergenceAdvice =
+  'the standby will resynchronize. Look for a clock, randomness or I/O in process().'
 
 export class Standby<State> implements StandbyPort {
   /** Why the last transfer over this link failed, until one succeeds. */
   transferFailure: string | undefined
-  readonly #replica: Replica<State>
-  readonly #options: StandbyOptions
+  readonly divergence: DivergenceCheck<State>
+  readonly #options: ServerOptions<State>
   readonly #events: ServerEvents
-  readonly #held: StandbyBuffer
+  readonly #replica: Replica<State>
+  readonly #soloLog: SoloLog
+  readonly #versions: VersionComparison
+  readonly #inputs: StandbyBuffer
   readonly #inbound: InboundStream
+  /** Undefined unless the state is a shared one. */
+  readonly #pages: PageReceiver<State> | undefined
+  readonly #turnBudget: TurnBudget
   #link: PeerLink | undefined
-  /** The table of sources speaks of the pair: a load is in place, or was until step was lost. */
-  #isInstalled = false
+  /** Whether the deduplication table is the pair's, and so may be used to answer duplicates. */
+  #isDedupCurrent = false
   #isClosed = false
-  readonly #turn: Turn
-  /** When the frames of this run of code arrived: read once, with the first of them. */
+  /** When the first frame since the last turn arrived. The others share this clock read. */
   #arrivedAt: Instant | undefined
-  readonly #comparing: DivergenceCheck<State>
-  /** Of a shared state. */
-  readonly #arriving: Arriving<State> | undefined
 
-  constructor(replica: Replica<State>, options: StandbyOptions, events: ServerEvents) {
-    this.#replica = replica
+  constructor(context: ServerContext<State>) {
+    const { options, replica } = context
+    const { clock, limits, region, snapshot } = options
     this.#options = options
-    this.#events = events
-    this.#turn = new Turn(options.clock)
-    this.#held = new StandbyBuffer(options.queueBytes)
-    this.#comparing = new DivergenceCheck(replica, options, events)
-    const { region, snapshot } = options
-    this.#arriving = region && new Arriving(region, replica, (error) => this.#loadFailed(error))
-    const parts = { snapshot, pages: this.#arriving?.pages }
-    this.#inbound = new InboundStream(parts, options, this.#handlers())
+    this.#events = context.events
+    this.#replica = replica
+    this.#soloLog = context.soloLog
+    this.#versions = context.versions
+    this.#turnBudget = new TurnBudget(clock)
+    this.#inputs = new StandbyBuffer(limits.queueBytes)
+    this.divergence = new DivergenceCheck(context)
+    this.#pages = region && new PageReceiver(region, replica, (error) => this.#onPagesFailed(error))
+    this.#inbound = new InboundStream(
+      { snapshot, pages: this.#pages },
+      { ...limits, packetBytes: packetLimit(limits.inputBytes) },
+      this.#streamHandlers(),
+    )
   }
 
-  /** The reign that this member follows. */
+  /** The epoch that this member follows, if any. */
   get epoch(): Epoch | undefined {
     return this.#inbound.epoch
   }
 
-  /** Last frame that this member has acknowledged. */
+  /** The last frame that this member has acknowledged. */
   get acked(): number {
     return this.#inbound.acked
   }
 
-  /** What was found out about the primary, and by which rules it is followed. */
-  get divergence(): Findings {
-    return this.#comparing
+  /** The frames that are received but not processed. */
+  get backlog(): InboundStream['backlog'] {
+    return this.#inbound.backlog
   }
 
-  /** Frames held and not processed. */
-  get waiting(): InboundStream['waiting'] {
-    return this.#inbound.waiting
+  /** Undefined unless the pages of a shared state are being received. */
+  get pageProgress(): RegionProgress | undefined {
+    return this.#pages?.progress
   }
 
-  /** How far the pages of a load are; undefined: none are on their way. */
-  get progress(): RegionProgress | undefined {
-    return this.#arriving?.pages.progress
+  get bufferedInputBytes(): number {
+    return this.#inputs.bytes
   }
 
-  get heldBytes(): number {
-    return this.#held.bytes
-  }
+  // The link
 
   attach(link: PeerLink): void {
     this.#link = link
@@ -124,102 +120,11 @@ export class Standby<State> implements StandbyPort {
     this.#inbound.detach()
   }
 
-  /** An input of the application, which has an identity. */
-  take(input: Input, source: string): void {
-    const verdict = this.#isInstalled
-      ? this.#replica.sources.classify(source, input.seq)
-      : undefined
-    if (verdict?.type === 'known') {
-      const frameNo = verdict.isNewest ? verdict.frameNo : undefined
-      const epoch = this.#inbound.epoch ?? epochOf(0)
-      this.#replica.sources.checkDuplicate(source, input.seq, input.data)
-      return input.answer.resolve({ frameNo, epoch, duplicate: true })
-    }
-    this.#held.hold(input, source, this.#options.clock.now())
-  }
-
-  /** Holds what a primary that was demoted had not answered. */
-  holdAgain(input: Input, source: string): void {
-    this.#held.hold(input, source, this.#options.clock.now())
-  }
-
-  /** Everything that is held, in order of arrival: it is the caller's now. */
-  drainHeld(): readonly Input[] {
-    return this.#held.drain()
-  }
-
-  /** Gives the primary what it has not announced within a window. */
-  forwardOverdue(): void {
-    // What was forwarded before has to leave first.
-    if (this.#link?.bufferedBytes !== 0) return
-    this.#forward(instant(this.#options.clock.now() - this.#options.windowMs))
-  }
-
-  /** Gives the primary at once what is held. */
-  forwardHeld(): void {
-    this.#forward(this.#options.clock.now())
-  }
-
-  /** Follows from `frameNo` on, which this member holds because it ruled until then. */
-  followOn(epoch: Epoch, frameNo: number): number {
-    this.#isInstalled = true
-    this.#options.soloLog.cover()
-    this.#replica.beginEpoch(epoch)
-    this.#comparing.begin()
-    this.#inbound.followOn(epoch, frameNo)
-    return this.#inbound.newestAsk
-  }
-
-  /** Processes all up to `frameNo` of the reign `former` at once; false when it cannot. */
-  catchUp(former: Epoch, frameNo: number): boolean {
-    return this.#inbound.epoch === former && this.#inbound.catchUp(frameNo)
-  }
-
-  askLoad(highest: Epoch): void {
-    this.#isInstalled = false
-    this.#inbound.askLoad(highest)
-  }
-
-  /** Whether `ask` is the load that this member waits for or follows. */
-  isNewest(ask: number): boolean {
-    return ask === this.#inbound.newestAsk
-  }
-
-  dropLoad(): void {
-    this.#inbound.dropLoad()
-  }
-
-  askResume(epoch: Epoch, history: HistoryId): void {
-    this.#inbound.askResume(epoch, history)
-  }
-
-  stopAcknowledging(): void {
-    this.#inbound.stopAcknowledging()
-  }
-
-  /**
-   * Processes all that is held, applies the notices that wait, and ends following; `skip` is left
-   * out. Those from `before` on stay held.
-   */
-  finish({ skip, before }: { readonly skip?: number; readonly before?: number } = {}): void {
-    const { ledger } = this.#replica
-    this.#isInstalled = false
-    const { frames, reports } = this.#inbound.drain(before)
-    for (const frame of frames) {
-      if (frame.frameNo === skip) this.#replica.skip(this.#comparing.own(frame))
-      else this.#replica.apply(this.#comparing.own(frame))
-      // What was sent makes room for what comes.
-      if (ledger.isBatchLarge) this.#comparing.settle(reports)
-    }
-    this.#comparing.settle(reports)
-    this.#replica.sources.takeBack(this.#replica.frameNo)
-  }
-
-  /** False when the message does not fit. */
+  /** Returns false for a protocol violation. */
   onMessage(message: Message): boolean {
     if (message.type !== 'refuse-forward') return this.#inbound.onMessage(message)
     const { source, seq, code, expected } = message
-    this.#held.refused(source, seq, refusal(code, expected))
+    this.#inputs.reject(source, seq, refusal(code, expected))
     return true
   }
 
@@ -228,269 +133,336 @@ export class Standby<State> implements StandbyPort {
     this.#inbound.close()
   }
 
-  #handlers(): InboundHandlers {
+  // Inputs (docs/PROTOCOL.md#12)
+
+  /** Answers an identified input at once if the pair has it already, and buffers it otherwise. */
+  take(input: Input, source: string): void {
+    const { sources } = this.#replica
+    const match = this.#isDedupCurrent ? sources.classify(source, input.seq) : undefined
+    if (match?.type === 'known') {
+      const frameNo = match.isNewest ? match.frameNo : undefined
+      const epoch = this.#inbound.epoch ?? epochOf(0)
+      sources.checkDuplicate(source, input.seq, input.data)
+      return input.answer.resolve({ frameNo, epoch, duplicate: true })
+    }
+    this.#inputs.add(input, source, this.#options.clock.now())
+  }
+
+  /** Buffers an input that this member left unanswered when it stopped being primary. */
+  bufferInput(input: Input, source: string): void {
+    this.#inputs.add(input, source, this.#options.clock.now())
+  }
+
+  /** Removes all buffered inputs, in order of arrival. The caller must answer them. */
+  takeBufferedInputs(): readonly Input[] {
+    return this.#inputs.drain()
+  }
+
+  /** Forwards the inputs whose frames have not arrived within a window. */
+  forwardOverdue(): void {
+    // Let earlier writes leave first.
+    if (this.#link?.bufferedBytes !== 0) return
+    this.#forward(instant(this.#options.clock.now() - this.#options.windowMs))
+  }
+
+  /** Forwards buffered inputs without waiting for a window. */
+  forwardNow(): void {
+    this.#forward(this.#options.clock.now())
+  }
+
+  #forward(cutoff: Instant): void {
+    if (this.#inbound.epoch === undefined || this.#link === undefined) return
+    const now = this.#options.clock.now()
+    for (const { source, seq, data } of this.#inputs.overdue(cutoff, now, maxForwardBytes)) {
+      if (source !== undefined) this.#inbound.forward(source, seq, data)
+    }
+  }
+
+  // State transfer (docs/PROTOCOL.md#4)
+
+  askLoad(highest: Epoch): void {
+    this.#isDedupCurrent = false
+    this.#inbound.requestTransfer(highest)
+  }
+
+  isLatestRequest(requestNo: number): boolean {
+    return requestNo === this.#inbound.latestRequestNo
+  }
+
+  dropLoad(): void {
+    this.#inbound.reset()
+  }
+
+  /** Replaces the state. Throws, and changes nothing, if the snapshot cannot be used. */
+  #install(snapshot: Uint8Array, header: SnapshotHeader): void {
+    const { clock } = this.#options
+    const startedAt = clock.now()
+    const pages = this.#pages?.arrivalFor(header.requestNo)
+    const { peerAppVersion } = this.#versions
+    const restore = () => this.#replica.restore(snapshot, header, startedAt, pages, peerAppVersion)
+    const orphans = replaceState(this.#replica, this.#soloLog, restore)
+    if (orphans) this.#events.orphaned(orphans)
+    // The digest accounts for about a third of that time.
+    this.#replica.digestMs = elapsed(startedAt, clock.now()) / 3
+  }
+
+  #onInstalled({ epoch, history }: SnapshotHeader): void {
+    this.#isDedupCurrent = true
+    this.#pages?.resetFailures()
+    this.divergence.begin()
+    this.divergence.markEqual(epoch)
+    // Answer the buffered inputs that the snapshot already includes.
+    for (const { source, seq, frameNo } of this.#replica.sources.list()) {
+      this.#inputs.resolve(source, seq, frameNo, epoch)
+    }
+    for (const source of this.#inputs.sources()) {
+      const archived = this.#replica.sources.archive.get(source)
+      if (archived) this.#inputs.resolve(source, archived.seq, undefined, epoch)
+    }
+    this.transferFailure = undefined
+    this.#events.snapshotInstalled(epoch, history)
+  }
+
+  #onPagesFailed(error: PairError): void {
+    this.#inbound.reset()
+    this.#reportTransferFailure(error)
+  }
+
+  #reportTransferFailure(error: PairError): void {
+    this.transferFailure = error.message
+    this.#events.fault(error)
+    // A RangeError means that the state is too large or too deep.
+    const isLasting = error.cause instanceof RangeError || error.code === 'ERR_HOTPAIR_NO_MEMORY'
+    this.#events.transferFailed(isLasting)
+  }
+
+  // The stream
+
+  /** `frameReceived`, `process` and `isTurnOver` run once per frame. */
+  #streamHandlers(): InboundHandlers {
     const { clock } = this.#options
     return {
-      announced: (frame, epoch) => {
+      frameReceived: (frame, epoch) => {
         const { kind, source, seq, frameNo, stamp } = frame
         this.#arrivedAt ??= clock.now()
         this.#replica.clock.observe(stamp, this.#arrivedAt)
         if (kind === 'timer' || source === '') return
         this.#replica.sources.take(source, seq, frameNo, frame.data)
-        this.#held.announced(source, seq, frameNo, epoch)
+        this.#inputs.resolve(source, seq, frameNo, epoch)
       },
-      givenUp: (frames) => this.#replica.sources.giveUp(frames),
+      framesDiscarded: (frames) => this.#replica.sources.giveUp(frames),
       process: (frame, digest) => {
-        this.#replica.apply(this.#comparing.own(frame))
+        this.#replica.apply(this.divergence.toLocalFrame(frame))
+        // The application may have closed the member from `process`.
         if (this.#isClosed) return undefined
         const { ledger } = this.#replica
         if (ledger.isBatchLarge && !ledger.store()) return 'overflow'
         const { epoch } = this.#inbound
         if (digest === undefined || epoch === undefined) return undefined
-        return this.#comparing.state(frame.frameNo, digest, epoch)
+        return this.divergence.checkState(frame.frameNo, digest, epoch)
       },
-      flush: () => (this.#replica.ledger.store() ? this.#comparing.outputs() : 'overflow'),
-      reported: (report) => this.#comparing.reported(report),
-      install: (image, header) => {
-        const begun = clock.now()
-        const pages = this.#arriving?.pages.of(header.ask)
-        const { otherApp } = this.#options.versions
-        const restore = () => this.#replica.restore(image, header, begun, pages, otherApp)
-        const orphans = replaceState(this.#replica, this.#options.soloLog, restore)
-        if (orphans) this.#events.orphaned(orphans)
-        // About a third of it went into the digest.
-        this.#replica.digestMs = elapsed(begun, clock.now()) / 3
+      flushOutputs: () =>
+        this.#replica.ledger.store() ? this.divergence.checkOutputs() : 'overflow',
+      applyReport: (report) => this.divergence.applyReport(report),
+      install: (snapshot, header) => this.#install(snapshot, header),
+      installed: (header) => this.#onInstalled(header),
+      transferFailed: (error) => {
+        this.#pages?.countFailure()
+        this.#inbound.rejectTransfer(error.message)
+        this.#reportTransferFailure(error)
       },
-      installed: (header) => this.#installed(header),
-      loadFailed: (error) => {
-        this.#arriving?.failed()
-        this.#inbound.rejectLoad(error.message)
-        this.#report(error)
-      },
-      outOfStep: (reason) => this.#events.outOfStep(reason),
-      schedule: (later) => {
+      lostSync: (reason) => this.#events.lostSync(reason),
+      schedule: (afterIo) => {
         const turn = () => {
           this.#arrivedAt = undefined
-          this.#turn.begin()
+          this.#turnBudget.begin()
           this.#inbound.turn()
           this.#replica.sources.seal()
         }
-        if (later) clock.nextTurn(turn)
+        if (afterIo) clock.nextTurn(turn)
         else clock.defer(turn)
       },
-      isTurnOver: () => this.#turn.isOver(),
+      isTurnOver: () => this.#turnBudget.isSpent(),
     }
   }
 
-  #forward(before: Instant): void {
-    if (this.#inbound.epoch === undefined || this.#link === undefined) return
-    const now = this.#options.clock.now()
-    for (const { source, seq, data } of this.#held.overdue(before, now, forwardBytes)) {
-      if (source !== undefined) this.#inbound.forward(source, seq, data)
-    }
+  askResume(epoch: Epoch, history: HistoryId): void {
+    this.#inbound.requestResume(epoch, history)
   }
 
-  /** The pages of a load will not arrive. */
-  #loadFailed(error: PairError): void {
-    this.#inbound.dropLoad()
-    this.#report(error)
+  stopAcknowledging(): void {
+    this.#inbound.stopAcknowledging()
   }
 
-  #report(error: PairError): void {
-    this.transferFailure = error.message
-    this.#events.fault(error)
-    // A RangeError: the state is too large or too deep.
-    this.#events.loadFailed(
-      error.cause instanceof RangeError || error.code === 'ERR_HOTPAIR_NO_MEMORY',
-    )
+  // Changes of role
+
+  /**
+   * Follows `epoch` without a state transfer, because this member was primary up to `frameNo`.
+   * Returns the request number that identifies the new stream.
+   */
+  followFrom(epoch: Epoch, frameNo: number): number {
+    this.#isDedupCurrent = true
+    this.#soloLog.cover()
+    this.#replica.beginEpoch(epoch)
+    this.divergence.begin()
+    this.#inbound.followFrom(epoch, frameNo)
+    return this.#inbound.latestRequestNo
   }
 
-  #installed(header: LoadHeader): void {
-    this.#isInstalled = true
-    this.#arriving?.installed()
-    this.#comparing.begin()
-    this.#comparing.found(header.epoch)
-    for (const { source, seq, frameNo } of this.#replica.sources.list()) {
-      this.#held.announced(source, seq, frameNo, header.epoch)
+  /** Processes the whole backlog at once. Returns false unless it ends at `frameNo` of `epoch`. */
+  catchUp(epoch: Epoch, frameNo: number): boolean {
+    return this.#inbound.epoch === epoch && this.#inbound.catchUp(frameNo)
+  }
+
+  /**
+   * Stops following, processes the backlog and applies the pending notices. The frame `skip` is
+   * skipped, and frames from `before` on stay in the backlog.
+   */
+  finish({ skip, before }: { readonly skip?: number; readonly before?: number } = {}): void {
+    const { ledger } = this.#replica
+    this.#isDedupCurrent = false
+    const { frames, reports } = this.#inbound.drain(before)
+    for (const frame of frames) {
+      if (frame.frameNo === skip) this.#replica.skip(this.divergence.toLocalFrame(frame))
+      else this.#replica.apply(this.divergence.toLocalFrame(frame))
+      // Notices free the outbox space that later frames need.
+      if (ledger.isBatchLarge) this.#applyDueReports(reports)
     }
-    for (const source of this.#held.sources()) {
-      const archived = this.#replica.sources.archive.get(source)
-      if (archived) this.#held.announced(source, archived.seq, undefined, header.epoch)
-    }
-    this.transferFailure = undefined
-    this.#events.loadInstalled(header.epoch, header.history)
+    this.#applyDueReports(reports)
+    this.#replica.sources.takeBack(this.#replica.frameNo)
+  }
+
+  /** Stores new outputs, then removes and applies the reports whose frames are processed. */
+  #applyDueReports(reports: OutputReport[]): void {
+    const { ledger, frameNo } = this.#replica
+    ledger.store()
+    const firstLater = reports.findIndex(({ processed }) => processed > frameNo)
+    const due = reports.splice(0, firstLater < 0 ? reports.length : firstLater)
+    for (const report of due) this.divergence.applyReport(report)
   }
 }
 
-/* MERGED turn.ts:
- * The turn of a member that follows: how long it processes before the event loop gets its turn.
- *
- * Reading the clock costs as much as a small frame. So while frames are quick it is read for one of
- * many; a program that becomes slow has processed at most that many before it is noticed.
+/**
+ * Compares this member's state and outputs with the primary's, and reports a difference as a fault.
+ * Different versions are allowed to differ; `MixedOutputTracker` then interprets the reports.
  */
-
-/** Frames from one look at the clock to the next, while as many take less than a quarter turn. */
-const framesALook = 16
-
-export class Turn {
+class DivergenceCheck<State> {
+  /** Why the last digest could not be computed here. */
+  failure: string | undefined
+  readonly #replica: Replica<State>
   readonly #clock: ClockPort
-  #begunAt: Instant = instant(0)
-  #lookedAt: Instant = instant(0)
-  /** Frames before the next look. */
-  #unlooked = 0
+  readonly #versions: VersionComparison
+  readonly #events: ServerEvents
+  #equalAt = 0
+  #mixedOutputs: MixedOutputTracker | undefined
+
+  constructor({ replica, options, versions, events }: ServerContext<State>) {
+    this.#replica = replica
+    this.#clock = options.clock
+    this.#versions = versions
+    this.#events = events
+  }
+
+  /** The last frame after which a snapshot or a digest showed both states to be equal. */
+  get equalAt(): number {
+    return this.#equalAt
+  }
+
+  /** Undefined unless the primary that was followed last runs a different version. */
+  get mixedOutputs(): MixedOutputTracker | undefined {
+    return this.#mixedOutputs
+  }
+
+  /** A new stream starts after the last frame processed. */
+  begin(): void {
+    const { ledger, frameNo } = this.#replica
+    ledger.words = undefined
+    this.#mixedOutputs = this.#versions.differences && new MixedOutputTracker(ledger, frameNo)
+  }
+
+  /** Returns the primary's frame in the form that this member's version must process. */
+  toLocalFrame(frame: LoggedFrame): LoggedFrame {
+    return this.#mixedOutputs === undefined ? frame : ownTimer(frame, this.#replica.timers)
+  }
+
+  /** Records that both states are equal after the last frame processed. */
+  markEqual(epoch: Epoch): void {
+    this.failure = undefined
+    this.#equalAt = this.#replica.frameNo
+    this.#replica.markEqual(epoch)
+  }
+
+  /** Compares the state with the primary's digest for `frameNo`, the last frame processed. */
+  checkState(frameNo: number, expected: bigint, epoch: Epoch): OutOfStep | undefined {
+    if (this.#mixedOutputs !== undefined) return undefined
+    const startedAt = this.#clock.now()
+    let actual: bigint
+    try {
+      actual = this.#replica.digest()
+    } catch (error) {
+      this.failure = reasonOf(error)
+      return undefined
+    }
+    this.#replica.digestMs = elapsed(startedAt, this.#clock.now())
+    if (actual === expected) {
+      this.markEqual(epoch)
+      return undefined
+    }
+    const text = `the states of the members differ after frame ${frameNo} but were equal after ${this.#equalAt}; ${divergenceAdvice}`
+    this.#events.fault(new PairError('ERR_HOTPAIR_DIVERGED', text), frameNo)
+    return 'state'
+  }
+
+  /** Marks outputs as sent by the primary. All frames of the report must be processed. */
+  applyReport({ processed, notices, said }: OutputReport): OutOfStep | undefined {
+    if (this.#mixedOutputs === undefined) this.#replica.ledger.peerSent(notices)
+    else if (said !== undefined) this.#mixedOutputs.apply(said, processed)
+    return this.checkOutputs()
+  }
+
+  /** Reports an output that differs from the one that the primary sent under the same number. */
+  checkOutputs(): OutOfStep | undefined {
+    const { divergence } = this.#replica.ledger
+    if (divergence === undefined) return undefined
+    const { channel, number, frameNo } = divergence
+    const origin = frameNo === undefined ? 'not produced here' : `of frame ${frameNo}`
+    const text = `output ${number} of channel ${JSON.stringify(channel)}, ${origin}, differs between the members; ${divergenceAdvice}`
+    const error = new PairError('ERR_HOTPAIR_DIVERGED', text)
+    this.#events.fault(error, frameNo ?? this.#replica.frameNo, channel)
+    return 'divergence'
+  }
+}
+
+/**
+ * Limits a follower's turn to `turnMs`. A clock read costs as much as a small frame, so while
+ * frames are fast there is one per `framesPerClockRead`. A slowdown is noticed within that many.
+ */
+class TurnBudget {
+  readonly #clock: ClockPort
+  #startedAt: Instant = instant(0)
+  #lastReadAt: Instant = instant(0)
+  #framesUntilRead = 0
 
   constructor(clock: ClockPort) {
     this.#clock = clock
   }
 
   begin(): void {
-    this.#begunAt = this.#clock.now()
-    this.#lookedAt = this.#begunAt
-    this.#unlooked = 0
+    this.#startedAt = this.#clock.now()
+    this.#lastReadAt = this.#startedAt
+    this.#framesUntilRead = 0
   }
 
-  /** Asked after each frame. */
-  isOver(): boolean {
-    if (this.#unlooked > 0) {
-      this.#unlooked -= 1
+  /** Call once after each frame. */
+  isSpent(): boolean {
+    if (this.#framesUntilRead > 0) {
+      this.#framesUntilRead -= 1
       return false
     }
     const now = this.#clock.now()
-    const areQuick = elapsed(this.#lookedAt, now) < turnMs / 4
-    this.#lookedAt = now
-    if (areQuick) this.#unlooked = framesALook - 1
-    return elapsed(this.#begunAt, now) >= turnMs
-  }
-}
-
-/* MERGED comparing.ts:
- * Whether this member's state and outputs are those of the primary: what a mirror finds out, and
- * says in sentences when they are not. Between two versions of the application they need not be:
- * then `Hearing` makes of the reports what can be made of them.
- */
-
-/** What others may know of it. */
-export type Findings = Pick<
-  DivergenceCheck<unknown>,
-  'equalAt' | 'failure' | 'isMixed' | 'hasOtherSpoken' | 'begunIn' | 'compared'
->
-
-export class DivergenceCheck<State> {
-  /** Why the last digest could not be taken here. */
-  failure: string | undefined
-  readonly #replica: Replica<State>
-  readonly #clock: ClockPort
-  readonly #versions: VersionComparison
-  readonly #events: Pick<ServerEvents, 'fault'>
-  #equalAt = 0
-  #hearing: Hearing | undefined
-
-  constructor(
-    replica: Replica<State>,
-    { clock, versions }: { readonly clock: ClockPort; readonly versions: VersionComparison },
-    events: Pick<ServerEvents, 'fault'>,
-  ) {
-    this.#replica = replica
-    this.#clock = clock
-    this.#versions = versions
-    this.#events = events
-  }
-
-  /** The last frame after which both states were found equal: by a load, or by digests. */
-  get equalAt(): number {
-    return this.#equalAt
-  }
-
-  /** Whether the primary that is followed, or was last, runs another version. */
-  get isMixed(): boolean {
-    return this.#hearing !== undefined
-  }
-
-  /** The last frame of which a primary of another version may have begun anything in `channel`. */
-  begunIn(channel: string): number {
-    return this.#hearing?.begunIn(channel) ?? 0
-  }
-
-  /** Whether another version may have sent anything, if frames up to `acked` are acknowledged. */
-  hasOtherSpoken(acked: number): boolean {
-    return this.#hearing?.hasSpoken(acked) ?? false
-  }
-
-  /** What the two versions have said; undefined: they are one. */
-  get compared(): Compared | undefined {
-    return this.#hearing?.compared
-  }
-
-  /** The primary is followed from the last processed frame on. */
-  begin(): void {
-    const { ledger, frameNo } = this.#replica
-    ledger.words = undefined
-    this.#hearing = this.#versions.differences && new Hearing(ledger, frameNo)
-  }
-
-  /** The next frame of the primary, as this member has to process it. */
-  own(frame: LoggedFrame): LoggedFrame {
-    return this.isMixed ? ownTimer(frame, this.#replica.timers) : frame
-  }
-
-  /** As of the last frame both are equal. */
-  found(epoch: Epoch): void {
-    this.failure = undefined
-    this.#equalAt = this.#replica.frameNo
-    this.#replica.markEqual(epoch)
-  }
-
-  /** The primary's state after `frameNo`, processed last, had this digest. */
-  state(frameNo: number, digest: bigint, epoch: Epoch): OutOfStep | undefined {
-    if (this.isMixed) return undefined
-    const begun = this.#clock.now()
-    let own: bigint
-    try {
-      own = this.#replica.digest()
-    } catch (error) {
-      this.failure = reasonOf(error)
-      return undefined
-    }
-    this.#replica.digestMs = elapsed(begun, this.#clock.now())
-    if (own === digest) {
-      this.found(epoch)
-      return undefined
-    }
-    const error = new PairError(
-      'ERR_HOTPAIR_DIVERGED',
-      `the states of the members differ after frame ${frameNo}, they were equal after ${this.#equalAt}; this one loads again. Look for a clock, randomness or I/O in process().`,
-    )
-    this.#events.fault(error, frameNo)
-    return 'state'
-  }
-
-  /** What the primary has sent. Requires: all frames before the report are processed. */
-  reported({ done, sent, said }: Report): OutOfStep | undefined {
-    if (this.#hearing === undefined) this.#replica.ledger.peerSent(sent)
-    else if (said !== undefined) this.#hearing.hear(said, done)
-    return this.outputs()
-  }
-
-  /** Keeps what was processed; takes those off `reports` that speak of no later frame. */
-  settle(reports: Report[]): void {
-    const { ledger, frameNo } = this.#replica
-    ledger.store()
-    const next = reports.findIndex(({ done }) => done > frameNo)
-    const due = reports.splice(0, next < 0 ? reports.length : next)
-    for (const report of due) this.reported(report)
-  }
-
-  /** Whether an output differs from the one that the primary has sent under its number. */
-  outputs(): OutOfStep | undefined {
-    const found = this.#replica.ledger.divergence
-    if (found === undefined) return undefined
-    const { channel, number, frameNo } = found
-    const where = frameNo === undefined ? 'not produced here' : `of frame ${frameNo}`
-    const error = new PairError(
-      'ERR_HOTPAIR_DIVERGED',
-      `output ${number} of channel ${JSON.stringify(channel)}, ${where}, differs between the members; this one loads again. Look for a clock, randomness or I/O in process().`,
-    )
-    this.#events.fault(error, frameNo ?? this.#replica.frameNo, channel)
-    return 'divergence'
+    const areFramesFast = elapsed(this.#lastReadAt, now) < turnMs / 4
+    this.#lastReadAt = now
+    if (areFramesFast) this.#framesUntilRead = framesPerClockRead - 1
+    return elapsed(this.#startedAt, now) >= turnMs
   }
 }

@@ -1,64 +1,56 @@
 /**
- * The takeover at the server: what is held is processed, what the former primary did not report as
- * sent is lined up, and what may have been sent is listed (docs/PROTOCOL.md#7).
+ * Makes a member the solo primary, by a takeover (docs/PROTOCOL.md#7) or by starting a history.
+ *
+ * It completes the data path where the standby left off: it processes the backlog of frames, queues
+ * every output that the former primary did not report as sent, and accepts the buffered inputs.
+ * Outputs that the former primary may have sent are *in doubt* and follow their channel's policy.
  */
 
 import type { Verdict } from '../api/events.js'
 import type { InDoubtPolicy } from '../api/options.js'
-import type { Suspect } from '../core/effect.js'
-import type { ClockPort } from '../ports/clock.js'
+import type { HistoryStart, Suspect } from '../core/effect.js'
 import type { PeerMarks } from '../ports/heartbeat.js'
-import type { ServerEvents, ServerOptions, TakeoverTimes } from '../ports/server.js'
+import type { TakeoverTimes } from '../ports/server.js'
 import { type Epoch, elapsed, type HistoryId } from '../util/branded.js'
-import { seriesOf } from './mixed-version.js'
+import type { ServerContext } from './context.js'
+import { deriveSeries, type MixedOutputTracker } from './mixed-version.js'
 import type { Delivery } from './output/delivery.js'
 import type { Ledger } from './output/ledger.js'
-import type { Replica } from './replica/replica.js'
+import type { Primary } from './primary.js'
 import type { Standby } from './standby.js'
 
-export interface TakeoverParts<State> {
-  readonly replica: Replica<State>
-  readonly delivery: Delivery
-  readonly standby: Standby<State>
-  /** Rules in that reign from here on. */
-  readonly becomePrimary: (epoch: Epoch) => void
+/** Channels for which a unit keeps delivery marks (native/heartbeat/sent_marks.hpp). */
+export const maxLanes = 256
+
+/** The last output that the former primary started in a channel, or undefined if unknown. */
+type LastStarted = (channelIndex: number) => number | undefined
+
+interface InDoubtOptions {
+  readonly inFlight: number
+  /** The last frame that this member acknowledged. */
+  readonly acked: number
+  /** By channel name. Default: `'resend'`. */
+  readonly policies: Readonly<Record<string, InDoubtPolicy>>
+  readonly lastStarted: LastStarted
 }
 
-type Options = Pick<ServerOptions<unknown>, 'inFlight' | 'inDoubt'> & { readonly clock: ClockPort }
+interface InDoubtOutput {
+  readonly channel: string
+  readonly number: number
+  readonly policy: InDoubtPolicy
+}
 
 export class Takeover<State> {
-  readonly lastWords: LastWords = new LastWords()
-  readonly #parts: TakeoverParts<State>
-  readonly #options: Options
-  readonly #events: Pick<ServerEvents, 'takeover'>
+  /** The delivery marks that the peer's unit sent after its server died. */
+  readonly lastWords: PeerDeliveryMarks = new PeerDeliveryMarks()
+  readonly #context: ServerContext<State>
+  readonly #primary: Primary<State>
+  readonly #standby: Standby<State>
 
-  constructor(
-    parts: TakeoverParts<State>,
-    options: Options,
-    events: Pick<ServerEvents, 'takeover'>,
-  ) {
-    this.#parts = parts
-    this.#options = options
-    this.#events = events
-  }
-
-  /**
-   * A new history over the state that is there. What had been begun in the former one is in doubt
-   * here too: it has another number now, and is marked as a repeat.
-   */
-  beginAnew(history: HistoryId, skip: number | undefined): void {
-    const { replica, delivery, standby } = this.#parts
-    const { inFlight, inDoubt: policies } = this.#options
-    const acked = standby.epoch === undefined ? replica.frameNo : standby.acked
-    // What is held and not processed was accepted: it belongs to the state that goes on.
-    standby.finish(skip === undefined ? {} : { skip })
-    const { ledger } = replica
-    ledger.store()
-    const counts = begunOf(ledger, inFlight, acked)
-    replica.rename(history)
-    ledger.store()
-    const begun = (index: number) => counts.get(ledger.channels.at(index)?.name ?? '') ?? 0
-    queuePending(ledger, delivery, { inFlight, acked: replica.frameNo, policies, begun })
+  constructor(context: ServerContext<State>, primary: Primary<State>, standby: Standby<State>) {
+    this.#context = context
+    this.#primary = primary
+    this.#standby = standby
   }
 
   takeOver(
@@ -67,23 +59,30 @@ export class Takeover<State> {
     { decidedAt, recordedAt }: TakeoverTimes,
     suspect: Suspect | undefined,
   ): void {
-    const { replica, delivery, standby, becomePrimary: rule } = this.#parts
-    const { clock, inFlight, inDoubt: policies } = this.#options
-    const { epoch: former } = standby
-    // One that follows nobody ruled itself: all that it has processed may have left.
-    const acked = former === undefined ? replica.frameNo : standby.acked
-    standby.finish(suspect?.isSkipped ? { skip: suspect.frameNo } : {})
+    const { replica, options, events } = this.#context
+    const { clock } = options
+    const formerEpoch = this.#standby.epoch
+    const acked = this.#lastReleasedFrame()
+    this.#standby.finish(suspect?.isSkipped ? { skip: suspect.frameNo } : {})
     const drainedAt = clock.now()
+
     const { ledger } = replica
-    const begunIn = (name: string) => Math.min(acked, standby.divergence.begunIn(name))
-    const isMixed = former !== undefined && standby.divergence.hasOtherSpoken(acked)
-    const begun = isMixed ? beginAnew(replica, epoch, begunIn) : this.lastWords.take(ledger, former)
-    const most = isMixed ? Number.POSITIVE_INFINITY : inFlight
-    const inDoubt = queuePending(ledger, delivery, { inFlight: most, acked, policies, begun })
+    const { mixedOutputs } = this.#standby.divergence
+    const mustRenumber = formerEpoch !== undefined && mixedOutputs?.peerMayHaveSent(acked) === true
+    const inDoubt = queuePending(ledger, this.#primary.delivery, {
+      // `inFlight` counted the other version's outputs, so it does not bound those of this one.
+      inFlight: mustRenumber ? Number.POSITIVE_INFINITY : options.inFlight,
+      acked,
+      policies: options.inDoubt,
+      lastStarted: mustRenumber
+        ? this.#beginSeries(epoch, mixedOutputs, acked)
+        : this.lastWords.apply(ledger, formerEpoch),
+    })
     const reconciledAt = clock.now()
-    rule(epoch)
+
+    this.#becomePrimary(epoch)
     const doneAt = clock.now()
-    this.#events.takeover({
+    events.takeover({
       epoch,
       verdict,
       frameNo: replica.frameNo,
@@ -98,72 +97,71 @@ export class Takeover<State> {
       suspect: suspect?.frameNo,
     })
   }
-}
 
-/**
- * By channel, how many of what is pending may have been begun: the first `inFlight`, if their
- * frames were acknowledged.
- */
-function begunOf(ledger: Ledger, inFlight: number, acked: number): ReadonlyMap<string, number> {
-  return new Map(
-    Array.from(ledger.channels, ({ name, pending }) => {
-      const released = [...pending].slice(0, inFlight).filter(({ frameNo }) => frameNo <= acked)
-      return [name, released.length]
-    }),
-  )
-}
+  /** Starts a history from the application's `init()` or from the existing state. */
+  beginHistory({ history, epoch, over, skip }: HistoryStart): void {
+    if (over === 'nothing') this.#context.replica.init(history)
+    else this.#carryStateInto(history, skip)
+    this.#becomePrimary(epoch)
+  }
 
-/**
- * Another version has ruled: its numbers say nothing here, so this one counts anew. `begunIn`: the
- * last frame of which that one may have begun anything in a channel. Returns up to which of them,
- * by channel, it is not known whether it has said the same in its own words.
- */
-function beginAnew<State>(
-  replica: Replica<State>,
-  epoch: Epoch,
-  begunIn: (channel: string) => number,
-): (channel: number) => number {
-  replica.renumber(seriesOf(replica.history, epoch))
-  replica.ledger.store()
-  const { channels } = replica.ledger
-  return (index) => {
-    const channel = channels.at(index)
-    if (channel === undefined) return 0
-    const last = begunIn(channel.name)
-    return [...channel.pending].filter(({ frameNo }) => frameNo <= last).length
+  /** Outputs in doubt stay in doubt: they get numbers of the new history, marked as repeats. */
+  #carryStateInto(history: HistoryId, skip: number | undefined): void {
+    const { replica, options } = this.#context
+    const { inFlight } = options
+    const acked = this.#lastReleasedFrame()
+    // The inputs in the backlog were accepted, so they belong to the state that is carried over.
+    this.#standby.finish(skip === undefined ? {} : { skip })
+    const { ledger } = replica
+    ledger.store()
+    const counts = countInDoubt(ledger, inFlight, acked)
+    replica.rename(history)
+    ledger.store()
+    queuePending(ledger, this.#primary.delivery, {
+      inFlight,
+      acked: replica.frameNo,
+      policies: options.inDoubt,
+      // Numbers restart at 1, so a channel's count is also the last number in doubt.
+      lastStarted: (index) => counts.get(ledger.channels.at(index)?.name ?? '') ?? 0,
+    })
+  }
+
+  /**
+   * Renumbers the pending outputs from 1 in a new series, because the numbers sent by a different
+   * version do not match those of this one (docs/PROTOCOL.md#24). An output is in doubt if the
+   * former primary may have started its own outputs of the same frame and channel.
+   */
+  #beginSeries(epoch: Epoch, mixedOutputs: MixedOutputTracker, acked: number): LastStarted {
+    const { replica } = this.#context
+    replica.renumber(deriveSeries(replica.history, epoch))
+    replica.ledger.store()
+    const { channels } = replica.ledger
+    return (index) => {
+      const channel = channels.at(index)
+      if (channel === undefined) return 0
+      const lastFrame = Math.min(acked, mixedOutputs.lastStartedFrame(channel.name))
+      return [...channel.pending].filter(({ frameNo }) => frameNo <= lastFrame).length
+    }
+  }
+
+  /**
+   * The last frame whose outputs may have been sent. A member that follows no epoch was primary
+   * itself, so that is every frame it has processed.
+   */
+  #lastReleasedFrame(): number {
+    return this.#standby.epoch === undefined ? this.#context.replica.frameNo : this.#standby.acked
+  }
+
+  #becomePrimary(epoch: Epoch): void {
+    this.#primary.beginEpoch(epoch, 'solo')
+    this.#primary.flushOutputs()
+    for (const input of this.#standby.takeBufferedInputs()) this.#primary.receive(input)
+    this.#primary.commit()
   }
 }
 
-/* MERGED in-doubt.ts:
- * What a takeover sends: everything that the former primary did not report as sent, in order by
- * channel, and which of it that one may have begun.
- */
-
-/** Channels of which a unit keeps marks (native/heartbeat/sent_marks.hpp). */
-export const maxLanes = 256
-
-/** One output that may have been sent before, and what is done with it. */
-export interface InDoubt {
-  readonly channel: string
-  readonly number: number
-  readonly policy: InDoubtPolicy
-}
-
-export interface InDoubtOptions {
-  readonly inFlight: number
-  /** The last frame that this member had acknowledged. */
-  readonly acked: number
-  /** By channel; `resend` for one that is not named. */
-  readonly policies: Readonly<Record<string, InDoubtPolicy>>
-  /**
-   * By the index of the channel, the last output that the former primary had begun, where that is
-   * known.
-   */
-  readonly begun?: (channel: number) => number | undefined
-}
-
-/** What the unit of a primary that died has told of what that one had begun and sent. */
-export class LastWords {
+/** Narrows the outputs in doubt by the delivery marks of a dead primary (docs/PROTOCOL.md#18). */
+export class PeerDeliveryMarks {
   #marks: PeerMarks | undefined
 
   tell(marks: PeerMarks): void {
@@ -171,51 +169,61 @@ export class LastWords {
   }
 
   /**
-   * Takes for sent what was told as sent, as if it had been noticed. Returns what is known as
-   * begun. Words of another reign than `former`, the one that this member followed, say nothing.
+   * Treats outputs marked as sent as if their notices had arrived. Marks count only if they are
+   * from `followedEpoch`.
    */
-  take(ledger: Ledger, former: Epoch | undefined): (channel: number) => number | undefined {
+  apply(ledger: Ledger, followedEpoch: Epoch | undefined): LastStarted {
     const marks = this.#marks
-    if (marks === undefined || marks.epoch !== former) return () => undefined
+    if (marks === undefined || marks.epoch !== followedEpoch) return () => undefined
     for (const channel of ledger.channels) {
       const sent = marks.lanes[channel.index]?.sent ?? 0
-      // Nothing is sent that this member does not hold: what says so is not believed.
+      // A paired primary sends nothing that this member lacks, so a higher mark is wrong.
       if (sent > channel.sent && sent <= channel.produced) ledger.sent(channel, sent)
     }
-    // The list ends where nothing was begun in that reign, or at its bound.
+    // The list omits trailing channels in which nothing was started, and those beyond its limit.
     return (index) => (index < maxLanes ? (marks.lanes[index]?.begun ?? 0) : undefined)
   }
 }
 
 /**
- * Lines up what is pending. In doubt are the first `inFlight` of a channel past the last notice
- * (nothing later was begun), if this member had acknowledged their frames (nothing else was
- * released). What the policy drops counts as sent from here on.
+ * Queues all pending outputs for delivery and returns those in doubt. An output is in doubt if it
+ * is at most `inFlight` past its channel's last notice and its frame was acknowledged: the former
+ * primary cannot have started any other. Outputs that the policy drops count as sent.
  */
 export function queuePending(
   ledger: Ledger,
   delivery: Delivery,
-  { inFlight, acked, policies, begun }: InDoubtOptions,
-): readonly InDoubt[] {
-  const inDoubt: InDoubt[] = []
+  { inFlight, acked, policies, lastStarted }: InDoubtOptions,
+): readonly InDoubtOutput[] {
+  const inDoubt: InDoubtOutput[] = []
   for (const channel of ledger.channels) {
     const { name } = channel
     const policy = Object.hasOwn(policies, name) ? (policies[name] ?? 'resend') : 'resend'
-    const lastBegun = begun?.(channel.index) ?? Number.POSITIVE_INFINITY
-    const lastInDoubt = Math.min(channel.sent + inFlight, lastBegun)
-    let doubtful = 0
+    const started = lastStarted(channel.index) ?? Number.POSITIVE_INFINITY
+    const lastInDoubt = Math.min(channel.sent + inFlight, started)
+    let inDoubtCount = 0
     for (const item of [...channel.pending]) {
       const isInDoubt = item.number <= lastInDoubt && item.frameNo <= acked
       if (isInDoubt) {
         inDoubt.push({ channel: name, number: item.number, policy })
-        doubtful += 1
+        inDoubtCount += 1
       }
       item.isRepeat = isInDoubt
       item.state = 'waiting'
       if (isInDoubt && policy === 'drop') ledger.sent(channel, item.number)
       else delivery.enqueue(item)
     }
-    if (policy === 'ask' && doubtful > 0) delivery.askFor(channel, doubtful)
+    if (policy === 'ask' && inDoubtCount > 0) delivery.askFor(channel, inDoubtCount)
   }
   return inDoubt
+}
+
+/** Counts the outputs in doubt by channel name, under the same rule as `queuePending`. */
+function countInDoubt(ledger: Ledger, inFlight: number, acked: number): Map<string, number> {
+  return new Map(
+    Array.from(ledger.channels, ({ name, pending }) => {
+      const released = [...pending].slice(0, inFlight).filter(({ frameNo }) => frameNo <= acked)
+      return [name, released.length]
+    }),
+  )
 }

@@ -1,10 +1,10 @@
 /**
- * How fast a primary takes inputs: its soft bounds, and how many frames fit in one turn, by their
- * outputs and by the time that the program takes.
+ * Flow control for the input stage: when the primary stops numbering inputs, and how many frames it
+ * takes per turn and per batch.
  *
- * Above half of what may be unacknowledged, or of the outbox, intake waits and the senders with it.
- * The other half is room for what one turn adds, so the bounds themselves are never passed by more
- * than a turn.
+ * Inputs, and so their senders, wait once the unacknowledged frames or the outbox reach half of
+ * their limit. The other half is room for what one turn adds, so a limit is never exceeded by more
+ * than one turn.
  */
 
 import type { ClockPort } from '../../ports/clock.js'
@@ -12,32 +12,22 @@ import { elapsed, type Instant, type Millis } from '../../util/branded.js'
 import type { Ledger } from '../output/ledger.js'
 import type { OutboundStream } from '../replication/outbound.js'
 
-/** Inputs numbered before the event loop gets a turn, at most. */
-const inputsATurn = 512
 /**
- * Milliseconds of processing before the event loop gets a turn, on either member: a few frames of a
- * slow program, and far from what counts as hanging (`hangAfterMs`, 500 by default).
+ * How long either member processes frames before it yields to the event loop: a few frames of a
+ * slow application, and far below `hangAfterMs` (500 by default).
  */
 export const turnMs = 10
+const maxFramesPerTurn = 512
 /**
- * Frames that are numbered before they are processed, and not looked at the clock between: at 256
- * bytes they are a write of 36 KiB. Half of it costs twice as many system calls here, and twice as
- * many wake-ups at the other end; twice of it wins nothing.
+ * Frames that are numbered and then processed without a check of the time. At 256 bytes per input
+ * they make one write of 36 KiB. Half as many would double the system calls here and the wake-ups
+ * at the follower, and twice as many gain nothing.
  */
-const framesAtOnce = 128
-/** In the first turn, when nothing is known of how much the program sends for an input. */
-const inputsInFirstTurn = 16
+const maxFramesPerBatch = 128
+/** Both limits, until the application's speed and output size have been measured. */
+const initialFrames = 16
 
-/**
- * The room of an outbox whose limit is `outboxBytes`, on both members alike: as much again for what
- * one turn adds above the limit. Were there less on a standby, a burst that its primary can keep
- * would cost the standby, and the load that follows would bring the same burst.
- */
-export function outboxRoom(outboxBytes: number): number {
-  return 2 * outboxBytes
-}
-
-export interface FlowControlOptions {
+interface FlowControlOptions {
   readonly clock: ClockPort
   readonly outboxBytes: number
   readonly unacknowledgedBytes: number
@@ -47,75 +37,84 @@ export interface FlowControlOptions {
 export class FlowControl {
   readonly #options: FlowControlOptions
   readonly #ledger: Ledger
-  #mostATurn = inputsInFirstTurn
-  #mostAtOnce = inputsInFirstTurn
-  /** When the present round of the event loop was first looked at. */
-  #roundBegan: Instant | undefined
+  #maxPerTurn = initialFrames
+  #maxPerBatch = initialFrames
+  /** When `isLoopStarved` was first read in the current iteration of the event loop. */
+  #iterationStartedAt: Instant | undefined
 
   constructor(options: FlowControlOptions, ledger: Ledger) {
     this.#options = options
     this.#ledger = ledger
   }
 
-  /** Inputs that one turn may number. */
   get maxPerTurn(): number {
-    return this.#mostATurn
+    return this.#maxPerTurn
   }
 
-  /** Frames of it that are numbered at once: what is numbered is processed in the same turn. */
+  /** A batch is numbered as a whole and processed in the same turn, however long that takes. */
   get maxPerBatch(): number {
-    return this.#mostAtOnce
+    return this.#maxPerBatch
   }
 
   /**
-   * Whether the event loop has not come round for a turn, in which case the next one is to wait for
-   * it. A sender that gives an input as soon as the one before it is answered, which may happen
-   * within one round, would keep the loop to itself: nobody who wants to load would be heard.
+   * Whether the event loop has not completed an iteration for `turnMs`, so that the next turn must
+   * yield to it. Otherwise a sender that submits each input as soon as the previous one is answered
+   * could keep a solo primary from all I/O, including the requests of a joining peer.
    */
-  get isRoundLong(): boolean {
+  get isLoopStarved(): boolean {
     const now = this.#options.clock.now()
-    if (this.#roundBegan === undefined) {
-      this.#roundBegan = now
+    if (this.#iterationStartedAt === undefined) {
+      this.#iterationStartedAt = now
       this.#options.clock.nextTurn(() => {
-        this.#roundBegan = undefined
+        this.#iterationStartedAt = undefined
       })
     }
-    return elapsed(this.#roundBegan, now) >= turnMs
+    return elapsed(this.#iterationStartedAt, now) >= turnMs
   }
 
   /**
-   * `count` frames took `took` and have added `bytes` of outputs: the next turn stays below a
-   * quarter of the outbox, and what is numbered at once below `turnMs`.
+   * Adapts the limits to the last batch, so that a batch takes at most `turnMs` and the outputs of
+   * a turn fill at most a quarter of the outbox.
    */
-  learn(count: number, bytes: number, took: Millis): void {
-    if (count === 0) return
-    const inTime = Math.floor((turnMs * count) / Math.max(0.001, took))
-    this.#mostAtOnce = Math.min(framesAtOnce, Math.max(1, inTime))
-    const bytesAFrame = Math.max(1, bytes / count)
-    const most = Math.floor(this.#options.outboxBytes / 4 / bytesAFrame)
-    this.#mostATurn = Math.min(inputsATurn, Math.max(1, most))
+  recordBatch(frameCount: number, outputBytes: number, duration: Millis): void {
+    if (frameCount === 0) return
+    const byTime = Math.floor((turnMs * frameCount) / Math.max(0.001, duration))
+    this.#maxPerBatch = Math.min(maxFramesPerBatch, Math.max(1, byTime))
+    const bytesPerFrame = Math.max(1, outputBytes / frameCount)
+    const bySize = Math.floor(this.#options.outboxBytes / 4 / bytesPerFrame)
+    this.#maxPerTurn = Math.min(maxFramesPerTurn, Math.max(1, bySize))
   }
 
-  /** Whether intake waits. `isBound`: nothing counts before the mirror has acknowledged it. */
-  isThrottled(outbound: OutboundStream | undefined, isBound: boolean): boolean {
+  /** Whether inputs must wait. `needsAck` means that frames commit only when acknowledged. */
+  isThrottled(outbound: OutboundStream | undefined, needsAck: boolean): boolean {
     const { unacknowledgedBytes, outboxBytes } = this.#options
     const unacknowledged = outbound?.unacknowledgedBytes ?? 0
-    if (isBound && unacknowledged > unacknowledgedBytes / 2) return true
+    if (needsAck && unacknowledged > unacknowledgedBytes / 2) return true
     return this.#ledger.isFull || this.#ledger.bytes > outboxBytes / 2
   }
 
   /**
-   * Where a frame that hangs must not be tried by both, the mirror has to hold it before it is
-   * tried here: TLS gives a second write of one turn to the system only after that turn.
+   * Whether the next batch must wait for earlier writes to leave the process. The standby can skip
+   * or halt at a suspect frame only if it has received it, and TLS defers a turn's second write
+   * until that turn is over.
    */
-  isWireBusy(outbound: OutboundStream | undefined, isBound: boolean): boolean {
+  mustWaitForLink(outbound: OutboundStream | undefined, needsAck: boolean): boolean {
     const { onSuspect } = this.#options
     if (onSuspect === undefined || onSuspect === 'retry') return false
-    return isBound && outbound?.isOnItsWay === true
+    return needsAck && outbound?.hasBufferedWrites === true
   }
 
-  /** Whether a mirror that loads has fallen behind by all that is kept for it. */
-  isTailTooLong(outbound: OutboundStream | undefined): boolean {
+  /** Whether more is queued for a loading follower than the limit allows. */
+  isOverflowing(outbound: OutboundStream | undefined): boolean {
     return (outbound?.unacknowledgedBytes ?? 0) > this.#options.unacknowledgedBytes
   }
+}
+
+/**
+ * The bytes to allocate for an outbox: its limit, and as much again for what one turn adds. Both
+ * roles get the same. With less, a burst that the primary can store would make the standby
+ * resynchronize, and the state transfer would bring the same burst again.
+ */
+export function outboxRoom(outboxBytes: number): number {
+  return 2 * outboxBytes
 }

@@ -1,17 +1,19 @@
 /**
- * Inputs on their way in: waiting to be numbered, then waiting to be held by whoever must hold
- * them.
+ * The primary's input queue, where the data path begins and where `receive()` is answered.
  *
- * A promise of `receive()` resolves when its frame is committed, and not before. Waiting is the
- * back-pressure; the bound is in bytes. Nothing is half accepted: an input is refused whole, or it
- * is a frame.
+ * An input first waits for the `Sequencer` to number it, and then for its frame to commit. That
+ * wait is the back-pressure on senders. The queue is bounded in bytes, and an input either becomes
+ * a frame or is rejected as a whole.
  */
 
 import { InputError } from '../../api/errors.js'
 import type { Received } from '../../api/member.js'
 import { Deque } from '../../util/deque.js'
 
-/** How an input is answered. A forwarded one answers the other member, a local one its promise. */
+/** Counted for each queued input, so that the number of empty inputs is bounded too. */
+const inputOverheadBytes = 128
+
+/** Settles the promise of a local input, or replies to the peer for a forwarded one. */
 export interface InputResolver {
   resolve(received: Received): void
   reject(error: Error): void
@@ -19,134 +21,128 @@ export interface InputResolver {
 
 export interface Input {
   readonly data: Uint8Array
+  /** Undefined if the input has no identity; `seq` then means nothing. */
   readonly source: string | undefined
   readonly seq: number
   readonly answer: InputResolver
 }
 
-interface Committing {
+/** An input whose answer waits for `frameNo` to commit. */
+interface Uncommitted {
   readonly input: Input
   readonly frameNo: number
-  /** Its bytes count: it may come as often as somebody likes to send it. */
+  /** The input has no frame of its own, so its bytes count in `#duplicateBytes`. */
   readonly isDuplicate: boolean
-  readonly tellsFrame: boolean
-  /** Why it is not taken; it is numbered after all if that does not hold any more. */
-  readonly obstacle?: () => Error | undefined
+  /** Whether `frameNo` is the frame of this input, and so belongs in the answer. */
+  readonly isOwnFrame: boolean
+  /** Returns the error to reject with, or undefined to queue the input again. */
+  readonly recheck?: () => Error | undefined
 }
 
-/** Bookkeeping of one waiting input, so that many empty ones are bounded too. */
-const inputOverheadBytes = 128
-
 export class InputQueue {
-  readonly #mostBytes: number
+  readonly #maxBytes: number
   readonly #waiting = new Deque<Input>()
-  readonly #committing = new Deque<Committing>()
+  readonly #uncommitted = new Deque<Uncommitted>()
   #waitingBytes = 0
-  /** Of inputs known already whose frame is not committed yet. */
+  /** Duplicates and rejections make no frames, so flow control does not bound them; this does. */
   #duplicateBytes = 0
 
-  constructor(mostBytes: number) {
-    this.#mostBytes = mostBytes
+  constructor(maxBytes: number) {
+    this.#maxBytes = maxBytes
   }
 
+  /** The inputs that are not numbered yet. */
   get waitingCount(): number {
     return this.#waiting.length
-  }
-
-  /** Whether every input that was numbered was answered. */
-  get isAnswered(): boolean {
-    return this.#committing.length === 0
-  }
-
-  /** Whether every input taken in was answered. */
-  get isEmpty(): boolean {
-    return this.#waiting.length === 0 && this.#committing.length === 0
   }
 
   get waitingBytes(): number {
     return this.#waitingBytes
   }
 
-  /** Takes an input in, or refuses it because the bound is reached. */
+  get hasUncommitted(): boolean {
+    return this.#uncommitted.length > 0
+  }
+
+  /** Whether every input has been answered. */
+  get isEmpty(): boolean {
+    return this.#waiting.length === 0 && this.#uncommitted.length === 0
+  }
+
+  /** Queues an input, or rejects it if the queue is full. */
   push(input: Input): void {
     const size = sizeOf(input)
-    if (this.#waitingBytes + size > this.#mostBytes) {
-      input.answer.reject(queueFull(this.#mostBytes))
-      return
+    if (this.#waitingBytes + size > this.#maxBytes) {
+      return input.answer.reject(queueFullError(this.#maxBytes))
     }
     this.#waitingBytes += size
     this.#waiting.push(input)
   }
 
-  /** The next input to be numbered. */
+  /** Removes the next input to be numbered. Pass it to one of the three `await` methods. */
   shift(): Input | undefined {
     const input = this.#waiting.shift()
     if (input) this.#waitingBytes -= sizeOf(input)
     return input
   }
 
-  /** `input` became frame `frameNo`: answered when that is committed. */
-  await(input: Input, frameNo: number): void {
-    this.#committing.push({ input, frameNo, isDuplicate: false, tellsFrame: true })
+  /** Answers `input` when its frame `frameNo` commits. */
+  awaitCommit(input: Input, frameNo: number): void {
+    this.#uncommitted.push({ input, frameNo, isDuplicate: false, isOwnFrame: true })
   }
 
   /**
-   * `input` was accepted before, at latest with frame `frameNo`, which is not committed yet. It is
-   * answered behind those that came before it, which is never too early. Whoever repeats faster
-   * than frames are committed is bounded as every other waiting input is.
+   * Answers a duplicate of an input in `frameNo` or an earlier frame. The answer waits for that
+   * frame and for all inputs ahead of it in the queue, so it may be late but never early.
    */
-  awaitDuplicate(input: Input, frameNo: number, tellsFrame: boolean): void {
+  awaitDuplicate(input: Input, frameNo: number, isOwnFrame: boolean): void {
     const size = sizeOf(input)
-    if (this.#duplicateBytes + size > this.#mostBytes) {
-      input.answer.reject(queueFull(this.#mostBytes))
-      return
+    if (this.#duplicateBytes + size > this.#maxBytes) {
+      return input.answer.reject(queueFullError(this.#maxBytes))
     }
     this.#duplicateBytes += size
-    this.#committing.push({ input, frameNo, isDuplicate: true, tellsFrame })
+    this.#uncommitted.push({ input, frameNo, isDuplicate: true, isOwnFrame })
   }
 
   /**
-   * There is an `obstacle` to `input`, which is said when `frameNo`, the last frame before it, is
-   * committed: a primary that was replaced and does not know it yet cannot speak for the pair. By
-   * then it may be gone.
+   * Rejects `input` when the preceding frame `frameNo` commits, if `recheck` then still returns an
+   * error. The wait keeps a primary that was replaced unawares from answering for the pair.
    */
-  awaitRefusal(input: Input, frameNo: number, obstacle: () => Error | undefined): void {
+  awaitRejection(input: Input, frameNo: number, recheck: () => Error | undefined): void {
     const size = sizeOf(input)
-    if (this.#duplicateBytes + size > this.#mostBytes) {
-      return input.answer.reject(queueFull(this.#mostBytes))
+    if (this.#duplicateBytes + size > this.#maxBytes) {
+      return input.answer.reject(queueFullError(this.#maxBytes))
     }
     this.#duplicateBytes += size
-    this.#committing.push({ input, frameNo, isDuplicate: true, tellsFrame: false, obstacle })
+    this.#uncommitted.push({ input, frameNo, isDuplicate: true, isOwnFrame: false, recheck })
   }
 
-  /** All frames up to `frameNo` are committed in `epoch`. */
+  /** Answers, in order, the inputs that wait for frames up to `frameNo`. */
   commit(frameNo: number, epoch: number): void {
     for (;;) {
-      const first = this.#committing.first
+      const first = this.#uncommitted.first
       if (first === undefined || first.frameNo > frameNo) return
-      this.#committing.shift()
+      this.#uncommitted.shift()
       if (first.isDuplicate) this.#duplicateBytes -= sizeOf(first.input)
-      if (first.obstacle !== undefined) {
-        const refusal = first.obstacle()
-        if (refusal === undefined) this.push(first.input)
-        else first.input.answer.reject(refusal)
+      if (first.recheck !== undefined) {
+        const error = first.recheck()
+        if (error === undefined) this.push(first.input)
+        else first.input.answer.reject(error)
         continue
       }
       first.input.answer.resolve({
-        frameNo: first.tellsFrame ? first.frameNo : undefined,
+        frameNo: first.isOwnFrame ? first.frameNo : undefined,
         epoch,
         duplicate: first.isDuplicate,
       })
     }
   }
 
-  /**
-   * Everything that is not answered, in order, the oldest first; the intake is empty afterwards.
-   */
+  /** Removes all unanswered inputs, oldest first. The caller must answer them. */
   drain(): readonly Input[] {
-    const inputs = [...this.#committing].map(({ input }) => input)
+    const inputs = [...this.#uncommitted].map(({ input }) => input)
     for (const input of this.#waiting) inputs.push(input)
-    this.#committing.clear()
+    this.#uncommitted.clear()
     this.#waiting.clear()
     this.#waitingBytes = 0
     this.#duplicateBytes = 0
@@ -154,13 +150,13 @@ export class InputQueue {
   }
 }
 
-function sizeOf({ data }: Input): number {
-  return data.length + inputOverheadBytes
-}
-
-export function queueFull(mostBytes: number): InputError {
+export function queueFullError(maxBytes: number): InputError {
   return new InputError(
     'ERR_HOTPAIR_QUEUE_FULL',
-    `more than ${mostBytes} bytes of inputs wait; this one was not taken, send it again later`,
+    `the input queue is full (limits.queueBytes is ${maxBytes} bytes); the input was not accepted, so send it again later`,
   )
+}
+
+function sizeOf({ data }: Input): number {
+  return data.length + inputOverheadBytes
 }

@@ -1,11 +1,10 @@
 /**
- * What becomes the next frame of a primary: timers of the program that are due, and inputs in the
- * order of their arrival.
+ * Chooses the primary's next frame from the due timers and the `InputQueue`, and so fixes the order
+ * in which both members process them. Duplicates and gaps are filtered out here.
  *
- * Timers come first, but take at most half of a turn, so that a program which sets one after the
- * other does not lock its inputs out. Between turns the clock wakes the primary when the next timer
- * is due. Numbered is not processed: what a timer's frame finds is decided by the table of timers
- * at its place in the order.
+ * Timers go first but take at most half of a turn, so that a chain of timers cannot starve inputs.
+ * A timer may be cleared between the numbering and the processing of its frame; the replica checks
+ * for that (docs/PROTOCOL.md#15).
  */
 
 import { InputError } from '../../api/errors.js'
@@ -16,108 +15,97 @@ import type { Replica } from '../replica/replica.js'
 import type { SoloLog } from '../replica/solo-log.js'
 import type { Input, InputQueue } from './queue.js'
 
-/** Least pause before a timer that is nearly due: none at all would be a loop without a turn. */
-const leastPauseMs = 1
-
-export interface SequencerOptions {
-  readonly clock: ClockPort
-  /** What is numbered while this member rules alone is kept there. */
-  readonly soloLog: SoloLog
-}
+/** The shortest wait for a timer that is nearly due. With none, the primary would spin. */
+const minWakeUpMs = 1
 
 export class Sequencer<State> {
   readonly #replica: Replica<State>
   readonly #queue: InputQueue
   readonly #clock: ClockPort
   readonly #soloLog: SoloLog
-  #timersLeft = 0
-  /** When the turn began, by both clocks: one moment for all of its frames. */
-  #now: Instant = instant(0)
-  #wall = 0
-  #isHeld = false
-  #alarm: { readonly due: number; readonly timer: Timer } | undefined
+  /** How many more timer frames the current turn may have. */
+  #timerBudget = 0
+  /** The start of the turn on the monotonic and wall clocks. All its frames share this time. */
+  #turnStartedAt: Instant = instant(0)
+  #turnWall = 0
+  #areTimersStopped = false
+  /** Wakes the primary when the earliest timer is due, at the pair time `due`. */
+  #wakeUp: { readonly due: number; readonly timer: Timer } | undefined
 
   constructor(
     replica: Replica<State>,
     queue: InputQueue,
-    { clock, soloLog: alone }: SequencerOptions,
+    { clock, soloLog }: { readonly clock: ClockPort; readonly soloLog: SoloLog },
   ) {
     this.#replica = replica
     this.#queue = queue
     this.#clock = clock
-    this.#soloLog = alone
+    this.#soloLog = soloLog
   }
 
-  /** Whether a timer is due or an input waits. */
+  /** Whether an input is waiting or a timer is due. */
   get hasWork(): boolean {
     return this.#queue.waitingCount > 0 || this.#isTimerDue
   }
 
-  /** No timer becomes a frame while this is so: a member that ends leaves them to the other. */
-  holdTimers(isHeld: boolean): void {
-    this.#isHeld = isHeld
-    this.#silence()
+  beginTurn(maxFrames: number, now: Instant): void {
+    this.#timerBudget = Math.ceil(maxFrames / 2)
+    this.#turnStartedAt = now
+    this.#turnWall = this.#clock.wall()
   }
 
-  /** A turn of at most `most` frames begins at `now`. */
-  begin(most: number, now: Instant): void {
-    this.#timersLeft = Math.ceil(most / 2)
-    this.#now = now
-    this.#wall = this.#clock.wall()
-  }
-
-  /** The next frame of the turn, which bears `frameNo`; undefined when there is none. */
+  /** Returns the next frame, numbered `frameNo`, or undefined if there is no work. */
   next(frameNo: number): LoggedFrame | undefined {
     const frame = this.#nextTimer(frameNo) ?? this.#nextInput(frameNo)
     return frame && this.#soloLog.keep(frame)
   }
 
   /**
-   * Has `wake` called when the next timer is due. One that is due by now is work (`hasWork`), which
-   * is to be looked at after this.
+   * Calls `wake` when the earliest timer becomes due. It does not for one that is due already, so
+   * check `hasWork` afterwards.
    */
-  arm(wake: () => void): void {
-    const due = this.#isHeld ? undefined : this.#replica.timers.earliest
-    if (due === this.#alarm?.due) return
-    this.#silence()
+  setWakeUp(wake: () => void): void {
+    const due = this.#areTimersStopped ? undefined : this.#replica.timers.earliest
+    if (due === this.#wakeUp?.due) return
+    this.clearWakeUp()
     if (due === undefined) return
-    const left = due - this.#replica.clock.stamp(this.#clock.now(), this.#clock.wall())
-    if (left <= 0) return
-    const pause = Math.max(leastPauseMs, left)
-    const timer = this.#clock.setTimer(millis(pause), () => {
-      this.#alarm = undefined
+    const remainingMs = due - this.#replica.clock.stamp(this.#clock.now(), this.#clock.wall())
+    if (remainingMs <= 0) return
+    const timer = this.#clock.setTimer(millis(Math.max(minWakeUpMs, remainingMs)), () => {
+      this.#wakeUp = undefined
       wake()
     })
-    this.#alarm = { due, timer }
+    this.#wakeUp = { due, timer }
   }
 
-  /** This member rules no more. */
-  end(): void {
-    this.#silence()
+  clearWakeUp(): void {
+    this.#wakeUp?.timer.clear()
+    this.#wakeUp = undefined
+  }
+
+  /** Permanently stops turning timers into frames. */
+  stopTimers(): void {
+    this.#areTimersStopped = true
+    this.clearWakeUp()
   }
 
   get #isTimerDue(): boolean {
-    if (this.#isHeld || this.#replica.timers.size === 0) return false
+    if (this.#areTimersStopped || this.#replica.timers.size === 0) return false
     const { earliest } = this.#replica.timers
     return earliest !== undefined && earliest <= this.#replica.clock.last
   }
 
-  #silence(): void {
-    this.#alarm?.timer.clear()
-    this.#alarm = undefined
-  }
-
   #stamp(): number {
-    return this.#replica.clock.stamp(this.#now, this.#wall)
+    return this.#replica.clock.stamp(this.#turnStartedAt, this.#turnWall)
   }
 
   #nextTimer(frameNo: number): LoggedFrame | undefined {
     const { timers } = this.#replica
-    if (timers.size === 0 || this.#isHeld || this.#timersLeft === 0) return undefined
+    if (timers.size === 0 || this.#areTimersStopped || this.#timerBudget === 0) return undefined
     const stamp = this.#stamp()
     const entry = timers.takeDue(stamp)
     if (entry === undefined) return undefined
-    this.#timersLeft -= 1
+    this.#timerBudget -= 1
     const { name, setting, data } = entry
     return { frameNo, stamp, kind: 'timer', source: name, seq: setting, data }
   }
@@ -125,37 +113,37 @@ export class Sequencer<State> {
   #nextInput(frameNo: number): LoggedFrame | undefined {
     for (let input = this.#queue.shift(); input; input = this.#queue.shift()) {
       const { source, seq, data } = input
-      if (source !== undefined && !this.#isNext(input, source, frameNo - 1)) continue
+      if (source !== undefined && !this.#admit(input, source, frameNo - 1)) continue
       const stamp = this.#stamp()
       if (source !== undefined) this.#replica.sources.take(source, seq, frameNo, data)
-      this.#queue.await(input, frameNo)
+      this.#queue.awaitCommit(input, frameNo)
       return { frameNo, stamp, kind: 'input', source: source ?? '', seq, data }
     }
     return undefined
   }
 
-  /** `last`: the frame before it. */
-  #isNext(input: Input, source: string, last: number): boolean {
-    const verdict = this.#replica.sources.classify(source, input.seq)
-    switch (verdict.type) {
+  /** Returns true if `input` is the next one of its source. Otherwise queues its answer. */
+  #admit(input: Input, source: string, lastFrameNo: number): boolean {
+    const match = this.#replica.sources.classify(source, input.seq)
+    switch (match.type) {
       case 'next':
         return true
       case 'gap':
-        this.#queue.awaitRefusal(input, last, () => this.#gapBefore(input, source))
+        this.#queue.awaitRejection(input, lastFrameNo, () => this.#gapError(input, source))
         return false
       case 'known':
-        this.#queue.awaitDuplicate(input, verdict.frameNo, verdict.isNewest)
+        this.#queue.awaitDuplicate(input, match.frameNo, match.isNewest)
         this.#replica.sources.checkDuplicate(source, input.seq, input.data)
         return false
     }
   }
 
-  /** Undefined: it was closed meanwhile. */
-  #gapBefore({ seq }: Input, source: string): InputError | undefined {
-    const verdict = this.#replica.sources.classify(source, seq)
-    if (verdict.type !== 'gap') return undefined
-    const { expected } = verdict
-    const text = `source ${JSON.stringify(source)} sent ${seq} where ${expected} is next; it was not taken`
+  /** Returns undefined if the gap has been filled meanwhile. */
+  #gapError({ seq }: Input, source: string): InputError | undefined {
+    const match = this.#replica.sources.classify(source, seq)
+    if (match.type !== 'gap') return undefined
+    const { expected } = match
+    const text = `source ${JSON.stringify(source)} sent seq ${seq}, but ${expected} is next; the input was not accepted, so send the missing ones first`
     return new InputError('ERR_HOTPAIR_INPUT_GAP', text, expected)
   }
 }

@@ -1,141 +1,112 @@
 /**
- * Inputs that a member holds because it does not rule: copies of what the primary should have too.
+ * The input stage of a member that is not primary: it buffers copies of inputs that the primary
+ * should have received too (docs/PROTOCOL.md#12).
  *
- * A copy is dropped when its twin is announced by a frame, forwarded to the primary when that does
- * not happen within a window, and taken as new when this member rules (docs/PROTOCOL.md#12).
- * Bounded in bytes; beyond, an input is refused and its sender told.
+ * A copy is answered when its frame arrives, forwarded if that takes longer than a window, and
+ * accepted as new if this member becomes primary. The buffer is bounded in bytes.
  *
- * Numbers may be missing between two copies: the primary may have accepted them, and then their
- * sender need not give them to this member. Whether there is a gap is for who rules to say.
+ * A source's numbers need not be consecutive here, because the primary may have accepted the
+ * missing ones. Only the primary can detect a gap.
  */
 
 import { type ErrorCode, errorCodes, InputError } from '../../api/errors.js'
 import type { Received } from '../../api/member.js'
 import type { Instant } from '../../util/branded.js'
 import { Deque } from '../../util/deque.js'
-import { type Input, type InputResolver, queueFull } from './queue.js'
+import { type Input, type InputResolver, queueFullError } from './queue.js'
 
-interface HeldInput extends Input {
+/** Counted for each buffered copy. It exceeds the overhead in the primary's `InputQueue`. */
+export const heldOverheadBytes = 192
+
+interface BufferedInput extends Input {
   readonly source: string
-  readonly answer: SharedAnswer
-  /** When it was given to this member, or last forwarded. */
+  readonly answer: SharedResolver
+  /** When it was received or last forwarded. */
   since: Instant
-  /** Order of arrival over all sources. */
+  /** Its position in the order of arrival across all sources. */
   readonly order: number
 }
 
-/** Bookkeeping of one held input; more than that of one that waits in the intake. */
-export const heldOverheadBytes = 192
-
-/** Answers every copy of one input alike. */
-class SharedAnswer implements InputResolver {
-  readonly #answers: InputResolver[]
-
-  constructor(first: InputResolver) {
-    this.#answers = [first]
-  }
-
-  get count(): number {
-    return this.#answers.length
-  }
-
-  add(answer: InputResolver): void {
-    this.#answers.push(answer)
-  }
-
-  resolve(received: Received): void {
-    for (const answer of this.#answers) answer.resolve(received)
-  }
-
-  reject(error: Error): void {
-    for (const answer of this.#answers) answer.reject(error)
-  }
-}
-
 export class StandbyBuffer {
-  readonly #mostBytes: number
-  readonly #bySource = new Map<string, Deque<HeldInput>>()
+  readonly #maxBytes: number
+  /** Each queue is sorted by `seq` and not empty. */
+  readonly #bySource = new Map<string, Deque<BufferedInput>>()
   #bytes = 0
-  #arrivals = 0
+  #nextOrder = 0
 
-  constructor(mostBytes: number) {
-    this.#mostBytes = mostBytes
+  constructor(maxBytes: number) {
+    this.#maxBytes = maxBytes
   }
 
   get bytes(): number {
     return this.#bytes
   }
 
-  /**
-   * Holds `input`, which has a source. A second copy of the same input is answered with the first.
-   */
-  hold(input: Input, source: string, now: Instant): void {
-    const queue = this.#bySource.get(source) ?? new Deque<HeldInput>()
-    const place = placeOf(queue, input.seq)
-    const found = queue.at(place)
-    const twin = found?.seq === input.seq ? found : undefined
-    const size = heldOverheadBytes + (twin ? 0 : input.data.length)
-    if (this.#bytes + size > this.#mostBytes) {
-      return input.answer.reject(queueFull(this.#mostBytes))
+  /** Buffers `input`, or rejects it if the buffer is full. Copies of one input share an answer. */
+  add(input: Input, source: string, now: Instant): void {
+    const queue = this.#bySource.get(source) ?? new Deque<BufferedInput>()
+    const index = lowerBound(queue, input.seq)
+    const found = queue.at(index)
+    const original = found?.seq === input.seq ? found : undefined
+    const size = heldOverheadBytes + (original ? 0 : input.data.length)
+    if (this.#bytes + size > this.#maxBytes) {
+      return input.answer.reject(queueFullError(this.#maxBytes))
     }
     this.#bytes += size
-    if (twin) return twin.answer.add(input.answer)
-    const answer = new SharedAnswer(input.answer)
-    // Named one by one: Node.js 20 takes microseconds to add fields behind a spread.
+    if (original) return original.answer.add(input.answer)
+    const answer = new SharedResolver(input.answer)
+    // No spread here: Node.js 20 takes microseconds to add fields after one.
     const { data, seq } = input
-    // One that comes late is put in its place: its source's inputs are taken in their order.
-    queue.insert(place, { data, seq, source, answer, since: now, order: this.#arrivals })
-    this.#arrivals += 1
+    queue.insert(index, { data, seq, source, answer, since: now, order: this.#nextOrder })
+    this.#nextOrder += 1
     this.#bySource.set(source, queue)
   }
 
   /**
-   * The input (source, seq) is announced as `frameNo`: its copy, and any older one, is answered.
+   * Answers the inputs of `source` up to `seq`, which the primary has accepted as `frameNo`. The
+   * earlier ones, and all if the frame is unknown, are answered as duplicates.
    */
-  announced(source: string, seq: number, frameNo: number | undefined, epoch: number): void {
+  resolve(source: string, seq: number, frameNo: number | undefined, epoch: number): void {
     const queue = this.#bySource.get(source)
     if (queue === undefined) return
     while (queue.first !== undefined && queue.first.seq <= seq) {
-      const held = this.#shift(source, queue)
-      const isSame = held?.seq === seq && frameNo !== undefined
-      held?.answer.resolve({ frameNo: isSame ? frameNo : undefined, epoch, duplicate: !isSame })
+      const input = this.#shift(source, queue)
+      const isSame = input?.seq === seq && frameNo !== undefined
+      input?.answer.resolve({ frameNo: isSame ? frameNo : undefined, epoch, duplicate: !isSame })
     }
   }
 
-  /** The sources of which something is held. */
-  sources(): readonly string[] {
-    return [...this.#bySource.keys()]
-  }
-
-  /** The primary refused (source, seq). */
-  refused(source: string, seq: number, error: Error): void {
+  /** Passes on the primary's refusal, unless an earlier input of `source` may fill the gap. */
+  reject(source: string, seq: number, error: Error): void {
     const queue = this.#bySource.get(source)
     if (queue?.first?.seq === seq) this.#shift(source, queue)?.answer.reject(error)
   }
 
+  /** The sources that have buffered inputs. */
+  sources(): readonly string[] {
+    return [...this.#bySource.keys()]
+  }
+
   /**
-   * Inputs that have waited since before `before`, each source's in its order, about `mostBytes` of
-   * them; they count as forwarded at `now`.
+   * Returns about `maxBytes` of the inputs that were received or last forwarded by `cutoff`, in
+   * each source's order. They stay buffered and count as forwarded at `now`.
    */
-  overdue(before: Instant, now: Instant, mostBytes: number): readonly Input[] {
+  overdue(cutoff: Instant, now: Instant, maxBytes: number): readonly Input[] {
     const inputs: Input[] = []
     let bytes = 0
     for (const queue of this.#bySource.values()) {
-      for (const held of queue) {
-        if (bytes >= mostBytes) return inputs
-        // Forwarded a moment ago, and not answered yet.
-        if (held.since > before) continue
-        held.since = now
-        bytes += held.data.length + heldOverheadBytes
-        inputs.push(held)
+      for (const input of queue) {
+        if (bytes >= maxBytes) return inputs
+        if (input.since > cutoff) continue
+        input.since = now
+        bytes += input.data.length + heldOverheadBytes
+        inputs.push(input)
       }
     }
     return inputs
   }
 
-  /**
-   * Everything held, in order of arrival and of each source's numbers; nothing is held afterwards.
-   */
+  /** Removes all inputs. Sources interleave as they arrived, and each is in order of `seq`. */
   drain(): readonly Input[] {
     const arrivals = [...this.#bySource.values()].flatMap((queue) => [...queue])
     arrivals.sort((one, other) => one.order - other.order)
@@ -149,17 +120,44 @@ export class StandbyBuffer {
     return inputs
   }
 
-  #shift(source: string, queue: Deque<HeldInput>): HeldInput | undefined {
-    const held = queue.shift()
-    if (held) this.#bytes -= held.data.length + held.answer.count * heldOverheadBytes
+  #shift(source: string, queue: Deque<BufferedInput>): BufferedInput | undefined {
+    const input = queue.shift()
+    if (input) this.#bytes -= input.data.length + input.answer.count * heldOverheadBytes
     if (queue.length === 0) this.#bySource.delete(source)
-    return held
+    return input
   }
 }
 
-// Where `seq` is or belongs. Whoever gives its rule away puts thousands of inputs in front of those
-// that have come meanwhile: a look at each of them would keep the event loop for half a second.
-function placeOf(queue: Deque<HeldInput>, seq: number): number {
+/** Gives all copies of one input the same answer. */
+class SharedResolver implements InputResolver {
+  readonly #resolvers: InputResolver[]
+
+  constructor(first: InputResolver) {
+    this.#resolvers = [first]
+  }
+
+  get count(): number {
+    return this.#resolvers.length
+  }
+
+  add(resolver: InputResolver): void {
+    this.#resolvers.push(resolver)
+  }
+
+  resolve(received: Received): void {
+    for (const resolver of this.#resolvers) resolver.resolve(received)
+  }
+
+  reject(error: Error): void {
+    for (const resolver of this.#resolvers) resolver.reject(error)
+  }
+}
+
+/**
+ * The index at which `seq` is or belongs. A switchover can insert thousands of inputs ahead of
+ * newer ones, for which a linear search would block the event loop for half a second.
+ */
+function lowerBound(queue: Deque<BufferedInput>, seq: number): number {
   let [low, high] = [0, queue.length]
   if ((queue.last?.seq ?? 0) < seq) return high
   while (low < high) {
@@ -170,13 +168,14 @@ function placeOf(queue: Deque<HeldInput>, seq: number): number {
   return low
 }
 
-/** Why the primary would not take an input that was forwarded to it. */
+/** The error for a forwarded input that the primary refused. `expected` is 0 if it saw no gap. */
 export function refusal(code: string, expected: number): InputError {
-  const known = isCode(code) ? code : 'ERR_HOTPAIR_INPUT'
-  if (expected === 0) return new InputError(known, 'the primary refused the input')
-  return new InputError(known, `the primary expects ${expected} next; it was not taken`, expected)
+  const knownCode = isErrorCode(code) ? code : 'ERR_HOTPAIR_INPUT'
+  if (expected === 0) return new InputError(knownCode, 'the primary refused the input')
+  const text = `the primary expects seq ${expected} next; the input was not accepted, so send the missing ones first`
+  return new InputError(knownCode, text, expected)
 }
 
-function isCode(code: string): code is ErrorCode {
+function isErrorCode(code: string): code is ErrorCode {
   return Object.hasOwn(errorCodes, code)
 }

@@ -1,12 +1,11 @@
 /**
- * What a standby does with the primary's stream: stage a load, hold frames, acknowledge, process
- * one step behind.
+ * The receiving half of replication: the follower's end of an `OutboundStream`. It stages the
+ * snapshot, buffers and acknowledges frames, and passes them to the replica through its handlers.
  *
- * A frame is acknowledged when it is held in order, and processed only after the primary has
- * reported it done (docs/PROTOCOL.md#13). A notice is applied when the frames before it are
- * processed. Acknowledging waits for processing while much waits to be processed: the primary then
- * throttles its intake; beyond `lagFrames` this member is out of step. Nothing here decides about
- * roles; what does not fit is reported as `outOfStep`.
+ * A frame is acknowledged once it is received in order. It is processed only after the primary has
+ * processed it, so that a fatal input cannot kill both members at once (docs/PROTOCOL.md#13). A
+ * notice is applied once the frames before it are processed. A large backlog delays
+ * acknowledgements, which slows the primary; above `lagFrames` the follower has lost sync.
  */
 
 import { PairError } from '../../api/errors.js'
@@ -25,53 +24,109 @@ import {
 import type { SaidMessage } from '../../wire/mixed-version.js'
 import { PacketWriter } from '../../wire/packet.js'
 import { FrameLog, type LoggedFrame } from '../replica/frame-log.js'
-import { type LoadHeader, type LoadParts, SnapshotStaging } from './snapshot-install.js'
+import {
+  type SnapshotHeader,
+  SnapshotStaging,
+  type StagingParts,
+  type TransferMessage,
+} from './snapshot-install.js'
 
-/** Frames processed before the event loop gets a turn, if `isTurnOver` does not say so before. */
-const framesATurn = 512
+/** A turn ends after this many frames, or earlier by `isTurnOver`. */
+const maxFramesPerTurn = 512
+/** At one digest per thousand frames, a follower reaches this by lagging a million frames. */
+const maxExpectedDigests = 1_024
+
+/** A handler that returns a reason has found that the follower lost sync. */
+export interface InboundHandlers {
+  /** A frame has arrived in order and joined the backlog. */
+  frameReceived(frame: LoggedFrame, epoch: Epoch): void
+  /** These frames of the backlog will never be processed. */
+  framesDiscarded(frames: Iterable<LoggedFrame>): void
+  /** `digest` is the primary's state digest after this frame, if it sent one. */
+  process(frame: LoggedFrame, digest: bigint | undefined): OutOfStep | undefined
+  /** Stores and checks the outputs of the frames just processed. */
+  flushOutputs(): OutOfStep | undefined
+  /** Called once all frames of the report are processed. */
+  applyReport(report: OutputReport): OutOfStep | undefined
+  /** Installs a complete snapshot. Throws if it cannot be used. */
+  install(snapshot: Uint8Array, header: SnapshotHeader): void
+  /** The snapshot is installed, and the stream follows its epoch. */
+  installed(header: SnapshotHeader): void
+  transferFailed(error: PairError): void
+  lostSync(reason: OutOfStep): void
+  /** Whether the current turn has used up its time. */
+  isTurnOver(): boolean
+  /** Calls `turn()` as soon as the current code returns or, with `afterIo`, after pending I/O. */
+  schedule(afterIo: boolean): void
+}
+
+/** The outputs that the primary had delivered when it had processed the frame `processed`. */
+export interface OutputReport {
+  readonly processed: number
+  readonly notices: readonly SentNotice[]
+  /** Replaces the notices if the primary runs a different version. */
+  readonly said: SaidMessage | undefined
+}
+
+interface InboundLimits {
+  readonly stateBytes: number
+  readonly unacknowledgedBytes: number
+  /** The largest backlog. Acknowledgements run at most half of this ahead of processing. */
+  readonly lagFrames: number
+  readonly packetBytes: number
+}
 
 export class InboundStream {
   readonly #handlers: InboundHandlers
   readonly #limits: InboundLimits
   readonly #writer: PacketWriter
+  readonly #staging: SnapshotStaging
+  /** The frames that are received but not processed. Their data is copied into `#arena`. */
+  readonly #backlog = new FrameLog()
+  readonly #arena = new Arena()
+  readonly #digests = new ExpectedDigests()
+  readonly #reports = new ReportQueue()
+  readonly #acks = new AckState()
   #link: PeerLink | undefined
   #epoch: Epoch | undefined
-  readonly #staging: SnapshotStaging
-  readonly #log = new FrameLog()
-  readonly #digests = new Digests()
-  readonly #arena = new Arena()
-  readonly #reports = new Reports()
-  #held = 0
-  readonly #acknowledging = new Acknowledging()
+  /** While following: `#lastProcessed <= #primaryProcessed <= #lastReceived`. */
+  #lastReceived = 0
+  #primaryProcessed = 0
+  /** The last progress message received. The count restarts on each link. */
   #progressNo = 0
-  #done = 0
   #isScheduled = false
 
-  constructor(parts: LoadParts, limits: InboundLimits, handlers: InboundHandlers) {
+  constructor(parts: StagingParts, limits: InboundLimits, handlers: InboundHandlers) {
     this.#staging = new SnapshotStaging(parts, limits.stateBytes)
     this.#limits = limits
     this.#handlers = handlers
     this.#writer = new PacketWriter(limits.packetBytes)
   }
 
-  /** The reign that is followed, once a load is in place. */
+  /** The epoch being followed; undefined until a snapshot is installed. */
   get epoch(): Epoch | undefined {
     return this.#epoch
   }
 
-  /** Last frame acknowledged: outputs of later ones cannot have left the primary. */
+  /** The last frame acknowledged. A paired primary cannot have sent outputs of later frames. */
   get acked(): number {
-    return this.#acknowledging.frameNo
+    return this.#acks.frameNo
   }
 
-  /** Frames held and not processed. */
-  get waiting(): Pick<FrameLog, 'length' | 'spanMs'> {
-    return this.#log
+  get backlog(): Pick<FrameLog, 'length' | 'spanMs'> {
+    return this.#backlog
   }
 
-  get #processed(): number {
-    return this.#held - this.#log.length
+  /** The transfer request whose stream is awaited or followed. */
+  get latestRequestNo(): number {
+    return this.#staging.latestRequestNo
   }
+
+  get #lastProcessed(): number {
+    return this.#lastReceived - this.#backlog.length
+  }
+
+  // The link and the follower's requests
 
   attach(link: PeerLink): void {
     this.#link = link
@@ -79,71 +134,45 @@ export class InboundStream {
 
   detach(): void {
     this.#link = undefined
-    this.#acknowledging.pause()
+    this.#acks.pause()
     this.#reports.detach()
     this.#staging.detach()
     this.#writer.take()
   }
 
-  askLoad(highest: Epoch): void {
-    this.dropLoad()
-    this.#send({ type: 'ask-load', ask: this.#staging.ask(), highest })
+  close(): void {
+    this.reset()
+    this.detach()
   }
 
-  /** Tells the primary to stop sending the load that was asked for last. */
-  rejectLoad(reason: string): void {
+  requestTransfer(highest: Epoch): void {
+    this.reset()
+    this.#send({ type: 'ask-load', ask: this.#staging.nextRequest(), highest })
+  }
+
+  /** Asks the primary to stop the latest transfer. Protocol version 1 has no way to do so. */
+  rejectTransfer(reason: string): void {
     if (this.#link === undefined || this.#link.hello.protocol < 2) return
-    this.#send({ type: 'refuse-load', ask: this.#staging.newest, reason })
+    this.#send({ type: 'refuse-load', ask: this.#staging.latestRequestNo, reason })
   }
 
-  askResume(epoch: Epoch, history: HistoryId): void {
-    this.#send({ type: 'ask-resume', epoch, history, frameNo: this.#held })
-  }
-
-  /** The newest question: the load that answers it is the one asked for or followed. */
-  get newestAsk(): number {
-    return this.#staging.newest
-  }
-
-  /** Follows a reign from `frameNo` on, all of which is held and processed: no load is needed. */
-  followOn(epoch: Epoch, frameNo: number): void {
-    this.dropLoad()
-    this.#start(epoch, frameNo)
-  }
-
-  /** Processes all up to `frameNo` at once. False: that is not what is held, or out of step. */
-  catchUp(frameNo: number): boolean {
-    if (this.#held !== frameNo) return false
-    this.#done = frameNo
-    const isSound = this.#process(Number.POSITIVE_INFINITY)
-    return isSound && this.#log.length === 0 && this.#reports.length === 0
+  requestResume(epoch: Epoch, history: HistoryId): void {
+    this.#send({ type: 'ask-resume', epoch, history, frameNo: this.#lastReceived })
   }
 
   forward(source: string, seq: number, data: Uint8Array): void {
     this.#send({ type: 'forward', source, seq, data })
   }
 
-  /** Gives up the load under way, or the tail collected since. The state that is there stays. */
-  dropLoad(): void {
-    this.#end()
-    if (this.#log.length > 0) this.#handlers.givenUp(this.#log)
-    this.#log.clear()
+  #send(message: Message): void {
+    if (this.#link === undefined) return
+    writeMessage(this.#writer, message)
+    this.#link.write(this.#writer.take())
   }
 
-  stopAcknowledging(): void {
-    this.#staging.giveUp()
-    this.#acknowledging.stop()
-  }
+  // Receiving
 
-  /** Takes what is held before the frame `end`, and the reports that wait; the rest stays held. */
-  drain(end: number = Number.POSITIVE_INFINITY): { frames: LoggedFrame[]; reports: Report[] } {
-    const frames = [...this.#log].filter(({ frameNo }) => frameNo < end)
-    this.#log.trim(end - 1)
-    const reports = this.#reports.drain()
-    this.#end()
-    return { frames, reports }
-  }
-
+  /** Returns false for a protocol violation, as do the handlers below. */
   onMessage(message: Message): boolean {
     switch (message.type) {
       case 'frame':
@@ -153,80 +182,34 @@ export class InboundStream {
       case 'begin-pages':
       case 'begin-load':
       case 'chunk':
-        return this.#onLoad(message)
+        this.#onTransferMessage(message)
+        return true
       case 'resume':
         return this.#onResume(message)
       case 'said':
-        if (message.epoch === this.#epoch) this.#reports.say(message)
+        if (message.epoch === this.#epoch) this.#reports.addSaid(message)
         return true
       case 'digest':
-        if (message.epoch === this.#epoch) this.#digests.tell(message.frameNo, message.digest)
+        if (message.epoch === this.#epoch) this.#digests.add(message.frameNo, message.digest)
         return true
       default:
         return false
     }
   }
 
-  /** Once a turn: acknowledge what is held, then process what may be. */
-  turn(): void {
-    this.#isScheduled = false
-    this.#acknowledge()
-    if (!this.#process(framesATurn)) return
-    this.#acknowledge()
-    const next = this.#log.first
-    if (next !== undefined && next.frameNo <= this.#done) this.#schedule(true)
-  }
-
-  close(): void {
-    this.dropLoad()
-    this.detach()
-  }
-
-  /** At most so many frames of those that may be. False: this member goes on no more. */
-  #process(most: number): boolean {
-    for (let count = 0; count < most && this.#epoch !== undefined; count += 1) {
-      const frame = this.#log.first
-      if (frame === undefined || frame.frameNo > this.#done) break
-      if (count > 0 && most === framesATurn && this.#handlers.isTurnOver()) break
-      this.#log.shift()
-      const apart = this.#handlers.process(frame, this.#digests.at(frame.frameNo))
-      if (apart && this.#epoch !== undefined) {
-        this.#handlers.outOfStep(apart)
-        return false
-      }
-    }
-    // The program may have closed its own member.
-    if (this.#epoch === undefined) return false
-    const { reported } = this.#handlers
-    const wrong = this.#handlers.flush() ?? this.#reports.apply(this.#processed, reported)
-    if (wrong) this.#handlers.outOfStep(wrong)
-    return wrong === undefined
-  }
-
   #onFrame(message: FrameMessage): boolean {
     if (this.#epoch === undefined || message.epoch < this.#epoch) return true
     if (message.epoch > this.#epoch) return false
-    if (message.frameNo !== this.#held + 1) {
-      this.#handlers.outOfStep('gap')
+    if (message.frameNo !== this.#lastReceived + 1) {
+      this.#handlers.lostSync('gap')
       return true
     }
     const { frameNo, stamp, kind, source, seq, data } = message
     const frame: LoggedFrame = { frameNo, stamp, kind, source, seq, data: this.#arena.copy(data) }
-    this.#log.push(frame)
-    this.#held = frameNo
-    this.#handlers.announced(frame, message.epoch)
-    if (this.#log.length === this.#limits.lagFrames + 1) this.#handlers.outOfStep('lag')
-    this.#schedule(false)
-    return true
-  }
-
-  #onResume(message: Extract<Message, { type: 'resume' }>): boolean {
-    // What was held has been given up since it was offered.
-    if (this.#epoch === undefined) return true
-    if (message.epoch !== this.#epoch || message.frameNo !== this.#held) return false
-    this.#progressNo = 0
-    // Whether the last acknowledgement has arrived is not known.
-    this.#acknowledging.startAgain()
+    this.#backlog.push(frame)
+    this.#lastReceived = frameNo
+    this.#handlers.frameReceived(frame, message.epoch)
+    if (this.#backlog.length === this.#limits.lagFrames + 1) this.#handlers.lostSync('lag')
     this.#schedule(false)
     return true
   }
@@ -234,265 +217,271 @@ export class InboundStream {
   #onProgress(message: ProgressMessage): boolean {
     if (this.#epoch === undefined || message.epoch < this.#epoch) return true
     if (message.epoch > this.#epoch || message.progressNo !== this.#progressNo + 1) return false
-    if (message.done > this.#held) return false
+    if (message.done > this.#lastReceived) return false
     this.#progressNo = message.progressNo
-    this.#done = Math.max(this.#done, message.done)
+    this.#primaryProcessed = Math.max(this.#primaryProcessed, message.done)
     this.#reports.push(message)
     this.#schedule(false)
     return true
   }
 
-  #onLoad(message: Extract<Message, { type: 'begin-pages' | 'begin-load' | 'chunk' }>): true {
-    const load = this.#staging.take(message, this.#link, this.#handlers.install)
-    if (load instanceof PairError) {
-      this.dropLoad()
-      this.#handlers.loadFailed(load)
-    } else if (load !== undefined) this.#begin(load)
+  #onResume(message: Extract<Message, { type: 'resume' }>): boolean {
+    // The stream was abandoned after the request was sent.
+    if (this.#epoch === undefined) return true
+    if (message.epoch !== this.#epoch || message.frameNo !== this.#lastReceived) return false
+    this.#progressNo = 0
+    this.#acks.resume()
+    this.#schedule(false)
     return true
   }
 
-  /** Nothing of that reign is taken any more, whoever may still send it. */
-  #end(): void {
-    this.stopAcknowledging()
-    this.#epoch = undefined
-    this.#reports.clear()
-    this.#digests.clear()
+  #onTransferMessage(message: TransferMessage): void {
+    const result = this.#staging.onMessage(message, this.#link, this.#handlers.install)
+    if (result instanceof PairError) {
+      this.reset()
+      this.#handlers.transferFailed(result)
+    } else if (result !== undefined) {
+      this.#staging.cancel()
+      this.#start(result.epoch, result.frameNo)
+      this.#acks.forceNext()
+      this.#handlers.installed(result)
+      this.#schedule(false)
+    }
   }
 
-  #begin(header: LoadHeader): void {
-    this.#staging.giveUp()
-    this.#start(header.epoch, header.frameNo)
-    this.#acknowledging.remind()
-    this.#handlers.installed(header)
-    this.#schedule(false)
+  // Acknowledging and processing
+
+  #schedule(afterIo: boolean): void {
+    if (this.#isScheduled) return
+    this.#isScheduled = true
+    this.#handlers.schedule(afterIo)
   }
 
-  #start(epoch: Epoch, frameNo: number): void {
-    this.#epoch = epoch
-    this.#held = frameNo
-    this.#done = frameNo
-    this.#progressNo = 0
-    this.#acknowledging.start(frameNo)
+  /** Acknowledges before processing, so that the primary does not wait for the application. */
+  turn(): void {
+    this.#isScheduled = false
+    this.#acknowledge()
+    if (!this.#process(maxFramesPerTurn)) return
+    this.#acknowledge()
+    const next = this.#backlog.first
+    if (next !== undefined && next.frameNo <= this.#primaryProcessed) this.#schedule(true)
   }
 
   #acknowledge(): void {
     const epoch = this.#epoch
     if (epoch === undefined || this.#link === undefined) return
     const { unacknowledgedBytes, lagFrames } = this.#limits
-    // Who is slow makes the primary as slow: it acknowledges no more than it can process in time.
-    const most = Math.min(this.#held, this.#processed + lagFrames / 2)
-    const isBehind = this.#log.bytes > unacknowledgedBytes
-    const frameNo = isBehind ? this.acked : Math.max(this.acked, Math.floor(most))
-    if (!this.#acknowledging.take(frameNo, this.#progressNo)) return
+    // A slow follower withholds acknowledgements, which slows the primary to its pace.
+    const maxFrameNo = Math.min(this.#lastReceived, this.#lastProcessed + lagFrames / 2)
+    const isBacklogFull = this.#backlog.bytes > unacknowledgedBytes
+    const frameNo = isBacklogFull ? this.acked : Math.max(this.acked, Math.floor(maxFrameNo))
+    if (!this.#acks.advance(frameNo, this.#progressNo)) return
     this.#send({ type: 'acknowledge', epoch, frameNo, progressNo: this.#progressNo })
   }
 
-  #send(message: Message): void {
-    if (this.#link === undefined) return
-    writeMessage(this.#writer, message)
-    this.#link.write(this.#writer.take())
+  /**
+   * Processes frames that the primary has processed, and applies their reports. Only a regular turn
+   * is limited in time. Returns false if the stream has ended or lost sync.
+   */
+  #process(maxFrames: number): boolean {
+    for (let count = 0; count < maxFrames && this.#epoch !== undefined; count += 1) {
+      const frame = this.#backlog.first
+      if (frame === undefined || frame.frameNo > this.#primaryProcessed) break
+      if (count > 0 && maxFrames === maxFramesPerTurn && this.#handlers.isTurnOver()) break
+      this.#backlog.shift()
+      const reason = this.#handlers.process(frame, this.#digests.take(frame.frameNo))
+      if (reason && this.#epoch !== undefined) {
+        this.#handlers.lostSync(reason)
+        return false
+      }
+    }
+    // The application may have closed the member from `process`.
+    if (this.#epoch === undefined) return false
+    const { applyReport } = this.#handlers
+    const reason =
+      this.#handlers.flushOutputs() ?? this.#reports.applyUpTo(this.#lastProcessed, applyReport)
+    if (reason) this.#handlers.lostSync(reason)
+    return reason === undefined
   }
 
-  #schedule(later: boolean): void {
-    if (this.#isScheduled) return
-    this.#isScheduled = true
-    this.#handlers.schedule(later)
+  /** Processes the whole backlog at once. Returns false unless it ends, in sync, at `frameNo`. */
+  catchUp(frameNo: number): boolean {
+    if (this.#lastReceived !== frameNo) return false
+    this.#primaryProcessed = frameNo
+    const isInSync = this.#process(Number.POSITIVE_INFINITY)
+    return isInSync && this.#backlog.length === 0 && this.#reports.length === 0
+  }
+
+  // Starting and stopping
+
+  /** Follows `epoch` without a snapshot. The replica must be at `frameNo` already. */
+  followFrom(epoch: Epoch, frameNo: number): void {
+    this.reset()
+    this.#start(epoch, frameNo)
+  }
+
+  /** Also cancels a transfer in progress. Frames of the current stream are still received. */
+  stopAcknowledging(): void {
+    this.#staging.cancel()
+    this.#acks.stop()
+  }
+
+  /** Stops following and discards the backlog. The replica's state is not affected. */
+  reset(): void {
+    this.#stop()
+    if (this.#backlog.length > 0) this.#handlers.framesDiscarded(this.#backlog)
+    this.#backlog.clear()
+  }
+
+  /** Stops following, and removes all reports and the backlog before the frame `end`. */
+  drain(end: number = Number.POSITIVE_INFINITY): {
+    frames: LoggedFrame[]
+    reports: OutputReport[]
+  } {
+    const frames = [...this.#backlog].filter(({ frameNo }) => frameNo < end)
+    this.#backlog.trim(end - 1)
+    const reports = this.#reports.drain()
+    this.#stop()
+    return { frames, reports }
+  }
+
+  #start(epoch: Epoch, frameNo: number): void {
+    this.#epoch = epoch
+    this.#lastReceived = frameNo
+    this.#primaryProcessed = frameNo
+    this.#progressNo = 0
+    this.#acks.start(frameNo)
+  }
+
+  /** Later messages of the stream are ignored. */
+  #stop(): void {
+    this.stopAcknowledging()
+    this.#epoch = undefined
+    this.#reports.clear()
+    this.#digests.clear()
   }
 }
 
-/* MERGED follow-handlers.ts:
- * What a mirror of the primary's stream needs from its owner: whom it tells, and its bounds.
- * Types only.
- */
-
-export interface InboundHandlers {
-  /** A frame is held: its twin, if one is held back here, is answered. */
-  announced(frame: LoggedFrame, epoch: Epoch): void
-  /** These were held, in order, and will not be processed here. */
-  givenUp(frames: Iterable<LoggedFrame>): void
-  /** `digest`: that of the primary's state after the frame, where it was told. */
-  process(frame: LoggedFrame, digest: bigint | undefined): OutOfStep | undefined
-  /**
-   * Frames were processed: outputs may be reconciled. False: they diverge, or the outbox is full.
-   */
-  flush(): OutOfStep | undefined
-  /** All frames before it are processed. */
-  reported(report: Report): OutOfStep | undefined
-  /** The image is whole. Throws when it cannot be used. */
-  install(image: Uint8Array, begun: LoadHeader): void
-  installed(begun: LoadHeader): void
-  loadFailed(error: PairError): void
-  outOfStep(reason: OutOfStep): void
-  /** The present turn has processed for long enough: the rest waits for the next one. */
-  isTurnOver(): boolean
-  /**
-   * Call `turn()` when the present run of code is done (`later`: in the next turn of the event
-   * loop).
-   */
-  schedule(later: boolean): void
-}
-
-export interface InboundLimits {
-  readonly stateBytes: number
-  readonly unacknowledgedBytes: number
-  /** Frames held and not processed: from half of it on acknowledgements wait for processing. */
-  readonly lagFrames: number
-  readonly packetBytes: number
-}
-
-/* MERGED acknowledging.ts:
- * What a mirror has acknowledged, and what it is to say next: nothing twice, nothing before it may,
- * and once more where the last word may be lost.
- */
-
-export class Acknowledging {
+/** The last acknowledgement, and whether another may and must be sent. */
+class AckState {
   #frameNo = 0
   #progressNo = 0
-  #may = false
-  /** Progress is counted anew over each link: the former numbers would mean something else. */
-  #isBetweenLinks = false
-  /** The last one is to be said again, or a first one for what a load brought. */
-  #isDue = false
+  #isEnabled = false
+  /** Set between links, because the next link would misread the old progress numbers. */
+  #isPaused = false
+  /** The next acknowledgement is sent even if nothing has changed. */
+  #isForced = false
 
-  /** Last frame acknowledged: outputs of later ones cannot have left the primary. */
   get frameNo(): number {
     return this.#frameNo
   }
 
-  /** All up to `frameNo` is known to be held; from here on it may acknowledge. */
+  /** Enables acknowledgements. The primary knows that the follower has all up to `frameNo`. */
   start(frameNo: number): void {
     this.#frameNo = frameNo
     this.#progressNo = 0
-    this.#may = true
-    this.#isBetweenLinks = false
-    this.#isDue = false
+    this.#isEnabled = true
+    this.#isPaused = false
+    this.#isForced = false
   }
 
   stop(): void {
-    this.#may = false
+    this.#isEnabled = false
   }
 
-  /** Nothing is said before `startAgain`: the link is gone. */
   pause(): void {
-    this.#isBetweenLinks = true
+    this.#isPaused = true
   }
 
-  /** The primary goes on over a new link. */
-  startAgain(): void {
-    this.#isBetweenLinks = false
+  /** Repeats the last acknowledgement, which may have been lost with the old link. */
+  resume(): void {
+    this.#isPaused = false
     this.#progressNo = 0
-    this.#isDue = true
+    this.#isForced = true
   }
 
-  /** Whether anything is to be said of what is held; it counts as said then. */
-  take(frameNo: number, progressNo: number): boolean {
-    if (!this.#may || this.#isBetweenLinks) return false
-    const isSaid = frameNo === this.#frameNo && progressNo === this.#progressNo
-    if (isSaid && !this.#isDue) return false
+  forceNext(): void {
+    this.#isForced = true
+  }
+
+  /** Returns whether to send this acknowledgement, and if so records it as sent. */
+  advance(frameNo: number, progressNo: number): boolean {
+    if (!this.#isEnabled || this.#isPaused) return false
+    const isUnchanged = frameNo === this.#frameNo && progressNo === this.#progressNo
+    if (isUnchanged && !this.#isForced) return false
     this.#frameNo = frameNo
     this.#progressNo = progressNo
-    this.#isDue = false
+    this.#isForced = false
     return true
   }
-
-  /** Something is to be said even if nothing more is held. */
-  remind(): void {
-    this.#isDue = true
-  }
 }
 
-/* MERGED digests.ts:
- * The digests that the primary has told and this mirror has not come to: each is compared when its
- * frame has been processed here, and not at any other.
- *
- * Bounded: what is beyond the bound is not compared, which is a comparison fewer and nothing worse.
+/**
+ * The primary's state digests for frames that are not processed here yet. A digest above the limit
+ * or out of order is dropped, which only loses one comparison.
  */
+export class ExpectedDigests {
+  readonly #queue = new Deque<{ readonly frameNo: number; readonly digest: bigint }>()
 
-/** At one digest in a thousand frames a mirror would have to lag by a million of them. */
-const mostAwaited = 1_024
-
-interface Awaited {
-  readonly frameNo: number
-  readonly digest: bigint
-}
-
-export class Digests {
-  readonly #awaited = new Deque<Awaited>()
-
-  /** The primary's state after `frameNo` has this digest. */
-  tell(frameNo: number, digest: bigint): void {
-    const { last, length } = this.#awaited
-    if (length >= mostAwaited || (last !== undefined && last.frameNo >= frameNo)) return
-    this.#awaited.push({ frameNo, digest })
+  add(frameNo: number, digest: bigint): void {
+    const { last, length } = this.#queue
+    if (length >= maxExpectedDigests || (last !== undefined && last.frameNo >= frameNo)) return
+    this.#queue.push({ frameNo, digest })
   }
 
-  /** `frameNo` is processed: what its digest has to be, if that was told. */
-  at(frameNo: number): bigint | undefined {
-    for (let { first } = this.#awaited; first !== undefined; { first } = this.#awaited) {
+  /** Removes the digests up to `frameNo`, and returns the one for that frame if there is one. */
+  take(frameNo: number): bigint | undefined {
+    for (let { first } = this.#queue; first !== undefined; { first } = this.#queue) {
       if (first.frameNo > frameNo) return undefined
-      this.#awaited.shift()
+      this.#queue.shift()
       if (first.frameNo === frameNo) return first.digest
     }
     return undefined
   }
 
   clear(): void {
-    this.#awaited.clear()
+    this.#queue.clear()
   }
 }
 
-/* MERGED reports.ts:
- * What the primary has reported of its outputs: it waits until the frames before it are processed.
- */
-
-/** Of the frames up to `done`. */
-export interface Report {
-  readonly done: number
-  readonly sent: readonly SentNotice[]
-  /** From a primary of another version only, for whose mirror notices mean nothing. */
-  readonly said: SaidMessage | undefined
-}
-
-export class Reports {
-  readonly #queue = new Deque<Report>()
+/** The primary's output reports, which wait until their frames are processed here. */
+class ReportQueue {
+  readonly #queue = new Deque<OutputReport>()
+  /** Belongs to the next progress message. */
   #said: SaidMessage | undefined
 
   get length(): number {
     return this.#queue.length
   }
 
-  /** Belongs to the next progress; one that follows another has further channels. */
-  say(said: SaidMessage): void {
+  /** Of several `said` messages in a row, all but the first only add channels. */
+  addSaid(said: SaidMessage): void {
     const { channels = [], ...first } = this.#said ?? {}
     this.#said = { ...said, ...first, channels: [...channels, ...said.channels] }
   }
 
-  /** The progress to which that belongs will not come. */
+  /** The link is down, so the progress message for `#said` will not arrive. */
   detach(): void {
     this.#said = undefined
   }
 
-  push({ done, sent }: ProgressMessage): void {
+  push({ done: processed, sent: notices }: ProgressMessage): void {
     const said = this.#said
     this.#said = undefined
-    if (sent.length > 0 || said !== undefined) this.#queue.push({ done, sent, said })
+    if (notices.length > 0 || said !== undefined) this.#queue.push({ processed, notices, said })
   }
 
-  /**
-   * Gives `take` each of them whose frames are among the first `processed`, until it finds one
-   * wrong.
-   */
-  apply<Wrong>(processed: number, take: (report: Report) => Wrong | undefined): Wrong | undefined {
-    while (this.#queue.first !== undefined && this.#queue.first.done <= processed) {
-      const next = this.#queue.shift()
-      const wrong = next && take(next)
-      if (wrong) return wrong
+  /** Removes and applies the reports up to `frameNo`, stopping at the first that fails. */
+  applyUpTo(frameNo: number, apply: InboundHandlers['applyReport']): OutOfStep | undefined {
+    while (this.#queue.first !== undefined && this.#queue.first.processed <= frameNo) {
+      const report = this.#queue.shift()
+      const reason = report && apply(report)
+      if (reason) return reason
     }
     return undefined
   }
 
-  /** Takes all that wait. */
-  drain(): Report[] {
+  drain(): OutputReport[] {
     const reports = [...this.#queue]
     this.clear()
     return reports

@@ -1,20 +1,20 @@
 /**
- * What a primary sends to the one member that follows it: a load, then every frame, progress and
- * notice.
+ * The sending half of replication: the primary's stream to its follower, which `InboundStream`
+ * receives. It carries a snapshot, then every frame, and progress messages that report the frames
+ * processed and the outputs delivered (*notices*).
  *
- * Frames are kept until they are acknowledged, so a link that breaks costs nothing but a
- * repetition. The socket never holds more than its high-water mark and one batch: chunks and frames
- * are written as it drains. Whether the mirror may be paired is decided elsewhere; the feed says
- * when it is near and when it covers all that was accepted or released.
+ * Frames and notices are kept until they are acknowledged, so a broken link costs only a
+ * retransmission. Writing follows the socket's back-pressure: it never buffers more than its
+ * high-water mark plus one write. The stream reports how far the follower has caught up, and the
+ * core decides about pairing.
  */
 
 import type { ChunkWriter } from '../../ports/outbox.js'
 import type { PeerLink } from '../../ports/peer.js'
-import type { Epoch, Incarnation, Instant } from '../../util/branded.js'
+import type { Epoch, HistoryId, Incarnation, Instant } from '../../util/branded.js'
 import { Deque } from '../../util/deque.js'
 import {
   type AcknowledgeMessage,
-  type BeginLoadMessage,
   type SentNotice,
   writeFrame,
   writeMessage,
@@ -23,81 +23,118 @@ import type { SaidMessage } from '../../wire/mixed-version.js'
 import { PacketWriter } from '../../wire/packet.js'
 import { FrameLog, type LoggedFrame } from '../replica/frame-log.js'
 
-/** Bytes that are collected before a piece goes to the socket. */
-const pieceBytes = 262_144
+/** Bytes of frames that are collected for one socket write. */
+const writeBytes = 262_144
 /**
- * Pair time between the first and the last unacknowledged frame at which a mirror counts as near.
- * Outputs wait about that long while pairing: half would make a busy pair wait longer for a good
- * moment, ten times as much would be heard as a silence.
+ * A follower is nearly caught up when its unacknowledged frames span at most this much pair time.
+ * Outputs wait about that long during pairing. With half of it, a busy pair would take longer to
+ * find a moment to pair; with ten times as much, receivers would notice the pause.
  */
-const nearMs = 100
+const maxPairingLagMs = 100
+/** Notices in one progress message: 64 KiB, well below the packet limit. */
+const maxNoticesPerMessage = 4_096
+/** What an unacknowledged notice counts for, in memory and on the wire together. */
+const noticeBytes = 32
+
+/** Shared, to save an allocation per acknowledgement. Never modified. */
+const noNotices = new Map<number, number>()
+
+export interface StreamStart {
+  /** The follower's transfer request that this stream answers. */
+  readonly requestNo: number
+  readonly epoch: Epoch
+  /** The follower gets the state as of this frame, or has it already. */
+  readonly frameNo: number
+}
+
+interface OutboundHandlers {
+  /** What must precede a progress message if the follower runs a different version. */
+  saidMessages(processed: number): readonly SaidMessage[]
+  nearlyCaughtUp(): void
+  /** Everything that existed at `beginPairing` is acknowledged. */
+  caughtUp(): void
+}
+
+/** What one acknowledgement has changed. */
+interface AckResult {
+  /** It covered new frames or new notices. Both make room for inputs. */
+  readonly hasAdvanced: boolean
+  /** By channel index, the last output number whose notice it covered. */
+  readonly notices: ReadonlyMap<number, number>
+}
 
 export class OutboundStream {
-  readonly standby: Incarnation
-  /** The question that its load answers. */
-  readonly ask: number
+  readonly follower: Incarnation
+  readonly requestNo: number
   readonly epoch: Epoch
   readonly #handlers: OutboundHandlers
   readonly #writer: PacketWriter
-  readonly #log = new FrameLog()
   #link: PeerLink | undefined
   #isWritable = false
-  #load: ChunkWriter | undefined
-  #acked: number
-  #last: number
-  #next: number
-  #done: number
-  #progressNo = 0
-  #isProgressDue = false
-  /** The newest one that is not written. */
-  #digest: { readonly frameNo: number; readonly digest: bigint } | undefined
-  readonly #notices = new Notices()
-  /** Last progress that the mirror holds, on the present link. */
-  #heldProgressNo = 0
-  #isNear = false
   #isClosed = false
-  #imageBytes = 0
-  #sentBytes = 0
+
+  /** The chunks that remain to be written. No frame is written before the last of them. */
+  #snapshot: ChunkWriter | undefined
+  #snapshotBytes = 0
+  #sentSnapshotBytes = 0
+
+  /** The frames after `#acked`, up to `#lastPushed`. */
+  readonly #unacked = new FrameLog()
+  /** Invariant: `#acked < #nextToWrite <= #lastPushed + 1`. */
+  #acked: number
+  #nextToWrite: number
+  #lastPushed: number
   #acknowledgedBytes = 0
-  /** While pairing: the frame up to which all must be acknowledged. */
-  #barrier: { readonly frameNo: number; readonly progressNo: number } | undefined
   #waitingSince: Instant | undefined
 
+  /** The last frame that the primary has processed. */
+  #processed: number
+  /** The last progress message written and the last acknowledged. Both restart on each link. */
+  #progressNo = 0
+  #ackedProgressNo = 0
+  #isProgressDue = false
+  readonly #notices = new NoticeQueue()
+  /** A newer digest replaces one that is not written yet. */
+  #pendingDigest: { readonly frameNo: number; readonly digest: bigint } | undefined
+
+  #isNearlyCaughtUp = false
+  /** During pairing: what the follower must acknowledge to be caught up. */
+  #barrier: { readonly frameNo: number; readonly progressNo: number } | undefined
+
   constructor(
-    standby: Incarnation,
-    { ask, epoch, frameNo }: StreamStart,
-    mostPacketBytes: number,
+    follower: Incarnation,
+    { requestNo, epoch, frameNo }: StreamStart,
+    maxPacketBytes: number,
     handlers: OutboundHandlers,
   ) {
-    this.standby = standby
-    this.ask = ask
+    this.follower = follower
+    this.requestNo = requestNo
     this.epoch = epoch
     this.#handlers = handlers
-    this.#writer = new PacketWriter(mostPacketBytes)
+    this.#writer = new PacketWriter(maxPacketBytes)
     this.#acked = frameNo
-    this.#last = frameNo
-    this.#next = frameNo + 1
-    this.#done = frameNo
+    this.#lastPushed = frameNo
+    this.#nextToWrite = frameNo + 1
+    this.#processed = frameNo
   }
 
-  /** Last frame that the mirror holds. */
+  /** The last frame that the follower has acknowledged. */
   get acked(): number {
     return this.#acked
   }
 
-  /** Bytes of frames and notices that it has not acknowledged. */
+  /** The unacknowledged frames, in order. */
+  get unacknowledged(): Iterable<LoggedFrame> {
+    return this.#unacked
+  }
+
+  get unacknowledgedCount(): number {
+    return this.#unacked.length
+  }
+
+  /** Bytes of the unacknowledged frames and notices. */
   get unacknowledgedBytes(): number {
-    return this.#log.bytes + this.#notices.bytes
-  }
-
-  /** The snapshot, or the frames that piled up behind it, are still on their way. */
-  get isCatchingUp(): boolean {
-    return !this.#isNear && !this.#isClosed
-  }
-
-  /** How much of the snapshot was written, 0 to 1. */
-  get sentShare(): number {
-    return Math.min(1, this.#sentBytes / Math.max(1, this.#imageBytes))
+    return this.#unacked.bytes + this.#notices.bytes
   }
 
   /** Bytes of all frames acknowledged so far. */
@@ -105,224 +142,165 @@ export class OutboundStream {
     return this.#acknowledgedBytes
   }
 
-  get unacknowledgedCount(): number {
-    return this.#log.length
+  get areNoticesAcked(): boolean {
+    return this.#notices.isEmpty
   }
 
-  /** Frames that it has not acknowledged, in order. */
-  get unacknowledged(): Iterable<LoggedFrame> {
-    return this.#log
-  }
-
-  /** Since when a frame or a notice waits for an acknowledgement without any progress. */
+  /** Since when a frame or notice has been outstanding without a new acknowledgement. */
   get waitingSince(): Instant | undefined {
     return this.#waitingSince
   }
 
-  /** Whether it is sent over `link` already. */
-  goesOver(link: PeerLink): boolean {
+  /** The snapshot, or the frames that piled up behind it, are still on their way. */
+  get isCatchingUp(): boolean {
+    return !this.#isNearlyCaughtUp && !this.#isClosed
+  }
+
+  /** How much of the snapshot is written, from 0 to 1. */
+  get snapshotFraction(): number {
+    return Math.min(1, this.#sentSnapshotBytes / Math.max(1, this.#snapshotBytes))
+  }
+
+  /** Whether written data has yet to be passed to the operating system. */
+  get hasBufferedWrites(): boolean {
+    return (this.#link?.bufferedBytes ?? 0) > 0
+  }
+
+  // The link
+
+  usesLink(link: PeerLink): boolean {
     return this.#link === link
   }
 
-  /** Whether the mirror holds every notice that it was given. */
-  get isNoticed(): boolean {
-    return this.#notices.areHeld
-  }
-
-  /** Begins with a load over `link`. */
+  /** Starts the stream with a snapshot. */
   begin(
     link: PeerLink,
-    load: Pick<BeginLoadMessage, 'history' | 'imageBytes'>,
+    { history, snapshotBytes }: { readonly history: HistoryId; readonly snapshotBytes: number },
     chunks: ChunkWriter,
   ): void {
     this.#link = link
     this.#isWritable = true
-    this.#load = chunks
-    this.#imageBytes = load.imageBytes
+    this.#snapshot = chunks
+    this.#snapshotBytes = snapshotBytes
     writeMessage(this.#writer, {
       type: 'begin-load',
-      ask: this.ask,
+      ask: this.requestNo,
       epoch: this.epoch,
-      // What has been pushed since the image was taken is behind it.
-      frameNo: this.#next - 1,
-      ...load,
+      // Frames pushed since the snapshot was taken follow it.
+      frameNo: this.#nextToWrite - 1,
+      history,
+      imageBytes: snapshotBytes,
     })
     this.pump()
   }
 
-  /** Goes on over a new link, from what the mirror holds. False when that is not possible. */
+  /** Continues after `frameNo` over a new link. Returns false if that frame is out of range. */
   resume(link: PeerLink, frameNo: number): boolean {
-    if (frameNo < this.#acked || frameNo > this.#last) return false
+    if (frameNo < this.#acked || frameNo > this.#lastPushed) return false
     this.#link = link
     this.#isWritable = true
-    this.#next = frameNo + 1
+    this.#nextToWrite = frameNo + 1
     writeMessage(this.#writer, { type: 'resume', epoch: this.epoch, frameNo })
-    // Said again, and counted anew.
-    this.#notices.tellAgain()
+    this.#notices.requeue()
     this.#progressNo = 0
-    this.#heldProgressNo = 0
+    this.#ackedProgressNo = 0
     this.#isProgressDue = true
     this.pump()
     return true
   }
 
-  /** The link is gone; what is kept stays. */
+  /** The link is down. Everything unacknowledged is kept for `resume`. */
   detach(): void {
     this.#link = undefined
     this.#isWritable = false
     this.#writer.take()
   }
 
-  /** One more frame. It is written by the next `pump`. */
-  push(frame: LoggedFrame, now: Instant): void {
-    this.#waitingSince ??= now
-    this.#log.push(frame)
-    this.#last = frame.frameNo
+  close(): void {
+    this.#isClosed = true
+    this.#snapshot?.close()
+    this.#snapshot = undefined
+    this.#link = undefined
+    this.#unacked.clear()
   }
 
-  /** All up to `done` is processed; `sent`, the feed's own now, were sent since the last call. */
-  progress(done: number, sent: SentNotice[], now: Instant): void {
-    if (done === this.#done && sent.length === 0) return
-    // Outputs stand still when notices are not taken, however idle the inputs are.
-    if (sent.length > 0) this.#waitingSince ??= now
-    this.#done = done
-    this.#notices.add(sent)
+  // Sending: `push`, `progress` and `digest` only queue, and `pump` writes
+
+  push(frame: LoggedFrame, now: Instant): void {
+    this.#waitingSince ??= now
+    this.#unacked.push(frame)
+    this.#lastPushed = frame.frameNo
+  }
+
+  /** Queues the last frame processed and the new `notices`. Takes ownership of that array. */
+  progress(processed: number, notices: SentNotice[], now: Instant): void {
+    if (processed === this.#processed && notices.length === 0) return
+    // Unacknowledged notices stall delivery even without new frames, so they can time out too.
+    if (notices.length > 0) this.#waitingSince ??= now
+    this.#processed = processed
+    this.#notices.add(notices)
     this.#isProgressDue = true
   }
 
-  /** The state after `frameNo`, processed last, has this digest. Written before any progress. */
+  /** Queues the state digest after `frameNo`. It is written before that frame's progress. */
   digest(frameNo: number, digest: bigint): void {
-    this.#digest = { frameNo, digest }
+    this.#pendingDigest = { frameNo, digest }
   }
 
-  /** Tells the mirror that it is in sync. */
-  sendInSync(epoch: Epoch): void {
-    if (this.#link === undefined) return
-    writeMessage(this.#writer, { type: 'in-sync', epoch, incarnation: this.standby })
-    this.pump()
-  }
-
-  /**
-   * Pairing begins: `covered` is told when all that exists now is acknowledged, the notices too,
-   * for the mirror must know all but `inFlight` of what was sent.
-   */
-  hold(): void {
-    const progressNo = this.#progressNo + this.#notices.packetCount
-    this.#barrier = { frameNo: this.#last, progressNo }
-    this.#checkBarrier()
-  }
-
-  /** Something that was written is not yet in the hands of the operating system. */
-  get isOnItsWay(): boolean {
-    return (this.#link?.bufferedBytes ?? 0) > 0
-  }
-
-  drained(): void {
+  onWritable(): void {
     this.#isWritable = true
     this.pump()
   }
 
-  /** Writes what there is, as far as the socket takes it. */
+  /** Writes as much as the socket accepts: chunks, frames, the digest, then progress. */
   pump(): void {
     if (this.#link === undefined) return
-    while (this.#isWritable && this.#load) this.#writeChunk(this.#load)
-    while (this.#isWritable && this.#load === undefined) {
-      const frame = this.#log.at(this.#next)
+    while (this.#isWritable && this.#snapshot) this.#writeChunk(this.#snapshot)
+    while (this.#isWritable && this.#snapshot === undefined) {
+      const frame = this.#unacked.at(this.#nextToWrite)
       if (frame === undefined) break
       writeFrame(this.#writer, this.epoch, frame)
-      this.#next += 1
-      if (this.#writer.byteLength >= pieceBytes) this.#flush()
+      this.#nextToWrite += 1
+      if (this.#writer.byteLength >= writeBytes) this.#flush()
     }
-    if (this.#isWritable && this.#load === undefined) this.#writeDigest()
-    while (this.#isWritable && this.#isProgressDue && this.#next > this.#done) {
+    if (this.#isWritable && this.#snapshot === undefined) this.#writeDigest()
+    while (this.#isWritable && this.#isProgressDue && this.#nextToWrite > this.#processed) {
       this.#writeProgress()
     }
     this.#flush()
   }
 
-  /**
-   * Drops what `message` acknowledges. The caller acts on the result, then calls `reportCatchUp`.
-   *
-   * @returns `'stale'` for an earlier epoch, `'invalid'` if it acknowledges what was never sent.
-   */
-  acknowledge(message: AcknowledgeMessage, now: Instant): Acknowledged | 'stale' | 'invalid' {
-    if (message.epoch < this.epoch) return 'stale'
-    const isPossible =
-      message.epoch === this.epoch &&
-      message.frameNo < this.#next &&
-      message.progressNo <= this.#progressNo
-    if (!isPossible) return 'invalid'
-    const hasAdvanced = message.frameNo > this.#acked || message.progressNo > this.#heldProgressNo
-    this.#heldProgressNo = message.progressNo
-    const notices = this.#notices.hold(message.progressNo)
-    if (message.frameNo > this.#acked) {
-      this.#acked = message.frameNo
-      const { bytes } = this.#log
-      this.#log.trim(message.frameNo)
-      this.#acknowledgedBytes += bytes - this.#log.bytes
-    }
-    if (hasAdvanced) this.#waitingSince = this.#isAllHeld ? undefined : now
-    return { hasAdvanced, notices }
-  }
-
-  /** Calls `near` and `covered`, each once, when the acknowledgements have come that far. */
-  reportCatchUp(): void {
-    if (!this.#isNear && this.#load === undefined && this.#log.spanMs <= nearMs) {
-      this.#isNear = true
-      this.#handlers.near()
-    }
-    this.#checkBarrier()
-  }
-
-  close(): void {
-    this.#isClosed = true
-    this.#load?.close()
-    this.#load = undefined
-    this.#link = undefined
-    this.#log.clear()
-  }
-
-  get #isAllHeld(): boolean {
-    return this.#log.length === 0 && this.#notices.areHeld
-  }
-
-  #checkBarrier(): void {
-    const barrier = this.#barrier
-    if (barrier === undefined || this.#acked < barrier.frameNo) return
-    if (this.#heldProgressNo < barrier.progressNo) return
-    this.#barrier = undefined
-    this.#handlers.covered()
-  }
-
-  #writeChunk(load: ChunkWriter): void {
-    const bytes = load.next()
+  #writeChunk(snapshot: ChunkWriter): void {
+    const bytes = snapshot.next()
     if (bytes !== undefined) {
-      this.#sentBytes += bytes.length
+      this.#sentSnapshotBytes += bytes.length
       writeMessage(this.#writer, { type: 'chunk', bytes })
       return this.#flush()
     }
-    load.close()
-    this.#load = undefined
+    snapshot.close()
+    this.#snapshot = undefined
   }
 
   #writeDigest(): void {
-    const digest = this.#digest
-    if (digest === undefined || this.#next <= digest.frameNo) return
-    this.#digest = undefined
-    writeMessage(this.#writer, { type: 'digest', epoch: this.epoch, ...digest })
+    const pending = this.#pendingDigest
+    if (pending === undefined || this.#nextToWrite <= pending.frameNo) return
+    this.#pendingDigest = undefined
+    writeMessage(this.#writer, { type: 'digest', epoch: this.epoch, ...pending })
   }
 
   #writeProgress(): void {
     this.#progressNo += 1
-    const sent = this.#notices.tell(this.#progressNo)
-    this.#isProgressDue = this.#notices.areUntold
-    for (const said of this.#handlers.said(this.#done)) writeMessage(this.#writer, said)
+    const notices = this.#notices.takeBatch(this.#progressNo)
+    this.#isProgressDue = this.#notices.hasUnsent
+    for (const message of this.#handlers.saidMessages(this.#processed)) {
+      writeMessage(this.#writer, message)
+    }
     writeMessage(this.#writer, {
       type: 'progress',
       epoch: this.epoch,
       progressNo: this.#progressNo,
-      done: this.#done,
-      sent,
+      done: this.#processed,
+      sent: notices,
     })
   }
 
@@ -330,129 +308,141 @@ export class OutboundStream {
     if (this.#writer.byteLength === 0 || this.#link === undefined) return
     this.#isWritable = this.#link.write(this.#writer.take()) && this.#isWritable
   }
-}
 
-/* MERGED feed-handlers.ts:
- * What a feed tells its owner, and where it begins. Types only: what follows from it is decided by
- * the owner, and by the rules behind it.
- */
+  // Acknowledgements and pairing
 
-/** What the feed tells its owner. */
-export interface OutboundHandlers {
-  /** What is told before the progress `done`: something if the mirror is of another version. */
-  said(done: number): readonly SaidMessage[]
-  near(): void
-  covered(): void
-}
-
-/** What one acknowledgement has changed. */
-export interface Acknowledged {
-  /** It covered new frames or new notices. Both make room for inputs. */
-  readonly hasAdvanced: boolean
-  /** By channel index, the last output number whose notice it covered. */
-  readonly notices: ReadonlyMap<number, number>
-}
-
-/** Where a feed begins. */
-export interface StreamStart {
-  /** The question of the mirror that the load answers. */
-  readonly ask: number
-  readonly epoch: Epoch
-  /** The image is as of this frame. */
-  readonly frameNo: number
-}
-
-/* MERGED notices.ts:
- * The notices of one feed: what the mirror is to be told was sent, and what it was told and does
- * not hold yet.
- *
- * They travel in numbered progress packets, a bounded count in each, and are held when the packet
- * of that number is acknowledged. A link that breaks costs a repetition: the mirror passes over
- * what it knows.
- */
-
-/** Notices in one packet: 64 KiB of them, well below the longest packet. */
-const noticesAPacket = 4_096
-/** What one counts for while the mirror does not hold it, kept and on the wire. */
-const noticeBytes = 32
-
-const nothing = new Map<number, number>()
-
-interface Told {
-  readonly progressNo: number
-  readonly sent: readonly SentNotice[]
-}
-
-export class Notices {
-  #untold: SentNotice[] = []
-  readonly #unheld = new Deque<Told>()
-  #unheldCount = 0
-
-  /** Whether some are still to be told. */
-  get areUntold(): boolean {
-    return this.#untold.length > 0
+  /**
+   * Drops what `message` acknowledges. The caller acts on the result, then calls `reportCatchUp`.
+   *
+   * @returns `'stale'` for an earlier epoch, `'invalid'` if it acknowledges what was never sent.
+   */
+  acknowledge(message: AcknowledgeMessage, now: Instant): AckResult | 'stale' | 'invalid' {
+    if (message.epoch < this.epoch) return 'stale'
+    const isValid =
+      message.epoch === this.epoch &&
+      message.frameNo < this.#nextToWrite &&
+      message.progressNo <= this.#progressNo
+    if (!isValid) return 'invalid'
+    const hasAdvanced = message.frameNo > this.#acked || message.progressNo > this.#ackedProgressNo
+    this.#ackedProgressNo = message.progressNo
+    const notices = this.#notices.acknowledge(message.progressNo)
+    if (message.frameNo > this.#acked) {
+      this.#acked = message.frameNo
+      const { bytes } = this.#unacked
+      this.#unacked.trim(message.frameNo)
+      this.#acknowledgedBytes += bytes - this.#unacked.bytes
+    }
+    if (hasAdvanced) this.#waitingSince = this.#isAllAcked ? undefined : now
+    return { hasAdvanced, notices }
   }
 
-  /** Whether the mirror holds every one. */
-  get areHeld(): boolean {
-    return !this.areUntold && this.#unheld.length === 0
-  }
-
-  /** Bytes of what the mirror does not hold. */
-  get bytes(): number {
-    return noticeBytes * (this.#untold.length + this.#unheldCount)
-  }
-
-  /** Packets that it takes to tell what is still to be told. */
-  get packetCount(): number {
-    return Math.ceil(this.#untold.length / noticesAPacket)
-  }
-
-  /** `sent` is the list's own from here on. */
-  add(sent: SentNotice[]): void {
-    if (this.#untold.length === 0) this.#untold = sent
-    else for (const notice of sent) this.#untold.push(notice)
-  }
-
-  /** The next to be told, in progress packet `progressNo`. */
-  tell(progressNo: number): readonly SentNotice[] {
-    const isLast = this.#untold.length <= noticesAPacket
-    const sent = isLast ? this.#untold : this.#untold.splice(0, noticesAPacket)
-    if (isLast) this.#untold = []
-    if (sent.length > 0) this.#unheld.push({ progressNo, sent })
-    this.#unheldCount += sent.length
-    return sent
+  /** Calls `nearlyCaughtUp` and `caughtUp`, each once, when acknowledgements have come that far. */
+  reportCatchUp(): void {
+    const isCandidate = !this.#isNearlyCaughtUp && this.#snapshot === undefined
+    if (isCandidate && this.#unacked.spanMs <= maxPairingLagMs) {
+      this.#isNearlyCaughtUp = true
+      this.#handlers.nearlyCaughtUp()
+    }
+    this.#checkBarrier()
   }
 
   /**
-   * The mirror holds all progress up to `progressNo`: the last number of each channel that it
-   * learnt by that.
+   * Calls `caughtUp` once all current frames and notices are acknowledged. Notices count because a
+   * standby must know of all delivered outputs but the last `inFlight` per channel.
    */
-  hold(progressNo: number): ReadonlyMap<number, number> {
-    let learnt = nothing
-    for (;;) {
-      const { first } = this.#unheld
-      if (first === undefined || first.progressNo > progressNo) return learnt
-      this.#unheld.shift()
-      this.#unheldCount -= first.sent.length
-      if (learnt === nothing) learnt = new Map()
-      learn(first.sent, learnt)
-    }
+  beginPairing(): void {
+    const progressNo = this.#progressNo + this.#notices.unsentBatchCount
+    this.#barrier = { frameNo: this.#lastPushed, progressNo }
+    this.#checkBarrier()
   }
 
-  /** What was said on a former link may be lost: it is to be told again. */
-  tellAgain(): void {
-    const again = [...this.#unheld].flatMap(({ sent }) => sent)
-    this.#untold = [...again, ...this.#untold]
-    this.#unheld.clear()
-    this.#unheldCount = 0
+  sendInSync(epoch: Epoch): void {
+    if (this.#link === undefined) return
+    writeMessage(this.#writer, { type: 'in-sync', epoch, incarnation: this.follower })
+    this.pump()
+  }
+
+  get #isAllAcked(): boolean {
+    return this.#unacked.length === 0 && this.#notices.isEmpty
+  }
+
+  #checkBarrier(): void {
+    const barrier = this.#barrier
+    if (barrier === undefined || this.#acked < barrier.frameNo) return
+    if (this.#ackedProgressNo < barrier.progressNo) return
+    this.#barrier = undefined
+    this.#handlers.caughtUp()
   }
 }
 
-// Mostly there are many of one channel behind each other, and the last one counts.
-function learn(sent: readonly SentNotice[], into: Map<number, number>): void {
+/**
+ * The notices that the follower has not acknowledged. They are sent in batches, one per progress
+ * message, and acknowledged by that message's number.
+ */
+class NoticeQueue {
+  #unsent: SentNotice[] = []
+  readonly #unacked = new Deque<{ readonly progressNo: number; readonly batch: SentNotice[] }>()
+  /** The number of notices in `#unacked`. */
+  #unackedCount = 0
+
+  get hasUnsent(): boolean {
+    return this.#unsent.length > 0
+  }
+
+  get isEmpty(): boolean {
+    return !this.hasUnsent && this.#unacked.length === 0
+  }
+
+  get bytes(): number {
+    return noticeBytes * (this.#unsent.length + this.#unackedCount)
+  }
+
+  get unsentBatchCount(): number {
+    return Math.ceil(this.#unsent.length / maxNoticesPerMessage)
+  }
+
+  /** Takes ownership of the array. */
+  add(notices: SentNotice[]): void {
+    if (this.#unsent.length === 0) this.#unsent = notices
+    else for (const notice of notices) this.#unsent.push(notice)
+  }
+
+  /** Returns the notices for the progress message `progressNo`. */
+  takeBatch(progressNo: number): readonly SentNotice[] {
+    const isLast = this.#unsent.length <= maxNoticesPerMessage
+    const batch = isLast ? this.#unsent : this.#unsent.splice(0, maxNoticesPerMessage)
+    if (isLast) this.#unsent = []
+    if (batch.length > 0) this.#unacked.push({ progressNo, batch })
+    this.#unackedCount += batch.length
+    return batch
+  }
+
+  /** Drops the batches up to `progressNo`. Returns their last output number by channel index. */
+  acknowledge(progressNo: number): ReadonlyMap<number, number> {
+    let lastNumbers = noNotices
+    for (;;) {
+      const { first } = this.#unacked
+      if (first === undefined || first.progressNo > progressNo) return lastNumbers
+      this.#unacked.shift()
+      this.#unackedCount -= first.batch.length
+      if (lastNumbers === noNotices) lastNumbers = new Map()
+      collectLastNumbers(first.batch, lastNumbers)
+    }
+  }
+
+  /** Sends the unacknowledged batches again over a new link. The follower ignores duplicates. */
+  requeue(): void {
+    const unacked = [...this.#unacked].flatMap(({ batch }) => batch)
+    this.#unsent = [...unacked, ...this.#unsent]
+    this.#unacked.clear()
+    this.#unackedCount = 0
+  }
+}
+
+/** Notices mostly come in runs of one channel, so the map is updated once per run. */
+function collectLastNumbers(notices: readonly SentNotice[], into: Map<number, number>): void {
   let last: SentNotice | undefined
-  for (const notice of sent) {
+  for (const notice of notices) {
     if (last !== undefined && last.channel !== notice.channel) into.set(last.channel, last.number)
     last = notice
   }

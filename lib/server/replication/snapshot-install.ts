@@ -1,9 +1,7 @@
 /**
- * A load on its way in: asked for by number, put together beside the state that is there.
- *
- * A load is taken only if it answers the newest ask. One that nobody asked for would overwrite what
- * rules here; one that answers an earlier ask comes before words of a pairing that the later ask
- * has ended. Nothing is installed here, and what is given up leaves nothing behind.
+ * The follower's side of a state transfer, which starts a replication stream (docs/PROTOCOL.md#4).
+ * The snapshot, and the pages of a shared state, are assembled beside the current state. The
+ * replica is not touched until they are complete, so a cancelled transfer leaves it intact.
  */
 
 import { asPairError, PairError } from '../../api/errors.js'
@@ -15,233 +13,197 @@ import type { Epoch, HistoryId } from '../../util/branded.js'
 import type { BeginLoadMessage, Message } from '../../wire/message.js'
 import type { Replica } from '../replica/replica.js'
 
-/** What a load is put together from. */
-export interface LoadParts {
+export type TransferMessage = Extract<Message, { type: 'begin-pages' | 'begin-load' | 'chunk' }>
+
+export interface StagingParts {
   readonly snapshot: SnapshotPort
-  /** Of a shared state. */
-  readonly pages?: PageReceiver | undefined
+  /** Undefined unless the state is a shared one. */
+  readonly pages?: Pick<PageReceiver<unknown>, 'begin' | 'cancel'> | undefined
 }
 
-export interface LoadHeader {
-  /** The question that it answers. */
-  readonly ask: number
+export interface SnapshotHeader {
+  /** The transfer request that the snapshot answers. */
+  readonly requestNo: number
   readonly epoch: Epoch
   readonly history: HistoryId
   readonly frameNo: number
-  readonly imageBytes: number
 }
 
-/** A load that is whole. */
-export interface Load {
-  readonly header: LoadHeader
-  readonly image: Uint8Array
-}
-
+/**
+ * Numbers the transfer requests and assembles the snapshot that answers the latest one. Any other
+ * is ignored: an unrequested snapshot could overwrite a primary's state, and one for an earlier
+ * request belongs to a pairing that the later request has cancelled.
+ */
 export class SnapshotStaging {
-  readonly #parts: LoadParts
-  readonly #mostBytes: number
-  #asked = 0
-  /** The ask whose load has not begun. */
-  #awaited: number | undefined
-  #load: { readonly reader: ChunkReader; readonly header: LoadHeader } | undefined
+  readonly #parts: StagingParts
+  readonly #maxBytes: number
+  #latestRequestNo = 0
+  /** The latest request, until its snapshot begins or it is cancelled. */
+  #awaitedRequestNo: number | undefined
+  #staged: { readonly reader: ChunkReader; readonly header: SnapshotHeader } | undefined
 
-  constructor(parts: LoadParts, mostBytes: number) {
+  constructor(parts: StagingParts, maxBytes: number) {
     this.#parts = parts
-    this.#mostBytes = mostBytes
+    this.#maxBytes = maxBytes
   }
 
-  /** Pages come beside the link, and end with it. */
+  get latestRequestNo(): number {
+    return this.#latestRequestNo
+  }
+
+  /** Cancels the current transfer and returns the number for a new request. */
+  nextRequest(): number {
+    this.cancel()
+    this.#latestRequestNo += 1
+    this.#awaitedRequestNo = this.#latestRequestNo
+    return this.#latestRequestNo
+  }
+
+  cancel(): void {
+    this.#parts.pages?.cancel()
+    this.#discard()
+  }
+
+  /** The side connection for pages ends with the link. */
   detach(): void {
-    this.#parts.pages?.giveUp()
-  }
-
-  /** A load is asked for: the number of the ask. What was under way is given up. */
-  ask(): number {
-    this.giveUp()
-    this.#asked += 1
-    this.#awaited = this.#asked
-    return this.#asked
-  }
-
-  giveUp(): void {
-    this.#parts.pages?.giveUp()
-    this.#drop()
-  }
-
-  /** The number of the newest ask. */
-  get newest(): number {
-    return this.#asked
+    this.#parts.pages?.cancel()
   }
 
   /**
-   * Takes the next part of a load, and has the load installed when it is whole: returns its header
-   * then, or what is wrong with it.
+   * Takes the next message of a transfer, and calls `install` when the snapshot is complete.
+   *
+   * @returns The header once installed, the error if the transfer failed, and otherwise undefined.
    */
-  take(
-    message: Extract<Message, { type: 'begin-pages' | 'begin-load' | 'chunk' }>,
+  onMessage(
+    message: TransferMessage,
     link: PeerLink | undefined,
-    install: (image: Uint8Array, header: LoadHeader) => void,
-  ): LoadHeader | PairError | undefined {
+    install: (snapshot: Uint8Array, header: SnapshotHeader) => void,
+  ): SnapshotHeader | PairError | undefined {
     if (message.type === 'begin-pages') return this.#beginPages(message.ask, link)
     try {
-      const load = message.type === 'chunk' ? this.#put(message.bytes) : this.#begin(message)
-      if (load !== undefined) install(load.image, load.header)
-      return load?.header
+      if (message.type === 'begin-load') return this.#beginSnapshot(message)
+      // Chunks of a cancelled transfer may still arrive.
+      if (this.#staged === undefined) return undefined
+      const { reader, header } = this.#staged
+      const status = reader.put(message.bytes)
+      if (status === 'ok') return undefined
+      if (status !== 'complete') {
+        throw new PairError('ERR_HOTPAIR_LOAD', `snapshot rejected: invalid chunk (${status})`)
+      }
+      install(reader.take(), header)
+      return header
     } catch (cause) {
       return asPairError(cause, 'ERR_HOTPAIR_LOAD')
     }
   }
 
-  #beginPages(ask: number, link: PeerLink | undefined): undefined {
-    if (ask !== this.#awaited || link === undefined) return
-    this.#parts.pages?.begin(ask, link)
+  #beginPages(requestNo: number, link: PeerLink | undefined): undefined {
+    if (requestNo !== this.#awaitedRequestNo || link === undefined) return
+    this.#parts.pages?.begin(requestNo, link)
   }
 
-  #drop(): void {
-    this.#awaited = undefined
-    this.#load?.reader.close()
-    this.#load = undefined
-  }
-
-  /** Begins the load that was asked for, and no other. Throws when it cannot be staged. */
-  #begin(message: BeginLoadMessage): undefined {
-    if (message.ask !== this.#awaited) return
-    this.#drop()
-    const { ask, epoch, history, frameNo, imageBytes } = message
-    if (imageBytes > this.#mostBytes) {
-      const text = `a load of ${imageBytes} bytes is above the bound of ${this.#mostBytes} (limits.stateBytes)`
+  /** Throws if the snapshot cannot be staged. */
+  #beginSnapshot(message: BeginLoadMessage): undefined {
+    const { ask: requestNo, epoch, history, frameNo, imageBytes: snapshotBytes } = message
+    if (requestNo !== this.#awaitedRequestNo) return
+    this.#discard()
+    if (snapshotBytes > this.#maxBytes) {
+      const text = `snapshot rejected: its ${snapshotBytes} bytes exceed limits.stateBytes (${this.#maxBytes}); raise the limit or shrink the state`
       throw new PairError('ERR_HOTPAIR_LOAD', text, { cause: new RangeError(text) })
     }
-    const header: LoadHeader = { ask, epoch, history, frameNo, imageBytes }
-    this.#load = { reader: this.#parts.snapshot.stage(imageBytes), header }
+    const header: SnapshotHeader = { requestNo, epoch, history, frameNo }
+    this.#staged = { reader: this.#parts.snapshot.stage(snapshotBytes), header }
   }
 
-  /**
-   * Takes a chunk; returns the load when it was the last that was missing. Throws when it is
-   * corrupt. Chunks of a load that was given up are still on their way and are passed over.
-   */
-  #put(chunk: Uint8Array): Load | undefined {
-    const load = this.#load
-    const verdict = load?.reader.put(chunk)
-    if (load === undefined || verdict === 'ok') return undefined
-    if (verdict !== 'complete') {
-      throw new PairError('ERR_HOTPAIR_LOAD', `a chunk of the load is ${verdict}`)
-    }
-    return { header: load.header, image: load.reader.take() }
+  #discard(): void {
+    this.#awaitedRequestNo = undefined
+    this.#staged?.reader.close()
+    this.#staged = undefined
   }
 }
 
-/* MERGED pages-in.ts:
- * The pages of a shared state on their way in, beside the region in use: they arrive before the
- * load that speaks of them, on a side connection of its number.
- *
- * One at a time. What is given up leaves the region in use as it was; pages that came whole are
- * kept where the next load may need them.
+/**
+ * Receives the pages of a shared state over a side connection, ahead of their snapshot
+ * (docs/PROTOCOL.md#19). One transfer runs at a time. The complete pages of a cancelled one are
+ * kept for the next.
  */
-
-export interface PageReceiverOwner {
-  /** What this member holds already. */
-  basis(): RegionBasis
-  /** They will not arrive. */
-  failed(error: PairError): void
-  /** The side connection did not come up. */
-  unreachable(reason: string): void
-}
-
-export class PageReceiver {
+export class PageReceiver<State> {
   readonly #region: RegionPort
-  readonly #owner: PageReceiverOwner
-  #ask: number | undefined
-  #takeBack: () => void = () => {}
+  readonly #replica: Replica<State>
+  readonly #onFailed: (error: PairError) => void
+  #requestNo: number | undefined
+  #cancelSide: () => void = () => {}
   #arrival: RegionArrival | undefined
+  /** Failed transfers since the last successful one. */
+  #failures = 0
 
-  constructor(region: RegionPort, owner: PageReceiverOwner) {
+  constructor(region: RegionPort, replica: Replica<State>, onFailed: (error: PairError) => void) {
     this.#region = region
-    this.#owner = owner
+    this.#replica = replica
+    this.#onFailed = onFailed
   }
 
   get progress(): RegionProgress | undefined {
     return this.#arrival?.progress()
   }
 
-  /** The pages of the load `ask` come over a connection beside `link`. */
-  begin(ask: number, link: PeerLink): void {
-    this.giveUp()
-    this.#ask = ask
-    this.#takeBack = link.openSide({
-      ask,
+  begin(requestNo: number, link: PeerLink): void {
+    this.cancel()
+    this.#requestNo = requestNo
+    this.#cancelSide = link.openSide({
+      ask: requestNo,
       end: 'receiver',
-      opened: (side) => this.#receive(ask, side),
-      failed: (reason) => this.#owner.unreachable(reason),
+      opened: (side) => this.#receive(requestNo, side),
+      failed: (reason) => this.#fail(new PairError('ERR_HOTPAIR_LOAD', reason)),
     })
   }
 
-  /** What has come for the load `ask`. */
-  of(ask: number): RegionArrival | undefined {
-    return ask === this.#ask ? this.#arrival : undefined
+  /** The pages that were received for this request. */
+  arrivalFor(requestNo: number): RegionArrival | undefined {
+    return requestNo === this.#requestNo ? this.#arrival : undefined
   }
 
-  /** Nothing more comes of it. Idempotent. */
-  giveUp(): void {
-    this.#ask = undefined
-    this.#takeBack()
-    this.#takeBack = () => {}
+  /** Idempotent. */
+  cancel(): void {
+    this.#requestNo = undefined
+    this.#cancelSide()
+    this.#cancelSide = () => {}
     this.#arrival?.cancel()
     this.#arrival = undefined
   }
 
-  #receive(ask: number, side: SideStream): void {
-    this.#arrival = this.#region.receive(ask, side, this.#owner.basis(), {
-      // Looked at when the load itself has come, which is later.
-      done: () => {},
-      failed: (error) => this.#owner.failed(error),
-    })
-  }
-}
-
-/* MERGED arriving.ts:
- * What a member that loads a shared state holds of it already, so that only the rest has to come.
- *
- * Who was cut off holds the state of a moment at which both were equal, but for what either has
- * changed since; who is not sure of that compares digests, page by page; who holds nothing keeps
- * what came of loads that broke off. A basis that was of no use is not tried twice.
- */
-
-export class Arriving<State> {
-  readonly pages: PageReceiver
-  readonly #region: RegionPort
-  readonly #replica: Replica<State>
-  /** Loads that failed since one was put in place. */
-  #failures = 0
-
-  constructor(region: RegionPort, replica: Replica<State>, failed: (error: PairError) => void) {
-    this.#region = region
-    this.#replica = replica
-    const fail = (error: PairError) => {
-      this.failed()
-      failed(error)
-    }
-    this.pages = new PageReceiver(region, {
-      basis: () => this.#basis(),
-      failed: fail,
-      unreachable: (reason) => fail(new PairError('ERR_HOTPAIR_LOAD', reason)),
-    })
-  }
-
-  failed(): void {
+  countFailure(): void {
     this.#failures += 1
   }
 
-  installed(): void {
+  resetFailures(): void {
     this.#failures = 0
   }
 
+  #receive(requestNo: number, side: SideStream): void {
+    this.#arrival = this.#region.receive(requestNo, side, this.#basis(), {
+      // The pages are checked when their snapshot arrives.
+      done: () => {},
+      failed: (error) => this.#fail(error),
+    })
+  }
+
+  #fail(error: PairError): void {
+    this.countFailure()
+    this.#onFailed(error)
+  }
+
+  /**
+   * Chooses how to avoid pages that this member has already. If its region was once marked as equal
+   * to the primary's, the first attempt fetches only what either has changed since. Otherwise page
+   * digests are compared, including those of pages kept from broken transfers.
+   */
   #basis(): RegionBasis {
     const mark = this.#region.marked
-    const isHeld = this.#replica.held !== undefined
-    if (isHeld && mark !== undefined && this.#failures === 0) return { type: 'changed', mark }
-    // Whatever goes wrong with what is held, at some time all of it comes anew.
+    const hasState = this.#replica.held !== undefined
+    if (hasState && mark !== undefined && this.#failures === 0) return { type: 'changed', mark }
+    // Every fourth attempt fetches everything, in case the local pages cause the failures.
     if (this.#failures % 4 === 3) return { type: 'nothing' }
-    return { type: 'digests', withLive: isHeld }
+    return { type: 'digests', withLive: hasState }
   }
 }

@@ -1,53 +1,65 @@
 /**
- * The pages of a shared state on their way to a mirror, before the load that speaks of them.
- *
- * The program works on while a native thread sends. When little is left it rings, and between two
- * frames the rest is taken: that is the moment of which the load is, and all that must travel with
- * the pages is taken at it too (`taken`). What is broken off here leaves nothing behind.
+ * The primary's side of a state transfer, which starts a replication stream (docs/PROTOCOL.md#4).
+ * `Replicator` runs the transfer with these parts: the sender for the pages of a shared state, the
+ * back-off between snapshots, and the throttle that lets the follower catch up.
  */
 
-import type { PairError } from '../../api/errors.js'
 import type { RegionProgress } from '../../api/status.js'
 import type { ClockPort } from '../../ports/clock.js'
 import type { PeerLink } from '../../ports/peer.js'
 import type { RegionPort, RegionSending, SideStream } from '../../ports/region.js'
 import type { OutboundStream } from './outbound.js'
 
-export interface PageSenderOwner {
-  /** Runs what may hold the event loop for as long as a comparison of the whole region takes. */
+/** A page copy that keeps up with the writes converges in fewer rounds than this. */
+const outrunRounds = 16
+
+/** After the second snapshot, further ones take at most a twentieth of the primary's time. */
+const backOffFactor = 19
+const maxBackOffMs = 60_000
+/** A state that could not be serialized is tried again after this long, or once it has changed. */
+const unchangedBackOffMs = 10_000
+
+/** Installing a snapshot shows no progress, and takes several times as long as making it. */
+const installFactor = 5
+/** The longest that a follower without progress can throttle the primary. */
+const maxStallMs = 30_000
+
+interface PageSenderHandlers {
+  /** Runs work that may block the event loop for as long as comparing the whole region takes. */
   blocking<Result>(run: () => Result): Result
-  /** The pages are those of this moment, and the region may change again. May cancel. */
-  taken(): void
-  /** The mirror holds them all, by this digest. */
-  arrived(digest: bigint): void
-  /** Comes before `failed` if the region was written faster than it could be sent. */
+  /** The last pages are copied: take the snapshot now, before another frame. May call `cancel`. */
+  captured(): void
+  /** The follower has all pages, with this digest. */
+  confirmed(digest: bigint): void
+  /** Precedes `failed` if the region was written faster than it could be sent. */
   outrun(): void
-  /** They will not arrive. */
   failed(reason: string): void
 }
 
-/** A copy that keeps up with the writes converges in fewer rounds than this. */
-const outrunRounds = 16
-
+/**
+ * Sends the pages of a shared state over a side connection, ahead of their snapshot
+ * (docs/PROTOCOL.md#19). A native thread sends while the application keeps running. When few
+ * changed pages are left, they are copied between two frames, which defines the snapshot's frame.
+ */
 export class PageSender {
-  /** The question that this load answers. */
-  readonly ask: number
+  /** The follower's transfer request that the pages answer. */
+  readonly requestNo: number
   readonly #region: RegionPort
-  readonly #owner: PageSenderOwner
-  #takeBack: () => void
+  readonly #handlers: PageSenderHandlers
+  #cancelSide: () => void
   #sending: RegionSending | undefined
-  #isTaken = false
+  #isCaptured = false
 
-  /** Begins at once. */
-  constructor(region: RegionPort, link: PeerLink, ask: number, owner: PageSenderOwner) {
+  /** Opens the side connection at once. */
+  constructor(region: RegionPort, link: PeerLink, requestNo: number, handlers: PageSenderHandlers) {
     this.#region = region
-    this.#owner = owner
-    this.ask = ask
-    this.#takeBack = link.openSide({
-      ask,
+    this.#handlers = handlers
+    this.requestNo = requestNo
+    this.#cancelSide = link.openSide({
+      ask: requestNo,
       end: 'sender',
       opened: (side) => this.#send(side),
-      failed: (reason) => owner.failed(reason),
+      failed: (reason) => handlers.failed(reason),
     })
   }
 
@@ -55,59 +67,50 @@ export class PageSender {
     return this.#sending?.progress()
   }
 
-  /** Nothing is told any more. Idempotent. */
+  /** No handler is called afterwards. Idempotent. */
   cancel(): void {
-    this.#takeBack()
-    this.#takeBack = () => {}
+    this.#cancelSide()
+    this.#cancelSide = () => {}
     this.#sending?.cancel()
   }
 
   #send(side: SideStream): void {
-    this.#sending = this.#region.send(this.ask, side, {
-      nearly: () => this.#finish(),
+    this.#sending = this.#region.send(this.requestNo, side, {
+      nearly: () => this.#capture(),
       done: (digest) => {
-        if (this.#isTaken) this.#owner.arrived(digest)
+        if (this.#isCaptured) this.#handlers.confirmed(digest)
       },
-      failed: (error: PairError) => {
-        if ((this.progress?.rounds ?? 0) >= outrunRounds) this.#owner.outrun()
-        this.#owner.failed(error.message)
+      failed: (error) => {
+        if ((this.progress?.rounds ?? 0) >= outrunRounds) this.#handlers.outrun()
+        this.#handlers.failed(error.message)
       },
     })
   }
 
-  /** Frames are processed to their end in one run of code: none is half done here. */
-  #finish(): void {
+  /** Frames are processed synchronously, so none is half done when this runs. */
+  #capture(): void {
     const sending = this.#sending
-    if (this.#isTaken || sending === undefined) return
-    const take = () => sending.finish()
-    // By write protection it takes less than a beat: not worth a word.
-    const isLong = this.#region.way === 'shadow'
-    if ((isLong ? this.#owner.blocking(take) : take()) !== 'taken') return
-    this.#isTaken = true
-    this.#owner.taken()
+    if (this.#isCaptured || sending === undefined) return
+    const finish = () => sending.finish()
+    // With write protection this takes less than a heartbeat interval and needs no announcement.
+    const isSlow = this.#region.way === 'shadow'
+    if ((isSlow ? this.#handlers.blocking(finish) : finish()) !== 'taken') return
+    this.#isCaptured = true
+    this.#handlers.captured()
   }
 }
 
-/* MERGED transfer-attempts.ts:
- * A primary's failed attempts to transfer its state to one peer: the last cause, and when the next
- * snapshot is worth its pause.
- */
-
-/** After the second snapshot, further ones take at most a twentieth of the primary's time. */
-const restFactor = 19
-const maxRestMs = 60_000
-/** A state that could not be serialized is tried again after this long, or once it has changed. */
-const unchangedRestMs = 10_000
-
+/** Tracks the attempts to transfer the state to one peer. Each snapshot pauses the primary. */
 export class TransferAttempts {
   /** Why the last attempt failed. */
   failure: string | undefined
   failureCount = 0
-  /** What the last snapshot took. */
+  /** How long the last snapshot took. */
   snapshotMs = 0
   readonly #clock: ClockPort
-  #count = 0
+  #snapshotCount = 0
   #endedAt = 0
+  /** The frame at which serialization last failed. */
   #failedFrameNo: number | undefined
 
   constructor(clock: ClockPort) {
@@ -119,17 +122,18 @@ export class TransferAttempts {
     this.failureCount += 1
   }
 
-  isResting(frameNo: number): boolean {
-    const rested = this.#clock.now() - this.#endedAt
-    if (this.#count < 2) return false
-    if (frameNo === this.#failedFrameNo && rested < unchangedRestMs) return true
-    return rested < Math.min(maxRestMs, restFactor * this.snapshotMs)
+  /** Whether it is too early for another snapshot of the state at `frameNo`. */
+  isBackingOff(frameNo: number): boolean {
+    const waitedMs = this.#clock.now() - this.#endedAt
+    if (this.#snapshotCount < 2) return false
+    if (frameNo === this.#failedFrameNo && waitedMs < unchangedBackOffMs) return true
+    return waitedMs < Math.min(maxBackOffMs, backOffFactor * this.snapshotMs)
   }
 
   /** Times `snapshot`, which serializes the state as of `frameNo` and may throw. */
   measure(frameNo: number, snapshot: () => Uint8Array): Uint8Array {
-    const begun = this.#clock.now()
-    this.#count += 1
+    const startedAt = this.#clock.now()
+    this.#snapshotCount += 1
     try {
       return snapshot()
     } catch (error) {
@@ -137,13 +141,19 @@ export class TransferAttempts {
       throw error
     } finally {
       this.#endedAt = this.#clock.now()
-      this.snapshotMs = this.#endedAt - begun
+      this.snapshotMs = this.#endedAt - startedAt
     }
   }
 }
 
-/* MERGED transfer-throttle.ts:
- * Slows the intake of a solo primary so that a state transfer can finish.
+interface ThrottleOptions {
+  readonly clock: ClockPort
+  readonly unacknowledgedBytes: number
+  readonly ackTimeoutMs: number
+}
+
+/**
+ * Slows the inputs of a solo primary so that a state transfer can finish (docs/PROTOCOL.md#13).
  *
  * Frames pile up behind a snapshot. They may fill a quarter of `unacknowledgedBytes` at once and
  * another half as the snapshot leaves; after that, one byte is admitted for every two acknowledged.
@@ -152,24 +162,15 @@ export class TransferAttempts {
  * The pages of a shared state are sent while they are written. Each attempt that the writes outrun
  * cuts the frame rate of the next to a quarter.
  */
-
-export interface ThrottleOptions {
-  readonly clock: ClockPort
-  readonly unacknowledgedBytes: number
-  readonly ackTimeoutMs: number
-}
-
-/** Installing a snapshot shows no progress, and takes several times as long as making it. */
-const installFactor = 5
-const maxStallMs = 30_000
-
 export class TransferThrottle {
   readonly #options: ThrottleOptions
   #outbound: OutboundStream | undefined
   #snapshotMs = 0
   #overflows = 0
   #allowedBytes = 0
+  /** When `#allowedBytes` last changed, which shows that the follower is making progress. */
   #progressAt = 0
+  /** When, and at which frame, the current page transfer began. */
   #pages: { readonly since: number; readonly frameNo: number } | undefined
   #framesPerMs = Number.POSITIVE_INFINITY
 
@@ -181,7 +182,7 @@ export class TransferThrottle {
     return this.#pages !== undefined || this.#outbound?.isCatchingUp === true
   }
 
-  /** Whether intake must wait; `frameNo` is the last frame numbered. */
+  /** Whether inputs must wait; `frameNo` is the last frame numbered. */
   isThrottled(frameNo: number): boolean {
     const { clock, unacknowledgedBytes, ackTimeoutMs } = this.#options
     const pages = this.#pages
@@ -191,7 +192,7 @@ export class TransferThrottle {
     const outbound = this.#outbound
     if (!outbound?.isCatchingUp) return false
     const allowed =
-      unacknowledgedBytes * (0.25 + outbound.sentShare / 2) - outbound.acknowledgedBytes / 2
+      unacknowledgedBytes * (0.25 + outbound.snapshotFraction / 2) - outbound.acknowledgedBytes / 2
     if (allowed !== this.#allowedBytes) this.#progressAt = clock.now()
     this.#allowedBytes = allowed
     if (outbound.unacknowledgedBytes <= Math.max(0, allowed)) return false
@@ -205,6 +206,7 @@ export class TransferThrottle {
     this.#progressAt = this.#options.clock.now()
   }
 
+  /** Doubles how long the next transfer may go without progress. */
   overflowed(): void {
     this.#overflows += 1
   }

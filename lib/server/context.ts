@@ -1,0 +1,16 @@
+/** What the primary and standby sides of a server have in common. Types only. */
+
+import type { ServerEvents, ServerOptions } from '../ports/server.js'
+import type { VersionComparison } from './mixed-version.js'
+import type { Replica } from './replica/replica.js'
+import type { SoloLog } from './replica/solo-log.js'
+
+/** These parts last as long as the server, through all changes of role. */
+export interface ServerContext<State> {
+  readonly options: ServerOptions<State>
+  readonly events: ServerEvents
+  readonly replica: Replica<State>
+  /** The frames that only this member holds, kept in case they are orphaned. */
+  readonly soloLog: SoloLog
+  readonly versions: VersionComparison
+}
