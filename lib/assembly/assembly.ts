@@ -51,7 +51,7 @@ interface AssemblyOwner extends Pick<RuntimePorts, 'emit' | 'trace' | 'entropy'>
   isAlive?(): boolean
 }
 
-/** Replacements for single parts, with which tests break one rule at a time. */
+/** Replacements for single parts, with which tests inject one known bug at a time. */
 export interface AssemblyWraps {
   readonly step?: (original: typeof step) => typeof step
   readonly server?: (server: ServerPort) => ServerPort

@@ -70,7 +70,9 @@ export class VersionComparison {
     if (peerAppVersion === undefined || this.#peer === undefined) return undefined
     if (canMigrate(this.#peer)) return undefined
     const local = JSON.stringify(this.#local['appVersion'])
-    const text = `the peer runs version ${JSON.stringify(peerAppVersion)} without app.migrate, so it cannot use the state of version ${local}`
+    const text =
+      `the peer runs version ${JSON.stringify(peerAppVersion)} without app.migrate, ` +
+      `so it cannot use the state of version ${local}`
     return new PairError('ERR_HOTPAIR_MIGRATE', text)
   }
 }

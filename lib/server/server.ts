@@ -93,7 +93,8 @@ export class Server<State> implements ServerPort {
     if (this.#primary.isActive) return this.#primary.receive(input)
     if (input.source !== undefined) return this.standby.take(input, input.source)
     const text =
-      'this member is not the primary; send the input to the primary, or pass { source, seq } so that it can be forwarded'
+      'this member is not the primary; send the input to the primary, ' +
+      'or pass { source, seq } so that it can be forwarded'
     input.answer.reject(new InputError('ERR_HOTPAIR_NOT_PRIMARY', text))
   }
 
@@ -204,7 +205,8 @@ export class Server<State> implements ServerPort {
   demote(): void {
     const error = new InputError(
       'ERR_HOTPAIR_DEMOTED',
-      'this member stopped being primary before the input was replicated; it may have been accepted, so send it again with the same { source, seq }',
+      'this member stopped being primary before the input was replicated; ' +
+        'it may have been accepted, so send it again with the same { source, seq }',
     )
     this.replicator.stopSendingPages()
     for (const input of this.#primary.end()) {
@@ -216,7 +218,10 @@ export class Server<State> implements ServerPort {
   /** The suspect frame and later ones stay buffered, so that `force()` can continue from them. */
   halt(frameNo: number): void {
     this.standby.finish({ before: frameNo })
-    const text = `the former primary hung or crashed in frame ${frameNo}; this member has stopped before that frame because onSuspect is 'halt'; force it to become primary to continue without the frame`
+    const text =
+      `the former primary hung or crashed in frame ${frameNo}; ` +
+      "this member has stopped before that frame because onSuspect is 'halt'; " +
+      'force it to become primary to continue without the frame'
     this.#events.fault(new PairError('ERR_HOTPAIR_SUSPECT', text), frameNo)
   }
 

@@ -408,7 +408,9 @@ class DivergenceCheck<State> {
       this.markEqual(epoch)
       return undefined
     }
-    const text = `the states of the members differ after frame ${frameNo} but were equal after ${this.#equalAt}; ${divergenceAdvice}`
+    const text =
+      `the states of the members differ after frame ${frameNo} ` +
+      `but were equal after ${this.#equalAt}; ${divergenceAdvice}`
     this.#events.fault(new PairError('ERR_HOTPAIR_DIVERGED', text), frameNo)
     return 'state'
   }
@@ -426,7 +428,9 @@ class DivergenceCheck<State> {
     if (divergence === undefined) return undefined
     const { channel, number, frameNo } = divergence
     const origin = frameNo === undefined ? 'not produced here' : `of frame ${frameNo}`
-    const text = `output ${number} of channel ${JSON.stringify(channel)}, ${origin}, differs between the members; ${divergenceAdvice}`
+    const text =
+      `output ${number} of channel ${JSON.stringify(channel)}, ${origin}, ` +
+      `differs between the members; ${divergenceAdvice}`
     const error = new PairError('ERR_HOTPAIR_DIVERGED', text)
     this.#events.fault(error, frameNo ?? this.#replica.frameNo, channel)
     return 'divergence'

@@ -81,7 +81,8 @@ export class Switchover<State> implements SwitchoverPort {
   #bufferOrReject(input: Input): void {
     if (input.source !== undefined) return this.#standby.bufferInput(input, input.source)
     const text =
-      'this member has just handed over the primary role; the input was not accepted, so send it to the new primary'
+      'this member has just handed over the primary role; the input was not accepted, ' +
+      'so send it to the new primary'
     input.answer.reject(new InputError('ERR_HOTPAIR_NOT_PRIMARY', text))
   }
 

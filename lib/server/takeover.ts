@@ -218,7 +218,7 @@ export function queuePending(
   return inDoubt
 }
 
-/** Counts the outputs in doubt by channel name, under the same rule as `queuePending`. */
+/** Counts the outputs in doubt by channel name, as `queuePending` defines them. */
 function countInDoubt(ledger: Ledger, inFlight: number, acked: number): Map<string, number> {
   return new Map(
     Array.from(ledger.channels, ({ name, pending }) => {

@@ -153,7 +153,8 @@ export class InputQueue {
 export function queueFullError(maxBytes: number): InputError {
   return new InputError(
     'ERR_HOTPAIR_QUEUE_FULL',
-    `the input queue is full (limits.queueBytes is ${maxBytes} bytes); the input was not accepted, so send it again later`,
+    `the input queue is full (limits.queueBytes is ${maxBytes} bytes); ` +
+      'the input was not accepted, so send it again later',
   )
 }
 

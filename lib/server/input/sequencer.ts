@@ -143,7 +143,9 @@ export class Sequencer<State> {
     const match = this.#replica.sources.classify(source, seq)
     if (match.type !== 'gap') return undefined
     const { expected } = match
-    const text = `source ${JSON.stringify(source)} sent seq ${seq}, but ${expected} is next; the input was not accepted, so send the missing ones first`
+    const text =
+      `source ${JSON.stringify(source)} sent seq ${seq}, but ${expected} is next; ` +
+      'the input was not accepted, so send the missing ones first'
     return new InputError('ERR_HOTPAIR_INPUT_GAP', text, expected)
   }
 }

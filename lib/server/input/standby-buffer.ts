@@ -172,7 +172,9 @@ function lowerBound(queue: Deque<BufferedInput>, seq: number): number {
 export function refusal(code: string, expected: number): InputError {
   const knownCode = isErrorCode(code) ? code : 'ERR_HOTPAIR_INPUT'
   if (expected === 0) return new InputError(knownCode, 'the primary refused the input')
-  const text = `the primary expects seq ${expected} next; the input was not accepted, so send the missing ones first`
+  const text =
+    `the primary expects seq ${expected} next; the input was not accepted, ` +
+    'so send the missing ones first'
   return new InputError(knownCode, text, expected)
 }
 

@@ -108,7 +108,9 @@ export class SnapshotStaging {
     if (requestNo !== this.#awaitedRequestNo) return
     this.#discard()
     if (snapshotBytes > this.#maxBytes) {
-      const text = `snapshot rejected: its ${snapshotBytes} bytes exceed limits.stateBytes (${this.#maxBytes}); raise the limit or shrink the state`
+      const text =
+        `snapshot rejected: its ${snapshotBytes} bytes exceed limits.stateBytes ` +
+        `(${this.#maxBytes}); raise the limit or shrink the state`
       throw new PairError('ERR_HOTPAIR_LOAD', text, { cause: new RangeError(text) })
     }
     const header: SnapshotHeader = { requestNo, epoch, history, frameNo }
