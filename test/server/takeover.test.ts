@@ -9,14 +9,14 @@ import type { PeerMarks } from '#lib/ports/heartbeat.js'
 import { marksOf } from '#lib/server/output/channel-queue.js'
 import { Delivery } from '#lib/server/output/delivery.js'
 import { Ledger } from '#lib/server/output/ledger.js'
-import { LastWords, queuePending } from '#lib/server/takeover.js'
+import { PeerDeliveryMarks, queuePending } from '#lib/server/takeover.js'
 import { VirtualClock } from '#lib/sim/clock.js'
 import { openReferenceOutbox } from '#lib/sim/outbox.js'
 import { epochOf, historyId } from '#lib/util/branded.js'
 
 /**
  * A standby with five outputs of each of two channels, two of x noticed as sent, frames up to 8
- * acknowledged; what it lists, what it asks about, and what it sends when it takes over.
+ * acknowledged. Returns what it lists, queries and sends when it takes over.
  */
 async function takenOver(
   policies: Readonly<Record<string, InDoubtPolicy>>,
@@ -25,7 +25,7 @@ async function takenOver(
   const ledger = new Ledger(openReferenceOutbox(1_048_576), 4)
   const clock = new VirtualClock()
   const begun: string[] = []
-  const asked: string[] = []
+  const queried: string[] = []
   for (let frameNo = 1; frameNo <= 10; frameNo += 1) {
     const channel = frameNo % 2 === 1 ? 'x' : 'y'
     ledger.add(frameNo, [{ channel, data: Uint8Array.of(frameNo) }])
@@ -40,7 +40,7 @@ async function takenOver(
       begun.push(`${channel} ${number}${isRepeat ? ' again' : ''} from ${firstOfEpoch}`)
     },
     wasReceived: ({ channel, number }) => {
-      asked.push(`${channel} ${number}`)
+      queried.push(`${channel} ${number}`)
       return number === 1
     },
     askTimeoutMs: 100,
@@ -52,11 +52,11 @@ async function takenOver(
     onFault: (error) => t.fail(error.message),
     onStuck: () => t.fail('stuck'),
   })
-  const lastWords = new LastWords()
-  if (marks !== undefined) lastWords.tell({ incarnation: 1n, ...marks })
-  const begunBefore = lastWords.take(ledger, epochOf(5))
-  const bounds = { inFlight: 3, acked: 8, policies, begun: begunBefore }
-  const listed = queuePending(ledger, delivery, bounds)
+  const peerMarks = new PeerDeliveryMarks()
+  if (marks !== undefined) peerMarks.tell({ incarnation: 1n, ...marks })
+  const lastStarted = peerMarks.apply(ledger, epochOf(5))
+  const options = { inFlight: 3, acked: 8, policies, lastStarted }
+  const listed = queuePending(ledger, delivery, options)
   const own = Array.from(ledger.channels, (each) => marksOf(each, delivery.pending(each)))
   ledger.channels.beginEpoch()
   delivery.beginEpoch(historyId('1'.repeat(32)), 7)
@@ -65,17 +65,17 @@ async function takenOver(
   await clock.run(200)
   const sent = [...ledger.channels].map((channel) => channel.sent)
   const inDoubt = listed.map(({ channel, number, policy }) => `${channel} ${number} ${policy}`)
-  return { inDoubt, asked, begun, sent, own }
+  return { inDoubt, queried, begun, sent, own }
 }
 
 // x 5 is of frame 9, which was not acknowledged: it cannot have left. y 4 and 5 are more than
 // inFlight past the last notice.
-t.test('resend: all in doubt go again, marked; what was never released is new', async (t) => {
-  const { own, ...said } = await takenOver({})
-  t.strictSame(own.at(0), { begun: 4, sent: 2 }, 'and what it leaves undone is in doubt after it')
-  t.strictSame(said, {
+t.test('resend: outputs in doubt are repeats, and unreleased ones are new', async (t) => {
+  const { own, ...result } = await takenOver({})
+  t.strictSame(own.at(0), { begun: 4, sent: 2 }, 'its own marks keep them in doubt')
+  t.strictSame(result, {
     inDoubt: ['x 3 resend', 'x 4 resend', 'y 1 resend', 'y 2 resend', 'y 3 resend'],
-    asked: [],
+    queried: [],
     begun: [
       'x 3 again from 3',
       'x 4 again from 3',
@@ -90,23 +90,20 @@ t.test('resend: all in doubt go again, marked; what was never released is new', 
   })
 })
 
-t.test(
-  'drop: none in doubt goes again; the reign begins behind them, and lists them',
-  async (t) => {
-    const { inDoubt, begun, sent } = await takenOver({ y: 'drop' })
-    t.strictSame(inDoubt.slice(2), ['y 1 drop', 'y 2 drop', 'y 3 drop'])
-    t.strictSame(
-      begun.filter((each) => each.startsWith('y')),
-      ['y 4 from 4', 'y 5 from 4'],
-    )
-    t.strictSame(sent, [5, 5])
-  },
-)
+t.test('drop: outputs in doubt are listed, and the epoch begins after them', async (t) => {
+  const { inDoubt, begun, sent } = await takenOver({ y: 'drop' })
+  t.strictSame(inDoubt.slice(2), ['y 1 drop', 'y 2 drop', 'y 3 drop'])
+  t.strictSame(
+    begun.filter((each) => each.startsWith('y')),
+    ['y 4 from 4', 'y 5 from 4'],
+  )
+  t.strictSame(sent, [5, 5])
+})
 
-t.test('ask: what the receiver has does not go again', async (t) => {
-  const { inDoubt, asked, begun, sent } = await takenOver({ y: 'ask' })
+t.test('ask: outputs that the receiver has are not resent', async (t) => {
+  const { inDoubt, queried, begun, sent } = await takenOver({ y: 'ask' })
   t.strictSame(inDoubt.slice(2), ['y 1 ask', 'y 2 ask', 'y 3 ask'])
-  t.strictSame(asked, ['y 1', 'y 2', 'y 3'])
+  t.strictSame(queried, ['y 1', 'y 2', 'y 3'])
   t.strictSame(
     begun.filter((each) => each.startsWith('y')),
     ['y 2 again from 1', 'y 3 again from 1', 'y 4 from 1', 'y 5 from 1'],
@@ -114,12 +111,12 @@ t.test('ask: what the receiver has does not go again', async (t) => {
   t.strictSame(sent, [5, 5])
 })
 
-t.test('a channel is known by its own name only', async (t) => {
+t.test('a policy is not inherited from the prototype of the policies', async (t) => {
   const { inDoubt } = await takenOver(Object.create({ y: 'drop' }))
   t.ok(inDoubt.every((each) => each.endsWith('resend')))
 })
 
-t.test('the unit of the dead has told: in doubt is what was begun and not sent', async (t) => {
+t.test('with delivery marks, only started and unconfirmed outputs are in doubt', async (t) => {
   const lanes = [
     { begun: 4, sent: 3 },
     { begun: 2, sent: 0 },
@@ -138,18 +135,18 @@ t.test('the unit of the dead has told: in doubt is what was begun and not sent',
   t.strictSame(sent, [5, 5])
 })
 
-t.test('of a channel that it does not name nothing was begun', async (t) => {
+t.test('nothing was started in a channel that the marks omit', async (t) => {
   const { inDoubt } = await takenOver({}, { epoch: 5, lanes: [{ begun: 2, sent: 2 }] })
   t.strictSame(inDoubt, [])
 })
 
-t.test('words of another reign, or of what nobody holds, are not believed', async (t) => {
+t.test('marks of another epoch, or beyond the known outputs, are ignored', async (t) => {
   const lanes = [
     { begun: 5, sent: 5 },
     { begun: 5, sent: 5 },
   ]
-  const usual = await takenOver({})
-  t.strictSame(await takenOver({}, { epoch: 4, lanes }), usual)
+  const withoutMarks = await takenOver({})
+  t.strictSame(await takenOver({}, { epoch: 4, lanes }), withoutMarks)
   const beyond = lanes.map(() => ({ begun: 99, sent: 98 }))
-  t.strictSame(await takenOver({}, { epoch: 5, lanes: beyond }), usual)
+  t.strictSame(await takenOver({}, { epoch: 5, lanes: beyond }), withoutMarks)
 })
