@@ -22,16 +22,15 @@ const commands = [...hotpair('--help').stdout.matchAll(/^ {2}([a-z]+) {2}/gm)].m
   ([, name = '']) => name,
 )
 
-/** The section of a command. */
-function sectionOf(name: string): string {
-  const [, after = ''] = page.split(`\n## hotpair ${name}\n`)
+function sectionOf(title: string): string {
+  const [, after = ''] = page.split(`\n## ${title}\n`)
   return after.split('\n## ')[0] ?? ''
 }
 
-/** The first cell of each row below the table's head. */
-function cellsBelow(section: string, head: string): readonly string[] {
-  const [, after = ''] = section.split(`\n| ${head} | Meaning |\n`)
-  return (after.split('\n\n')[0] ?? '').split('\n').map((row) => row.split('|')[1]?.trim() ?? '')
+/** The options in the first column of a section's table of options. */
+function optionsBelow(section: string): readonly string[] {
+  const [, table = ''] = /^\| Option \|.*\n((?:\|.*\n)+)/m.exec(section) ?? []
+  return [...table.matchAll(/^\| `(--[^`]+)`/gm)].map(([, option]) => option ?? '')
 }
 
 /** Options with their values, `--linger MS`, as they begin a line of the help. */
@@ -50,24 +49,25 @@ t.test('every command has its section, and no other has one', async (t) => {
 for (const name of commands) {
   t.test(`hotpair ${name}`, async (t) => {
     const { stdout: help } = hotpair(name, '--help')
-    const section = sectionOf(name)
     const options = optionsIn(help)
-    const documented = cellsBelow(section, 'Option').flatMap((cell) =>
-      [...cell.matchAll(/`(--[^`]+)`/g)].map(([, option]) => option ?? ''),
-    )
+    const connecting = sectionOf('Connecting')
+    const connects = connecting.includes(`\`${name}\``)
+    const documented = [
+      ...optionsBelow(sectionOf(`hotpair ${name}`)),
+      ...(connects ? optionsBelow(connecting) : []),
+    ]
     t.same([...documented].sort(), [...options].sort(), 'the same options')
     t.ok(options.includes('--json'), 'it has JSON output')
-    t.match(help, new RegExp(`\nexamples?:\n {2}hotpair ${name} `), 'it has an example')
+    t.match(help, new RegExp(`\nexamples?:\n {2}hotpair ${name}\\s`), 'it has an example')
 
     const [, codes = ''] = help.split('\nexit codes:\n')
     const inHelp = [...codes.matchAll(/^ {2}(\d) /gm)].map(([, code]) => code)
-    const [, after = ''] = section.split('\n| Exit code | Meaning |\n')
-    const rows = (after.split('\n\n')[0] ?? '').matchAll(/^\| (\d) \|/gm)
-    t.same(
-      Array.from(rows, ([, code]) => code),
-      inHelp,
-      'the same exit codes',
-    )
+    const row = sectionOf('Exit codes')
+      .split('\n')
+      .find((line) => line.startsWith(`| \`${name}\` |`))
+    const [, , zero, one] = (row ?? '').split('|').map((cell) => cell.trim())
+    const inPage = [zero && '0', one && '1', '2', connects && '3'].filter(Boolean)
+    t.same(inPage, inHelp, 'the same exit codes')
     t.ok(inHelp.length >= 3)
 
     const all = options.flatMap((option) => {
