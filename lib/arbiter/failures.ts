@@ -1,36 +1,37 @@
 /**
- * The failures of arbiters, in the words that operators read. What each code lets the caller
- * conclude stands with `ArbiterPort`.
+ * Errors shared by the arbiter clients. `ArbiterPort` documents what each code guarantees. `name`
+ * identifies the arbiter to an operator, for example `witness 10.0.0.3:7500`.
  */
 
 import { ClosedError, PairError, reasonOf } from '../api/errors.js'
 
-/** Surely not done. */
-export function unreachable(name: string, cause: unknown): PairError {
-  const message = `the arbiter (${name}) did not answer: ${reasonOf(cause)}`
+const checkConnectivity = 'check that it is healthy and that this host can reach it'
+
+/** The request failed and certainly changed nothing. */
+export function unreachableError(name: string, cause: unknown): PairError {
+  const message = `the arbiter (${name}) is unavailable: ${reasonOf(cause)}; ${checkConnectivity}`
   return new PairError('ERR_HOTPAIR_ARBITER_UNREACHABLE', message, { cause })
 }
 
-/** Perhaps done. */
-export function unknown(name: string, cause: unknown): PairError {
-  const why = reasonOf(cause)
-  const message = `whether the arbiter (${name}) has changed the record is not known: ${why}`
+/** A swap was sent and may or may not have been applied. */
+export function unknownOutcomeError(name: string, cause: unknown): PairError {
+  const problem = `the arbiter (${name}) may or may not have updated the record`
+  const message = `${problem}: ${reasonOf(cause)}; ${checkConnectivity}`
   return new PairError('ERR_HOTPAIR_ARBITER_UNKNOWN', message, { cause })
 }
 
-/** Answered by a refusal. */
-export function refused(name: string, why: string): PairError {
-  const message = `the arbiter (${name}) refuses this member: ${why}`
+/** The arbiter responded, but does not serve this member. */
+export function refusedError(name: string, reason: string, remedy: string): PairError {
+  const message = `the arbiter (${name}) refused this member: ${reason}; ${remedy}`
   return new PairError('ERR_HOTPAIR_ARBITER_REFUSED', message)
 }
 
-/** What it keeps is no record of this pair. */
-export function unreadable(name: string, why: string): PairError {
-  const message = `the record that the arbiter (${name}) keeps cannot be read: ${why}`
+/** The stored value cannot be decoded as a record. */
+export function invalidRecordError(name: string, reason: string, remedy: string): PairError {
+  const message = `the arbiter (${name}) holds an unreadable record: ${reason}; ${remedy}`
   return new PairError('ERR_HOTPAIR_ARBITER_RECORD', message)
 }
 
-/** The client is closed. */
-export function closed(): ClosedError {
-  return new ClosedError('the arbiter is closed')
+export function closedError(): ClosedError {
+  return new ClosedError('the arbiter client is closed')
 }

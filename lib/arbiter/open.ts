@@ -1,5 +1,5 @@
 /**
- * From the checked option to the arbiter: the only place that knows which there are.
+ * Creates the client for the configured arbiter. No other module knows the implementations.
  */
 
 import type { ArbiterChoice } from '../config/arbiter.js'
@@ -8,35 +8,35 @@ import type { ClockPort } from '../ports/clock.js'
 import { type MemberId, millis } from '../util/branded.js'
 import { WitnessClient } from './witness/client.js'
 
-/** Whose arbiter it is. */
-export interface ArbiterOwner {
+/** The member that uses the arbiter. */
+interface ArbiterContext {
   readonly pair: string
   readonly member: MemberId
-  /** None, one, or two while they are being changed. */
+  /** The pair's secret, if any; two during a rotation. */
   readonly secrets: readonly string[]
   readonly clock: ClockPort
-  /** 0 ≤ number < 1. */
+  /** Returns a number in [0, 1), for backoff jitter. */
   readonly random: () => number
 }
 
-/** The arbiter, which is not reached before it is used; undefined for `'none'`. */
+/** Returns a client that connects on first use, or undefined for `arbiter: 'none'`. */
 export async function openArbiter(
   choice: ArbiterChoice,
-  owner: ArbiterOwner,
+  context: ArbiterContext,
 ): Promise<ArbiterPort | undefined> {
   switch (choice.kind) {
     case 'none':
       return undefined
     case 'witness':
       return new WitnessClient({
-        ...owner,
+        ...context,
         address: choice.address,
         timeout: millis(choice.timeoutMs),
       })
     case 'etcd': {
-      // Loaded where it is chosen only.
+      // Imported lazily, so that only members that use etcd load the HTTP client.
       const { EtcdClient } = await import('./etcd/client.js')
-      return new EtcdClient({ ...owner, ...choice, timeout: millis(choice.timeoutMs) })
+      return new EtcdClient({ ...context, ...choice, timeout: millis(choice.timeoutMs) })
     }
   }
 }

@@ -1,73 +1,74 @@
 /**
- * Finds an arbiter that has lost its record while the pair is whole, as a witness does whose disk
- * was not mounted, or an etcd that was put back from a copy.
+ * Detects that the arbiter has lost its record while the pair is healthy, for example a witness
+ * whose disk was not mounted, or an etcd restored from a snapshot.
  *
- * The rules find that out when they claim something, which is when a member has died: too late for
- * an operator. A watch may be behind what a member was granted, so what it shows only raises the
- * question, and a read answers it. Only tells: no right rests on it.
+ * The core notices the loss only when it claims, usually after a member has died, which is too late
+ * for an operator. A watch may lag behind a granted claim, so an old record seen there is confirmed
+ * by a linearizable read. The audit only reports; no role decision depends on it.
  */
 
 import type { ArbiterNotice, ArbiterPort } from '../ports/arbiter.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { millis } from '../util/branded.js'
 
-/** After a read that has failed. People wait for it, no takeover does. */
-const againMs = millis(1_000)
+/** Delay after a failed read. No takeover waits for the audit, so it need not be short. */
+const retryMs = millis(1_000)
 
-export interface RecordAuditOptions {
+interface RecordAuditOptions {
   readonly arbiter: Pick<ArbiterPort, 'read' | 'watch'>
   readonly clock: ClockPort
-  /** The highest reign that the arbiter is known to have kept; 0: none. */
+  /** The highest epoch that the arbiter is known to have stored, or 0. */
   readonly known: () => number
-  /** Whether it keeps less than that. The same may be said again. */
+  /** Reports whether the arbiter's record is older than that. May repeat the same result. */
   readonly found: (isLost: boolean) => void
 }
 
 export class RecordAudit {
   readonly #options: RecordAuditOptions
   readonly #unwatch: () => void
-  /** The read whose answer counts: whatever is seen after it was begun may be newer. */
-  #reading: Promise<unknown> | undefined
-  #again: Timer | undefined
+  /** The only read whose result counts. A later notice may be newer, and so cancels it. */
+  #pendingRead: Promise<unknown> | undefined
+  #retryTimer: Timer | undefined
 
   constructor(options: RecordAuditOptions) {
     this.#options = options
-    this.#unwatch = options.arbiter.watch((sight) => this.#see(sight))
+    this.#unwatch = options.arbiter.watch((notice) => this.#onNotice(notice))
   }
 
   /** Idempotent. */
   close(): void {
     this.#unwatch()
-    this.#forget()
+    this.#cancelRead()
   }
 
-  #see(sight: ArbiterNotice): void {
-    const { known, found } = this.#options
-    this.#forget()
-    if (sight.kind === 'reach') {
-      // A watch says nothing of a record that has come and gone between two of its looks.
-      if (sight.isReachable && known() > 0) this.#read()
-    } else if ((sight.record?.epoch ?? 0) < known()) this.#read()
-    else found(false)
+  #onNotice(notice: ArbiterNotice): void {
+    const options = this.#options
+    this.#cancelRead()
+    if (notice.kind === 'reach') {
+      // A watch misses a record that was written and lost again between two polls.
+      if (notice.isReachable && options.known() > 0) this.#read()
+    } else if ((notice.record?.epoch ?? 0) < options.known()) this.#read()
+    else options.found(false)
   }
 
   #read(): void {
-    const { arbiter, clock, known, found } = this.#options
-    const least = known()
-    const reading = arbiter.read()
-    this.#reading = reading
-    reading.then(
+    const options = this.#options
+    const minEpoch = options.known()
+    const read = options.arbiter.read()
+    this.#pendingRead = read
+    read.then(
       (record) => {
-        if (this.#reading === reading) found((record?.epoch ?? 0) < least)
+        if (this.#pendingRead === read) options.found((record?.epoch ?? 0) < minEpoch)
       },
       () => {
-        if (this.#reading === reading) this.#again = clock.setTimer(againMs, () => this.#read())
+        if (this.#pendingRead !== read) return
+        this.#retryTimer = options.clock.setTimer(retryMs, () => this.#read())
       },
     )
   }
 
-  #forget(): void {
-    this.#reading = undefined
-    this.#again?.clear()
+  #cancelRead(): void {
+    this.#pendingRead = undefined
+    this.#retryTimer?.clear()
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Those who watch an arbiter, and what they were told last: each change once, never during a call
- * of theirs, nothing after their end.
+ * The listeners of an arbiter client's `watch`. Each change is delivered once, asynchronously, and
+ * never after the listener has been removed.
  */
 
 import type { PairError } from '../api/errors.js'
@@ -8,15 +8,14 @@ import type { ArbiterNotice } from '../ports/arbiter.js'
 import type { ClockPort } from '../ports/clock.js'
 import { type ArbiterRecord, areSameRecords } from '../wire/record.js'
 
-type Listener = (sight: ArbiterNotice) => void
+type Listener = (notice: ArbiterNotice) => void
 
-/** The watchers of one client. */
 export class Watchers {
   readonly #clock: ClockPort
   readonly #listeners = new Map<symbol, Listener>()
-  // What is known; undefined: nothing yet.
+  // The latest observations; undefined until the first one.
   #reach: (ArbiterNotice & { readonly kind: 'reach' }) | undefined
-  #record: { readonly is: ArbiterRecord | undefined } | undefined
+  #record: { readonly value: ArbiterRecord | undefined } | undefined
 
   constructor(clock: ClockPort) {
     this.#clock = clock
@@ -26,39 +25,38 @@ export class Watchers {
     return this.#listeners.size
   }
 
-  /** `listener` is told what is known, then what comes. Returns what ends it. */
+  /** Sends `listener` the current state, then each change. Returns a function that removes it. */
   add(listener: Listener): () => void {
     const id = Symbol('watcher')
     this.#listeners.set(id, listener)
-    if (this.#reach !== undefined) this.#tell(id, this.#reach)
-    if (this.#record !== undefined) this.#tell(id, { kind: 'record', record: this.#record.is })
+    if (this.#reach !== undefined) this.#emit(id, this.#reach)
+    if (this.#record !== undefined) this.#emit(id, { kind: 'record', record: this.#record.value })
     return () => this.#listeners.delete(id)
   }
 
-  /** The arbiter has answered, or, with an `error`, has not. */
-  reach(error: PairError | undefined): void {
+  /** Reports that the arbiter responded or, with an `error`, that it did not. */
+  reportReachability(error: PairError | undefined): void {
     const isReachable = error === undefined
-    // Why it is not reachable may change: whoever mends it wants the newest reason.
+    // A different error code counts as a change, because the operator needs the current cause.
     if (this.#reach?.isReachable === isReachable && this.#reach.error?.code === error?.code) return
     const isSame = this.#reach?.isReachable === isReachable
     const since = isSame && this.#reach ? this.#reach.since : this.#clock.now()
     this.#reach = { kind: 'reach', isReachable, since, error }
-    for (const id of this.#listeners.keys()) this.#tell(id, this.#reach)
+    for (const id of this.#listeners.keys()) this.#emit(id, this.#reach)
   }
 
-  /** This is kept. Must be called in the order in which the arbiter kept them. */
-  record(record: ArbiterRecord | undefined): void {
-    if (this.#record !== undefined && areSameRecords(this.#record.is, record)) return
-    this.#record = { is: record }
-    for (const id of this.#listeners.keys()) this.#tell(id, { kind: 'record', record })
+  /** Records must be reported in the order in which the arbiter stored them. */
+  reportRecord(record: ArbiterRecord | undefined): void {
+    if (this.#record !== undefined && areSameRecords(this.#record.value, record)) return
+    this.#record = { value: record }
+    for (const id of this.#listeners.keys()) this.#emit(id, { kind: 'record', record })
   }
 
-  /** Nobody is told anything any more. */
   close(): void {
     this.#listeners.clear()
   }
 
-  #tell(id: symbol, sight: ArbiterNotice): void {
-    this.#clock.defer(() => this.#listeners.get(id)?.(sight))
+  #emit(id: symbol, notice: ArbiterNotice): void {
+    this.#clock.defer(() => this.#listeners.get(id)?.(notice))
   }
 }

@@ -8,18 +8,23 @@ import type { ArbiterPort } from '../ports/arbiter.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { type Millis, millis } from '../util/branded.js'
 
+/** Between probes while writes succeed. */
 const intervalMs = millis(5_000)
+/** Before the first probe, and before the one that confirms a failure. */
 const confirmMs = millis(250)
+/** Between probes while writes fail. */
 const retryMs = millis(1_000)
 
 export class WriteCheck {
-  /** Why the arbiter cannot write; undefined while it can, or does not answer at all. */
+  /** Why the arbiter cannot write; undefined while it can, or while it is unreachable. */
   failure: string | undefined
   readonly #arbiter: ArbiterPort
   readonly #clock: ClockPort
   /** Undefined during a probe. */
   #timer: Timer | undefined
+  /** Consecutive failed probes. */
   #failures = 0
+  /** The error of the last claim. It stands in for a probe while there is no record to rewrite. */
   #claimError: unknown
   #isClosed = false
 
@@ -29,7 +34,7 @@ export class WriteCheck {
     this.#schedule(confirmMs)
   }
 
-  /** A real write ended, with `error` if it failed. */
+  /** Reports the end of a claim, with `error` if it failed. */
   claimed(error?: unknown): void {
     const isFirstFailure = error !== undefined && this.#claimError === undefined
     this.#claimError = error
@@ -71,7 +76,7 @@ export class WriteCheck {
   }
 }
 
-/** In the arbiter's own words, where it gave any. */
+/** Prefers the arbiter's own explanation to the client's error message. */
 function explanationOf(error: unknown): string {
   return error instanceof Error && typeof error.cause === 'string' ? error.cause : reasonOf(error)
 }

@@ -1,8 +1,6 @@
 /**
- * What every arbiter must do, as one list of tests that each implementation runs.
- *
- * The world that is tested opens clients of one arbiter, each as a member of the pair has its own;
- * the tests count on nothing but the port.
+ * The contract of `ArbiterPort`, as a list of tests that every implementation runs. The tests use
+ * nothing but the port.
  */
 
 import t, { type Test } from 'tap'
@@ -13,17 +11,17 @@ import { recordOf } from './records.js'
 
 /** An arbiter under test. */
 export interface ArbiterWorld {
-  /** A client of a pair that nothing was kept for yet, all clients of one `pair` see the same. */
+  /** Opens a client. A new `pair` has no record; all clients of one `pair` share it. */
   open(t: Test, pair: string): Promise<ArbiterPort> | ArbiterPort
 }
 
 let pairs = 0
 const newPair = (): string => `pair-${++pairs}`
 
-/** Puts the tests of the contract into the file that calls it. */
+/** Registers the contract tests in the calling file. */
 export function arbiterContract(name: string, world: ArbiterWorld): void {
-  const test = (says: string, run: (t: Test, open: () => Promise<ArbiterPort>) => Promise<void>) =>
-    t.test(`${name}: ${says}`, async (t) => {
+  const test = (title: string, run: (t: Test, open: () => Promise<ArbiterPort>) => Promise<void>) =>
+    t.test(`${name}: ${title}`, async (t) => {
       const pair = newPair()
       await run(t, async () => {
         const arbiter = await world.open(t, pair)
@@ -32,7 +30,7 @@ export function arbiterContract(name: string, world: ArbiterWorld): void {
       })
     })
 
-  test('at first nothing was ever kept', async (t, open) => {
+  test('a new pair has no record', async (t, open) => {
     const arbiter = await open()
     t.equal(await arbiter.read(), undefined)
     const outcome = await arbiter.swap(recordOf({}), recordOf({}))
@@ -40,7 +38,7 @@ export function arbiterContract(name: string, world: ArbiterWorld): void {
     t.equal(await arbiter.read(), undefined, 'nothing has come of it')
   })
 
-  test('what was swapped in is read by everybody', async (t, open) => {
+  test('every client reads a swapped record', async (t, open) => {
     const [one, other] = [await open(), await open()]
     const record = recordOf({ epoch: 3 })
     t.same(await one.swap(undefined, record), { isSwapped: true })
@@ -49,50 +47,50 @@ export function arbiterContract(name: string, world: ArbiterWorld): void {
     t.match(await other.swap(undefined, recordOf({})), { isSwapped: false, found: record })
   })
 
-  test('the whole is compared, not the epoch alone', async (t, open) => {
+  test('a swap compares the whole record, not only the epoch', async (t, open) => {
     const arbiter = await open()
-    const kept = recordOf({ epoch: 5 })
-    await arbiter.swap(undefined, kept)
+    const stored = recordOf({ epoch: 5 })
+    await arbiter.swap(undefined, stored)
     const b = { member: 'b', incarnation: incarnationOf(77n) } as const
     const near: readonly Partial<ArbiterRecord>[] = [
-      { claim: kept.claim + 1n },
+      { claim: stored.claim + 1n },
       { primary: 'b' },
-      { inSync: kept.inSync.slice(0, 1) },
-      { inSync: [...kept.inSync, b] },
+      { inSync: stored.inSync.slice(0, 1) },
+      { inSync: [...stored.inSync, b] },
       { history: recordOf({}).history.replace('0', '1') as ArbiterRecord['history'] },
     ]
     for (const change of near) {
-      const outcome = await arbiter.swap({ ...kept, ...change }, recordOf({ epoch: 7 }))
-      t.ok(!outcome.isSwapped && areSameRecords(outcome.found, kept), Object.keys(change).join())
+      const outcome = await arbiter.swap({ ...stored, ...change }, recordOf({ epoch: 7 }))
+      t.ok(!outcome.isSwapped && areSameRecords(outcome.found, stored), Object.keys(change).join())
     }
-    const reordered = { ...kept, inSync: [...kept.inSync].reverse() }
+    const reordered = { ...stored, inSync: [...stored.inSync].reverse() }
     t.same(await arbiter.swap(reordered, recordOf({ epoch: 7 })), { isSwapped: true })
   })
 
-  test('of swaps at the same time exactly one is done', async (t, open) => {
+  test('exactly one of several concurrent swaps succeeds', async (t, open) => {
     const clients = [await open(), await open(), await open()]
-    let kept: ArbiterRecord | undefined
+    let stored: ArbiterRecord | undefined
     for (let round = 0; round < 8; round++) {
       const nexts = clients.flatMap((client) =>
         [1, 2].map(() => ({ client, next: recordOf({ epoch: 2 * round + 1 }) })),
       )
-      const outcomes = await Promise.all(nexts.map(({ client, next }) => client.swap(kept, next)))
+      const outcomes = await Promise.all(nexts.map(({ client, next }) => client.swap(stored, next)))
       const won = nexts.filter((_, index) => outcomes[index]?.isSwapped)
       t.equal(won.length, 1, `round ${round}`)
-      kept = won[0]?.next
+      stored = won[0]?.next
       for (const outcome of outcomes) {
-        if (!outcome.isSwapped) t.ok(areSameRecords(outcome.found, kept), 'the others find it')
+        if (!outcome.isSwapped) t.ok(areSameRecords(outcome.found, stored), 'the others find it')
       }
     }
   })
 
-  test('no read is older than a swap or a read that ended before it', async (t, open) => {
+  test('reads are linearizable', async (t, open) => {
     const [writer, reader] = [await open(), await open()]
-    let kept: ArbiterRecord | undefined
-    let isOver = false
+    let stored: ArbiterRecord | undefined
+    let isDone = false
     let newest = 0
     const reading = (async () => {
-      for (let last = 0; !isOver; ) {
+      for (let last = 0; !isDone; ) {
         const floor = Math.max(last, newest)
         const epoch = (await reader.read())?.epoch ?? 0
         if (epoch < floor) t.fail(`read ${epoch} after ${floor}`)
@@ -101,15 +99,15 @@ export function arbiterContract(name: string, world: ArbiterWorld): void {
     })()
     for (let epoch = 1; epoch <= 20; epoch++) {
       const next = recordOf({ epoch })
-      t.ok((await writer.swap(kept, next)).isSwapped)
-      kept = next
+      t.ok((await writer.swap(stored, next)).isSwapped)
+      stored = next
       newest = epoch
     }
-    isOver = true
+    isDone = true
     await reading
   })
 
-  test('small and large records come back as they were', async (t, open) => {
+  test('the smallest and largest records round-trip', async (t, open) => {
     const arbiter = await open()
     const large = Array.from({ length: maxHolders }, (_, index) => {
       return { member: 'b', incarnation: incarnationOf(2n ** 64n - 9n + BigInt(index)) } as const
@@ -123,30 +121,30 @@ export function arbiterContract(name: string, world: ArbiterWorld): void {
     t.same(await arbiter.read(), big)
   })
 
-  test('who watches is told what is there, and what comes', async (t, open) => {
+  test('a watcher gets the current record, then each change', async (t, open) => {
     const [watcher, other] = [await open(), await open()]
     const seen = collect(watcher)
-    await seen.until((sight) => sight.kind === 'reach' && sight.isReachable)
-    await seen.until((sight) => sight.kind === 'record' && sight.record === undefined)
+    await seen.until((notice) => notice.kind === 'reach' && notice.isReachable)
+    await seen.until((notice) => notice.kind === 'record' && notice.record === undefined)
     const first = recordOf({ epoch: 1 })
     await other.swap(undefined, first)
-    await seen.until((sight) => sight.kind === 'record' && areSameRecords(sight.record, first))
+    await seen.until((notice) => notice.kind === 'record' && areSameRecords(notice.record, first))
     const second = recordOf({ epoch: 2 })
     await other.swap(first, second)
-    await seen.until((sight) => sight.kind === 'record' && areSameRecords(sight.record, second))
+    await seen.until((notice) => notice.kind === 'record' && areSameRecords(notice.record, second))
     seen.end()
     const third = recordOf({ epoch: 3 })
     await other.swap(second, third)
     const late = collect(watcher)
-    await late.until((sight) => sight.kind === 'record' && areSameRecords(sight.record, third))
+    await late.until((notice) => notice.kind === 'record' && areSameRecords(notice.record, third))
     t.notOk(
-      seen.sights.some((sight) => sight.kind === 'record' && sight.record?.epoch === 3),
+      seen.notices.some((notice) => notice.kind === 'record' && notice.record?.epoch === 3),
       'a listener that was taken back hears nothing',
     )
     late.end()
   })
 
-  test('a wait is ended by its signal, and by close', async (t, open) => {
+  test('calls reject after an abort or after close', async (t, open) => {
     const arbiter = await open()
     const reason = new Error('enough')
     await t.rejects(arbiter.read(AbortSignal.abort(reason)), reason)
@@ -159,34 +157,34 @@ export function arbiterContract(name: string, world: ArbiterWorld): void {
   })
 }
 
-/** What a client sees, from here on. */
+/** The notices that a watcher has received. */
 export interface Seen {
-  readonly sights: readonly ArbiterNotice[]
-  until(matches: (sight: ArbiterNotice) => boolean): Promise<ArbiterNotice>
+  readonly notices: readonly ArbiterNotice[]
+  until(matches: (notice: ArbiterNotice) => boolean): Promise<ArbiterNotice>
   end(): void
 }
 
 /** Watches `arbiter`. */
 export function collect(arbiter: ArbiterPort): Seen {
-  const sights: ArbiterNotice[] = []
+  const notices: ArbiterNotice[] = []
   const waiting = new Set<() => void>()
-  const end = arbiter.watch((sight) => {
-    sights.push(sight)
-    for (const look of [...waiting]) look()
+  const end = arbiter.watch((notice) => {
+    notices.push(notice)
+    for (const check of [...waiting]) check()
   })
   return {
-    sights,
+    notices,
     end,
     until(matches) {
       return new Promise((resolve) => {
-        const look = (): void => {
-          const found = sights.find(matches)
+        const check = (): void => {
+          const found = notices.find(matches)
           if (found === undefined) return
-          waiting.delete(look)
+          waiting.delete(check)
           resolve(found)
         }
-        waiting.add(look)
-        look()
+        waiting.add(check)
+        check()
       })
     },
   }

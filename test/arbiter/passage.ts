@@ -1,5 +1,5 @@
 /**
- * A way to an arbiter that can hold up, lose or cut what goes through it, in each direction.
+ * A TCP proxy in front of an arbiter that can delay, drop or cut traffic in each direction.
  */
 
 import { connect, createServer, type Server, type Socket } from 'node:net'
@@ -8,14 +8,14 @@ import type { Test } from 'tap'
 /** What a passage does with the bytes in one direction. */
 export type Passing = 'pass' | 'drop' | 'cut'
 
-/** Stands between a client and an arbiter; what it does may change at any time. */
+/** Its behaviour may be changed at any time. */
 export class Passage {
   /** From the client to the arbiter, and back. `cut` ends the connection at the next bytes. */
   forth: Passing = 'pass'
   back: Passing = 'pass'
   /** Milliseconds that bytes are held up in each direction. */
   delayMs = 0
-  /** Resolves when bytes of the direction were dropped, or had a connection cut. */
+  /** Called when bytes were dropped or a connection was cut. */
   onLoss: () => void = () => {}
   readonly #server: Server
   readonly #sockets = new Set<Socket>()

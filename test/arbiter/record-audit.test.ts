@@ -1,5 +1,5 @@
 /**
- * When an arbiter is said to have lost its record, with answers in an order that the test chooses.
+ * Detection of a lost arbiter record, with responses in an order that the test chooses.
  */
 
 import t from 'tap'
@@ -14,13 +14,13 @@ function kept(epoch: number): ArbiterRecord | undefined {
   return epoch === 0 ? undefined : { ...recordOf('a', epochOf(epoch)), claim: 1n }
 }
 
-/** An audit of an arbiter that is known to have kept reign 5. */
+/** An audit of an arbiter that is known to have stored epoch 5. */
 function open() {
   const clock = new VirtualClock()
   const reads: ((answer: number | Error) => void)[] = []
-  const told: boolean[] = []
+  const results: boolean[] = []
   const known = { epoch: 5 }
-  let see: (sight: ArbiterNotice) => void
+  let notify: (notice: ArbiterNotice) => void
   const audit = new RecordAudit({
     arbiter: {
       read: () =>
@@ -28,59 +28,59 @@ function open() {
           reads.push((answer) => (answer instanceof Error ? reject(answer) : resolve(kept(answer))))
         }),
       watch: (listener) => {
-        see = listener
+        notify = listener
         return () => {}
       },
     },
     clock,
     known: () => known.epoch,
-    found: (isLost) => void told.push(isLost),
+    found: (isLost) => void results.push(isLost),
   })
-  const show = (epoch: number) => see({ kind: 'record', record: kept(epoch) })
+  const show = (epoch: number) => notify({ kind: 'record', record: kept(epoch) })
   const reach = () =>
-    see({ kind: 'reach', isReachable: true, since: clock.now(), error: undefined })
+    notify({ kind: 'reach', isReachable: true, since: clock.now(), error: undefined })
   const answer = (given: number | Error) => {
     reads.shift()?.(given)
     return clock.run(clock.now() + 5_000)
   }
-  return { audit, reads, told, known, show, reach, answer }
+  return { audit, reads, results, known, show, reach, answer }
 }
 
-t.test('no record, or an older one, is a loss once a read says so too', async (t) => {
+t.test('a missing or older record is reported once a read confirms it', async (t) => {
   for (const epoch of [0, 3]) {
-    const { told, show, answer } = open()
+    const { results, show, answer } = open()
     show(epoch)
-    t.strictSame(told, [])
+    t.strictSame(results, [])
     await answer(epoch)
-    t.strictSame(told, [true])
+    t.strictSame(results, [true])
   }
 })
 
-t.test('a watch that is behind is none, nor a read that a grant has overtaken', async (t) => {
-  const { told, known, show, answer } = open()
+t.test('a lagging watch, or a read overtaken by a grant, is not a loss', async (t) => {
+  const { results, known, show, answer } = open()
   show(3)
   known.epoch = 7
   await answer(5)
-  t.strictSame(told, [false])
+  t.strictSame(results, [false])
 })
 
-t.test('what is shown after a read was begun counts, and not its late answer', async (t) => {
-  const { told, show, answer } = open()
+t.test('a later notice overrides a pending read', async (t) => {
+  const { results, show, answer } = open()
   show(0)
   show(7)
   await answer(0)
-  t.strictSame(told, [false])
+  t.strictSame(results, [false])
 })
 
-t.test('one that is reached again is read, until it answers', async (t) => {
-  const { told, reach, answer } = open()
+t.test('after a reconnect the record is read until a read succeeds', async (t) => {
+  const { results, reach, answer } = open()
   reach()
   await answer(new Error('no majority'))
   await answer(0)
-  t.strictSame(told, [true])
+  t.strictSame(results, [true])
 })
 
-t.test('a closed audit asks no more', async (t) => {
+t.test('a closed audit does not retry', async (t) => {
   const { audit, reads, show, answer } = open()
   show(0)
   audit.close()

@@ -1,5 +1,5 @@
 /**
- * Records for tests: made by hand, and all that fast-check can think of.
+ * Records for tests: a fixed one, and a fast-check generator.
  */
 
 import fc from 'fast-check'
@@ -8,7 +8,7 @@ import { type ArbiterRecord, maxHolders } from '#lib/wire/record.js'
 
 let claims = 0n
 
-/** A record with both in sync, and a claim that no other one bears unless it is given. */
+/** A record with both members in sync and, unless one is given, a unique claim. */
 export function recordOf(given: {
   readonly epoch?: number
   readonly claim?: bigint

@@ -1,5 +1,5 @@
 /**
- * The arbiter within one process keeps the contract that the real ones keep.
+ * The in-memory arbiter meets the same contract as the real ones.
  */
 
 import t from 'tap'
@@ -18,7 +18,7 @@ arbiterContract('in memory', {
   },
 })
 
-t.test('what a caller does to its record afterwards changes nothing', async (t) => {
+t.test('a stored record is a copy', async (t) => {
   const arbiter = new ReferenceArbiter()
   const inSync = [...recordOf({}).inSync]
   const record = { ...recordOf({}), inSync }

@@ -1,11 +1,12 @@
 /**
- * The arbiter in an etcd: the record is the value of one key a pair, and a swap is a transaction
- * that compares the whole value, or that there is none.
+ * The etcd arbiter. A pair's record is the value of one key, and a swap is a transaction that
+ * compares the whole value or checks that the key is absent.
  *
- * A read is asked of the next endpoint when one fails; a swap only if surely nothing of it has
- * left: a second try after the first was done would find what that one wrote, and call it
- * another's. Those who watch are told by linearizable reads, one every half time-out, and not by
- * etcd's watch: that one does not say when it is cut off, so the reads would be needed beside it.
+ * A failed read is retried at the next endpoint. A swap is retried only if it certainly had no
+ * effect: otherwise the retry could find the first attempt's write and report a conflict.
+ *
+ * `watch` polls with linearizable reads every half timeout. etcd's own watch does not report that
+ * it is partitioned, so the reads would be needed anyway.
  */
 
 import { asPairError, type PairError } from '../../api/errors.js'
@@ -13,41 +14,51 @@ import type { ArbiterNotice, ArbiterPort, ArbiterRecord, SwapOutcome } from '../
 import type { ClockPort, Timer } from '../../ports/clock.js'
 import { type Millis, millis } from '../../util/branded.js'
 import { decodeRecord, encodeRecord } from '../../wire/record.js'
-import { closed, refused, unknown, unreachable, unreadable } from '../failures.js'
+import {
+  closedError,
+  invalidRecordError,
+  refusedError,
+  unknownOutcomeError,
+  unreachableError,
+} from '../failures.js'
 import { Watchers } from '../watchers.js'
-import { Gateway, type GatewayOptions, LostQuestion } from './gateway.js'
-import { type Found, rangeOf, readRange, readSwap, readToken, swapOf } from './messages.js'
+import { Gateway, type GatewayOptions, NoResponseError } from './gateway.js'
+import {
+  type EtcdResult,
+  rangeRequest,
+  readRange,
+  readSwap,
+  readToken,
+  swapRequest,
+} from './messages.js'
 
-/** The etcd of one pair, from one member's side. */
 export interface EtcdOptions {
   /** At least one. */
   readonly endpoints: readonly URL[]
-  /** The key is this and the name of the pair. */
+  /** The key is `prefix` followed by `pair`. */
   readonly prefix: string
   readonly pair: string
-  /** Both or none. */
+  /** Set together with `password`, or not at all. */
   readonly user: string | undefined
   readonly password: string | undefined
   readonly tls: GatewayOptions['tls']
-  /** For each try at one endpoint. */
+  /** For each attempt at one endpoint. */
   readonly timeout: Millis
   readonly clock: ClockPort
 }
 
-interface Question {
+interface EtcdRequest {
   readonly path: string
   readonly body: object
-  readonly read: (status: number, body: unknown) => Found
-  /** It may be asked again though it may have been done. */
-  readonly isRepeatable: boolean
+  readonly parse: (status: number, body: unknown) => EtcdResult
+  /** Safe to retry even if an earlier attempt was executed. */
+  readonly isIdempotent: boolean
+  readonly signal: AbortSignal | undefined
 }
 
-/** A question to one endpoint. */
-interface Asked extends Question {
-  readonly endpoint: URL
-}
+type Success = Extract<EtcdResult, { readonly kind: 'found' | 'swapped' }>
 
-type Answer = Extract<Found, { readonly kind: 'found' | 'swapped' }>
+const refusalRemedy = "check the arbiter.etcd options and the user's permissions for the key"
 
 export class EtcdClient implements ArbiterPort {
   readonly name: string
@@ -55,13 +66,13 @@ export class EtcdClient implements ArbiterPort {
   readonly #key: Uint8Array
   readonly #gateway: Gateway
   readonly #watchers: Watchers
-  /** The endpoint that is asked first. */
-  #at = 0
+  /** Index of the endpoint that is tried first. */
+  #preferred = 0
   #token: string | undefined
-  #look: Timer | undefined
-  /** Reads for those who watch, one after the other. */
-  #isLooking = false
-  #isStale = false
+  #pollTimer: Timer | undefined
+  #isPolling = false
+  /** The running poll may miss a change, so another one must follow at once. */
+  #isPollStale = false
   #isClosed = false
 
   constructor(options: EtcdOptions) {
@@ -73,10 +84,9 @@ export class EtcdClient implements ArbiterPort {
   }
 
   async read(signal?: AbortSignal): Promise<ArbiterRecord | undefined> {
-    const body = rangeOf(this.#key)
-    const question = { path: '/v3/kv/range', body, read: readRange, isRepeatable: true }
-    const answer = await this.#ask(question, signal)
-    return this.#recordOf(answer)
+    const body = rangeRequest(this.#key)
+    const request = { path: '/v3/kv/range', body, parse: readRange, isIdempotent: true, signal }
+    return this.#decode(await this.#request(request))
   }
 
   async swap(
@@ -84,13 +94,12 @@ export class EtcdClient implements ArbiterPort {
     next: ArbiterRecord,
     signal?: AbortSignal,
   ): Promise<SwapOutcome> {
-    const before = expected && encodeRecord(expected)
-    const body = swapOf(this.#key, before, encodeRecord(next))
-    const question = { path: '/v3/kv/txn', body, read: readSwap, isRepeatable: false }
-    const answer = await this.#ask(question, signal)
-    this.#lookAround()
-    if (answer.kind === 'swapped') return { isSwapped: true }
-    return { isSwapped: false, found: this.#recordOf(answer) }
+    const body = swapRequest(this.#key, expected && encodeRecord(expected), encodeRecord(next))
+    const request = { path: '/v3/kv/txn', body, parse: readSwap, isIdempotent: false, signal }
+    const result = await this.#request(request)
+    this.#poll()
+    if (result.kind === 'swapped') return { isSwapped: true }
+    return { isSwapped: false, found: this.#decode(result) }
   }
 
   /**
@@ -99,146 +108,143 @@ export class EtcdClient implements ArbiterPort {
    */
   probeWrite(): Promise<unknown> {
     const noRecord = Uint8Array.of(0)
-    const body = swapOf(this.#key, noRecord, noRecord)
-    return this.#ask({ path: '/v3/kv/txn', body, read: readSwap, isRepeatable: true }, undefined)
+    const body = swapRequest(this.#key, noRecord, noRecord)
+    const path = '/v3/kv/txn'
+    return this.#request({ path, body, parse: readSwap, isIdempotent: true, signal: undefined })
   }
 
-  watch(listener: (sight: ArbiterNotice) => void): () => void {
+  watch(listener: (notice: ArbiterNotice) => void): () => void {
     if (this.#isClosed) return () => {}
-    const end = this.#watchers.add(listener)
-    this.#lookAround()
-    return end
+    const unwatch = this.#watchers.add(listener)
+    this.#poll()
+    return unwatch
   }
 
   async close(): Promise<void> {
     if (this.#isClosed) return
     this.#isClosed = true
     this.#watchers.close()
-    this.#look?.clear()
-    this.#gateway.close(closed())
+    this.#pollTimer?.clear()
+    this.#gateway.close(closedError())
   }
 
-  // Each endpoint once, from the one that answered last.
-  async #ask(question: Question, signal: AbortSignal | undefined): Promise<Answer> {
+  /** Tries each endpoint once, starting with the one that last succeeded. */
+  async #request(request: EtcdRequest): Promise<Success> {
     const { endpoints } = this.#options
-    let failure: PairError = unreachable(this.name, 'there is no endpoint')
+    const first = this.#preferred
+    let failure: PairError = unreachableError(this.name, 'no endpoint is configured')
     let refusal: PairError | undefined
-    for (const endpoint of [...endpoints.slice(this.#at), ...endpoints.slice(0, this.#at)]) {
-      this.#assertOpen(signal)
+    for (const endpoint of [...endpoints.slice(first), ...endpoints.slice(0, first)]) {
+      if (this.#isClosed) throw closedError()
+      request.signal?.throwIfAborted()
       try {
-        const found = await this.#askOne({ ...question, endpoint }, signal)
-        if (found.kind === 'found' || found.kind === 'swapped') return found
-        // Another one may serve it all the same: not so a learner, which has no vote yet.
-        if (found.kind === 'failed') failure = this.#failed(question, false, found.why)
-        else refusal ??= refused(this.name, found.why)
+        const result = await this.#tryEndpoint(endpoint, request)
+        if (result.kind === 'found' || result.kind === 'swapped') return result
+        if (result.kind === 'failed') failure = this.#errorFor(request, false, result.reason)
+        // A refusal is not final: a learner refuses requests that a voting member serves.
+        else refusal ??= refusedError(this.name, result.reason, refusalRemedy)
       } catch (error) {
-        if (!(error instanceof LostQuestion)) throw error
-        signal?.throwIfAborted()
-        failure = this.#failed(question, error.isUnsent, error)
-        if (this.#isClosed && failure.code !== 'ERR_HOTPAIR_ARBITER_UNKNOWN') throw closed()
+        if (!(error instanceof NoResponseError)) throw error
+        request.signal?.throwIfAborted()
+        failure = this.#errorFor(request, error.isUnsent, error)
+        if (this.#isClosed && failure.code !== 'ERR_HOTPAIR_ARBITER_UNKNOWN') throw closedError()
       }
-      // Another question may have passed it over already.
-      if (endpoints[this.#at] === endpoint) this.#at = (this.#at + 1) % endpoints.length
+      // A concurrent request may already have moved past this endpoint.
+      if (endpoints[this.#preferred] === endpoint)
+        this.#preferred = (this.#preferred + 1) % endpoints.length
       if (failure.code === 'ERR_HOTPAIR_ARBITER_UNKNOWN') throw failure
     }
     throw refusal ?? failure
   }
 
-  #failed(question: Question, isUnsent: boolean, cause: unknown): PairError {
-    const isHarmless = question.isRepeatable || isUnsent
-    return (isHarmless ? unreachable : unknown)(this.name, cause)
+  #errorFor(request: EtcdRequest, isUnsent: boolean, cause: unknown): PairError {
+    const hadNoEffect = request.isIdempotent || isUnsent
+    return (hadNoEffect ? unreachableError : unknownOutcomeError)(this.name, cause)
   }
 
-  async #askOne(question: Asked, signal: AbortSignal | undefined): Promise<Found> {
-    const { user } = this.#options
+  async #tryEndpoint(endpoint: URL, request: EtcdRequest): Promise<EtcdResult> {
     const hadToken = this.#token !== undefined
-    if (user !== undefined && !hadToken) {
-      const refusal = await this.#authenticate(question, signal)
+    if (this.#options.user !== undefined && !hadToken) {
+      const refusal = await this.#authenticate(endpoint, request.signal)
       if (refusal !== undefined) return refusal
     }
-    const first = await this.#askAs(question, signal)
-    if (first.kind !== 'stranger' || !hadToken) return first
-    // The token was forgotten there, or users have been changed: nothing was done.
-    const refusal = await this.#authenticate(question, signal)
-    return refusal ?? (await this.#askAs(question, signal))
+    const result = await this.#send(endpoint, request)
+    if (result.kind !== 'unauthenticated' || !hadToken) return result
+    // The token has expired or the users have changed. The request had no effect, so retry it.
+    const refusal = await this.#authenticate(endpoint, request.signal)
+    return refusal ?? (await this.#send(endpoint, request))
   }
 
-  async #askAs(question: Asked, signal: AbortSignal | undefined): Promise<Found> {
-    const { endpoint, path, body, read } = question
-    const token = this.#token
+  async #send(endpoint: URL, { path, body, parse, signal }: EtcdRequest): Promise<EtcdResult> {
     try {
-      const asked = { endpoint, path, body, token, signal }
-      const { status, body: answer } = await this.#gateway.ask(asked)
-      return read(status, answer)
+      const token = this.#token
+      const response = await this.#gateway.post({ endpoint, path, body, token, signal })
+      return parse(response.status, response.body)
     } catch (error) {
-      // Some versions close the connection where the token is no good, instead of saying so.
+      // Some etcd versions close the connection on an invalid token instead of reporting it.
       this.#token = undefined
       throw error
     }
   }
 
-  // Undefined: it has a token, or needs none because users are not asked for there.
+  /** Resolves with etcd's refusal, or with undefined if there is a token or none is needed. */
   async #authenticate(
-    { endpoint }: Asked,
+    endpoint: URL,
     signal: AbortSignal | undefined,
-  ): Promise<Found | undefined> {
+  ): Promise<EtcdResult | undefined> {
     this.#token = undefined
     const { user, password } = this.#options
     const path = '/v3/auth/authenticate'
-    const question = { endpoint, path, body: { name: user, password }, token: undefined, signal }
+    const request = { endpoint, path, body: { name: user, password }, token: undefined, signal }
     try {
-      const { status, body } = await this.#gateway.ask(question)
+      const { status, body } = await this.#gateway.post(request)
       const token = readToken(status, body)
       if (typeof token !== 'object') this.#token = token
-      else if (token.kind === 'failed') throw new Error(token.why)
+      else if (token.kind === 'failed') throw new Error(token.reason)
       else return token
       return undefined
     } catch (error) {
-      // The question behind it was not even asked.
-      throw new LostQuestion(true, error)
+      // The request that needed the token has not been sent.
+      throw new NoResponseError(true, error)
     }
   }
 
-  #assertOpen(signal: AbortSignal | undefined): void {
-    if (this.#isClosed) throw closed()
-    signal?.throwIfAborted()
-  }
-
-  // One read at a time, so that what is told is in order; one more where something was changed
-  // meanwhile.
-  #lookAround(): void {
+  /** Polls run one at a time, so that watchers see records in order. */
+  #poll(): void {
     if (this.#isClosed || this.#watchers.count === 0) return
-    if (this.#isLooking) {
-      this.#isStale = true
+    if (this.#isPolling) {
+      this.#isPollStale = true
       return
     }
-    this.#look?.clear()
-    this.#isLooking = true
-    this.#isStale = false
+    this.#pollTimer?.clear()
+    this.#isPolling = true
+    this.#isPollStale = false
     const { clock, timeout } = this.#options
-    void this.#see().then(() => {
-      this.#isLooking = false
-      if (this.#isStale) this.#lookAround()
+    void this.#readForWatchers().then(() => {
+      this.#isPolling = false
+      if (this.#isPollStale) this.#poll()
       else if (!this.#isClosed)
-        this.#look = clock.setTimer(millis(timeout / 2), () => this.#lookAround())
+        this.#pollTimer = clock.setTimer(millis(timeout / 2), () => this.#poll())
     })
   }
 
-  async #see(): Promise<void> {
+  async #readForWatchers(): Promise<void> {
     try {
       const record = await this.read()
-      this.#watchers.reach(undefined)
-      this.#watchers.record(record)
+      this.#watchers.reportReachability(undefined)
+      this.#watchers.reportRecord(record)
     } catch (error) {
-      this.#watchers.reach(asPairError(error, 'ERR_HOTPAIR_ARBITER_UNREACHABLE'))
+      this.#watchers.reportReachability(asPairError(error, 'ERR_HOTPAIR_ARBITER_UNREACHABLE'))
     }
   }
 
-  #recordOf(answer: Answer): ArbiterRecord | undefined {
-    if (answer.kind === 'swapped' || answer.value === undefined) return undefined
-    const record = decodeRecord(answer.value)
-    if (record === undefined)
-      throw unreadable(this.name, 'the value of its key is no record of this version')
-    return record
+  #decode(result: Success): ArbiterRecord | undefined {
+    if (result.kind === 'swapped' || result.value === undefined) return undefined
+    const record = decodeRecord(result.value)
+    if (record !== undefined) return record
+    const { prefix, pair } = this.#options
+    const reason = `the value of ${prefix}${pair} is not a record in a supported format`
+    const remedy = 'check arbiter.etcd.prefix and the hotpair version of both members'
+    throw invalidRecordError(this.name, reason, remedy)
   }
 }

@@ -1,31 +1,30 @@
 /**
- * etcd's JSON gateway over HTTP: one question to one endpoint, with everything that a caller must
- * know of its end: the answer, or whether the question may have reached anybody.
+ * An HTTP client for etcd's JSON gateway. A failure says whether the request may have reached the
+ * endpoint.
  *
- * Connections are kept open between questions. There is no retry here: only the caller knows which
- * question may be asked twice.
+ * Connections are kept alive. Nothing is retried here, because only the caller knows whether a
+ * request is idempotent.
  */
 
-import { Agent as PlainAgent, request as plainRequest } from 'node:http'
-import { Agent as SecureAgent, request as secureRequest } from 'node:https'
+import { Agent as HttpAgent, request as httpRequest } from 'node:http'
+import { Agent as HttpsAgent, request as httpsRequest } from 'node:https'
 import { reasonOf } from '../../api/errors.js'
 import type { ClockPort } from '../../ports/clock.js'
 import type { Millis } from '../../util/branded.js'
 
-/** Longest answer that is read: a record is below a kilobyte, a refusal is a sentence. */
-const mostAnswerBytes = 65_536
+/** Generous: a record takes less than a kilobyte, and an error is one sentence. */
+const maxResponseBytes = 65_536
 
-/** What is needed to speak to an etcd. */
 export interface GatewayOptions {
   readonly tls: { readonly ca?: Buffer; readonly cert?: Buffer; readonly key?: Buffer } | undefined
-  /** For one question, the connection included. */
+  /** For one request, including the time to connect. */
   readonly timeout: Millis
   readonly clock: ClockPort
 }
 
-/** A question that was not answered. */
-export class LostQuestion extends Error {
-  /** Nothing of it can have reached the endpoint. */
+/** A request ended without a complete response. */
+export class NoResponseError extends Error {
+  /** No byte of the request can have reached the endpoint. */
   readonly isUnsent: boolean
 
   constructor(isUnsent: boolean, cause: unknown) {
@@ -34,38 +33,37 @@ export class LostQuestion extends Error {
   }
 }
 
-/** An answer, whatever it says. */
-export interface GatewayAnswer {
-  /** Of HTTP. */
+interface GatewayResponse {
+  /** The HTTP status, which may be an error. */
   readonly status: number
-  /** Parsed JSON, or else the text. */
+  /** Parsed JSON, or the raw text if it is not JSON. */
   readonly body: unknown
 }
 
-/** One question. */
-export interface GatewayQuestion {
+interface GatewayRequest {
   readonly endpoint: URL
-  /** As `/v3/kv/range`. */
+  /** For example `/v3/kv/range`. */
   readonly path: string
   readonly body: object
-  /** As authentication has given it. */
+  /** From `/v3/auth/authenticate`. */
   readonly token: string | undefined
   readonly signal: AbortSignal | undefined
 }
 
 export class Gateway {
   readonly #options: GatewayOptions
-  readonly #plain = new PlainAgent({ keepAlive: true })
-  readonly #secure: SecureAgent
-  readonly #asked = new Set<(why: unknown) => void>()
+  readonly #httpAgent = new HttpAgent({ keepAlive: true })
+  readonly #httpsAgent: HttpsAgent
+  /** For each pending request, the function that fails it. */
+  readonly #pending = new Set<(cause: unknown) => void>()
 
   constructor(options: GatewayOptions) {
     this.#options = options
-    this.#secure = new SecureAgent({ keepAlive: true, minVersion: 'TLSv1.2', ...options.tls })
+    this.#httpsAgent = new HttpsAgent({ keepAlive: true, minVersion: 'TLSv1.2', ...options.tls })
   }
 
-  /** Rejects with a LostQuestion where there is no answer. */
-  ask({ endpoint, path, body, token, signal }: GatewayQuestion): Promise<GatewayAnswer> {
+  /** Rejects with a `NoResponseError`. */
+  post({ endpoint, path, body, token, signal }: GatewayRequest): Promise<GatewayResponse> {
     const isSecure = endpoint.protocol === 'https:'
     const text = JSON.stringify(body)
     const headers = {
@@ -73,45 +71,52 @@ export class Gateway {
       'content-length': Buffer.byteLength(text),
       ...(token !== undefined && { authorization: token }),
     }
-    const options = { method: 'POST', headers, agent: isSecure ? this.#secure : this.#plain }
-    const ask = isSecure ? secureRequest : plainRequest
+    const options = {
+      method: 'POST',
+      headers,
+      agent: isSecure ? this.#httpsAgent : this.#httpAgent,
+    }
+    const send = isSecure ? httpsRequest : httpRequest
     const { clock, timeout } = this.#options
     return new Promise((resolve, reject) => {
       let isUnsent = true
-      let isOver = false
-      const request = ask(new URL(path, endpoint), options, (response) => {
+      let isSettled = false
+      const request = send(new URL(path, endpoint), options, (response) => {
         const chunks: Buffer[] = []
         let length = 0
         response.on('data', (chunk: Buffer) => {
           length += chunk.length
-          if (length > mostAnswerBytes) end(new Error('its answer does not end'))
+          if (length > maxResponseBytes)
+            fail(new Error(`the response exceeds ${maxResponseBytes} bytes`))
           else chunks.push(chunk)
         })
-        response.on('error', (error) => end(error))
+        response.on('error', (error) => fail(error))
         response.on('end', () => {
-          settled()
-          resolve({ status: response.statusCode ?? 0, body: parsed(Buffer.concat(chunks)) })
+          cleanUp()
+          resolve({ status: response.statusCode ?? 0, body: parseBody(Buffer.concat(chunks)) })
         })
       })
-      const timer = clock.setTimer(timeout, () => end(new Error(`no answer in ${timeout} ms`)))
-      const settled = (): void => {
-        isOver = true
+      const timer = clock.setTimer(timeout, () =>
+        fail(new Error(`no response within ${timeout} ms`)),
+      )
+      const cleanUp = (): void => {
+        isSettled = true
         timer.clear()
-        signal?.removeEventListener('abort', aborted)
-        this.#asked.delete(end)
+        signal?.removeEventListener('abort', onAbort)
+        this.#pending.delete(fail)
       }
-      const end = (why: unknown): void => {
-        if (isOver) return
-        settled()
-        reject(new LostQuestion(isUnsent, why))
+      const fail = (cause: unknown): void => {
+        if (isSettled) return
+        cleanUp()
+        reject(new NoResponseError(isUnsent, cause))
         request.destroy()
       }
-      const aborted = (): void => end(signal?.reason)
-      signal?.addEventListener('abort', aborted)
-      this.#asked.add(end)
-      request.on('error', end)
-      request.on('close', () => end(new Error('the connection was closed')))
-      // Nothing is written before the connection is there, secured where it is to be.
+      const onAbort = (): void => fail(signal?.reason)
+      signal?.addEventListener('abort', onAbort)
+      this.#pending.add(fail)
+      request.on('error', fail)
+      request.on('close', () => fail(new Error('the connection was closed')))
+      // Nothing is written until the connection, and for HTTPS the TLS handshake, is complete.
       request.on('socket', (socket) => {
         if (!socket.connecting) isUnsent = false
         else socket.once(isSecure ? 'secureConnect' : 'connect', () => (isUnsent = false))
@@ -120,15 +125,15 @@ export class Gateway {
     })
   }
 
-  /** Ends every question and every connection. */
-  close(why: unknown): void {
-    for (const end of [...this.#asked]) end(why)
-    this.#plain.destroy()
-    this.#secure.destroy()
+  /** Fails all pending requests and closes all connections. */
+  close(cause: unknown): void {
+    for (const fail of [...this.#pending]) fail(cause)
+    this.#httpAgent.destroy()
+    this.#httpsAgent.destroy()
   }
 }
 
-function parsed(bytes: Buffer): unknown {
+function parseBody(bytes: Buffer): unknown {
   try {
     return JSON.parse(bytes.toString())
   } catch {

@@ -1,37 +1,45 @@
 /**
- * Questions to etcd's JSON gateway and what its answers mean: values to values, no I/O.
+ * Builds requests for etcd's JSON gateway and parses its responses. No I/O.
  *
- * Bytes are base64, whole numbers of 64 bits are text, and what has its default value is left out
- * (a transaction that was not done has no `succeeded`). Which refusals surely changed nothing is
- * decided here: those that etcd gives before it proposes anything.
+ * The gateway encodes bytes as base64 and 64-bit integers as strings, and omits fields that have
+ * their default value: a transaction whose comparison failed has no `succeeded`. An error counts as
+ * having changed nothing only if etcd returns it before proposing the request to Raft.
  */
 
-/** What a range, or the range in a transaction, has found. */
-export type Found =
+/** The result of a read or a swap. A swap whose comparison failed yields `found`. */
+export type EtcdResult =
   | { readonly kind: 'found'; readonly value: Uint8Array | undefined }
   | { readonly kind: 'swapped' }
-  /** Who asks is not known, or not known any more: authenticate and ask again. */
-  | { readonly kind: 'stranger'; readonly why: string }
-  /** It answered, and will not do it; nothing was changed. */
-  | { readonly kind: 'refused'; readonly why: string }
-  /** It could not do it, or does not know whether it did. */
-  | { readonly kind: 'failed'; readonly why: string }
+  /** The token is missing or no longer valid: authenticate and retry. */
+  | { readonly kind: 'unauthenticated'; readonly reason: string }
+  /** etcd rejected the request and changed nothing. */
+  | { readonly kind: 'refused'; readonly reason: string }
+  /** The request failed, but may have been applied. */
+  | { readonly kind: 'failed'; readonly reason: string }
+
+const notEtcd: EtcdResult = { kind: 'failed', reason: 'the endpoint is not an etcd server' }
+
+// gRPC status codes.
+const invalidArgument = 3
+const permissionDenied = 7
+const failedPrecondition = 9
+const unauthenticated = 16
 
 const base64 = (bytes: Uint8Array): string => Buffer.from(bytes).toString('base64')
 
-/** A linearizable read of one key: that is the default of a range. */
-export function rangeOf(key: Uint8Array): object {
+/** Reads one key. A range request is linearizable by default. */
+export function rangeRequest(key: Uint8Array): object {
   return { key: base64(key) }
 }
 
-/** Puts `next` in the place of `expected`, the whole value, or of nothing; else reads. */
-export function swapOf(
+/** A transaction that puts `next` if the value is `expected` (undefined: absent), else reads it. */
+export function swapRequest(
   key: Uint8Array,
   expected: Uint8Array | undefined,
   next: Uint8Array,
 ): object {
   const name = base64(key)
-  // A key that is not there was created at revision 0; comparing its value would always fail.
+  // An absent key has create revision 0. Comparing its value would always fail.
   const compare =
     expected === undefined
       ? { key: name, target: 'CREATE', result: 'EQUAL', create_revision: '0' }
@@ -43,55 +51,47 @@ export function swapOf(
   }
 }
 
-/** What the answer to a range says. */
-export function readRange(status: number, body: unknown): Found {
-  if (status !== 200) return refusalOf(status, body)
-  return foundIn(body)
+/** Parses the response to `rangeRequest`. */
+export function readRange(status: number, body: unknown): EtcdResult {
+  if (status !== 200) return parseError(status, body)
+  return parseKeyValues(body)
 }
 
-/** What the answer to a swap says. */
-export function readSwap(status: number, body: unknown): Found {
-  if (status !== 200) return refusalOf(status, body)
+/** Parses the response to `swapRequest`. */
+export function readSwap(status: number, body: unknown): EtcdResult {
+  if (status !== 200) return parseError(status, body)
   if (fieldOf(body, 'succeeded') === true) return { kind: 'swapped' }
   const responses = fieldOf(body, 'responses')
   const [first]: readonly unknown[] = Array.isArray(responses) ? responses : []
-  return foundIn(fieldOf(first, 'response_range', 'responseRange'))
+  return parseKeyValues(fieldOf(first, 'response_range', 'responseRange'))
 }
 
 /**
- * The token in the answer to an authentication, or why there is none; undefined: none is needed,
- * nor taken, because authentication is off.
+ * Parses the response to an authentication request. Returns the token, the failure, or undefined if
+ * authentication is disabled, in which case etcd neither needs nor accepts a token.
  */
-export function readToken(status: number, body: unknown): string | undefined | Found {
+export function readToken(status: number, body: unknown): string | undefined | EtcdResult {
   const token = fieldOf(body, 'token')
   if (status === 200 && typeof token === 'string') return token
-  if (isWithoutUsers(body)) return undefined
-  const refusal = refusalOf(status, body)
-  // A user that it does not take will not be taken the next time either.
-  return refusal.kind === 'stranger' ? { ...refusal, kind: 'refused' } : refusal
+  if (isAuthDisabled(body)) return undefined
+  const refusal = parseError(status, body)
+  // Authenticating again with the same credentials would not help.
+  return refusal.kind === 'unauthenticated' ? { ...refusal, kind: 'refused' } : refusal
 }
 
-function foundIn(range: unknown): Found {
-  // Every answer has a header; without one it is somebody else's.
-  if (fieldOf(range, 'header') === undefined) return strange
+function parseKeyValues(range: unknown): EtcdResult {
+  // Every etcd response has a header.
+  if (fieldOf(range, 'header') === undefined) return notEtcd
   const kvs = fieldOf(range, 'kvs')
   if (kvs === undefined) return { kind: 'found', value: undefined }
   const [first]: readonly unknown[] = Array.isArray(kvs) ? kvs : []
   if (first === undefined) return { kind: 'found', value: undefined }
   const value = fieldOf(first, 'value') ?? ''
-  if (typeof value !== 'string') return strange
+  if (typeof value !== 'string') return notEtcd
   return { kind: 'found', value: Uint8Array.from(Buffer.from(value, 'base64')) }
 }
 
-const strange: Found = { kind: 'failed', why: 'what answers there is no etcd' }
-
-// Codes of gRPC.
-const invalidArgument = 3
-const permissionDenied = 7
-const failedPrecondition = 9
-const unauthenticated = 16
-
-function isWithoutUsers(body: unknown): boolean {
+function isAuthDisabled(body: unknown): boolean {
   const message = fieldOf(body, 'message', 'error')
   return (
     fieldOf(body, 'code', 'grpc_code') === failedPrecondition &&
@@ -100,22 +100,23 @@ function isWithoutUsers(body: unknown): boolean {
   )
 }
 
-function refusalOf(status: number, body: unknown): Found {
+function parseError(status: number, body: unknown): EtcdResult {
   const code = fieldOf(body, 'code', 'grpc_code')
   const message = fieldOf(body, 'message', 'error')
   // The gateway itself, or a proxy, explains its refusal in plain text.
   const text = typeof body === 'string' ? body.replace(/\s+/g, ' ').trim().slice(0, 200) : ''
-  const why = typeof message === 'string' ? message : `HTTP status ${status}${text && `: ${text}`}`
-  if (text && [400, 401, 403].includes(status)) return { kind: 'refused', why }
+  const reason =
+    typeof message === 'string' ? message : `HTTP status ${status}${text && `: ${text}`}`
+  if (text && [400, 401, 403].includes(status)) return { kind: 'refused', reason }
   if (status === 404) {
-    const what = 'there is no /v3 there: etcd is older than 3.4, or its JSON gateway is off'
-    return { kind: 'refused', why: what }
+    const hint = 'etcd is older than 3.4, or needs enable-grpc-gateway: true'
+    return { kind: 'refused', reason: `/v3 was not found (${hint})` }
   }
-  const isOldToken = code === invalidArgument && /revision of auth store is old/.test(why)
-  if (code === unauthenticated || isOldToken) return { kind: 'stranger', why }
-  const isFinal =
+  const isOldToken = code === invalidArgument && /revision of auth store is old/.test(reason)
+  if (code === unauthenticated || isOldToken) return { kind: 'unauthenticated', reason }
+  const isRejected =
     code === invalidArgument || code === permissionDenied || code === failedPrecondition
-  return { kind: isFinal ? 'refused' : 'failed', why }
+  return { kind: isRejected ? 'refused' : 'failed', reason }
 }
 
 function fieldOf(value: unknown, ...names: readonly string[]): unknown {

@@ -1,46 +1,46 @@
 /**
- * How often one host may knock: a few times at once, then so many a second, whoever it is.
+ * Limits the rate of new connections per source address with a token bucket.
  *
- * A handshake costs the witness about a millisecond of its only thread, so strangers who dial as
- * fast as they can could keep the members out. A member dials once, and after a failure a few times
- * a second. The table of hosts is bounded: when it is full, those that have been quiet longest are
- * forgotten, which costs a stranger with many addresses nothing and a member nothing either.
+ * A TLS handshake takes about a millisecond of the witness's only thread, so a flood of
+ * unauthenticated connections could lock the members out. A member connects once, and a few times a
+ * second after a failure. When the table is full, the least recently seen address is evicted, which
+ * only refills its bucket. The limit therefore does not stop an attacker with many addresses.
  */
 
 import type { ClockPort } from '../../ports/clock.js'
 import type { Instant } from '../../util/branded.js'
 
-// Two members behind one address that dial anew after 5, 10, 20 … ms: eight within half a second.
+/** Ample for two members behind one address, which each redial about eight times in 500 ms. */
 const burst = 40
 const perSecond = 20
-const mostHosts = 1_024
+const maxHosts = 1_024
 
-interface Host {
-  /** Knocks that it may still make, as of `at`. */
-  readonly credit: number
+interface Bucket {
+  /** Connections still allowed, as of `at`. */
+  readonly tokens: number
   readonly at: Instant
 }
 
 export class Admission {
   readonly #clock: ClockPort
-  // In order of the last knock.
-  readonly #hosts = new Map<string, Host>()
+  /** By address, least recently seen first. */
+  readonly #buckets = new Map<string, Bucket>()
 
   constructor(clock: ClockPort) {
     this.#clock = clock
   }
 
-  /** Whether one more connection of `address` is looked at. */
+  /** Takes a token for a new connection from `address`. Returns false if none is left. */
   admits(address: string): boolean {
     const now = this.#clock.now()
-    const { credit, at } = this.#hosts.get(address) ?? { credit: burst, at: now }
-    const left = Math.min(burst, credit + ((now - at) / 1_000) * perSecond)
-    this.#hosts.delete(address)
-    this.#hosts.set(address, { credit: left >= 1 ? left - 1 : left, at: now })
-    if (this.#hosts.size > mostHosts) {
-      const [oldest] = this.#hosts.keys()
-      if (oldest !== undefined) this.#hosts.delete(oldest)
+    const { tokens, at } = this.#buckets.get(address) ?? { tokens: burst, at: now }
+    const available = Math.min(burst, tokens + ((now - at) / 1_000) * perSecond)
+    this.#buckets.delete(address)
+    this.#buckets.set(address, { tokens: available >= 1 ? available - 1 : available, at: now })
+    if (this.#buckets.size > maxHosts) {
+      const [oldest] = this.#buckets.keys()
+      if (oldest !== undefined) this.#buckets.delete(oldest)
     }
-    return left >= 1
+    return available >= 1
   }
 }

@@ -1,78 +1,78 @@
 /**
- * A member's end of a witness: one connection, held while somebody needs it, dialled anew with a
- * growing wait.
+ * A member's client for a witness. It connects on demand and reconnects with backoff.
  *
- * A question waits for the connection, is sent once, and is never sent again: what a lost answer
- * means is told to the caller, who alone knows what it asked for. One that is not answered in time
- * ends the connection, since the answers behind it would come late too; the next try may find
- * another way. While somebody watches, a read goes out every half time-out, so that a witness that
- * is cut off is noticed though nobody asks for anything.
+ * A request waits for the connection and is sent at most once, because only the caller can resolve
+ * a lost response. A request that times out closes the connection: the responses behind it would be
+ * late too, and a new connection may find a working route. While there are watchers, a read is sent
+ * every half timeout, so that a partition is noticed even when the member is idle.
  */
 
 import type { PairError } from '../../api/errors.js'
-import { type DataAddress, Resolver } from '../../peer/address.js'
+import { type DataAddress, formatAddress, Resolver } from '../../peer/address.js'
 import { Backoff } from '../../peer/backoff.js'
 import { type PacketReceiver, PacketSocket } from '../../peer/channel.js'
 import type { ArbiterNotice, ArbiterPort, ArbiterRecord, SwapOutcome } from '../../ports/arbiter.js'
 import type { ClockPort, Timer } from '../../ports/clock.js'
 import { type MemberId, type Millis, millis } from '../../util/branded.js'
 import { decodeRecord, encodeRecord } from '../../wire/record.js'
-import { decodeAnswer, type WitnessAnswer } from '../../wire/witness.js'
-import { closed, unreachable, unreadable } from '../failures.js'
+import { decodeAnswer } from '../../wire/witness.js'
+import { closedError, invalidRecordError, unreachableError } from '../failures.js'
 import { Watchers } from '../watchers.js'
-import { Dial, nameOf } from './dial.js'
-import { failed, PendingRequests } from './requests.js'
-import { keyOf, type NamedKey } from './tls.js'
+import { Dial } from './dial.js'
+import { PendingRequests, type RecordRequest, witnessError } from './requests.js'
+import { deriveKey, type PreSharedKey } from './tls.js'
 
-/** The witness of one pair, from one member's side. */
-export interface WitnessOptions {
+interface WitnessClientOptions {
   readonly address: DataAddress
   readonly pair: string
   readonly member: MemberId
   /**
-   * The one in use, and the other one while they are being changed: where one is refused the next
-   * is offered. None: on loopback only.
+   * The pair's secret, or two during a rotation: if one is refused, the other is offered. May be
+   * empty only on loopback.
    */
   readonly secrets: readonly string[]
-  /** For one try to connect, and for each answer. */
+  /** For each connection attempt and for each request. */
   readonly timeout: Millis
   readonly clock: ClockPort
-  /** 0 ≤ number < 1. */
+  /** Returns a number in [0, 1), for backoff jitter. */
   readonly random: () => number
 }
 
 export class WitnessClient implements ArbiterPort, PacketReceiver {
   readonly name: string
-  readonly #options: WitnessOptions
-  readonly #keys: readonly NamedKey[]
+  readonly #options: WitnessClientOptions
+  readonly #keys: readonly PreSharedKey[]
   readonly #resolver = new Resolver()
   readonly #backoff: Backoff
   readonly #watchers: Watchers
-  readonly #questions: PendingRequests
-  /** Which key is offered, and how many in a row were refused. */
-  #offered = 0
+  readonly #requests: PendingRequests
+  /** The key that is offered next. */
+  #keyIndex = 0
+  /** Keys refused in a row. */
   #refusedCount = 0
+  // At most one of these three is set: connecting, connected or backing off.
   #dial: Dial | undefined
   #channel: PacketSocket | undefined
-  #pause: Timer | undefined
-  #look: Timer | undefined
+  #backoffTimer: Timer | undefined
+  #pollTimer: Timer | undefined
   #isClosed = false
 
-  constructor(options: WitnessOptions) {
+  constructor(options: WitnessClientOptions) {
     const { address, secrets, pair, clock, random, timeout } = options
-    this.name = nameOf(address)
+    this.name = `witness ${formatAddress(address)}`
     this.#options = options
-    this.#keys = secrets.map((secret) => keyOf(secret, pair))
+    this.#keys = secrets.map((secret) => deriveKey(secret, pair))
     this.#backoff = new Backoff(random)
     this.#watchers = new Watchers(clock)
-    const late = (): void => this.#lose(`no answer within ${timeout} ms`)
-    this.#questions = new PendingRequests(this.name, clock, timeout, late)
+    const onTimeout = (): void => this.#disconnect(`no response within ${timeout} ms`)
+    this.#requests = new PendingRequests(this.name, clock, timeout, onTimeout)
   }
 
   async read(signal?: AbortSignal): Promise<ArbiterRecord | undefined> {
-    const answer = await this.#ask((number) => ({ type: 'read', number }), signal)
-    if (answer.type === 'swapped') throw unreachable(this.name, 'it answered another question')
-    return this.#recordOf(answer.record)
+    const response = await this.#request((number) => ({ type: 'read', number }), signal)
+    if (response.type === 'swapped')
+      throw unreachableError(this.name, 'it answered a read as if it were a swap')
+    return this.#decode(response.record)
   }
 
   async swap(
@@ -82,153 +82,150 @@ export class WitnessClient implements ArbiterPort, PacketReceiver {
   ): Promise<SwapOutcome> {
     const before = expected === undefined ? new Uint8Array(0) : encodeRecord(expected)
     const after = encodeRecord(next)
-    const question = (number: number) =>
-      ({ type: 'swap', number, expected: before, next: after }) as const
-    const answer = await this.#ask(question, signal)
-    if (answer.type === 'swapped') return { isSwapped: true }
-    return { isSwapped: false, found: this.#recordOf(answer.record) }
+    const response = await this.#request(
+      (number) => ({ type: 'swap', number, expected: before, next: after }),
+      signal,
+    )
+    if (response.type === 'swapped') return { isSwapped: true }
+    return { isSwapped: false, found: this.#decode(response.record) }
   }
 
-  watch(listener: (sight: ArbiterNotice) => void): () => void {
+  watch(listener: (notice: ArbiterNotice) => void): () => void {
     if (this.#isClosed) return () => {}
-    const end = this.#watchers.add(listener)
+    const unwatch = this.#watchers.add(listener)
     this.#connect()
-    if (this.#channel !== undefined) this.#lookAround()
-    return end
+    if (this.#channel !== undefined) this.#poll()
+    return unwatch
   }
 
   async close(): Promise<void> {
     if (this.#isClosed) return
     this.#isClosed = true
     this.#watchers.close()
-    this.#pause?.clear()
-    this.#look?.clear()
-    this.#dial?.giveUp()
+    this.#backoffTimer?.clear()
+    this.#pollTimer?.clear()
+    this.#dial?.cancel()
     this.#channel?.finish()
     this.#channel = undefined
-    this.#questions.end(closed(), (question) => question === 'swap')
+    this.#requests.failAll(closedError())
   }
 
-  async #ask(make: Parameters<PendingRequests['ask']>[0], signal: AbortSignal | undefined) {
-    if (this.#isClosed) throw closed()
+  async #request(build: (number: number) => RecordRequest, signal: AbortSignal | undefined) {
+    if (this.#isClosed) throw closedError()
     signal?.throwIfAborted()
-    const asked = this.#questions.ask(make, signal)
+    const response = this.#requests.add(build, signal)
     this.#connect()
-    if (this.#channel !== undefined) this.#questions.send(this.#channel)
-    return await asked
+    if (this.#channel !== undefined) this.#requests.flush(this.#channel)
+    return await response
   }
 
-  // One try at a time, and none while a wait is under way.
   #connect(): void {
-    const isNeeded = this.#watchers.count > 0 || this.#questions.count > 0
+    const isNeeded = this.#watchers.count > 0 || this.#requests.count > 0
     if (!isNeeded || this.#isClosed) return
-    if (this.#channel ?? this.#dial ?? this.#pause) return
-    const { name } = this
-    const key = this.#keys[this.#offered]
-    const options = { ...this.#options, name, key, resolver: this.#resolver }
-    this.#dial = new Dial(options, (outcome) => {
+    if (this.#channel ?? this.#dial ?? this.#backoffTimer) return
+    const key = this.#keys[this.#keyIndex]
+    const options = { ...this.#options, name: this.name, key, resolver: this.#resolver }
+    this.#dial = new Dial(options, (result) => {
       this.#dial = undefined
-      if (outcome instanceof PacketSocket) this.#connected(outcome)
-      else if (this.#hasOtherKey(outcome)) this.#connect()
-      else this.#failed(outcome)
+      if (result instanceof PacketSocket) this.#onConnected(result)
+      else if (this.#switchKey(result)) this.#connect()
+      else this.#backOff(result)
     })
   }
 
-  // Whether a key is left that was not yet refused; it is then offered from here on.
-  #hasOtherKey({ code }: PairError): boolean {
+  /** After a refusal, selects the next key. Returns false if no untried key is left. */
+  #switchKey({ code }: PairError): boolean {
     if (code !== 'ERR_HOTPAIR_ARBITER_REFUSED') return false
     this.#refusedCount += 1
     if (this.#refusedCount < this.#keys.length) {
-      this.#offered = (this.#offered + 1) % this.#keys.length
+      this.#keyIndex = (this.#keyIndex + 1) % this.#keys.length
       return true
     }
     this.#refusedCount = 0
     return false
   }
 
-  #connected(channel: PacketSocket): void {
+  #onConnected(channel: PacketSocket): void {
     this.#channel = channel
     channel.receiver = this
     this.#backoff.reset()
     this.#refusedCount = 0
-    this.#questions.send(channel)
-    this.#lookAround()
+    this.#requests.flush(channel)
+    this.#poll()
   }
 
-  #failed(error: PairError): void {
-    this.#watchers.reach(error)
-    // A refusal is an answer; what only could not be reached may come back in time.
-    if (error.code === 'ERR_HOTPAIR_ARBITER_REFUSED') this.#questions.end(error, () => false)
-    else this.#questions.excuse(error)
+  #backOff(error: PairError): void {
+    this.#watchers.reportReachability(error)
+    // A refusal is definite, but an unreachable witness may return before the requests time out.
+    if (error.code === 'ERR_HOTPAIR_ARBITER_REFUSED') this.#requests.failAll(error)
+    else this.#requests.connectionError = error
     const { clock, timeout } = this.#options
-    // Twice within the time of a question: one that is asked meanwhile has a try of its own.
-    this.#pause = clock.setTimer(this.#backoff.next(millis(timeout / 2)), () => {
-      this.#pause = undefined
+    // At most half the timeout, so that a request made meanwhile gets a connection attempt.
+    this.#backoffTimer = clock.setTimer(this.#backoff.next(millis(timeout / 2)), () => {
+      this.#backoffTimer = undefined
       this.#connect()
     })
   }
 
-  // The connection is no good any more.
-  #lose(why: string): void {
+  #disconnect(reason: string): void {
     const channel = this.#channel
     if (channel === undefined) return
     this.#channel = undefined
-    this.#look?.clear()
+    this.#pollTimer?.clear()
     channel.destroy()
-    this.#questions.lose(why)
-    this.#failed(unreachable(this.name, why))
+    this.#requests.failSent(reason)
+    this.#backOff(unreachableError(this.name, reason))
   }
 
-  #lookAround(): void {
-    this.#look?.clear()
+  #poll(): void {
+    this.#pollTimer?.clear()
     if (this.#isClosed || this.#watchers.count === 0) return
     const { clock, timeout } = this.#options
-    this.#look = clock.setTimer(millis(timeout / 2), () => this.#lookAround())
-    // What it brings is told by the one who reads it; what it fails by, by `lose`.
+    this.#pollTimer = clock.setTimer(millis(timeout / 2), () => this.#poll())
+    // `body` reports the result to the watchers, and `#disconnect` a failure.
     this.read().catch(() => {})
   }
 
   body(body: Uint8Array): void {
-    const answer = decodeAnswer(body)
-    if (answer === undefined) return this.#lose('it sent what the protocol does not allow')
-    if (answer.type === 'record' && answer.number === 0) return this.#see(answer.record)
-    const question = this.#questions.answered(answer)
-    if (question === undefined) return this.#lose('it answered what was not asked')
-    // A witness that fails a write is still reachable; the caller gets the error.
-    if (answer.type !== 'failed' || question.next === undefined) this.#note(answer)
-    if (answer.type === 'record') this.#see(answer.record)
-    if (answer.type !== 'swapped') return
-    // The witness tells the others; this one knows by its answer, unless it waits no more for it.
-    if (question.next !== undefined) this.#see(question.next)
-    else this.#lookAround()
+    const response = decodeAnswer(body)
+    if (response === undefined) return this.#disconnect('it sent an invalid packet')
+    if (response.type === 'record' && response.number === 0) return this.#publish(response.record)
+    const request = this.#requests.complete(response)
+    if (request === undefined) return this.#disconnect('it sent an unexpected response')
+    if (response.type === 'failed') {
+      // A witness that fails only a write is still reachable; the caller gets the error.
+      if (request.next === undefined)
+        this.#watchers.reportReachability(witnessError(this.name, response))
+      return
+    }
+    this.#watchers.reportReachability(undefined)
+    if (response.type === 'record') this.#publish(response.record)
+    else if (request.next !== undefined) this.#publish(request.next)
+    // An aborted swap was applied. Its record is no longer at hand, so read it back.
+    else this.#poll()
   }
 
   fault(): void {
-    this.#lose('it sent what the protocol does not allow')
+    this.#disconnect('it sent an invalid packet')
   }
 
   drained(): void {}
 
   ended(reason: string): void {
-    this.#lose(reason)
+    this.#disconnect(reason)
   }
 
-  // An answer is a sign of life, unless it says that there is nothing to be had.
-  #note(answer: WitnessAnswer): void {
-    const isFailure = answer.type === 'failed' || answer.type === 'refuse'
-    this.#watchers.reach(isFailure ? failed(this.name, answer) : undefined)
-  }
-
-  #see(bytes: Uint8Array): void {
-    if (bytes.length === 0) return this.#watchers.record(undefined)
+  #publish(bytes: Uint8Array): void {
+    if (bytes.length === 0) return this.#watchers.reportRecord(undefined)
     const record = decodeRecord(bytes)
-    if (record !== undefined) this.#watchers.record(record)
+    if (record !== undefined) this.#watchers.reportRecord(record)
   }
 
-  #recordOf(bytes: Uint8Array): ArbiterRecord | undefined {
+  #decode(bytes: Uint8Array): ArbiterRecord | undefined {
     if (bytes.length === 0) return undefined
     const record = decodeRecord(bytes)
-    if (record === undefined) throw unreadable(this.name, 'it is of another version')
-    return record
+    if (record !== undefined) return record
+    const remedy = 'check the hotpair version of the witness and both members'
+    throw invalidRecordError(this.name, 'its format is not supported', remedy)
   }
 }

@@ -1,11 +1,11 @@
 /**
- * The folder of a witness: there, its own, and used by no other witness at the same time.
+ * Locks a witness's folder against a second witness on the same host.
  *
- * Two witnesses over one folder would each compare with what they hold in memory, and each grant
- * what the other has granted. They would mostly meet at the port; in containers or with two
- * addresses they would not. So the one at work listens on a socket file in the folder, which the
- * kernel lets go of when the process ends, however it ends: a file that nobody answers is what a
- * killed witness has left. The file is put in place by a link, which only one can make.
+ * Two witnesses sharing a folder would each compare against their own cached record, and could both
+ * grant the same epoch. The listening port does not exclude them if they run in containers or use
+ * different addresses. The lock is a Unix socket in the folder. The kernel closes it however the
+ * process ends, so a socket file that refuses connections is stale. The file is installed with
+ * link(2), which succeeds for only one contender.
  */
 
 import { randomBytes } from 'node:crypto'
@@ -15,39 +15,38 @@ import { join } from 'node:path'
 import { NativeError, reasonOf } from '../../api/errors.js'
 import { ownFolder } from '../../store/own-folder.js'
 
-/** A folder that is held. */
+/** The lock on a witness's folder. */
 export interface HeldFolder {
-  /** Lets another one have it. */
   release(): Promise<void>
 }
 
-/** Longest path of a socket, in bytes, less the longest name that is put behind it. */
-const mostPathBytes = 107 - '/lock.1234567.old'.length
+/** The 107-byte limit of a Unix socket path, minus the longest name used in the folder. */
+const maxPathBytes = 107 - '/lock.1234567.old'.length
 
 /**
- * Makes the folder where it is missing, none above it, and holds it.
+ * Creates the folder if it is missing (but not its parents) and locks it.
  *
- * @throws NativeError `ERR_HOTPAIR_ADDRESS_IN_USE` where another witness holds it,
- * `ERR_HOTPAIR_ADDRESS` where it cannot be used.
+ * @throws NativeError `ERR_HOTPAIR_ADDRESS_IN_USE` if another witness holds the lock, or
+ * `ERR_HOTPAIR_ADDRESS` if the folder cannot be used.
  */
 export async function holdFolder(folder: string): Promise<HeldFolder> {
   try {
     await ownFolder(folder)
-    if (Buffer.byteLength(folder) > mostPathBytes)
-      throw new Error(`its path is longer than ${mostPathBytes} bytes`)
+    if (Buffer.byteLength(folder) > maxPathBytes)
+      throw new Error(`its path is longer than ${maxPathBytes} bytes; choose a shorter one`)
   } catch (cause) {
-    const message = `the folder ${folder} cannot be used: ${reasonOf(cause)}`
+    const message = `the witness folder ${folder} cannot be used: ${reasonOf(cause)}`
     throw new NativeError('ERR_HOTPAIR_ADDRESS', message, { cause })
   }
   const lock = join(folder, 'lock')
-  // Not the number of the process: in two containers both may be 1.
-  const mine = `${lock}.${randomBytes(5).toString('base64url')}`
-  const server = await listen(mine)
+  // Random rather than the process ID, which may be 1 in each of two containers.
+  const socketPath = `${lock}.${randomBytes(5).toString('base64url')}`
+  const server = await listen(socketPath)
   // A witness of another user in the folder's group must be able to connect, or it would take the
   // lock for stale. Some file systems have no modes for sockets.
-  await chmod(mine, 0o666).catch(() => {})
+  await chmod(socketPath, 0o666).catch(() => {})
   try {
-    await place(mine, lock)
+    await acquire(socketPath, lock)
   } catch (error) {
     server.close()
     throw error
@@ -71,28 +70,28 @@ function listen(path: string): Promise<Server> {
   })
 }
 
-// Gives the socket at `mine` the name `lock`, unless another one answers there.
-async function place(mine: string, lock: string): Promise<void> {
-  const old = `${mine}.old`
-  for (let tries = 0; tries < 3; tries++) {
+/** Moves the socket at `socketPath` to `lock`. Rejects if another witness listens there. */
+async function acquire(socketPath: string, lock: string): Promise<void> {
+  const aside = `${socketPath}.old`
+  for (let attempt = 0; attempt < 3; attempt++) {
     try {
-      await link(mine, lock)
-      await rm(mine)
+      await link(socketPath, lock)
+      await rm(socketPath)
       return
     } catch (error) {
       if (!(error instanceof Error && 'code' in error && error.code === 'EEXIST')) throw error
     }
-    if (await isAnswered(lock)) break
-    // What is moved away may be the lock of one that was faster: then it gets its name back.
-    await rename(lock, old).catch(() => {})
-    if (await isAnswered(old)) await link(old, lock).catch(() => {})
-    await rm(old, { force: true })
+    if (await isListening(lock)) break
+    // Move the stale lock aside. A faster witness may just have replaced it; if so, restore it.
+    await rename(lock, aside).catch(() => {})
+    if (await isListening(aside)) await link(aside, lock).catch(() => {})
+    await rm(aside, { force: true })
   }
-  const message = `another witness works in the folder of ${lock}: end it first`
+  const message = `another witness holds the lock ${lock}; stop it, or use a different folder`
   throw new NativeError('ERR_HOTPAIR_ADDRESS_IN_USE', message)
 }
 
-function isAnswered(path: string): Promise<boolean> {
+function isListening(path: string): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect(path)
     socket.once('connect', () => {

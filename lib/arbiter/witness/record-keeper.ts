@@ -1,23 +1,21 @@
 /**
- * The record of one pair as a witness keeps it: compared and changed one question after the other,
- * durable before the answer.
+ * Stores one pair's record at a witness. Requests run one at a time, and a change is durable before
+ * it is acknowledged.
  *
- * When a write has failed half way, nobody knows which record the disk will give back. Then nothing
- * is answered from memory any more: the next question reads the file anew, syncs it, and what it
- * says counts. So too where somebody else has written the file. One that cannot be understood is
- * never overwritten: it is an operator's to judge.
+ * After a write fails midway, the disk may hold either record. The cache is then dropped, and the
+ * next request reads and syncs the file again. The same happens if another process has written the
+ * file. An invalid file is never overwritten: an operator must decide what to do with it.
+ *
+ * The error messages are sent to the member, whose client adds the remedy.
  */
 
 import { PairError, reasonOf } from '../../api/errors.js'
 import { AtomicFile, type Files, SaveError } from '../../store/atomic-file.js'
-import { fileNameOf } from '../../store/file-name.js'
+import { recordFileName } from '../../store/file-name.js'
 import { areSameBytes, decodeRecord } from '../../wire/record.js'
 import { decodeKept, encodeKept } from '../../wire/record-file.js'
 
-const nothing = new Uint8Array(0)
-
-/** How a swap ended: undefined if it was done, else what is kept instead. */
-export type Swapped = Uint8Array | undefined
+const noRecord = new Uint8Array(0)
 
 export class RecordKeeper {
   /** Called when a write fails, and not again until one has succeeded. */
@@ -25,60 +23,62 @@ export class RecordKeeper {
   #isUnwritable = false
   readonly #pair: string
   readonly #file: AtomicFile
-  readonly #changed: (record: Uint8Array) => void
-  /** The record's bytes, empty for none; undefined while only the disk knows. */
-  #kept: Uint8Array | undefined
-  /** The last question in the queue; never rejects. */
-  #last: Promise<unknown> = Promise.resolve()
+  readonly #onChange: (record: Uint8Array) => void
+  /** The encoded record, empty if there is none. Undefined: the file must be read first. */
+  #cached: Uint8Array | undefined
+  /** The last request in the queue. Never rejects. */
+  #tail: Promise<unknown> = Promise.resolve()
 
-  /** `changed` is called with each new record, when it is durable. */
+  /** `onChange` is called with each new record once it is durable. */
   constructor(
     files: Files,
     folder: string,
     pair: string,
-    changed: (record: Uint8Array) => void = () => {},
+    onChange: (record: Uint8Array) => void = () => {},
   ) {
     this.#pair = pair
-    this.#file = new AtomicFile(files, folder, fileNameOf(pair))
-    this.#changed = changed
+    this.#file = new AtomicFile(files, folder, recordFileName(pair))
+    this.#onChange = onChange
   }
 
   /**
-   * The bytes of the record, empty for none. Rejects with `ERR_HOTPAIR_ARBITER_RECORD` where there
-   * is a file that cannot be understood, `…_UNREACHABLE` where it cannot be read.
+   * Resolves with the encoded record, empty if there is none. Rejects with
+   * `ERR_HOTPAIR_ARBITER_RECORD` for an invalid file, `ERR_HOTPAIR_ARBITER_UNREACHABLE` for an I/O
+   * error.
    */
   read(): Promise<Uint8Array> {
-    return this.#inTurn(() => this.#settled())
+    return this.#enqueue(() => this.#current())
   }
 
   /**
-   * Rejects also with `ERR_HOTPAIR_ARBITER_UNKNOWN`, where it may have been done, and
-   * `…_UNREACHABLE`, where it surely was not.
+   * Compare-and-swap. Resolves with undefined if it was applied, otherwise with the current record.
+   * Rejects like `read`, and after a failed write with `ERR_HOTPAIR_ARBITER_UNKNOWN` if the record
+   * may have changed, or `ERR_HOTPAIR_ARBITER_UNREACHABLE` if it has not.
    */
-  swap(expected: Uint8Array, next: Uint8Array): Promise<Swapped> {
-    return this.#inTurn(async () => {
-      const kept = await this.#settled()
-      if (!areSameBytes(kept, expected)) return kept
-      await this.#assertOwn(kept)
+  swap(expected: Uint8Array, next: Uint8Array): Promise<Uint8Array | undefined> {
+    return this.#enqueue(async () => {
+      const current = await this.#current()
+      if (!areSameBytes(current, expected)) return current
+      await this.#assertUnmodified(current)
       await this.#save(next)
       return undefined
     })
   }
 
-  /** Resolves when nothing is under way. */
+  /** Resolves when all requests queued so far have finished. */
   async idle(): Promise<void> {
-    await this.#last
+    await this.#tail
   }
 
-  #inTurn<Result>(run: () => Promise<Result>): Promise<Result> {
-    const result = this.#last.then(run)
-    this.#last = result.catch(() => {})
+  #enqueue<Result>(run: () => Promise<Result>): Promise<Result> {
+    const result = this.#tail.then(run)
+    this.#tail = result.catch(() => {})
     return result
   }
 
-  async #settled(): Promise<Uint8Array> {
-    this.#kept ??= await this.#load()
-    return this.#kept
+  async #current(): Promise<Uint8Array> {
+    this.#cached ??= await this.#load()
+    return this.#cached
   }
 
   async #load(): Promise<Uint8Array> {
@@ -86,46 +86,46 @@ export class RecordKeeper {
       const message = `the file ${this.#file.path} cannot be read: ${reasonOf(cause)}`
       throw new PairError('ERR_HOTPAIR_ARBITER_UNREACHABLE', message, { cause })
     })
-    if (file === undefined) return nothing
+    if (file === undefined) return noRecord
     const record = decodeKept('witness', this.#pair, file)
     const isRecord = typeof record !== 'string' && decodeRecord(record) !== undefined
     if (isRecord) return record
-    const why = typeof record === 'string' ? record : 'its record is of another version'
-    const message = `the file ${this.#file.path} is not taken: ${why}`
+    const reason = typeof record === 'string' ? record : 'its record is of another version'
+    const message = `the file ${this.#file.path} is not taken: ${reason}`
     throw new PairError('ERR_HOTPAIR_ARBITER_RECORD', message)
   }
 
   /**
-   * Another host that shares the folder, which it must not, is not kept out by the lock. What it
-   * has written up to this moment is not overwritten.
+   * Rejects if the file differs from the cache. The folder lock cannot exclude a witness on another
+   * host that shares the folder. That setup is unsupported, and this check is only best effort.
    */
-  async #assertOwn(kept: Uint8Array): Promise<void> {
-    const file = await this.#file.look().catch(() => undefined)
-    if (file === undefined || areSameBytes(file, encodeKept('witness', this.#pair, kept))) return
-    this.#kept = undefined
+  async #assertUnmodified(current: Uint8Array): Promise<void> {
+    const file = await this.#file.peek().catch(() => undefined)
+    if (file === undefined || areSameBytes(file, encodeKept('witness', this.#pair, current))) return
+    this.#cached = undefined
     const message = `the record was not changed: somebody else has written ${this.#file.path}`
     throw new PairError('ERR_HOTPAIR_ARBITER_UNREACHABLE', message)
   }
 
   async #save(next: Uint8Array): Promise<void> {
-    const kept = Uint8Array.from(next)
+    const record = Uint8Array.from(next)
     try {
-      await this.#file.save(encodeKept('witness', this.#pair, kept))
+      await this.#file.save(encodeKept('witness', this.#pair, record))
       this.#isUnwritable = false
     } catch (cause) {
       if (!this.#isUnwritable) this.onUnwritable(reasonOf(cause))
       this.#isUnwritable = true
-      if (cause instanceof SaveError && cause.isOldKept) {
+      if (cause instanceof SaveError && cause.isUnchanged) {
         const message = `the record was not changed, it cannot be written: ${reasonOf(cause)}`
         throw new PairError('ERR_HOTPAIR_ARBITER_UNREACHABLE', message, { cause })
       }
-      this.#kept = undefined
+      this.#cached = undefined
       const message = `the record may have been changed, writing it has failed: ${reasonOf(cause)}`
       throw new PairError('ERR_HOTPAIR_ARBITER_UNKNOWN', message, { cause })
     }
     // Members probe the disk by swapping the record with itself.
-    const isProbe = areSameBytes(this.#kept ?? nothing, kept)
-    this.#kept = kept
-    if (!isProbe) this.#changed(kept)
+    const isProbe = areSameBytes(this.#cached ?? noRecord, record)
+    this.#cached = record
+    if (!isProbe) this.#onChange(record)
   }
 }

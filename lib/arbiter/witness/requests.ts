@@ -1,13 +1,13 @@
 /**
- * The questions of one client: those that wait for a connection, and those that wait for an answer.
+ * The outstanding requests of a witness client, waiting either for a connection or for a response.
  *
- * A question ends in one of four ways: answered; too late; its connection lost; given up by its
- * caller. Whether it had been sent decides what a swap's end means: sent, it may have been done.
+ * A request ends with a response, a timeout, a lost connection or an abort. A swap that fails after
+ * it was sent has an unknown outcome; one that was never sent had no effect.
  */
 
 import { PairError } from '../../api/errors.js'
 import type { PacketSocket } from '../../peer/channel.js'
-import type { ClockPort, Timer } from '../../ports/clock.js'
+import type { ClockPort } from '../../ports/clock.js'
 import type { Millis } from '../../util/branded.js'
 import {
   encodeWitness,
@@ -15,126 +15,121 @@ import {
   type WitnessAnswer,
   type WitnessQuestion,
 } from '../../wire/witness.js'
-import { closed, unknown, unreachable } from '../failures.js'
+import { closedError, unknownOutcomeError, unreachableError } from '../failures.js'
 
-type Question = Exclude<WitnessQuestion, { readonly type: 'ask' }>
-/** An answer that brings something. */
-export type Result = Extract<WitnessAnswer, { readonly type: 'record' | 'swapped' }>
+export type RecordRequest = Exclude<WitnessQuestion, { readonly type: 'ask' }>
+type Success = Extract<WitnessAnswer, { readonly type: 'record' | 'swapped' }>
 
-interface Open {
-  readonly question: Question
-  readonly settle: (result: Result | Error) => void
-  readonly timer: Timer
+interface Pending {
+  readonly request: RecordRequest
+  readonly settle: (result: Success | Error) => void
   isSent: boolean
 }
 
 export class PendingRequests {
+  /** Why the last connection failed. Requests that time out unsent reject with it. */
+  connectionError: PairError | undefined
   readonly #name: string
   readonly #clock: ClockPort
   readonly #timeout: Millis
-  readonly #late: () => void
-  // By number, in the order of asking.
-  readonly #open = new Map<number, Open>()
-  #number = 0
-  // Why there was no connection the last time.
-  #excuse: unknown = 'no connection'
+  readonly #onTimeout: () => void
+  /** By request number, oldest first. */
+  readonly #pending = new Map<number, Pending>()
+  #lastNumber = 0
 
-  /** `late` is called when an answer has not come within `timeout`. */
-  constructor(name: string, clock: ClockPort, timeout: Millis, late: () => void) {
+  /** `onTimeout` is called when a request that was sent has no response within `timeout`. */
+  constructor(name: string, clock: ClockPort, timeout: Millis, onTimeout: () => void) {
     this.#name = name
     this.#clock = clock
     this.#timeout = timeout
-    this.#late = late
+    this.#onTimeout = onTimeout
   }
 
   get count(): number {
-    return this.#open.size
+    return this.#pending.size
   }
 
-  /** Keeps the question that `make` makes of its number until `send`. */
-  ask(make: (number: number) => Question, signal: AbortSignal | undefined): Promise<Result> {
-    // 0 is the number of news.
-    this.#number = (this.#number % 0xffff_ffff) + 1
-    const number = this.#number
+  /** Numbers a request, starts its timeout and queues it for `flush`. */
+  add(build: (number: number) => RecordRequest, signal: AbortSignal | undefined): Promise<Success> {
+    // Number 0 is reserved for change notifications.
+    this.#lastNumber = (this.#lastNumber % 0xffff_ffff) + 1
+    const number = this.#lastNumber
     return new Promise((resolve, reject) => {
-      // What it is settled by does not count: the signal's reason does.
-      const aborted = (): void => this.#settle(number, closed())
+      // The error is a placeholder: `settle` rejects with the signal's reason.
+      const onAbort = (): void => this.#settle(number, closedError())
       const timer = this.#clock.setTimer(this.#timeout, () => this.#expire(number))
-      signal?.addEventListener('abort', aborted)
-      const settle = (result: Result | Error): void => {
+      signal?.addEventListener('abort', onAbort)
+      const settle = (result: Success | Error): void => {
         timer.clear()
-        signal?.removeEventListener('abort', aborted)
+        signal?.removeEventListener('abort', onAbort)
         if (signal?.aborted) reject(signal.reason)
         else if (result instanceof Error) reject(result)
         else resolve(result)
       }
-      this.#open.set(number, { question: make(number), settle, timer, isSent: false })
+      this.#pending.set(number, { request: build(number), settle, isSent: false })
     })
   }
 
-  /** Sends what was not sent yet. */
-  send(channel: PacketSocket): void {
-    for (const open of this.#open.values()) {
-      if (open.isSent) continue
-      open.isSent = true
-      channel.write(encodeWitness(open.question))
+  /** Sends the requests that have not been sent yet. */
+  flush(channel: PacketSocket): void {
+    for (const pending of this.#pending.values()) {
+      if (pending.isSent) continue
+      pending.isSent = true
+      channel.write(encodeWitness(pending.request))
     }
   }
 
   /**
-   * Hands the answer to who waits for it. Returns the record that a swap has put in, unless its
-   * caller has given up; undefined: nothing like that was asked.
+   * Settles the request that `response` belongs to. Returns undefined for a response that matches
+   * no request ever made. `next` is the new record of a swap that its caller has not aborted.
    */
-  answered(answer: WitnessAnswer): { readonly next: Uint8Array | undefined } | undefined {
-    if (answer.type === 'welcome' || answer.type === 'refuse') return undefined
-    if (answer.number === 0 || answer.number > this.#number) return undefined
-    const question = this.#open.get(answer.number)?.question
-    const { type } = answer
-    if (type === 'swapped' && question?.type === 'read') return undefined
-    this.#settle(answer.number, type === 'failed' ? failed(this.#name, answer) : answer)
-    return { next: question?.type === 'swap' ? question.next : undefined }
+  complete(response: WitnessAnswer): { readonly next: Uint8Array | undefined } | undefined {
+    if (response.type === 'welcome' || response.type === 'refuse') return undefined
+    const { type, number } = response
+    if (number === 0 || number > this.#lastNumber) return undefined
+    const request = this.#pending.get(number)?.request
+    if (type === 'swapped' && request?.type === 'read') return undefined
+    this.#settle(number, type === 'failed' ? witnessError(this.#name, response) : response)
+    return { next: request?.type === 'swap' ? request.next : undefined }
   }
 
-  /** Why a try to connect has failed, for those whose time ends before the next. */
-  excuse(error: PairError): void {
-    this.#excuse = error
-  }
-
-  /** The connection is lost: what was sent is not answered any more. */
-  lose(why: string): void {
-    for (const [number, { isSent, question }] of this.#open) {
-      if (isSent) this.#settle(number, this.#lost(question, why))
+  /** Fails the requests sent on a lost connection. Unsent ones wait for the next connection. */
+  failSent(reason: string): void {
+    for (const [number, { isSent, request }] of this.#pending) {
+      if (!isSent) continue
+      const toError = request.type === 'swap' ? unknownOutcomeError : unreachableError
+      this.#settle(number, toError(this.#name, reason))
     }
   }
 
-  /** Ends all by `error`, or those that may have been done as `isDoubtful` says. */
-  end(error: PairError, isDoubtful: (type: Question['type']) => boolean): void {
-    for (const [number, { isSent, question }] of this.#open) {
-      const isInDoubt = isSent && isDoubtful(question.type)
-      this.#settle(number, isInDoubt ? this.#lost(question, error.message) : error)
+  /** Fails all requests with `error`, except that a swap already sent has an unknown outcome. */
+  failAll(error: PairError): void {
+    for (const [number, { isSent, request }] of this.#pending) {
+      const isInDoubt = isSent && request.type === 'swap'
+      this.#settle(number, isInDoubt ? unknownOutcomeError(this.#name, error.message) : error)
     }
   }
 
   #expire(number: number): void {
-    const open = this.#open.get(number)
-    if (open === undefined) return
-    if (open.isSent) this.#late()
-    const excuse = this.#excuse instanceof PairError ? this.#excuse : undefined
-    this.#settle(number, excuse ?? unreachable(this.#name, this.#excuse))
+    const pending = this.#pending.get(number)
+    if (pending === undefined) return
+    // The client drops the connection, which settles this request through `failSent`.
+    if (pending.isSent) this.#onTimeout()
+    this.#settle(number, this.connectionError ?? unreachableError(this.#name, 'no connection'))
   }
 
-  #lost(question: Question, why: string): PairError {
-    return (question.type === 'swap' ? unknown : unreachable)(this.#name, why)
-  }
-
-  #settle(number: number, result: Result | Error): void {
-    const open = this.#open.get(number)
-    this.#open.delete(number)
-    open?.settle(result)
+  #settle(number: number, result: Success | Error): void {
+    const pending = this.#pending.get(number)
+    this.#pending.delete(number)
+    pending?.settle(result)
   }
 }
 
-/** What the witness could not do, in its words. */
-export function failed(name: string, { code, message }: Reason): PairError {
-  return new PairError(code, `${name}: ${message}`)
+/** Converts a failure that the witness reported, always about its storage, and adds the remedy. */
+export function witnessError(name: string, { code, message }: Reason): PairError {
+  const remedy =
+    code === 'ERR_HOTPAIR_ARBITER_RECORD'
+      ? 'restore the file, or delete it while both members are stopped'
+      : "check the witness's disk, and that no other witness uses its folder"
+  return new PairError(code, `${name}: ${message}; ${remedy}`)
 }

@@ -1,9 +1,10 @@
 /**
- * One connection at a witness: proves its pair within a second, then asks, one pair's record only.
+ * One client connection at a witness. It must complete its handshake within a second, and can then
+ * access the record of that one pair.
  *
- * Nobody is answered before the key of a pair was proved, where there are keys; a stranger holds a
- * place in the waiting room, a kilobyte, and nothing else. A member that asks faster than it is
- * answered, or does not read its answers, is closed: both are bounded.
+ * If the witness has keys, it answers nothing before TLS has authenticated the client. Until then a
+ * client holds only a handshake slot and a kilobyte of buffer. A member that has too many requests
+ * outstanding, or does not read its responses, is disconnected.
  */
 
 import type { Socket } from 'node:net'
@@ -22,94 +23,94 @@ import {
   witnessProtocol,
 } from '../../wire/witness.js'
 import type { RecordKeeper } from './record-keeper.js'
+import type { RecordRequest } from './requests.js'
 import { type PairKeys, secureAsWitness } from './tls.js'
 
-// As long as the greeting of the data link: four trips and a millisecond of work.
-const deadlineMs = millis(1_000)
+/** As on the data link: enough for four network trips and a millisecond of work. */
+const handshakeTimeoutMs = millis(1_000)
 
-/** Questions under way: a member has two or three. Bounds memory and the disk's queue. */
-const mostAsked = 16
+/** Bounds memory and the disk queue. A member normally has two or three requests outstanding. */
+const maxPendingRequests = 16
 
-/** Answers that wait for a member that does not read: some four hundred. */
-const mostUnreadBytes = 65_536
+/** Output buffered for a member that does not read: about 400 responses. */
+const maxUnreadBytes = 65_536
 
-/** What a session needs of its witness. */
+/** The witness, as seen by a session. */
 export interface SessionHost {
   readonly clock: ClockPort
-  /** Undefined: every name of a pair is believed; on loopback only. */
+  /** Undefined: clients are not authenticated, which is allowed only on loopback. */
   readonly keys: PairKeys | undefined
   keeperOf(pair: string): RecordKeeper | undefined
-  /** It has proved its pair. */
+  /** The session has completed its handshake. */
   admitted(session: Session, pair: string): void
-  /** It is over. `reason`: it was turned away, for that. */
+  /** The session has ended. `reason` is set if the client was refused. */
   ended(session: Session, reason: Reason | undefined): void
 }
 
 export class Session implements PacketReceiver {
   readonly address: string
-  /** As the member says; undefined until it was let in. */
+  /** As stated by the client. Undefined until the handshake is complete. */
   member: 'a' | 'b' | undefined
   readonly #raw: Socket
   readonly #host: SessionHost
-  readonly #deadline: Timer
+  readonly #handshakeTimer: Timer
   #channel: PacketSocket | undefined
-  // The pair whose key was proved; undefined without keys.
-  #proved: string | undefined
+  /** The pair that TLS authenticated; undefined without TLS. */
+  #authenticatedPair: string | undefined
   #keeper: RecordKeeper | undefined
-  #askedCount = 0
-  #isOver = false
+  #pendingCount = 0
+  #isClosed = false
 
   constructor(raw: Socket, host: SessionHost) {
     this.#raw = raw
     this.#host = host
     this.address = raw.remoteAddress ?? 'unknown'
-    this.#deadline = host.clock.setTimer(deadlineMs, () => this.#end(undefined))
+    this.#handshakeTimer = host.clock.setTimer(handshakeTimeoutMs, () => this.#end(undefined))
     raw.setNoDelay(true)
     raw.setKeepAlive(true, 1_000)
-    // Told by the channel or by TLS; without a listener an error would end the process.
+    // The channel or the TLS socket reports errors. Without a listener they would be fatal.
     raw.on('error', () => {})
-    if (host.keys === undefined) this.#speak(raw)
+    if (host.keys === undefined) this.#openChannel(raw)
     else this.#secure(host.keys)
   }
 
-  /** Tells of a record that was changed. */
-  tell(record: Uint8Array): void {
-    this.#say({ type: 'record', number: 0, record })
+  /** Notifies the member of a changed record. */
+  sendChange(record: Uint8Array): void {
+    this.#send({ type: 'record', number: 0, record })
   }
 
-  /** Ends it from outside. */
   close(): void {
     this.#end(undefined)
   }
 
   #secure(keys: PairKeys): void {
     secureAsWitness(this.#raw, keys, (outcome, pair) => {
-      if (this.#isOver) return
+      if (this.#isClosed) return
       if (typeof outcome !== 'string') {
-        this.#proved = pair
-        this.#speak(outcome)
+        this.#authenticatedPair = pair
+        this.#openChannel(outcome)
         return
       }
-      const message = 'it could not prove the secret of a pair that is served here'
-      const isLie = outcome !== 'ended'
-      this.#end(isLie ? { code: 'ERR_HOTPAIR_PEER_SECRET', message } : undefined)
+      const message = "authentication failed; check the client's pair name and secret"
+      const isAuthFailure = outcome !== 'ended'
+      this.#end(isAuthFailure ? { code: 'ERR_HOTPAIR_PEER_SECRET', message } : undefined)
     })
   }
 
-  #speak(socket: Socket): void {
+  #openChannel(socket: Socket): void {
     this.#channel = new PacketSocket(socket, witnessPacketBytes, this.#host.clock, this)
   }
 
   body(body: Uint8Array): void {
-    const question = decodeQuestion(body)
-    if (question === undefined) this.#garbage()
-    else if (question.type === 'ask') this.#greet(question)
-    else if (this.#keeper === undefined) this.#garbage()
-    else this.#answer(this.#keeper, question)
+    const request = decodeQuestion(body)
+    if (request === undefined) this.#protocolError()
+    else if (request.type === 'ask') this.#handshake(request)
+    else if (this.#keeper === undefined) this.#protocolError()
+    else this.#serve(this.#keeper, request)
   }
 
   fault(): void {
-    this.#garbage()
+    this.#protocolError()
   }
 
   drained(): void {}
@@ -118,34 +119,35 @@ export class Session implements PacketReceiver {
     this.#end(undefined)
   }
 
-  #greet({ protocol, pair, member }: WitnessQuestion & { readonly type: 'ask' }): void {
-    if (this.#keeper !== undefined) return this.#garbage()
+  #handshake({ protocol, pair, member }: WitnessQuestion & { readonly type: 'ask' }): void {
+    if (this.#keeper !== undefined) return this.#protocolError()
     if (protocol !== witnessProtocol) {
       const message = `the witness speaks version ${witnessProtocol}, the member ${protocol}`
       return this.#refuse({ code: 'ERR_HOTPAIR_PEER_VERSION', message })
     }
     const keeper = this.#host.keeperOf(pair)
-    if (keeper === undefined || (this.#proved ?? pair) !== pair) {
+    if (keeper === undefined || (this.#authenticatedPair ?? pair) !== pair) {
       const message = `pair ${JSON.stringify(pair)} is not served here`
       return this.#refuse({ code: 'ERR_HOTPAIR_PEER_PAIR', message })
     }
-    this.#deadline.clear()
+    this.#handshakeTimer.clear()
     this.#keeper = keeper
     this.member = member
-    this.#say({ type: 'welcome' })
+    this.#send({ type: 'welcome' })
     this.#host.admitted(this, pair)
   }
 
-  #answer(
-    keeper: RecordKeeper,
-    question: Exclude<WitnessQuestion, { readonly type: 'ask' }>,
-  ): void {
-    const { number } = question
-    const isNoRecord = question.type === 'swap' && decodeRecord(question.next) === undefined
-    if (isNoRecord || this.#askedCount >= mostAsked) return this.#garbage()
-    this.#askedCount += 1
-    const asked = question.type === 'read' ? keeper.read() : this.#swap(keeper, question)
-    const answered = asked.then(
+  #serve(keeper: RecordKeeper, request: RecordRequest): void {
+    const { number } = request
+    const isInvalid = request.type === 'swap' && decodeRecord(request.next) === undefined
+    if (isInvalid || this.#pendingCount >= maxPendingRequests) return this.#protocolError()
+    this.#pendingCount += 1
+    // The swap's arguments are copied because the packet buffer is reused after this call.
+    const result =
+      request.type === 'read'
+        ? keeper.read()
+        : keeper.swap(Uint8Array.from(request.expected), Uint8Array.from(request.next))
+    const pendingResponse = result.then(
       (record): WitnessAnswer =>
         record === undefined ? { type: 'swapped', number } : { type: 'record', number, record },
       (error: unknown): WitnessAnswer => {
@@ -153,42 +155,37 @@ export class Session implements PacketReceiver {
         return { type: 'failed', number, code, message }
       },
     )
-    void answered.then((answer) => {
-      this.#askedCount -= 1
-      this.#say(answer)
+    void pendingResponse.then((response) => {
+      this.#pendingCount -= 1
+      this.#send(response)
     })
   }
 
-  #swap(keeper: RecordKeeper, question: WitnessQuestion & { readonly type: 'swap' }) {
-    // The packet is reused when this call returns.
-    return keeper.swap(Uint8Array.from(question.expected), Uint8Array.from(question.next))
-  }
-
-  #say(answer: WitnessAnswer): void {
+  #send(response: WitnessAnswer): void {
     const channel = this.#channel
-    if (this.#isOver || channel === undefined) return
-    channel.write(encodeWitness(answer))
-    if (channel.bufferedBytes > mostUnreadBytes) this.#end(undefined)
+    if (this.#isClosed || channel === undefined) return
+    channel.write(encodeWitness(response))
+    if (channel.bufferedBytes > maxUnreadBytes) this.#end(undefined)
   }
 
-  #garbage(): void {
-    const message = 'it sent what the protocol does not allow'
+  #protocolError(): void {
+    const message = 'the client violated the witness protocol; check that it is a hotpair member'
     this.#end({ code: 'ERR_HOTPAIR_PEER_PROTOCOL', message })
   }
 
   #refuse(reason: Reason): void {
-    this.#say({ type: 'refuse', ...reason })
+    this.#send({ type: 'refuse', ...reason })
     this.#channel?.finish()
     this.#channel = undefined
     this.#end(reason, true)
   }
 
-  #end(reason: Reason | undefined, isFlushed = false): void {
-    if (this.#isOver) return
-    this.#isOver = true
-    this.#deadline.clear()
+  #end(reason: Reason | undefined, isFlushing = false): void {
+    if (this.#isClosed) return
+    this.#isClosed = true
+    this.#handshakeTimer.clear()
     this.#channel?.destroy()
-    if (!isFlushed) this.#raw.destroy()
+    if (!isFlushing) this.#raw.destroy()
     this.#host.ended(this, reason)
   }
 }

@@ -1,103 +1,101 @@
 /**
- * TLS between a member and a witness: 1.3 with the key of the pair, as on the data link.
+ * TLS 1.3 between a member and a witness, with a key derived from the pair's secret.
  *
- * A witness serves many pairs on one port. The client names its key, the witness looks it up; a
- * name of a pair that it serves with another secret gets a key that fits nobody, so that the client
- * learns that its secret is wrong and not only that nothing fits.
+ * A witness serves many pairs on one port, and looks up the key by the identity that the client
+ * offers. For a known pair with an unknown secret it continues with a random key. The resulting TLS
+ * alert lets the client distinguish a wrong secret from a pair that is not served.
  */
 
 import { hkdfSync, randomBytes } from 'node:crypto'
 import type { Socket } from 'node:net'
-import { connect, createSecureContext, type TLSSocket, TLSSocket as Tls } from 'node:tls'
+import { connect, createSecureContext, TLSSocket } from 'node:tls'
 import { alone, type SecureOutcome, settleSecure, wrongSecretAlerts } from '../../peer/tls.js'
-import { digestOfName } from '../../store/file-name.js'
+import { pairDigest } from '../../store/file-name.js'
 
 const secureContext = createSecureContext(alone)
+
+/** The HKDF label. It differs from the data link's, so that the two keys are independent. */
+const label = 'hotpair witness 1'
+
+/** A pre-shared key (PSK) and the identity under which the client offers it. */
+export interface PreSharedKey {
+  readonly identity: string
+  readonly key: Buffer
+}
+
+/**
+ * Derives the PSK of `pair` from `secret`. The identity is sent in the clear, so it contains
+ * neither of them. It has a digest of the pair name, and an ID of the secret so that a witness can
+ * accept two secrets during a rotation.
+ */
+export function deriveKey(secret: string, pair: string): PreSharedKey {
+  const key = Buffer.from(hkdfSync('sha256', secret, pair, label, 32))
+  const keyId = Buffer.from(hkdfSync('sha256', secret, pair, `${label} name`, 8)).toString('hex')
+  return { key, identity: `${label} ${pairDigest(pair)} ${keyId}` }
+}
 
 /** The keys of all pairs that a witness serves. */
 export class PairKeys {
   readonly #keys = new Map<string, { readonly pair: string; readonly key: Buffer }>()
 
-  /** `secrets`: the one in use, and the next one while it is being changed. */
+  /** `secrets` has two entries during a rotation. */
   add(pair: string, secrets: readonly string[]): void {
     for (const secret of secrets) {
-      const { identity, key } = keyOf(secret, pair)
+      const { identity, key } = deriveKey(secret, pair)
       this.#keys.set(identity, { pair, key })
     }
   }
 
+  /** For a known pair with an unknown secret, returns a random key and no pair. */
   find(identity: string): { readonly pair: string | undefined; readonly key: Buffer } | undefined {
     const found = this.#keys.get(identity)
     if (found !== undefined) return found
-    const isKnown = [...this.#keys.keys()].some((each) => areOfOnePair(each, identity))
+    const isKnown = [...this.#keys.keys()].some((each) => isSamePair(each, identity))
     return isKnown ? { pair: undefined, key: randomBytes(32) } : undefined
   }
 }
 
-/** Secures `raw` as the witness. Calls `done` once, with the pair whose key was proved. */
+/** Runs the server side of the handshake. Calls `done` once, with the authenticated pair. */
 export function secureAsWitness(
   raw: Socket,
   keys: PairKeys,
   done: (outcome: SecureOutcome, pair: string) => void,
 ): void {
   let pair = ''
-  let isWrong = false
+  let hasUnknownSecret = false
   const options = {
     isServer: true,
     secureContext,
     pskCallback: (_: TLSSocket, identity: string): Buffer | null => {
       const found = keys.find(identity)
       pair = found?.pair ?? ''
-      isWrong = found !== undefined && found.pair === undefined
+      hasUnknownSecret = found !== undefined && found.pair === undefined
       return found?.key ?? null
     },
   }
-  const isWrongSecret = (code: string): boolean => isWrong && code.startsWith('ERR_SSL_')
-  settleSecure(new Tls(raw, options), 'secure', isWrongSecret, (outcome) => done(outcome, pair))
+  const isWrongSecret = (code: string): boolean => hasUnknownSecret && code.startsWith('ERR_SSL_')
+  settleSecure(new TLSSocket(raw, options), 'secure', isWrongSecret, (outcome) =>
+    done(outcome, pair),
+  )
 }
 
-/** Secures `raw` as a member. Calls `done` once. */
+/** Runs the client side of the handshake. Calls `done` once. */
 export function secureAsMember(
   raw: Socket,
-  { identity, key }: NamedKey,
+  { identity, key }: PreSharedKey,
   done: (outcome: SecureOutcome) => void,
 ): void {
   const socket = connect({
     socket: raw,
     secureContext,
     pskCallback: () => ({ psk: key, identity }),
-    // Asked about certificates only, never when both have the key.
-    checkServerIdentity: () => new Error('a certificate was shown in place of the key of the pair'),
+    // Called only if the server presents a certificate, never in a PSK handshake.
+    checkServerIdentity: () => new Error('the server sent a certificate, not the pre-shared key'),
   })
   settleSecure(socket, 'secureConnect', (code) => wrongSecretAlerts.test(code), done)
 }
 
-/* MERGED names.ts:
- * What a pair is called in a handshake that others can read along, and the key that goes with it.
- *
- * Nothing here may tell the pair's name or its secret to whoever only listens.
- */
-
-// Not the data link's: a key for one use tells nothing about the key for another.
-const use = 'hotpair witness 1'
-
-/** A pre-shared key and the name under which it is offered. */
-export interface NamedKey {
-  readonly identity: string
-  readonly key: Buffer
-}
-
-/**
- * The key of a pair with `secret`. Its name says which pair, without saying the pair's name, and
- * which of two secrets, so that a witness can know both while they are being changed.
- */
-export function keyOf(secret: string, pair: string): NamedKey {
-  const key = Buffer.from(hkdfSync('sha256', secret, pair, use, 32))
-  const which = Buffer.from(hkdfSync('sha256', secret, pair, `${use} name`, 8)).toString('hex')
-  return { key, identity: `${use} ${digestOfName(pair)} ${which}` }
-}
-
-/** Whether two identities are of one pair. */
-export function areOfOnePair(one: string, other: string): boolean {
-  return one.slice(0, use.length + 17) === other.slice(0, use.length + 17)
+/** Compares two identities up to the end of the pair's digest: a space and 16 hex digits. */
+function isSamePair(one: string, other: string): boolean {
+  return one.slice(0, label.length + 17) === other.slice(0, label.length + 17)
 }

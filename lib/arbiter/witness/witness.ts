@@ -1,10 +1,10 @@
 /**
- * A witness: the smallest third party that keeps the records of pairs, one file each.
+ * The witness server: a minimal arbiter that stores one record file per pair.
  *
- * It listens, proves who asks, and hands questions to the pair's keeper; it decides nothing and
- * forgets nothing. Pairs do not see each other: a connection is of the pair whose key it has
- * proved. Every wait and every list is bounded. It must not know of processes or signals: that is
- * the command's matter.
+ * It accepts connections, authenticates them and passes their requests to the pair's
+ * `RecordKeeper`. It makes no role decisions. A connection can access only the pair whose key it
+ * used, and all queues and timeouts are bounded. Signals and the process belong to
+ * `cli/commands/witness.ts`.
  */
 
 import { createServer, type Server, type Socket } from 'node:net'
@@ -19,30 +19,28 @@ import { RecordKeeper } from './record-keeper.js'
 import { Session, type SessionHost } from './session.js'
 import { PairKeys } from './tls.js'
 
-/** Not yet let in. As at the data port: the ninth puts the oldest out. */
-const mostWaiting = 8
+/** Connections still in their handshake. As on the data port, one more evicts the oldest. */
+const maxHandshakes = 8
 
-/** Of one member: its own, one that the network has not yet reported dead, and an operator's. */
-const mostOfOneMember = 4
+/** Leaves room for a member's own connection, a dead one not yet detected, and an operator's. */
+const maxSessionsPerMember = 4
 
-/** A pair as a witness knows it. */
 export interface WitnessPair {
   readonly name: string
-  /** The secret in use, and the next one while it is being changed; none on loopback only. */
+  /** The pair's secret, or two during a rotation. May be empty only on loopback. */
   readonly secrets: readonly string[]
 }
 
-/** What a witness is made of. */
-export interface WitnessParts {
+interface WitnessOptions {
   readonly clock: ClockPort
   readonly files: Files
-  /** Where the files are; it is there and belongs to this process alone. */
+  /** Holds the record files. It must exist and be locked by this process. */
   readonly folder: string
   readonly pairs: readonly WitnessPair[]
   readonly tell: (event: WitnessEvent) => void
 }
 
-/** What happens at a witness, for its operator. */
+/** Printed as JSON log lines, so the keys and `type` values are public. */
 export type WitnessEvent =
   | { readonly type: 'record'; readonly pair: string; readonly record: ArbiterRecord }
   | {
@@ -54,41 +52,46 @@ export type WitnessEvent =
     }
   | ({ readonly type: 'refused'; readonly address: string } & Reason)
   | { readonly type: 'unwritable'; readonly pair: string; readonly message: string }
-  /** The file of a pair is not understood: it is not served. */
+  /** The pair's file could not be loaded at startup. Its requests fail until that is fixed. */
   | ({ readonly type: 'unreadable'; readonly pair: string } & Reason)
 
-interface Served {
+interface ServedPair {
   readonly keeper: RecordKeeper
-  /** In order of arrival. */
+  /** Oldest first. */
   readonly sessions: Set<Session>
 }
 
 export class Witness implements SessionHost {
   readonly clock: ClockPort
   readonly keys: PairKeys | undefined
-  readonly #tell: (event: WitnessEvent) => void
-  readonly #pairs = new Map<string, Served>()
+  readonly #emit: (event: WitnessEvent) => void
+  readonly #pairs = new Map<string, ServedPair>()
   readonly #admission: Admission
   readonly #servers: Server[] = []
-  readonly #waiting = new Set<Session>()
+  /** Sessions still in their handshake, oldest first. */
+  readonly #handshaking = new Set<Session>()
+  /** The pair of each admitted session. */
   readonly #pairOf = new Map<Session, string>()
   #isClosed = false
 
-  constructor({ clock, files, folder, pairs, tell }: WitnessParts) {
+  constructor(options: WitnessOptions) {
+    const { clock, files, folder, pairs } = options
     this.clock = clock
-    this.#tell = tell
+    this.#emit = options.tell
     this.#admission = new Admission(clock)
     const keys = new PairKeys()
     for (const { name, secrets } of pairs) {
-      const keeper = new RecordKeeper(files, folder, name, (record) => this.#changed(name, record))
-      keeper.onUnwritable = (message) => this.#tell({ type: 'unwritable', pair: name, message })
+      const keeper = new RecordKeeper(files, folder, name, (record) =>
+        this.#onRecordChange(name, record),
+      )
+      keeper.onUnwritable = (message) => this.#emit({ type: 'unwritable', pair: name, message })
       this.#pairs.set(name, { keeper, sessions: new Set() })
       keys.add(name, secrets)
     }
     this.keys = pairs.some(({ secrets }) => secrets.length > 0) ? keys : undefined
   }
 
-  /** Where it listens, with the ports that the system chose where 0 was asked for. */
+  /** The bound addresses, with the actual port where port 0 was requested. */
   get addresses(): DataAddress[] {
     return this.#servers.flatMap((server) => {
       const address = server.address()
@@ -101,21 +104,21 @@ export class Witness implements SessionHost {
     return this.#pairOf.size
   }
 
-  /** Looks at every file, then listens. When it rejects, close it. */
+  /** Loads every pair's file, then listens. Call `close` if it rejects. */
   async open(addresses: readonly DataAddress[]): Promise<void> {
     for (const [pair, { keeper }] of this.#pairs) {
       await keeper.read().catch(({ code, message }: Reason) => {
-        this.#tell({ type: 'unreadable', pair, code, message })
+        this.#emit({ type: 'unreadable', pair, code, message })
       })
     }
     for (const address of addresses) await this.#listen(address)
   }
 
-  /** Turns everybody away; what was begun is written first. Idempotent. */
+  /** Disconnects all clients and waits for pending writes. Idempotent. */
   async close(): Promise<void> {
     this.#isClosed = true
     const closing = this.#servers.map((server) => new Promise((done) => server.close(done)))
-    for (const session of [...this.#waiting, ...this.#pairOf.keys()]) session.close()
+    for (const session of [...this.#handshaking, ...this.#pairOf.keys()]) session.close()
     await Promise.all([...this.#pairs.values()].map(({ keeper }) => keeper.idle()))
     await Promise.all(closing)
   }
@@ -125,44 +128,44 @@ export class Witness implements SessionHost {
   }
 
   admitted(session: Session, pair: string): void {
-    this.#waiting.delete(session)
+    this.#handshaking.delete(session)
     const { sessions } = this.#pairs.get(pair) ?? { sessions: new Set<Session>() }
-    const alike = [...sessions].filter(({ member }) => member === session.member)
-    if (alike.length >= mostOfOneMember) alike[0]?.close()
+    const sameMember = [...sessions].filter(({ member }) => member === session.member)
+    if (sameMember.length >= maxSessionsPerMember) sameMember[0]?.close()
     sessions.add(session)
     this.#pairOf.set(session, pair)
-    this.#tellMember(session, pair, true)
+    this.#emitMember(session, pair, true)
   }
 
   ended(session: Session, reason: Reason | undefined): void {
-    this.#waiting.delete(session)
+    this.#handshaking.delete(session)
     const pair = this.#pairOf.get(session)
     if (pair !== undefined) {
       this.#pairOf.delete(session)
       this.#pairs.get(pair)?.sessions.delete(session)
-      this.#tellMember(session, pair, false)
+      this.#emitMember(session, pair, false)
     }
     if (reason !== undefined) {
-      this.#tell({ type: 'refused', address: session.address, ...reason })
+      this.#emit({ type: 'refused', address: session.address, ...reason })
     }
   }
 
-  #tellMember(session: Session, pair: string, isConnected: boolean): void {
+  #emitMember(session: Session, pair: string, isConnected: boolean): void {
     const { member, address } = session
-    if (member !== undefined) this.#tell({ type: 'member', pair, member, address, isConnected })
+    if (member !== undefined) this.#emit({ type: 'member', pair, member, address, isConnected })
   }
 
-  #changed(pair: string, bytes: Uint8Array): void {
-    for (const session of this.#pairs.get(pair)?.sessions ?? []) session.tell(bytes)
+  #onRecordChange(pair: string, bytes: Uint8Array): void {
+    for (const session of this.#pairs.get(pair)?.sessions ?? []) session.sendChange(bytes)
     const record = decodeRecord(bytes)
-    if (record !== undefined) this.#tell({ type: 'record', pair, record })
+    if (record !== undefined) this.#emit({ type: 'record', pair, record })
   }
 
   #listen(address: DataAddress): Promise<void> {
     const server = createServer((socket) => this.#accept(socket))
     this.#servers.push(server)
     return new Promise((resolve, reject) => {
-      // Once it listens, errors are of single connections that the system could not give us.
+      // After `listen` has succeeded, an error is only a failed accept and is ignored.
       server.on('error', (error) => reject(listenError(error, address)))
       server.listen({ host: address.host, port: address.port, exclusive: true }, resolve)
     })
@@ -174,16 +177,18 @@ export class Witness implements SessionHost {
       socket.on('error', () => {}).destroy()
       return
     }
-    const [oldest] = this.#waiting
-    if (oldest !== undefined && this.#waiting.size >= mostWaiting) oldest.close()
-    this.#waiting.add(new Session(socket, this))
+    const [oldest] = this.#handshaking
+    if (oldest !== undefined && this.#handshaking.size >= maxHandshakes) oldest.close()
+    this.#handshaking.add(new Session(socket, this))
   }
 }
 
 function listenError(error: NodeJS.ErrnoException, address: DataAddress): NativeError {
   const where = formatAddress(address)
-  const isTaken = error.code === 'EADDRINUSE'
-  const code = isTaken ? 'ERR_HOTPAIR_ADDRESS_IN_USE' : 'ERR_HOTPAIR_ADDRESS'
-  const why = isTaken ? 'another process holds it' : error.message
-  return new NativeError(code, `the witness cannot listen on ${where}: ${why}`, { cause: error })
+  const isInUse = error.code === 'EADDRINUSE'
+  const code = isInUse ? 'ERR_HOTPAIR_ADDRESS_IN_USE' : 'ERR_HOTPAIR_ADDRESS'
+  const reason = isInUse
+    ? 'the address is in use; stop the process that holds it, or change "listen"'
+    : error.message
+  return new NativeError(code, `the witness cannot listen on ${where}: ${reason}`, { cause: error })
 }

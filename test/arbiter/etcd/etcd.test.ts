@@ -1,6 +1,6 @@
 /**
- * The record in a real etcd: the contract; the server lost, restarted and slow; answers that are
- * lost after the write; several endpoints; users and certificates.
+ * The etcd client against a real etcd: the contract, restarts, slow and lost responses, several
+ * endpoints, authentication and TLS.
  */
 
 import { execFileSync } from 'node:child_process'
@@ -32,47 +32,47 @@ if (noEtcd === false) {
   })
 }
 
-t.test('nobody there: surely not done, and why', { skip }, async (t) => {
+t.test('a refused connection is reported as unreachable', { skip }, async (t) => {
   const client = clientOf(t, ['http://127.0.0.1:1'], 'nobody')
   const gone = { code: 'ERR_HOTPAIR_ARBITER_UNREACHABLE', message: /ECONNREFUSED/ }
   await t.rejects(client.read(), gone)
   await t.rejects(client.swap(undefined, recordOf({})), gone)
 })
 
+t.test('a lost swap response is an unknown outcome, resolved by the claim', { skip }, async (t) => {
+  const { port } = await etcd()
+  for (const how of ['cut', 'drop'] as const) {
+    const passage = await Passage.open(t, port)
+    const client = clientOf(t, [urlOf(passage.port), (await etcd()).url], `lost-${how}`, {
+      timeoutMs,
+    })
+    await client.read()
+    passage.back = how
+    const record = recordOf({ epoch: 3 })
+    const lost = { code: 'ERR_HOTPAIR_ARBITER_UNKNOWN', message: /may or may not have updated/ }
+    await t.rejects(client.swap(undefined, record), lost, how)
+    t.equal((await client.read())?.claim, record.claim, 'the other endpoint tells')
+  }
+})
+
 t.test(
-  'an answer that is lost after the write: not known, and the claim tells',
+  'a lost swap request is an unknown outcome too, and can be repeated',
   { skip },
   async (t) => {
-    const { port } = await etcd()
-    for (const how of ['cut', 'drop'] as const) {
-      const passage = await Passage.open(t, port)
-      const client = clientOf(t, [urlOf(passage.port), (await etcd()).url], `lost-${how}`, {
-        timeoutMs,
-      })
-      await client.read()
-      passage.back = how
-      const record = recordOf({ epoch: 3 })
-      const lost = { code: 'ERR_HOTPAIR_ARBITER_UNKNOWN', message: /is not known/ }
-      await t.rejects(client.swap(undefined, record), lost, how)
-      t.equal((await client.read())?.claim, record.claim, 'the other endpoint tells')
-    }
+    const passage = await Passage.open(t, (await etcd()).port)
+    const client = clientOf(t, [urlOf(passage.port)], 'unasked', { timeoutMs })
+    await client.read()
+    passage.forth = 'drop'
+    const record = recordOf({})
+    await t.rejects(client.swap(undefined, record), { code: 'ERR_HOTPAIR_ARBITER_UNKNOWN' })
+    passage.cut()
+    passage.forth = 'pass'
+    t.equal(await client.read(), undefined)
+    t.same(await client.swap(undefined, record), { isSwapped: true }, 'it may be asked again')
   },
 )
 
-t.test('a question that is lost: the same word, and it was not done', { skip }, async (t) => {
-  const passage = await Passage.open(t, (await etcd()).port)
-  const client = clientOf(t, [urlOf(passage.port)], 'unasked', { timeoutMs })
-  await client.read()
-  passage.forth = 'drop'
-  const record = recordOf({})
-  await t.rejects(client.swap(undefined, record), { code: 'ERR_HOTPAIR_ARBITER_UNKNOWN' })
-  passage.cut()
-  passage.forth = 'pass'
-  t.equal(await client.read(), undefined)
-  t.same(await client.swap(undefined, record), { isSwapped: true }, 'it may be asked again')
-})
-
-t.test('an etcd a second away is waited for', { skip }, async (t) => {
+t.test('an etcd with a one-second round trip is usable', { skip }, async (t) => {
   const passage = await Passage.open(t, (await etcd()).port)
   passage.delayMs = 500
   const client = clientOf(t, [urlOf(passage.port)], 'slow', { timeoutMs: 5_000 })
@@ -81,7 +81,7 @@ t.test('an etcd a second away is waited for', { skip }, async (t) => {
   t.same(await client.read(), record)
 })
 
-t.test('an endpoint that fails is passed over', { skip }, async (t) => {
+t.test('a failing endpoint is skipped', { skip }, async (t) => {
   const { url, port } = await etcd()
   const silent = await Passage.open(t, port)
   silent.forth = 'drop'
@@ -98,7 +98,7 @@ t.test('an endpoint that fails is passed over', { skip }, async (t) => {
   t.same(await fresh.swap(undefined, recordOf({})), { isSwapped: true }, 'nothing had left')
 })
 
-t.test('questions at the same time pass over an endpoint once', { skip }, async (t) => {
+t.test('concurrent requests skip a failing endpoint once', { skip }, async (t) => {
   const { url } = await etcd()
   const client = clientOf(t, ['http://127.0.0.1:1', url], 'at-once', { timeoutMs })
   const reads = await Promise.allSettled([client.read(), client.read(), client.read()])
@@ -106,7 +106,7 @@ t.test('questions at the same time pass over an endpoint once', { skip }, async 
   t.same(reads, [found, found, found])
 })
 
-t.test('a user where etcd asks for none is no hindrance', { skip }, async (t) => {
+t.test('credentials are harmless when authentication is disabled', { skip }, async (t) => {
   const { url } = await etcd()
   const client = clientOf(t, [url], 'userless', { user: 'line-4', password: 'of line-4' })
   const record = recordOf({})
@@ -114,41 +114,42 @@ t.test('a user where etcd asks for none is no hindrance', { skip }, async (t) =>
   t.same(await client.read(), record)
 })
 
-t.test(
-  'killed and started again it has kept all, and who watches hears of it',
-  { skip },
-  async (t) => {
-    const own = await TestEtcd.open(t)
-    const client = clientOf(t, [own.url], 'restarted', { timeoutMs })
-    const seen = collect(client)
-    const record = recordOf({ epoch: 5 })
-    t.same(await client.swap(undefined, record), { isSwapped: true })
-    await seen.until((sight) => sight.kind === 'record' && areSameRecords(sight.record, record))
-    await own.kill()
-    await seen.until((sight) => sight.kind === 'reach' && !sight.isReachable)
-    await t.rejects(client.read(), { code: 'ERR_HOTPAIR_ARBITER_UNREACHABLE' })
-    const count = seen.sights.length
-    await own.start()
-    await seen.until((sight) => seen.sights.indexOf(sight) >= count && sight.kind === 'reach')
-    t.same(await client.read(), record)
-    const told = seen.sights.filter((sight) => sight.kind === 'record' && sight.record?.epoch === 5)
-    t.equal(told.length, 1, 'nothing is told twice')
-  },
-)
+t.test('the record survives a restart, and watchers are notified', { skip }, async (t) => {
+  const own = await TestEtcd.open(t)
+  const client = clientOf(t, [own.url], 'restarted', { timeoutMs })
+  const seen = collect(client)
+  const record = recordOf({ epoch: 5 })
+  t.same(await client.swap(undefined, record), { isSwapped: true })
+  await seen.until((notice) => notice.kind === 'record' && areSameRecords(notice.record, record))
+  await own.kill()
+  await seen.until((notice) => notice.kind === 'reach' && !notice.isReachable)
+  await t.rejects(client.read(), { code: 'ERR_HOTPAIR_ARBITER_UNREACHABLE' })
+  const count = seen.notices.length
+  await own.start()
+  await seen.until((notice) => seen.notices.indexOf(notice) >= count && notice.kind === 'reach')
+  t.same(await client.read(), record)
+  const reported = seen.notices.filter(
+    (notice) => notice.kind === 'record' && notice.record?.epoch === 5,
+  )
+  t.equal(reported.length, 1, 'nothing is reported twice')
+})
 
-t.test('a value that is no record is named, and not overwritten', { skip }, async (t) => {
+t.test('a value that is not a record is reported and not overwritten', { skip }, async (t) => {
   const own = await etcd()
   const key = Buffer.from('/hotpair/foreign').toString('base64')
   await own.ask('/v3/kv/put', { key, value: Buffer.from('hello').toString('base64') })
   const client = clientOf(t, [own.url], 'foreign')
-  const foreign = { code: 'ERR_HOTPAIR_ARBITER_RECORD', message: /no record of this version/ }
+  const foreign = {
+    code: 'ERR_HOTPAIR_ARBITER_RECORD',
+    message: /not a record in a supported format/,
+  }
   await t.rejects(client.read(), foreign)
   await t.rejects(client.swap(undefined, recordOf({})), foreign)
   const kept = await own.ask('/v3/kv/range', { key })
   t.match(kept, { kvs: [{ value: Buffer.from('hello').toString('base64') }] })
 })
 
-t.test('keys of pairs and prefixes do not meet', { skip }, async (t) => {
+t.test('different prefixes use different keys', { skip }, async (t) => {
   const own = await etcd()
   const record = recordOf({})
   await clientOf(t, [own.url], 'kept', { prefix: '/one/' }).swap(undefined, record)
@@ -159,7 +160,7 @@ t.test('keys of pairs and prefixes do not meet', { skip }, async (t) => {
   t.match(kept, { kvs: [{ value }] }, 'as any other client sees it')
 })
 
-t.test('with users: a token is fetched, and again when it is forgotten', { skip }, async (t) => {
+t.test('a token is fetched, and renewed when it becomes invalid', { skip }, async (t) => {
   const own = await TestEtcd.open(t)
   for (const name of ['root', 'line-4']) {
     await own.ask('/v3/auth/user/add', { name, password: `${name} password` })
@@ -182,7 +183,7 @@ t.test('with users: a token is fetched, and again when it is forgotten', { skip 
   const wrong = clientOf(t, [own.url], 'line-4', { ...user, password: 'guessed' })
   await t.rejects(wrong.read(), { code: refused, message: /invalid user ID or password/ })
   await t.rejects(clientOf(t, [own.url], 'line-4').read(), { code: refused })
-  // Whoever changes the users makes tokens of before worthless, as does a server that starts anew.
+  // A restart invalidates earlier tokens, as does a change of users.
   await own.kill()
   await own.start()
   const next = recordOf({ epoch: 2 })
@@ -196,7 +197,7 @@ t.test('with users: a token is fetched, and again when it is forgotten', { skip 
   t.same(await client.read(), next, 'nor does it matter when users are not asked for any more')
 })
 
-t.test('over TLS, to who has the right certificate only', { skip }, async (t) => {
+t.test('TLS requires a trusted certificate', { skip }, async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'hp-etcd-tls-'))
   t.teardown(() => rmSync(folder, { recursive: true }))
   const certificate = { cert: join(folder, 'cert.pem'), key: join(folder, 'key.pem') }
@@ -215,7 +216,7 @@ t.test('over TLS, to who has the right certificate only', { skip }, async (t) =>
   })
 })
 
-/** The address of one that answers what `answer` gives. */
+/** The URL of an HTTP server that responds with `answer()`. */
 async function answering(t: Test, answer: () => string, status = 200): Promise<string> {
   const server = createServer((_, response) => response.writeHead(status).end(answer()))
   t.teardown(() => server.close())
@@ -224,7 +225,7 @@ async function answering(t: Test, answer: () => string, status = 200): Promise<s
   return urlOf(typeof address === 'object' && address ? address.port : 0)
 }
 
-t.test('an endpoint that has no vote yet is passed over', { skip }, async (t) => {
+t.test('a learner endpoint is skipped', { skip }, async (t) => {
   let asked = 0
   const learner = await answering(
     t,
@@ -246,13 +247,16 @@ t.test('an endpoint that has no vote yet is passed over', { skip }, async (t) =>
   })
 })
 
-t.test('what answers and is no etcd is no arbiter', async (t) => {
+t.test('a server that is not etcd is reported', async (t) => {
   let answer = '<html>'
   const client = clientOf(t, [await answering(t, () => answer)], 'line-4')
-  await t.rejects(client.read(), { code: 'ERR_HOTPAIR_ARBITER_UNREACHABLE', message: /no etcd/ })
+  await t.rejects(client.read(), {
+    code: 'ERR_HOTPAIR_ARBITER_UNREACHABLE',
+    message: /not an etcd server/,
+  })
   await t.rejects(client.swap(undefined, recordOf({})), { code: 'ERR_HOTPAIR_ARBITER_UNKNOWN' })
   answer = 'x'.repeat(100_000)
-  await t.rejects(client.read(), { message: /does not end/ })
+  await t.rejects(client.read(), { message: /exceeds 65536 bytes/ })
 })
 
 t.test('the write probe adds no revision, and finds a full etcd', { skip }, async (t) => {
@@ -278,6 +282,6 @@ t.test('a refusal in plain text keeps its explanation', async (t) => {
   t.teardown(() => gateway.close())
   await t.rejects(clientOf(t, [urlOf(gateway.address().port)], 'any').read(), {
     code: 'ERR_HOTPAIR_ARBITER_REFUSED',
-    message: /CommonName is ignored$/,
+    message: /CommonName is ignored; check/,
   })
 })

@@ -1,6 +1,6 @@
 /**
- * A real etcd of the test's own, on loopback, with a folder of its own; where none is installed the
- * tests are skipped and say so.
+ * A real etcd on loopback, with a temporary data folder. The tests are skipped if etcd is not
+ * installed.
  */
 
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
@@ -56,7 +56,7 @@ export class TestEtcd {
     return `${scheme}://127.0.0.1:${this.port}`
   }
 
-  /** Starts it, with what it kept, and resolves when it listens. */
+  /** Starts it, with its existing data, and resolves when it listens. */
   async start(): Promise<void> {
     const peer = `http://127.0.0.1:${this.#peerPort}`
     const { cert = '', key = '' } = this.#certificate ?? {}
@@ -73,18 +73,18 @@ export class TestEtcd {
     ]
     const child = spawn('etcd', args, { stdio: ['ignore', 'ignore', 'pipe'] })
     this.#child = child
-    let said = ''
+    let log = ''
     await new Promise<void>((resolve, reject) => {
-      child.once('exit', () => reject(new Error(`etcd has ended: ${said.slice(-2_000)}`)))
+      child.once('exit', () => reject(new Error(`etcd has ended: ${log.slice(-2_000)}`)))
       child.stderr.on('data', (chunk) => {
-        said = `${said}${chunk}`.slice(-20_000)
-        if (/serving (?:insecure )?client (?:requests|traffic)|client requests on/i.test(said))
+        log = `${log}${chunk}`.slice(-20_000)
+        if (/serving (?:insecure )?client (?:requests|traffic)|client requests on/i.test(log))
           resolve()
       })
     })
   }
 
-  /** Without a farewell. */
+  /** Sends SIGKILL. */
   async kill(): Promise<void> {
     const child = this.#child
     this.#child = undefined
@@ -93,7 +93,7 @@ export class TestEtcd {
     await once(child, 'exit')
   }
 
-  /** Asks it for something as its operator. */
+  /** Sends an administrative request. */
   async ask(path: string, body: object, token?: string): Promise<Record<string, unknown>> {
     const headers = token === undefined ? {} : { authorization: token }
     const init = { method: 'POST', headers, body: JSON.stringify(body) }

@@ -1,5 +1,5 @@
 /**
- * How often one host may knock: forty times at once, then twenty times a second, each for itself.
+ * The connection rate limit per host: a burst of 40, then 20 a second.
  */
 
 import t from 'tap'
@@ -7,8 +7,8 @@ import { Admission } from '#lib/arbiter/witness/admission.js'
 import { millis } from '#lib/util/branded.js'
 import { HandClock } from '../../peer/hand-clock.js'
 
-function admitted(admission: Admission, address: string, knocks: number): number {
-  return Array.from({ length: knocks }, () => admission.admits(address)).filter(Boolean).length
+function admitted(admission: Admission, address: string, attempts: number): number {
+  return Array.from({ length: attempts }, () => admission.admits(address)).filter(Boolean).length
 }
 
 t.test('a burst, then a rate', async (t) => {
@@ -22,7 +22,7 @@ t.test('a burst, then a rate', async (t) => {
   t.equal(admitted(admission, '10.0.0.1', 100), 40, 'quiet for long, it has its burst again')
 })
 
-t.test('who knocks on while refused is no worse off than one that waits', async (t) => {
+t.test('refused attempts consume no tokens', async (t) => {
   const clock = new HandClock()
   const admission = new Admission(clock)
   admitted(admission, '10.0.0.1', 1_000)
@@ -34,7 +34,7 @@ t.test('who knocks on while refused is no worse off than one that waits', async 
   t.ok(letIn >= 190 && letIn <= 201, `${letIn} in ten seconds`)
 })
 
-t.test('the table is bounded: the host that was quiet longest is forgotten', async (t) => {
+t.test('the table is bounded: the least recently seen host is evicted', async (t) => {
   const admission = new Admission(new HandClock())
   t.equal(admitted(admission, 'old', 41), 40)
   t.equal(admitted(admission, 'newer', 41), 40)

@@ -1,6 +1,6 @@
 /**
- * A client whose witness is lost, restarted, slow, or answers into nothing: what it then says of a
- * swap is true, and it comes back by itself.
+ * The witness client reports swap outcomes truthfully and reconnects by itself when the witness is
+ * down, restarted, slow or partitioned.
  */
 
 import t from 'tap'
@@ -12,7 +12,7 @@ import { clientOf, folderOf, openWitness, secret } from './world.js'
 
 const pairs = [{ name: 'line-4', secrets: [secret] }]
 
-t.test('a witness that is not there: surely not done, and why', async (t) => {
+t.test('a refused connection is reported as unreachable', async (t) => {
   const { port, close } = await openWitness(t, pairs)
   await close()
   const client = clientOf(t, port, 'line-4', { secret, timeoutMs: 200 })
@@ -23,26 +23,28 @@ t.test('a witness that is not there: surely not done, and why', async (t) => {
   await t.rejects(nameless.read(), { code: 'ERR_HOTPAIR_ARBITER_UNREACHABLE' })
 })
 
-t.test('a witness that is restarted has kept all, and is found again', async (t) => {
+t.test('the record survives a restart, and the client reconnects', async (t) => {
   const folder = folderOf(t)
   const first = await openWitness(t, pairs, { folder })
   const client = clientOf(t, first.port, 'line-4', { secret, timeoutMs: 3_000 })
   const seen = collect(client)
   const record = recordOf({ epoch: 7 })
   await client.swap(undefined, record)
-  await seen.until((sight) => sight.kind === 'record' && areSameRecords(sight.record, record))
+  await seen.until((notice) => notice.kind === 'record' && areSameRecords(notice.record, record))
   await first.close()
-  const lost = await seen.until((sight) => sight.kind === 'reach' && !sight.isReachable)
+  const lost = await seen.until((notice) => notice.kind === 'reach' && !notice.isReachable)
   t.match(lost, { error: { code: 'ERR_HOTPAIR_ARBITER_UNREACHABLE' } })
-  const count = seen.sights.length
+  const count = seen.notices.length
   await openWitness(t, pairs, { folder, port: first.port })
   t.same(await client.read(), record)
-  await seen.until((sight) => seen.sights.indexOf(sight) >= count && sight.kind === 'reach')
-  const told = seen.sights.filter((sight) => sight.kind === 'record' && sight.record?.epoch === 7)
-  t.equal(told.length, 1, 'nothing is told twice')
+  await seen.until((notice) => seen.notices.indexOf(notice) >= count && notice.kind === 'reach')
+  const reported = seen.notices.filter(
+    (notice) => notice.kind === 'record' && notice.record?.epoch === 7,
+  )
+  t.equal(reported.length, 1, 'nothing is reported twice')
 })
 
-t.test('an answer that is lost after the write: not known, and the claim tells', async (t) => {
+t.test('a lost swap response is an unknown outcome, resolved by the claim', async (t) => {
   for (const how of ['cut', 'drop'] as const) {
     const { port, events } = await openWitness(t, pairs)
     const passage = await Passage.open(t, port)
@@ -50,7 +52,7 @@ t.test('an answer that is lost after the write: not known, and the claim tells',
     await client.read()
     passage.back = how
     const record = recordOf({ epoch: 3 })
-    const lost = { code: 'ERR_HOTPAIR_ARBITER_UNKNOWN', message: /is not known/ }
+    const lost = { code: 'ERR_HOTPAIR_ARBITER_UNKNOWN', message: /may or may not have updated/ }
     await t.rejects(client.swap(undefined, record), lost, how)
     t.ok(
       events.some(({ type }) => type === 'record'),
@@ -61,7 +63,7 @@ t.test('an answer that is lost after the write: not known, and the claim tells',
   }
 })
 
-t.test('a question that is lost: the same word, and it was not done', async (t) => {
+t.test('a lost swap request is an unknown outcome too, and can be repeated', async (t) => {
   const { port } = await openWitness(t, pairs)
   const passage = await Passage.open(t, port)
   const client = clientOf(t, passage.port, 'line-4', { secret, timeoutMs: 1_500 })
@@ -82,43 +84,43 @@ t.test('a slow witness is waited for', async (t) => {
   t.same(await client.swap(undefined, recordOf({})), { isSwapped: true })
 })
 
-t.test('a cut that nobody hears of is noticed by who watches', async (t) => {
+t.test('a watcher notices a silent partition', async (t) => {
   const { port } = await openWitness(t, pairs)
   const passage = await Passage.open(t, port)
   const client = clientOf(t, passage.port, 'line-4', { secret, timeoutMs: 1_000 })
   const seen = collect(client)
-  await seen.until((sight) => sight.kind === 'reach' && sight.isReachable)
+  await seen.until((notice) => notice.kind === 'reach' && notice.isReachable)
   passage.forth = 'drop'
   passage.back = 'drop'
-  await seen.until((sight) => sight.kind === 'reach' && !sight.isReachable)
+  await seen.until((notice) => notice.kind === 'reach' && !notice.isReachable)
   const other = clientOf(t, port, 'line-4', { secret })
   const record = recordOf({})
   await other.swap(undefined, record)
   passage.forth = 'pass'
   passage.back = 'pass'
-  await seen.until((sight) => sight.kind === 'record' && areSameRecords(sight.record, record))
-  t.match(seen.sights.at(-1), { kind: 'record' })
+  await seen.until((notice) => notice.kind === 'record' && areSameRecords(notice.record, record))
+  t.match(seen.notices.at(-1), { kind: 'record' })
 })
 
-t.test('a caller that gives up leaves the others undisturbed', async (t) => {
+t.test('aborting one request does not affect the others', async (t) => {
   const { port } = await openWitness(t, pairs)
   const passage = await Passage.open(t, port)
   const client = clientOf(t, passage.port, 'line-4', { secret })
   const seen = collect(client)
-  await seen.until((sight) => sight.kind === 'record')
+  await seen.until((notice) => notice.kind === 'record')
   passage.delayMs = 50
-  const giving = new AbortController()
+  const controller = new AbortController()
   const record = recordOf({ epoch: 5 })
   const reason = new Error('no longer wanted')
-  const given = client.swap(undefined, record, giving.signal)
+  const given = client.swap(undefined, record, controller.signal)
   const reading = client.read()
-  giving.abort(reason)
+  controller.abort(reason)
   await t.rejects(given, reason)
   t.same(await reading, record, 'it was done all the same')
-  await seen.until((sight) => sight.kind === 'record' && areSameRecords(sight.record, record))
+  await seen.until((notice) => notice.kind === 'record' && areSameRecords(notice.record, record))
 })
 
-t.test('closed while a swap is under way: not known', async (t) => {
+t.test('closing during a swap makes its outcome unknown', async (t) => {
   const { port } = await openWitness(t, pairs)
   const passage = await Passage.open(t, port)
   const client = clientOf(t, passage.port, 'line-4', { secret })

@@ -1,13 +1,13 @@
 /**
- * A witness whose name has several addresses is reached at the one where it listens, whatever the
- * others do, within the one time-out.
+ * A witness whose host name has several addresses is reached at the one on which it listens, within
+ * one timeout.
  */
 
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import { Worker } from 'node:worker_threads'
 import t, { type Test } from 'tap'
-import { Dial, type Dialled } from '#lib/arbiter/witness/dial.js'
+import { Dial, type DialResult } from '#lib/arbiter/witness/dial.js'
 import { Resolver } from '#lib/peer/address.js'
 import { PacketSocket } from '#lib/peer/channel.js'
 import { systemClock } from '#lib/runtime/clock.js'
@@ -27,7 +27,7 @@ class Several extends Resolver {
   }
 }
 
-function dial(port: number, resolver: Resolver): Promise<Dialled> {
+function dial(port: number, resolver: Resolver): Promise<DialResult> {
   const address = { host: 'witness.example', port }
   const asked = { name: 'witness', address, pair: 'line-4', member: 'a', key: undefined } as const
   const options = { ...asked, timeout: millis(3_000), clock: systemClock, resolver }
@@ -66,7 +66,7 @@ t.test('one address is silent: the next is tried in the same time', async (t) =>
   if (reached instanceof PacketSocket) reached.destroy()
 })
 
-t.test('nobody answers anywhere: the reason is of the last one', async (t) => {
+t.test('if all addresses fail, the last error is reported', async (t) => {
   const { port, close } = await openWitness(t, [{ name: 'line-4', secrets: [] }])
   await close()
   const failure = await dial(port, new Several('127.0.0.2', '127.0.0.1'))

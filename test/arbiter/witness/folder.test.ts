@@ -1,6 +1,5 @@
 /**
- * The folder of a witness has one holder at a time, however many come for it at once, and one that
- * was killed keeps nobody out.
+ * Only one witness at a time can lock a folder, and the lock of a killed witness is taken over.
  */
 
 import { linkSync, readdirSync, statSync } from 'node:fs'
@@ -10,9 +9,9 @@ import t from 'tap'
 import { holdFolder } from '#lib/arbiter/witness/folder.js'
 import { folderOf } from './world.js'
 
-const taken = { code: 'ERR_HOTPAIR_ADDRESS_IN_USE', message: /another witness works in/ }
+const taken = { code: 'ERR_HOTPAIR_ADDRESS_IN_USE', message: /another witness holds the lock/ }
 
-t.test('of two that start at once, with one process number, one gets it', async (t) => {
+t.test('one of two concurrent starts with the same process ID gets the lock', async (t) => {
   for (let round = 0; round < 20; round++) {
     const folder = folderOf(t)
     const starts = await Promise.allSettled([holdFolder(folder), holdFolder(folder)])
@@ -27,7 +26,7 @@ t.test('of two that start at once, with one process number, one gets it', async 
   }
 })
 
-t.test('the lock of one that was killed is taken', async (t) => {
+t.test('a stale lock is taken over', async (t) => {
   const folder = folderOf(t)
   const killed = createServer()
   await new Promise<void>((done) => killed.listen(join(folder, 'own'), done))

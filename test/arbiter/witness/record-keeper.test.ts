@@ -5,7 +5,7 @@
 
 import t from 'tap'
 import { RecordKeeper } from '#lib/arbiter/witness/record-keeper.js'
-import { fileNameOf } from '#lib/store/file-name.js'
+import { recordFileName } from '#lib/store/file-name.js'
 import { encodeRecord } from '#lib/wire/record.js'
 import { encodeKept } from '#lib/wire/record-file.js'
 import { ModelDisk } from '../../store/model-disk.js'
@@ -31,8 +31,8 @@ t.test('what was acknowledged or read outlives every crash', async (t) => {
     const choose = chance(seed)
     const disk = new ModelDisk()
     let keeper = new RecordKeeper(disk, '/kept', 'line-4')
-    // The newest record that somebody was told of, and those that may have come after it.
-    let told: Uint8Array = none
+    // The newest record that was acknowledged or read, and those that may have come after it.
+    let confirmed: Uint8Array = none
     let maybe: Uint8Array[] = []
     for (let round = 0; round < 12; round++) {
       if (round % 3 === 0) {
@@ -44,16 +44,16 @@ t.test('what was acknowledged or read outlives every crash', async (t) => {
       let isSwapping = false
       try {
         const kept = await keeper.read()
-        if (!same(kept, told) && !maybe.some((each) => same(each, kept)))
+        if (!same(kept, confirmed) && !maybe.some((each) => same(each, kept)))
           t.fail(`seed ${seed}: read what nobody wrote, or what was replaced`)
-        told = kept
+        confirmed = kept
         maybe = []
         if (asked === 'swap') {
           maybe = [next]
           isSwapping = true
           const found = await keeper.swap(kept, next)
           t.equal(found, undefined)
-          told = next
+          confirmed = next
           maybe = []
         }
       } catch (error) {
@@ -72,7 +72,7 @@ t.test('what was acknowledged or read outlives every crash', async (t) => {
   t.ok(crashes > seeds && unsure > seeds / 2, `${crashes} crashes, ${unsure} failures`)
 })
 
-t.test('swaps at the same time are one after the other', async (t) => {
+t.test('concurrent swaps are serialized', async (t) => {
   const keeper = new RecordKeeper(new ModelDisk(), '/kept', 'line-4')
   const nexts = [1, 2, 3].map((epoch) => encodeRecord(recordOf({ epoch })))
   const found = await Promise.all(nexts.map((next) => keeper.swap(none, next)))
@@ -81,7 +81,7 @@ t.test('swaps at the same time are one after the other', async (t) => {
   t.ok(found[2] && same(found[2], nexts[0] ?? none))
 })
 
-t.test('a write that surely failed leaves the record, and says so', async (t) => {
+t.test('a write that fails before the rename leaves the record unchanged', async (t) => {
   const disk = new ModelDisk()
   const keeper = new RecordKeeper(disk, '/kept', 'line-4')
   const [first, second] = [1, 2].map((epoch) => encodeRecord(recordOf({ epoch })))
@@ -94,7 +94,7 @@ t.test('a write that surely failed leaves the record, and says so', async (t) =>
   t.equal(await keeper.swap(first, second), undefined)
 })
 
-t.test('after a write that may have been done only the disk is believed', async (t) => {
+t.test('after a write with an unknown outcome the file is read again', async (t) => {
   for (const step of [4, 5]) {
     const disk = new ModelDisk()
     const keeper = new RecordKeeper(disk, '/kept', 'line-4')
@@ -124,10 +124,10 @@ t.test('what another witness has written is not overwritten', async (t) => {
   t.same(await here.read(), second)
 })
 
-t.test('a file that is not understood is neither guessed nor overwritten', async (t) => {
+t.test('an invalid file is reported and not overwritten', async (t) => {
   const bytes = encodeRecord(recordOf({}))
   const file = encodeKept('witness', 'line-4', bytes)
-  const path = `/kept/${fileNameOf('line-4')}`
+  const path = `/kept/${recordFileName('line-4')}`
   const files = new Map([
     ['torn', file.subarray(0, file.length >> 1)],
     ['of another pair', encodeKept('witness', 'line-5', bytes)],
@@ -148,8 +148,8 @@ t.test('a file that is not understood is neither guessed nor overwritten', async
 })
 
 t.test('names of files are safe, and different for different pairs', async (t) => {
-  t.match(fileNameOf('line-4'), /^line-4-[0-9a-f]{16}\.record$/)
-  t.match(fileNameOf('../../etc/passwd'), /^[A-Za-z0-9_-]+\.record$/)
-  t.not(fileNameOf('a/b'), fileNameOf('a_b'))
-  t.ok(Buffer.byteLength(fileNameOf('\u{1f600}'.repeat(64))) < 200)
+  t.match(recordFileName('line-4'), /^line-4-[0-9a-f]{16}\.record$/)
+  t.match(recordFileName('../../etc/passwd'), /^[A-Za-z0-9_-]+\.record$/)
+  t.not(recordFileName('a/b'), recordFileName('a_b'))
+  t.ok(Buffer.byteLength(recordFileName('\u{1f600}'.repeat(64))) < 200)
 })

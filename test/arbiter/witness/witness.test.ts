@@ -1,6 +1,6 @@
 /**
- * A witness and its clients over loopback: the contract, with and without a secret; pairs that do
- * not see each other; and strangers, who get nothing and cost little.
+ * A witness and its clients over loopback: the contract with and without a secret, isolation
+ * between pairs, and the limits on unauthenticated clients.
  */
 
 import { once } from 'node:events'
@@ -9,7 +9,7 @@ import { Duplex } from 'node:stream'
 import t, { type Test } from 'tap'
 import { RecordKeeper } from '#lib/arbiter/witness/record-keeper.js'
 import { Session } from '#lib/arbiter/witness/session.js'
-import { keyOf, secureAsMember } from '#lib/arbiter/witness/tls.js'
+import { deriveKey, secureAsMember } from '#lib/arbiter/witness/tls.js'
 import { systemClock } from '#lib/runtime/clock.js'
 import { encodeRecord } from '#lib/wire/record.js'
 import { decodeAnswer, encodeWitness, type WitnessQuestion } from '#lib/wire/witness.js'
@@ -33,8 +33,8 @@ for (const secrets of [[], [secret]]) {
     },
   })
 }
-/** Resolves when `witness` has told an event that matches. */
-async function told(witness: TestWitness, matches: RegExp): Promise<void> {
+/** Resolves when `witness` has emitted an event that matches. */
+async function emitted(witness: TestWitness, matches: RegExp): Promise<void> {
   while (!witness.events.some((event) => matches.test(JSON.stringify(event, bigints))))
     await new Promise(setImmediate)
 }
@@ -46,42 +46,42 @@ t.test('two pairs do not see each other', async (t) => {
   const four = clientOf(t, port, 'line-4', { secret })
   const five = clientOf(t, port, 'line-5', { secret: line5.secrets[0] })
   const seen = []
-  five.watch((sight) => seen.push(sight))
+  five.watch((notice) => seen.push(notice))
   const record = recordOf({ epoch: 9 })
   t.same(await four.swap(undefined, record), { isSwapped: true })
   t.equal(await five.read(), undefined)
   t.same(await four.read(), record)
   t.same(
-    seen.filter((sight) => sight.record !== undefined),
+    seen.filter((notice) => notice.record !== undefined),
     [],
   )
 })
 
-t.test('a wrong secret is refused as such, a pair that is not served too', async (t) => {
+t.test('a wrong secret and an unknown pair are refused with different reasons', async (t) => {
   const witness = await openWitness(t, [line4])
   const lied = clientOf(t, witness.port, 'line-4', { secret: 'a guess that is wrong' })
-  const wrong = { code: 'ERR_HOTPAIR_ARBITER_REFUSED', message: /the secret is not the one/ }
+  const wrong = { code: 'ERR_HOTPAIR_ARBITER_REFUSED', message: /wrong secret/ }
   await t.rejects(lied.read(), wrong)
   await t.rejects(lied.swap(undefined, recordOf({})), wrong)
   const other = clientOf(t, witness.port, 'line-5', { secret })
   const unknown = { code: 'ERR_HOTPAIR_ARBITER_REFUSED', message: /does not serve this pair/ }
   await t.rejects(other.read(), unknown)
-  await told(witness, /ERR_HOTPAIR_PEER_SECRET/)
+  await emitted(witness, /ERR_HOTPAIR_PEER_SECRET/)
   t.equal(await clientOf(t, witness.port, 'line-4', { secret }).read(), undefined)
 })
 
-t.test('while a secret is changed both are taken', async (t) => {
+t.test('both secrets are accepted during a rotation', async (t) => {
   const both = { name: 'line-4', secrets: [secret, 'the next secret of all'] }
   const { port } = await openWitness(t, [both])
   const record = recordOf({})
   await clientOf(t, port, 'line-4', { secret }).swap(undefined, record)
   t.same(await clientOf(t, port, 'line-4', { secret: both.secrets[1] }).read(), record)
   const ahead = clientOf(t, port, 'line-4', { secret: ['one that comes too early', secret] })
-  t.same(await ahead.read(), record, 'a member that has two offers the other one')
+  t.same(await ahead.read(), record, 'a member that has two offers the second')
   const neither = clientOf(t, port, 'line-4', { secret: ['one that is wrong', 'another one, too'] })
   await t.rejects(neither.read(), { code: 'ERR_HOTPAIR_ARBITER_REFUSED' })
   const third = clientOf(t, port, 'line-4', { secret: 'neither of the two' })
-  await t.rejects(third.read(), { code: 'ERR_HOTPAIR_ARBITER_REFUSED', message: /the secret/ })
+  await t.rejects(third.read(), { code: 'ERR_HOTPAIR_ARBITER_REFUSED', message: /wrong secret/ })
 })
 
 t.test('the key of one pair does not open another', async (t) => {
@@ -89,7 +89,7 @@ t.test('the key of one pair does not open another', async (t) => {
   const raw = connect(witness.port, '127.0.0.1')
   await once(raw, 'connect')
   const socket = await new Promise<Socket>((done, fail) => {
-    secureAsMember(raw, keyOf(secret, 'line-4'), (outcome) => {
+    secureAsMember(raw, deriveKey(secret, 'line-4'), (outcome) => {
       if (typeof outcome === 'string') fail(new Error(outcome))
       else done(outcome)
     })
@@ -98,11 +98,11 @@ t.test('the key of one pair does not open another', async (t) => {
   const [bytes] = await once(socket, 'data')
   t.match(decodeAnswer(bytes.subarray(4)), { type: 'refuse', code: 'ERR_HOTPAIR_PEER_PAIR' })
   await once(socket, 'close')
-  await told(witness, /ERR_HOTPAIR_PEER_PAIR/)
+  await emitted(witness, /ERR_HOTPAIR_PEER_PAIR/)
 })
 
-/** Says `bytes` to the witness and waits until the connection is closed; returns what came. */
-async function say(t: Test, port: number, ...bytes: Uint8Array[]): Promise<Buffer> {
+/** Sends `bytes` to the witness and waits until the connection is closed; returns what came. */
+async function send(t: Test, port: number, ...bytes: Uint8Array[]): Promise<Buffer> {
   const socket = connect(port, '127.0.0.1')
   t.teardown(() => socket.destroy())
   const came: Buffer[] = []
@@ -115,7 +115,7 @@ async function say(t: Test, port: number, ...bytes: Uint8Array[]): Promise<Buffe
 const ask = encodeWitness({ type: 'ask', protocol: 1, pair: 'line-4', member: 'a' })
 const read: WitnessQuestion = { type: 'read', number: 1 }
 
-t.test('who does not speak as a member does is closed, and changes nothing', async (t) => {
+t.test('a protocol violation closes the connection and changes nothing', async (t) => {
   const witness = await openWitness(t, [{ name: 'line-4', secrets: [] }])
   const { port } = witness
   const record = encodeRecord(recordOf({}))
@@ -123,52 +123,52 @@ t.test('who does not speak as a member does is closed, and changes nothing', asy
   const half = record.subarray(0, 30)
   const swap = (next: Uint8Array) =>
     encodeWitness({ type: 'swap', number: 1, expected: none, next })
-  t.equal((await say(t, port, Buffer.from('GET / HTTP/1.1\r\n\r\n'))).length, 0)
-  t.equal((await say(t, port, Buffer.alloc(4))).length, 0, 'an empty packet')
-  t.equal((await say(t, port, Buffer.from([255, 255, 255, 255, 1]))).length, 0, 'an endless one')
-  t.equal((await say(t, port, encodeWitness(read))).length, 0, 'a question before the greeting')
-  t.equal((await say(t, port, ask, ask)).length, 5, 'a second greeting')
-  t.equal((await say(t, port, ask, swap(half))).length, 5, 'a record that is none')
-  t.equal((await say(t, port, ask, swap(none))).length, 5, 'no record in place of one')
+  t.equal((await send(t, port, Buffer.from('GET / HTTP/1.1\r\n\r\n'))).length, 0)
+  t.equal((await send(t, port, Buffer.alloc(4))).length, 0, 'an empty packet')
+  t.equal((await send(t, port, Buffer.from([255, 255, 255, 255, 1]))).length, 0, 'an endless one')
+  t.equal((await send(t, port, encodeWitness(read))).length, 0, 'a request before the handshake')
+  t.equal((await send(t, port, ask, ask)).length, 5, 'a second handshake')
+  t.equal((await send(t, port, ask, swap(half))).length, 5, 'a record that is none')
+  t.equal((await send(t, port, ask, swap(none))).length, 5, 'no record in place of one')
   const many = Array.from({ length: 17 }, () => encodeWitness(read))
-  const answers = await say(t, port, ask, Buffer.concat(many))
+  const answers = await send(t, port, ask, Buffer.concat(many))
   t.ok(answers.length < 17 * 13, 'more questions at once than are taken')
   const old = encodeWitness({ type: 'ask', protocol: 9, pair: 'line-4', member: 'a' })
-  const refusal = await say(t, port, old)
+  const refusal = await send(t, port, old)
   t.match(decodeAnswer(refusal.subarray(4)), { code: 'ERR_HOTPAIR_PEER_VERSION' })
   t.equal(await clientOf(t, port, 'line-4').read(), undefined)
 })
 
-t.test('a silent stranger is closed after a second, or when eight more come', async (t) => {
+t.test('a silent client is closed after a second, or when eight more connect', async (t) => {
   const witness = await openWitness(t, [line4])
-  const strangers = Array.from({ length: 9 }, () => connect(witness.port, '127.0.0.1'))
-  for (const each of strangers) each.on('error', () => {})
-  t.teardown(() => strangers.forEach((each) => void each.destroy()))
-  const [first] = strangers
-  if (first === undefined) throw new Error('no stranger')
+  const sockets = Array.from({ length: 9 }, () => connect(witness.port, '127.0.0.1'))
+  for (const each of sockets) each.on('error', () => {})
+  t.teardown(() => sockets.forEach((each) => void each.destroy()))
+  const [first] = sockets
+  if (first === undefined) throw new Error('no socket')
   await once(first, 'close')
-  t.notOk(strangers.at(-1)?.closed, 'the oldest makes place')
+  t.notOk(sockets.at(-1)?.closed, 'the oldest makes place')
   t.equal(await clientOf(t, witness.port, 'line-4', { secret }).read(), undefined, 'no harm')
-  await Promise.all(strangers.slice(1).map((each) => each.closed || once(each, 'close')))
+  await Promise.all(sockets.slice(1).map((each) => each.closed || once(each, 'close')))
 })
 
-t.test('a host that knocks without end is not let in any more, for a while', async (t) => {
+t.test('a connection flood does not disturb an admitted member', async (t) => {
   const witness = await openWitness(t, [line4])
   const client = clientOf(t, witness.port, 'line-4', { secret })
   await client.read()
   let closed = 0
-  const knocks = Array.from({ length: 200 }, async () => {
+  const attempts = Array.from({ length: 200 }, async () => {
     const socket = connect(witness.port, '127.0.0.1').on('error', () => {})
     await once(socket, 'close')
     closed += 1
   })
   t.equal(await client.read(), undefined, 'who is in is not hindered')
-  await Promise.all(knocks)
+  await Promise.all(attempts)
   t.equal(closed, 200)
   t.equal(await client.read(), undefined)
 })
 
-t.test('who does not read its answers is closed', async (t) => {
+t.test('a client that does not read its responses is closed', async (t) => {
   const unread: Buffer[] = []
   // A connection whose other end takes nothing any more: a real one would first fill the kernel.
   const stuck = new Duplex({ read: () => {}, write: (chunk) => void unread.push(chunk) })
@@ -194,7 +194,7 @@ t.test('who does not read its answers is closed', async (t) => {
   t.equal(unread.length, 1, 'and nothing has left since the first')
 })
 
-t.test('an unreadable file is told at the start, and the other pairs are served', async (t) => {
+t.test('an unreadable file is reported at startup, and other pairs are served', async (t) => {
   const first = await openWitness(t, [line4, line5])
   await clientOf(t, first.port, 'line-4', { secret }).swap(undefined, recordOf({}))
   await first.close()
@@ -209,17 +209,17 @@ t.test('an unreadable file is told at the start, and the other pairs are served'
   t.equal(await five.read(), undefined)
 })
 
-t.test('of one member four connections are kept: the fifth ends the oldest', async (t) => {
+t.test('a fifth connection of one member evicts its oldest', async (t) => {
   const witness = await openWitness(t, [line4])
   const clients = Array.from({ length: 5 }, () => clientOf(t, witness.port, 'line-4', { secret }))
   for (const each of clients) await each.read()
-  await told(witness, /"isConnected":false/)
+  await emitted(witness, /"isConnected":false/)
   t.equal(witness.witness.connectionCount, 4)
   for (const each of clients) t.equal(await each.read(), undefined, 'it may come again')
 })
 
 t.test('two witnesses cannot listen at one address', async (t) => {
   const { port } = await openWitness(t, [line4])
-  const taken = { code: 'ERR_HOTPAIR_ADDRESS_IN_USE', message: /another process holds it/ }
+  const taken = { code: 'ERR_HOTPAIR_ADDRESS_IN_USE', message: /address is in use/ }
   await t.rejects(openWitness(t, [line4], { port }), taken)
 })

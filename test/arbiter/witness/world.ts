@@ -36,9 +36,8 @@ export async function openWitness(
 ): Promise<TestWitness> {
   const folder = given.folder ?? folderOf(t)
   const events: WitnessEvent[] = []
-  const tell = (event: WitnessEvent) => events.push(event)
-  const parts = { clock: systemClock, files: systemFiles, folder, pairs, tell }
-  const witness = new Witness(parts)
+  const parts = { clock: systemClock, files: systemFiles, folder, pairs }
+  const witness = new Witness({ ...parts, tell: (event) => events.push(event) })
   t.teardown(() => witness.close())
   await witness.open([{ host: '127.0.0.1', port: given.port ?? 0 }])
   const port = witness.addresses[0]?.port ?? 0
