@@ -1,13 +1,12 @@
 /**
- * A few bytes that survive any crash: the old ones or the new ones, never a mixture, and the new
- * ones for certain once `save` has resolved.
- *
- * The new bytes go into a file beside, which is synced, put in the place of the old one by a
- * rename, and its folder is synced too: without that the name may still lead to the old file after
- * the power was cut. What is read is synced before it is handed out, for somebody who was told of
- * it must not find it gone. It must not know what the bytes mean.
+ * Replaces a small file atomically and durably. After a crash it has the old or the new content,
+ * never a mixture, and the new content once `save` has resolved.
  *
  *     write FILE.new ─► sync it ─► rename over FILE ─► sync the folder ─► saved
+ *
+ * Without the folder sync, a power loss could undo the rename. `load` also syncs, because it may
+ * read the result of an interrupted save, and content that a caller has acted on must not
+ * disappear.
  */
 
 import { open, readFile, rename } from 'node:fs/promises'
@@ -15,25 +14,24 @@ import { join } from 'node:path'
 import { reasonOf } from '../api/errors.js'
 import { createFile } from './own-folder.js'
 
-/** A file that is being written. */
+/** A file that is open for writing. */
 export interface FileOut {
   write(bytes: Uint8Array): Promise<void>
   sync(): Promise<void>
   close(): Promise<void>
 }
 
-/** What is needed of a file system; each call is one step that may fail or be the last. */
+/** File system operations. Tests and the simulator inject a failure or a crash at any of them. */
 export interface Files {
-  /** Undefined: there is no such file. */
+  /** Resolves with undefined if the file does not exist. */
   read(path: string): Promise<Uint8Array | undefined>
-  /** Makes the file anew, empty. */
+  /** Creates or truncates the file. */
   create(path: string): Promise<FileOut>
   rename(from: string, to: string): Promise<void>
-  /** Of a file that is there, or of a folder. */
+  /** Calls fsync on an existing file or folder. */
   sync(path: string): Promise<void>
 }
 
-/** The file system of this host. */
 export const systemFiles: Files = {
   async read(path) {
     try {
@@ -66,31 +64,31 @@ function isMissing(error: unknown): boolean {
   return error instanceof Error && 'code' in error && error.code === 'ENOENT'
 }
 
-/** What a failed `save` has left: surely the old bytes, or one of the two. */
 export class SaveError extends Error {
-  readonly isOldKept: boolean
+  /** The file certainly has its old content. If false, it may have either. */
+  readonly isUnchanged: boolean
 
-  constructor(isOldKept: boolean, cause: unknown) {
+  constructor(isUnchanged: boolean, cause: unknown) {
     super(reasonOf(cause), { cause })
-    this.isOldKept = isOldKept
+    this.isUnchanged = isUnchanged
   }
 }
 
-/** One file. Calls must not overlap. */
+/** Calls must not overlap. */
 export class AtomicFile {
   readonly path: string
   readonly #files: Files
   readonly #folder: string
   #isAbandoned = false
 
-  /** `folder` is there already. */
+  /** `folder` must exist. */
   constructor(files: Files, folder: string, name: string) {
     this.#files = files
     this.#folder = folder
     this.path = join(folder, name)
   }
 
-  /** The bytes that are kept, and that are so for certain; undefined: none ever were. */
+  /** Reads the content and makes it durable. Resolves with undefined if there is no file. */
   async load(): Promise<Uint8Array | undefined> {
     const bytes = await this.#files.read(this.path)
     if (bytes !== undefined) await this.#files.sync(this.path)
@@ -98,41 +96,41 @@ export class AtomicFile {
     return bytes
   }
 
-  /** What anybody would read at this moment, be it kept for certain or not. */
-  look(): Promise<Uint8Array | undefined> {
+  /** Reads the current content, which may not be durable yet. */
+  peek(): Promise<Uint8Array | undefined> {
     return this.#files.read(this.path)
   }
 
-  /** Keeps `bytes` instead. Rejects with a SaveError. */
+  /** Replaces the content. Rejects with a `SaveError`. */
   async save(bytes: Uint8Array): Promise<void> {
-    const beside = `${this.path}.new`
+    const tempPath = `${this.path}.new`
     try {
-      await this.#writeBeside(beside, bytes)
-      this.#assertWanted()
+      await this.#writeTemp(tempPath, bytes)
+      this.#throwIfAbandoned()
     } catch (error) {
       throw new SaveError(true, error)
     }
     try {
-      await this.#files.rename(beside, this.path)
+      await this.#files.rename(tempPath, this.path)
       await this.#files.sync(this.#folder)
     } catch (error) {
       throw new SaveError(false, error)
     }
   }
 
-  /** Nothing more is saved. Of what is under way only the step that was begun may still be done. */
+  /** Makes running and later saves fail. A rename that has already started may still complete. */
   abandon(): void {
     this.#isAbandoned = true
   }
 
-  #assertWanted(): void {
-    if (this.#isAbandoned) throw new Error('it is not wanted any more')
+  #throwIfAbandoned(): void {
+    if (this.#isAbandoned) throw new Error('the write was cancelled')
   }
 
-  async #writeBeside(path: string, bytes: Uint8Array): Promise<void> {
+  async #writeTemp(path: string, bytes: Uint8Array): Promise<void> {
     const file = await this.#files.create(path)
     try {
-      this.#assertWanted()
+      this.#throwIfAbandoned()
       await file.write(bytes)
       await file.sync()
     } finally {

@@ -1,24 +1,23 @@
 /**
- * What the file of a pair is called, for any name that a pair may have.
- *
- * Two pairs never share a file, and no name leads out of the folder.
+ * File names for arbitrary pair names. Two pairs never share a file, and no name can escape the
+ * folder.
  */
 
 import { createHash } from 'node:crypto'
 
-/** Sixteen hexadecimal digits that stand for the name of a pair where it cannot stand itself. */
-export function digestOfName(pair: string): string {
+/** Sixteen hex digits that identify a pair where its name is unsafe or must not be shown. */
+export function pairDigest(pair: string): string {
   return createHash('sha256').update(pair).digest('hex').slice(0, 16)
 }
 
-/** Readable as far as it goes, and different for each pair, and for each of its members. */
-export function nameOfPair(pair: string, member?: string): string {
+/** A readable file name prefix, unique to the pair or to one of its members. */
+export function fileStem(pair: string, member?: string): string {
   const readable = pair.replace(/[^A-Za-z0-9_-]/g, '_')
-  const whose = member === undefined ? '' : `-${member}`
-  return `${readable}-${digestOfName(pair)}${whose}`
+  const memberSuffix = member === undefined ? '' : `-${member}`
+  return `${readable}-${pairDigest(pair)}${memberSuffix}`
 }
 
-/** The file of the record of a pair, or of one of its members. */
-export function fileNameOf(pair: string, member?: string): string {
-  return `${nameOfPair(pair, member)}.record`
+/** The name of a witness's record file or, with `member`, of that member's. */
+export function recordFileName(pair: string, member?: string): string {
+  return `${fileStem(pair, member)}.record`
 }

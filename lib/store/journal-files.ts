@@ -1,10 +1,9 @@
 /**
- * The files of a member's journal: block behind block, in the order in which they were handed over,
- * whatever the disk takes for it.
+ * Appends blocks to a member's journal files, in order, and rotates the files.
  *
- * At most one step is under way, and the rest waits in a line. A step that fails is the last: what
- * it may have left is cut off, the reason is put in its place, and nothing follows. So a file is
- * whole up to where it ends, and never has a gap. What a block means is not known here.
+ * Operations are queued and run one at a time. The first failure ends the journal: any torn block
+ * is truncated, the reason is appended, and the rest of the queue is dropped. A file is therefore
+ * valid up to its end and has no gaps. The content of a block is opaque here.
  */
 
 import { open, readdir, rm } from 'node:fs/promises'
@@ -14,181 +13,174 @@ import { blockHeader, entryBytes, journalStart, writeEntry } from '../wire/journ
 import { PacketWriter } from '../wire/packet.js'
 import { ownFolder } from './own-folder.js'
 
-/** What the name of a journal ends with. */
-export const suffix = '.journal'
-/** Parts of an image: a block of this size is copied and summed in a tenth of a millisecond. */
+export const journalSuffix = '.journal'
+/** Snapshots are written in parts of this size, each copied and checksummed in about 0.1 ms. */
 const partBytes = 262_144
 
-export interface JournalFilesOptions {
+/** A journal file that is open for writing. Calls must not overlap. */
+export interface JournalWriter {
+  /** If it rejects, any prefix of `parts` may have been written. */
+  append(parts: readonly Uint8Array[]): Promise<void>
+  truncate(length: number): Promise<void>
+  close(): Promise<void>
+}
+
+/** The file system operations of a journal. Any of them may fail. */
+export interface JournalDisk {
+  /** Creates `folder` if it is missing, and checks its owner and mode. */
+  ensureFolder(folder: string): Promise<void>
+  list(folder: string): Promise<readonly string[]>
+  /** Creates a file with mode 0600. Rejects if it already exists. */
+  create(path: string): Promise<JournalWriter>
+  remove(path: string): Promise<void>
+}
+
+interface JournalFilesOptions {
   readonly disk: JournalDisk
   readonly folder: string
-  /** What the names of all files of this member begin with. */
+  /** The prefix of all of this member's journal file names. */
   readonly stem: string
-  /** How many are kept, the one that is written included. */
+  /** How many files to retain, including the current one. */
   readonly files: number
   readonly crc32c: (data: Uint8Array) => number
-  /** A step has failed: nothing more is written. */
-  readonly failed: (reason: string) => void
+  /** Called when an operation has failed. Nothing is written afterwards. */
+  readonly onError: (reason: string) => void
 }
 
 export class JournalFiles {
-  /** Bytes that wait for the disk. */
-  waitingBytes = 0
+  /** Bytes queued but not yet written. */
+  queuedBytes = 0
   readonly #options: JournalFilesOptions
-  #steps: (() => Promise<void>)[] = []
+  #queue: (() => Promise<void>)[] = []
   #running: Promise<void> | undefined
-  #file: JournalOut | undefined
-  /** Bytes of whole blocks in the file. */
-  #wholeBytes = 0
-  /** Nothing is taken any more. */
-  #isOver = false
+  #file: JournalWriter | undefined
+  /** The file's length up to the end of its last complete block. */
+  #validBytes = 0
+  /** Closed or failed: further operations are ignored. */
+  #isStopped = false
 
   constructor(options: JournalFilesOptions) {
     this.#options = options
   }
 
-  /** The next blocks go to a new file, and the oldest ones beyond the bound are removed. */
-  begin(name: string): void {
-    this.#add(async () => {
+  /** Starts a new file and deletes the oldest files beyond the retention limit. */
+  rotate(name: string): void {
+    this.#enqueue(async () => {
       const { disk, folder } = this.#options
       await this.#file?.close()
       this.#file = undefined
       this.#file = await disk.create(join(folder, name))
-      this.#wholeBytes = 0
+      this.#validBytes = 0
       await this.#file.append([journalStart])
-      this.#wholeBytes = journalStart.length
+      this.#validBytes = journalStart.length
       await this.#removeOldest(name)
     })
   }
 
-  /** One block. `entries` must not change until `written` is called. */
-  append(entries: Uint8Array, written: () => void): void {
-    this.waitingBytes += entries.length
-    this.#add(async () => {
+  /** Appends one block. `entries` must not be modified until `onWritten` is called. */
+  append(entries: Uint8Array, onWritten: () => void): void {
+    this.queuedBytes += entries.length
+    this.#enqueue(async () => {
       await this.#write(entries)
-      this.waitingBytes -= entries.length
-      written()
+      this.queuedBytes -= entries.length
+      onWritten()
     })
   }
 
-  /** An image, part by part: what it costs this thread is spread over as many turns. */
-  appendImage(image: Uint8Array): void {
-    this.waitingBytes += image.length
-    this.#add(async () => {
+  /** Appends a snapshot in parts, which spreads the CPU cost over many event loop turns. */
+  appendSnapshot(snapshot: Uint8Array): void {
+    this.queuedBytes += snapshot.length
+    this.#enqueue(async () => {
       const writer = new PacketWriter(entryBytes)
-      for (let at = 0; at < image.length; at += partBytes) {
-        const bytes = image.subarray(at, at + partBytes)
+      for (let at = 0; at < snapshot.length; at += partBytes) {
+        const bytes = snapshot.subarray(at, at + partBytes)
         writeEntry(writer, { type: 'part', bytes })
         await this.#write(writer.take())
-        this.waitingBytes -= bytes.length
+        this.queuedBytes -= bytes.length
       }
     })
   }
 
-  /** What comes later is not taken. Resolves when all is written that will be. */
+  /** Resolves when the queue has been written or has failed. Later calls are ignored. */
   async close(): Promise<void> {
-    this.#add(async () => {
+    this.#enqueue(async () => {
       await this.#file?.close()
       this.#file = undefined
     })
-    this.#isOver = true
+    this.#isStopped = true
     await this.#running
   }
 
-  #add(step: () => Promise<void>): void {
-    if (this.#isOver) return
-    this.#steps.push(step)
-    this.#running ??= this.#run().finally(() => {
+  #enqueue(operation: () => Promise<void>): void {
+    if (this.#isStopped) return
+    this.#queue.push(operation)
+    this.#running ??= this.#drain().finally(() => {
       this.#running = undefined
     })
   }
 
-  async #run(): Promise<void> {
+  async #drain(): Promise<void> {
     try {
-      for (let step = this.#steps.shift(); step; step = this.#steps.shift()) await step()
+      for (let next = this.#queue.shift(); next; next = this.#queue.shift()) await next()
     } catch (error) {
-      this.#isOver = true
-      this.#steps = []
+      this.#isStopped = true
+      this.#queue = []
       const reason = reasonOf(error)
-      await this.#endWith(reason)
-      this.#options.failed(reason)
+      await this.#writeEndEntry(reason)
+      this.#options.onError(reason)
     }
   }
 
   async #write(entries: Uint8Array): Promise<void> {
     const header = blockHeader(entries, this.#options.crc32c(entries))
     await this.#file?.append([header, entries])
-    this.#wholeBytes += header.length + entries.length
+    this.#validBytes += header.length + entries.length
   }
 
   /**
-   * Says in the file why it ends there. On a full disk there is room for that where the torn block
-   * was; where there is none, the file ends without a word.
+   * Replaces any torn block with an `end` entry that gives the reason. On a full disk, the entry
+   * usually fits into the space that the torn block took.
    */
-  async #endWith(reason: string): Promise<void> {
+  async #writeEndEntry(reason: string): Promise<void> {
     const file = this.#file
     if (file === undefined) return
     const writer = new PacketWriter(entryBytes)
     writeEntry(writer, { type: 'end', reason })
     try {
-      await file.truncate(this.#wholeBytes)
+      await file.truncate(this.#validBytes)
       await this.#write(writer.take())
     } catch {
-      // As it is.
+      // Best effort: the file ends without a reason.
     }
     this.#file = undefined
     await file.close().catch(() => {})
   }
 
-  async #removeOldest(present: string): Promise<void> {
+  async #removeOldest(current: string): Promise<void> {
     const { disk, folder, stem, files } = this.#options
     const names = await disk.list(folder)
-    // What somebody has put beside them, packed or renamed, is his.
-    const ours = names.filter((name) => name.startsWith(stem) && name.endsWith(suffix))
-    const others = ours.filter((name) => name !== present).sort()
+    // Leave files alone that an operator has compressed or renamed.
+    const ours = names.filter((name) => name.startsWith(stem) && name.endsWith(journalSuffix))
+    const others = ours.filter((name) => name !== current).sort()
     for (const name of others.slice(0, Math.max(0, others.length + 1 - files))) {
       await disk.remove(join(folder, name))
     }
   }
 }
 
-/* MERGED journal-disk.ts:
- * What journals need of a file system, and that of this host. Each call is one step that may fail.
- */
-
-/** A journal that is being written. Calls must not overlap. */
-export interface JournalOut {
-  /** Behind all that is there. What was written of it when it rejects is anybody's guess. */
-  append(parts: readonly Uint8Array[]): Promise<void>
-  /** Takes away all behind the first `length` bytes. */
-  truncate(length: number): Promise<void>
-  close(): Promise<void>
-}
-
-export interface JournalDisk {
-  /** Makes `folder` where it is missing; rejects where `ownFolder` does. */
-  own(folder: string): Promise<void>
-  /** The names in a folder. */
-  list(folder: string): Promise<readonly string[]>
-  /** Makes a new file that only this user may read; rejects where there is one. */
-  create(path: string): Promise<JournalOut>
-  remove(path: string): Promise<void>
-}
-
-/** The file system of this host. */
 export const systemDisk: JournalDisk = {
-  own: ownFolder,
+  ensureFolder: ownFolder,
   list: readdir,
-  // An operator may have taken it away meanwhile.
+  // An operator may already have removed the file.
   remove: (path) => rm(path, { force: true }),
   async create(path) {
-    // Appended to: whoever writes here too, for whatever reason, puts nothing of ours asunder.
+    // Append mode, so that this process and any other writer cannot overwrite each other.
     const file = await open(path, 'ax', 0o600)
     return {
       async append(parts) {
         const length = parts.reduce((sum, part) => sum + part.length, 0)
         const { bytesWritten } = await file.writev(parts)
-        // A disk that is nearly full takes a part and says so at the next try.
+        // A nearly full disk accepts a partial write, and reports the error only on the next one.
         if (bytesWritten < length)
           await file.appendFile(Buffer.concat(parts).subarray(bytesWritten))
       },

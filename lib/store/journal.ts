@@ -1,11 +1,11 @@
 /**
- * The journal of a member: every frame that its replica processes and what comes of it, in files
- * that another process can go through again (docs/REPLAY.md).
+ * A member's journal: every frame that its replica processes, with the results, in files that
+ * `hotpair replay` can run again (docs/REPLAY.md).
  *
- * A frame costs the copy of its bytes; the disk gets them some milliseconds later. It is there for
- * people who look for a fault, so it must never make one: a disk that is full, or slower than the
- * frames come, ends the journal, with a fault and a word in the file, and the pair goes on. No
- * journal has a gap. What a killed process had not handed over is missing at the end.
+ * Journaling a frame costs one copy; the write follows a few milliseconds later, so a killed
+ * process loses the tail. The journal is a debugging aid and must never disturb the pair. If the
+ * disk is full or too slow, the journal stops rather than leave a gap, emits a fault and records
+ * the reason in its last entry.
  */
 
 import { join } from 'node:path'
@@ -24,31 +24,32 @@ import {
   writeJournalFrame,
 } from '../wire/journal.js'
 import { PacketWriter, slabBytes } from '../wire/packet.js'
-import { nameOfPair } from './file-name.js'
-import { type JournalDisk, JournalFiles, suffix } from './journal-files.js'
+import { fileStem } from './file-name.js'
+import { type JournalDisk, JournalFiles, journalSuffix } from './journal-files.js'
 import { isDoneInTime } from './timeout.js'
 
-/** Longest that an entry waits in memory: it is lost with a killed process. */
-const linger: Millis = millis(20)
-/** Most that waits in memory: half of a slab, so that the next entry seldom needs another one. */
+/** The longest that an entry stays buffered. A killed process loses buffered entries. */
+const flushDelayMs: Millis = millis(20)
+/** The buffer is flushed at this size: half a slab, so that the next entry usually still fits. */
 const blockBytes = 32_768
-/**
- * What may wait for the disk, beside the newest image: some seconds of a busy pair. Beyond, the
- * disk is too slow.
- */
-const mostWaitingBytes = 67_108_864
+/** The write queue's limit, not counting the latest snapshot: a few seconds of a busy pair. */
+const maxQueuedBytes = 67_108_864
+/** Free slabs to retain: about what a busy pair fills during one disk write. */
+const maxFreeSlabs = 64
 
-export interface JournalOptions {
+interface JournalOptions {
   readonly disk: JournalDisk
   readonly clock: ClockPort
   readonly folder: string
+  /** The size at which a file is rotated. */
   readonly maxBytes: number
+  /** How many files to retain, including the current one. */
   readonly files: number
   readonly head: Omit<JournalHead, 'type' | 'begunAt'>
-  /** A moment of the wall clock in a name: later ones come behind earlier ones. */
+  /** Formats a wall clock time for a file name. The results must sort chronologically. */
   readonly timeText: (wall: number) => string
   readonly crc32c: (data: Uint8Array) => number
-  /** The journal has ended before its member. Once. */
+  /** Called at most once, if the journal stops while the member is still open. */
   readonly failed: (error: PairError) => void
 }
 
@@ -56,19 +57,19 @@ export class Journal implements JournalPort {
   isFull = false
   readonly #options: JournalOptions
   readonly #files: JournalFiles
-  readonly #slabs = new Slabs()
+  readonly #slabs = new SlabPool()
   readonly #entries = new PacketWriter(entryBytes, () => this.#slabs.next())
-  /** The file that is written; undefined before the first stretch. */
+  /** The current file; undefined before the first segment. */
   #path: string | undefined
   #begunAt = 0
-  /** Bytes that were handed over for it. */
-  #bytes = 0
-  /** Of the newest image. */
-  #imageBytes = 0
-  /** Indexes of the channels that have been named in this stretch. */
-  readonly #named = new Set<number>()
-  #lingering: Timer | undefined
-  #isOver = false
+  /** Bytes queued or written for the current file. */
+  #fileBytes = 0
+  /** The size of the latest snapshot. */
+  #snapshotBytes = 0
+  /** Indexes of the channels whose names have been written in this segment. */
+  readonly #namedChannels = new Set<number>()
+  #flushTimer: Timer | undefined
+  #isStopped = false
   #isClosed = false
 
   constructor(options: JournalOptions) {
@@ -76,63 +77,63 @@ export class Journal implements JournalPort {
     this.#options = options
     this.#files = new JournalFiles({
       ...options,
-      stem: `${nameOfPair(pair, member)}-`,
-      failed: (reason) => this.#fail(reason),
+      stem: `${fileStem(pair, member)}-`,
+      onError: (reason) => this.#fail(reason),
     })
   }
 
-  /** The newest file, and whether nothing more is written though the member is open. */
+  /** The latest file, and whether the journal has stopped although the member is open. */
   get status(): { readonly path: string | undefined; readonly hasEnded: boolean } {
-    return { path: this.#path, hasEnded: this.#isOver && !this.#isClosed }
+    return { path: this.#path, hasEnded: this.#isStopped && !this.#isClosed }
   }
 
-  /** Files come when there is something to write. Rejects where the folder cannot be used. */
+  /** Checks the folder, or rejects with `ERR_HOTPAIR_JOURNAL`. Files are created on demand. */
   async open(): Promise<void> {
     const { disk, folder } = this.#options
-    await disk.own(folder).catch((cause: unknown) => {
-      const text = `the folder ${folder} of the journal cannot be used: ${reasonOf(cause)}`
-      throw new PairError('ERR_HOTPAIR_JOURNAL', text, { cause })
+    await disk.ensureFolder(folder).catch((cause: unknown) => {
+      const message = `the journal folder ${folder} cannot be used: ${reasonOf(cause)}`
+      throw new PairError('ERR_HOTPAIR_JOURNAL', message, { cause })
     })
   }
 
   begin(
-    state: SegmentCause,
+    cause: SegmentCause,
     { history, frameNo }: { readonly history: HistoryId; readonly frameNo: number },
-    image?: Uint8Array,
+    snapshot?: Uint8Array,
   ): void {
     const { maxBytes } = this.#options
-    const imageBytes = state === 'image' ? (image?.length ?? 0) : 0
-    if (this.#isOver) return
-    if (imageBytes > maxBytes / 2) {
-      const why = `the state takes ${imageBytes} bytes, more than half of journal.maxBytes = ${maxBytes}`
-      return this.#end(why)
+    const size = cause === 'image' ? (snapshot?.length ?? 0) : 0
+    if (this.#isStopped) return
+    if (size > maxBytes / 2) {
+      const limit = `journal.maxBytes = ${maxBytes}`
+      return this.#stop(`the state takes ${size} bytes, more than half of ${limit}`)
     }
-    this.#handOver()
-    if (this.#path === undefined || this.#bytes + imageBytes > maxBytes) this.#beginFile()
-    this.#named.clear()
-    this.#write({ type: 'begin', state, history, frameNo, imageBytes })
-    this.#handOver()
-    if (imageBytes > 0 && image !== undefined) this.#files.appendImage(image)
-    this.#imageBytes = imageBytes
-    this.#bytes += imageBytes
+    this.#flush()
+    if (this.#path === undefined || this.#fileBytes + size > maxBytes) this.#rotate()
+    this.#namedChannels.clear()
+    this.#write({ type: 'begin', state: cause, history, frameNo, imageBytes: size })
+    this.#flush()
+    if (size > 0 && snapshot !== undefined) this.#files.appendSnapshot(snapshot)
+    this.#snapshotBytes = size
+    this.#fileBytes += size
     this.isFull = false
   }
 
   rename(history: HistoryId, channels: readonly ChannelNumber[]): void {
-    this.#named.clear()
+    this.#namedChannels.clear()
     this.#write({ type: 'rename', history, channels })
   }
 
   frame(frame: JournalFrame, outcome: FrameOutcome): void {
-    if (this.#isOver) return
+    if (this.#isStopped) return
     writeJournalFrame(this.#entries, frame, outcome)
-    this.#written()
+    this.#scheduleFlush()
   }
 
   outputs(outputs: readonly NumberedOutput[]): void {
     for (const { channel, owner } of outputs) {
-      if (this.#named.has(channel)) continue
-      this.#named.add(channel)
+      if (this.#namedChannels.has(channel)) continue
+      this.#namedChannels.add(channel)
       this.#write({ type: 'channel', index: channel, name: owner.name })
     }
     this.#write({ type: 'outputs', outputs })
@@ -142,63 +143,63 @@ export class Journal implements JournalPort {
     this.#write({ type: 'digest', frameNo, digest })
   }
 
-  /** Resolves when the last entry is written, or when the disk has had its time. */
+  /** Resolves when the last entry is written, or after the disk timeout. */
   async close(): Promise<void> {
     if (this.#isClosed) return
     this.#isClosed = true
     if (this.#path === undefined) return
     this.#write({ type: 'end', reason: '' })
-    this.#handOver()
-    this.#isOver = true
+    this.#flush()
+    this.#isStopped = true
     await isDoneInTime(this.#files.close(), this.#options.clock)
   }
 
   #write(entry: JournalEntry): void {
-    if (this.#isOver) return
+    if (this.#isStopped) return
     writeEntry(this.#entries, entry)
-    this.#written()
+    this.#scheduleFlush()
   }
 
-  #written(): void {
-    if (this.#entries.byteLength >= blockBytes) this.#handOver()
-    else this.#lingering ??= this.#options.clock.setTimer(linger, () => this.#handOver())
+  #scheduleFlush(): void {
+    if (this.#entries.byteLength >= blockBytes) this.#flush()
+    else this.#flushTimer ??= this.#options.clock.setTimer(flushDelayMs, () => this.#flush())
   }
 
-  /** What waits in memory becomes a block. */
-  #handOver(): void {
-    this.#lingering?.clear()
-    this.#lingering = undefined
-    if (this.#entries.byteLength === 0 || this.#isOver) return
+  /** Queues the buffered entries as one block. Stops the journal if the disk has fallen behind. */
+  #flush(): void {
+    this.#flushTimer?.clear()
+    this.#flushTimer = undefined
+    if (this.#entries.byteLength === 0 || this.#isStopped) return
     this.#append()
-    this.isFull = this.#bytes >= this.#options.maxBytes
-    const { waitingBytes } = this.#files
-    if (waitingBytes <= mostWaitingBytes + this.#imageBytes) return
-    this.#end(`the disk is slower than the frames come: ${waitingBytes} bytes wait for it`)
+    this.isFull = this.#fileBytes >= this.#options.maxBytes
+    const { queuedBytes } = this.#files
+    if (queuedBytes <= maxQueuedBytes + this.#snapshotBytes) return
+    this.#stop(`the disk is slower than the frames come: ${queuedBytes} bytes wait for it`)
   }
 
   #append(): void {
     const entries = this.#entries.take()
-    this.#bytes += entries.length
-    this.#slabs.taken(entries)
-    this.#files.append(entries, () => this.#slabs.written(entries))
+    this.#fileBytes += entries.length
+    this.#slabs.retain(entries)
+    this.#files.append(entries, () => this.#slabs.release(entries))
   }
 
-  #beginFile(): void {
+  #rotate(): void {
     const { head, clock, folder, timeText } = this.#options
-    // Names are in order, whatever the clock does.
+    // File names must stay in order even if the wall clock steps back.
     this.#begunAt = Math.max(clock.wall(), this.#begunAt + 1)
     const time = timeText(this.#begunAt).replace(/[-:]/g, '')
-    const name = `${nameOfPair(head.pair, head.member)}-${time}${suffix}`
+    const name = `${fileStem(head.pair, head.member)}-${time}${journalSuffix}`
     if (this.#path !== undefined) this.#write({ type: 'end', reason: `it goes on in ${name}` })
-    this.#handOver()
+    this.#flush()
     this.#path = join(folder, name)
-    this.#bytes = 0
-    this.#files.begin(name)
+    this.#fileBytes = 0
+    this.#files.rotate(name)
     this.#write({ type: 'head', ...head, begunAt: this.#begunAt })
   }
 
-  /** Nothing is written behind what was handed over, but why. */
-  #end(reason: string): void {
+  /** Stops the journal, with `reason` as its last entry. */
+  #stop(reason: string): void {
     this.#write({ type: 'end', reason })
     this.#append()
     void this.#files.close()
@@ -206,58 +207,52 @@ export class Journal implements JournalPort {
   }
 
   #fail(reason: string): void {
-    if (this.#isOver) return
-    this.#isOver = true
+    if (this.#isStopped) return
+    this.#isStopped = true
     this.isFull = false
-    this.#lingering?.clear()
-    const text = `the journal ${this.#path ?? 'of this member'} has ended: ${reason}. The pair goes on; a new one is begun when this member is opened again.`
-    this.#options.failed(new PairError('ERR_HOTPAIR_JOURNAL', text))
+    this.#flushTimer?.clear()
+    const problem = `the journal ${this.#path ?? 'of this member'} has stopped: ${reason}`
+    const message = `${problem}. The pair keeps running; restart this member to resume journaling`
+    this.#options.failed(new PairError('ERR_HOTPAIR_JOURNAL', message))
   }
 }
 
-/* MERGED slabs.ts:
- * Memory that is written over again when the disk has what stood in it.
- *
- * New memory for each block would cost more than what is put into it: the system hands it out page
- * by page, at the first touch. A slab is free when the writer has gone on to the next one and every
- * block of it is written. Larger ones, which single entries may need, are not kept.
+/**
+ * Recycles the journal's write buffers (slabs), because the page faults of fresh memory would cost
+ * more than filling it. A slab is free once the writer has moved on and all its blocks are written.
+ * Oversized buffers, which a single large entry may need, are not reused.
  */
-
-/** Slabs that lie ready: what a disk takes in one turn of a busy pair. */
-const mostFree = 64
-
-export class Slabs {
+export class SlabPool {
   readonly #free: Buffer[] = []
-  /** Blocks of each slab that are not written yet. */
+  /** The number of unwritten blocks in each slab. */
   readonly #blocks = new Map<ArrayBufferLike, number>()
-  /** The one that is being filled. */
-  #present: Buffer | undefined
+  /** The slab being filled. */
+  #current: Buffer | undefined
 
-  /** The next one to fill; the one before has come to its end. */
+  /** Returns the next slab to fill, and retires the current one. */
   next(): Buffer {
-    const before = this.#present
-    this.#present = this.#free.pop() ?? Buffer.allocUnsafeSlow(slabBytes)
-    if (before !== undefined && !this.#blocks.has(before.buffer)) this.#keep(before)
-    return this.#present
+    const previous = this.#current
+    this.#current = this.#free.pop() ?? Buffer.allocUnsafeSlow(slabBytes)
+    if (previous !== undefined && !this.#blocks.has(previous.buffer)) this.#recycle(previous)
+    return this.#current
   }
 
-  /** `block` waits for the disk. */
-  taken(block: Uint8Array): void {
+  /** Protects the slab of `block` from reuse until `release`. */
+  retain(block: Uint8Array): void {
     this.#blocks.set(block.buffer, (this.#blocks.get(block.buffer) ?? 0) + 1)
   }
 
-  /** Nobody reads `block` any more. */
-  written({ buffer }: Uint8Array): void {
-    const left = (this.#blocks.get(buffer) ?? 1) - 1
-    if (left > 0) {
-      this.#blocks.set(buffer, left)
+  release({ buffer }: Uint8Array): void {
+    const remaining = (this.#blocks.get(buffer) ?? 1) - 1
+    if (remaining > 0) {
+      this.#blocks.set(buffer, remaining)
       return
     }
     this.#blocks.delete(buffer)
-    if (buffer !== this.#present?.buffer) this.#keep(Buffer.from(buffer))
+    if (buffer !== this.#current?.buffer) this.#recycle(Buffer.from(buffer))
   }
 
-  #keep(slab: Buffer): void {
-    if (slab.length === slabBytes && this.#free.length < mostFree) this.#free.push(slab)
+  #recycle(slab: Buffer): void {
+    if (slab.length === slabBytes && this.#free.length < maxFreeSlabs) this.#free.push(slab)
   }
 }

@@ -1,11 +1,11 @@
 /**
- * Reports of what was lost when the state of this member gave way to another one: one file each,
- * a line of JSON for each frame and output, so that a person or a program can enter it again.
+ * Writes orphan reports: the frames that were discarded when this member's state was superseded.
+ * A report is an NDJSON file with a header line and one line per frame and output, so that a person
+ * or a program can resubmit the inputs. Bytes are base64, and times are Unix time in milliseconds.
  *
- * The first line says what the report is of. Bytes are in base64, times in milliseconds since the
- * epoch. A report is whole as soon as it has its name, and once it is told of it outlives a power
- * cut: what it lists is nowhere else. None is ever written over or removed here, so there is a
- * most.
+ * A report may be the only copy of its frames. It is complete once it has its final name, and
+ * durable before it is announced. Reports are never overwritten or deleted, so their number is
+ * limited.
  */
 
 import { type FileHandle, readdir, unlink } from 'node:fs/promises'
@@ -13,25 +13,26 @@ import { join } from 'node:path'
 import type { OrphanedFrame, Orphans } from '../api/events.js'
 import type { MemberId } from '../util/branded.js'
 import { type Files, systemFiles } from './atomic-file.js'
-import { nameOfPair } from './file-name.js'
+import { fileStem } from './file-name.js'
 import { createFile, ownFolder } from './own-folder.js'
 
 export interface OrphanReportsOptions {
   readonly folder: string
   readonly pair: string
   readonly member: MemberId
-  /** How a report gets its name for certain. Default: by the file system of this host. */
+  /** Replaced in tests. Default: the real file system. */
   readonly files?: Pick<Files, 'rename' | 'sync'>
 }
 
-/** Reports of a member that a folder holds: at the default bound of each some 2 GiB. */
-export const mostReports = 100
-/** Characters that are written at once: what takes the event loop well below a millisecond. */
-const pieceLength = 65_536
+const suffix = '.ndjson'
+/** Per member and folder: about 2 GiB in total at the default size limit of a report. */
+export const maxReports = 100
+/** Characters per write. Building one chunk blocks the event loop for well under a millisecond. */
+const chunkLength = 65_536
 
 /**
- * Writes `orphans`, which were found at `at` (wall clock, ms), and returns the path of the report.
- * Rejects with the reason, and leaves nothing behind.
+ * Writes a report of `orphans`, found at `at` (Unix time in ms), and resolves with its path. If the
+ * content cannot be written, it removes the partial file and rejects.
  */
 export async function writeOrphanReport(
   { folder, pair, member, files = systemFiles }: OrphanReportsOptions,
@@ -39,50 +40,48 @@ export async function writeOrphanReport(
   at: number,
 ): Promise<string> {
   await ownFolder(folder)
-  const prefix = `${nameOfPair(pair, member)}.orphans-`
+  const prefix = `${fileStem(pair, member)}.orphans-`
   const names = await readdir(folder)
   const count = names.filter((name) => name.startsWith(prefix) && name.endsWith(suffix)).length
-  if (count >= mostReports) {
-    throw new Error(`there are ${count} reports already: move away what has been dealt with`)
+  if (count >= maxReports) {
+    throw new Error(`the folder already holds ${count} reports; move the processed ones elsewhere`)
   }
   const path = join(folder, `${prefix}${at}${suffix}`)
-  const beside = `${path}.new`
-  const file = await createFile(beside)
+  const tempPath = `${path}.new`
+  const file = await createFile(tempPath)
   try {
-    await writeLines(file, linesOf({ pair, member, at }, orphans))
+    await writeLines(file, reportLines({ pair, member, at }, orphans))
     await file.sync()
   } catch (error) {
     await file.close()
-    await unlink(beside)
+    await unlink(tempPath)
     throw error
   }
   await file.close()
-  await files.rename(beside, path)
+  await files.rename(tempPath, path)
   await files.sync(folder)
   return path
 }
 
-const suffix = '.ndjson'
-
 async function writeLines(file: FileHandle, lines: Iterable<string>): Promise<void> {
-  let piece = ''
+  let chunk = ''
   for (const line of lines) {
-    piece += `${line}\n`
-    if (piece.length < pieceLength) continue
-    await file.appendFile(piece)
-    piece = ''
+    chunk += `${line}\n`
+    if (chunk.length < chunkLength) continue
+    await file.appendFile(chunk)
+    chunk = ''
   }
-  // All of it: `write` takes what there is room for, and is content.
-  await file.appendFile(piece)
+  // Unlike `write`, `appendFile` does not accept a partial write on a full disk.
+  await file.appendFile(chunk)
 }
 
-/** Each line when it is wanted: all of them would be a third longer than what they tell of. */
-function* linesOf(
+/** Generates lines lazily, because in base64 they are a third larger than the data itself. */
+function* reportLines(
   { pair, member, at }: { readonly pair: string; readonly member: MemberId; readonly at: number },
   { history, epoch, frameCount, frames }: Orphans,
 ): Generator<string> {
-  const of = { pair, member, at, history, epoch }
-  yield JSON.stringify({ type: 'report', version: 1, ...of, frameCount, listed: frames.length })
+  const origin = { pair, member, at, history, epoch }
+  yield JSON.stringify({ type: 'report', version: 1, ...origin, frameCount, listed: frames.length })
   for (const frame of frames) {
     yield frameLine(frame)
     for (const { data, ...output } of frame.outputs) {

@@ -8,19 +8,19 @@ import { tmpdir } from 'node:os'
 import { isAbsolute, join } from 'node:path'
 
 /**
- * Where this user's processes find each other's files: in `XDG_RUNTIME_DIR`, where a login session
- * has one, else in the folder for temporary files, by user.
+ * The default folder, shared by this user's processes: under `XDG_RUNTIME_DIR` if that is set,
+ * otherwise a per-user folder in the temporary directory.
  */
 export function folderOfUser(): string {
-  const session = process.env['XDG_RUNTIME_DIR']
-  return session !== undefined && isAbsolute(session)
-    ? join(session, 'hotpair')
+  const runtimeDir = process.env['XDG_RUNTIME_DIR']
+  return runtimeDir !== undefined && isAbsolute(runtimeDir)
+    ? join(runtimeDir, 'hotpair')
     : join(tmpdir(), `hotpair-${process.geteuid?.()}`)
 }
 
 /**
- * Makes `folder` where it is missing, none above it. Rejects with the reason, as the end of a
- * sentence, where it is no folder, another user's, or world-writable.
+ * Creates `folder` if it is missing, but not its parents. Rejects if it is not a directory, belongs
+ * to another user or is world-writable. The caller must add the path to the error message.
  *
  * A configured folder may be shared through its group, as Kubernetes' `fsGroup` does with volumes.
  * The default folder may not: its name is predictable, so another user could create it first.
@@ -29,17 +29,17 @@ export async function ownFolder(folder: string): Promise<void> {
   await mkdir(folder, { mode: 0o700 }).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'EEXIST') throw error
   })
-  const found = await stat(folder)
-  if (!found.isDirectory()) throw new Error('it is no folder')
-  const { uid } = found
+  const stats = await stat(folder)
+  if (!stats.isDirectory()) throw new Error('it is not a directory')
+  const { uid } = stats
   const self = process.geteuid?.() ?? uid
   const isDefault = folder === folderOfUser()
-  if (uid !== self && (isDefault || !isWritableThroughGroup(found))) {
-    throw new Error(`it belongs to user ${uid}, and this is user ${self}`)
+  if (uid !== self && (isDefault || !isWritableThroughGroup(stats))) {
+    throw new Error(`it belongs to user ${uid}, but this process runs as ${self}: change its owner`)
   }
-  if ((found.mode & (isDefault ? 0o022 : 0o002)) !== 0) {
+  if ((stats.mode & (isDefault ? 0o022 : 0o002)) !== 0) {
     const remedy = isDefault ? 'run chmod go-w on it' : 'run chmod o-w on it, or use a subfolder'
-    throw new Error(`others may write in it: ${remedy}`)
+    throw new Error(`other users can write to it: ${remedy}`)
   }
 }
 

@@ -1,13 +1,13 @@
 /**
- * The record of a member in a folder of its host: what it knows when it starts again.
+ * Persists a member's record in its folder, for use after a restart (docs/PROTOCOL.md#22).
  *
- * Nothing waits for the disk that need not. Reigns are reserved ahead, and whoever is left out of
- * the record may be left out late: a restarted member then waits for one more to be known gone.
- * Only who comes into the record is kept before anything rests on it, for a restarted member that
- * does not know of a holder would begin anew beside it (docs/PROTOCOL.md#22).
+ * Most changes do not wait for the disk. Epochs are reserved ahead, and a member may be removed
+ * from the record late, which only makes a restarted member wait for one incarnation too many.
+ * Adding a member is written first: a restarted member that did not know of it could start a second
+ * history.
  *
- * A disk that fails or stands still stops nobody. It is told once, tried again, and until it works
- * a restart knows what one without a folder would know, or a former record.
+ * A failed or stalled disk does not stop the pair. The failure is reported once and the write is
+ * retried. Until it succeeds, a restart finds an older record or none.
  */
 
 import { PairError, reasonOf } from '../api/errors.js'
@@ -18,88 +18,100 @@ import { type Epoch, epochOf, type MemberId, millis } from '../util/branded.js'
 import { decodeRecord, encodeRecord } from '../wire/record.js'
 import { decodeKept, encodeKept } from '../wire/record-file.js'
 import { AtomicFile, type Files } from './atomic-file.js'
-import { fileNameOf } from './file-name.js'
+import { recordFileName } from './file-name.js'
 import { isDoneInTime, patience } from './timeout.js'
 
-export interface RecordStoreOptions {
+interface RecordStoreOptions {
   readonly files: Files
   readonly clock: ClockPort
-  /** It is there already. */
+  /** Must exist. */
   readonly folder: string
   readonly pair: string
   readonly member: MemberId
-  /** The record cannot be kept: told once, until it could be again. */
+  /** Called when a write fails or stalls, and not again until one has succeeded. */
   readonly failed: (error: PairError) => void
 }
 
-/** So many reigns lie between the highest known one and the last that may be used unkept. */
-const reignsAhead = 1_000
-const firstPauseMs = 1_000
-const longestPauseMs = 60_000
+/** The content of the file. */
+interface StoredRecord {
+  /** Epochs up to this one may be used without a write. A restarted member stays above it. */
+  readonly reserved: Epoch
+  /** Undefined until the member knows of an epoch. */
+  readonly record: PairRecord | undefined
+}
 
-/**
- * Files that a closed member is still writing. Its last step may be done at any time, and would put
- * an old record in the place of a newer one.
- */
-const unfinished = new WeakMap<Files, Set<string>>()
-
-/** Somebody waits until `record` is kept. */
+/** A caller of `save` that waits until `record` is durable. */
 interface Waiter {
   readonly record: PairRecord
   readonly done: () => void
 }
 
+const headerBytes = 16
+const members: readonly MemberId[] = ['a', 'b']
+/** How many epochs each write reserves above the highest known one. */
+const epochsAhead = 1_000
+const minRetryMs = 1_000
+const maxRetryMs = 60_000
+
+/**
+ * Paths that a closed store is still writing. Its rename could complete at any time and replace a
+ * newer record, so these paths cannot be opened again yet.
+ */
+const unfinishedWrites = new WeakMap<Files, Set<string>>()
+
 export class RecordStore implements StorePort {
   readonly path: string
   readonly #options: RecordStoreOptions
   readonly #file: AtomicFile
-  /** On disk for certain. */
-  #kept: Kept
-  /** To be on disk. */
+  /** What is known to be on disk. */
+  #durable: StoredRecord
+  /** The latest record, which may not be on disk yet. */
   #record: PairRecord | undefined
   #highest: Epoch
   #waiters: Waiter[] = []
   #writing: Promise<void> | undefined
-  #pauseMs = 0
-  #pause: Timer | undefined
+  #retryMs = 0
+  #retryTimer: Timer | undefined
   #isFailing = false
   #isClosed = false
 
-  private constructor(options: RecordStoreOptions, file: AtomicFile, kept: Kept) {
+  private constructor(options: RecordStoreOptions, file: AtomicFile, stored: StoredRecord) {
     this.#options = options
     this.#file = file
-    this.#kept = kept
-    this.#record = kept.record
-    this.#highest = kept.reserved
+    this.#durable = stored
+    this.#record = stored.record
+    this.#highest = stored.reserved
     this.path = file.path
   }
 
   /**
-   * Reads what was kept of `member` of `pair` in `folder`.
+   * Loads the member's file, if there is one.
    *
-   * @throws PairError `ERR_HOTPAIR_FOLDER` for a file that is damaged, of a version from the
-   * future, or of another member, where nothing can be read, and where a closed member of this
-   * process is still writing.
+   * @throws PairError `ERR_HOTPAIR_FOLDER` if the file is unreadable, damaged, from a later version
+   * or from another member, or if a closed member in this process is still writing it.
    */
   static async open(options: RecordStoreOptions): Promise<RecordStore> {
     const { files, folder, pair, member } = options
-    const file = new AtomicFile(files, folder, fileNameOf(pair, member))
-    if (unfinished.get(files)?.has(file.path) === true)
-      throw refusal(`${file.path} is still being written for a member that was closed: ${stands}`)
+    const file = new AtomicFile(files, folder, recordFileName(pair, member))
+    if (unfinishedWrites.get(files)?.has(file.path) === true) {
+      const problem = `${file.path} is still being written for a member that was closed`
+      throw folderError(`${problem}: the disk is stalled; try again when it has recovered`)
+    }
     const bytes = await file.load().catch((cause: unknown) => {
-      throw refusal(`${file.path} cannot be read: ${reasonOf(cause)}`, cause)
+      throw folderError(`${file.path} cannot be read: ${reasonOf(cause)}`, cause)
     })
     const none = { reserved: epochOf(0), record: undefined }
-    const kept = bytes === undefined ? none : keptIn(pair, member, bytes)
-    if (typeof kept === 'string') throw refusal(`${file.path} cannot be used: ${kept}. ${wayOut}`)
-    return new RecordStore(options, file, kept)
+    const stored = bytes === undefined ? none : keptIn(pair, member, bytes)
+    if (typeof stored !== 'string') return new RecordStore(options, file, stored)
+    const remedy = 'Move it away while the peer is running, or while both members are stopped'
+    throw folderError(`${file.path} cannot be used: ${stored}. ${remedy}`)
   }
 
   get remembered(): Remembered {
-    return { record: this.#kept.record, highest: this.#kept.reserved }
+    return { record: this.#durable.record, highest: this.#durable.reserved }
   }
 
-  /** What is on disk is older than what is known, because it cannot be written. */
+  /** The file is out of date because a write has failed or stalled. */
   get isFailing(): boolean {
     return this.#isFailing
   }
@@ -109,8 +121,8 @@ export class RecordStore implements StorePort {
     if (this.#covers(record) || this.#isFailing || this.#isClosed) return undefined
     return new Promise((resolve) => {
       const timer = this.#options.clock.setTimer(patience, () => {
-        this.#tell(`keeping ${this.path} has taken more than ${patience} ms so far`)
-        this.#release()
+        this.#reportFailure(`writing ${this.path} has taken more than ${patience} ms`)
+        this.#releaseWaiters()
       })
       this.#waiters.push({
         record,
@@ -125,36 +137,38 @@ export class RecordStore implements StorePort {
   note(record: PairRecord | undefined, highest: Epoch): void {
     this.#record = record ?? this.#record
     this.#highest = epochOf(Math.max(this.#highest, highest))
-    if (this.#pause === undefined) this.#write()
+    if (this.#retryTimer === undefined) this.#write()
   }
 
-  /** Resolves when nothing is being written any more, or when the disk has had its time. */
+  /** Resolves when the running write has finished, or after the disk timeout. */
   async close(): Promise<void> {
     this.#isClosed = true
-    this.#pause?.clear()
-    this.#release()
+    this.#retryTimer?.clear()
+    this.#releaseWaiters()
     if (this.#writing === undefined) return
-    const paths = unfinished.get(this.#options.files) ?? new Set()
-    unfinished.set(this.#options.files, paths.add(this.path))
+    const paths = unfinishedWrites.get(this.#options.files) ?? new Set()
+    unfinishedWrites.set(this.#options.files, paths.add(this.path))
     const written = this.#writing.then(() => paths.delete(this.path))
     if (await isDoneInTime(written, this.#options.clock)) return
     this.#file.abandon()
     if (this.#isFailing) return
-    const what = `${this.path} could not be written before this member closed: ${stands}`
-    this.#options.failed(refusal(`${what}. After a restart it may know less than it should`))
+    const problem = `${this.path} could not be written before this member closed`
+    const effect = 'The member may restart with an outdated record; check the disk'
+    this.#options.failed(folderError(`${problem}: the disk is stalled. ${effect}`))
   }
 
-  get #isDue(): boolean {
-    const { record, reserved } = this.#kept
+  /** True if the record has changed, a caller waits, or half of the reserved epochs are used. */
+  get #needsWrite(): boolean {
+    const { record, reserved } = this.#durable
     if (this.#waiters.length > 0 || this.#record !== record) return true
-    return this.#highest + reignsAhead / 2 > reserved
+    return this.#highest + epochsAhead / 2 > reserved
   }
 
   /**
-   * The record, and in it whoever somebody waits for. Such a one may have been left out again while
-   * the disk was busy; what rests on it being kept is carried out all the same.
+   * The latest record, plus every incarnation that a waiter needs. One may have been removed again
+   * while the disk was busy, but the waiter will still act as if it were stored.
    */
-  get #toWrite(): PairRecord | undefined {
+  get #recordToWrite(): PairRecord | undefined {
     const record = this.#record
     const awaited = this.#waiters.flatMap((waiter) => waiter.record.inSync)
     const missing = awaited.filter(
@@ -165,11 +179,12 @@ export class RecordStore implements StorePort {
   }
 
   /**
-   * Whether a member that reads what is kept waits for everybody that `record` names, but for
-   * itself, which is gone then, and takes no reign that may have been used.
+   * Whether the file already makes a restart safe for this record: its epoch is reserved, and the
+   * file names all of the peer's in-sync incarnations. This member's own do not matter, because a
+   * restart ends them.
    */
   #covers({ inSync, epoch }: PairRecord): boolean {
-    const { record, reserved } = this.#kept
+    const { record, reserved } = this.#durable
     if (epoch > reserved) return false
     return inSync.every((holder) => {
       if (holder.member === this.#options.member) return true
@@ -178,106 +193,92 @@ export class RecordStore implements StorePort {
   }
 
   #write(): void {
-    if (this.#writing !== undefined || this.#isClosed || !this.#isDue) return
+    if (this.#writing !== undefined || this.#isClosed || !this.#needsWrite) return
     this.#writing = this.#writeOnce().finally(() => {
       this.#writing = undefined
-      if (this.#pause === undefined) this.#write()
+      if (this.#retryTimer === undefined) this.#write()
     })
   }
 
   async #writeOnce(): Promise<void> {
     const { pair, member } = this.#options
-    const reserved = epochOf(this.#highest + reignsAhead)
-    const next: Kept = { reserved, record: this.#toWrite }
+    const reserved = epochOf(this.#highest + epochsAhead)
+    const next: StoredRecord = { reserved, record: this.#recordToWrite }
     try {
       await this.#file.save(fileOf(pair, member, next))
     } catch (error) {
-      this.#tell(`${this.path} cannot be written: ${reasonOf(error)}`, error)
-      this.#release()
-      return this.#tryLater()
+      this.#reportFailure(`${this.path} cannot be written: ${reasonOf(error)}`, error)
+      this.#releaseWaiters()
+      return this.#scheduleRetry()
     }
-    this.#kept = next
+    this.#durable = next
     this.#isFailing = false
-    this.#pauseMs = 0
-    this.#release((record) => this.#covers(record))
+    this.#retryMs = 0
+    this.#releaseWaiters((record) => this.#covers(record))
   }
 
-  #tryLater(): void {
+  #scheduleRetry(): void {
     if (this.#isClosed) return
-    this.#pauseMs = Math.min(longestPauseMs, this.#pauseMs === 0 ? firstPauseMs : 2 * this.#pauseMs)
-    this.#pause = this.#options.clock.setTimer(millis(this.#pauseMs), () => {
-      this.#pause = undefined
+    this.#retryMs = Math.min(maxRetryMs, this.#retryMs === 0 ? minRetryMs : 2 * this.#retryMs)
+    this.#retryTimer = this.#options.clock.setTimer(millis(this.#retryMs), () => {
+      this.#retryTimer = undefined
       this.#write()
     })
   }
 
-  #release(isReady: (record: PairRecord) => boolean = () => true): void {
+  #releaseWaiters(isReady: (record: PairRecord) => boolean = () => true): void {
     const ready = this.#waiters.filter(({ record }) => isReady(record))
     this.#waiters = this.#waiters.filter((waiter) => !ready.includes(waiter))
     for (const { done } of ready) done()
   }
 
-  #tell(what: string, cause?: unknown): void {
+  #reportFailure(problem: string, cause?: unknown): void {
     if (this.#isFailing || this.#isClosed) return
     this.#isFailing = true
-    const message = `${what}; the pair goes on, and after a restart this member may know less than it should. It is tried again.`
-    this.#options.failed(new PairError('ERR_HOTPAIR_FOLDER', message, { cause }))
+    const effect = 'Until a retry succeeds, this member may restart with an outdated record'
+    const message = `${problem}. The pair keeps running. ${effect}; check the disk`
+    this.#options.failed(folderError(message, cause))
   }
 }
 
-const stands = 'the disk stands still'
-const wayOut =
-  'Move it away to start without it, which is safe when the other member runs or nobody does'
-
-function refusal(message: string, cause?: unknown): PairError {
+function folderError(message: string, cause?: unknown): PairError {
   return new PairError('ERR_HOTPAIR_FOLDER', message, { cause })
 }
 
-/* MERGED kept-bytes.ts:
- * What a member keeps, as the content of its file (`lib/wire/kept.ts`):
+/**
+ * Encodes a member's record file. Inside the envelope of `wire/record-file.ts`, little-endian:
  *
- *     u8 member (0 a, 1 b) │ 7 bytes zero │ u64 highest reign that is reserved │ record or nothing
- *
- * Little-endian. Reading is total and guesses nothing. Pure.
+ *     u8 member (0 a, 1 b) │ 7 bytes zero │ u64 highest reserved epoch │ record or nothing
  */
-
-/** What survives a restart. */
-export interface Kept {
-  /** No reign up to this one needs to be kept before it is used. */
-  readonly reserved: Epoch
-  /** Undefined: no reign was known yet. */
-  readonly record: PairRecord | undefined
-}
-
-const headBytes = 16
-const members: readonly MemberId[] = ['a', 'b']
-
-/** The file of `member` of `pair`. */
-export function fileOf(pair: string, member: MemberId, { reserved, record }: Kept): Uint8Array {
+export function fileOf(
+  pair: string,
+  member: MemberId,
+  { reserved, record }: StoredRecord,
+): Uint8Array {
   const tail = record === undefined ? new Uint8Array(0) : encodeRecord({ ...record, claim: 0n })
-  const content = Buffer.alloc(headBytes + tail.length)
+  const content = Buffer.alloc(headerBytes + tail.length)
   content.writeUInt8(members.indexOf(member))
   content.writeBigUInt64LE(BigInt(reserved), 8)
-  content.set(tail, headBytes)
+  content.set(tail, headerBytes)
   return encodeKept('member', pair, content)
 }
 
-/** What is kept for `member` of `pair`, or in words why that cannot be told. */
-export function keptIn(pair: string, member: MemberId, file: Uint8Array): Kept | string {
+/** Decodes a member's record file, or returns why it is unusable. Never throws. */
+export function keptIn(pair: string, member: MemberId, file: Uint8Array): StoredRecord | string {
   const content = decodeKept('member', pair, file)
   if (typeof content === 'string') return content
-  const odd = 'what it says is of another version'
-  if (content.length < headBytes) return odd
+  const unsupported = 'its content has an unsupported format'
+  if (content.length < headerBytes) return unsupported
   const view = new DataView(content.buffer, content.byteOffset, content.byteLength)
-  const found = view.getBigUint64(0, true)
+  const memberIndex = view.getBigUint64(0, true)
   const reserved = view.getBigUint64(8, true)
-  if (found > 1n || reserved > BigInt(Number.MAX_SAFE_INTEGER)) return odd
-  if (found !== BigInt(members.indexOf(member)))
-    return `it belongs to member ${members[Number(found)]}`
+  if (memberIndex > 1n || reserved > BigInt(Number.MAX_SAFE_INTEGER)) return unsupported
+  if (memberIndex !== BigInt(members.indexOf(member)))
+    return `it belongs to member ${members[Number(memberIndex)]}`
   const highest = epochOf(Number(reserved))
-  if (content.length === headBytes) return { reserved: highest, record: undefined }
-  const record = decodeRecord(content.subarray(headBytes))
-  if (record === undefined) return odd
+  if (content.length === headerBytes) return { reserved: highest, record: undefined }
+  const record = decodeRecord(content.subarray(headerBytes))
+  if (record === undefined) return unsupported
   const { history, epoch, primary, inSync } = record
   return { reserved: highest, record: { history, epoch, primary, inSync } }
 }

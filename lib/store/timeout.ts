@@ -1,6 +1,6 @@
 /**
- * How long a disk is waited for. One that stands still, as that of a file server which is away,
- * answers no call, and none can be called off.
+ * The timeout for disk I/O. Calls to a stalled disk, such as an unreachable file server, neither
+ * return nor can be cancelled, so the caller can only stop waiting.
  */
 
 import type { ClockPort, Timer } from '../ports/clock.js'
@@ -8,14 +8,14 @@ import { type Millis, millis } from '../util/branded.js'
 
 export const patience: Millis = millis(1_000)
 
-/** Whether `work` ends in that time; rejects if it does. */
+/** Whether `work` finishes within the disk timeout. Rejects if `work` rejects first. */
 export async function isDoneInTime(work: Promise<unknown>, clock: ClockPort): Promise<boolean> {
   let timer: Timer | undefined
-  const late = new Promise<false>((resolve) => {
+  const timedOut = new Promise<false>((resolve) => {
     timer = clock.setTimer(patience, () => resolve(false))
   })
   try {
-    return await Promise.race([work.then(() => true), late])
+    return await Promise.race([work.then(() => true), timedOut])
   } finally {
     timer?.clear()
   }

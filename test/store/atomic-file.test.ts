@@ -1,6 +1,6 @@
 /**
- * A few bytes through every crash: killed, or the power cut, at each step of a save, with every
- * choice of what had reached the platter.
+ * `AtomicFile` under a kill or power loss at each step of a save, with every combination of
+ * unsynced data surviving.
  */
 
 import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs'
@@ -70,9 +70,9 @@ t.test('a step that fails says whether the old bytes are surely kept', async (t)
     disk.fault = { at: disk.steps + at, how: 'fail' }
     const error = await file.save(bytesOf('the new')).catch((error: unknown) => error)
     t.ok(error instanceof SaveError, name)
-    const isOldKept = error instanceof SaveError && error.isOldKept
-    t.equal(isOldKept, at < 3, name)
-    if (isOldKept) t.equal(textOf(await file.load()), 'the old')
+    const isUnchanged = error instanceof SaveError && error.isUnchanged
+    t.equal(isUnchanged, at < 3, name)
+    if (isUnchanged) t.equal(textOf(await file.load()), 'the old')
     await file.save(bytesOf('the third'))
     t.equal(textOf(await file.load()), 'the third', 'it goes on')
   }
@@ -89,5 +89,5 @@ t.test('on a real disk', async (t) => {
   t.strictSame(readdirSync(folder), ['one'], 'nothing is left beside it')
   t.equal(statSync(file.path).mode & 0o777, 0o600)
   const nowhere = new AtomicFile(systemFiles, join(folder, 'nowhere'), 'one')
-  await t.rejects(nowhere.save(bytesOf('x')), { isOldKept: true, message: /ENOENT/ })
+  await t.rejects(nowhere.save(bytesOf('x')), { isUnchanged: true, message: /ENOENT/ })
 })

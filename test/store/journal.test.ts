@@ -1,6 +1,6 @@
 /**
- * The journal of a member: all of it in order or an end that says so, whatever the disk does; and
- * never more files than are wanted.
+ * A journal is complete and in order, or ends with a reason, whatever the disk does. Old files are
+ * removed.
  */
 
 import { basename } from 'node:path'
@@ -29,7 +29,7 @@ function endOf(file: Uint8Array): string | undefined {
   return last?.type === 'end' ? last.reason : undefined
 }
 
-t.test('a frame is on disk some milliseconds later, with what came of it', async (t) => {
+t.test('a frame and its results reach the disk within milliseconds', async (t) => {
   const { replica, journal, feed, written, disk } = journaled(counting)
   t.same(journal.status, { path: undefined, hasEnded: false }, 'no file before there is a state')
   replica.init(history)
@@ -69,7 +69,7 @@ t.test('a frame is on disk some milliseconds later, with what came of it', async
   t.equal(journal.status.hasEnded, false, 'it was closed')
 })
 
-t.test('at its bound a new file is begun from an image, and the oldest goes', async (t) => {
+t.test('a full file is rotated, starting from a snapshot, and the oldest is removed', async (t) => {
   const { replica, journal, feed, written, disk, told } = journaled(counting, {
     maxBytes: 20_000,
     files: 3,
@@ -83,7 +83,7 @@ t.test('at its bound a new file is begun from an image, and the oldest goes', as
     await written()
   }
   t.same(told, [])
-  t.ok(disk.files.has(basename(packed)), 'what an operator has put there is his')
+  t.ok(disk.files.has(basename(packed)), 'a compressed copy is left alone')
   await disk.remove(packed)
   t.equal(disk.files.size, 3)
   const names = [...disk.files.keys()]
@@ -101,7 +101,7 @@ t.test('at its bound a new file is begun from an image, and the oldest goes', as
   t.equal(next - 1, replica.frameNo, 'no frame is missing between the files')
 })
 
-t.test('a full disk ends it with a word in the file, and the pair goes on', async (t) => {
+t.test('a full disk stops the journal with a reason, and the pair keeps running', async (t) => {
   const { replica, journal, feed, written, disk, told } = journaled(counting)
   replica.init(history)
   disk.room = 5_000
@@ -109,7 +109,9 @@ t.test('a full disk ends it with a word in the file, and the pair goes on', asyn
     feed(...texts(10))
     await written()
   }
-  t.match(told, [{ code: 'ERR_HOTPAIR_JOURNAL', message: /has ended: ENOSPC.*The pair goes on/ }])
+  t.match(told, [
+    { code: 'ERR_HOTPAIR_JOURNAL', message: /has stopped: ENOSPC.*pair keeps running/ },
+  ])
   t.equal(told.length, 1)
   t.equal(journal.status.hasEnded, true)
   const [file = new Uint8Array(0)] = disk.files.values()
@@ -124,7 +126,7 @@ t.test('a full disk ends it with a word in the file, and the pair goes on', asyn
   await journal.close()
 })
 
-t.test('a disk without room for a word leaves a file that ends without one', async (t) => {
+t.test('without room for the reason, the file stays valid', async (t) => {
   const { replica, feed, written, disk, told } = journaled(counting)
   replica.init(history)
   const [before = new Uint8Array(0)] = await written()
@@ -135,7 +137,7 @@ t.test('a disk without room for a word leaves a file that ends without one', asy
   t.equal(entriesIn(file).length, entriesIn(before).length, 'all that was whole still is')
 })
 
-t.test('a disk that is too slow ends it, and what was handed over comes in order', async (t) => {
+t.test('a slow disk stops the journal, and queued frames are written in order', async (t) => {
   const { replica, journal, written, disk, told, feed } = journaled(counting, { maxBytes: 2 ** 30 })
   replica.init(history)
   await written()
@@ -155,7 +157,7 @@ t.test('a disk that is too slow ends it, and what was handed over comes in order
   )
 })
 
-t.test('one that has ended begins no further file, and images wait within a bound', async (t) => {
+t.test('queued snapshots are bounded, and a stopped journal starts no new file', async (t) => {
   const big: PlainApp<Buffer> = { ...counting, init: () => Buffer.alloc(40_000_000), process() {} }
   const { replica, written, told, disk } = journaled(big, { maxBytes: 100_000_000 })
   disk.stop()
@@ -163,10 +165,10 @@ t.test('one that has ended begins no further file, and images wait within a boun
   t.match(told, [{ message: /slower than the frames come: 1[26]\d{7} bytes wait for it/ }])
   disk.goOn()
   await written()
-  t.equal(disk.files.size, 2, 'the third image was one too many')
+  t.equal(disk.files.size, 2, 'the third snapshot was one too many')
 })
 
-t.test('a member that closes does not wait for ever for a disk', async (t) => {
+t.test('close does not wait forever for a stalled disk', async (t) => {
   const { replica, journal, clock, disk } = journaled(counting)
   replica.init(history)
   disk.stop()
@@ -181,7 +183,7 @@ t.test('a member that closes does not wait for ever for a disk', async (t) => {
   t.ok(isClosed)
 })
 
-t.test('a state that takes more than half of a file has no journal', async (t) => {
+t.test('a state larger than half of maxBytes stops the journal', async (t) => {
   const big: PlainApp<string> = { ...counting, init: () => 'x'.repeat(40_000), process: () => {} }
   const { replica, written, told, feed, disk } = journaled(big, { maxBytes: 65_536 })
   replica.init(history)
@@ -191,7 +193,7 @@ t.test('a state that takes more than half of a file has no journal', async (t) =
   t.equal(disk.files.size, 0)
 })
 
-t.test('a state that no load takes is said to be unknown', async (t) => {
+t.test('a state that cannot be snapshotted is recorded as unknown', async (t) => {
   const odd: PlainApp<unknown> = { ...counting, init: () => ({ run: () => {} }), process: () => {} }
   const { replica, written, feed } = journaled(odd)
   replica.init(history)
@@ -201,7 +203,7 @@ t.test('a state that no load takes is said to be unknown', async (t) => {
   t.same(framesIn(file), [1], 'its frames can be compared all the same')
 })
 
-t.test('a new history over the state goes on in the same file', async (t) => {
+t.test('a new history continues in the same file', async (t) => {
   const { replica, written, feed } = journaled(counting)
   replica.init(history)
   feed('one', 'two', 'three')
@@ -213,12 +215,12 @@ t.test('a new history over the state goes on in the same file', async (t) => {
   t.same(framesIn(file), [1, 2, 3, 1])
 })
 
-t.test('a folder that cannot be used is refused in words', async (t) => {
+t.test('an unusable folder is reported with its path', async (t) => {
   const { journal, disk } = journaled(counting)
   await journal.open()
-  disk.refusal = 'it is no folder'
+  disk.refusal = 'it is not a directory'
   await t.rejects(journal.open(), {
     code: 'ERR_HOTPAIR_JOURNAL',
-    message: 'the folder /journals of the journal cannot be used: it is no folder',
+    message: 'the journal folder /journals cannot be used: it is not a directory',
   })
 })

@@ -1,9 +1,9 @@
 /**
- * A disk for journals, in memory: with room for so many bytes, and slow for as long as it is told.
+ * An in-memory disk for journals, which can be made full or stalled.
  */
 
 import { basename } from 'node:path'
-import type { JournalDisk, JournalOut } from '#lib/store/journal-files.js'
+import type { JournalDisk, JournalWriter } from '#lib/store/journal-files.js'
 
 export class MemoryDisk implements JournalDisk {
   readonly #files = new Map<string, Buffer[]>()
@@ -33,7 +33,7 @@ export class MemoryDisk implements JournalDisk {
     for (const resolve of waiting) resolve()
   }
 
-  async own(): Promise<void> {
+  async ensureFolder(): Promise<void> {
     if (this.refusal !== undefined) throw new Error(this.refusal)
   }
 
@@ -45,7 +45,7 @@ export class MemoryDisk implements JournalDisk {
     this.#files.delete(basename(path))
   }
 
-  async create(path: string): Promise<JournalOut> {
+  async create(path: string): Promise<JournalWriter> {
     await this.#step()
     const name = basename(path)
     if (this.#files.has(name)) throw new Error('EEXIST: there is one')

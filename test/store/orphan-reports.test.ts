@@ -1,6 +1,5 @@
 /**
- * Reports of lost frames: whole, private, readable line by line, never written over, and bounded in
- * number.
+ * Orphan reports are complete, private, line-oriented, never overwritten and limited in number.
  */
 
 import { execFileSync } from 'node:child_process'
@@ -10,7 +9,7 @@ import { basename, join } from 'node:path'
 import t, { type Test } from 'tap'
 import type { Orphans } from '#lib/api/events.js'
 import { systemFiles } from '#lib/store/atomic-file.js'
-import { mostReports, writeOrphanReport } from '#lib/store/orphan-reports.js'
+import { maxReports, writeOrphanReport } from '#lib/store/orphan-reports.js'
 import { historyId } from '#lib/util/branded.js'
 
 const at = 1_700_000_000_000
@@ -45,7 +44,7 @@ function placeOf(t: Test) {
   return { folder: join(home, 'own'), pair: 'line 4/ä', member: 'b' } as const
 }
 
-t.test('each frame and output is a line that says all of it', async (t) => {
+t.test('each frame and output is one line', async (t) => {
   const place = placeOf(t)
   const path = await writeOrphanReport(place, orphans, at)
   const lines = readFileSync(path, 'utf8').trimEnd().split('\n')
@@ -65,7 +64,7 @@ t.test('each frame and output is a line that says all of it', async (t) => {
   t.strictSame(readdirSync(place.folder), [basename(path)], 'and nothing beside it')
 })
 
-t.test('it is told of when its name outlives a power cut', async (t) => {
+t.test('the rename is durable before the call resolves', async (t) => {
   const place = placeOf(t)
   const steps: string[] = []
   const files = {
@@ -82,7 +81,7 @@ t.test('it is told of when its name outlives a power cut', async (t) => {
   t.strictSame(steps, [`rename ${basename(path)}`, 'sync own'])
 })
 
-t.test('a long report is written piece by piece, and whole', async (t) => {
+t.test('a long report is written completely, in chunks', async (t) => {
   const some = { ...input, data: new Uint8Array(1_000).fill(7), isTaken: false, outputs: [] }
   const frames = Array.from({ length: 500 }, (_, frameNo) => ({ ...some, frameNo }))
   const path = await writeOrphanReport(placeOf(t), { ...orphans, frames }, at)
@@ -98,18 +97,18 @@ t.test('a long report is written piece by piece, and whole', async (t) => {
   )
 })
 
-t.test('there are so many, and none is removed for another one', async (t) => {
+t.test('the number of reports is limited, and none is removed', async (t) => {
   const place = placeOf(t)
   const first = await writeOrphanReport(place, orphans, at)
-  for (let index = 1; index < mostReports; index += 1) {
+  for (let index = 1; index < maxReports; index += 1) {
     writeFileSync(first.replace(String(at), String(at + index)), '')
   }
-  await t.rejects(writeOrphanReport(place, orphans, at + 1_000), /100 reports already: move away/)
+  await t.rejects(writeOrphanReport(place, orphans, at + 1_000), /already holds 100 reports/)
   await t.resolves(writeOrphanReport({ ...place, pair: 'another' }, orphans, at), 'of each pair')
-  t.equal(readdirSync(place.folder).length, mostReports + 1)
+  t.equal(readdirSync(place.folder).length, maxReports + 1)
 })
 
-t.test('one for which there is no room is none', (t) => {
+t.test('a report that does not fit leaves no file', (t) => {
   const { folder } = placeOf(t)
   const frame = { ...orphans.frames[1], data: Buffer.alloc(20_000).toJSON().data }
   const program = `

@@ -1,6 +1,6 @@
 /**
- * The record of a member through every crash: whoever came into it is there for a restarted member
- * before anything rests on it, no reign is used twice, and a disk that fails stops nobody.
+ * A member's record under crashes: an added member is durable before anything depends on it, no
+ * epoch is used twice, and a failing disk does not stop the pair.
  */
 
 import t from 'tap'
@@ -22,7 +22,7 @@ function recordOf(epoch: number, ...inSync: PairRecord['inSync']): PairRecord {
 
 function worldOf(disk = new ModelDisk(), files: Files = disk) {
   const clock = new VirtualClock()
-  const told: PairError[] = []
+  const faults: PairError[] = []
   const open = () =>
     RecordStore.open({
       files,
@@ -30,9 +30,9 @@ function worldOf(disk = new ModelDisk(), files: Files = disk) {
       folder: '/kept',
       pair: 'line-4',
       member: 'a',
-      failed: (error) => told.push(error),
+      failed: (error) => faults.push(error),
     })
-  return { disk, clock, told, open }
+  return { disk, clock, faults, open }
 }
 
 /** Lets the steps of the disk be done. */
@@ -49,7 +49,7 @@ t.test('a first start remembers nothing, and makes no file', async (t) => {
   t.equal(await disk.read(store.path), undefined)
 })
 
-t.test('who comes into the record is kept before anything rests on it', async (t) => {
+t.test('adding a member waits for the disk', async (t) => {
   const { open, disk } = worldOf()
   const store = await open()
   await store.save(recordOf(1_701, a1))
@@ -59,10 +59,10 @@ t.test('who comes into the record is kept before anything rests on it', async (t
   cutPower(disk)
   const { record, highest } = (await open()).remembered
   t.strictSame(record, recordOf(1_701, a1, b1))
-  t.equal(highest, 2_701, 'reigns are reserved ahead')
+  t.equal(highest, 2_701, 'epochs are reserved ahead')
 })
 
-t.test('who is left out of it, and a reign that is reserved, wait for no disk', async (t) => {
+t.test('removing a member, or using a reserved epoch, does not wait for the disk', async (t) => {
   const { open, disk } = worldOf()
   const store = await open()
   await store.save(recordOf(1, a1, b1))
@@ -70,10 +70,10 @@ t.test('who is left out of it, and a reign that is reserved, wait for no disk', 
   cutPower(disk)
   const { record, highest } = (await open()).remembered
   t.strictSame(record?.inSync, [a1, b1], 'a restarted member waits for one more')
-  t.ok(highest >= 3, 'and takes no reign that was used')
+  t.ok(highest >= 3, 'and takes no epoch that was used')
 })
 
-t.test('what it has heard is kept soon, and waited for by nobody', async (t) => {
+t.test('a noted record is written in the background', async (t) => {
   const { open, disk } = worldOf()
   const store = await open()
   store.note(recordOf(8, b1), epochOf(8))
@@ -82,10 +82,10 @@ t.test('what it has heard is kept soon, and waited for by nobody', async (t) => 
   t.strictSame((await open()).remembered.record, recordOf(8, b1))
   store.note(undefined, epochOf(900))
   await settle()
-  t.equal((await open()).remembered.highest, 1_900, 'with the reigns that come after')
+  t.equal((await open()).remembered.highest, 1_900, 'with the epochs that come after')
 })
 
-t.test('a reign above all that are reserved is waited for', async (t) => {
+t.test('an unreserved epoch waits for the disk', async (t) => {
   const { open } = worldOf()
   const store = await open()
   await store.save(recordOf(1, a1))
@@ -94,7 +94,7 @@ t.test('a reign above all that are reserved is waited for', async (t) => {
   t.ok(store.save(recordOf(5_000, a1)))
 })
 
-t.test('through every crash: nobody who was promised is forgotten', async (t) => {
+t.test('no crash loses a saved member', async (t) => {
   let crashes = 0
   for (let at = 0; at < 24; at++) {
     for (const how of ['kill', 'power'] as const) {
@@ -116,31 +116,31 @@ t.test('through every crash: nobody who was promised is forgotten', async (t) =>
         // Itself is gone, whatever the record says.
         if (!isThere && incarnation !== a1.incarnation) t.fail(`${how} at ${at}: forgotten`)
       }
-      t.ok(highest >= (promised?.epoch ?? 0), `${how} at ${at}: its reigns are not used again`)
+      t.ok(highest >= (promised?.epoch ?? 0), `${how} at ${at}: its epochs are not used again`)
     }
   }
   t.ok(crashes > 15, `${crashes} crashes`)
 })
 
-t.test('a disk that fails is told once, stops nobody, and is tried again', async (t) => {
-  const { open, disk, clock, told } = worldOf()
+t.test('a failed write is reported once, blocks nobody and is retried', async (t) => {
+  const { open, disk, clock, faults } = worldOf()
   const store = await open()
   disk.fault = { at: disk.steps + 2, how: 'fail' }
   await store.save(recordOf(1, a1))
-  t.match(told, [{ code: 'ERR_HOTPAIR_FOLDER', message: /cannot be written: EIO/ }])
+  t.match(faults, [{ code: 'ERR_HOTPAIR_FOLDER', message: /cannot be written: EIO/ }])
   t.ok(store.isFailing)
   t.equal(store.save(recordOf(1, a1, b1)), undefined, 'nobody waits for it any more')
   await clock.run(1_100)
   await settle()
   t.notOk(store.isFailing)
   t.strictSame((await open()).remembered.record, recordOf(1, a1, b1))
-  t.equal(told.length, 1)
+  t.equal(faults.length, 1)
 })
 
-t.test('who has left again while the disk was busy is kept for whoever waits', async (t) => {
+t.test('a member removed during a write is still stored for the caller that waits', async (t) => {
   const alone = recordOf(1, a1)
   for (const left of [recordOf(1, a1), alone]) {
-    const { open, disk, clock, told } = worldOf()
+    const { open, disk, clock, faults } = worldOf()
     const store = await open()
     store.note(alone, epochOf(1))
     const paired = store.save(recordOf(1, a1, b1))
@@ -155,53 +155,53 @@ t.test('who has left again while the disk was busy is kept for whoever waits', a
       record: recordOf(1, a1, b1),
     })
     await clock.run(2_000)
-    t.strictSame(told, [], 'and no fault is told')
+    t.strictSame(faults, [], 'and no fault is reported')
     t.strictSame((await open()).remembered.record, alone, 'what is true follows')
   }
 })
 
-/** A disk on which one step stands still until it may go on. */
-function standingAt(step: 'create' | 'rename') {
+/** A disk on which one step stalls until `resume`. */
+function stallingAt(step: 'create' | 'rename') {
   const disk = new ModelDisk()
-  let goOn = () => {}
-  const stand = async (at: typeof step) => {
+  let resume = () => {}
+  const stall = async (at: typeof step) => {
     if (at !== step) return
     await new Promise<void>((resolve) => {
-      goOn = resolve
+      resume = resolve
     })
   }
   const files: Files = {
     read: (path) => disk.read(path),
     sync: (path) => disk.sync(path),
     rename: async (from, to) => {
-      await stand('rename')
+      await stall('rename')
       return disk.rename(from, to)
     },
     create: async (path) => {
-      await stand('create')
+      await stall('create')
       return disk.create(path)
     },
   }
-  return { ...worldOf(disk, files), goOn: () => goOn() }
+  return { ...worldOf(disk, files), resume: () => resume() }
 }
 
-t.test('a disk that stands still is waited for no longer than a second', async (t) => {
-  const { open, clock, told, goOn } = standingAt('create')
-  const standing = await open()
-  const saving = standing.save(recordOf(1, a1))
+t.test('save waits at most a second for a stalled disk', async (t) => {
+  const { open, clock, faults, resume } = stallingAt('create')
+  const store = await open()
+  const saving = store.save(recordOf(1, a1))
   await clock.run(999)
-  t.equal(told.length, 0)
+  t.equal(faults.length, 0)
   await clock.run(1_001)
   await saving
-  t.match(told, [{ message: /has taken more than 1000 ms/ }])
-  goOn()
+  t.match(faults, [{ message: /has taken more than 1000 ms/ }])
+  resume()
   await settle()
-  t.notOk(standing.isFailing, 'it was written after all')
+  t.notOk(store.isFailing, 'it was written after all')
 })
 
-t.test('a store that closes waits no longer either, and has no successor meanwhile', async (t) => {
+t.test('close waits at most a second, and the file cannot be reopened meanwhile', async (t) => {
   for (const step of ['create', 'rename'] as const) {
-    const { open, disk, clock, told, goOn } = standingAt(step)
+    const { open, disk, clock, faults, resume } = stallingAt(step)
     const store = await open()
     store.note(recordOf(1, a1), epochOf(1))
     await settle()
@@ -213,10 +213,10 @@ t.test('a store that closes waits no longer either, and has no successor meanwhi
     t.notOk(isClosed)
     await clock.run(1_000)
     await closing
-    t.match(told, [{ code: 'ERR_HOTPAIR_FOLDER', message: /not be written before .* closed/ }])
+    t.match(faults, [{ code: 'ERR_HOTPAIR_FOLDER', message: /not be written before .* closed/ }])
     // The step under way may put an old record in the place of what a successor has written.
     await t.rejects(open(), { code: 'ERR_HOTPAIR_FOLDER', message: /still being written/ })
-    goOn()
+    resume()
     await settle()
     const kept = step === 'create' ? undefined : recordOf(1, a1)
     t.strictSame((await open()).remembered.record, kept, 'no further step was begun')
@@ -224,13 +224,13 @@ t.test('a store that closes waits no longer either, and has no successor meanwhi
   }
 })
 
-t.test('what cannot be understood is refused and left alone', async (t) => {
+t.test('an invalid file is refused and left unchanged', async (t) => {
   const { open, disk } = worldOf()
   const { path } = await open()
   const good = fileOf('line-4', 'a', { reserved: epochOf(9), record: recordOf(1, a1) })
   const cases: readonly (readonly [RegExp, Uint8Array])[] = [
-    [/cut short or damaged/, good.subarray(0, -1)],
-    [/not written by a member/, Buffer.from('{"epoch": 7}')],
+    [/truncated or damaged/, good.subarray(0, -1)],
+    [/not written by a hotpair member/, Buffer.from('{"epoch": 7}')],
     [
       /belongs to pair "line-5"/,
       fileOf('line-5', 'a', { reserved: epochOf(9), record: undefined }),

@@ -1,13 +1,13 @@
 /**
- * Memory comes back when the disk has all of it, and never before.
+ * A slab is reused once all of its blocks are written, and never before.
  */
 
 import t from 'tap'
-import { Slabs } from '#lib/store/journal.js'
+import { SlabPool } from '#lib/store/journal.js'
 import { PacketWriter, slabBytes } from '#lib/wire/packet.js'
 
-t.test('what waits for the disk is never written over, and what does not is', async (t) => {
-  const slabs = new Slabs()
+t.test('slabs are reused without overwriting unwritten blocks', async (t) => {
+  const slabs = new SlabPool()
   const made = new Set<ArrayBufferLike>()
   const writer = new PacketWriter(100_000, () => {
     const slab = slabs.next()
@@ -26,13 +26,13 @@ t.test('what waits for the disk is never written over, and what does not is', as
     writer.begin(1).raw(Buffer.alloc(length, round)).end()
     if (random(3) > 0) continue
     const block = writer.take()
-    slabs.taken(block)
+    slabs.retain(block)
     waiting.push({ block, copy: Uint8Array.from(block) })
     while (waiting.length > random(60)) {
       const first = waiting.shift()
       if (first === undefined) break
       if (Buffer.compare(first.block, first.copy) !== 0) t.fail(`written over in round ${round}`)
-      slabs.written(first.block)
+      slabs.release(first.block)
     }
   }
   t.ok(made.size < 30, `${made.size} slabs for ${5_000 * 1_500} bytes`)
