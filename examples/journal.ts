@@ -1,6 +1,6 @@
 /**
- * A pair that writes journals until its members find that their states differ; docs/REPLAY.md goes
- * on from there. Both members are in this process, to be short.
+ * Runs a pair with journals until the members' states diverge. docs/REPLAY.md shows how to find the
+ * cause in those journals. For brevity, both members run in this process.
  */
 
 import { openMember } from 'hotpair'
@@ -9,30 +9,31 @@ import { app } from './weighbridge.js'
 const { JOURNAL_FOLDER: folder = 'journals', JOURNAL_PORT = '7400' } = process.env
 const port = Number(JOURNAL_PORT)
 const members = { a: `127.0.0.1:${port}`, b: `127.0.0.1:${port + 2}` }
-// A busy machine holds a process up for a second at times: nobody shall take over from that.
-const times = { windowMs: 1_500, startWindowMs: 1_500 }
+// Long timeouts, so that a one-second pause on a busy machine does not cause a takeover.
+const timeouts = { windowMs: 1_500, startWindowMs: 1_500 }
 const pair = {
   pair: 'weighbridge',
   members,
   arbiter: 'none',
   app,
+  // Compare the members' state digests every 100 frames.
   digestEvery: 100,
-  ...times,
+  ...timeouts,
 } as const
 
-const first = await openMember({ ...pair, member: 'a', journal: { folder } })
-await first.until('primary')
-const second = await openMember({ ...pair, member: 'b', journal: { folder } })
-await first.until('paired')
+const primary = await openMember({ ...pair, member: 'a', journal: { folder } })
+await primary.until('primary')
+const standby = await openMember({ ...pair, member: 'b', journal: { folder } })
+await primary.until('paired')
 
-let alarm: string | undefined
-second.on('fault', ({ error }) => {
-  alarm ??= `${error.code}: ${error.message}`
+let divergence: string | undefined
+standby.on('fault', ({ error }) => {
+  divergence ??= `${error.code}: ${error.message}`
 })
-for (let lorry = 1; alarm === undefined; lorry += 1) {
-  await first.receive(Buffer.from(`W-${100 + (lorry % 60)} ${7 + (lorry % 37)}`))
+for (let truck = 1; divergence === undefined; truck += 1) {
+  await primary.receive(Buffer.from(`W-${100 + (truck % 60)} ${7 + (truck % 37)}`))
 }
-console.log(alarm)
-first.on('fault', ({ error }) => console.log(error.message))
-await second.close()
-await first.close()
+console.log(divergence)
+primary.on('fault', ({ error }) => console.log(error.message))
+await standby.close()
+await primary.close()

@@ -1,7 +1,8 @@
 /**
- * A complete pair in one file, on loopback: run `node quick-start.js a` and `node quick-start.js b`
- * in two terminals, then kill the one that prints. The other goes on from the very next number.
- * Its only input is a tick of the primary; a real service takes messages, see examples/README.md.
+ * A complete pair in one file, on loopback. Run `node quick-start.js a` and `node quick-start.js b`
+ * in two terminals, then kill the one that prints outputs. The standby continues the count.
+ *
+ * The only input here is a timer tick. For inputs from the network, see examples/README.md.
  */
 import { setInterval } from 'node:timers/promises'
 import { openMember } from 'hotpair'
@@ -14,14 +15,18 @@ const port = Number(QUICK_START_PORT)
 const member = await openMember({
   pair: 'quick-start',
   member: name,
+  // Each member uses two ports: this one for heartbeats and the next for replication.
   members: { a: `127.0.0.1:${port}`, b: `127.0.0.1:${port + 2}` },
+  // Without an arbiter, a network partition can make both members primary.
   arbiter: 'none',
   app: {
     init: () => ({ count: 0 }),
+    // Runs on both members for every input, so it must be deterministic.
     process(state, _frame, ctx) {
       state.count++
       ctx.send(Buffer.from(`count ${state.count}`))
     },
+    // Runs only on the primary, for each output of `ctx.send`. Side effects belong here.
     deliver: ({ number, data }) => console.log(`${name}: output ${number}, ${Buffer.from(data)}`),
   },
 })
@@ -29,5 +34,6 @@ member.on('role', ({ role, cause }) => console.error(`${name} is ${role} (${caus
 
 for await (const _ of setInterval(100)) {
   if (member.role !== 'primary') continue
+  // Resolves once the input is accepted. It can reject while the roles change.
   await member.receive(Buffer.from('tick')).catch((error) => console.error(error.message))
 }

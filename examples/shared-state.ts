@@ -1,7 +1,9 @@
 /**
- * A pair whose state lies in shared memory, on loopback: run `node shared-state.js a` and
- * `node shared-state.js b`, then kill the one that prints. 64 MiB of readings are loaded by the
- * other while this one goes on writing them.
+ * A pair that keeps its state in shared memory, on loopback. Run `node shared-state.js a` and
+ * `node shared-state.js b`, then kill the one that prints outputs.
+ *
+ * The state holds 64 MiB of readings. The primary keeps updating them while they are copied to the
+ * standby. See docs/SHARED-STATE.md.
  */
 import { setInterval } from 'node:timers/promises'
 import { openMember, sharedState } from 'hotpair'
@@ -18,15 +20,18 @@ const member = await openMember({
   members: { a: `127.0.0.1:${port}`, b: `127.0.0.1:${port + 2}` },
   arbiter: 'none',
   app: {
+    // The layout is fixed: two numbers, a Float64Array and a byte array.
     state: sharedState({ count: 'u32', sum: 'f64', readings: { f64: points }, unit: { bytes: 8 } }),
+    // A shared state starts as zeros. `init` fills it in instead of returning it.
     init(state) {
       state.unit.set(Buffer.from('kelvin'))
     },
     process(state, frame, ctx) {
       const reading = Buffer.from(frame.data).readDoubleLE()
-      const at = (state.count * 1_000_003) % points
-      state.sum += reading - (state.readings[at] ?? 0)
-      state.readings[at] = reading
+      // A large prime stride spreads the writes over the whole array.
+      const index = (state.count * 1_000_003) % points
+      state.sum += reading - (state.readings[index] ?? 0)
+      state.readings[index] = reading
       state.count += 1
       ctx.send(Buffer.from(`count ${state.count}, sum ${state.sum}`))
     },

@@ -1,43 +1,43 @@
 /**
- * An application for a pair, to be read as a model: running statistics of every numeric field of
- * whatever records it is given, and an output for each value that lies far from the rest.
+ * A model application: it keeps running statistics of every numeric field in its JSON inputs, and
+ * sends an output for each outlier.
  *
- * The state is plain data, so that it can be loaded into the other member. `process` is
- * deterministic: what it does follows from the state and the frame alone, so both members reach
- * the same state and the same outputs. It therefore reads no clock, draws no random number, waits
- * for nothing, and treats a record it cannot read as one more case, not as an exception.
+ * The state is plain data, so hotpair can copy it to the standby. `process` is deterministic: it
+ * depends only on the state and the frame, so both members compute the same state and outputs. It
+ * reads no clock, uses no random numbers and awaits nothing. It counts a malformed record instead
+ * of throwing.
  */
 
 import type { PlainApp } from 'hotpair'
 
-/** Count, mean and spread of one field so far, by Welford's method: stable in one pass. */
-export interface Running {
+/** Running statistics of one field, by Welford's numerically stable one-pass algorithm. */
+export interface FieldStatistics {
   count: number
   mean: number
   /** Sum of the squared distances from the mean. */
   squares: number
-  least: number
-  most: number
+  min: number
+  max: number
 }
 
 export interface Statistics {
   records: number
-  /** Records that were no JSON object. */
+  /** The number of records that were not JSON objects. */
   unreadable: number
-  readonly fields: Map<string, Running>
+  readonly fields: Map<string, FieldStatistics>
 }
 
-/** A value is judged by those before it, and only when there were enough of them. */
-const enough = 30
-/** How many standard deviations from the mean make an outlier. */
-const far = 2
-/** A state must have a bound even if the input has none; later fields are not looked at. */
+/** A field needs this many earlier values before a value can count as an outlier. */
+const minSamples = 30
+/** An outlier is more than this many standard deviations from the mean. */
+const outlierDeviations = 2
+/** Bounds the size of the state, whatever the input. Further fields are ignored. */
 const maxFields = 1000
 
 const decoder = new TextDecoder()
 const encoder = new TextEncoder()
 
-/** The deterministic half of the application; `deliver` is added where the outside is known. */
+/** The deterministic part of the application. The caller adds `deliver`, which does the I/O. */
 export const statistics: Pick<PlainApp<Statistics>, 'init' | 'process'> = {
   init: () => ({ records: 0, unreadable: 0, fields: new Map() }),
 
@@ -47,15 +47,15 @@ export const statistics: Pick<PlainApp<Statistics>, 'init' | 'process'> = {
     if (record === undefined) state.unreadable++
     for (const [field, value] of Object.entries(record ?? {})) {
       if (typeof value !== 'number') continue
-      const running = runningOf(state, field)
-      if (running === undefined) continue
-      const { count, mean } = running
-      const deviation = Math.sqrt(running.squares / count)
-      if (count >= enough && Math.abs(value - mean) > far * deviation) {
+      const stats = statisticsOf(state, field)
+      if (stats === undefined) continue
+      const { count, mean } = stats
+      const deviation = Math.sqrt(stats.squares / count)
+      if (count >= minSamples && Math.abs(value - mean) > outlierDeviations * deviation) {
         const outlier = { field, value, mean, deviation, count, record: state.records }
         ctx.send(encoder.encode(JSON.stringify(outlier)), { channel: 'outlier' })
       }
-      add(running, value)
+      add(stats, value)
     }
   },
 }
@@ -69,19 +69,19 @@ function parse(data: Uint8Array): object | undefined {
   }
 }
 
-function runningOf({ fields }: Statistics, field: string): Running | undefined {
-  const running = fields.get(field)
-  if (running !== undefined || fields.size >= maxFields) return running
-  const first = { count: 0, mean: 0, squares: 0, least: Infinity, most: -Infinity }
-  fields.set(field, first)
-  return first
+function statisticsOf({ fields }: Statistics, field: string): FieldStatistics | undefined {
+  const stats = fields.get(field)
+  if (stats !== undefined || fields.size >= maxFields) return stats
+  const empty = { count: 0, mean: 0, squares: 0, min: Infinity, max: -Infinity }
+  fields.set(field, empty)
+  return empty
 }
 
-function add(running: Running, value: number): void {
-  const before = value - running.mean
-  running.count++
-  running.mean += before / running.count
-  running.squares += before * (value - running.mean)
-  running.least = Math.min(running.least, value)
-  running.most = Math.max(running.most, value)
+function add(stats: FieldStatistics, value: number): void {
+  const delta = value - stats.mean
+  stats.count++
+  stats.mean += delta / stats.count
+  stats.squares += delta * (value - stats.mean)
+  stats.min = Math.min(stats.min, value)
+  stats.max = Math.max(stats.max, value)
 }

@@ -1,6 +1,6 @@
 /**
- * A small application for the examples of tests: a tank's level, and a valve that is closed when
- * the tank is full and opened again ten minutes later.
+ * The application that `takeover-test.ts` tests. Each input is the level of a tank. When the tank
+ * is full, the application closes a valve, and opens it again ten minutes later.
  */
 
 import type { App } from 'hotpair'
@@ -10,24 +10,27 @@ export interface State {
   isClosed: boolean
 }
 
-const fullAt = 100
+const fullLevel = 100
 const openAfterMs = 10 * 60_000
 
-/** A new one for each process, also for those of a test. */
+/** A factory, so that each simulated process in a test gets its own instance. */
 export const makeApp = (): App<State> => ({
   init: () => ({ level: 0, isClosed: false }),
   process(state, { data, timer }, ctx) {
-    const order = (what: string) => {
-      state.isClosed = what === 'close'
-      ctx.send(Buffer.from(`${what} at ${state.level}`), { channel: 'valve' })
+    const sendCommand = (command: string) => {
+      state.isClosed = command === 'close'
+      ctx.send(Buffer.from(`${command} at ${state.level}`), { channel: 'valve' })
     }
-    if (timer === 'open') return order('open')
+    if (timer === 'open') return sendCommand('open')
     state.level = Number(Buffer.from(data).toString())
-    if (state.level < fullAt || state.isClosed) return
-    order('close')
+    if (state.level < fullLevel || state.isClosed) return
+    sendCommand('close')
+    // Unlike `setTimeout`, this timer is replicated and survives a takeover.
     ctx.setTimer('open', openAfterMs)
   },
+  // In production, send the command to the valve and resolve when the valve confirms it.
+  // `simulatePair` does not call this function. It records the outputs instead.
   deliver: () => {
-    throw new Error('there is no valve here: in production this tells it, and resolves then')
+    throw new Error('deliver is not implemented: this example has no real valve')
   },
 })

@@ -1,25 +1,26 @@
 /**
- * The application of `journal.ts`, with a fault on purpose: what it notes of a heavy lorry differs
- * between the members of a pair, and no output shows it.
+ * The application that `journal.ts` runs: a scale for trucks. It has a deliberate bug that makes
+ * the members' states diverge without affecting any output.
  */
 
 import type { App } from 'hotpair'
 
 export interface State {
   tons: number
-  /** When a lorry was last too heavy, by its plate. */
+  /** The time at which each truck was last overweight, by licence plate. */
   readonly heavy: Map<string, number>
 }
 
-const mostTons = 40
+const maxTons = 40
 
 export const app: App<State> = {
   init: () => ({ tons: 0, heavy: new Map() }),
   process(state, { data }, ctx) {
     const [plate = '', tons = ''] = Buffer.from(data).toString().split(' ')
     state.tons += Number(tons)
-    if (Number(tons) > mostTons) state.heavy.set(plate, Date.now())
-    ctx.send(Buffer.from(`${plate} has brought ${tons} t, ${state.tons} t in all`))
+    // The bug: `Date.now()` differs between the members. `ctx.now` is the same on both.
+    if (Number(tons) > maxTons) state.heavy.set(plate, Date.now())
+    ctx.send(Buffer.from(`${plate} weighs ${tons} t, total ${state.tons} t`))
   },
   deliver: () => {},
 }

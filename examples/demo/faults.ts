@@ -1,99 +1,99 @@
 /**
- * The faults: what happens to the members while the stream goes on, and when.
+ * Schedules the faults that are injected while the stream runs. `injectors.ts` implements them.
  *
- * Each is drawn from the seed and strikes while the pair is whole, which is when it promises to
- * lose nothing; it is over when the pair is paired again. All wanted faults come before any comes
- * twice, but for the switchover, which comes twice: there and back. How each of them strikes
- * stands in `strikes.ts`.
+ * The seed determines their order and timing. A fault starts only while the standby is in sync,
+ * because only then does hotpair guarantee that nothing is lost. It ends when the pair is in sync
+ * again. Each round has every selected fault once, and the switchover twice: there and back.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Members, Side } from './members.js'
+import { type FaultName, faultKinds, injectors, needsUnit } from './injectors.js'
+import type { MemberProcess, Members } from './members.js'
 import type { Random } from './random.js'
 import type { Source } from './source.js'
-import { type FaultName, kinds, needsUnit, strikes } from './strikes.js'
 
-/** One fault that is over, or that the end of the run has caught. */
+/** The record of one injected fault, filled in as it progresses. */
 export interface Fault {
   readonly name: FaultName
   readonly member: 'a' | 'b'
-  /** On the clock of `performance.now()`. */
+  /** The start time, from `performance.now()`. */
   readonly at: number
-  /** When the pair was paired again. */
+  /** When the pair was in sync again. `Infinity` until then. */
   until: number
-  /** On a starved machine: the pair fell apart at the blow, which struck a lone primary. */
+  /** The standby lost sync just as the fault was injected, as can happen under heavy load. */
   isMissed: boolean
-  /** The `seq` of a poison that struck a lone primary, which was let go on. */
-  cured?: number
-  /** The death of a unit has cost the primary its rule, which it must not. */
+  /** The `seq` of a poison record that hung a primary without a standby, which was released. */
+  releasedSeq?: number
+  /** Killing only the unit changed the primary's role or epoch, which is a failure. */
   hasChangedRoles?: boolean
-  /** When a member that was stopped has been woken. */
-  wokenAt?: number
-  /** Set when the other member has taken over. */
+  /** When a stopped member was sent SIGCONT. */
+  resumedAt?: number
+  /** Set when the peer has taken over. */
   takeover?: { readonly verdict: string; readonly inDoubt: number }
-  /** How often a switchover was refused, with the primary still ruling. */
+  /** The number of refused switchover requests. */
   refusals: number
-  /** Set when a switchover has resolved: milliseconds by the one that handed over. */
+  /** The duration of a completed switchover, as measured by the former primary. */
   tookMs?: number
 }
 
-/** How the faults follow each other, in milliseconds; each drawn from least to most. */
+/** Delays in milliseconds, each drawn at random from `[min, max]`. */
 export interface Pace {
   readonly beforeFault: readonly [number, number]
-  /** Until what was struck comes back: is started again, or woken. */
+  /** Until the victim is restarted or resumed. */
   readonly beforeReturn: readonly [number, number]
 }
 
-/** Default: each fault once or twice in 40 s of stream. */
-export const calm: Pace = { beforeFault: [200, 900], beforeReturn: [300, 1000] }
-/** For a short run: some four faults in 7 s. */
-export const brisk: Pace = { beforeFault: [100, 500], beforeReturn: [100, 400] }
+/** The default: each fault occurs once or twice in a 40 s stream. */
+export const normalPace: Pace = { beforeFault: [200, 900], beforeReturn: [300, 1000] }
+/** For `--short`: about four faults in 7 s. */
+export const fastPace: Pace = { beforeFault: [100, 500], beforeReturn: [100, 400] }
 
 export interface FaultPlan {
-  readonly wanted: readonly FaultName[]
+  readonly selected: readonly FaultName[]
   readonly pace: Pace
-  /** Milliseconds after which a loop that answers nothing counts as hung. */
+  /** How long an event loop may be blocked before its member counts as hung. */
   readonly hangAfterMs: number
   readonly random: Random
   readonly members: Members
   readonly source: Source
   /** Whether enough of the stream is left for another fault. */
-  readonly mayGoOn: () => boolean
+  readonly hasTimeLeft: () => boolean
   readonly onFault: (fault: Fault) => void
   readonly onOver: (fault: Fault) => void
   readonly signal: AbortSignal
 }
 
-/** Strikes until the stream nears its end. */
+/** Injects faults, one at a time, until the stream is nearly over. */
 export async function runFaults(plan: FaultPlan): Promise<void> {
-  const { wanted, pace, random, members, signal } = plan
+  const { selected, pace, random, members, signal } = plan
   let round: FaultName[] = []
-  while (wanted.length > 0) {
-    if (round.length === 0) round = random.shuffled(roundOf(wanted))
+  while (selected.length > 0) {
+    if (round.length === 0) round = random.shuffled(roundOf(selected))
     const name = round.shift()
-    const pause = random.between(...pace.beforeFault)
-    await members.until(() => members.isPaired, 'paired', signal)
-    const strikeAt = performance.now() + pause
-    while (performance.now() < strikeAt && plan.mayGoOn()) await sleep(10, undefined, { signal })
-    if (name === undefined || !plan.mayGoOn()) return
-    await strike(name, plan)
+    const pauseMs = random.between(...pace.beforeFault)
+    await members.until(() => members.isPaired, 'the pair is in sync', signal)
+    const injectAt = performance.now() + pauseMs
+    while (performance.now() < injectAt && plan.hasTimeLeft())
+      await sleep(10, undefined, { signal })
+    if (name === undefined || !plan.hasTimeLeft()) return
+    await injectFault(name, plan)
   }
 }
 
-function roundOf(wanted: readonly FaultName[]): FaultName[] {
-  return wanted.flatMap((name) => (name === 'switchover' ? [name, name] : [name]))
+function roundOf(selected: readonly FaultName[]): FaultName[] {
+  return selected.flatMap((name) => (name === 'switchover' ? [name, name] : [name]))
 }
 
-/** Strikes once, and waits until the pair is paired again. */
-export async function strike(
+/** Injects one fault and waits until the pair is in sync again. */
+export async function injectFault(
   name: FaultName,
-  plan: Omit<FaultPlan, 'wanted' | 'mayGoOn'>,
+  plan: Omit<FaultPlan, 'selected' | 'hasTimeLeft'>,
 ): Promise<void> {
   const { members, signal, random, pace, source, hangAfterMs } = plan
   const returnMs = random.between(...pace.beforeReturn)
   const primary = await primaryFor(name, members, signal)
-  // From here to the blow nothing waits: what was found a moment ago must still be so.
-  const victim = kinds[name].of === 'standby' ? members.other(primary) : primary
+  // No `await` from here to the injection, so that the check above is still valid.
+  const victim = faultKinds[name].target === 'standby' ? members.other(primary) : primary
   const survivor = members.other(victim)
   const at = performance.now()
   const fault: Fault = {
@@ -106,7 +106,7 @@ export async function strike(
   }
   plan.onFault(fault)
   const epoch = primary.epoch
-  await strikes[name]({
+  await injectors[name]({
     fault,
     victim,
     survivor,
@@ -117,23 +117,27 @@ export async function strike(
     source,
     signal,
   })
-  await members.until(() => members.isPaired, 'paired again', signal)
+  await members.until(() => members.isPaired, 'the pair is in sync again', signal)
   fault.until = performance.now()
   plan.onOver(fault)
 }
 
-// The primary of a pair that is whole at this moment, with all that the fault needs of it.
-async function primaryFor(name: FaultName, members: Members, signal: AbortSignal): Promise<Side> {
+/** Returns the primary once the pair is in sync and the fault's preconditions hold. */
+async function primaryFor(
+  name: FaultName,
+  members: Members,
+  signal: AbortSignal,
+): Promise<MemberProcess> {
   for (;;) {
-    await members.untilWhole(signal)
+    await members.untilInSync(signal)
     const { primary } = members
     if (primary === undefined) continue
     const lacksUnit = needsUnit(name) && primary.unitPid === undefined
-    // A restart is to be quicker than the window: its process is loaded before the blow.
+    // A restart must finish within the detection window, so start its process in advance.
     const lacksSpare = name === 'restart' && primary.spare === undefined
     if (!lacksUnit && !lacksSpare) return primary
     if (lacksSpare) await members.park(primary, signal)
     const hasUnit = () => primary.unitPid !== undefined || members.primary !== primary
-    if (lacksUnit) await members.until(hasUnit, `a unit of member ${primary.member}`, signal)
+    if (lacksUnit) await members.until(hasUnit, `member ${primary.member} has a unit`, signal)
   }
 }

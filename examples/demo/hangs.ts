@@ -1,49 +1,50 @@
 /**
- * Who hangs in the poison, as main hears it, and how a member is let go on.
+ * Tracks which members are stuck on the poison record, and releases them.
  *
- * Each member has a pipe of its own for this (`poison.ts`): a loop that is stuck takes no orders.
+ * Each member reports this over a dedicated pipe (see `poison.ts`), because a blocked event loop
+ * cannot handle IPC messages.
  */
 
 import type { ChildProcess } from 'node:child_process'
 import { Socket } from 'node:net'
 import type { MemberId } from 'hotpair'
-import { leash } from './poison.js'
+import { hangPipeFd } from './poison.js'
 
 export class Hangs {
   readonly #hung = new Map<MemberId, Socket>()
-  readonly #changed: () => void
-  #isCured = false
+  readonly #onChange: () => void
+  #isReleased = false
 
-  constructor(changed: () => void) {
-    this.#changed = changed
+  constructor(onChange: () => void) {
+    this.#onChange = onChange
   }
 
-  /** The first that hangs, of those that do. */
+  /** Of the members that are hung now, the one that hung first. */
   get victim(): MemberId | undefined {
     const [first] = this.#hung.keys()
     return first
   }
 
-  /** From now on whoever comes to the poison hangs for good. */
-  begin(): void {
-    this.#isCured = false
+  /** From now on, a member that processes the poison record stays hung. */
+  arm(): void {
+    this.#isReleased = false
   }
 
-  /** Whoever hangs goes on, and so does the other member when it comes to that record. */
-  cure(): void {
-    this.#isCured = true
+  /** Releases the hung members, and any member that reaches the poison record later. */
+  release(): void {
+    this.#isReleased = true
     for (const pipe of this.#hung.values()) pipe.write('on')
     this.#hung.clear()
   }
 
-  /** Listens to a member's process, from its beginning until it ends. */
+  /** Watches a member process until it exits. */
   listen(member: MemberId, child: ChildProcess): void {
-    const pipe = child.stdio[leash]
-    if (!(pipe instanceof Socket)) throw new Error(`member ${member} has no pipe for its hangs`)
+    const pipe = child.stdio[hangPipeFd]
+    if (!(pipe instanceof Socket)) throw new Error(`member ${member} has no pipe to report hangs`)
     pipe.on('data', () => {
       this.#hung.set(member, pipe)
-      if (this.#isCured) this.cure()
-      this.#changed()
+      if (this.#isReleased) this.release()
+      this.#onChange()
     })
     pipe.on('error', () => {})
     child.on('exit', () => {

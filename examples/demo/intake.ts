@@ -1,31 +1,33 @@
 /**
- * A member's side of the source: takes records over TCP and answers each when it is accepted.
+ * A member's input server: reads records from the source over TCP, passes them to `receive`, and
+ * acknowledges them once they are accepted. `source.ts` describes the protocol.
  *
- * Both members run it. Calls of `receive` are pipelined up to a bound; beyond it the connection is
- * not read, so that waiting is the source's back-pressure. Answers are cumulative, so they go out
- * only up to the first record that is still waiting. When one is refused the connection is ended:
- * the source comes back and sends from the first that nobody has accepted, or from the one that
- * this member wants next, if it says so.
+ * Both members run it. Calls to `receive` are pipelined up to a limit; beyond that the socket is
+ * paused, which applies back-pressure to the source. Acknowledgements are cumulative, so they stop
+ * at the first record that is still pending.
+ *
+ * If a record is rejected, the connection is closed. The source reconnects and resends from the
+ * first unaccepted record, or from the sequence number that this member asked for.
  */
 
 import { createServer, type Server, type Socket } from 'node:net'
 import { InputError } from 'hotpair'
 import { onLines } from './lines.js'
-import type { Place } from './ports.js'
+import type { Address } from './ports.js'
 
-/** Hands one record to the pair; resolves when it is accepted. */
+/** Passes one record to the pair and resolves when it is accepted. */
 export type Receive = (data: Uint8Array, id: { source: string; seq: number }) => Promise<unknown>
 
-/** Records handed to the pair and not yet accepted. 200 ms of the default rate. */
+/** Maximum records passed to the pair but not yet accepted: 200 ms at the default rate. */
 const maxOutstanding = 1024
 
 export interface Intake {
   close(): void
 }
 
-/** Listens at `place`. `onRefused` hears why a connection was ended. */
+/** Starts the server. `onRefused` gets the error whenever a rejected record closes a connection. */
 export async function openIntake(
-  { host, port }: Place,
+  { host, port }: Address,
   receive: Receive,
   onRefused: (error: unknown) => void,
 ): Promise<Intake> {
@@ -50,34 +52,34 @@ export async function openIntake(
 
 function serve(socket: Socket, receive: Receive, onRefused: (error: unknown) => void): void {
   let source: string | undefined
-  let answered = 0
-  // In the order of arrival; the head is the first that is not accepted yet.
+  let acknowledged = 0
+  // In arrival order. The first entry is the oldest record that is not yet accepted.
   const outstanding: { readonly seq: number; isAccepted: boolean }[] = []
 
-  function answer(): void {
+  function acknowledge(): void {
     let last = 0
     while (outstanding[0]?.isAccepted) last = outstanding.shift()?.seq ?? last
-    if (last > answered && socket.writable) {
-      answered = last
+    if (last > acknowledged && socket.writable) {
+      acknowledged = last
       socket.write(`${last}\n`)
     }
     if (outstanding.length < maxOutstanding) socket.resume()
   }
 
-  function take(seq: number, json: string): void {
+  function submit(seq: number, json: string): void {
     const entry = { seq, isAccepted: false }
     outstanding.push(entry)
     receive(Buffer.from(json), { source: source ?? '', seq }).then(
       () => {
         entry.isAccepted = true
-        if (entry === outstanding[0]) answer()
+        if (entry === outstanding[0]) acknowledge()
       },
       (error: unknown) => {
         if (socket.destroyed || socket.writableEnded) return
         onRefused(error)
-        const wanted = error instanceof InputError ? error.expectedSeq : undefined
-        if (wanted === undefined) socket.destroy()
-        else socket.end(`wants ${wanted}\n`)
+        const expectedSeq = error instanceof InputError ? error.expectedSeq : undefined
+        if (expectedSeq === undefined) socket.destroy()
+        else socket.end(`wants ${expectedSeq}\n`)
       },
     )
   }
@@ -85,9 +87,9 @@ function serve(socket: Socket, receive: Receive, onRefused: (error: unknown) => 
   onLines(socket, (line) => {
     if (socket.destroyed || socket.writableEnded) return
     const end = line.indexOf(' ')
-    const word = line.slice(0, end)
-    if (source === undefined && word === 'source') source = line.slice(end + 1)
-    else take(Number(word), line.slice(end + 1))
+    const prefix = line.slice(0, end)
+    if (source === undefined && prefix === 'source') source = line.slice(end + 1)
+    else submit(Number(prefix), line.slice(end + 1))
     if (outstanding.length >= maxOutstanding) socket.pause()
   })
 }

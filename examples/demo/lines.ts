@@ -1,14 +1,16 @@
 /**
- * Text lines over a TCP connection: the plain protocol between source and member, and the answers
- * of the sink. Readable with any terminal program, and bounded: a line that never ends is cut off.
+ * Splits a TCP stream into lines. The source's protocol and the sink's replies are line-based, so
+ * they can be read with tools such as netcat. Line length is limited, to bound memory use.
  */
 
 import type { Socket } from 'node:net'
 
-/** A record may have 1 MiB; escapes and the number in front need a little more. */
+/** A record can be 1 MiB. This leaves room for escapes and the sequence number. */
 const maxChars = 2 * 1024 * 1024
 
-/** Calls `onLine` for each whole line, without its end. Ends the connection at a line too long. */
+/**
+ * Calls `onLine` for each complete line, without the newline. An overlong line closes the socket.
+ */
 export function onLines(socket: Socket, onLine: (line: string) => void): void {
   let rest = ''
   socket.setEncoding('utf8')
@@ -16,6 +18,6 @@ export function onLines(socket: Socket, onLine: (line: string) => void): void {
     const lines = (rest + chunk).split('\n')
     rest = lines.pop() ?? ''
     for (const line of lines) onLine(line)
-    if (rest.length > maxChars) socket.destroy(new Error(`a line is longer than ${maxChars}`))
+    if (rest.length > maxChars) socket.destroy(new Error(`line exceeds ${maxChars} characters`))
   })
 }

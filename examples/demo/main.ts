@@ -1,17 +1,17 @@
 /**
- * The demo: a hot-standby pair on real input, killed again and again, and a stream that shows
- * nothing of it. `npm run demo`, `npm run demo -- --help`.
+ * The demo's entry point: runs a hot-standby pair on real data, injects faults, and checks that the
+ * output is unaffected. See `npm run demo -- --help`.
  *
- * Exit code 0 only if every run was perfect; 1 if one was not or could not run; 2 if the arguments were wrong;
- * 130 when interrupted.
+ * Exit codes: 0 if every run passed, 1 if a run failed or could not start, 2 for invalid arguments,
+ * 130 if interrupted.
  */
 
 import { once } from 'node:events'
-import { brisk, calm } from './faults.js'
+import { fastPace, normalPace } from './faults.js'
 import type { RunResult } from './judge.js'
 import { expectedOutputs } from './oracle.js'
 import { flights, loadRecords } from './records.js'
-import { runJson, runLine, runsJson, runWords } from './report.js'
+import { runJson, runLine, runSummary, runsJson } from './report.js'
 import { run } from './run.js'
 import { type ServedStage, unhurried } from './serving.js'
 import { parseSettings, type Settings, usage } from './settings.js'
@@ -19,8 +19,8 @@ import { parseSettings, type Settings, usage } from './settings.js'
 /** How much of the stream a short run replays. */
 const shortSeconds = 7
 
-/** A page is looked at for so long at most: the judge compares all that has come. */
-const mostServedSeconds = 4 * 3600
+/** The time limit of `--serve`. All outputs are kept for the final comparison. */
+const maxServedSeconds = 4 * 3600
 /** Four hours at the default rate. The stream is held in memory, so a higher rate ends sooner. */
 const maxServedRecords = 7_200_000
 
@@ -35,36 +35,36 @@ async function runAll(
 ): Promise<RunResult[]> {
   const records = settings.short ? all.slice(0, shortSeconds * settings.rate) : all
   const expected = expectedOutputs(records)
-  const pace = settings.short ? brisk : calm
+  const pace = settings.short ? fastPace : normalPace
   const results: RunResult[] = []
   for (let index = 0; index < settings.runs; index++) {
     const seed = settings.seed + index
     const lines: string[] = []
-    // Of many runs only those are shown in full that went wrong.
+    // With several runs, only the timelines of failed runs are printed.
     const show = settings.runs === 1 ? print : (line: string) => void lines.push(line)
     const result = await run({ ...settings, records, expected, pace, seed }, show, signal)
     results.push(result)
     if (settings.runs === 1) continue
-    if (!result.isPerfect) print(`${lines.join('\n')}\n${runWords(result)}`)
+    if (!result.isPerfect) print(`${lines.join('\n')}\n${runSummary(result)}`)
     print(runLine(result))
   }
   return results
 }
 
-/** One run for people to look at: the first interrupt ends the stream, the next one everything. */
+/** Runs `--serve`. The first Ctrl-C ends the stream (`stop`), the second aborts (`signal`). */
 async function serve(
   settings: Settings,
   all: readonly string[],
-  enough: AbortSignal,
+  stop: AbortSignal,
   signal: AbortSignal,
 ): Promise<RunResult[]> {
-  const length = Math.min(settings.rate * mostServedSeconds, maxServedRecords)
+  const length = Math.min(settings.rate * maxServedSeconds, maxServedRecords)
   const records = Array.from({ length }, (_, index) => all[index % all.length] ?? '')
   const until = async ({ pages, members }: ServedStage) => {
-    print(`\n  Member a shows itself at ${pages.a}, member b at ${pages.b}`)
+    print(`\n  Status pages: ${pages.a} (member a), ${pages.b} (member b)`)
     print(`  To see a takeover: kill -9 ${members.a.child?.pid} (a) or ${members.b.child?.pid} (b)`)
-    print('  Ctrl-C ends the stream, and the judge speaks\n')
-    if (!enough.aborted) await once(enough, 'abort')
+    print('  Press Ctrl-C to end the stream and check the output\n')
+    if (!stop.aborted) await once(stop, 'abort')
   }
   const plan = { ...settings, records, expected: undefined, pace: unhurried, serving: { until } }
   return [await run(plan, print, signal)]
@@ -86,34 +86,35 @@ function readArguments(): { settings: Settings; records: string[] } | undefined 
 }
 
 async function main(): Promise<number> {
-  const given = readArguments()
-  if (given === undefined) {
+  const parsed = readArguments()
+  if (parsed === undefined) {
     print(usage)
     return 0
   }
-  const { settings, records } = given
+  const { settings, records } = parsed
   const interrupt = new AbortController()
-  const enough = new AbortController()
+  const stop = new AbortController()
   for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
     process.on(name, () => {
-      if (enough.signal.aborted || !settings.serve) interrupt.abort(new Error(`ended by ${name}`))
-      enough.abort()
+      if (stop.signal.aborted || !settings.serve)
+        interrupt.abort(new Error(`interrupted by ${name}`))
+      stop.abort()
     })
   }
   try {
     const { signal } = interrupt
     const results = settings.serve
-      ? await serve(settings, records, enough.signal, signal)
+      ? await serve(settings, records, stop.signal, signal)
       : await runAll(settings, records, signal)
     const isMany = settings.runs > 1
-    for (const result of isMany ? [] : results) print(runWords(result))
-    const perfect = results.filter(({ isPerfect }) => isPerfect).length
-    if (isMany && !settings.json) print(`${perfect} of ${results.length} runs were perfect`)
+    for (const result of isMany ? [] : results) print(runSummary(result))
+    const passed = results.filter(({ isPerfect }) => isPerfect).length
+    if (isMany && !settings.json) print(`${passed} of ${results.length} runs passed`)
     if (settings.json) print(isMany ? runsJson(results) : results.map(runJson).join('\n'))
-    return perfect === results.length ? 0 : 1
+    return passed === results.length ? 0 : 1
   } catch (error) {
     if (!interrupt.signal.aborted) throw error
-    process.stderr.write('interrupted; every process of the run is ended\n')
+    process.stderr.write('interrupted; all demo processes have been stopped\n')
     return 130
   }
 }

@@ -1,9 +1,12 @@
 /**
- * One member of the demo's pair: a process of its own, started and killed by main.
+ * One member of the demo's pair, in its own process.
  *
- * This is what a user writes: open a member, give it the application, the source and the sink. The
- * rest is remote control: it parks until it is told to open, so that both members can be started at
- * the same moment and a killed one within a few milliseconds, and it reports the pair's events.
+ * `openWith` is the part that a real service would have: it opens a member and connects the
+ * application to its input (`intake.ts`) and output (`sink-link.ts`).
+ *
+ * The rest lets the demo's main process control and observe the member. The process loads its
+ * modules and then waits for the `open` command, so that both members can start at the same moment
+ * and a killed member can be replaced within milliseconds.
  */
 
 import { type Member, openMember } from 'hotpair'
@@ -12,26 +15,26 @@ import { openIntake } from './intake.js'
 import type { MemberSettings, Order, Report } from './messages.js'
 import { withPoison } from './poison.js'
 import { SinkLink } from './sink-link.js'
-import { first, second, type Version } from './versions.js'
+import { type Version, version1, version2 } from './versions.js'
 
-/** Refusals that a change of roles brings with it; the source sends the record again. */
-const passing = ['ERR_HOTPAIR_DEMOTED', 'ERR_HOTPAIR_CLOSED', 'ERR_HOTPAIR_QUEUE_FULL']
+/** Errors that are normal during a role change. The source resends the record. */
+const transientCodes = ['ERR_HOTPAIR_DEMOTED', 'ERR_HOTPAIR_CLOSED', 'ERR_HOTPAIR_QUEUE_FULL']
 
 /**
- * An event loop that may stand for so long may also acknowledge so late. Else a busy machine drives
- * out the standby, and the next death takes the only state there is.
+ * An event loop that may block for `hangAfterMs` may also acknowledge that late. With a shorter
+ * `ackTimeoutMs`, a busy machine would drop the standby, and the next kill would lose the state.
  */
-const patienceOf = (hangAfterMs: number) => ({ hangAfterMs, ackTimeoutMs: hangAfterMs })
+const hangTimeouts = (hangAfterMs: number) => ({ hangAfterMs, ackTimeoutMs: hangAfterMs })
 
 let close: () => Promise<void> = async () => {}
-let handOver: () => Promise<void> = async () => {}
+let switchOver: () => Promise<void> = async () => {}
 let isReady: () => boolean = () => false
 
 async function open(settings: MemberSettings): Promise<void> {
-  return settings.appVersion === '2' ? openWith(settings, second) : openWith(settings, first)
+  return settings.appVersion === '2' ? openWith(settings, version2) : openWith(settings, version1)
 }
 
-async function openWith<State>(settings: MemberSettings, program: Version<State>): Promise<void> {
+async function openWith<State>(settings: MemberSettings, version: Version<State>): Promise<void> {
   const sink = new SinkLink(settings.sink)
   const member = await openMember<State>({
     pair: 'demo',
@@ -41,33 +44,34 @@ async function openWith<State>(settings: MemberSettings, program: Version<State>
     arbiter: settings.arbiter ?? 'none',
     ...(settings.heartbeatMs !== undefined && { heartbeatMs: settings.heartbeatMs }),
     ...(settings.windowMs !== undefined && { windowMs: settings.windowMs }),
-    ...(settings.hangAfterMs !== undefined && patienceOf(settings.hangAfterMs)),
+    ...(settings.hangAfterMs !== undefined && hangTimeouts(settings.hangAfterMs)),
     ...(settings.unitFolder !== undefined && {
       unit: 'process',
       unitSocket: `${settings.unitFolder}/${settings.member}.sock`,
     }),
+    // If the primary hangs inside a frame, the standby skips that frame instead of hanging too.
     onSuspect: 'skip',
     appVersion: settings.appVersion ?? '1',
     app: {
-      ...program,
-      process: withPoison(program.process),
+      ...version,
+      process: withPoison(version.process),
       deliver: (output, { signal }) => sink.deliver(output, signal),
       prepare: async () => void (await sink.open()),
     },
   })
-  forward(member)
+  forwardEvents(member)
   const operator = settings.operator && (await serveOperator(member, settings.operator))
   const receive = member.receive.bind(member)
   const intake = await openIntake(settings.intake, receive, (error) => {
-    if (!passing.includes(codeOf(error))) trouble(error)
+    if (!transientCodes.includes(codeOf(error))) reportError(error)
   })
   isReady = () => member.status().readiness.isReady
-  handOver = async () => {
+  switchOver = async () => {
     try {
       const { epoch, tookMs } = await member.switchover()
       report({ type: 'switchover', at: Date.now(), epoch, tookMs })
     } catch (error) {
-      report({ type: 'switchover-refused', at: Date.now(), ...wordsOf(error) })
+      report({ type: 'switchover-refused', at: Date.now(), ...describeError(error) })
     }
   }
   close = async () => {
@@ -78,8 +82,8 @@ async function openWith<State>(settings: MemberSettings, program: Version<State>
   }
 }
 
-// Tells main what the pair tells its user.
-function forward<State>(member: Member<State>): void {
+/** Forwards the member's events to the main process. */
+function forwardEvents<State>(member: Member<State>): void {
   member.on('role', ({ at, role, epoch, cause, verdict }) =>
     report({ type: 'role', at, role, epoch, cause, verdict }),
   )
@@ -97,30 +101,30 @@ function forward<State>(member: Member<State>): void {
   member.on('orphaned', ({ at, frameCount, path }) =>
     report({ type: 'orphaned', at, frameCount, path }),
   )
-  const tellUnit = () => report({ type: 'unit', at: Date.now(), ...member.status().unit })
-  member.on('unit', tellUnit)
+  const reportUnit = () => report({ type: 'unit', at: Date.now(), ...member.status().unit })
+  member.on('unit', reportUnit)
   member.on('link', ({ at, up, address, reason = '' }) =>
     report({ type: 'link', at, up, address, reason }),
   )
   member.on('refused', ({ at, code, message }) => report({ type: 'trouble', at, code, message }))
-  member.on('fault', ({ error }) => trouble(error))
-  // A role that was found while the member opened came before anybody could listen.
+  member.on('fault', ({ error }) => reportError(error))
+  // The member may have got its role before the listeners above were attached.
   const { role, mode, epoch } = member
   const at = Date.now()
   report({ type: 'role', at, role, epoch, cause: 'opened', verdict: undefined })
   if (mode !== undefined) report({ type: 'mode', at, mode, epoch })
-  tellUnit()
+  reportUnit()
 }
 
 function report(message: Report): void {
   process.send?.(message)
 }
 
-function trouble(error: unknown): void {
-  report({ type: 'trouble', at: Date.now(), ...wordsOf(error) })
+function reportError(error: unknown): void {
+  report({ type: 'trouble', at: Date.now(), ...describeError(error) })
 }
 
-function wordsOf(error: unknown): { code: string; message: string } {
+function describeError(error: unknown): { code: string; message: string } {
   return { code: codeOf(error), message: error instanceof Error ? error.message : String(error) }
 }
 
@@ -128,36 +132,36 @@ function codeOf(error: unknown): string {
   return error instanceof Error && 'code' in error ? String(error.code) : ''
 }
 
-async function obey(order: Order): Promise<void> {
-  switch (order.type) {
+async function handle(command: Order): Promise<void> {
+  switch (command.type) {
     case 'open':
-      return open(order.settings)
+      return open(command.settings)
     case 'block':
-      return standStill(order.milliseconds)
+      return blockEventLoop(command.milliseconds)
     case 'switchover':
-      return handOver()
+      return switchOver()
     case 'muster':
-      return report({ type: 'ready', call: order.call, isReady: isReady() })
+      return report({ type: 'ready', call: command.call, isReady: isReady() })
     case 'close':
       await close()
       process.disconnect()
   }
 }
 
-// Unannounced: what the pair must notice by itself.
-function standStill(milliseconds: number): void {
+/** Blocks the event loop without warning. The pair must detect this by itself. */
+function blockEventLoop(milliseconds: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, milliseconds)
 }
 
-process.on('message', (order: Order) => {
-  obey(order).catch((error: unknown) => {
-    trouble(error)
+process.on('message', (command: Order) => {
+  handle(command).catch((error: unknown) => {
+    reportError(error)
     process.exitCode = 1
     process.disconnect()
   })
 })
-// Ctrl-C in a terminal reaches every process of it: main says what becomes of the members.
+// Ctrl-C signals the whole process group. Let the main process shut the members down.
 process.on('SIGINT', () => {})
-// Main is gone, however it ended: nobody is left to work for.
+// Do not outlive the main process.
 process.on('disconnect', () => process.exit())
 report({ type: 'parked' })

@@ -1,10 +1,10 @@
 /**
- * The two member processes as main sees them: forks, opens, kills and ends them, and follows what
- * they report.
+ * Controls the two member processes from the demo's main process: forks, opens, kills and closes
+ * them, and tracks the state that they report.
  *
- * A process is first parked (loaded, nothing opened) and then opened: so both members start at the
- * same moment, and a killed one is back within milliseconds where the fault asks for it. Every
- * child is ended by its own id, also when main itself is interrupted.
+ * A new process is first "parked": its modules are loaded, but its member is not open. Opening it
+ * then takes milliseconds, so both members can start at the same moment and a killed one can be
+ * replaced at once. Children are killed by PID, also if the main process is interrupted.
  */
 
 import { type ChildProcess, fork } from 'node:child_process'
@@ -13,123 +13,123 @@ import type { MemberId, Mode, Role } from 'hotpair'
 import { Hangs } from './hangs.js'
 import type { AppVersion, MemberSettings, Order, Report } from './messages.js'
 
-/** What is known of one member. `role` is `gone` while no process is open. */
-export interface Side {
+/** The last reported state of one member. `role` is `gone` while it has no open process. */
+export interface MemberProcess {
   readonly member: MemberId
   readonly settings: MemberSettings
   child: ChildProcess | undefined
-  /** A process that is loaded and waits to be opened. */
+  /** A parked process, ready to be opened. */
   spare: ChildProcess | undefined
   role: Role | 'gone'
   mode: Mode | undefined
   epoch: number
-  /** The process of its unit, while that sends its beats. */
+  /** The PID of its unit, while a separate unit process sends its heartbeats. */
   unitPid: number | undefined
-  /** What its next process runs. */
+  /** The application version for its next process. */
   appVersion: AppVersion
-  /** What main has told the open process to end by. */
+  /** How the demo is ending the open process. Any other exit is unexpected. */
   ending: 'kill' | 'close' | undefined
-  /** What it said when it was asked last whether the standby could take over. */
-  answer: { readonly call: number; readonly isReady: boolean } | undefined
+  /** Its reply to the latest readiness query. */
+  readiness: { readonly call: number; readonly isReady: boolean } | undefined
 }
 
-/** Everything that happens to the members, for the timeline and for those who wait. */
-export type Happening =
+/** A report from a member, or the exit of its process. */
+export type MemberEvent =
   | Report
   | {
       readonly type: 'exit'
       readonly at: number
       /** Exit code or signal. */
       readonly how: string
-      /** It was killed, or closed and ended with code 0. */
+      /** The demo killed it, or closed it and it exited with code 0. */
       readonly isExpected: boolean
     }
 
-/** How long a member may take to start, to change and to end, before the run is given up. */
-const defaultPatienceMs = 20_000
-/** An answer that took longer says nothing of this moment: it is the default window. */
-const freshMs = 500
-/** Until both are asked again: a member that stood still has noticed it by then. */
-const againMs = 50
+/** How long to wait for a member to start, change role or exit before the run fails. */
+const defaultTimeoutMs = 20_000
+/** A readiness reply that took longer than this, the default detection window, is out of date. */
+const maxReplyMs = 500
+/** The pause between readiness queries. A member that stalled will have noticed by then. */
+const queryIntervalMs = 50
 
-const living = new Set<ChildProcess>()
-// The last line of defence: runs whenever main ends in a way that can be noticed.
+const children = new Set<ChildProcess>()
+// Leave no member running, however the main process exits (short of SIGKILL).
 process.on('exit', () => {
-  for (const child of living) child.kill('SIGKILL')
+  for (const child of children) child.kill('SIGKILL')
 })
 
 export interface MembersOptions {
   readonly settings: { readonly a: MemberSettings; readonly b: MemberSettings }
-  readonly onHappening: (member: MemberId, happening: Happening) => void
+  readonly onEvent: (member: MemberId, event: MemberEvent) => void
   /** The module that each member's process runs. Default: `member.js`. */
   readonly program?: URL | undefined
-  /** What goes before the command of a member's process, for instance to move it elsewhere. */
+  /** A command prefix for each member's process, for example to enter a network namespace. */
   readonly launch?: { readonly a: readonly string[]; readonly b: readonly string[] } | undefined
-  /** Of each member's process, beside the own environment. */
+  /** Additional environment variables for the member processes. */
   readonly env?: NodeJS.ProcessEnv | undefined
-  /** Milliseconds until a wait is given up. Default 20,000. */
-  readonly patienceMs?: number | undefined
+  /** The timeout of each wait. Default: 20,000. */
+  readonly timeoutMs?: number | undefined
 }
 
 export class Members {
-  readonly a: Side
-  readonly b: Side
+  readonly a: MemberProcess
+  readonly b: MemberProcess
   readonly hangs = new Hangs(() => this.#check())
   readonly #listeners = new Set<() => void>()
-  readonly #onHappening: (member: MemberId, happening: Happening) => void
+  readonly #onEvent: (member: MemberId, event: MemberEvent) => void
   readonly #program: URL
   readonly #launch: MembersOptions['launch']
   readonly #env: NodeJS.ProcessEnv
-  readonly #patienceMs: number
+  readonly #timeoutMs: number
   #calls = 0
 
   constructor(options: MembersOptions) {
-    this.a = blankSide('a', options.settings.a)
-    this.b = blankSide('b', options.settings.b)
-    this.#onHappening = options.onHappening
+    this.a = initialState('a', options.settings.a)
+    this.b = initialState('b', options.settings.b)
+    this.#onEvent = options.onEvent
     this.#program = options.program ?? new URL('member.js', import.meta.url)
     this.#launch = options.launch
     this.#env = { ...process.env, ...options.env }
-    this.#patienceMs = options.patienceMs ?? defaultPatienceMs
+    this.#timeoutMs = options.timeoutMs ?? defaultTimeoutMs
   }
 
-  /** The member that rules, when exactly one says so. */
-  get primary(): Side | undefined {
-    const ruling = [this.a, this.b].filter(({ role }) => role === 'primary')
-    return ruling.length === 1 ? ruling[0] : undefined
+  /** The primary, if exactly one member reports that role. */
+  get primary(): MemberProcess | undefined {
+    const primaries = [this.a, this.b].filter(({ role }) => role === 'primary')
+    return primaries.length === 1 ? primaries[0] : undefined
   }
 
-  /** Whether the standby may take over. */
+  /** Whether the standby is in sync, according to the latest reports. */
   get isPaired(): boolean {
     const primary = this.primary
     if (primary?.mode !== 'paired') return false
     return this.other(primary).role === 'standby'
   }
 
-  other(side: Side): Side {
+  other(side: MemberProcess): MemberProcess {
     return side === this.a ? this.b : this.a
   }
 
-  /** What both members are, in words. */
+  /** The roles of both members, for error messages. */
   describe(): string {
-    const words = ({ member, role, mode }: Side) => `${member} is ${mode ?? ''} ${role}`
-    return `${words(this.a)}, ${words(this.b)}`.replaceAll('  ', ' ')
+    const roleOf = ({ member, role, mode }: MemberProcess) => `${member} is ${mode ?? ''} ${role}`
+    return `${roleOf(this.a)}, ${roleOf(this.b)}`.replaceAll('  ', ' ')
   }
 
-  /** Waits until `isSo` holds; rejects with what is missing when patience ends or on abort. */
-  until(isSo: () => boolean, what: string, signal: AbortSignal): Promise<void> {
+  /** Waits until `condition` holds. Rejects on abort, or on timeout with `expected` as the text. */
+  until(condition: () => boolean, expected: string, signal: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {
       const settle = (error?: unknown) => {
-        clearTimeout(guard)
+        clearTimeout(timer)
         this.#listeners.delete(check)
         signal.removeEventListener('abort', abort)
         if (error === undefined) resolve()
         else reject(error)
       }
-      const check = () => isSo() && settle()
+      const check = () => condition() && settle()
       const abort = () => settle(signal.reason)
-      const missing = () => `after ${this.#patienceMs / 1000} s: not ${what}; ${this.describe()}`
-      const guard = setTimeout(() => settle(new Error(missing())), this.#patienceMs)
+      const expire = () => settle(new Error(this.#timeoutMessage(expected)))
+      const timer = setTimeout(expire, this.#timeoutMs)
       signal.addEventListener('abort', abort)
       this.#listeners.add(check)
       if (signal.aborted) abort()
@@ -138,112 +138,112 @@ export class Members {
   }
 
   /**
-   * Until both members say, at this moment and twice in a row, that the standby could take over. On
-   * a full machine what they told last may be long past, and whoever kills a primary that is alone
-   * ends the only state there is. So every fault waits for this, and strikes when it resolves.
+   * Waits until both members confirm, twice in a row, that the standby can take over now. Every
+   * fault waits for this: under load the latest reports may be out of date, and killing a primary
+   * without a standby would lose the only copy of the state.
    */
-  async untilWhole(signal: AbortSignal): Promise<void> {
-    const beganAt = performance.now()
-    let inARow = 0
-    while (performance.now() - beganAt < this.#patienceMs) {
-      await this.until(() => this.isPaired, 'paired', signal)
-      const askedAt = performance.now()
-      const isWhole = await this.#muster(signal)
-      inARow = isWhole && performance.now() - askedAt < freshMs ? inARow + 1 : 0
-      if (inARow === 2) return
-      await sleep(againMs, undefined, { signal })
+  async untilInSync(signal: AbortSignal): Promise<void> {
+    const startedAt = performance.now()
+    let confirmations = 0
+    while (performance.now() - startedAt < this.#timeoutMs) {
+      await this.until(() => this.isPaired, 'the pair is in sync', signal)
+      const sentAt = performance.now()
+      const isReady = await this.#queryReadiness(signal)
+      confirmations = isReady && performance.now() - sentAt < maxReplyMs ? confirmations + 1 : 0
+      if (confirmations === 2) return
+      await sleep(queryIntervalMs, undefined, { signal })
     }
-    throw new Error(`after ${this.#patienceMs / 1000} s: not whole; ${this.describe()}`)
+    throw new Error(this.#timeoutMessage('the standby is ready to take over'))
   }
 
-  /** Loads a process for this side that waits to be opened, if there is none. */
-  async park(side: Side, signal: AbortSignal): Promise<void> {
+  /** Starts a parked process for this member, unless it has one. */
+  async park(side: MemberProcess, signal: AbortSignal): Promise<void> {
     if (side.spare !== undefined) return
     const command = [...(this.#launch?.[side.member] ?? []), process.execPath]
     const [execPath = '', ...execArgv] = command
     const stdio = ['ignore', 'inherit', 'inherit', 'ipc', 'pipe'] as const
     const child = fork(this.#program, { execPath, execArgv, env: this.#env, stdio: [...stdio] })
-    living.add(child)
+    children.add(child)
     let isParked = false
     child.on('message', (report: Report) => {
       if (report.type === 'parked') isParked = true
-      else if (child === side.child) this.#follow(side, report)
+      else if (child === side.child) this.#onReport(side, report)
       this.#check()
     })
     this.hangs.listen(side.member, child)
     child.on('error', () => {})
     child.on('exit', (code, exitSignal) => {
-      living.delete(child)
+      children.delete(child)
       if (child === side.spare) side.spare = undefined
-      if (child === side.child) this.#leave(side, code, exitSignal)
+      if (child === side.child) this.#onExit(side, code, exitSignal)
       this.#check()
     })
     side.spare = child
-    const what = `process of member ${side.member} loaded`
-    await this.until(() => isParked || side.spare !== child, what, signal)
-    if (!isParked) throw new Error(`the process of member ${side.member} ended while it loaded`)
+    const expected = `the process of member ${side.member} has started`
+    await this.until(() => isParked || side.spare !== child, expected, signal)
+    if (!isParked) throw new Error(`the process of member ${side.member} exited during startup`)
   }
 
-  /** Opens the parked process of this side. */
-  open(side: Side): void {
+  /** Opens the member in its parked process. */
+  open(side: MemberProcess): void {
     side.child = side.spare
     side.spare = undefined
     side.role = 'starting'
     side.mode = undefined
     side.ending = undefined
     const { settings, appVersion } = side
-    this.tell(side, { type: 'open', settings: { ...settings, appVersion } })
+    this.send(side, { type: 'open', settings: { ...settings, appVersion } })
   }
 
-  /** SIGKILL, and waits until the system has taken the process away. */
-  async kill(side: Side, signal: AbortSignal): Promise<void> {
+  /** Sends SIGKILL and waits for the process to exit. */
+  async kill(side: MemberProcess, signal: AbortSignal): Promise<void> {
     side.ending = 'kill'
     side.child?.kill('SIGKILL')
-    await this.until(() => side.child === undefined, `member ${side.member} dead`, signal)
+    await this.until(() => side.child === undefined, `member ${side.member} has exited`, signal)
   }
 
-  /** SIGKILL of its unit, which no child of main is. */
-  killUnit(side: Side): void {
+  /** Sends SIGKILL to the member's unit, which is not a child of this process. */
+  killUnit(side: MemberProcess): void {
     if (side.unitPid === undefined) throw new Error(`member ${side.member} has no unit to kill`)
     process.kill(side.unitPid, 'SIGKILL')
     side.unitPid = undefined
   }
 
-  /** Closes this side's member and waits for its process to end by itself. */
-  async close(side: Side, signal: AbortSignal): Promise<void> {
+  /** Closes the member and waits for its process to exit. */
+  async close(side: MemberProcess, signal: AbortSignal): Promise<void> {
     if (side.child === undefined) return
     side.ending = 'close'
-    this.tell(side, { type: 'close' })
-    await this.until(() => side.child === undefined, `member ${side.member} closed`, signal)
+    this.send(side, { type: 'close' })
+    await this.until(() => side.child === undefined, `member ${side.member} has closed`, signal)
   }
 
-  /** A process that has just died takes no more orders; its exit is reported by itself. */
-  tell({ child }: Side, order: Order): void {
-    if (child?.connected) child.send(order, () => {})
+  /** Sends a command. Send errors are ignored, because the exit of a process is reported anyway. */
+  send({ child }: MemberProcess, command: Order): void {
+    if (child?.connected) child.send(command, () => {})
   }
 
-  /** Ends every process of this run at once. */
+  /** Terminates every process of this run immediately. */
   end(): void {
     for (const side of [this.a, this.b]) {
       side.ending = 'kill'
       side.child?.kill('SIGKILL')
       side.spare?.kill('SIGKILL')
-      if (side.unitPid !== undefined) endUnit(side.unitPid)
+      if (side.unitPid !== undefined) terminateUnit(side.unitPid)
     }
   }
 
-  // Both answer this very call, or are not paired any more.
-  async #muster(signal: AbortSignal): Promise<boolean> {
+  /** Asks both members whether the standby can take over. False if the pair loses sync first. */
+  async #queryReadiness(signal: AbortSignal): Promise<boolean> {
     const call = ++this.#calls
     const sides = [this.a, this.b]
-    for (const side of sides) this.tell(side, { type: 'muster', call })
-    const areHeard = () => sides.every(({ answer }) => answer?.call === call)
-    await this.until(() => areHeard() || !this.isPaired, 'an answer of both members', signal)
-    return this.isPaired && areHeard() && sides.every(({ answer }) => answer?.isReady)
+    for (const side of sides) this.send(side, { type: 'muster', call })
+    const haveReplied = () => sides.every(({ readiness }) => readiness?.call === call)
+    await this.until(() => haveReplied() || !this.isPaired, 'both members reply', signal)
+    return this.isPaired && haveReplied() && sides.every(({ readiness }) => readiness?.isReady)
   }
 
-  #follow(side: Side, report: Report): void {
-    if (report.type === 'ready') side.answer = report
+  #onReport(side: MemberProcess, report: Report): void {
+    if (report.type === 'ready') side.readiness = report
     if (report.type === 'role') {
       side.role = report.role
       side.epoch = report.epoch
@@ -254,16 +254,20 @@ export class Members {
       side.epoch = report.epoch
     }
     if (report.type === 'unit') side.unitPid = report.place === 'process' ? report.pid : undefined
-    this.#onHappening(side.member, report)
+    this.#onEvent(side.member, report)
   }
 
-  #leave(side: Side, code: number | null, signal: string | null): void {
+  #onExit(side: MemberProcess, code: number | null, signal: string | null): void {
     const how = signal ?? `exit code ${code}`
     const isExpected = side.ending === 'close' ? code === 0 : side.ending === 'kill'
     side.child = undefined
     side.role = 'gone'
     side.mode = undefined
-    this.#onHappening(side.member, { type: 'exit', at: Date.now(), how, isExpected })
+    this.#onEvent(side.member, { type: 'exit', at: Date.now(), how, isExpected })
+  }
+
+  #timeoutMessage(expected: string): string {
+    return `timed out after ${this.#timeoutMs / 1000} s (expected: ${expected}); ${this.describe()}`
   }
 
   #check(): void {
@@ -271,17 +275,25 @@ export class Members {
   }
 }
 
-// It may have ended by itself: then there is nothing to do.
-function endUnit(pid: number): void {
+/** Sends SIGTERM to a unit, which may already have exited. */
+function terminateUnit(pid: number): void {
   try {
     process.kill(pid, 'SIGTERM')
   } catch {}
 }
 
-function blankSide(member: MemberId, settings: MemberSettings): Side {
-  const unknown = {
-    ...{ child: undefined, spare: undefined, mode: undefined },
-    ...{ ending: undefined, unitPid: undefined, answer: undefined },
+function initialState(member: MemberId, settings: MemberSettings): MemberProcess {
+  return {
+    member,
+    settings,
+    child: undefined,
+    spare: undefined,
+    role: 'gone',
+    mode: undefined,
+    epoch: 0,
+    unitPid: undefined,
+    appVersion: '1',
+    ending: undefined,
+    readiness: undefined,
   }
-  return { member, settings, role: 'gone', epoch: 0, appVersion: '1', ...unknown }
 }

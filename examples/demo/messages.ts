@@ -1,55 +1,55 @@
 /**
- * What the demo's main process and a member's process tell each other over their IPC channel.
+ * The IPC messages between the demo's main process and a member process.
  *
- * It is the demo's own remote control and no part of the pair: a member that is killed says nothing
- * here, and the other learns of it by its heartbeats alone.
+ * They only control and observe the demo. The pair does not use them: a member learns of its peer's
+ * failure through hotpair's own failure detection.
  */
 
 import type { MemberId, MemberOptions, Mode, Role } from 'hotpair'
 import type { OperatorOptions } from 'hotpair/operator'
-import type { Place } from './ports.js'
+import type { Address } from './ports.js'
 
 /** See `versions.ts`. */
 export type AppVersion = '1' | '2'
 
-/** What a member is opened with. */
+/** The settings with which a member is opened. */
 export interface MemberSettings {
   readonly member: MemberId
-  /** `host:port` of each link of both; data uses the next port. */
+  /** The `host:port` of each link of each member. Replication uses the next port. */
   readonly members: { readonly a: readonly string[]; readonly b: readonly string[] }
-  /** Where this member takes records from the source. */
-  readonly intake: Place
-  readonly sink: Place
+  /** Where this member listens for the source. */
+  readonly intake: Address
+  readonly sink: Address
   readonly secret: string | undefined
-  /** Undefined: `'none'`. */
+  /** Default: `'none'`. */
   readonly arbiter?: MemberOptions<unknown>['arbiter'] | undefined
   readonly heartbeatMs: number | undefined
   readonly windowMs: number | undefined
   readonly hangAfterMs: number | undefined
-  /** Of the application. Default: the first. */
+  /** Default: `'1'`. */
   readonly appVersion?: AppVersion
-  /** The folder of the units' sockets, where units are processes of their own. */
+  /** The folder for the units' sockets, if units run as separate processes. */
   readonly unitFolder: string | undefined
-  /** How it shows itself to operators; undefined: it does not. */
+  /** Options for the operator's HTTP server. Default: no server. */
   readonly operator?: OperatorOptions | undefined
 }
 
-/** From main to member. */
+/** A command from the main process to a member. */
 export type Order =
   | { readonly type: 'open'; readonly settings: MemberSettings }
   | { readonly type: 'close' }
-  /** Let the event loop stand still for so long. */
+  /** Block the event loop. */
   | { readonly type: 'block'; readonly milliseconds: number }
-  /** Hand over to the other member. */
+  /** Hand the primary role to the peer. */
   | { readonly type: 'switchover' }
-  /** Say whether the standby could take over now. */
+  /** Readiness query: can the standby take over now? The reply repeats the ID in `call`. */
   | { readonly type: 'muster'; readonly call: number }
 
-/** From member to main. `at` is milliseconds since the epoch. */
+/** A report from a member to the main process. `at` is Unix time in milliseconds. */
 export type Report =
-  /** Everything is loaded, nothing is opened: waits for `open`. */
+  /** The process has loaded its modules and waits for `open`. */
   | { readonly type: 'parked' }
-  /** The answer to `muster`, as this member can tell. */
+  /** The reply to a readiness query. */
   | { readonly type: 'ready'; readonly call: number; readonly isReady: boolean }
   | {
       readonly type: 'role'
@@ -75,7 +75,7 @@ export type Report =
       readonly inDoubt: readonly { readonly channel: string; readonly number: number }[]
       readonly tookMs: number
     }
-  /** A switchover that this member was told to make has resolved, or was refused. */
+  /** A requested switchover has completed. */
   | {
       readonly type: 'switchover'
       readonly at: number
@@ -88,28 +88,28 @@ export type Report =
       readonly code: string
       readonly message: string
     }
-  /** A takeover has left out the record inside which the other hung. */
+  /** The new primary skipped the record on which its peer hung. */
   | {
       readonly type: 'skipped'
       readonly at: number
       readonly frameNo: number
       readonly seq: number
     }
-  /** It has met the other one, which had ruled too; `alone`: inputs that it has taken meanwhile. */
+  /** A split brain was resolved. `alone` counts the inputs that this member accepted during it. */
   | {
       readonly type: 'reunion'
       readonly at: number
       readonly outcome: string
       readonly alone: number
     }
-  /** Its state has given way to one that lacks so many of its frames. */
+  /** This member's state was replaced by one that lacks `frameCount` of its frames. */
   | {
       readonly type: 'orphaned'
       readonly at: number
       readonly frameCount: number
       readonly path: string | undefined
     }
-  /** Who sends the beats of this member: itself, or a unit with this process id. */
+  /** Which process sends this member's heartbeats: its own, or a separate unit. */
   | {
       readonly type: 'unit'
       readonly at: number
@@ -120,11 +120,11 @@ export type Report =
       readonly type: 'link'
       readonly at: number
       readonly up: boolean
-      /** Of the other member. */
+      /** The peer's address. */
       readonly address: string
       readonly reason: string
     }
-  /** An event `fault` or `refused`, or an error of the member's own program. */
+  /** A `fault` or `refused` event, or an error in the member's own program. */
   | {
       readonly type: 'trouble'
       readonly at: number

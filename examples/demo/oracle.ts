@@ -1,23 +1,23 @@
 /**
- * The oracle: the same application in one plain loop that nothing ever interrupts.
+ * The test oracle: runs the same application in a plain loop, without faults.
  *
- * What it sends is what the sink must have been handed, byte for byte and number for number.
- * It shares the application with the pair and nothing else: no library, no clock, no connection.
+ * The sink must receive exactly these outputs, with the same numbers and bytes. The oracle shares
+ * only the application with the pair. It uses no hotpair code, clock or network.
  */
 
 import { statistics } from '../statistics.js'
 
-/** The data of every output in order; the number of an output is its index plus 1. */
+/** The data of all outputs, in order. Output number n is at index n - 1. */
 export function expectedOutputs(records: readonly string[]): string[] {
   return [...outputsOf(records)]
 }
 
-/** The same, one output after the other, for a stream that is too long to be kept. */
+/** Like `expectedOutputs`, but lazy, for streams too long to keep in memory. */
 export function* outputsOf(records: Iterable<string>): Generator<string> {
   let outputs: string[] = []
   const state = statistics.init()
-  const forbidden = () => {
-    throw new Error('the example application uses neither chance nor timers')
+  const unsupported = () => {
+    throw new Error('the oracle does not support random numbers or timers')
   }
   const send = (data: Uint8Array) => void outputs.push(Buffer.from(data).toString('utf8'))
   let frameNo = 0
@@ -27,10 +27,10 @@ export function* outputsOf(records: Iterable<string>): Generator<string> {
     const id = { source: 'oracle', seq: frameNo, timer: undefined }
     const frame = { ...call, ...id, data: Buffer.from(record) }
     const unused = {
-      random: forbidden,
-      uuid: forbidden,
-      setTimer: forbidden,
-      clearTimer: forbidden,
+      random: unsupported,
+      uuid: unsupported,
+      setTimer: unsupported,
+      clearTimer: unsupported,
     }
     statistics.process(state, frame, { ...call, ...unused, send })
     yield* outputs

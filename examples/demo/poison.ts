@@ -1,12 +1,13 @@
 /**
- * The poison: a record on which `process` never ends, on whichever member processes it.
+ * The poison record: an input on which `process` hangs, on any member.
  *
- * It stands for the one input in a million that an application has never met and loops on. Without
- * a policy it would follow the state from member to member; the demo's pair leaves out a frame
- * inside which its primary is known to have hung (`onSuspect: 'skip'`).
+ * It simulates a rare input that sends an application into an infinite loop. Without a policy it
+ * would hang each member in turn. The demo uses `onSuspect: 'skip'`, so the new primary skips the
+ * frame in which its peer hung.
  *
- * Whoever hangs tells main by a pipe and waits for an answer, which comes only where nobody else
- * can go on: no real loop is so kind, but without its state the run would have nothing to judge.
+ * Unlike a real loop, this hang can be released. The member reports it over a pipe and blocks on
+ * the reply. The main process replies only if the standby cannot take over, because the run could
+ * not continue without the hung member's state.
  */
 
 import { readSync, writeSync } from 'node:fs'
@@ -14,12 +15,12 @@ import type { App } from 'hotpair'
 
 export const poison = '{"poison":"whoever processes this record hangs"}'
 
-/** The member's end of that pipe, as a file of its process. */
-export const leash = 4
+/** The file descriptor of that pipe in the member's process. */
+export const hangPipeFd = 4
 
 const bytes = Buffer.from(poison)
 
-/** `process`, but for the poison. */
+/** Wraps `process` so that it hangs on the poison record. */
 export function withPoison<State>(process: App<State>['process']): App<State>['process'] {
   return (state, frame, ctx) => {
     if (bytes.equals(frame.data)) hang()
@@ -27,9 +28,9 @@ export function withPoison<State>(process: App<State>['process']): App<State>['p
   }
 }
 
-// Never ends by itself. When main is gone, so is its end of the pipe.
+/** Blocks until released. End of file means that the main process has exited. */
 function hang(): void {
-  writeSync(leash, 'hangs')
-  const isOver = readSync(leash, Buffer.alloc(1)) === 0
-  if (isOver) process.exit(1)
+  writeSync(hangPipeFd, 'hangs')
+  const isEndOfFile = readSync(hangPipeFd, Buffer.alloc(1)) === 0
+  if (isEndOfFile) process.exit(1)
 }

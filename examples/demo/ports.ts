@@ -1,61 +1,65 @@
 /**
- * Where the parts of a run find each other: places, and free ports for them on loopback.
+ * Finds free loopback ports for the demo and the tests.
  *
- * A member that is started again must find its ports free. They are therefore drawn from below the
- * range that the system gives to outgoing connections (32,768 on Linux), where one of the demo's
- * own connections could otherwise have taken a port while its member was dead. And what was drawn
- * looks free until it is opened: it is claimed, so that nobody else who draws here gets it too.
+ * A restarted member needs its old ports. They are therefore chosen below the ephemeral range (from
+ * 32,768 on Linux), where an outgoing connection could take one while the member is down.
+ *
+ * A chosen port looks free until it is opened. To keep concurrent callers from choosing it too, it
+ * is reserved by binding the same port number on another loopback address.
  */
 
 import { createSocket, type Socket } from 'node:dgram'
 import { createServer } from 'node:net'
 
-/** Where somebody listens. */
-export interface Place {
+export interface Address {
   readonly host: string
   readonly port: number
 }
 
-export function onLoopback(port: number): Place {
+export function onLoopback(port: number): Address {
   return { host: '127.0.0.1', port }
 }
 
-const least = 15_000
-const most = 32_000
+const minPort = 15_000
+const maxPort = 32_000
 
-/** Where claims are held: another address of this machine, so that the ports stay free. */
-const claimHost = '127.0.0.77'
-/** Ports of some 25 pairs; the oldest claims end, for a process may draw for hours. */
-const mostClaims = 100
-const claims: Socket[] = []
+/** Reservations are bound to this address, so that the ports stay free on 127.0.0.1. */
+const reservationHost = '127.0.0.77'
+/** Enough for about 25 pairs. Older reservations are released, as a process may run for hours. */
+const maxReservations = 100
+const reservations: Socket[] = []
 
-/** The first of `count` neighbouring ports that are free for TCP and UDP. */
-export async function freePorts(count: number, taken: readonly number[]): Promise<number> {
+/** Returns the first of `count` consecutive ports that are free for TCP and UDP. */
+export async function freePorts(
+  count: number,
+  processedRecords: readonly number[],
+): Promise<number> {
   for (let attempt = 0; attempt < 200; attempt++) {
-    const first = least + Math.floor(Math.random() * (most - least))
+    const first = minPort + Math.floor(Math.random() * (maxPort - minPort))
     const ports = Array.from({ length: count }, (_, index) => first + index)
-    if (ports.some((port) => taken.some((other) => Math.abs(other - port) < count))) continue
-    // First of all: to look whether it is free takes a port for a moment, which may be another's.
-    if (!(await claim(ports))) continue
+    if (ports.some((port) => processedRecords.some((other) => Math.abs(other - port) < count)))
+      continue
+    // Reserve before probing: a probe binds the port briefly, which could disturb its owner.
+    if (!(await reserve(ports))) continue
     const free = await Promise.all(ports.flatMap((port) => [isFreeTcp(port), isFreeUdp(port)]))
     if (!free.includes(false)) return first
   }
-  throw new Error(`no ${count} neighbouring free ports were found from ${least} to ${most}`)
+  throw new Error(`cannot find ${count} consecutive free ports from ${minPort} to ${maxPort}`)
 }
 
-/** False: somebody has drawn one of them before. */
-async function claim(ports: readonly number[]): Promise<boolean> {
+/** Returns false if one of the ports is already reserved. */
+async function reserve(ports: readonly number[]): Promise<boolean> {
   for (const port of ports) {
     const socket = createSocket('udp4').unref()
     const isTaken = await new Promise<boolean>((resolve) => {
-      // Only Linux has all of 127.0.0.0/8; elsewhere nothing is claimed.
+      // Only Linux can bind all of 127.0.0.0/8. Elsewhere, ports are not reserved.
       socket.once('error', ({ code }: NodeJS.ErrnoException) => resolve(code === 'EADDRINUSE'))
-      socket.bind(port, claimHost, () => resolve(false))
+      socket.bind(port, reservationHost, () => resolve(false))
     })
-    claims.push(socket)
+    reservations.push(socket)
     if (isTaken) return false
   }
-  for (const old of claims.splice(0, claims.length - mostClaims)) old.close()
+  for (const old of reservations.splice(0, reservations.length - maxReservations)) old.close()
   return true
 }
 

@@ -1,20 +1,20 @@
 /**
- * Randomness of the demo, all from one printed seed, so that a run can be repeated.
+ * A seeded random number generator, so that a run can be repeated.
  *
- * The moments of the faults are drawn from it; what the machine does in between is not, so a
- * repeated run has the same plan and not the same microseconds.
+ * The seed fixes the order of the faults and the delays between them. It does not control the
+ * operating system's scheduling, so exact timings still vary.
  */
 
 export interface Random {
   /** 0 ≤ number < 1. */
   next(): number
-  /** A number from `least` to below `most`. */
-  between(least: number, most: number): number
-  /** The same elements in a drawn order. */
+  /** min ≤ number < max. */
+  between(min: number, max: number): number
+  /** A copy of the list in random order. */
   shuffled<T>(list: readonly T[]): T[]
 }
 
-/** Mulberry32: 32 bits of state, good enough to choose moments by. */
+/** Mulberry32. Its 32 bits of state are enough for scheduling faults. */
 export function createRandom(seed: number): Random {
   let state = seed >>> 0
   function next(): number {
@@ -23,7 +23,7 @@ export function createRandom(seed: number): Random {
     mixed ^= mixed + Math.imul(mixed ^ (mixed >>> 7), mixed | 61)
     return ((mixed ^ (mixed >>> 14)) >>> 0) / 2 ** 32
   }
-  const between = (least: number, most: number) => least + next() * (most - least)
+  const between = (min: number, max: number) => min + next() * (max - min)
   function shuffled<T>(list: readonly T[]): T[] {
     const keyed = list.map((value) => ({ value, key: next() }))
     return keyed.sort((one, other) => one.key - other.key).map(({ value }) => value)

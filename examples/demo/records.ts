@@ -1,8 +1,8 @@
 /**
- * The records that the source replays: a JSON array, or one JSON value a line (NDJSON).
+ * Loads the records that the source replays, from a JSON array or NDJSON (one JSON value a line).
  *
- * Each becomes one compact line of JSON text, because that is how it travels. Without a file the
- * records are the 200,000 flights of the npm package vega-datasets.
+ * Each record becomes one line of compact JSON, the form in which it is sent. The default records
+ * are the 200,000 flights in the npm package vega-datasets.
  */
 
 import { reasonOf } from '#lib/api/errors.js'
@@ -10,28 +10,28 @@ import { decodeText, encodingProblem } from '#lib/config/encoding.js'
 import { readBounded } from '#lib/config/files.js'
 import { printable } from '#lib/util/printable.js'
 
-/** What `receive` takes at most by default; a larger record would be refused there. */
+/** The default size limit of `receive`. */
 const maxBytes = 1024 * 1024
 /** The whole file becomes one string, and V8 has none longer than 512 MiB. */
 const maxFileBytes = 511 * maxBytes
 
-/** Where the default records lie. */
+/** The location of the default records. */
 export function flights(): URL {
   return new URL('../data/flights-200k.json', import.meta.resolve('vega-datasets'))
 }
 
-/** Every record of `file` as one line of JSON. Throws an Error that names file and record. */
+/** Returns each record of `file` as one line of JSON. Errors name the file and the record. */
 export function loadRecords(file: string | URL): string[] {
   const { text, isValid } = decodeText(readBounded(file, maxFileBytes))
   if (!isValid) throw new Error(`${file} ${encodingProblem}`)
   const records = parseRecords(text, String(file))
-  if (records.length === 0) throw new Error(`${file} holds no records`)
+  if (records.length === 0) throw new Error(`${file} contains no records`)
   const tooLarge = records.findIndex((record) => Buffer.byteLength(record) > maxBytes)
   if (tooLarge >= 0) throw new Error(`record ${tooLarge + 1} of ${file} is larger than 1 MiB`)
   return records
 }
 
-/** The records in `text`; `name` is for the message when they cannot be read. */
+/** Splits `text` into records. `name` identifies the input in error messages. */
 export function parseRecords(text: string, name: string): string[] {
   const lines = text.trimEnd().split(/\r\n?|\n/)
   const first = lines.findIndex((line) => line.trim() !== '')
@@ -63,7 +63,7 @@ function compact(text: string, name: string): string {
   try {
     JSON.parse(json.trim())
   } catch (cause) {
-    throw new Error(`${name} is no JSON: ${printable(reasonOf(cause))}`, { cause })
+    throw new Error(`${name} is not valid JSON: ${printable(reasonOf(cause))}`, { cause })
   }
   return /\s/.test(json) ? json.replace(stringOrSpace, '$1') : json
 }

@@ -1,17 +1,17 @@
 /**
- * How results are said: the verdict for a person, and the JSON lines for programs.
+ * Formats the results, as text for people and as JSON for programs.
  *
- * The fields of the JSON lines are the demo's interface; everything else may change.
+ * The JSON keys are a stable interface. The text may change.
  */
 
 import type { RunResult } from './judge.js'
 
-/** The one line of one run. */
+/** The `--json` line for a single run. */
 export function runJson(result: RunResult): string {
   const { frames, outputs, lost, duplicated, reordered, identical, seed } = result
   const { takeovers, standbyFaults, switchovers, unitFaults, skipped } = result
   const inDoubt = sum(takeovers.map((takeover) => takeover.inDoubt))
-  const figures = {
+  const totals = {
     frames,
     outputs,
     lost,
@@ -22,47 +22,55 @@ export function runJson(result: RunResult): string {
     skipped,
     seed,
   }
-  return JSON.stringify({ ...figures, takeovers, standbyFaults, switchovers, unitFaults })
+  return JSON.stringify({ ...totals, takeovers, standbyFaults, switchovers, unitFaults })
 }
 
-/** The verdict of one run in words. */
-export function runWords(result: RunResult): string {
+/** The final report of a single run. */
+export function runSummary(result: RunResult): string {
   const { frames, outputs, lost, duplicated, reordered, identical, counts, takeovers } = result
   const { switchovers, skipped, standbyFaults } = result
   const inDoubt = sum(takeovers.map((takeover) => takeover.inDoubt))
-  const oracle = identical ? 'identical to' : 'NOT identical to'
+  const comparison = identical ? 'is byte for byte the same as' : 'DIFFERS from'
+  const gaps = gapsByCause([result]).map(([cause, list]) => `    ${cause}: ${formatGaps(list)}`)
   const lines = [
-    result.isPerfect ? 'Verdict: perfect.' : 'Verdict: NOT PERFECT.',
-    `  ${frames} frames accepted, ${outputs} outputs handed on: ` +
-      `${lost} lost, ${duplicated} duplicated, ${reordered} reordered;`,
-    `  number for number and byte for byte ${oracle} what one uninterrupted process sends.`,
-    `  ${takeovers.length} takeovers with ${inDoubt} outputs in doubt; ` +
-      `the receiver's helper dropped ${counts.known} known ones;`,
-    `  ${switchovers.length} switchovers, ${standbyFaults.length} faults of a standby, ` +
-      `${skipped} records left out as suspect.`,
-    ...silences([result]).map(
-      ([cause, list]) => `  Silence at the sink, ${cause}: ${spread(list)}`,
-    ),
+    `Result: ${result.isPerfect ? 'PASS' : 'FAIL'}`,
+    `  The output ${comparison} that of a single process without faults.`,
+    `  Records:  ${frames} processed, ${skipped} skipped because the primary hung on them`,
+    `  Outputs:  ${outputs} delivered, ` +
+      `${lost} lost, ${duplicated} duplicated, ${reordered} reordered`,
+    `  Faults:   ${plural(takeovers.length, 'takeover')}, ` +
+      `${plural(switchovers.length, 'switchover')}, ` +
+      `${plural(standbyFaults.length, 'standby fault')}`,
+    `  Repeats:  ${plural(inDoubt, 'output')} in doubt (possibly sent) at a takeover, ` +
+      `${plural(counts.known, 'repeat')} dropped by the sink`,
+    ...(gaps.length > 0 ? ['  Longest gap between outputs during each fault:', ...gaps] : []),
     ...result.problems.map((problem) => `  Problem: ${problem}.`),
   ]
   return lines.join('\n')
 }
 
-/** One run among many, in one line. */
+/** A one-line summary, for `--runs`. */
 export function runLine(result: RunResult): string {
-  const verdict = result.isPerfect ? 'perfect' : 'NOT PERFECT'
-  const list = silences([result]).map(([cause, values]) => `${cause} ${Math.max(...values)} ms`)
-  const figures = `${result.outputs} outputs; longest silence: ${list.join(', ')}`
-  return `seed ${result.seed}: ${verdict}; ${figures}`
+  const outcome = result.isPerfect ? 'PASS' : 'FAIL'
+  const list = gapsByCause([result]).map(([cause, values]) => `${cause} ${Math.max(...values)} ms`)
+  const totals = `${result.outputs} outputs; longest output gap: ${list.join(', ') || 'no faults'}`
+  return `seed ${result.seed}: ${outcome}; ${totals}`
 }
 
-/** The one line of many runs. Percentiles are by the nearest rank; p99 means little below 200. */
+/**
+ * The `--json` line for several runs. Percentiles are nearest-rank; p99 needs about 200 samples.
+ */
 export function runsJson(results: readonly RunResult[]): string {
   const perfect = results.filter(({ isPerfect }) => isPerfect)
   const takeovers = results.flatMap((result) => result.takeovers)
-  const silenceMs = silences(results).map(([cause, list]) => [
+  const silenceMs = gapsByCause(results).map(([cause, list]) => [
     cause,
-    { n: list.length, p50: rank(list, 0.5), p99: rank(list, 0.99), max: Math.max(...list) },
+    {
+      n: list.length,
+      p50: percentile(list, 0.5),
+      p99: percentile(list, 0.99),
+      max: Math.max(...list),
+    },
   ])
   return JSON.stringify({
     runs: results.length,
@@ -82,8 +90,8 @@ export function runsJson(results: readonly RunResult[]): string {
   })
 }
 
-// Every silence by its cause, shortest first.
-function silences(results: readonly RunResult[]): [string, number[]][] {
+/** The output gaps by fault name, in ascending order. */
+function gapsByCause(results: readonly RunResult[]): [string, number[]][] {
   const byCause = new Map<string, number[]>()
   const add = (cause: string, silenceMs: number) =>
     byCause.set(
@@ -98,12 +106,16 @@ function silences(results: readonly RunResult[]): [string, number[]][] {
   return [...byCause]
 }
 
-function spread(list: readonly number[]): string {
+function plural(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? '' : 's'}`
+}
+
+function formatGaps(list: readonly number[]): string {
   return list.map((value) => `${value} ms`).join(', ')
 }
 
-function rank(sorted: readonly number[], share: number): number | undefined {
-  return sorted[Math.max(0, Math.ceil(share * sorted.length) - 1)]
+function percentile(sorted: readonly number[], fraction: number): number | undefined {
+  return sorted[Math.max(0, Math.ceil(fraction * sorted.length) - 1)]
 }
 
 function sum(list: readonly number[]): number {

@@ -1,55 +1,56 @@
 /**
- * A demo that people look at: each member opens its operator's side, and the stream goes on until
- * they have seen enough. Whoever they kill comes back after a while.
+ * Support for `--serve`: each member serves its status page, the stream runs until the user stops
+ * it, and a member that the user kills is restarted.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { MemberId } from 'hotpair'
 import type { OperatorOptions } from 'hotpair/operator'
 import type { Pace } from './faults.js'
-import type { Members, Side } from './members.js'
+import type { MemberProcess, Members } from './members.js'
 import { outputsOf } from './oracle.js'
 
 export interface Serving {
-  /** What operators must show. */
+  /** The token that the operator's HTTP server requires. */
   readonly token?: string
-  /** Called when both members are opened; when it resolves the stream ends, and is judged. */
+  /** Called once both members are opening. When it resolves, the stream ends and is evaluated. */
   readonly until: (stage: ServedStage) => Promise<void>
 }
 
 export interface ServedStage {
-  /** Where the page of each member is. */
+  /** The URL of each member's status page. */
   readonly pages: Readonly<Record<MemberId, string>>
   readonly members: Members
 }
 
-/** The faults that are asked for, with time to look at each. */
+/** Leaves time to watch each fault on the status page. */
 export const unhurried: Pace = { beforeFault: [8_000, 15_000], beforeReturn: [3_000, 5_000] }
 
-/** Until a member that somebody has killed is started again: long enough to be seen. */
-const reviveMs = 3_000
+/** The delay before a killed member is restarted, long enough to see it on the page. */
+const restartDelayMs = 3_000
 
-export async function revive(members: Members, side: Side, signal: AbortSignal): Promise<void> {
-  await sleep(reviveMs, undefined, { signal })
+export async function restartAfterDelay(
+  members: Members,
+  side: MemberProcess,
+  signal: AbortSignal,
+): Promise<void> {
+  await sleep(restartDelayMs, undefined, { signal })
   await members.park(side, signal)
   members.open(side)
 }
 
-/** The member's own address and that of the other one; both listen on loopback. */
-export function operatorOptions({ token }: Serving, own: number, peer: number): OperatorOptions {
-  const shown = token === undefined ? {} : { token }
-  return { listen: `127.0.0.1:${own}`, peer: pageAt(peer), ...shown }
+/** Options for a member's status page, from its own port and its peer's, both on loopback. */
+export function operatorOptions({ token }: Serving, port: number, peer: number): OperatorOptions {
+  const auth = token === undefined ? {} : { token }
+  return { listen: `127.0.0.1:${port}`, peer: pageAt(peer), ...auth }
 }
 
 export function pageAt(port: number): string {
   return `http://127.0.0.1:${port}`
 }
 
-/**
- * What the oracle sends for so many records. It leaves room for the rest of the process now and
- * then: the sink works on while the last outputs arrive.
- */
-export async function expectedInTime(records: readonly string[]): Promise<string[]> {
+/** Like `expectedOutputs`, but yields to the event loop so that the sink keeps receiving. */
+export async function expectedOutputsAsync(records: readonly string[]): Promise<string[]> {
   const expected: string[] = []
   for (const output of outputsOf(records)) {
     if (expected.push(output) % 500 === 0) await sleep(1)

@@ -1,59 +1,62 @@
 /**
- * A member's connection to the sink: how `deliver` should be written.
+ * A member's connection to the sink, and a model for implementing `deliver`.
  *
- * An output is delivered when the sink has confirmed its number, and not when a socket took its
- * bytes: those die with the process. The connection is opened on the standby beforehand
- * (`prepare`), so that after a takeover the first output has no handshake to wait for. It keeps
- * nothing: what is not confirmed when it breaks is rejected, and the pair delivers it again.
+ * An output counts as delivered when the sink confirms it, not when it is written to the socket,
+ * because buffered bytes are lost if the process dies. The standby connects in advance (`prepare`),
+ * so the first output after a takeover does not wait for a handshake.
+ *
+ * There is no retry logic here. If the connection breaks, unconfirmed deliveries are rejected and
+ * hotpair calls `deliver` again.
  */
 
 import { connect, type Socket } from 'node:net'
 import type { Output } from 'hotpair'
 import { encodeEnvelope } from 'hotpair/receiver'
 import { onLines } from './lines.js'
-import type { Place } from './ports.js'
+import type { Address } from './ports.js'
 
-interface Waiting {
+interface PendingDelivery {
   resolve(): void
   reject(error: Error): void
 }
 
 export class SinkLink {
-  readonly #place: Place
-  readonly #waiting = new Map<string, Waiting>()
+  readonly #address: Address
+  readonly #pending = new Map<string, PendingDelivery>()
   #opening: Promise<Socket> | undefined
   #socket: Socket | undefined
 
-  constructor(place: Place) {
-    this.#place = place
+  constructor(address: Address) {
+    this.#address = address
   }
 
-  /** The one connection, opened when there is none. */
+  /** Returns the connection, opening it if necessary. */
   open(): Promise<Socket> {
     this.#opening ??= this.#connect()
     return this.#opening
   }
 
-  /** Sends the output and waits for the sink's answer to it. */
+  /** Sends the output and waits for the sink's reply. */
   async deliver(output: Output, signal: AbortSignal): Promise<void> {
-    // The pair asks its gate right before: where there is a connection, nothing comes in between.
+    // hotpair checks that this member may send just before it calls `deliver`. If already
+    // connected, write without an `await`, so that the check is still valid.
     const socket = this.#socket ?? (await this.open())
     signal.throwIfAborted()
     const key = `${output.history} ${output.number} ${output.channel}`
     await new Promise<void>((resolve, reject) => {
       const abort = () => {
-        this.#waiting.delete(key)
+        this.#pending.delete(key)
         reject(signal.reason)
       }
-      const settled = () => signal.removeEventListener('abort', abort)
+      const removeListener = () => signal.removeEventListener('abort', abort)
       signal.addEventListener('abort', abort, { once: true })
-      this.#waiting.set(key, {
+      this.#pending.set(key, {
         resolve: () => {
-          settled()
+          removeListener()
           resolve()
         },
         reject: (error) => {
-          settled()
+          removeListener()
           reject(error)
         },
       })
@@ -67,31 +70,31 @@ export class SinkLink {
 
   #connect(): Promise<Socket> {
     return new Promise((resolve, reject) => {
-      const socket = connect({ ...this.#place, noDelay: true })
+      const socket = connect({ ...this.#address, noDelay: true })
       socket.on('connect', () => {
         this.#socket = socket
         resolve(socket)
       })
       socket.on('error', reject)
-      onLines(socket, (line) => this.#onAnswer(line))
+      onLines(socket, (line) => this.#onReply(line))
       socket.on('close', () => {
         this.#opening = undefined
         this.#socket = undefined
-        const error = new Error('the connection to the sink ended before it confirmed')
+        const error = new Error('the connection to the sink closed before the output was confirmed')
         reject(error)
-        for (const waiting of this.#waiting.values()) waiting.reject(error)
-        this.#waiting.clear()
+        for (const pending of this.#pending.values()) pending.reject(error)
+        this.#pending.clear()
       })
     })
   }
 
-  #onAnswer(line: string): void {
+  #onReply(line: string): void {
     const end = line.indexOf(' ')
     const key = line.slice(end + 1)
-    const waiting = this.#waiting.get(key)
-    if (waiting === undefined) return
-    this.#waiting.delete(key)
-    if (line.startsWith('confirmed ')) waiting.resolve()
-    else waiting.reject(new Error(`the sink refused output ${key}`))
+    const pending = this.#pending.get(key)
+    if (pending === undefined) return
+    this.#pending.delete(key)
+    if (line.startsWith('confirmed ')) pending.resolve()
+    else pending.reject(new Error(`the sink refused output ${key}`))
   }
 }

@@ -1,11 +1,13 @@
 /**
- * The sink: the outside world that takes the outputs, as a receiver should be written.
+ * The sink: the external system that receives the outputs, and a model for writing a receiver.
  *
- * Members connect, send envelopes and get an answer to each. Behind `hotpair/receiver` stands the
- * stream that the verdict is about: everything handed on, in order, with the moment it arrived.
- * The sink never waits for a member and knows nothing of who is primary.
+ * Members connect and send envelopes. The sink deduplicates them with `hotpair/receiver` and
+ * records each new output with its arrival time. It never waits for a member and does not need to
+ * know which one is the primary.
  *
- * To a member: `confirmed HISTORY NUMBER CHANNEL` or `refused HISTORY NUMBER CHANNEL`
+ * It replies to each envelope with one line:
+ *   confirmed HISTORY NUMBER CHANNEL
+ *   refused HISTORY NUMBER CHANNEL
  */
 
 import { createServer, type Server, type Socket } from 'node:net'
@@ -17,15 +19,15 @@ import {
   type Verdict,
 } from 'hotpair/receiver'
 
-/** An output that was handed on. */
-export interface HandedOn {
+/** An output that passed deduplication. */
+export interface DeliveredOutput {
   readonly number: number
   readonly data: string
-  /** On the clock of `performance.now()`. */
+  /** The arrival time, from `performance.now()`. */
   readonly at: number
 }
 
-/** What the helper kept from the application, or reported. */
+/** Counts of the receiver's verdicts other than `new`, of new histories and of malformed data. */
 export interface SinkCounts {
   known: number
   gap: number
@@ -35,30 +37,30 @@ export interface SinkCounts {
   malformed: number
 }
 
-/** Larger envelopes are refused, so that a connection cannot ask for memory without bound. */
-const maxEnvelope = 16 * 1024 * 1024
+/** Larger envelopes are refused, to bound the memory used by a connection. */
+const maxEnvelopeBytes = 16 * 1024 * 1024
 
 export class Sink {
-  readonly handedOn: HandedOn[] = []
+  readonly delivered: DeliveredOutput[] = []
   readonly counts: SinkCounts = { known: 0, gap: 0, stale: 0, fork: 0, newHistory: 0, malformed: 0 }
-  /** When outputs of a lower epoch than had arrived came, on the clock of `performance.now()`. */
+  /** The arrival times of outputs from an epoch older than the newest one seen. */
   readonly late: number[] = []
-  /** Called when an output is the first of its epoch, and when the helper reports something. */
+  /** Receives a log line for the first output of each epoch and for each anomaly. */
   readonly #onNote: (note: string) => void
   readonly #receiver = createReceiver()
   readonly #server: Server
   readonly #sockets = new Set<Socket>()
   #epoch = 0
 
-  /** Called with everything that arrives, and what the helper makes of it. */
-  readonly #onTake: (envelope: Envelope, verdict: Verdict) => void
+  /** Called with every envelope and the receiver's verdict on it. */
+  readonly #onEnvelope: (envelope: Envelope, verdict: Verdict) => void
 
   constructor(
     onNote: (note: string) => void,
-    onTake: (envelope: Envelope, verdict: Verdict) => void = () => {},
+    onEnvelope: (envelope: Envelope, verdict: Verdict) => void = () => {},
   ) {
     this.#onNote = onNote
-    this.#onTake = onTake
+    this.#onEnvelope = onEnvelope
     this.#server = createServer({ noDelay: true }, (socket) => this.#accept(socket))
   }
 
@@ -73,9 +75,9 @@ export class Sink {
     return address.port
   }
 
-  /** Forgets what was handed on, but for the moment of the last: for runs without an end. */
-  forget(): void {
-    this.handedOn.splice(0, this.handedOn.length - 1)
+  /** Drops all recorded outputs but the last, to bound memory in long runs. */
+  trim(): void {
+    this.delivered.splice(0, this.delivered.length - 1)
   }
 
   close(): void {
@@ -83,21 +85,21 @@ export class Sink {
     this.#server.close()
   }
 
-  /** The longest time without an output between two moments of `performance.now()`. */
-  silence(from: number, until: number): number {
+  /** The longest time without an output between two `performance.now()` timestamps. */
+  longestGap(from: number, until: number): number {
     let longest = 0
     let last = from
-    for (let i = this.#firstAfter(from); i < this.handedOn.length; i++) {
-      const at = Math.min(this.handedOn[i]?.at ?? until, until)
+    for (let i = this.#firstAfter(from); i < this.delivered.length; i++) {
+      const at = Math.min(this.delivered[i]?.at ?? until, until)
       longest = Math.max(longest, at - last)
       last = at
     }
     return Math.max(longest, until - last)
   }
 
-  #firstAfter(moment: number): number {
-    let index = this.handedOn.length
-    while (index > 0 && (this.handedOn[index - 1]?.at ?? 0) > moment) index--
+  #firstAfter(time: number): number {
+    let index = this.delivered.length
+    while (index > 0 && (this.delivered[index - 1]?.at ?? 0) > time) index--
     return index
   }
 
@@ -117,7 +119,7 @@ export class Sink {
     })
   }
 
-  // Takes every whole envelope and returns the bytes of the one that is still on its way.
+  /** Handles every complete envelope and returns the remaining bytes. */
   #takeAll(socket: Socket, bytes: Buffer): Buffer {
     let start = 0
     socket.cork()
@@ -129,34 +131,39 @@ export class Sink {
     }
     socket.uncork()
     const rest = bytes.subarray(start)
-    if ((envelopeBytes(rest) ?? 0) > maxEnvelope) throw new Error(`more than ${maxEnvelope} bytes`)
+    if ((envelopeBytes(rest) ?? 0) > maxEnvelopeBytes)
+      throw new Error(`envelope exceeds ${maxEnvelopeBytes} bytes`)
     return rest
   }
 
   #take(socket: Socket, envelope: Envelope): void {
     const { history, number, channel, epoch } = envelope
     const verdict = this.#receiver.take(envelope)
-    if (verdict.type === 'new') this.#handOn(envelope)
+    if (verdict.type === 'new') this.#record(envelope)
     else this.counts[verdict.type]++
-    this.#onTake(envelope, verdict)
+    this.#onEnvelope(envelope, verdict)
     if (verdict.type === 'new' && verdict.formerHistory !== undefined) {
       this.counts.newHistory++
       this.#onNote(`a new history begins with output ${number}`)
     }
     if (epoch < this.#epoch) this.late.push(performance.now())
-    if (verdict.type === 'gap') this.#onNote(`gap: ${number} before ${verdict.expected}`)
-    if (verdict.type === 'stale') this.#onNote(`stale: ${number} of epoch ${epoch}`)
-    if (verdict.type === 'fork') this.#onNote(`fork: ${number} of epoch ${epoch} has other bytes`)
+    if (verdict.type === 'gap')
+      this.#onNote(`gap: received output ${number}, expected ${verdict.expected}`)
+    if (verdict.type === 'stale')
+      this.#onNote(`stale: refused output ${number} of old epoch ${epoch}`)
+    if (verdict.type === 'fork')
+      this.#onNote(`fork: output ${number} of epoch ${epoch} differs from its first copy`)
+    // Repeats are confirmed too. Otherwise the primary would keep resending them.
     const isConfirmed = verdict.type !== 'gap' && verdict.type !== 'stale'
-    const answer = isConfirmed ? 'confirmed' : 'refused'
-    socket.write(`${answer} ${history} ${number} ${channel}\n`)
+    const reply = isConfirmed ? 'confirmed' : 'refused'
+    socket.write(`${reply} ${history} ${number} ${channel}\n`)
   }
 
-  #handOn({ number, epoch, data }: Envelope): void {
+  #record({ number, epoch, data }: Envelope): void {
     const at = performance.now()
-    this.handedOn.push({ number, data: Buffer.from(data).toString('utf8'), at })
+    this.delivered.push({ number, data: Buffer.from(data).toString('utf8'), at })
     if (epoch <= this.#epoch) return
     this.#epoch = epoch
-    this.#onNote(`output ${number} is the first of epoch ${epoch}`)
+    this.#onNote(`received the first output of epoch ${epoch} (number ${number})`)
   }
 }

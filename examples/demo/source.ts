@@ -1,61 +1,64 @@
 /**
- * The source: replays the records at a steady rate to both members, each with its number.
+ * The source: sends numbered records to both members at a steady rate. It is a model for writing a
+ * sender.
  *
- * It stands for a sender that knows the pair's rule: it keeps what neither member has accepted and
- * sends from the first of those on to a member that comes back. So no record is lost with a
- * member, and a member that is away, slow or dead never slows the other: each connection has its
- * own position and its own back-pressure. When too many records are unaccepted it stops producing.
+ * It keeps each record until a member has accepted it, and resends from the first unaccepted record
+ * when a member reconnects, so a member's failure loses nothing. Each connection has its own
+ * position and back-pressure, so a slow or dead member does not delay its peer. The source pauses
+ * when too many records are unaccepted.
  *
- * To a member:   `source NAME`, then one line a record, `SEQ JSON`
- * From a member: `SEQ`, everything up to this number is accepted
- *                `wants SEQ`: this number is next for it, although another member has accepted it.
- *                Only two that ruled at once can say so; the source has kept it and sends it again
+ * The protocol is line-based:
+ *   to a member     source NAME   once, after connecting
+ *                   SEQ JSON      one record
+ *   from a member   SEQ           all records up to SEQ are accepted
+ *                   wants SEQ     resend from SEQ, although the peer had accepted it;
+ *                                 happens only after a split brain
  */
 
 import { connect, type Socket } from 'node:net'
 import { onLines } from './lines.js'
-import type { Place } from './ports.js'
+import type { Address } from './ports.js'
 
 export interface SourceOptions {
-  /** The name of this run of the source; its numbers count from 1 within it. */
+  /** Identifies this run of the source. Sequence numbers start at 1 for each name. */
   readonly name: string
   readonly records: readonly string[]
-  /** Records a second. */
+  /** Records per second. */
   readonly rate: number
-  /** Where the members take records. */
-  readonly doors: readonly Place[]
-  /** Unaccepted records at most. Default 16,384: 3.3 s at the default rate, 6 windows. */
+  /** The addresses of the members' input servers. */
+  readonly addresses: readonly Address[]
+  /** Maximum unaccepted records. Default: 16,384, which is 3.3 s at the default rate. */
   readonly window?: number
 }
 
-/** How often the clock is asked which records are due: a record is late by this at most. */
+/** The interval at which due records are sent. */
 const tickMs = 2
-/** A dead member is tried again after this: a fraction of the time it takes to start. */
+/** The reconnect delay, well below a member's startup time. */
 const retryMs = 20
-/** What a connection may have buffered here; beyond, TCP's own back-pressure has set in. */
-const maxBuffered = 256 * 1024
-/** Records joined into one write. */
-const batch = 256
+/** Stop writing to a socket that has this many bytes buffered. */
+const maxBufferedBytes = 256 * 1024
+/** Maximum records per write. */
+const batchSize = 256
 
-// One member as the source sees it. `next` is the index of the next record to send to it.
-interface Feed {
-  readonly door: Place
+/** The connection to one member. `next` is the index of the next record to send. */
+interface Connection {
+  readonly address: Address
   socket: Socket | undefined
   next: number
-  /** It wants records again that another member has accepted. */
+  /** The member asked for records that its peer had already accepted. */
   isBehind: boolean
 }
 
-/** Replays until every record is accepted, then `finished` is settled. */
+/** Replays the records. `finished` resolves when all are accepted. */
 export class Source {
   readonly finished: Promise<void>
-  /** The `seq` of each record that was put in between. */
+  /** The `seq` of each record added by `insert`. */
   readonly inserted: number[] = []
   readonly #options: SourceOptions
   readonly #records: string[]
   readonly #window: number
-  readonly #feeds: Feed[]
-  #ticks: NodeJS.Timeout | undefined
+  readonly #connections: Connection[]
+  #ticker: NodeJS.Timeout | undefined
   #retries = new Set<NodeJS.Timeout>()
   #startedAt = 0
   #produced = 0
@@ -67,36 +70,38 @@ export class Source {
     this.#options = options
     this.#records = [...options.records]
     this.#window = options.window ?? 16_384
-    this.#feeds = options.doors.map((door) => ({
-      ...{ door, socket: undefined },
-      ...{ next: 0, isBehind: false },
+    this.#connections = options.addresses.map((address) => ({
+      address,
+      socket: undefined,
+      next: 0,
+      isBehind: false,
     }))
     this.finished = new Promise((resolve) => {
       this.#finish = resolve
     })
   }
 
-  /** Records that a member has accepted, all from the first on. */
+  /** The number of records accepted so far, without gaps. */
   get accepted(): number {
     return this.#accepted
   }
 
-  /** Records whose moment has come. */
+  /** The number of records released for sending so far. */
   get produced(): number {
     return this.#produced
   }
 
-  /** Milliseconds of the stream that nobody has accepted yet. */
+  /** The duration of the part of the stream that is not yet accepted. */
   get remainingMs(): number {
     return ((this.#records.length - this.#accepted) / this.#options.rate) * 1000
   }
 
-  /** The records in their order, read as they are asked for; those that are put in, too. */
+  /** Iterates lazily over the records, including any that are inserted meanwhile. */
   *replay(): Generator<string> {
     for (const record of this.#records) yield record
   }
 
-  /** Puts one more record into the stream, as the next one whose moment comes; its `seq`. */
+  /** Inserts a record as the next one to be released, and returns its `seq`. */
   insert(record: string): number {
     this.#records.splice(this.#produced, 0, record)
     const seq = this.#produced + 1
@@ -104,7 +109,7 @@ export class Source {
     return seq
   }
 
-  /** No record comes any more that has not come yet. */
+  /** Ends the stream after the records released so far. */
   stop(): void {
     this.#records.length = this.#produced
     if (this.#accepted === this.#produced) this.#finish()
@@ -112,70 +117,70 @@ export class Source {
 
   start(): void {
     this.#startedAt = performance.now()
-    for (const feed of this.#feeds) this.#open(feed)
-    this.#ticks = setInterval(() => this.#tick(), tickMs)
+    for (const connection of this.#connections) this.#connect(connection)
+    this.#ticker = setInterval(() => this.#tick(), tickMs)
   }
 
   close(): void {
     this.#isClosed = true
-    clearInterval(this.#ticks)
+    clearInterval(this.#ticker)
     for (const retry of this.#retries) clearTimeout(retry)
-    for (const feed of this.#feeds) feed.socket?.destroy()
+    for (const connection of this.#connections) connection.socket?.destroy()
   }
 
-  // Late ticks are made up for: what is due follows from the clock, not from the count of ticks.
+  /** Computes the due records from the elapsed time, so that a late tick catches up. */
   #tick(): void {
     const due = Math.floor(((performance.now() - this.#startedAt) * this.#options.rate) / 1000)
     this.#produced = Math.min(due, this.#records.length, this.#accepted + this.#window)
-    for (const feed of this.#feeds) this.#pump(feed)
+    for (const connection of this.#connections) this.#sendDue(connection)
   }
 
-  #open(feed: Feed): void {
-    const socket = connect({ ...feed.door, noDelay: true })
+  #connect(connection: Connection): void {
+    const socket = connect({ ...connection.address, noDelay: true })
     socket.on('connect', () => {
-      feed.socket = socket
-      if (!feed.isBehind) feed.next = this.#accepted
+      connection.socket = socket
+      if (!connection.isBehind) connection.next = this.#accepted
       socket.write(`source ${this.#options.name}\n`)
-      this.#pump(feed)
+      this.#sendDue(connection)
     })
-    onLines(socket, (line) => this.#onLine(feed, line))
-    socket.on('drain', () => this.#pump(feed))
+    onLines(socket, (line) => this.#onLine(connection, line))
+    socket.on('drain', () => this.#sendDue(connection))
     socket.on('error', () => {})
     socket.on('close', () => {
-      feed.socket = undefined
+      connection.socket = undefined
       if (this.#isClosed) return
       const retry = setTimeout(() => {
         this.#retries.delete(retry)
-        this.#open(feed)
+        this.#connect(connection)
       }, retryMs)
       this.#retries.add(retry)
     })
   }
 
-  #pump(feed: Feed): void {
-    const { socket } = feed
+  #sendDue(connection: Connection): void {
+    const { socket } = connection
     if (socket === undefined) return
-    if (feed.next >= this.#accepted) feed.isBehind = false
-    if (!feed.isBehind) feed.next = Math.max(feed.next, this.#accepted)
-    while (feed.next < this.#produced && socket.writableLength < maxBuffered) {
-      const end = Math.min(feed.next + batch, this.#produced)
+    if (connection.next >= this.#accepted) connection.isBehind = false
+    if (!connection.isBehind) connection.next = Math.max(connection.next, this.#accepted)
+    while (connection.next < this.#produced && socket.writableLength < maxBufferedBytes) {
+      const end = Math.min(connection.next + batchSize, this.#produced)
       let lines = ''
-      for (let i = feed.next; i < end; i++) lines += `${i + 1} ${this.#records[i]}\n`
-      feed.next = end
+      for (let i = connection.next; i < end; i++) lines += `${i + 1} ${this.#records[i]}\n`
+      connection.next = end
       socket.write(lines)
     }
   }
 
-  #onLine(feed: Feed, line: string): void {
+  #onLine(connection: Connection, line: string): void {
     if (!line.startsWith('wants ')) {
       this.#onAccepted(Number(line))
       return
     }
     const seq = Number(line.slice('wants '.length))
     if (!(seq >= 1 && seq <= this.#accepted)) return
-    feed.isBehind = true
-    feed.next = seq - 1
-    feed.socket?.destroy()
+    connection.isBehind = true
+    connection.next = seq - 1
+    connection.socket?.destroy()
   }
 
   #onAccepted(seq: number): void {

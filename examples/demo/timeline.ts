@@ -1,11 +1,11 @@
 /**
- * The timeline: what happened, in the order it was learned, for a person to follow.
+ * Prints the timeline of a run, one event a line, in order of arrival.
  *
- * It only prints and counts; nothing is decided by it. Times are seconds since both members were
- * started. What a member tells is printed with the moment at which it happened there.
+ * Times are seconds since the start of the run. A member's event shows the time at which it
+ * occurred in that member, so times can be slightly out of order.
  */
 
-import type { Happening } from './members.js'
+import type { MemberEvent } from './members.js'
 
 export type Print = (line: string) => void
 
@@ -15,73 +15,72 @@ export class Timeline {
 
   constructor(print: Print) {
     this.#print = print
-    print('     time  who     what')
+    print('     time  from    event')
   }
 
-  /** One line; `at` is milliseconds since the epoch. */
-  tell(who: string, what: string, at: number = Date.now()): void {
+  /** Prints one line. `at` is Unix time in milliseconds. */
+  log(origin: string, text: string, at: number = Date.now()): void {
     const seconds = ((at - this.#startedAt) / 1000).toFixed(3).padStart(7)
-    this.#print(`${seconds} s  ${who.padEnd(6)}  ${what}`)
+    this.#print(`${seconds} s  ${origin.padEnd(6)}  ${text}`)
   }
 
-  /** What a member has reported, as a sentence. */
-  happening(member: string, happening: Happening): void {
-    const what = sentence(happening)
-    if (what === undefined || !('at' in happening)) return
-    this.tell(member, what, happening.at)
+  /** Prints a member's event, unless it is only demo control traffic. */
+  event(member: string, event: MemberEvent): void {
+    const text = describe(event)
+    if (text === undefined || !('at' in event)) return
+    this.log(member, text, event.at)
   }
 }
 
-function sentence(happening: Happening): string | undefined {
-  switch (happening.type) {
+function describe(event: MemberEvent): string | undefined {
+  switch (event.type) {
     case 'parked':
     case 'ready':
       return undefined
     case 'role': {
-      const { role, epoch, cause } = happening
-      return role === 'primary' ? `PRIMARY of epoch ${epoch} (${cause})` : `${role} (${cause})`
+      const { role, epoch, cause } = event
+      return `role: ${role === 'primary' ? `PRIMARY in epoch ${epoch}` : role} (${cause})`
     }
     case 'mode':
-      return `mode ${happening.mode}: ${modeWords[happening.mode]}`
+      return `mode: ${event.mode} (${modeDescriptions[event.mode]})`
     case 'verdict': {
-      const { verdict, silenceMs } = happening
-      const silence = `${silenceMs.toFixed(1)} ms after it was last heard`
-      return `finds the other ${verdict}, ${silence}`
+      const { verdict, silenceMs } = event
+      return `peer status: ${verdict} (silent for ${silenceMs.toFixed(1)} ms)`
     }
     case 'takeover': {
-      const { epoch, frameNo, inDoubt, tookMs } = happening
-      const took = `${tookMs.toFixed(1)} ms after the finding`
-      return `takes over at frame ${frameNo} as epoch ${epoch}, ${took}; ${inDoubt.length} in doubt`
+      const { epoch, frameNo, inDoubt, tookMs } = event
+      const details = `frame ${frameNo}, epoch ${epoch}, outputs in doubt: ${inDoubt.length}`
+      return `took over ${tookMs.toFixed(1)} ms after detecting the failure (${details})`
     }
     case 'switchover': {
-      const { epoch, tookMs } = happening
-      return `has handed over: the other rules as epoch ${epoch} after ${tookMs.toFixed(1)} ms`
+      const { epoch, tookMs } = event
+      return `switchover took ${tookMs.toFixed(1)} ms; the peer is primary in epoch ${epoch}`
     }
     case 'skipped':
-      return `leaves out frame ${happening.frameNo}, inside which the other hung`
+      return `skipped frame ${event.frameNo}, on which the peer hung`
     case 'reunion':
-      return `${happening.outcome}, with ${happening.alone} records taken while both ruled`
+      return `split brain resolved (${event.outcome}); had accepted ${event.alone} records`
     case 'orphaned':
-      return `${happening.frameCount} frames went with its state: ${happening.path}`
+      return `discarded ${event.frameCount} frames with its old state; report: ${event.path}`
     case 'switchover-refused':
-      return `could not hand over: ${happening.code} ${happening.message}`
+      return `switchover refused: ${event.code} ${event.message}`
     case 'unit':
-      return happening.place === 'process'
-        ? `its unit is process ${happening.pid}`
-        : 'beats by itself'
+      return event.place === 'process'
+        ? `heartbeats are sent by unit process ${event.pid}`
+        : 'heartbeats are sent by the embedded unit'
     case 'link':
-      return happening.up
-        ? `link to ${happening.address} is up`
-        : `link is down: ${happening.reason}`
+      return event.up
+        ? `link to ${event.address} is up`
+        : `link to the peer is down: ${event.reason}`
     case 'trouble':
-      return `${happening.code} ${happening.message}`
+      return `${event.code} ${event.message}`
     case 'exit':
-      return `process ended: ${happening.how}`
+      return `process exited: ${event.how}`
   }
 }
 
-const modeWords = {
-  solo: 'alone, sends by itself',
-  paired: 'the other may take over',
-  waiting: 'sends nothing for the moment',
+const modeDescriptions = {
+  solo: 'running without a standby',
+  paired: 'the standby is in sync and can take over',
+  waiting: 'output is paused',
 }

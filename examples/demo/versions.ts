@@ -1,31 +1,31 @@
 /**
- * The demo's application in two versions, for upgrades while the stream goes on. The second one
- * also counts the bytes that it was given, so its state has another form; both say the same.
+ * Two versions of the demo's application, for the `upgrade` fault. Version 2 also counts input
+ * bytes, so its state has a different shape. Both produce the same outputs.
  *
- * Each can take the state of the other one, the first too: whoever was restarted with it on the way
- * back has none of its own.
+ * Each version can migrate the state of the other. Version 1 needs that for a rollback, because a
+ * restarted member gets its state from its peer.
  */
 
 import type { PlainApp } from 'hotpair'
 import { type Statistics, statistics } from '../statistics.js'
 
-/** What is part of a version; the way to the sink is not. */
+/** The functions that differ between versions. `deliver` is the same for both. */
 export type Version<State> = Required<Pick<PlainApp<State>, 'init' | 'process' | 'migrate'>>
 
-interface Counting {
+interface StateV2 {
   readonly statistics: Statistics
   bytes: number
 }
 
-export const first: Version<Statistics> = {
+export const version1: Version<Statistics> = {
   ...statistics,
-  // The pair has compared its digest: it is what version 2 has kept.
-  migrate: (state) => (state as Counting).statistics,
+  // The cast is safe: hotpair has verified the digest of this state, which comes from version 2.
+  migrate: (state) => (state as StateV2).statistics,
 }
 
-export const second: Version<Counting> = {
+export const version2: Version<StateV2> = {
   init: () => ({ statistics: statistics.init(), bytes: 0 }),
-  // As above: what version 1 has kept.
+  // Likewise, this state comes from version 1.
   migrate: (state) => ({ statistics: state as Statistics, bytes: 0 }),
   process(state, frame, ctx) {
     state.bytes += frame.data.length

@@ -11,7 +11,7 @@ import { portsOfPair } from '../member/support.js'
 const root = new URL('../../../', import.meta.url)
 const pathOf = (path: string) => fileURLToPath(new URL(path, root))
 
-t.test('the alarm comes, and the replay names its cause', async (t) => {
+t.test('the pair diverges, and replay finds the cause', async (t) => {
   const home = mkdtempSync(join(tmpdir(), 'hp-page-'))
   t.teardown(() => rmSync(home, { recursive: true }))
   const { a } = await portsOfPair()

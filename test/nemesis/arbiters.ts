@@ -1,6 +1,6 @@
 /**
- * A real arbiter of a run's own: `hotpair witness` or an etcd, where its host is, with a folder of
- * its own; killed, stopped and started as the run wants it.
+ * Runs a real arbiter, `hotpair witness` or etcd, for one test run, with its own data folder. The
+ * run can kill and restart it.
  */
 
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
@@ -20,19 +20,19 @@ export interface ArbiterPlace {
   /** Where it listens, and where the members reach it. */
   readonly host: string
   readonly port: number
-  /** The command before its command. */
+  /** A command prefix, for example to enter a network namespace. */
   readonly launch: readonly string[]
 }
 
 const program = fileURLToPath(new URL('../../../dist/cli/main.js', import.meta.url))
-/** Until it listens: on a machine that has other work. */
-const startsInMs = 20_000
-const living = new Set<ChildProcess>()
+/** Generous, for a busy machine. */
+const startTimeoutMs = 20_000
+const children = new Set<ChildProcess>()
 process.on('exit', () => {
-  for (const child of living) child.kill('SIGKILL')
+  for (const child of children) child.kill('SIGKILL')
 })
 
-/** Why there can be none of that kind, or undefined. */
+/** Why this kind of arbiter is unavailable, or undefined if it is available. */
 export function whyNoArbiter(kind: ArbiterKind): string | undefined {
   if (kind === 'witness') return undefined
   const { error } = spawnSync('etcd', ['--version'], { stdio: 'ignore' })
@@ -59,7 +59,7 @@ export class RealArbiter {
     }
   }
 
-  /** As a member names it. */
+  /** The members' `arbiter` option. */
   get option(): MemberOptions<unknown>['arbiter'] {
     const { kind, host, port } = this.#place
     const address = `${host}:${port}`
@@ -68,34 +68,39 @@ export class RealArbiter {
       : { etcd: { endpoints: `http://${address}` } }
   }
 
-  /** With what it has kept; resolves when it listens. */
+  /** Starts the arbiter with its stored data, and resolves when it listens. */
   async start(): Promise<void> {
     const { launch, kind } = this.#place
-    const own = kind === 'witness' ? this.#witness() : this.#etcd()
-    const [command = '', ...args] = [...launch, ...own]
+    const commandLine = kind === 'witness' ? this.#witness() : this.#etcd()
+    const [command = '', ...args] = [...launch, ...commandLine]
     const child = spawn(command, args, { stdio: ['ignore', 'pipe', 'pipe'] })
     this.#child = child
-    living.add(child)
-    child.once('exit', () => living.delete(child))
-    let said = ''
+    children.add(child)
+    child.once('exit', () => children.delete(child))
+    let output = ''
     await new Promise<void>((resolve, reject) => {
-      const guard = setTimeout(() => reject(new Error(`${kind} is silent: ${said}`)), startsInMs)
+      const guard = setTimeout(
+        () => reject(new Error(`${kind} did not start: ${output}`)),
+        startTimeoutMs,
+      )
       const listen = (chunk: Buffer) => {
-        said = `${said}${chunk}`.slice(-20_000)
+        output = `${output}${chunk}`.slice(-20_000)
         if (
-          /"listening"|serving (insecure )?client (requests|traffic)|client requests on/i.test(said)
+          /"listening"|serving (insecure )?client (requests|traffic)|client requests on/i.test(
+            output,
+          )
         )
           resolve()
       }
       child.stdout.on('data', listen)
       child.stderr.on('data', listen)
-      child.once('exit', () => reject(new Error(`${kind} has ended: ${said.slice(-2_000)}`)))
+      child.once('exit', () => reject(new Error(`${kind} has exited: ${output.slice(-2_000)}`)))
       child.once('error', reject)
       child.once('exit', () => clearTimeout(guard))
     })
   }
 
-  /** Without a farewell. */
+  /** Sends SIGKILL and waits for the exit. */
   async kill(): Promise<void> {
     const child = this.#child
     this.#child = undefined
@@ -104,7 +109,7 @@ export class RealArbiter {
     await once(child, 'exit')
   }
 
-  /** Ends it, with all that it kept. */
+  /** Kills the arbiter and deletes its data. */
   async close(): Promise<void> {
     await this.kill()
     rmSync(this.#folder, { recursive: true, force: true })

@@ -1,32 +1,32 @@
 /**
- * The canaries of the nemesis: forged streams, each with one flaw, which its checks must find, and
- * streams without one, in which they must find nothing.
+ * Tests the nemesis's checks: they must find the flaw in each corrupted stream, and nothing in a
+ * correct one.
  */
 
 import type { Envelope } from 'hotpair/receiver'
 import t from 'tap'
 import { poison } from '../../examples/demo/poison.js'
 import { GateCheck } from './gate-check.js'
-import { taken } from './stage.js'
+import { processedRecords } from './stage.js'
 import { StreamCheck } from './stream-check.js'
 
 const expected = Array.from({ length: 100 }, (_, index) => `output ${index + 1}`)
 
-t.test('of a record that was left out no output is expected', async (t) => {
-  const leftOut = new Set<number>()
-  const records = taken(['one', poison, 'three', 'four', 'five'], leftOut)
+t.test('no output is expected for a skipped record', async (t) => {
+  const skipped = new Set<number>()
+  const records = processedRecords(['one', poison, 'three', 'four', 'five'], skipped)
   t.equal(records.next().value, 'one')
-  leftOut.add(4)
+  skipped.add(4)
   t.same([...records], ['three', 'five'])
 })
 
-interface Handed {
+interface Delivered {
   readonly number: number
   readonly data: string
 }
 
-/** The stream of one uninterrupted process, after `forge` had its way. */
-function checked(forge: (stream: Handed[]) => void): StreamCheck {
+/** Checks a correct stream after `forge` has modified it. */
+function checked(forge: (stream: Delivered[]) => void): StreamCheck {
   const stream = expected.map((data, index) => ({ number: index + 1, data }))
   forge(stream)
   const check = new StreamCheck(expected.values())
@@ -35,15 +35,15 @@ function checked(forge: (stream: Handed[]) => void): StreamCheck {
   return check
 }
 
-t.test('a stream as it should be has no flaw', async (t) => {
+t.test('a correct stream has no flaw', async (t) => {
   const check = checked(() => {})
   t.same(check.flaws, [])
   t.equal(check.count, 100)
 })
 
-const canaries: readonly {
+const corruptions: readonly {
   readonly what: string
-  readonly forge: (stream: Handed[]) => void
+  readonly forge: (stream: Delivered[]) => void
   readonly found: StreamCheck['flaws']
 }[] = [
   {
@@ -91,7 +91,7 @@ const canaries: readonly {
     ],
   },
   {
-    what: 'an output late and with other bytes',
+    what: 'an output is late and has different bytes',
     forge: (stream) => stream.splice(41, 2, at(43), { number: 42, data: '' }),
     found: [
       { kind: 'reordered', number: 42 },
@@ -99,27 +99,27 @@ const canaries: readonly {
     ],
   },
   {
-    what: 'an output too many',
+    what: 'there is one output too many',
     forge: (stream) => stream.push({ number: 101, data: 'output 101' }),
     found: [{ kind: 'differs', number: 101 }],
   },
 ]
 
-function at(number: number): Handed {
+function at(number: number): Delivered {
   return { number, data: `output ${number}` }
 }
 
-for (const { what, forge, found } of canaries) {
-  t.test(`it is found that ${what}`, async (t) => t.same(checked(forge).flaws, found))
+for (const { what, forge, found } of corruptions) {
+  t.test(`detects that ${what}`, async (t) => t.same(checked(forge).flaws, found))
 }
 
-/** Output `number` as it arrives in reign `epoch`, which began with `firstOfEpoch`. */
+/** Output `number` as it arrives in `epoch`, which began with `firstOfEpoch`. */
 function arrival(epoch: number, number: number, firstOfEpoch: number, digest = number): Envelope {
   const identity = { pair: 'p', history: 'f'.repeat(32), channel: 'c' }
   return { ...identity, epoch, number, firstOfEpoch, digest, data: new Uint8Array() }
 }
 
-/** Epoch 1 has sent up to 10; b has taken over as epoch 2, with 9 noticed last and 10 in doubt. */
+/** Epoch 1 sent up to 10. Member b took over in epoch 2, with 9 confirmed and 10 in doubt. */
 function afterTakeover(): GateCheck {
   const check = new GateCheck()
   for (let number = 1; number <= 9; number++) check.onArrival(arrival(1, number, 1), true)
@@ -129,7 +129,7 @@ function afterTakeover(): GateCheck {
   return check
 }
 
-t.test('what comes late is no second gate, if it was noticed or is in doubt', async (t) => {
+t.test('a late output is allowed if it was confirmed or in doubt', async (t) => {
   const check = afterTakeover()
   check.onArrival(arrival(1, 9, 1), false)
   check.onArrival(arrival(1, 10, 1), false)
@@ -137,7 +137,7 @@ t.test('what comes late is no second gate, if it was noticed or is in doubt', as
   t.same(check.offences, [])
 })
 
-t.test('the same member may go on in a reign of its own', async (t) => {
+t.test('the same member may continue in a new epoch', async (t) => {
   const check = afterTakeover()
   check.onArrival(arrival(4, 12, 12), true)
   check.onArrival(arrival(2, 12, 10), false)
@@ -145,16 +145,16 @@ t.test('the same member may go on in a reign of its own', async (t) => {
   t.same(check.offences, [])
 })
 
-t.test('an output that the new primary does not know of is a second gate', async (t) => {
+t.test('an output that the new primary does not know of is a violation', async (t) => {
   const check = afterTakeover()
   check.onArrival(arrival(1, 11, 1), false)
   check.judge()
   t.same(check.offences, [
-    'c 11 of epoch 1 came after epoch 2 had begun, neither noticed nor in doubt',
+    'c 11 of epoch 1 arrived after epoch 2 began and was neither confirmed nor in doubt',
   ])
 })
 
-t.test('a takeover that is told after the output came late counts all the same', async (t) => {
+t.test('a takeover still counts if it is reported after the late output', async (t) => {
   const check = new GateCheck()
   check.onArrival(arrival(1, 1, 1), true)
   check.onArrival(arrival(2, 2, 2), true)
@@ -164,14 +164,14 @@ t.test('a takeover that is told after the output came late counts all the same',
   t.same(check.offences, [])
 })
 
-t.test('other bytes under a number are a second gate, in doubt or not', async (t) => {
+t.test('different bytes for one number are a violation, even if it was in doubt', async (t) => {
   const check = afterTakeover()
   check.onArrival(arrival(1, 10, 1, 4711), false)
   check.judge()
-  t.same(check.offences, ['c 10 of epoch 1 has other bytes'])
+  t.same(check.offences, ['c 10 of epoch 1 has different bytes'])
 })
 
-t.test('while no link was whole nobody promises one sender', async (t) => {
+t.test('two senders are allowed during a partition without an arbiter', async (t) => {
   const check = afterTakeover()
   check.onArrival(arrival(1, 11, 1), false)
   check.judge(true)

@@ -1,84 +1,85 @@
 /**
- * Whether two gates were open at once, as a receiver can see it.
+ * Detects, from the receiver's side, that both members' gates were open at once.
  *
- * After a takeover an output of a lower epoch may still arrive: it was on its way, or its `deliver`
- * had begun. Then the new primary knew of it: the number lies below the first of the new reign, so
- * it was noticed as sent, or the takeover has listed it as in doubt. Any other was sent by somebody
- * whose right had ended, and so was one whose bytes are not those of the stream.
+ * After a takeover, an output of an older epoch may still arrive, because it was in flight or its
+ * `deliver` had begun. The new primary must have known of it: either its number is below the first
+ * of the new epoch, so it was confirmed, or the takeover listed it as in doubt. Any other late
+ * output, and any whose bytes differ from the stream's, came from a member that was no longer
+ * allowed to send.
  *
- * A reign that goes on from a former one of the same member opens no second gate.
+ * A new epoch of the same member does not count as a second sender.
  */
 
 import type { Envelope } from 'hotpair/receiver'
 
-interface Reign {
+interface EpochInfo {
   readonly epoch: number
-  /** By channel: the first number that this reign sends. */
+  /** The first number that this epoch sends, by channel. */
   readonly firsts: Map<string, number>
-  /** `channel number`, as its takeover has listed them. */
+  /** The outputs that its takeover listed as in doubt, as `channel number`. */
   readonly inDoubt: Set<string>
 }
 
-/** An output of a reign that another member had already followed. */
-interface Late {
+/** An output that arrived after one of a newer epoch. */
+interface LateOutput {
   readonly epoch: number
   readonly channel: string
   readonly number: number
   readonly digest: number
 }
 
-/** Outputs whose digests are remembered: far more than may be on their way. */
-const mostDigests = 16_384
-/** Reigns that are remembered: an output that is later than so many takeovers is told as it is. */
-const mostReigns = 64
+/** The number of digests kept: far more than can be in flight. */
+const maxDigests = 16_384
+/** The number of epochs kept. Late outputs are checked only against these. */
+const maxEpochs = 64
 
 export class GateCheck {
-  /** Outputs that nobody might have sent any more, in words. */
+  /** Descriptions of outputs that should not have been sent. */
   readonly offences: string[] = []
-  readonly #reigns = new Map<number, Reign>()
-  /** Of what was handed on, by `channel number`. */
+  readonly #epochs = new Map<number, EpochInfo>()
+  /** The digests of delivered outputs, by `channel number`. */
   readonly #digests = new Map<string, number>()
-  #late: Late[] = []
+  #late: LateOutput[] = []
   #highest = 0
 
-  /** A member has told of its takeover. */
+  /** Records a takeover that a member reported. */
   onTakeover(epoch: number, inDoubt: readonly { channel: string; number: number }[]): void {
-    const reign = this.#reignOf(epoch)
-    for (const { channel, number } of inDoubt) reign.inDoubt.add(`${channel} ${number}`)
+    const info = this.#epochInfo(epoch)
+    for (const { channel, number } of inDoubt) info.inDoubt.add(`${channel} ${number}`)
   }
 
-  /** Everything that arrives; `isNew`: the helper hands it on. */
+  /** Records an envelope. `isNew` means that it passed deduplication. */
   onArrival(envelope: Envelope, isNew: boolean): void {
     const { epoch, channel, number, digest, firstOfEpoch } = envelope
     if (isNew) this.#remember(`${channel} ${number}`, digest)
-    const { firsts } = this.#reignOf(epoch)
+    const { firsts } = this.#epochInfo(epoch)
     if (!firsts.has(channel)) firsts.set(channel, firstOfEpoch)
     if (epoch < this.#highest) this.#late.push({ epoch, channel, number, digest })
     this.#highest = Math.max(this.#highest, epoch)
   }
 
   /**
-   * Judges what came late, when every takeover up to now has been told. With `isExcused` nothing
-   * is: nobody promises one sender while no link was whole.
+   * Checks the late outputs. Call it once all takeovers so far have been reported. `isExcused`
+   * discards them instead: without an arbiter, a partition can have two senders.
    */
   judge(isExcused = false): void {
-    for (const late of isExcused ? [] : this.#late) this.#judge(late)
+    for (const late of isExcused ? [] : this.#late) this.#check(late)
     this.#late = []
   }
 
-  #judge({ epoch, channel, number, digest }: Late): void {
-    const said = this.#digests.get(`${channel} ${number}`)
-    if (said !== undefined && said !== digest) {
-      this.offences.push(`${channel} ${number} of epoch ${epoch} has other bytes`)
+  #check({ epoch, channel, number, digest }: LateOutput): void {
+    const expected = this.#digests.get(`${channel} ${number}`)
+    if (expected !== undefined && expected !== digest) {
+      this.offences.push(`${channel} ${number} of epoch ${epoch} has different bytes`)
       return
     }
-    for (const reign of this.#reigns.values()) {
-      const isOther = reign.epoch % 2 !== epoch % 2
-      const first = reign.firsts.get(channel)
-      if (reign.epoch <= epoch || !isOther || first === undefined || number < first) continue
-      if (reign.inDoubt.has(`${channel} ${number}`)) continue
-      const words = `${channel} ${number} of epoch ${epoch} came after epoch ${reign.epoch}`
-      this.offences.push(`${words} had begun, neither noticed nor in doubt`)
+    for (const info of this.#epochs.values()) {
+      const isPeer = info.epoch % 2 !== epoch % 2
+      const first = info.firsts.get(channel)
+      if (info.epoch <= epoch || !isPeer || first === undefined || number < first) continue
+      if (info.inDoubt.has(`${channel} ${number}`)) continue
+      const text = `${channel} ${number} of epoch ${epoch} arrived after epoch ${info.epoch}`
+      this.offences.push(`${text} began and was neither confirmed nor in doubt`)
       return
     }
   }
@@ -86,16 +87,16 @@ export class GateCheck {
   #remember(output: string, digest: number): void {
     this.#digests.set(output, digest)
     const [oldest = output] = this.#digests.keys()
-    if (this.#digests.size > mostDigests) this.#digests.delete(oldest)
+    if (this.#digests.size > maxDigests) this.#digests.delete(oldest)
   }
 
-  #reignOf(epoch: number): Reign {
-    const known = this.#reigns.get(epoch)
+  #epochInfo(epoch: number): EpochInfo {
+    const known = this.#epochs.get(epoch)
     if (known !== undefined) return known
-    const reign = { epoch, firsts: new Map<string, number>(), inDoubt: new Set<string>() }
-    this.#reigns.set(epoch, reign)
-    const [oldest = epoch] = this.#reigns.keys()
-    if (this.#reigns.size > mostReigns) this.#reigns.delete(oldest)
-    return reign
+    const info = { epoch, firsts: new Map<string, number>(), inDoubt: new Set<string>() }
+    this.#epochs.set(epoch, info)
+    const [oldest = epoch] = this.#epochs.keys()
+    if (this.#epochs.size > maxEpochs) this.#epochs.delete(oldest)
+    return info
   }
 }

@@ -1,16 +1,17 @@
 /**
- * `npm run nemesis`: real faults on real processes for as long as you like; `-- --help`.
+ * The entry point of `npm run nemesis`, which injects process and network faults into a real pair
+ * for a given time. See `npm run nemesis -- --help`.
  *
- * The last line is one JSON object, and so is the one before it, which says more. Exit code 0 only
- * without a violation; 1 with one, and then the whole timeline is kept in a file, and the command
- * that does the same again is printed; 2 if the arguments were wrong; 130 when interrupted.
+ * The last two lines of output are JSON: details, then the summary. Exit codes: 0 without
+ * violations, 1 with violations, 2 for invalid arguments, 130 if interrupted. After a violation it
+ * saves the timeline to a file and prints the command that repeats the run.
  */
 
 import { mkdtempSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { whyNoNamespaces } from '../process/netns/namespaces.js'
-import { detailsJson, outcomeJson, outcomeWords } from './report.js'
+import { detailsJson, outcomeJson, outcomeSummary } from './report.js'
 import { runNemesis } from './run.js'
 import { commandOf, parseSettings, usage } from './settings.js'
 
@@ -25,10 +26,10 @@ async function main(): Promise<number> {
     print(usage)
     return 0
   }
-  if (!settings.hasNetwork) print(`faults of processes only: ${why ?? 'no others were asked for'}`)
+  if (!settings.hasNetwork) print(`process faults only: ${why ?? 'no others were selected'}`)
   const interrupt = new AbortController()
   for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
-    process.once(name, () => interrupt.abort(new Error(`ended by ${name}`)))
+    process.once(name, () => interrupt.abort(new Error(`interrupted by ${name}`)))
   }
   const log: string[] = []
   const show = (line: string) => {
@@ -37,19 +38,19 @@ async function main(): Promise<number> {
   }
   try {
     const outcome = await runNemesis(settings, show, interrupt.signal)
-    print(outcomeWords(outcome))
+    print(outcomeSummary(outcome))
     const isClean = outcome.violations.length === 0
     if (!isClean) {
       const file = join(mkdtempSync(join(tmpdir(), 'hotpair-nemesis-')), 'timeline.txt')
-      writeFileSync(file, `${log.join('\n')}\n${outcomeWords(outcome)}\n`)
-      print(`What happened is kept in ${file}. The same again: ${commandOf(settings)}`)
+      writeFileSync(file, `${log.join('\n')}\n${outcomeSummary(outcome)}\n`)
+      print(`The timeline is in ${file}. To repeat the run: ${commandOf(settings)}`)
     }
     print(detailsJson(outcome))
     print(outcomeJson(settings.minutes, outcome))
     return isClean ? 0 : 1
   } catch (error) {
     if (!interrupt.signal.aborted) throw error
-    process.stderr.write('interrupted; every process and namespace of the run is gone\n')
+    process.stderr.write('interrupted; all processes are stopped and all namespaces removed\n')
     return 130
   }
 }

@@ -1,44 +1,43 @@
 /**
- * A storm blows over a whole pair until it is whole again, and what the members told meanwhile.
- *
- * It only looks; what is right and what is wrong is for who has asked.
+ * Applies one network fault (a "storm") to a pair that is in sync, waits for recovery, and
+ * summarizes what the members reported. The caller decides whether that was correct.
  */
 
 import type { MemberId, Mode, Role } from 'hotpair'
 import type { Namespaces, Wire } from '../process/netns/namespaces.js'
-import type { Stage, Told } from './stage.js'
+import type { RecordedEvent, Stage } from './stage.js'
 import { watchMachine } from './stall.js'
 import { type StormName, storms } from './storms.js'
 
 export interface Passage {
   readonly storm: StormName
-  /** Who ruled when it began, and who rules when the pair is whole again. */
+  /** The primary before the fault, and after recovery. */
   readonly before: MemberId
   readonly after: MemberId
   readonly lastsMs: number
-  /** On the clock of `performance.now()`. */
+  /** The start time, from `performance.now()`. */
   readonly at: number
-  /** From its beginning until the pair was whole again. */
+  /** From the start of the fault until the pair was in sync again. */
   readonly tookMs: number
   /** The longest time without an output. */
   readonly silenceMs: number
-  /** The link with the data when it began, and when the pair is whole again. */
+  /** The link that carried replication before the fault, and after recovery. */
   readonly data: { readonly before: Wire; readonly after: Wire }
   /** Each change of a role or a mode: `a primary`, `b loading`, `a solo`. */
   readonly changes: readonly string[]
-  /** Each finding but `alive`: `a unreachable`. */
+  /** Each verdict other than `alive`: `a unreachable`. */
   readonly verdicts: readonly string[]
   /** Members that have become primary. */
   readonly ruled: readonly MemberId[]
-  /** The other member ruled before the first one knew that it did no more. */
+  /** Split brain: the peer became primary before the old primary left that role. */
   readonly bothRuled: boolean
-  /** Frames that went with the state of the one that yielded. */
+  /** Frames discarded by the member that yielded. */
   readonly orphans: number
-  /** Processes waited for processors most of the time: not all is the storm's doing. */
+  /** The CPUs were overloaded, so the fault may not be the only cause of what happened. */
   readonly isFull: boolean
 }
 
-/** Requires: the pair is whole and has a network. */
+/** Requires a pair that is in sync and runs in network namespaces. */
 export async function passThrough(
   stage: Stage,
   storm: StormName,
@@ -46,75 +45,82 @@ export async function passThrough(
 ): Promise<Passage> {
   const { members, network } = stage
   const before = members.primary?.member
-  if (network === undefined || before === undefined) throw new Error(`no sky for ${storm}`)
-  const { words, allows, blow } = storms[storm]
-  const wasFull = watchMachine()
+  if (network === undefined || before === undefined) {
+    throw new Error(`${storm} needs network namespaces and a primary`)
+  }
+  const { words, allows, inject } = storms[storm]
+  const wasOverloaded = watchMachine()
   const at = performance.now()
-  stage.tell('main', `STORM ${storm} for ${Math.round(lastsMs)} ms: ${words}`)
+  stage.log('main', `FAULT ${storm} for ${Math.round(lastsMs)} ms: ${words}`)
   const { arbiter } = stage
-  // With an arbiter nobody rules beside another, whatever is cut.
+  // With an arbiter, no partition may cause a split brain.
   stage.isSplit = allows === 'split' && arbiter === undefined
-  if (storm === 'cut-world-primary') stage.excuseSilence()
+  if (storm === 'cut-world-primary') stage.ignoreNextGap()
   const data = dataLinkOf(stage, network)
-  await blow({ network, primary: before, data, lastsMs, arbiter, signal })
-  stage.tell('main', 'the wires are whole')
-  if (storm === 'cut-world-primary') stage.excuseSilence()
-  await members.until(() => members.isPaired, `paired again after ${storm}`, signal)
+  await inject({ network, primary: before, data, lastsMs, arbiter, signal })
+  stage.log('main', 'the network is restored')
+  if (storm === 'cut-world-primary') stage.ignoreNextGap()
+  await members.until(() => members.isPaired, `the pair is in sync after ${storm}`, signal)
   const until = performance.now()
   const after = members.primary?.member ?? before
-  // The report is written beside the load.
+  // The report of discarded frames is written concurrently with the state transfer.
   const yielded = stage
     .since(at, 'reunion')
     .find(({ happening: { outcome } }) => outcome === 'yields')
-  const isTold = () => stage.since(at, 'orphaned').length > 0
+  const isReported = () => stage.since(at, 'orphaned').length > 0
   if (yielded && yielded.happening.alone > 0) {
-    await members.until(isTold, `told of what was lost in storm ${storm}`, signal)
+    await members.until(isReported, `the frames discarded after ${storm} are reported`, signal)
   }
-  const told = toldSince(stage, at)
-  const ruled = told.roles.filter(({ role }) => role === 'primary').map(({ member }) => member)
+  const events = changesSince(stage, at)
+  const ruled = events.roles.filter(({ role }) => role === 'primary').map(({ member }) => member)
   stage.gates.judge(stage.isSplit)
   stage.isSplit = false
   return {
-    ...{ storm, before, after, lastsMs, at, ruled },
+    storm,
+    before,
+    after,
+    lastsMs,
+    at,
+    ruled,
     data: { before: data, after: dataLinkOf(stage, network) },
     tookMs: Math.round(until - at),
-    silenceMs: Math.round(stage.sink.silence(at, until)),
-    changes: told.changes.map(({ member, what }) => `${member} ${what}`),
-    verdicts: told.verdicts.map(({ member, verdict }) => `${member} ${verdict}`),
-    bothRuled: haveBothRuled(before, told.roles),
+    silenceMs: Math.round(stage.sink.longestGap(at, until)),
+    changes: events.changes.map(({ member, what }) => `${member} ${what}`),
+    verdicts: events.verdicts.map(({ member, verdict }) => `${member} ${verdict}`),
+    bothRuled: hadSplitBrain(before, events.roles),
     orphans: stage
       .since(at, 'orphaned')
       .reduce((sum, { happening }) => sum + happening.frameCount, 0),
-    isFull: wasFull(),
+    isFull: wasOverloaded(),
   }
 }
 
-// As b has told last, which dials.
-function dataLinkOf({ told }: Stage, network: Namespaces): Wire {
-  for (const { member, happening } of told.toReversed()) {
+/** The replication link, as last reported by b, which is the member that connects. */
+function dataLinkOf({ events }: Stage, network: Namespaces): Wire {
+  for (const { member, happening } of events.toReversed()) {
     if (member !== 'b' || happening.type !== 'link' || !happening.up) continue
     return network.linkTo(happening.address) ?? 'link0'
   }
   return 'link0'
 }
 
-interface RoleTold {
+interface RoleChange {
   readonly member: MemberId
   readonly role: Role
 }
 
-// The one that ruled has told of another role only after the other one of this.
-function haveBothRuled(before: MemberId, roles: readonly RoleTold[]): boolean {
+/** Whether the peer reported becoming primary before the old primary reported a role change. */
+function hadSplitBrain(before: MemberId, roles: readonly RoleChange[]): boolean {
   const other = roles.findIndex(({ member, role }) => member !== before && role === 'primary')
   const left = roles.findIndex(({ member }) => member === before)
   return other >= 0 && (left < 0 || left > other)
 }
 
-function toldSince(stage: Stage, at: number) {
-  const roles: RoleTold[] = []
+function changesSince(stage: Stage, at: number) {
+  const roles: RoleChange[] = []
   const verdicts: { readonly member: MemberId; readonly verdict: string }[] = []
   const changes: { readonly member: MemberId; readonly what: Role | Mode }[] = []
-  for (const { member, happening } of stage.told.filter((each: Told) => each.at >= at)) {
+  for (const { member, happening } of stage.events.filter((each: RecordedEvent) => each.at >= at)) {
     if (happening.type === 'role') {
       roles.push({ member, role: happening.role })
       changes.push({ member, what: happening.role })

@@ -1,55 +1,55 @@
 /**
- * How a run of the nemesis is told: for a person by kind of fault, for programs as its last line.
+ * Formats the result of a nemesis run: a table by fault for people, and two JSON lines.
  *
- * The fields of that line are the nemesis's interface; everything else may change, the line before
- * it too, which says what the counts alone do not.
+ * The keys of the last line are a stable interface. Everything else may change, including the line
+ * of details before it.
  */
 
 import type { Blow, NemesisFault, Outcome } from './run.js'
 
-/** Told one by one; of more only the number. */
-const mostTold = 50
+/** At most this many violations are listed. */
+const maxListed = 50
 
-/** The last line. */
+/** The summary, printed last. */
 export function outcomeJson(minutes: number, outcome: Outcome): string {
-  const { blows, takeovers, outputs, lost, duplicated, twoOpenGates, longestSilenceMs } = outcome
-  const counts = { minutes, faults: blows.length, takeovers, outputs, lost, duplicated }
-  const violations = outcome.violations.slice(0, mostTold)
+  const { faults, takeovers, outputs, lost, duplicated, twoOpenGates, longestSilenceMs } = outcome
+  const counts = { minutes, faults: faults.length, takeovers, outputs, lost, duplicated }
+  const violations = outcome.violations.slice(0, maxListed)
   return JSON.stringify({ ...counts, twoOpenGates, longestSilenceMs, violations })
 }
 
-/** The line before it. */
+/** The details, printed before the summary. */
 export function detailsJson({ splits, missed, unjudged }: Outcome): string {
   return JSON.stringify({ splits, missed, unjudged })
 }
 
-export function outcomeWords(outcome: Outcome): string {
-  const { blows, outputs, violations, splits, longestSilenceMs, missed, unjudged } = outcome
-  const names = [...new Set(blows.map(({ name }) => name))].sort()
+export function outcomeSummary(outcome: Outcome): string {
+  const { faults, outputs, violations, splits, longestSilenceMs, missed, unjudged } = outcome
+  const names = [...new Set(faults.map(({ name }) => name))].sort()
   const orphans = splits.reduce((sum, split) => sum + split.orphans, 0)
-  const ruled = splits.filter(({ bothRuled }) => bothRuled).length
+  const splitBrains = splits.filter(({ bothRuled }) => bothRuled).length
   return [
-    `${blows.length} faults, ${outputs} outputs; longest silence ${longestSilenceMs} ms;`,
-    `${splits.length} times one could not hear the other, in ${ruled} of them both ruled;`,
-    `${orphans} frames went with the state of the one that yielded, and were told of;`,
-    `${missed} faults found the pair no longer whole, and were missed;`,
-    `${unjudged} storms found the machine full: by them only the stream was judged.`,
-    'fault              n   silence ms p50, max   whole again after ms p50, max',
-    ...names.map((name) => row(name, blows)),
-    violations.length === 0 ? 'No violation.' : `${violations.length} VIOLATIONS:`,
-    ...violations.slice(0, mostTold).map((violation) => `  ${violation}`),
+    `${faults.length} faults, ${outputs} outputs; longest output gap ${longestSilenceMs} ms`,
+    `${splits.length} partitions without an arbiter, ${splitBrains} of them with a split brain`,
+    `${orphans} frames discarded and reported in split-brain resolution`,
+    `${missed} faults not counted because the standby was out of sync`,
+    `${unjudged} network faults during CPU overload, for which only the output was checked`,
+    'fault              n    gap p50   gap max  sync p50  sync max (ms)',
+    ...names.map((name) => row(name, faults)),
+    violations.length === 0 ? 'No violations.' : `${violations.length} VIOLATIONS:`,
+    ...violations.slice(0, maxListed).map((violation) => `  ${violation}`),
   ].join('\n')
 }
 
-function row(name: NemesisFault, blows: readonly Blow[]): string {
-  const own = blows.filter((blow) => blow.name === name)
-  const silences = own.map(({ silenceMs }) => silenceMs).sort((a, b) => a - b)
-  const times = own.map(({ tookMs }) => tookMs).sort((a, b) => a - b)
-  const figures = [middle(silences), silences.at(-1), middle(times), times.at(-1)]
+function row(name: NemesisFault, faults: readonly Blow[]): string {
+  const matching = faults.filter((inject) => inject.name === name)
+  const gaps = matching.map(({ silenceMs }) => silenceMs).sort((a, b) => a - b)
+  const times = matching.map(({ tookMs }) => tookMs).sort((a, b) => a - b)
+  const figures = [median(gaps), gaps.at(-1), median(times), times.at(-1)]
   const columns = figures.map((figure) => `${figure}`.padStart(10))
-  return `${name.padEnd(18)}${`${own.length}`.padStart(2)} ${columns.join('')}`
+  return `${name.padEnd(18)}${`${matching.length}`.padStart(2)} ${columns.join('')}`
 }
 
-function middle(sorted: readonly number[]): number | undefined {
+function median(sorted: readonly number[]): number | undefined {
   return sorted[Math.ceil(sorted.length / 2) - 1]
 }

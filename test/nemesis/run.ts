@@ -1,16 +1,16 @@
 /**
- * One run of the nemesis: faults in an order drawn from the seed, one after the other, each on a
- * pair that is whole, and what came of it.
+ * One nemesis run: injects faults in a seeded order, one at a time, each into a pair that is in
+ * sync, and collects the outcome.
  *
- * Faults of processes are the demo's, struck at times in bad weather that must not matter; storms
- * are those of the network. After each the pair must be whole again. Everything that no pair may do
- * becomes a violation: a sentence.
+ * Process faults are those of the demo, sometimes on a mildly impaired network. Network faults are
+ * defined in `storms.ts`. The pair must return to sync after each. Any incorrect behaviour is
+ * recorded as a violation.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { brisk, type Fault, strike } from '../../examples/demo/faults.js'
+import { type Fault, fastPace, injectFault } from '../../examples/demo/faults.js'
+import { type FaultName, faultKinds, faultsFor } from '../../examples/demo/injectors.js'
 import { createRandom, type Random } from '../../examples/demo/random.js'
-import { type FaultName, faultsFor, kinds } from '../../examples/demo/strikes.js'
 import type { Print } from '../../examples/demo/timeline.js'
 import { links, Namespaces, type Weather } from '../process/netns/namespaces.js'
 import type { ArbiterKind } from './arbiters.js'
@@ -26,37 +26,37 @@ export interface NemesisSettings {
   readonly unit: 'embedded' | 'process'
   /** Records a second. */
   readonly rate: number
-  /** Of the members; undefined: the pair's own default. */
+  /** Options of the members. Undefined selects hotpair's default. */
   readonly hangAfterMs: number | undefined
   readonly windowMs: number | undefined
-  /** Whether the members live in namespaces of their own, with a network that can be harmed. */
+  /** Whether the members run in network namespaces, which network faults require. */
   readonly hasNetwork: boolean
   readonly arbiter: 'none' | ArbiterKind
   readonly faults: readonly NemesisFault[]
 }
 
-/** An interval in which a member could not hear the other on any link. */
+/** A partition: a member could not hear its peer on any link. */
 export interface Split {
   readonly storm: StormName
   /** Seconds since the stream began. */
   readonly atS: number
   readonly ms: number
-  /** Whether both have ruled. */
+  /** Whether both members were primary (split brain). The name is a JSON key. */
   readonly bothRuled: boolean
-  /** Frames that the one that yielded has told to be lost with its state. */
+  /** Frames that the yielding member reported as discarded. */
   readonly orphans: number
 }
 
-/** One fault that is over. */
-export interface Blow {
+/** One completed fault. */
+export interface FaultResult {
   readonly name: NemesisFault
   readonly silenceMs: number
-  /** From its beginning until the pair was whole again. */
+  /** From the start of the fault until the pair was in sync again. */
   readonly tookMs: number
 }
 
 export interface Outcome {
-  readonly blows: readonly Blow[]
+  readonly faults: readonly FaultResult[]
   readonly takeovers: number
   readonly outputs: number
   readonly lost: number
@@ -64,14 +64,14 @@ export interface Outcome {
   readonly twoOpenGates: number
   readonly longestSilenceMs: number
   readonly splits: readonly Split[]
-  /** Faults at which the pair had just fallen apart: nobody could take over, and nobody did. */
+  /** Faults that hit just as the standby lost sync, so that no takeover was possible. */
   readonly missed: number
-  /** Storms on a full machine: by these only the stream is judged. */
+  /** Network faults during CPU overload, for which only the output stream is checked. */
   readonly unjudged: number
   readonly violations: readonly string[]
 }
 
-/** All there is to strike with. */
+/** All faults that this configuration supports. */
 export function nemesisFaults(
   unit: 'embedded' | 'process',
   hasNetwork: boolean,
@@ -82,17 +82,17 @@ export function nemesisFaults(
   return [...faultsFor(unit), ...stormNames.filter(isFelt)]
 }
 
-/** Part of the stream in which no fault begins, so that it is over with it. */
+/** No fault starts this close to the end, so that the last one can finish in time. */
 const quietEndMs = 4_000
-/** Beyond the time of the stream: starting, a fault in progress, ending. */
+/** Time allowed beyond the stream for startup, a fault in progress and shutdown. */
 const graceMs = 60_000
 /** A storm's length in detection windows. One that ends within a window cannot cause a verdict. */
 const stormWindows = [1.4, 6] as const
 const defaultWindowMs = 500
-/** The pair's own default. */
+/** hotpair's default. */
 const defaultHangAfterMs = 500
-/** A fault of a process strikes in such weather one time in three: it must not matter. */
-const drizzle: readonly Weather[] = [
+/** One process fault in three runs under one of these impairments, which must be harmless. */
+const mildImpairments: readonly Weather[] = [
   { double: 0.2 },
   { late: 0.1 },
   { delayMs: 5, jitterMs: 10 },
@@ -114,13 +114,13 @@ export async function runNemesis(
   const ends = AbortSignal.any([signal, deadline, stage.failure.signal])
   try {
     await stage.start(ends)
-    await stage.untilSound(ends)
-    await nemesis.strikeAll(ends)
+    await stage.untilWarmedUp(ends)
+    await nemesis.injectAll(ends)
     await stage.finish(ends)
   } catch (error) {
     signal.throwIfAborted()
     const reason = ends.aborted ? ends.reason : error
-    nemesis.violations.push(`the run did not end: ${wordsOf(reason)}; ${nemesis.describe()}`)
+    nemesis.violations.push(`the run did not finish: ${messageOf(reason)}; ${nemesis.describe()}`)
   } finally {
     stage.close()
     network?.close()
@@ -130,7 +130,7 @@ export async function runNemesis(
 
 class Nemesis {
   readonly violations: string[] = []
-  readonly #blows: Blow[] = []
+  readonly #faults: FaultResult[] = []
   readonly #splits: Split[] = []
   #missed = 0
   #unjudged = 0
@@ -145,10 +145,10 @@ class Nemesis {
     this.#random = createRandom(settings.seed)
   }
 
-  /** Until the stream nears its end; what has begun by then is over when it resolves. */
-  async strikeAll(signal: AbortSignal): Promise<void> {
+  /** Injects faults until the stream is nearly over, and resolves after the last has finished. */
+  async injectAll(signal: AbortSignal): Promise<void> {
     const { source } = this.#stage
-    // A pair that is not whole before the end is not struck any more.
+    // Near the end, stop waiting for the pair to get in sync and inject no more faults.
     const isOver = () => source.remainingMs < quietEndMs
     let round: NemesisFault[] = []
     while (this.#settings.faults.length > 0) {
@@ -156,10 +156,12 @@ class Nemesis {
       const name = round.shift()
       const pauseMs = this.#random.between(200, 900)
       await sleep(pauseMs, undefined, { signal })
-      await this.#stage.untilWhole({ orElse: isOver, signal })
+      await this.#stage.untilInSync({ orElse: isOver, signal })
       if (name === undefined || isOver()) return
-      await (isStormName(name) ? this.#blow(name, signal) : this.#strike(name, signal))
-      this.#stage.sink.forget()
+      await (isStormName(name)
+        ? this.#injectNetworkFault(name, signal)
+        : this.#injectProcessFault(name, signal))
+      this.#stage.sink.trim()
     }
   }
 
@@ -172,7 +174,7 @@ class Nemesis {
     const { stream, gates, problems, takeovers, longestSilenceMs } = this.#stage
     const flaws = stream.flaws.map(({ kind, number }) => `output ${number}: ${kind}`)
     return {
-      blows: this.#blows,
+      faults: this.#faults,
       takeovers,
       outputs: stream.count,
       lost: stream.countOf('lost'),
@@ -186,74 +188,80 @@ class Nemesis {
     }
   }
 
-  async #strike(name: FaultName, signal: AbortSignal): Promise<void> {
+  async #injectProcessFault(name: FaultName, signal: AbortSignal): Promise<void> {
     const stage = this.#stage
     const { members, source, network } = stage
     const random = this.#random
     const { hangAfterMs = defaultHangAfterMs } = this.#settings
-    const weather = random.next() < 1 / 3 ? random.shuffled(drizzle)[0] : undefined
+    const weather = random.next() < 1 / 3 ? random.shuffled(mildImpairments)[0] : undefined
     await network?.set(links, 'both', weather ?? {})
-    const inWords = weather === undefined ? '' : ` in weather ${JSON.stringify(weather)}`
+    const impairment =
+      weather === undefined ? '' : ` with network impairment ${JSON.stringify(weather)}`
     const onFault = (fault: Fault) => {
       stage.fault = fault
-      stage.tell('main', `FAULT ${name}: ${kinds[name].words} ${fault.member}${inWords}`)
+      stage.log(
+        'main',
+        `FAULT ${name}: ${faultKinds[name].description} ${fault.member}${impairment}`,
+      )
     }
     const onOver = ({ at, until, isMissed }: Fault) => {
       if (isMissed) {
         this.#missed++
-        stage.tell('main', 'the pair was not whole: this one does not count')
+        stage.log('main', 'fault not counted: the standby was out of sync')
       }
-      const silenceMs = Math.round(stage.sink.silence(at, until))
-      this.#note(name, { silenceMs, tookMs: Math.round(until - at) })
+      const silenceMs = Math.round(stage.sink.longestGap(at, until))
+      this.#record(name, { silenceMs, tookMs: Math.round(until - at) })
     }
     const parts = { random, members, source, onFault, onOver, signal }
-    await strike(name, { pace: brisk, hangAfterMs, ...parts })
+    await injectFault(name, { pace: fastPace, hangAfterMs, ...parts })
     await network?.heal()
     stage.gates.judge()
   }
 
-  async #blow(name: StormName, signal: AbortSignal): Promise<void> {
+  async #injectNetworkFault(name: StormName, signal: AbortSignal): Promise<void> {
     const { windowMs = defaultWindowMs } = this.#settings
     const lastsMs = Math.round(windowMs * this.#random.between(...stormWindows))
     const passage = await passThrough(this.#stage, name, { lastsMs, signal })
-    this.#judge(passage)
-    this.#note(name, passage)
+    this.#check(passage)
+    this.#record(name, passage)
   }
 
-  // What a storm has brought that it must not bring.
-  #judge(passage: Passage): void {
+  /** Records a violation for each effect that this network fault must not have. */
+  #check(passage: Passage): void {
     const { storm, before, lastsMs, ruled, bothRuled, orphans, changes, verdicts } = passage
     const { allows } = storms[storm]
-    const when = `in storm ${storm} of ${lastsMs} ms`
-    const isAlone = this.#stage.arbiter === undefined
-    if (allows === 'split' && isAlone) {
+    const when = `during ${storm} (${lastsMs} ms)`
+    const lacksArbiter = this.#stage.arbiter === undefined
+    if (allows === 'split' && lacksArbiter) {
       const atS = Math.round((passage.at - this.#beganAt) / 100) / 10
       this.#splits.push({ storm, atS, ms: lastsMs, bothRuled, orphans })
       return
     }
-    // A member without a processor hangs, and whoever finds it so may take over.
+    // A member starved of CPU looks hung, and its peer may rightly take over.
     if (passage.isFull) this.#unjudged++
     else {
-      // Who could not be heard may be found so: what counts is who rules.
+      // Verdicts are expected for an isolated standby. Only the roles matter then.
       const mayMove = allows === 'split' || allows === 'move'
       const found = allows === 'stay' ? [] : verdicts
       if (!mayMove && ruled.some((member) => member !== before)) {
-        this.violations.push(`the other member took over ${when}`)
+        this.violations.push(`the standby took over ${when}`)
       }
-      if (!mayMove) for (const verdict of found) this.violations.push(`finding ${when}: ${verdict}`)
+      if (!mayMove) {
+        for (const verdict of found) this.violations.push(`false verdict ${when}: ${verdict}`)
+      }
       if (allows === 'calm' && changes.length > 0) {
-        this.violations.push(`${when} nothing may change, but: ${changes.join(', ')}`)
+        this.violations.push(`unexpected changes ${when}: ${changes.join(', ')}`)
       }
     }
   }
 
-  #note(name: NemesisFault, { silenceMs, tookMs }: Omit<Blow, 'name'>): void {
-    this.#blows.push({ name, silenceMs, tookMs })
-    const words = `whole again after ${tookMs} ms; the sink was silent for ${silenceMs} ms`
-    this.#stage.tell('main', words)
+  #record(name: NemesisFault, { silenceMs, tookMs }: Omit<FaultResult, 'name'>): void {
+    this.#faults.push({ name, silenceMs, tookMs })
+    const description = `in sync again after ${tookMs} ms; longest output gap ${silenceMs} ms`
+    this.#stage.log('main', description)
   }
 }
 
-function wordsOf(reason: unknown): string {
+function messageOf(reason: unknown): string {
   return reason instanceof Error ? reason.message : String(reason)
 }

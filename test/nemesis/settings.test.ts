@@ -1,6 +1,6 @@
 /**
- * The nemesis's command line and its last line: what is taken, what is refused and how, and that a
- * run can be given again from what it prints.
+ * Tests the nemesis's command line, its JSON output, and the command that it prints to repeat a
+ * run.
  */
 
 import t from 'tap'
@@ -9,9 +9,9 @@ import { nemesisFaults, type Outcome } from './run.js'
 import { commandOf, parseSettings } from './settings.js'
 
 const root = { clock: 4_711, why: undefined }
-const anybody = { clock: 4_711, why: 'network namespaces need root' }
+const unprivileged = { clock: 4_711, why: 'network namespaces need root' }
 
-t.test('without arguments all faults of the machine strike for a minute', async (t) => {
+t.test('by default, all available faults run for one minute', async (t) => {
   const wanted = { minutes: 1, seed: 4_711, unit: 'embedded', arbiter: 'none', rate: 2000 } as const
   const all = {
     hangAfterMs: undefined,
@@ -28,25 +28,25 @@ t.test('without arguments all faults of the machine strike for a minute', async 
     faults: nemesisFaults('embedded', false, 'none'),
     json: false,
   }
-  t.same(parseSettings([], anybody), { ...wanted, ...own })
+  t.same(parseSettings([], unprivileged), { ...wanted, ...own })
   t.notOk(own.faults.includes('cut'), 'there is nothing to cut')
   t.equal(parseSettings(['--help'], root), undefined)
 })
 
-t.test('what is wrong is named with its bounds', async (t) => {
-  const refused = (args: readonly string[], words: RegExp) =>
-    t.throws(() => parseSettings(args, root), { message: words })
+t.test('errors name the option and its bounds', async (t) => {
+  const refused = (args: readonly string[], message: RegExp) =>
+    t.throws(() => parseSettings(args, root), { message })
   refused(['--minutes', '0'], /--minutes must be a number from 0.1 to 120, not 0/)
   refused(['--seed', '1.5'], /--seed must be a whole number, not 1.5/)
   refused(['--rate', ''], /--rate must be a number from 500 to 10000/)
   refused(['--unit', 'apart'], /--unit must be embedded or process, not apart/)
   refused(['--arbiter', 'raft'], /--arbiter must be none, witness or etcd, not raft/)
-  refused(['--faults', 'kill,unit-kill'], /--faults knows here .*; not unit-kill/)
+  refused(['--faults', 'kill,unit-kill'], /--faults must be from .*; not unit-kill/)
   refused(['--sed', '1'], /--sed/)
-  t.throws(() => parseSettings(['--faults', 'cut'], anybody), { message: /not cut/ })
+  t.throws(() => parseSettings(['--faults', 'cut'], unprivileged), { message: /not cut/ })
 })
 
-t.test('the command that is printed is the same run again', async (t) => {
+t.test('the printed command repeats the run', async (t) => {
   const args = ['--minutes', '0.5', '--seed', '7', '--unit', 'process', '--hang-after', '900']
   args.push('--window', '800', '--faults', 'kill,cut')
   const settings = parseSettings(args, root)
@@ -55,18 +55,29 @@ t.test('the command that is printed is the same run again', async (t) => {
   t.same(parseSettings(command, root), settings)
 })
 
-t.test('the last line has these fields alone, and fifty violations at most', async (t) => {
+t.test('the last line has exactly these fields and at most 50 violations', async (t) => {
   const outcome: Outcome = {
-    blows: [{ name: 'kill', silenceMs: 12, tookMs: 900 }],
-    ...{ takeovers: 1, outputs: 100, lost: 0, duplicated: 0, twoOpenGates: 0 },
-    ...{ missed: 1, unjudged: 2 },
+    faults: [{ name: 'kill', silenceMs: 12, tookMs: 900 }],
+    takeovers: 1,
+    outputs: 100,
+    lost: 0,
+    duplicated: 0,
+    twoOpenGates: 0,
+    missed: 1,
+    unjudged: 2,
     longestSilenceMs: 14,
     splits: [{ storm: 'cut', atS: 3.5, ms: 900, bothRuled: true, orphans: 3 }],
     violations: Array.from({ length: 60 }, (_, index) => `violation ${index}`),
   }
   t.strictSame(JSON.parse(outcomeJson(2, outcome)), {
-    ...{ minutes: 2, faults: 1, takeovers: 1, outputs: 100, lost: 0, duplicated: 0 },
-    ...{ twoOpenGates: 0, longestSilenceMs: 14 },
+    minutes: 2,
+    faults: 1,
+    takeovers: 1,
+    outputs: 100,
+    lost: 0,
+    duplicated: 0,
+    twoOpenGates: 0,
+    longestSilenceMs: 14,
     violations: outcome.violations.slice(0, 50),
   })
   const { splits, missed, unjudged } = outcome

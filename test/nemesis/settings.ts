@@ -1,6 +1,4 @@
-/**
- * The nemesis's command line: every option, its default and its bounds, and what a wrong one gets.
- */
+/** Parses and validates the nemesis's command line. */
 
 import { parseArgs } from 'node:util'
 import { whyNoArbiter } from './arbiters.js'
@@ -12,28 +10,30 @@ export interface Settings extends NemesisSettings {
 
 export const usage = `Usage: npm run nemesis -- [options]
 
-  --minutes N      how long the stream lasts, 0.1 to 120 (default 1)
-  --seed N         from which all that is random is drawn (default: by the clock)
-  --unit WHERE     embedded, or process: the units are processes of their own (default embedded)
-  --arbiter WHICH  none, witness or etcd: who keeps the record (default none)
-  --rate N         records a second, 500 to 10,000 (default 2000)
-  --hang-after MS  until a loop that stands still counts as hung, 500 to 10,000 (default 500):
-                   more on a machine that has other work
-  --window MS      of silence until a member is missed, 300 to 10,000 (default 500)
-  --faults LIST    of ${nemesisFaults('process', true, 'witness').join(', ')}
-                   (default: all that the machine and the choice of --unit allow)
-  --json           print no timeline
-  --help           this text
+Injects process and network faults into a running pair and checks its roles and outputs.
 
-Network faults need root, ip, nft, g++ and /dev/net/tun; without these there are none.`
+  --minutes N      duration of the stream, 0.1 to 120 (default 1)
+  --seed N         seed for the fault schedule (default: from the clock)
+  --unit WHERE     embedded (default), or process to run each unit as a separate process
+  --arbiter WHICH  none (default), witness or etcd
+  --rate N         records per second, 500 to 10,000 (default 2000)
+  --hang-after MS  time after which a blocked event loop counts as hung, 500 to 10,000
+                   (default: 500, or the window if that is longer); raise it on a busy machine
+  --window MS      silence after which the peer is unreachable, 300 to 10,000 (default 500)
+  --faults LIST    comma-separated faults (default: all that this machine and the options allow):
+                   ${nemesisFaults('process', true, 'witness').join(', ')}
+  --json           print only the report and the JSON lines, without the timeline
+  --help           show this help
 
-/** What the machine gives: the moment, and why there is no network to harm, if there is none. */
+Network faults need root, ip, nft, g++ and /dev/net/tun. Without them, only process faults run.`
+
+/** The current time, and the reason why network faults are unavailable, if they are. */
 export interface Machine {
   readonly clock: number
   readonly why: string | undefined
 }
 
-/** Reads the arguments; undefined: show help. Throws an Error naming option, value and bound. */
+/** Returns undefined for `--help`, and throws for an invalid option. */
 export function parseSettings(args: readonly string[], machine: Machine): Settings | undefined {
   const { values } = parseArgs({
     args: [...args],
@@ -65,48 +65,52 @@ export function parseSettings(args: readonly string[], machine: Machine): Settin
   const faults = parseFaults(values.faults, nemesisFaults(unit, hasNetwork, arbiter))
   return {
     minutes: bounded('minutes', values.minutes, [0.1, 120]),
-    seed: whole('seed', values.seed, [0, 2 ** 32 - 1]),
-    rate: whole('rate', values.rate, [500, 10_000]),
+    seed: integer('seed', values.seed, [0, 2 ** 32 - 1]),
+    rate: integer('rate', values.rate, [500, 10_000]),
     hangAfterMs: optional('hang-after', values['hang-after'], [500, 10_000]),
     windowMs: optional('window', values.window, [300, 10_000]),
-    ...{ unit, arbiter, faults, hasNetwork },
+    unit,
+    arbiter,
+    faults,
+    hasNetwork,
     json: values.json,
   }
 }
 
-/** The one command that does the same again. */
+/** The command that repeats a run. */
 export function commandOf(settings: Settings): string {
   const { minutes, seed, unit, arbiter, rate, hangAfterMs, windowMs: window, faults } = settings
   const options = { minutes, seed, unit, arbiter, rate, 'hang-after': hangAfterMs, window }
-  const words = Object.entries(options)
+  const flags = Object.entries(options)
     .filter(([, value]) => value !== undefined)
     .map(([name, value]) => `--${name} ${value}`)
-  return `npm run nemesis -- ${words.join(' ')} --faults ${faults.join(',')}`
+  return `npm run nemesis -- ${flags.join(' ')} --faults ${faults.join(',')}`
 }
 
 function parseFaults(list: string | undefined, known: readonly NemesisFault[]): NemesisFault[] {
   if (list === undefined) return [...known]
-  return list.split(',').map((word) => {
-    const fault = known.find((name) => name === word)
-    if (fault === undefined) throw new Error(`--faults knows here ${known.join(', ')}; not ${word}`)
+  return list.split(',').map((item) => {
+    const fault = known.find((name) => name === item)
+    if (fault === undefined)
+      throw new Error(`--faults must be from ${known.join(', ')}; not ${item}`)
     return fault
   })
 }
 
 function optional(name: string, text: string | undefined, bounds: Bounds): number | undefined {
-  return text === undefined ? undefined : whole(name, text, bounds)
+  return text === undefined ? undefined : integer(name, text, bounds)
 }
 
-type Bounds = readonly [least: number, most: number]
+type Bounds = readonly [min: number, max: number]
 
-function whole(name: string, text: string, bounds: Bounds): number {
+function integer(name: string, text: string, bounds: Bounds): number {
   const value = bounded(name, text, bounds)
   if (Number.isSafeInteger(value)) return value
   throw new Error(`--${name} must be a whole number, not ${text}`)
 }
 
-function bounded(name: string, text: string, [least, most]: Bounds): number {
+function bounded(name: string, text: string, [min, max]: Bounds): number {
   const value = Number(text)
-  if (text !== '' && value >= least && value <= most) return value
-  throw new Error(`--${name} must be a number from ${least} to ${most}, not ${text}`)
+  if (text !== '' && value >= min && value <= max) return value
+  throw new Error(`--${name} must be a number from ${min} to ${max}, not ${text}`)
 }

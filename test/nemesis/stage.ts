@@ -1,9 +1,9 @@
 /**
- * One run's world: the pair as real processes, source and sink outside, a network between them
- * where there is one, and the checks that listen to all of it.
+ * The environment of one run: the pair as real processes, the source and the sink, optionally a
+ * network and an arbiter, and the checks that observe them.
  *
- * The parts are those of the demo: its members, its source, its sink, its oracle. This file joins
- * them, notes what happens and says what no pair may do. It harms nobody.
+ * The members, source, sink and oracle are those of the demo. This module connects them, records
+ * events and detects incorrect behaviour. It injects no faults.
  */
 
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -13,13 +13,13 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { MemberId } from 'hotpair'
 import type { Envelope, Verdict } from 'hotpair/receiver'
 import type { Fault } from '../../examples/demo/faults.js'
-import { type Happening, Members } from '../../examples/demo/members.js'
+import { type MemberEvent, Members } from '../../examples/demo/members.js'
 import type { MemberSettings } from '../../examples/demo/messages.js'
 import { outputsOf } from '../../examples/demo/oracle.js'
 import { poison } from '../../examples/demo/poison.js'
-import { freePorts, onLoopback, type Place } from '../../examples/demo/ports.js'
+import { type Address, freePorts, onLoopback } from '../../examples/demo/ports.js'
 import { flights, loadRecords } from '../../examples/demo/records.js'
-import { grave } from '../../examples/demo/run.js'
+import { fatalCodes } from '../../examples/demo/run.js'
 import { Sink } from '../../examples/demo/sink.js'
 import { Source } from '../../examples/demo/source.js'
 import { type Print, Timeline } from '../../examples/demo/timeline.js'
@@ -35,37 +35,37 @@ export interface StageSettings {
   /** How long the stream lasts. */
   readonly seconds: number
   readonly unit: 'embedded' | 'process'
-  /** Default: the pair's own. */
+  /** Default: hotpair's. */
   readonly hangAfterMs?: number | undefined
   readonly windowMs?: number | undefined
-  /** Where the members live; undefined: on loopback. */
+  /** The members' network namespaces. Undefined means loopback. */
   readonly network: Namespaces | undefined
   readonly arbiter?: 'none' | ArbiterKind
   readonly print: Print
 }
 
-/** What a member has told, and when it was heard, on the clock of `performance.now()`. */
-export interface Told {
+/** A member's event and its arrival time, from `performance.now()`. */
+export interface RecordedEvent {
   readonly member: MemberId
   readonly at: number
-  readonly happening: Happening
+  readonly happening: MemberEvent
 }
 
 /**
- * The records are silent for 473 ms at 5,000 a second before output 533: no silence before so many
- * outputs says anything about the pair.
+ * Output gaps are measured only after this many outputs. At 5,000 records a second, the data itself
+ * has a 473 ms gap before output 533.
  */
-const soundOutputs = 560
-/** After the last expected output: time for one too many to arrive. */
+const warmupOutputs = 560
+/** How long to wait for surplus outputs after the last expected one. */
 const settleMs = 200
-/** Until a wait is given up: for starting processes on a machine that has other work. */
-const patienceMs = 40_000
-/** Of the same kind of line, one is shown in so many milliseconds. */
+/** The timeout of each wait, long enough to start processes on a busy machine. */
+const timeoutMs = 40_000
+/** Timeline lines of one kind are printed at most once in this interval. */
 const sameLineMs = 1_000
-/** A pair counts as whole when nothing has changed for so long: a few beats. */
-const calmMs = 300
-/** What is remembered of what members tell. */
-const mostTold = 20_000
+/** The pair counts as stable when nothing has changed for this long: a few heartbeats. */
+const stableMs = 300
+/** Maximum events kept. */
+const maxEvents = 20_000
 
 export class Stage {
   readonly members: Members
@@ -76,28 +76,28 @@ export class Stage {
   readonly network: Namespaces | undefined
   /** Undefined: `arbiter: 'none'`. */
   readonly arbiter: RealArbiter | undefined
-  readonly told: Told[] = []
-  /** What must not be, beyond the stream; a sentence each. */
+  readonly events: RecordedEvent[] = []
+  /** Violations other than stream mismatches, one sentence each. */
   readonly problems: string[] = []
-  /** Aborted with the reason when going on makes no sense. */
+  /** Aborted, with the reason, when the run cannot continue. */
   readonly failure = new AbortController()
   takeovers = 0
-  /** The `seq` of each record that a takeover has left out: no output is expected of it. */
-  readonly #leftOut = new Set<number>()
-  /** The fault of a process that strikes at this moment: it waits to be told of a switchover. */
+  /** The `seq` of each record skipped in a takeover. No output is expected for it. */
+  readonly #skipped = new Set<number>()
+  /** The current process fault, which is updated with the result of a switchover. */
   fault: Fault | undefined
-  /** Whether nobody promises one sender at this moment, and until the pair is whole again. */
+  /** Whether two senders are allowed, from now until the pair is in sync again. */
   isSplit = false
-  /** The longest time between two outputs, since the stream could be heard. */
+  /** The longest gap between two outputs, after the warm-up. */
   longestSilenceMs = 0
-  #heardAt: number | undefined
-  /** Who has found something about the other one that still stands. */
-  readonly #doubted = new Set<MemberId>()
+  #lastOutputAt: number | undefined
+  /** The members that currently suspect their peer. */
+  readonly #suspecting = new Set<MemberId>()
   #changedAt = 0
-  /** When a line of a kind was shown last. */
+  /** When a line of each kind was last printed. */
   readonly #shownAt = new Map<string, number>()
   readonly #timeline: Timeline
-  /** Where members keep what is of their user: sockets of units, reports of what was lost. */
+  /** The members' runtime directory, for unit sockets and reports of discarded frames. */
   readonly #home = mkdtempSync(join(tmpdir(), 'hp-nemesis-'))
 
   private constructor(
@@ -114,19 +114,20 @@ export class Stage {
     this.members = new Members({
       settings: this.#memberSettings(places, {
         secret: secretOf(seed),
-        ...{ hangAfterMs, windowMs },
+        hangAfterMs,
+        windowMs,
         arbiter: arbiter?.option,
         unitFolder: unit === 'process' ? this.#home : undefined,
       }),
       env: { XDG_RUNTIME_DIR: this.#home },
       launch: network?.launch,
-      patienceMs,
-      onHappening: (member, happening) => this.#onHappening(member, happening),
+      timeoutMs,
+      onEvent: (member, event) => this.#onEvent(member, event),
     })
-    const doors = [places.intake.a, places.intake.b]
+    const addresses = [places.intake.a, places.intake.b]
     const records = recordsOf(rate * settings.seconds)
-    this.source = new Source({ name: `nemesis-${seed}`, records, rate, doors })
-    this.stream = new StreamCheck(outputsOf(taken(this.source.replay(), this.#leftOut)))
+    this.source = new Source({ name: `nemesis-${seed}`, records, rate, addresses })
+    this.stream = new StreamCheck(outputsOf(processedRecords(this.source.replay(), this.#skipped)))
   }
 
   static async open(settings: StageSettings): Promise<Stage> {
@@ -143,55 +144,55 @@ export class Stage {
     return stage
   }
 
-  tell(who: string, what: string): void {
-    this.#timeline.tell(who, what)
+  log(origin: string, text: string): void {
+    this.#timeline.log(origin, text)
   }
 
-  /** Both members at the same moment, and when the pair is whole, the stream. */
+  /** Opens both members at once, and starts the stream when they are in sync. */
   async start(signal: AbortSignal): Promise<void> {
     const { members } = this
     await Promise.all([members.park(members.a, signal), members.park(members.b, signal)])
     members.open(members.a)
     members.open(members.b)
-    await members.until(() => members.isPaired, 'paired', signal)
+    await members.until(() => members.isPaired, 'the pair is in sync', signal)
     this.source.start()
   }
 
   /**
-   * Until the pair is whole and stays so: who has just been found hung, or paired, may
-   * be the only one that holds all, and is not to be struck. Ends early when `orElse` holds.
+   * Waits until the pair is in sync and stable, or `orElse` holds. Just after a verdict or a role
+   * change, one member may have the only complete state and must not be hit.
    */
-  async untilWhole(wait: { orElse(): boolean; signal: AbortSignal }): Promise<void> {
+  async untilInSync(wait: { orElse(): boolean; signal: AbortSignal }): Promise<void> {
     const { members } = this
     const { orElse, signal } = wait
     while (!orElse()) {
       if (!members.isPaired) {
-        await sleep(calmMs, undefined, { signal })
+        await sleep(stableMs, undefined, { signal })
         continue
       }
       const at = performance.now()
-      await sleep(calmMs, undefined, { signal })
-      const isCalm = this.#doubted.size === 0 && this.#changedAt < at
-      if (isCalm && members.isPaired) return
+      await sleep(stableMs, undefined, { signal })
+      const isStable = this.#suspecting.size === 0 && this.#changedAt < at
+      if (isStable && members.isPaired) return
     }
   }
 
-  /** Until the records bring outputs often enough for a silence to mean something. */
-  async untilSound(signal: AbortSignal): Promise<void> {
-    while (this.stream.count < soundOutputs) await sleep(5, undefined, { signal })
-    this.#heardAt = performance.now()
+  /** Waits until outputs are frequent enough for gaps to be meaningful. */
+  async untilWarmedUp(signal: AbortSignal): Promise<void> {
+    while (this.stream.count < warmupOutputs) await sleep(5, undefined, { signal })
+    this.#lastOutputAt = performance.now()
   }
 
-  /** The silence up to the next output is the network's own: nobody could be heard. */
-  excuseSilence(): void {
-    this.#heardAt = undefined
+  /** Ignores the gap up to the next output, because the sink is unreachable. */
+  ignoreNextGap(): void {
+    this.#lastOutputAt = undefined
   }
 
-  /** All that was accepted has come out, and both members end as they are asked to. */
+  /** Waits for the remaining outputs, completes the checks and closes both members. */
   async finish(signal: AbortSignal): Promise<void> {
     const { members, source, sink } = this
     await source.finished
-    this.tell('main', 'every record is accepted')
+    this.log('main', 'all records accepted')
     await this.#untilQuiet(signal)
     this.stream.finish()
     this.gates.judge(this.isSplit)
@@ -199,12 +200,12 @@ export class Stage {
     await members.close(members.other(primary), signal)
     await members.close(primary, signal)
     const { newHistory, malformed, fork } = sink.counts
-    if (newHistory > 0) this.problems.push('the pair began a new history')
+    if (newHistory > 0) this.problems.push('the pair lost its state and began a new history')
     if (malformed > 0) this.problems.push(`${malformed} malformed envelopes arrived`)
-    if (fork > 0 && !this.isSplit) this.problems.push(`the helper met ${fork} forks`)
+    if (fork > 0 && !this.isSplit) this.problems.push(`the receiver detected ${fork} forks`)
   }
 
-  /** Ends every process of this run at once. */
+  /** Terminates every process of this run immediately. */
   close(): void {
     this.source.close()
     this.members.end()
@@ -213,32 +214,32 @@ export class Stage {
     rmSync(this.#home, { recursive: true, force: true })
   }
 
-  /** Happenings of one type since a moment of `performance.now()`. */
-  since<Type extends Happening['type']>(at: number, type: Type): ToldOf<Type>[] {
-    return this.told.filter(
-      (told): told is ToldOf<Type> => told.at >= at && told.happening.type === type,
+  /** The events of one type since a `performance.now()` timestamp. */
+  since<Type extends MemberEvent['type']>(at: number, type: Type): RecordedEventOf<Type>[] {
+    return this.events.filter(
+      (each): each is RecordedEventOf<Type> => each.at >= at && each.happening.type === type,
     )
   }
 
-  /** For the sink alone: what it says of what arrives. */
+  /** Called only by the sink, with its log lines. */
   onNote(note: string): void {
     const [kind = ''] = note.split(':', 1)
-    if (this.#isShown(kind)) this.tell('sink', note)
+    if (this.#isShown(kind)) this.log('sink', note)
   }
 
-  /** For the sink alone: everything that arrives, and what the helper makes of it. */
+  /** Called only by the sink, with every envelope and the receiver's verdict on it. */
   onArrival(envelope: Envelope, verdict: Verdict): void {
     const isNew = verdict.type === 'new'
     this.gates.onArrival(envelope, isNew)
     if (!isNew) return
     this.stream.take(envelope.number, Buffer.from(envelope.data).toString('utf8'))
     const at = performance.now()
-    if (this.stream.count <= soundOutputs) return
-    this.longestSilenceMs = Math.max(this.longestSilenceMs, at - (this.#heardAt ?? at))
-    this.#heardAt = at
+    if (this.stream.count <= warmupOutputs) return
+    this.longestSilenceMs = Math.max(this.longestSilenceMs, at - (this.#lastOutputAt ?? at))
+    this.#lastOutputAt = at
   }
 
-  // Every expected output has come, or nothing comes any more.
+  /** Waits until no more outputs arrive. */
   async #untilQuiet(signal: AbortSignal): Promise<void> {
     let heard = -1
     while (heard !== this.stream.count) {
@@ -258,7 +259,7 @@ export class Stage {
     }
   }
 
-  // A primary whose outputs are refused says so of each of them, again and again.
+  /** Rate-limits the timeline: a primary reports every refusal of an output. */
   #isShown(kind: string): boolean {
     const at = performance.now()
     const isShown = at - (this.#shownAt.get(kind) ?? -Infinity) > sameLineMs
@@ -266,32 +267,32 @@ export class Stage {
     return isShown
   }
 
-  // A primary that gets no processor inside a frame looks like one that hangs in it.
-  #leaveOut(seq: number): void {
-    this.#leftOut.add(seq)
+  /** A primary starved of CPU inside a frame looks hung, so a valid record can be skipped too. */
+  #onSkipped(seq: number): void {
+    this.#skipped.add(seq)
     if (this.source.inserted.includes(seq)) return
-    this.problems.push(`record ${seq}, which is no poison, was left out`)
+    this.problems.push(`valid record ${seq} was skipped`)
   }
 
-  #onHappening(member: MemberId, happening: Happening): void {
+  #onEvent(member: MemberId, happening: MemberEvent): void {
     const kind = happening.type === 'trouble' ? `${member} ${happening.code}` : undefined
-    if (kind === undefined || this.#isShown(kind)) this.#timeline.happening(member, happening)
+    if (kind === undefined || this.#isShown(kind)) this.#timeline.event(member, happening)
     const at = performance.now()
-    this.told.push({ member, at, happening })
-    if (happening.type === 'exit') this.#doubted.delete(member)
+    this.events.push({ member, at, happening })
+    if (happening.type === 'exit') this.#suspecting.delete(member)
     if (happening.type === 'verdict') {
-      // The dead are found once, and nobody is found alive in their place.
+      // `process-gone` is final: no `alive` verdict follows it.
       const isOver = happening.verdict === 'alive' || happening.verdict === 'process-gone'
-      if (isOver) this.#doubted.delete(member)
-      else this.#doubted.add(member)
+      if (isOver) this.#suspecting.delete(member)
+      else this.#suspecting.add(member)
     }
-    // Whoever is paired anew has found something about a former process: nobody finds that alive.
+    // After a new pairing, any suspicion concerned a former process and is never retracted.
     const isPaired = happening.type === 'mode' && happening.mode === 'paired'
     const standsBy = happening.type === 'role' && happening.role === 'standby'
-    if (isPaired || standsBy) this.#doubted.delete(member)
+    if (isPaired || standsBy) this.#suspecting.delete(member)
     if (['role', 'mode', 'verdict'].includes(happening.type)) this.#changedAt = at
-    if (this.told.length > mostTold) this.told.splice(0, mostTold / 2)
-    if (happening.type === 'skipped') this.#leaveOut(happening.seq)
+    if (this.events.length > maxEvents) this.events.splice(0, maxEvents / 2)
+    if (happening.type === 'skipped') this.#onSkipped(happening.seq)
     const { fault } = this
     if (happening.type === 'switchover' && fault) fault.tookMs = happening.tookMs
     if (happening.type === 'switchover-refused' && fault) fault.refusals += 1
@@ -299,31 +300,33 @@ export class Stage {
       this.takeovers++
       this.gates.onTakeover(happening.epoch, happening.inDoubt)
     }
-    const isGrave = happening.type === 'trouble' && grave.includes(happening.code)
-    if (isGrave && !this.isSplit) {
+    const isFatal = happening.type === 'trouble' && fatalCodes.includes(happening.code)
+    if (isFatal && !this.isSplit) {
       this.problems.push(`member ${member}: ${happening.code} ${happening.message}`)
     }
     if (happening.type === 'exit' && !happening.isExpected) {
-      this.failure.abort(new Error(`the process of member ${member} ended: ${happening.how}`))
+      this.failure.abort(
+        new Error(`the process of member ${member} exited unexpectedly: ${happening.how}`),
+      )
     }
   }
 }
 
-type ToldOf<Type extends Happening['type']> = Told & {
-  readonly happening: Extract<Happening, { type: Type }>
+type RecordedEventOf<Type extends MemberEvent['type']> = RecordedEvent & {
+  readonly happening: Extract<MemberEvent, { type: Type }>
 }
 
 interface Places {
   readonly members: MemberSettings['members']
-  readonly intake: { readonly a: Place; readonly b: Place }
-  readonly sink: Place
+  readonly intake: { readonly a: Address; readonly b: Address }
+  readonly sink: Address
 }
 
 function secretOf(seed: number): string {
   return `known to nobody else: ${seed}`
 }
 
-/** On its own host where there is a network, else on loopback behind the ports of member b. */
+/** Starts the arbiter in its own namespace if there is a network, otherwise on loopback. */
 async function arbiterOf(
   { arbiter = 'none', network, seed }: StageSettings,
   { intake }: Places,
@@ -343,8 +346,8 @@ const arbiterPort = 7500
 const intakePort = 7410
 
 async function inside(network: Namespaces, sinkPort: number): Promise<Places> {
-  const door = (member: MemberId) => ({ host: network.hostOf(member), port: intakePort })
-  const intake = { a: door('a'), b: door('b') }
+  const intakeOf = (member: MemberId) => ({ host: network.hostOf(member), port: intakePort })
+  const intake = { a: intakeOf('a'), b: intakeOf('b') }
   return { members: network.members, intake, sink: { host: network.world, port: sinkPort } }
 }
 
@@ -356,17 +359,20 @@ async function onOneHost(sinkPort: number): Promise<Places> {
   return { members, intake, sink: onLoopback(sinkPort) }
 }
 
-// The flights again and again: the same strings, so that an hour of them needs little memory.
+/** Repeats the flights. The strings are shared, so an hour of records needs little memory. */
 function recordsOf(count: number): string[] {
   const all = loadRecords(flights())
   return Array.from({ length: count }, (_, index) => all[index % all.length] ?? '')
 }
 
-/** What is to be left out, or was, was never there. `leftOut` may grow while records are read. */
-export function* taken(records: Iterable<string>, leftOut: ReadonlySet<number>): Generator<string> {
+/** Filters out poison and skipped records. `skipped` may grow during the iteration. */
+export function* processedRecords(
+  records: Iterable<string>,
+  skipped: ReadonlySet<number>,
+): Generator<string> {
   let seq = 0
   for (const record of records) {
     seq++
-    if (record !== poison && !leftOut.has(seq)) yield record
+    if (record !== poison && !skipped.has(seq)) yield record
   }
 }

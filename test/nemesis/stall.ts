@@ -1,16 +1,16 @@
 /**
- * How long processes have waited for a processor: whether the machine itself was the fault.
+ * Detects CPU overload from the kernel's pressure stall information.
  *
- * A member whose event loop gets no processor for `hangAfterMs` is hung, and says so; whoever
- * blames the network for that must know that the machine was not full.
+ * A member whose event loop gets no CPU for `hangAfterMs` is reported as hung. A test must exclude
+ * this cause before it blames a network fault.
  */
 
 import { readFileSync } from 'node:fs'
 
-/** Above this share of the time some process had to wait: nobody's silence proves anything. */
-const full = 0.5
+/** The machine is overloaded if some process waited for a CPU for more than this share of time. */
+const overloadShare = 0.5
 
-/** Microseconds for which some process has waited; undefined where the kernel does not count. */
+/** Total microseconds in which some process waited for a CPU, if the kernel reports it. */
 function waited(): number | undefined {
   try {
     return Number(/^some .*total=(\d+)/m.exec(readFileSync('/proc/pressure/cpu', 'utf8'))?.[1])
@@ -19,13 +19,13 @@ function waited(): number | undefined {
   }
 }
 
-/** Call what is returned at the end of the interval: whether the machine was full meanwhile. */
+/** Starts an interval. The returned function reports whether the machine was overloaded in it. */
 export function watchMachine(): () => boolean {
   const before = waited()
   const beganAt = performance.now()
   return () => {
     const after = waited()
     if (before === undefined || after === undefined) return false
-    return (after - before) / 1000 > full * (performance.now() - beganAt)
+    return (after - before) / 1000 > overloadShare * (performance.now() - beganAt)
   }
 }

@@ -1,14 +1,13 @@
 /**
- * What the network does to a pair: each storm by its name, how it blows, and what it may bring.
+ * The network faults, called storms here. Each lasts for a given time and then restores the
+ * network. `allows` states which effects are correct:
  *
- *   calm    nothing may change: no role, no mode, nobody may be found missing
- *   resync  the standby may lose its place and load again; nobody else may rule
- *   split   for a window one cannot hear the other though it lives: without an arbiter both may
- *           rule, and one yields afterwards; with one, one rules at a time
- *   stay    only the one that rules may go on, or nobody: the other one may not rule
- *   move    the other one rules if the silence lasts, and never both
- *
- * A storm blows for as long as it is given and then leaves the wires whole.
+ *   calm    no change of role or mode, and no verdict
+ *   resync  the standby may lose sync and resync, but must not take over
+ *   split   a member cannot hear its live peer for a detection window. Without an arbiter both
+ *           may become primary, and one yields later; with one, there is one primary at a time
+ *   stay    the primary continues or pauses; the standby must not take over
+ *   move    the standby takes over if the fault lasts, without a split brain
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -23,11 +22,11 @@ import type { RealArbiter } from './arbiters.js'
 
 export type Allowance = 'calm' | 'resync' | 'split' | 'stay' | 'move'
 
-/** What a storm has at hand. */
-export interface Sky {
+/** The arguments of a network fault. */
+export interface StormContext {
   readonly network: Namespaces
   readonly primary: 'a' | 'b'
-  /** The link over which the data goes. */
+  /** The link that carries replication. */
   readonly data: Wire
   readonly lastsMs: number
   readonly arbiter: RealArbiter | undefined
@@ -37,12 +36,12 @@ export interface Sky {
 export interface Storm {
   readonly words: string
   readonly allows: Allowance
-  /** There is nothing to strike without one. */
+  /** The fault requires an arbiter. */
   readonly needsArbiter?: true
-  blow(sky: Sky): Promise<void>
+  inject(context: StormContext): Promise<void>
 }
 
-/** A link that flaps is away, and there, for so long: shorter than the default window. */
+/** A flapping link is down, then up, for this long: less than the default detection window. */
 const flapMs = 300
 
 export const storms = {
@@ -50,35 +49,37 @@ export const storms = {
   unplug: {
     words: 'every cable between the members is pulled',
     allows: 'split',
-    async blow({ network, lastsMs, signal }) {
+    async inject({ network, lastsMs, signal }) {
       await network.unplug(links)
       await sleep(lastsMs, undefined, { signal })
       await network.heal()
     },
   },
   reject: firewall('both hosts reject the packets of the peer', () => ['a', 'b']),
-  'reject-standby': firewall("the primary's host rejects the standby", (sky) => [sky.primary]),
-  'deaf-standby': steady('the standby hears nothing of the primary', 'split', ({ primary }) => [
-    links,
-    primary === 'a' ? 'there' : 'back',
-    { loss: 1 },
+  'reject-standby': firewall("the primary's host rejects the standby", (context) => [
+    context.primary,
   ]),
-  'deaf-primary': steady('the primary hears nothing of the standby', 'split', ({ primary }) => [
-    links,
-    primary === 'a' ? 'back' : 'there',
-    { loss: 1 },
-  ]),
-  'cut-link': steady('the link without the data is cut', 'calm', ({ data }) => [
+  'deaf-standby': steady(
+    'packets from the primary to the standby are lost',
+    'split',
+    ({ primary }) => [links, primary === 'a' ? 'there' : 'back', { loss: 1 }],
+  ),
+  'deaf-primary': steady(
+    'packets from the standby to the primary are lost',
+    'split',
+    ({ primary }) => [links, primary === 'a' ? 'back' : 'there', { loss: 1 }],
+  ),
+  'cut-link': steady('the spare link is cut', 'calm', ({ data }) => [
     links.filter((link) => link !== data),
     'both',
     { loss: 1 },
   ]),
-  'cut-data-link': steady('the link with the data is cut', 'resync', ({ data }) => [
+  'cut-data-link': steady('the replication link is cut', 'resync', ({ data }) => [
     [data],
     'both',
     { loss: 1 },
   ]),
-  'flap-link': flap('the link with the data flaps', ({ data }) => [data]),
+  'flap-link': flap('the replication link flaps', ({ data }) => [data]),
   flap: flap('both links flap', () => links),
   loss: steady('30 % of all packets are lost', 'resync', () => [links, 'both', { loss: 0.3 }]),
   delay: steady('every packet takes 150 to 250 ms', 'resync', () => [
@@ -86,48 +87,56 @@ export const storms = {
     'both',
     { delayMs: 150, jitterMs: 100 },
   ]),
-  double: steady('30 % of all packets come twice', 'calm', () => [links, 'both', { double: 0.3 }]),
-  reorder: steady('20 % of all packets are overtaken', 'calm', () => [
+  double: steady('30 % of all packets are duplicated', 'calm', () => [
+    links,
+    'both',
+    { double: 0.3 },
+  ]),
+  reorder: steady('20 % of all packets are reordered', 'calm', () => [
     links,
     'both',
     { late: 0.2 },
   ]),
-  narrow: steady('1 Mbit/s', 'resync', () => [links, 'both', { kbits: 1000, queueMs: 200 }]),
-  'black-hole': steady('packets above 600 bytes vanish', 'resync', () => [
+  narrow: steady('bandwidth is limited to 1 Mbit/s', 'resync', () => [
+    links,
+    'both',
+    { kbits: 1000, queueMs: 200 },
+  ]),
+  'black-hole': steady('packets above 600 bytes are dropped', 'resync', () => [
     links,
     'both',
     { bytes: 600 },
   ]),
-  'cut-world-primary': steady('source and sink cannot reach the primary', 'calm', (sky) => [
-    [worldOf(sky.primary)],
+  'cut-world-primary': steady('source and sink cannot reach the primary', 'calm', (context) => [
+    [worldOf(context.primary)],
     'both',
     { loss: 1 },
   ]),
-  'cut-world-standby': steady('source and sink cannot reach the standby', 'calm', (sky) => [
-    [worldOf(otherOf(sky.primary))],
+  'cut-world-standby': steady('source and sink cannot reach the standby', 'calm', (context) => [
+    [worldOf(peerOf(context.primary))],
     'both',
     { loss: 1 },
   ]),
   'arbiter-killed': {
-    words: 'the arbiter is killed, and started again',
+    words: 'the arbiter is killed and restarted',
     allows: 'calm',
     needsArbiter: true,
-    async blow({ arbiter, lastsMs, signal }) {
+    async inject({ arbiter, lastsMs, signal }) {
       await arbiter?.kill()
       await sleep(lastsMs, undefined, { signal })
       await arbiter?.start()
     },
   },
-  'arbiter-slow': asked('each answer of the arbiter takes a second', 'calm', () => [
+  'arbiter-slow': withArbiter('each answer of the arbiter takes a second', 'calm', () => [
     [['arbiterA', 'arbiterB'], 'both', { delayMs: 500 }],
   ]),
-  'arbiter-cut-standby': asked('the standby cannot reach the arbiter', 'calm', (sky) => [
-    [[arbiterOf(otherOf(sky.primary))], 'both', { loss: 1 }],
+  'arbiter-cut-standby': withArbiter('the standby cannot reach the arbiter', 'calm', (context) => [
+    [[arbiterOf(peerOf(context.primary))], 'both', { loss: 1 }],
   ]),
-  'arbiter-cut-primary': asked('the primary cannot reach the arbiter', 'calm', (sky) => [
-    [[arbiterOf(sky.primary)], 'both', { loss: 1 }],
+  'arbiter-cut-primary': withArbiter('the primary cannot reach the arbiter', 'calm', (context) => [
+    [[arbiterOf(context.primary)], 'both', { loss: 1 }],
   ]),
-  'cut-slowly': asked(
+  'cut-slowly': withArbiter(
     'nothing passes between the members, the arbiter is 500 ms away',
     'split',
     () => [
@@ -135,23 +144,23 @@ export const storms = {
       [['arbiterA', 'arbiterB'], 'both', { delayMs: 500 }],
     ],
   ),
-  'alone-standby': asked(
-    'the standby reaches neither the other one nor the arbiter',
+  'alone-standby': withArbiter(
+    'the standby reaches neither its peer nor the arbiter',
     'stay',
-    (sky) => [
+    (context) => [
       [links, 'both', { loss: 1 }],
-      [[arbiterOf(otherOf(sky.primary))], 'both', { loss: 1 }],
+      [[arbiterOf(peerOf(context.primary))], 'both', { loss: 1 }],
     ],
   ),
-  'alone-primary': asked(
-    'the primary reaches neither the other one nor the arbiter',
+  'alone-primary': withArbiter(
+    'the primary reaches neither its peer nor the arbiter',
     'move',
-    (sky) => [
+    (context) => [
       [links, 'both', { loss: 1 }],
-      [[arbiterOf(sky.primary)], 'both', { loss: 1 }],
+      [[arbiterOf(context.primary)], 'both', { loss: 1 }],
     ],
   ),
-  'cut-all': asked('nobody reaches anybody', 'split', () => [
+  'cut-all': withArbiter('both members and the arbiter are isolated', 'split', () => [
     [[...links, 'arbiterA', 'arbiterB'], 'both', { loss: 1 }],
   ]),
 } satisfies Readonly<Record<string, Storm>>
@@ -161,67 +170,70 @@ export type StormName = keyof typeof storms
 export const isStormName = (name: string): name is StormName => Object.hasOwn(storms, name)
 export const stormNames = Object.keys(storms).filter(isStormName)
 
-/** Whether there is nothing to strike without an arbiter. */
+/** Whether the fault requires an arbiter. */
 export function needsArbiter(name: StormName): boolean {
   const storm: Storm = storms[name]
   return storm.needsArbiter === true
 }
 
-/** One kind of weather for the whole time. */
+/** A fault that applies one constant impairment. */
 function steady(
   words: string,
   allows: Allowance,
-  of: (sky: Sky) => readonly [readonly Wire[], Way, Weather],
+  impairmentOf: (context: StormContext) => readonly [readonly Wire[], Way, Weather],
 ): Storm {
   return {
     words,
     allows,
-    async blow(sky) {
-      await sky.network.set(...of(sky))
-      await sleep(sky.lastsMs, undefined, { signal: sky.signal })
-      await sky.network.heal()
+    async inject(context) {
+      await context.network.set(...impairmentOf(context))
+      await sleep(context.lastsMs, undefined, { signal: context.signal })
+      await context.network.heal()
     },
   }
 }
 
-/** As `steady`, on several wires and with an arbiter. */
-function asked(
+/** Like `steady`, but with several impairments and an arbiter. */
+function withArbiter(
   words: string,
   allows: Allowance,
-  of: (sky: Sky) => readonly (readonly [readonly Wire[], Way, Weather])[],
+  impairmentOf: (context: StormContext) => readonly (readonly [readonly Wire[], Way, Weather])[],
 ): Storm {
   return {
     words,
     allows,
     needsArbiter: true,
-    async blow(sky) {
-      for (const each of of(sky)) await sky.network.set(...each)
-      await sleep(sky.lastsMs, undefined, { signal: sky.signal })
-      await sky.network.heal()
+    async inject(context) {
+      for (const each of impairmentOf(context)) await context.network.set(...each)
+      await sleep(context.lastsMs, undefined, { signal: context.signal })
+      await context.network.heal()
     },
   }
 }
 
-function firewall(words: string, hostsOf: (sky: Sky) => readonly ('a' | 'b')[]): Storm {
+function firewall(
+  words: string,
+  hostsOf: (context: StormContext) => readonly ('a' | 'b')[],
+): Storm {
   return {
     words,
     allows: 'split',
-    async blow(sky) {
-      const remove = await sky.network.reject(hostsOf(sky))
-      await sleep(sky.lastsMs, undefined, { signal: sky.signal })
+    async inject(context) {
+      const remove = await context.network.reject(hostsOf(context))
+      await sleep(context.lastsMs, undefined, { signal: context.signal })
       await remove()
     },
   }
 }
 
-/** Away and there in turn. */
-function flap(words: string, wiresOf: (sky: Sky) => readonly Wire[]): Storm {
+/** A fault that takes links down and up in turn. */
+function flap(words: string, wiresOf: (context: StormContext) => readonly Wire[]): Storm {
   return {
     words,
     allows: 'resync',
-    async blow(sky) {
-      const { network, lastsMs, signal } = sky
-      const wires = wiresOf(sky)
+    async inject(context) {
+      const { network, lastsMs, signal } = context
+      const wires = wiresOf(context)
       for (let leftMs = lastsMs; leftMs > 0; leftMs -= 2 * flapMs) {
         await network.set(wires, 'both', { loss: 1 })
         await sleep(flapMs, undefined, { signal })
@@ -232,7 +244,7 @@ function flap(words: string, wiresOf: (sky: Sky) => readonly Wire[]): Storm {
   }
 }
 
-function otherOf(member: 'a' | 'b'): 'a' | 'b' {
+function peerOf(member: 'a' | 'b'): 'a' | 'b' {
   return member === 'a' ? 'b' : 'a'
 }
 

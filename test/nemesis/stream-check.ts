@@ -1,9 +1,9 @@
 /**
- * The stream that was handed on, against what one uninterrupted process sends: one output at a
- * time, in bounded memory, so that a run may last as long as anybody likes.
+ * Compares the delivered stream with the oracle's, one output at a time and in bounded memory, so
+ * that a run can be of any length.
  *
- * It knows numbers and bytes alone, and nothing of members, epochs or faults. Number n is the n-th
- * output that the oracle gives.
+ * It sees only numbers and bytes, not members, epochs or faults. Number n is the oracle's n-th
+ * output.
  */
 
 /** What is wrong with an output, and which one. */
@@ -12,12 +12,12 @@ export interface Flaw {
   readonly number: number
 }
 
-/** Missing outputs of which the bytes are kept, for when they come late. */
-const mostMissing = 10_000
+/** Maximum missing outputs whose bytes are kept in case they arrive late. */
+const maxMissing = 10_000
 
 export class StreamCheck {
   readonly flaws: Flaw[] = []
-  /** The number of outputs that came, each once. */
+  /** The number of distinct outputs received. */
   count = 0
   readonly #expected: Iterator<string>
   readonly #missing = new Map<number, string>()
@@ -27,14 +27,14 @@ export class StreamCheck {
     this.#expected = expected
   }
 
-  /** The next output that was handed on. */
+  /** Checks the next delivered output. */
   take(number: number, data: string): void {
     if (number > this.#highest) this.#advance(number, data)
     else if (this.#missing.has(number)) this.#takeLate(number, data)
     else this.flaws.push({ kind: 'duplicated', number })
   }
 
-  /** The stream has ended: what has not come by now is lost. */
+  /** Ends the stream. Outputs that have not arrived count as lost. */
   finish(): void {
     for (const number of this.#missing.keys()) this.flaws.push({ kind: 'lost', number })
     this.#missing.clear()
@@ -52,7 +52,7 @@ export class StreamCheck {
     while (this.#highest < number - 1) {
       const skipped = this.#next()
       this.#highest++
-      if (skipped === undefined || this.#missing.size >= mostMissing) {
+      if (skipped === undefined || this.#missing.size >= maxMissing) {
         this.flaws.push({ kind: 'lost', number: this.#highest })
       } else this.#missing.set(this.#highest, skipped)
     }

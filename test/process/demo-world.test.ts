@@ -1,21 +1,22 @@
 /**
- * One run of the demo without a pair: a member that works alone, one that is stuck, one that ends.
+ * Runs the demo with stub members instead of a pair: one that works alone, one that is stuck and
+ * one that exits.
  *
- * The outside world must be right beside them, and the judge must say what was wrong. The pair
- * itself is killed in `demo.test.ts`.
+ * The source and the sink must cope with them, and the result must state what went wrong.
+ * `demo.test.ts` tests a real pair.
  */
 
 import t from 'tap'
-import { brisk } from '../../examples/demo/faults.js'
+import { fastPace } from '../../examples/demo/faults.js'
 import { expectedOutputs } from '../../examples/demo/oracle.js'
 import { flights, loadRecords } from '../../examples/demo/records.js'
-import { runJson, runsJson, runWords } from '../../examples/demo/report.js'
+import { runJson, runSummary, runsJson } from '../../examples/demo/report.js'
 import { type RunSettings, run } from '../../examples/demo/run.js'
 
 t.setTimeout(240_000)
 
-/** A busy machine may take as long to load a member's process, which is to be waited for too. */
-const patienceMs = 15_000
+/** Also covers the startup of a member process, which can be slow on a busy machine. */
+const timeoutMs = 15_000
 
 const program = new URL('lone-member.js', import.meta.url)
 const records = loadRecords(flights()).slice(0, 20_000)
@@ -27,7 +28,7 @@ const settings: RunSettings = {
   expected,
   rate: 20_000,
   faults: [],
-  pace: brisk,
+  pace: fastPace,
   heartbeatMs: undefined,
   windowMs: undefined,
   hangAfterMs: undefined,
@@ -35,7 +36,7 @@ const settings: RunSettings = {
   program,
 }
 
-t.test('an undisturbed run is perfect beside a member that is stuck', async (t) => {
+t.test('a run without faults passes although one member is stuck', async (t) => {
   const lines: string[] = []
   const result = await run(settings, (line) => lines.push(line), never)
   t.strictSame(result.problems, [])
@@ -54,17 +55,17 @@ t.test('an undisturbed run is perfect beside a member that is stuck', async (t) 
     unitFaults: { length: 0 },
     switchovers: { length: 0 },
   })
-  t.ok(lines.some((line) => / a +PRIMARY of epoch 1 /.test(line)))
+  t.ok(lines.some((line) => / a +role: PRIMARY in epoch 1 /.test(line)))
 })
 
-t.test('a pair that does not survive a fault gets a verdict and a reason', async (t) => {
-  const short = { ...settings, rate: 5000, faults: ['kill'] as const, patienceMs }
+t.test('a pair that does not survive a fault fails with a reason', async (t) => {
+  const short = { ...settings, rate: 5000, faults: ['kill'] as const, timeoutMs }
   const result = await run(short, () => {}, never)
   t.notOk(result.isPerfect)
   t.notOk(result.identical)
   t.ok(result.lost > 0)
-  t.match(result.problems.join(), /member b primary after kill of a; a is gone, b is standby/)
-  t.match(runWords(result), /NOT PERFECT/)
+  t.match(result.problems.join(), /member b is primary after kill of a\); a is gone, b is standby/)
+  t.match(runSummary(result), /Result: FAIL/)
   t.match(JSON.parse(runsJson([result])), { runs: 1, perfect: 0, imperfectSeeds: [1] })
 })
 
@@ -89,9 +90,9 @@ t.test(
   },
 )
 
-t.test('a member that ends by itself ends the run with a reason', async (t) => {
+t.test('a member that exits unexpectedly fails the run with a reason', async (t) => {
   const short = { ...settings, program: new URL('brief-member.js', import.meta.url) }
   const result = await run(short, () => {}, never)
   t.notOk(result.isPerfect)
-  t.match(result.problems, [/the process of member [ab] ended: exit code 3/])
+  t.match(result.problems, [/the process of member [ab] exited unexpectedly: exit code 3/])
 })

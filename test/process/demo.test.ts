@@ -1,8 +1,8 @@
 /**
- * The demo as a user runs it, short: two processes, real records, faults, a perfect verdict.
+ * Runs the demo briefly from its command line, with two processes, real records and faults.
  *
- * This is the strongest test of the whole. The seed is fixed for the plan of faults; what the
- * machine does between them is not, so a failure prints the run's whole timeline.
+ * The seed fixes the fault schedule but not the machine's timing, so a failure prints the whole
+ * timeline.
  */
 
 import { spawn } from 'node:child_process'
@@ -22,7 +22,7 @@ interface Ended {
   readonly output: string
 }
 
-// Runs the demo; the guard ends it by its own id when it does not end by itself.
+/** Runs the demo, and kills it if it does not exit in time. */
 function demo(args: readonly string[], interruptAfter = 0, env = {}): Promise<Ended> {
   return new Promise((resolve, reject) => {
     const child = spawn(process.execPath, [main, ...args], { env: { ...process.env, ...env } })
@@ -52,13 +52,19 @@ const folder = mkdtempSync(join(tmpdir(), 'hp-demo-'))
 t.teardown(() => rmSync(folder, { recursive: true }))
 
 /** Long enough that a pause on a busy machine is not taken for a failure. */
-const patient = ['--window', '2500', '--hang-after', '2500']
+const longTimeouts = ['--window', '2500', '--hang-after', '2500']
 
 /** Runs the demo on a file of `count` records and returns its JSON result. */
-async function assertPerfect(t, count, flags) {
+async function assertPasses(t, count, flags) {
   const input = join(folder, `${count}.ndjson`)
   writeFileSync(input, records.slice(0, count).join('\n'))
-  const { code, output } = await demo(['--input', input, '--json', ...patient, ...flags.split(' ')])
+  const { code, output } = await demo([
+    '--input',
+    input,
+    '--json',
+    ...longTimeouts,
+    ...flags.split(' '),
+  ])
   t.equal(code, 0, 'exit code', { output })
   const result = JSON.parse(output.trimEnd().split('\n').at(-1))
   t.hasStrict(result, { frames: count, lost: 0, duplicated: 0, reordered: 0, identical: true })
@@ -72,7 +78,7 @@ for (const [count, rate] of [
   [8_759, 99_991],
 ]) {
   t.test(`${count} records at ${rate} a second`, (t) =>
-    assertPerfect(t, count, `--rate ${rate} --seed 1`),
+    assertPasses(t, count, `--rate ${rate} --seed 1`),
   )
 }
 
@@ -82,7 +88,7 @@ for (const [seed, cause, verdict] of [
   [3, 'poison', 'hung'],
 ]) {
   t.test(`${cause} of the primary is detected as ${verdict}`, async (t) => {
-    const { takeovers } = await assertPerfect(
+    const { takeovers } = await assertPasses(
       t,
       3_000,
       `--rate 300 --faults ${cause} --seed ${seed}`,
@@ -104,14 +110,14 @@ t.test('an interrupt ends the demo and its members', { timeout: 120_000 }, async
   t.equal(code, 130, output)
 })
 
-t.test('served to people it ends when they have seen enough', { timeout: 120_000 }, async (t) => {
-  const { code, output } = await demo(['--serve', '--seed', '4', ...patient], 16)
+t.test('--serve ends with a result after Ctrl-C', { timeout: 120_000 }, async (t) => {
+  const { code, output } = await demo(['--serve', '--seed', '4', ...longTimeouts], 16)
   t.equal(code, 0, output)
-  t.match(output, /Member a shows itself at http:\/\/127\.0\.0\.1:\d+, member b at http/)
-  t.match(output, /Verdict: perfect/)
+  t.match(output, /Status pages: http:\/\/127\.0\.0\.1:\d+ \(member a\), http.* \(member b\)/)
+  t.match(output, /Result: PASS/)
 })
 
-t.test('wrong arguments get a sentence and the usage', async (t) => {
+t.test('an invalid argument prints an error and the usage', async (t) => {
   const { code, output } = await demo(['--rate', 'fast'])
   t.equal(code, 2)
   t.match(output, /--rate must be a whole number from 1 to 100000, not fast\n\nUsage: npm run demo/)

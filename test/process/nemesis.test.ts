@@ -1,8 +1,7 @@
 /**
- * The nemesis as a user runs it, short: it strikes, ends by itself, and tells what it promises.
+ * Runs the nemesis briefly from its command line and checks its exit code and JSON summary.
  *
- * Whether the pair stands it longer is a matter of `npm run nemesis`; that the checks find what
- * they are there to find, of `test/nemesis`.
+ * `npm run nemesis` is for long runs, and `test/nemesis` tests the checks themselves.
  */
 
 import { execFile } from 'node:child_process'
@@ -31,9 +30,9 @@ t.setTimeout(300_000)
 
 t.test('a short run has no violation', async (t) => {
   const faults = whyNoNamespaces() === undefined ? 'kill,cut,loss' : 'kill,stop-standby'
-  // A member that waits for a processor must look neither hung nor dead.
+  // Long timeouts, so that a member starved of CPU is not taken for hung or dead.
   const times = ['--hang-after', '3000', '--window', '1500']
-  // The stream is sound after some four seconds, and its last four are left alone.
+  // No faults occur in the warm-up, about four seconds, or in the last four seconds.
   const args = ['--minutes', '0.3', '--seed', '1', ...times, '--faults', faults]
   const { code, output } = await nemesis(args)
   if (code !== 0) t.comment(output)
@@ -45,7 +44,7 @@ t.test('a short run has no violation', async (t) => {
   t.ok(line.outputs > 1_000, `${line.outputs} outputs`)
 })
 
-t.test('wrong arguments get a sentence and the usage', async (t) => {
+t.test('an invalid argument prints an error and the usage', async (t) => {
   const { code, output } = await nemesis(['--minutes', 'ten'])
   t.equal(code, 2)
   t.match(output, /--minutes must be a number from 0.1 to 120, not ten\n\nUsage: npm run nemesis/)

@@ -9,7 +9,7 @@ import { eventually } from '../member/support.js'
 interface Running {
   readonly name: string
   readonly child: ChildProcess
-  /** Everything it said, both streams. */
+  /** Its stdout and stderr so far. */
   text: string
 }
 
@@ -31,25 +31,25 @@ function numbersOf({ text }: Running): number[] {
   return Array.from(outputs, ([, number, count]) => (number === count ? Number(number) : NaN))
 }
 
-/** As it was told last: on a busy machine roles may change before anybody is killed. */
+/** The last reported role. On a busy machine, roles can change before the kill. */
 function roleOf({ text }: Running): string | undefined {
   return Array.from(text.matchAll(/ is (\w+) \(/g), ([, role]) => role).at(-1)
 }
 
 /**
- * How often one is killed until the other was in step at that moment: the program has the default
- * window, and one that stood still for longer has lost its place and rightly does not rule.
+ * The example uses the default detection window, so on a busy machine the standby may be out of
+ * sync at the kill and rightly not take over. The test then starts again.
  */
-const mostAttempts = 4
+const maxAttempts = 4
 
 export async function assertSurvivesKill(t: Test, program: string, node = process.execPath) {
-  for (let attempt = 1; attempt <= mostAttempts; attempt++)
-    if (await goesOn(t, [node, program])) return
-  t.fail(`the standby was not in step at any of ${mostAttempts} blows`)
+  for (let attempt = 1; attempt <= maxAttempts; attempt++)
+    if (await killPrimary(t, [node, program])) return
+  t.fail(`the standby was out of sync in all ${maxAttempts} attempts`)
 }
 
-/** Whether the other one could go on. */
-async function goesOn(t: Test, command): Promise<boolean> {
+/** Kills the primary once. Returns false if the standby could not take over. */
+async function killPrimary(t: Test, command): Promise<boolean> {
   const port = await freePorts(4, [])
   const a = start('a', port, command)
   const b = start('b', port, command)
@@ -62,7 +62,7 @@ async function goesOn(t: Test, command): Promise<boolean> {
   await until(() => arePaired() && /output 10,/.test(a.text + b.text))
   const [first, second] = roleOf(a) === 'standby' ? [b, a] : [a, b]
   first.child.kill('SIGKILL')
-  // Only then all that it has printed is read.
+  // `close` comes after all its output has been read.
   await once(first.child, 'close')
   const before = numbersOf(first)
   const last = before.at(-1) ?? 0
@@ -80,8 +80,8 @@ async function goesOn(t: Test, command): Promise<boolean> {
     )
   }
   const all = new Set([...before, ...after])
-  t.equal(all.size, Math.max(...all), 'no number is left out')
-  // What was printed and not yet noticed is in doubt, and printed again.
+  t.equal(all.size, Math.max(...all), 'no number is missing')
+  // An output that was printed but not yet confirmed is in doubt, and is printed again.
   const takeovers = (a.text + b.text).split('(takeover)').length - 1
   const repeats = before.length + after.length - all.size
   t.ok(repeats <= 2 * takeovers, `${repeats} repeats after ${takeovers} takeovers`)
