@@ -1,94 +1,81 @@
 /**
- * The contract with the addon: every export, once.
+ * The contract with the C++ addon: every export, in one place.
  *
- * C++ measures, stores, copies and sends beats; it decides nothing about roles. TypeScript shapes
- * and checks arguments before it calls; C++ checks again only what would corrupt memory. `abi` is
- * compiled into the addon, so that a stale binary is refused by `load.ts` with a sentence and not
- * found out later. Offsets and limits come from `facts`: TypeScript never types an offset.
+ * The addon measures, stores, copies and sends heartbeats, but never decides roles. TypeScript
+ * validates arguments, and C++ checks again only what could corrupt memory. Offsets, limits and
+ * status codes come from `facts`, so they are defined only in C++. The rest of the library calls
+ * the wrappers in this folder. test/agree/exports.test.ts compares this file with the built addon.
  *
- * Nobody but `lib/native/` imports this file; the rest of the library sees the typed wrappers.
+ * Member names are fixed by the addon, which uses these terms:
+ *
+ * - beat: heartbeat
+ * - board: the memory in which the heartbeat thread publishes its state
+ * - lane: the delivery marks of one channel
+ * - load: state transfer
+ * - renounce: step down from an epoch
+ * - stranger: an unauthenticated sender
+ * - vouch age: event loop stall time
  */
 
-/**
- * The number that the addon must carry in `abi`; raised with each incompatible change of this file.
- */
+/** The required `Binding.abi`. Raise it, here and in C++, with every incompatible change. */
 export const bindingAbi = 10
 
 /**
- * The frame-diff outbox of one member. Batches, never single outputs, cross the boundary. A
- * batch is taken whole or not at all; every method throws a TypeError on a foreign receiver and
- * `ERR_HOTPAIR_CLOSED` after `close()`.
+ * The addon's exports. Methods of the handles that it returns throw a TypeError if `this` is not
+ * such a handle.
+ *
+ * A `notify` callback runs on the JavaScript thread, some time after the change that caused it. An
+ * exception from it is uncaught. Handles with such a callback do not keep the process alive, and
+ * must be closed.
  */
-export interface OutboxHandle {
-  /** Bytes of the blocks in use, bookkeeping included; never above the limit given at open. */
-  readonly bytes: number
-  /** Outputs produced here and not known as sent. */
-  readonly pendingCount: number
+export interface Binding {
+  /** The version of this contract that the addon was compiled for. */
+  readonly abi: number
+  readonly facts: Facts
+  crc32c(data: Uint8Array): number
+  /** SipHash-2-4 of `data` under a 16-byte `key`. */
+  siphash(key: Uint8Array, data: Uint8Array): bigint
+  /** CLOCK_MONOTONIC in ns, the clock of `heardAt` and `verdictAt`. */
+  monotonicNanos(): bigint
   /**
-   * Adds `count` outputs from `batch` (layout: `facts.outbox`) in order, and writes the CRC-32C
-   * of each into `digests`. Each is reconciled at once with what the peer has reported sent.
-   * Returns `facts.outbox.ok`; `.full`, `.malformed` or `.gap` (nothing of the batch was taken);
-   * or `.diverged` (all of it was taken, and an output of it differs from what the peer has
-   * sent).
+   * Adds a pair to this Node.js environment's heartbeat thread, which starts with the first pair.
+   * `notify` follows every change on the board except to counters and times, and also follows
+   * `gateLapses` and the first `sameMember`. Throws `ERR_HOTPAIR_ADDRESS_IN_USE`,
+   * `ERR_HOTPAIR_ADDRESS` or `ERR_HOTPAIR_NATIVE`.
+   *
+   * With `options.unit`, uses the heartbeat thread of that process and waits up to a second for its
+   * reply. It may then also throw `ERR_HOTPAIR_SHARED_MEMORY` or `ERR_HOTPAIR_UNIT`.
    */
-  produce(batch: Uint8Array, count: number, digests: Uint32Array): number
+  openHeartbeat(options: HeartbeatOptions, notify: () => void): HeartbeatHandle
   /**
-   * The peer reports `count` outputs as sent (channel, number, length, CRC-32C each), without
-   * gaps per channel; those known as sent are passed over. Returns as `produce`.
+   * Makes this process a unit that serves one server at a time and reports its health to `manager`.
+   * The socket `path` must be absolute and at most 107 bytes long. `notify` follows changes of the
+   * report. Throws `ERR_HOTPAIR_ADDRESS_IN_USE`, `ERR_HOTPAIR_ADDRESS` or `ERR_HOTPAIR_NATIVE`.
    */
-  peerSent(batch: Uint8Array, count: number): number
+  openUnit(path: string, manager: ServiceManager, notify: () => void): UnitHandle
   /**
-   * This member has sent all up to `number` on `channel`: forget them. Throws a RangeError when
-   * they were not all produced.
+   * Allocates and touches a region and the memory for its transfers. `notify` follows changes of
+   * the transfer phase. Throws `ERR_HOTPAIR_SHARED_MEMORY`, stating the total size required, or
+   * `ERR_HOTPAIR_NATIVE`.
    */
-  sent(channel: number, number: number): void
-  /** The first difference found since its channel was reset, or undefined. */
-  divergence(): { channel: number; number: number } | undefined
-  /**
-   * Copies pending outputs of `channel` from `from` on, in order, into `into` (records as in
-   * `produce`), as many as fit. Returns the bytes written; 0 when there are none, or -n when the
-   * next one needs n bytes.
-   */
-  pending(channel: number, from: number, into: Uint8Array): number
-  /**
-   * Begins `channel` after a load at `produced` outputs produced and `sent` outputs sent,
-   * `produced <= sent` (pending ones of the load are produced afterwards); forgets what it held,
-   * a divergence too. Outputs in between are taken without comparison, because their notices
-   * were not seen.
-   */
-  reset(channel: number, produced: number, sent: number): void
-  /** Forgets everything. */
-  clear(): void
-  /** Gives the memory back. Idempotent. */
-  close(): void
+  openRegion(options: RegionOptions, notify: () => void): RegionHandle
+  /** Two connected stream sockets; the caller owns both descriptors. Throws `ERR_HOTPAIR_NATIVE`. */
+  socketPair(): number[]
+  /** Reserves `limitBytes`: `facts.outbox.blockBytes` to 2^43. Throws `ERR_HOTPAIR_NO_MEMORY`. */
+  openOutbox(limitBytes: number): OutboxHandle
+  /** Chunks carry at most `chunkBytes`. `snapshot` must not change until the writer is closed. */
+  openChunkWriter(snapshot: Uint8Array, chunkBytes: number): ChunkWriterHandle
+  /** Allocates the staging buffer. Throws `ERR_HOTPAIR_NO_MEMORY`. */
+  openChunkReader(snapshotBytes: number): ChunkReaderHandle
 }
 
-/** Cuts one image into chunks that carry offset, length and CRC-32C. */
-export interface ChunkWriterHandle {
-  /** Writes the next chunk (header and bytes) into `into`; returns its length, 0 at the end. */
-  next(into: Uint8Array): number
-  close(): void
-}
-
-/**
- * Takes the chunks of one image into staging; nothing is seen of it until all are there and right.
- */
-export interface ChunkReaderHandle {
-  /**
-   * Checks and stages one chunk. Returns `facts.snapshot.ok`, `.complete`, `.corrupt`, `.overlap`
-   * or `.outside`.
-   */
-  put(chunk: Uint8Array): number
-  /** The whole image, once, after `.complete`; the staging is handed over and not copied. */
-  take(): Uint8Array
-  close(): void
-}
-
+/** Constants that C++ defines: sizes, limits, byte offsets and status codes. */
 export interface Facts {
   readonly presenceBytes: number
   readonly counterBytes: number
+  /** The size of a heartbeat packet. */
   readonly beatBytes: number
-  /** Links that one pair may have. */
+  /** The maximum number of links per pair. */
   readonly mostLinks: number
   readonly board: BoardFacts
   readonly beatStatistics: BeatStatisticsFacts
@@ -107,14 +94,14 @@ export interface Facts {
     readonly hung: number
   }
   /**
-   * Outbox record: u16 channel, u16 zero, u32 length, u64 number, bytes, padded to 8. Sent record:
-   * u16 channel, u16 zero, u32 length, u64 number, u32 CRC-32C, u32 zero.
+   * Output record: u16 channel, u16 zero, u32 length, u64 number, data padded to 8 bytes.
+   * Sent record:   u16 channel, u16 zero, u32 length, u64 number, u32 CRC-32C, u32 zero.
    */
   readonly outbox: {
-    /** The unit in which memory is taken; the least limit that `openOutbox` accepts. */
+    /** The allocation unit, and the minimum limit that `openOutbox` accepts. */
     readonly blockBytes: number
     readonly recordHeaderBytes: number
-    /** Offsets of the fields of both records; the digest only of a sent one. */
+    /** Field offsets in both kinds of record. Only a sent record has a digest. */
     readonly channelAt: number
     readonly lengthAt: number
     readonly numberAt: number
@@ -127,7 +114,7 @@ export interface Facts {
     readonly diverged: number
   }
   readonly snapshot: {
-    /** u64 offset, u32 length, u32 CRC-32C (over offset, length and bytes). */
+    /** u64 offset, u32 length, u32 CRC-32C of offset, length and data. */
     readonly chunkHeaderBytes: number
     readonly ok: number
     readonly complete: number
@@ -136,456 +123,434 @@ export interface Facts {
     readonly outside: number
   }
   readonly region: RegionFacts
-  /** Error codes that the addon can put on an error, each also in `lib/errors.ts`. */
+  /** The codes that the addon's errors can carry. Each is also in `lib/api/errors.ts`. */
   readonly errorCodes: readonly string[]
 }
 
-export interface Binding {
-  readonly abi: number
-  readonly facts: Facts
-  crc32c(data: Uint8Array): number
-  /** SipHash-2-4 of `data` under a 16-byte `key`. */
-  siphash(key: Uint8Array, data: Uint8Array): bigint
-  /** Now on CLOCK_MONOTONIC in ns: the clock of `heardAt` and `verdictAt`. */
-  monotonicNanos(): bigint
-  /**
-   * Adds a pair to the environment's beat thread, starting it with the first. `ring` is called
-   * on the JavaScript thread, without arguments, some time after anything on the board but
-   * counters and times has changed; `gateLapses` and the first `sameMember` ring too. What it
-   * throws is an uncaught exception. The handle does not keep the process alive, and must be
-   * closed. Throws an Error with `code` `ERR_HOTPAIR_ADDRESS_IN_USE`, `ERR_HOTPAIR_ADDRESS` or
-   * `ERR_HOTPAIR_NATIVE`.
-   *
-   * With `options.unit` the pair is added to the beat thread of that process; it is waited for up
-   * to a second. Throws besides `ERR_HOTPAIR_SHARED_MEMORY` and `ERR_HOTPAIR_UNIT`.
-   */
-  openHeartbeat(options: HeartbeatOptions, ring: () => void): HeartbeatHandle
-  /**
-   * Makes this process the unit that listens at `path`, absolute and at most 107 bytes long, for
-   * one server at a time, and tells `manager` how it fares. `ring` is called after its report has
-   * changed. Throws an Error with `code` `ERR_HOTPAIR_ADDRESS_IN_USE`, `ERR_HOTPAIR_ADDRESS` or
-   * `ERR_HOTPAIR_NATIVE`.
-   */
-  openUnit(path: string, manager: ServiceManager, ring: () => void): UnitHandle
-  /**
-   * Allocates and touches a region and all that its loads need. `ring` is called some time after
-   * the phase of its load has changed; what it throws is an uncaught exception. The handle does
-   * not keep the process alive, and must be closed. Throws `ERR_HOTPAIR_SHARED_MEMORY` with the
-   * sum of what is needed, or `ERR_HOTPAIR_NATIVE`.
-   */
-  openRegion(options: RegionOptions, ring: () => void): RegionHandle
-  /**
-   * The descriptors of two stream sockets that are connected with each other; both are the
-   * caller's. Throws `ERR_HOTPAIR_NATIVE`.
-   */
-  socketPair(): number[]
-  /**
-   * Reserves `limitBytes`, from `facts.outbox.blockBytes` to 2^43. Throws
-   * `ERR_HOTPAIR_NO_MEMORY`.
-   */
-  openOutbox(limitBytes: number): OutboxHandle
-  /**
-   * `image` must not change until the writer is closed. Chunks carry at most `chunkBytes` of it.
-   */
-  openChunkWriter(image: Uint8Array, chunkBytes: number): ChunkWriterHandle
-  /** Allocates staging for `imageBytes`. Throws `ERR_HOTPAIR_NO_MEMORY`. */
-  openChunkReader(imageBytes: number): ChunkReaderHandle
-}
-
-/* MERGED binding-heartbeat.ts:
- * The heartbeat's part of the contract with the addon; see binding.ts.
- */
-
-/**
- * One address pair of one link. Hosts are numeric IPv4 or IPv6 addresses; names are resolved
- * before.
- */
+/** The endpoints of one link. Hosts are numeric IPv4 or IPv6 addresses, never names. */
 export interface HeartbeatLink {
   readonly selfHost: string
   readonly selfPort: number
   readonly peerHost: string
   readonly peerPort: number
-  /** The peer's data port: it is probed by a fresh connect, nothing is sent to it. */
+  /** Used only for probes, which connect and send nothing. */
   readonly peerDataPort: number
 }
 
-/** What one pair of one member hands to the beat thread. */
 export interface HeartbeatOptions {
-  /** 64-bit digest of the pair's name: beats of another pair are dropped and counted. */
+  /** A 64-bit digest of the pair name. Heartbeats of other pairs are dropped and counted. */
   readonly pair: bigint
   /** 0 for member `a`, 1 for member `b`. */
   readonly self: 0 | 1
-  /** Random, never 0: one start of a server. */
+  /** The random ID of this start of the server; never 0. */
   readonly incarnation: bigint
-  /** No packet that this incarnation has sent before has a higher number. */
+  /** At least the highest sequence number that this incarnation has already sent. */
   readonly firstSeq: bigint
   /**
-   * The other's incarnation, if it was heard where these beats were sent from before: its silence
-   * counts from now on. 0n or undefined: none.
+   * The peer's incarnation, if the previous sender of this member's heartbeats had heard it. Its
+   * silence then counts from now. 0n or undefined if unknown.
    */
   readonly known?: bigint
   /**
-   * 32 bytes: the SipHash key of beats from a to b, then that of beats from b to a. 64 bytes: two
-   * of those; beats are sent by the first and heard by both.
+   * One or two key sets of 32 bytes: the SipHash key from a to b, then that from b to a. Heartbeats
+   * are sent with the first set and accepted with either.
    */
   readonly keys: Uint8Array
-  /** With two sets of keys, sends with the set that the peer uses. Default false. */
+  /** With two key sets, sends with the set that the peer uses. Default false. */
   readonly followsPeerKeys?: boolean
-  /** Microseconds between two beats, 1,000 to 10,000,000. */
+  /** The heartbeat interval, 1,000 to 10,000,000. */
   readonly intervalMicros: number
-  /** Microseconds of silence until the verdict `unreachable`, at least three intervals. */
+  /** The silence that leads to the verdict `unreachable`; at least three intervals. */
   readonly windowMicros: number
   /**
-   * Whole milliseconds for which the event loop may fail to come round, its wait for events not
-   * counted, until it counts as hung, 10 to 600,000; alike on both members.
+   * The event loop stall that counts as a hang, excluding idle time. An integer from 10 to 600,000,
+   * equal on both members.
    */
   readonly hangAfterMs: number
-  /** Whether this member opens the beat connections (`b` does, `a` listens). */
+  /** Whether this member opens the heartbeat connections: `b` dials, `a` listens. */
   readonly dials: boolean
-  /** A unit kills its server when it hangs, has given its reign up, and the other one rules. */
+  /** Lets a unit kill its hung server once that has stepped down and the peer is primary. */
   readonly killsHung: boolean
   /** Report a crash or `process.exit()` inside a frame to the peer. Installs signal handlers. */
   readonly reportsCrashes?: boolean
   readonly links: readonly HeartbeatLink[]
-  /** The path of a unit's socket: that process sends the beats. */
+  /** The socket path of a unit process, which then sends the heartbeats. */
   readonly unit?: string
 }
 
-/** One pair on the beat thread. Every method throws a TypeError on a foreign receiver. */
+/** One pair on the heartbeat thread. */
 export interface HeartbeatHandle {
-  /** The beat board, layout by `facts.board`; detached (length 0) by `close()`. */
+  /** Laid out by `facts.board`. `close()` detaches it, so its length becomes 0. */
   readonly board: ArrayBuffer
-  /** Where this member writes what it has begun and sent, layout by `facts.sentMarks`. */
+  /** This member's delivery marks, laid out by `facts.sentMarks`. */
   readonly marks: ArrayBuffer
-  /** The process that sends the beats, where it is not this one; else 0. */
+  /** The unit process that sends the heartbeats, or 0 if this process sends them. */
   unitPid(): number
-  /** The unit that sent the beats has ended, or the connection to it; false where there is none. */
+  /** Whether the unit process, or the connection to it, has ended. False without one. */
   isLost(): boolean
-  /** The server before this one hung, and the unit has killed it. */
+  /** Whether the unit killed the previous server because it hung. */
   hasKilledFormer(): boolean
   /**
-   * What the other member had begun and sent when its server died, as its unit has told: its
-   * incarnation, the epoch, then `begun` and `sent` of each lane. Empty while nothing was told.
+   * The delivery marks that the peer's unit sent when its server died: incarnation, epoch, then
+   * `begun` and `sent` per channel. Empty until they arrive.
    */
   peerMarks(): BigUint64Array
   /**
-   * Replaces what each beat says of this member (`facts.presenceBytes` bytes) and beats at once.
-   * Before the first call nothing is sent: a beat without a presence would say something untrue.
+   * Replaces the presence (`facts.presenceBytes` bytes) that heartbeats carry, and sends one at
+   * once. Nothing is sent before the first call, because there is no valid presence yet.
    */
   announce(presence: Uint8Array): void
-  /** Replaces the `facts.counterBytes` bytes that each beat carries for show. */
+  /** Replaces the `facts.counterBytes` bytes that heartbeats carry for status displays. */
   setCounters(counters: Uint8Array): void
-  /** Evidence from elsewhere that the peer may be gone: probe every path now. */
+  /** Probes every path now, because other evidence suggests that the peer is gone. */
   probe(): void
-  /** The peer's name of link `index` was resolved anew. */
+  /** Updates the peer's address on link `index` after a DNS lookup. */
   setPeerHost(index: number, host: string): void
-  /**
-   * Lets the gate stand open, renewed by the beat thread for as long as that thread runs on time.
-   */
+  /** Opens the gate. The heartbeat thread renews it for as long as that thread runs on time. */
   openGate(): void
-  /** Shuts the gate; it stays shut until `openGate()`. */
+  /** Closes the gate until the next `openGate()`. */
   closeGate(): void
   /**
-   * A function that says whether `valid until` still lies ahead on the boot-time clock at its call;
-   * false after `close()`. It is bound to this pair, and a call of it costs a third of a method's.
+   * Returns a function that checks the gate's deadline against the boot-time clock; it returns
+   * false after `close()`. It is bound to this pair and costs a third of a method call.
    */
   gateQuestion(): () => boolean
-  /** The beat thread may renounce `epoch`, up to 2^53 - 1, from now on; 0n for none. */
+  /** Allows the heartbeat thread to step down from `epoch`, at most 2^53 - 1. 0n allows nothing. */
   arm(epoch: bigint): void
   /**
-   * Takes the right back; returns what was renounced since `arm`, 0n for nothing. Until then the
-   * gate stays shut by it.
+   * Revokes `arm`. Returns the epoch from which the thread has stepped down since then, or 0n.
+   * After a step-down the gate stays closed until this call.
    */
   disarm(): bigint
-  /** The event loop may stand still for `millis`, 0 to 600,000, from now on. */
+  /** Announces that the event loop may block for the next `millis`, 0 to 600,000. */
   announceBlock(millis: number): void
   /** Until `close`, a fatal signal that this process causes itself runs `reportCrash`. */
   watchCrashes(): void
   /** Reports the marked frame, if any, as crashed and waits briefly for the peer's answer. */
   reportCrash(): void
-  /** Ends this pair's beats, closes its sockets, detaches the board. Idempotent. */
+  /** Stops this pair's heartbeats, closes its sockets and detaches the board. Idempotent. */
   close(): void
 }
 
-/** Byte offsets into the beat board. u32 and u64 fields are little-endian and naturally aligned. */
+/** Byte offsets into the board. u32 and u64 fields are little-endian and naturally aligned. */
 export interface BoardFacts {
   readonly bytes: number
-  /** u32, seqlock of all that follows up to `end`: odd while the beat thread writes. */
+  /** u32, the seqlock for all fields up to `end`: odd while the heartbeat thread writes. */
   readonly sequence: number
-  /** u32, see `facts.suspicion`. */
+  /** u32, one of `facts.suspicion`. */
   readonly suspicion: number
-  /** u32, see `facts.verdict`; speaks of `peerIncarnation`. */
+  /** u32, one of `facts.verdict`. Applies to `peerIncarnation`. */
   readonly verdict: number
-  /** u64, CLOCK_MONOTONIC ns at which the verdict was reached. */
+  /** u64, when the verdict was reached, in CLOCK_MONOTONIC ns. */
   readonly verdictAt: number
-  /** u64, incarnation last heard freshly (it echoed ours); 0 before. */
+  /** u64, the sender of the latest valid heartbeat (one that echoed our incarnation), or 0. */
   readonly peerIncarnation: number
-  /** u64, an incarnation known to be gone because a newer one was heard; 0 if none. */
+  /** u64, a peer incarnation that a newer one has replaced, or 0. */
   readonly goneIncarnation: number
-  /** u64, newest own beat that the peer has heard. */
+  /** u64, the sequence number of our newest heartbeat that the peer has received. */
   readonly answeredSeq: number
-  /** u64, newest own beat sent. */
+  /** u64, the sequence number of our newest heartbeat. */
   readonly ownSeq: number
-  /** u64, CLOCK_MONOTONIC ns of the newest fresh beat. */
+  /** u64, when the latest valid heartbeat arrived, in CLOCK_MONOTONIC ns. */
   readonly heardAt: number
   /** `presenceBytes` bytes, as the peer announced them. */
   readonly peerPresence: number
   /** `counterBytes` bytes, as the peer set them. */
   readonly peerCounters: number
-  /** u32, ms for which the peer's event loop has not come round, its wait not counted. */
+  /** u32, the peer's event loop stall in ms, excluding idle time. */
   readonly peerVouchAge: number
-  /** u32, 1 while the peer's event loop stands in a block that it announced. */
+  /** u32, 1 while the peer's event loop is in an announced block. */
   readonly peerBusy: number
-  /** u64, the frame that the peer processed when its newest beat left; 0 for none. */
+  /** u64, the frame that the peer was processing when its latest heartbeat left, or 0. */
   readonly peerInFrame: number
-  /** u64, the epoch that this beat thread gave up last; 0 before. */
+  /** u64, the last epoch from which this heartbeat thread stepped down, or 0. */
   readonly renouncedNatively: number
-  /** u32, times that the beat thread itself stood still for a window or longer. */
+  /** u32, how often the heartbeat thread itself stalled for a window or longer. */
   readonly stallCount: number
-  /** u64, first own beat sent after the last such stall. */
+  /** u64, the sequence number of our first heartbeat after the last such stall. */
   readonly stallSeq: number
-  /** u64, times that the gate had expired when the beat thread woke. */
+  /** u64, how often the gate had expired when the heartbeat thread woke. */
   readonly gateLapses: number
-  /**
-   * u64 counters of refused packets: wrong MAC, malformed, replayed or old, of another pair, own
-   * name.
-   */
+  /** u64 each, counts of rejected packets. `replayed` includes outdated ones. */
   readonly badMac: number
   readonly malformed: number
   readonly replayed: number
   readonly otherPair: number
+  /** u64, packets rejected because the sender has this member's own ID. */
   readonly sameMember: number
-  /** u64, connections closed because they had proved nothing when their time or place was over. */
+  /** u64, connections that timed out or were evicted before they authenticated. */
   readonly unproved: number
-  /**
-   * Where the last of what is counted above came from, own name apart: u32, 4 or 6 and 0 for none;
-   * u32; 16 bytes in network order, of IPv4 the first four.
-   */
+  /** u32, the IP version (4 or 6) of the last rejected sender, except `sameMember`; 0 if none. */
   readonly strangerFamily: number
+  /** u32, its port. */
   readonly strangerPort: number
+  /** 16 bytes, its address in network order. IPv4 uses the first four. */
   readonly strangerHost: number
-  /** u64, which of the own keys the newest fresh beat bears: 1 or 2; 0 before. */
+  /** u64, which of our key sets authenticated the latest valid heartbeat: 1 or 2; 0 before any. */
   readonly peerKey: number
-  /** u64, smoothed round trip in ns over all links; 0 before the first. */
+  /** u64, the smoothed round-trip time over all links in ns; 0 before the first measurement. */
   readonly roundTrip: number
-  /** u32, links whose beat connection is up. */
+  /** u32, the number of links whose heartbeat connection is up. */
   readonly linksUp: number
-  /** Where the part under the seqlock ends. */
+  /** The end of the fields that the seqlock protects. */
   readonly end: number
-  /**
-   * u32 each beyond `end`, written by this member's event loop: the frame that it processes, 0 for
-   * none.
-   */
+  /** u32 each, written by this member's event loop: the frame being processed, or 0. */
   readonly frameLow: number
   readonly frameHigh: number
-  /** Where the statistics of the links begin, one behind the other. */
+  /** The start of the statistics, laid out by `facts.beatStatistics`. */
   readonly statistics: number
 }
 
-/**
- * Offsets within the statistics of one link: of its paths, then of the numbers of a path and of a
- * histogram. All numbers are u64 that only grow.
- */
+/** The layout of the heartbeat statistics. All values are u64, and counters only grow. */
 export interface BeatStatisticsFacts {
-  /** From `board.statistics` on, as the next two: a histogram each. */
+  /** Histograms, as offsets from `board.statistics`. */
   readonly silence: number
   readonly lateness: number
-  /** 1 while the beat thread has real-time priority. */
+  /** Also from `board.statistics`: 1 while the heartbeat thread has real-time priority. */
   readonly realtime: number
+  /** The size of one link. Links lie consecutively from `board.statistics`. */
   readonly linkBytes: number
+  /** Offsets within a link: two paths and a histogram. */
   readonly udp: number
   readonly tcp: number
-  /** A histogram. */
   readonly roundTrip: number
+  /** Offsets within a path: four counters and a histogram. */
   readonly sent: number
   readonly heard: number
   readonly lost: number
   readonly late: number
-  /** A histogram. */
   readonly jitter: number
-  /** ns. */
+  /** Offsets within a histogram: the maximum in ns, and `bucketCount` counts. */
   readonly longest: number
-  /** `bucketCount` counts: of whole microseconds up to `linear`, then `perDoubling` a doubling. */
   readonly buckets: number
   readonly bucketCount: number
+  /** The first `linear` buckets are 1 µs wide. After them, each doubling has `perDoubling`. */
   readonly linear: number
   readonly perDoubling: number
 }
 
-/**
- * Offsets of the marks of what was begun and sent. All are numbers of JavaScript (f64), so that one
- * store writes one.
- */
+/** Byte offsets of the delivery marks. Values are f64, so JavaScript writes each in one store. */
 export interface SentMarksFacts {
-  /** The reign of which they speak; 0 for none. */
+  /** The epoch to which the marks belong; 0 if they are not valid. */
   readonly epoch: number
-  /** Lanes that mean something. */
+  /** The number of valid lanes. */
   readonly lanes: number
-  /** Where the first lane begins; they lie one behind the other, one a channel, by its index. */
+  /** The first lane. Lanes are consecutive and indexed by channel. */
   readonly lane: number
   readonly laneBytes: number
-  /** Within a lane: the last output whose `deliver` was called, and up to which each is sent. */
+  /** Within a lane: the last output for which `deliver` was called. */
   readonly begun: number
+  /** Within a lane: all outputs up to this number were delivered. */
   readonly sent: number
+  /** The maximum number of lanes. */
   readonly mostLanes: number
 }
 
-/** The fields of a presence that the beat thread itself reads and writes. */
+/** Byte offsets of the presence fields that the heartbeat thread itself reads and writes. */
 export interface PresenceFacts {
-  /** u8 */
+  /** u8. */
   readonly role: number
-  /** Value of the role of a member that rules. */
+  /** Not an offset: the value of `role` for a primary. */
   readonly primary: number
-  /** u64 each. */
+  /** u64, the current epoch. */
   readonly epoch: number
+  /** u64, the epoch from which this member has stepped down. */
   readonly renounced: number
+  /** u64, the epoch from which the peer is asked to step down. */
   readonly askRenounce: number
 }
 
-/* MERGED binding-region.ts:
- * The part of the contract with the addon that is about regions of shared memory and their loads;
- * see binding.ts.
- */
-
-/** What a region is made of. */
-export interface RegionOptions {
-  /** 1 to 2^46; rounded up to whole units of 64 KiB. */
-  readonly bytes: number
-  /** 16 bytes: of the digests, alike on both members and unknown to outsiders. */
-  readonly key: Uint8Array
-  /** Compare with a shadow, though the system may have a better way. */
-  readonly isShadow: boolean
+/** The systemd-style service manager that started the unit; see sd_notify(3). */
+export interface ServiceManager {
+  /** The path of its socket, or '@' and an abstract name. Empty if there is no manager. */
+  readonly notifySocket: string
+  /** Its watchdog timeout, at most a year. 0 disables the watchdog. */
+  readonly watchdogMicros: number
 }
 
-/** How far the load under way is, or the last one was. */
-export interface RegionFigures {
-  readonly rounds: number
-  /** On the wire. */
-  readonly bytes: number
-  /** Of the last round of 1 MiB or more; 0 before, and for one that is received. */
-  readonly bytesPerSecond: number
-  /** Pages of 4 KiB, each time that one went. */
-  readonly pages: number
-  /** Pages written during the last long round for each 1,000 that it sent. */
-  readonly writtenPermille: number
-  /** What `finish()` took last. */
-  readonly holdNs: number
-}
-
-/**
- * A region, its staging, and at most one load in either direction. Every method throws a TypeError
- * on a foreign receiver; those that say so nothing else throw `ERR_HOTPAIR_CLOSED` after `close()`.
- */
-export interface RegionHandle {
-  /** The region, the same object until `close()` detaches it. */
-  readonly buffer: ArrayBuffer
-  /** Written pages are found by write protection; else by a shadow. False after `close()`. */
-  readonly isWriteProtected: boolean
-  /** Why they are not. */
-  readonly refusal: string | undefined
-  /** Of the bytes as they stand. */
-  digest(): bigint
-  /**
-   * From now on digests are by this key of 16 bytes, alike on both members. Ends the load under
-   * way.
-   */
-  rekey(key: Uint8Array): void
-  /** The other member holds the same at this moment, which both call `number`, up to 2^53 - 1. */
-  mark(number: number): void
-  /** The newest mark; undefined: none, or what was written since is not known. */
-  marked(): number | undefined
-  /**
-   * Sends the region as load `load` over a stream socket, of which a duplicate is taken: its owner
-   * must neither read nor write it until the load is over. Ends the load before. Throws
-   * `ERR_HOTPAIR_NATIVE` or `ERR_HOTPAIR_NO_MEMORY`.
-   */
-  send(load: number, descriptor: number): void
-  /**
-   * Receives it into the staging. `wanted`: one of `facts.region.want…`; `mark`: of
-   * `wantChanged`, 0 else. As `send`.
-   */
-  receive(load: number, descriptor: number, wanted: number, mark: number): void
-  /** One of the phases of `facts.region`; `idle` after `close()`. */
-  phase(): number
-  /** `facts.region.taken`, `.notYet` or `.tooMuch`; `.notYet` after `close()`. */
-  finish(): number
-  /**
-   * Puts what was received in place. Throws a RangeError when nothing was received, and
-   * `ERR_HOTPAIR_SHARED_MEMORY` when the system refuses; the region is as it was then.
-   */
-  install(): void
-  /** What both ends agreed on, in the phase `done`. */
-  loadDigest(): bigint
-  /** Why the load failed, in the phase `failed`; an Error with a `code`. */
-  failure(): Error | undefined
-  /** Ends the load under way, if there is one. Does not wait. */
-  cancel(): void
-  progress(): RegionFigures
-  /** Ends the load under way, detaches the buffer, gives the memory back. Idempotent. */
-  close(): void
-}
-
-export interface RegionFacts {
-  /** Phases: no load is under way, or it was cancelled. */
-  readonly idle: number
-  readonly working: number
-  /** `finish()` may be called. */
-  readonly nearly: number
-  /** Sent and confirmed, or received and ready for `install()`. */
-  readonly done: number
-  readonly failed: number
-  /** What `finish()` says: the load is of this moment. */
-  readonly taken: number
-  /** It is not `nearly`: the bell rings when it is. */
-  readonly notYet: number
-  /** More was written than a hold may take; as `notYet`. */
-  readonly tooMuch: number
-  /** What a receiver wants: everything. */
-  readonly wantAll: number
-  /** What the staging does not hold of a load that broke off. */
-  readonly wantRest: number
-  /** What differs from the region in use and the staging, by digests. */
-  readonly wantDifference: number
-  /**
-   * What either member has changed since the mark; where it is not known here, `wantDifference`.
-   */
-  readonly wantChanged: number
-}
-
-/* MERGED binding-unit.ts:
- * The unit's part of the contract with the addon; see binding.ts.
- */
-
-/** What a unit has seen. */
 export interface UnitReport {
-  /** 0: no server is there; 1: it beats for one; 2: its server is dead, as its beats say. */
+  /** 0: no server; 1: sending heartbeats for a server; 2: reporting that its server is dead. */
   readonly phase: 0 | 1 | 2
-  /** What the last server says it is; 0 before the first. */
+  /** The process ID and incarnation that the latest server stated; 0 before the first. */
   readonly serverPid: number
   readonly incarnation: bigint
-  /** Servers that were taken, and that died here; of these, that hung and were killed. */
+  /** Servers that have attached. */
   readonly taken: number
+  /** Servers that died while attached. */
   readonly died: number
+  /** Those of `died` that the unit killed because they hung. */
   readonly killed: number
-  /** Servers that live, but whose connection broke: they beat by themselves. */
+  /** Live servers whose connection broke. They send their own heartbeats. */
   readonly parted: number
   /** Connections that were refused. */
   readonly refused: number
-  /** The signal by which the dead server has crashed, as its own handler has told; else 0. */
+  /** The signal that the dead server's crash handler reported, or 0. */
   readonly crashSignal: number
-}
-
-/** Who has started the unit as a service and waits to hear of it; see sd_notify(3). */
-export interface ServiceManager {
-  /** Path of its socket, or an abstract name after '@'; empty: there is nobody. */
-  readonly notifySocket: string
-  /** The longest silence that it bears, up to a year; 0: any. */
-  readonly watchdogMicros: number
 }
 
 export interface UnitHandle {
   /** Throws `ERR_HOTPAIR_CLOSED` after `close()`. */
   report(): UnitReport
-  /** Ends the beats of a server that is there, and removes the socket. Idempotent. */
+  /** Stops the attached server's heartbeats, if any, and removes the socket. Idempotent. */
   close(): void
+}
+
+/**
+ * The outbox of one member. Outputs cross the boundary in batches, and a batch is added entirely or
+ * not at all. Methods throw `ERR_HOTPAIR_CLOSED` after `close()`.
+ */
+export interface OutboxHandle {
+  /** The size of the blocks in use, including bookkeeping. Never above the limit. */
+  readonly bytes: number
+  /** The number of outputs produced here and not known to be sent. */
+  readonly pendingCount: number
+  /**
+   * Adds `count` output records in order, writes the CRC-32C of each to `digests`, and compares
+   * them with what the peer has reported as sent. Returns a status from `facts.outbox`: `ok`;
+   * `full`, `malformed` or `gap` (nothing was added); or `diverged` (all were added, but one
+   * differs from the peer's).
+   */
+  produce(batch: Uint8Array, count: number, digests: Uint32Array): number
+  /**
+   * Adds `count` sent records from the peer, without gaps per channel. Outputs already known to be
+   * sent are ignored. Returns a status as `produce` does.
+   */
+  peerSent(batch: Uint8Array, count: number): number
+  /**
+   * Discards the outputs of `channel` up to `number`, which this member has sent. Throws a
+   * RangeError unless all of them were produced.
+   */
+  sent(channel: number, number: number): void
+  /** The first output that differed, until its channel is reset. */
+  divergence(): { channel: number; number: number } | undefined
+  /**
+   * Copies as many pending output records as fit, in order, starting at number `from`. Returns the
+   * bytes written, 0 if none are pending, or -n if the first one needs n bytes.
+   */
+  pending(channel: number, from: number, into: Uint8Array): number
+  /**
+   * Empties `channel`, clears its divergence and sets its counters after a state transfer. Requires
+   * `produced <= sent`; the snapshot's pending outputs are produced afterwards. Outputs between the
+   * two numbers are accepted without comparison, because their notices were never received.
+   */
+  reset(channel: number, produced: number, sent: number): void
+  /** Empties all channels. */
+  clear(): void
+  /** Frees the memory. Idempotent. */
+  close(): void
+}
+
+/** Splits a snapshot into chunks that carry offset, length and CRC-32C. */
+export interface ChunkWriterHandle {
+  /** Writes the next chunk with its header. Returns its length, or 0 at the end. */
+  next(into: Uint8Array): number
+  close(): void
+}
+
+/** Reassembles a snapshot, which stays hidden until every chunk has arrived intact. */
+export interface ChunkReaderHandle {
+  /** Verifies and stages one chunk. Returns a status from `facts.snapshot`. */
+  put(chunk: Uint8Array): number
+  /** Hands over the staging buffer without a copy. Call it once, after `complete`. */
+  take(): Uint8Array
+  close(): void
+}
+
+export interface RegionOptions {
+  /** 1 to 2^46, rounded up to a multiple of 64 KiB. */
+  readonly bytes: number
+  /** The secret 16-byte key of the digests, equal on both members. */
+  readonly key: Uint8Array
+  /** Finds modified pages by comparing with a shadow copy, even if write protection is available. */
+  readonly isShadow: boolean
+}
+
+/**
+ * A region of shared state with its staging area. At most one transfer runs at a time, in either
+ * direction. Unless stated otherwise, methods throw `ERR_HOTPAIR_CLOSED` after `close()`.
+ */
+export interface RegionHandle {
+  /** The live region. Always the same object; `close()` detaches it. */
+  readonly buffer: ArrayBuffer
+  /** Whether write protection finds modified pages, not a shadow copy. False after `close()`. */
+  readonly isWriteProtected: boolean
+  /** Why write protection is not used. */
+  readonly refusal: string | undefined
+  /** Hashes the current bytes. */
+  digest(): bigint
+  /** Replaces the 16-byte digest key, which both members must share. Cancels any transfer. */
+  rekey(key: Uint8Array): void
+  /** Marks a moment at which both regions are equal. Both call it `number`, at most 2^53 - 1. */
+  mark(number: number): void
+  /** The latest mark; undefined if there is none or the changes since are unknown. */
+  marked(): number | undefined
+  /**
+   * Cancels any transfer and sends the region for transfer number `request`. The descriptor of the
+   * stream socket is duplicated, and its owner must not read or write until the transfer ends.
+   * Throws `ERR_HOTPAIR_NATIVE` or `ERR_HOTPAIR_NO_MEMORY`.
+   */
+  send(request: number, descriptor: number): void
+  /**
+   * Like `send`, but receives into the staging area. `wanted` is one of `facts.region.want…`.
+   * `mark` is 0 except with `wantChanged`.
+   */
+  receive(request: number, descriptor: number, wanted: number, mark: number): void
+  /** A phase from `facts.region`; `idle` after `close()`. */
+  phase(): number
+  /** Copies the last pages. Returns `taken`, `notYet` or `tooMuch`; `notYet` after `close()`. */
+  finish(): number
+  /**
+   * Replaces the live region with the received one. Throws a RangeError if nothing was received, or
+   * `ERR_HOTPAIR_SHARED_MEMORY` if the system refuses. The region is then unchanged.
+   */
+  install(): void
+  /** In the phase `done`, the digest on which both ends agreed. */
+  loadDigest(): bigint
+  /** In the phase `failed`, the cause: an Error with a `code`. */
+  failure(): Error | undefined
+  /** Cancels any transfer without waiting for it. */
+  cancel(): void
+  progress(): TransferProgress
+  /** Cancels any transfer, detaches the buffer and frees the memory. Idempotent. */
+  close(): void
+}
+
+/** The progress of a region's current or latest transfer. */
+interface TransferProgress {
+  readonly rounds: number
+  /** Bytes on the wire. */
+  readonly bytes: number
+  /** The rate of the last round of at least 1 MiB; 0 before that, and on the receiver. */
+  readonly bytesPerSecond: number
+  /** Pages of 4 KiB transferred, counting repeats. */
+  readonly pages: number
+  /** Pages modified during the last long round, per 1,000 that it sent. */
+  readonly writtenPermille: number
+  /** The duration of the last `finish()`. */
+  readonly holdNs: number
+}
+
+export interface RegionFacts {
+  /** Phase: no transfer is running, or it was cancelled. */
+  readonly idle: number
+  readonly working: number
+  /** Phase: few pages remain, so `finish()` may be called. */
+  readonly nearly: number
+  /** Phase: sent and confirmed, or received and ready for `install()`. */
+  readonly done: number
+  readonly failed: number
+  /** From `finish()`: the snapshot is of this moment. */
+  readonly taken: number
+  /** From `finish()`: the phase is not `nearly`. A notification follows when it is. */
+  readonly notYet: number
+  /** From `finish()`: too many pages were modified for one pause. Continue as for `notYet`. */
+  readonly tooMuch: number
+  /** The receiver requests all pages. */
+  readonly wantAll: number
+  /** It requests the pages that an interrupted transfer did not stage. */
+  readonly wantRest: number
+  /** It requests the pages whose digests match neither its live region nor its staging area. */
+  readonly wantDifference: number
+  /** It requests the pages that either member modified since the mark; else `wantDifference`. */
+  readonly wantChanged: number
 }

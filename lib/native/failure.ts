@@ -1,26 +1,23 @@
-/**
- * Errors of the addon as errors of hotpair.
- *
- * The addon throws plain errors with a `code` of `facts.errorCodes`; users get a `NativeError` of
- * the same code with the addon's error as its cause. A TypeError or RangeError of the addon says
- * that this library passed a wrong argument: it goes on as it is.
- */
+/** Converts the addon's errors, which are plain errors with a `code`, to `NativeError`. */
 
 import { isPairError, NativeError, reasonOf } from '../api/errors.js'
 
 /**
- * Calls into the addon. With `what`, the beginning of a sentence that says what was tried, the
- * arguments may come from outside: then a wrong one is a NativeError, too.
+ * Calls the addon. An error with a hotpair code is rethrown as a `NativeError` with that code and
+ * the original as its cause. Any other error means that this library passed an invalid argument,
+ * and is rethrown unchanged.
+ *
+ * Pass `context` if the arguments may come from the user. Every error then becomes a `NativeError`,
+ * and its message starts with that text.
  */
-export function native<Value>(call: () => Value, what?: () => string): Value {
+export function callNative<Value>(call: () => Value, context?: () => string): Value {
   try {
     return call()
   } catch (cause) {
     const code = isPairError(cause) ? cause.code : undefined
-    if (what !== undefined) {
-      throw new NativeError(code ?? 'ERR_HOTPAIR_NATIVE', `${what()}: ${reasonOf(cause)}`, {
-        cause,
-      })
+    if (context !== undefined) {
+      const message = `${context()}: ${reasonOf(cause)}`
+      throw new NativeError(code ?? 'ERR_HOTPAIR_NATIVE', message, { cause })
     }
     if (code === undefined) throw cause
     throw new NativeError(code, reasonOf(cause), { cause })

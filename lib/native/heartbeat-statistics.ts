@@ -1,19 +1,31 @@
 /**
- * The statistics of the beats, read from behind the beat board.
+ * Reads heartbeat statistics from the board, and adds and subtracts readings.
  *
- * The beat thread only ever raises them, so each is read by itself and a span of time is the
- * difference of two looks. Pure but for the loads.
+ * The counters are cumulative, so each is read on its own without the seqlock. The statistics of a
+ * period are the difference between two readings.
  */
 
 import type { BeatStatistics, Histogram, LinkStatistics, PathStatistics } from '../api/status.js'
-import type { Facts } from './binding.js'
+import type { BeatStatisticsFacts, Facts } from './binding.js'
 
 type Buckets = Histogram['buckets']
 
 const nanosPerMilli = 1e6
 const microsPerMilli = 1e3
 
-/** A copy of what stands in `board` of the first `links` links. */
+const emptyHistogram: Histogram = histogramOf([], 0)
+const emptyPath: PathStatistics = { sent: 0, heard: 0, lost: 0, late: 0, jitter: emptyHistogram }
+const emptyLink: LinkStatistics = { udp: emptyPath, tcp: emptyPath, roundTrip: emptyHistogram }
+
+/** The statistics before the first heartbeat. */
+export const noStatistics: BeatStatistics = {
+  isRealtime: false,
+  silence: emptyHistogram,
+  lateness: emptyHistogram,
+  links: [],
+}
+
+/** Copies the statistics of the heartbeat thread and of its first `links` links. */
 export function readStatistics(
   board: ArrayBufferLike,
   facts: Facts,
@@ -53,48 +65,36 @@ export function readStatistics(
   }
 }
 
-/** What two places that have sent the beats of the same links one after the other have counted. */
-export function together(former: BeatStatistics, present: BeatStatistics): BeatStatistics {
-  const count = Math.max(former.links.length, present.links.length)
+/** Adds the statistics of two heartbeat threads that served the same links in succession. */
+export function together(previous: BeatStatistics, current: BeatStatistics): BeatStatistics {
+  const count = Math.max(previous.links.length, current.links.length)
   return {
-    isRealtime: present.isRealtime,
-    silence: histogramTogether(former.silence, present.silence),
-    lateness: histogramTogether(former.lateness, present.lateness),
+    isRealtime: current.isRealtime,
+    silence: addHistograms(previous.silence, current.silence),
+    lateness: addHistograms(previous.lateness, current.lateness),
     links: Array.from({ length: count }, (_, index) => {
-      const one = former.links[index] ?? none
-      const other = present.links[index] ?? none
+      const one = previous.links[index] ?? emptyLink
+      const other = current.links[index] ?? emptyLink
       return {
-        udp: pathTogether(one.udp, other.udp),
-        tcp: pathTogether(one.tcp, other.tcp),
-        roundTrip: histogramTogether(one.roundTrip, other.roundTrip),
+        udp: addPaths(one.udp, other.udp),
+        tcp: addPaths(one.tcp, other.tcp),
+        roundTrip: addHistograms(one.roundTrip, other.roundTrip),
       }
     }),
   }
 }
 
-const nothing: Histogram = histogramOf([], 0)
-const noBeats: PathStatistics = { sent: 0, heard: 0, lost: 0, late: 0, jitter: nothing }
-const none: LinkStatistics = { udp: noBeats, tcp: noBeats, roundTrip: nothing }
-
-/** Before there are any. */
-export const noStatistics: BeatStatistics = {
-  isRealtime: false,
-  silence: nothing,
-  lateness: nothing,
-  links: [],
-}
-
-function pathTogether(one: PathStatistics, other: PathStatistics): PathStatistics {
+function addPaths(one: PathStatistics, other: PathStatistics): PathStatistics {
   return {
     sent: one.sent + other.sent,
     heard: one.heard + other.heard,
     lost: one.lost + other.lost,
     late: one.late + other.late,
-    jitter: histogramTogether(one.jitter, other.jitter),
+    jitter: addHistograms(one.jitter, other.jitter),
   }
 }
 
-function histogramTogether(one: Histogram, other: Histogram): Histogram {
+function addHistograms(one: Histogram, other: Histogram): Histogram {
   const counts = new Map<number, number>()
   for (const { belowMs, count } of [...one.buckets, ...other.buckets]) {
     counts.set(belowMs, count + (counts.get(belowMs) ?? 0))
@@ -105,7 +105,7 @@ function histogramTogether(one: Histogram, other: Histogram): Histogram {
   return histogramOf(buckets, Math.max(one.maxMs, other.maxMs))
 }
 
-/** What came between two looks at the same links. */
+/** The statistics of the period between two readings of the same links. */
 export function between(earlier: BeatStatistics, later: BeatStatistics): BeatStatistics {
   return {
     isRealtime: later.isRealtime,
@@ -130,7 +130,7 @@ function pathBetween(earlier: PathStatistics, later: PathStatistics): PathStatis
   return {
     sent: later.sent - earlier.sent,
     heard: later.heard - earlier.heard,
-    // One that was only overtaken is taken back when it comes.
+    // This counter can decrease: a reordered heartbeat counts as lost until it arrives.
     lost: Math.max(0, later.lost - earlier.lost),
     late: later.late - earlier.late,
     jitter: histogramBetween(earlier.jitter, later.jitter),
@@ -142,7 +142,8 @@ function histogramBetween(earlier: Histogram, later: Histogram): Histogram {
   const buckets = later.buckets
     .map(({ belowMs, count }) => ({ belowMs, count: count - (before.get(belowMs) ?? 0) }))
     .filter(({ count }) => count > 0)
-  // The longest of all is that of the span if the span has it; else its bucket must do.
+  // The period's exact maximum is known only if it is the overall one. Otherwise use the upper
+  // bound of its highest bucket.
   const top = buckets.at(-1)?.belowMs ?? 0
   return histogramOf(buckets, Math.min(later.maxMs, top))
 }
@@ -150,10 +151,10 @@ function histogramBetween(earlier: Histogram, later: Histogram): Histogram {
 function histogramOf(buckets: Buckets, maxMs: number): Histogram {
   const count = buckets.reduce((sum, bucket) => sum + bucket.count, 0)
   const quantile = (share: number): number => {
-    let left = Math.ceil(share * count)
+    let remaining = Math.ceil(share * count)
     for (const bucket of buckets) {
-      left -= bucket.count
-      if (left <= 0) return Math.min(bucket.belowMs, maxMs)
+      remaining -= bucket.count
+      if (remaining <= 0) return Math.min(bucket.belowMs, maxMs)
     }
     return maxMs
   }
@@ -167,10 +168,10 @@ function histogramOf(buckets: Buckets, maxMs: number): Histogram {
   }
 }
 
-/** The least number of milliseconds that is too long for bucket `index`. */
+/** The exclusive upper bound of bucket `index`. */
 export function upperBoundMs(
   index: number,
-  { linear, perDoubling }: Pick<Facts['beatStatistics'], 'linear' | 'perDoubling'>,
+  { linear, perDoubling }: Pick<BeatStatisticsFacts, 'linear' | 'perDoubling'>,
 ): number {
   if (index < linear) return (index + 1) / microsPerMilli
   const doubling = Math.floor((index - linear) / perDoubling)

@@ -1,9 +1,9 @@
 /**
- * The beat thread of one pair, typed: opens it, reads its board, passes on what it is asked.
+ * Implements `HeartbeatPort` with the addon's heartbeat thread.
  *
- * The beat thread writes the board, this reads it without a call into the addon: a sequence counter
- * stands before it, odd while the thread writes, so that one look is either whole or tried again.
- * What it shows is a finding about the other process, never a decision about roles.
+ * The thread publishes its state in shared memory, the board, which this module reads without
+ * calling the addon. A seqlock protects it: the counter is odd during a write, and a read that
+ * overlaps one is retried. The board holds observations about the peer, never role decisions.
  */
 
 import { NativeError } from '../api/errors.js'
@@ -13,7 +13,7 @@ import type { HeartbeatPort, HeartbeatState, PeerMarks } from '../ports/heartbea
 import { systemClock } from '../runtime/clock.js'
 import { millis } from '../util/branded.js'
 import type { Binding, BoardFacts, HeartbeatHandle, HeartbeatOptions } from './binding.js'
-import { native } from './failure.js'
+import { callNative } from './failure.js'
 import { between, noStatistics, readStatistics } from './heartbeat-statistics.js'
 import { loadBinding } from './load.js'
 import { readPeerMarks, SentMarks } from './sent-marks.js'
@@ -21,52 +21,78 @@ import { readPeerMarks, SentMarks } from './sent-marks.js'
 export type { HeartbeatLink, HeartbeatOptions } from './binding.js'
 
 /**
- * The heartbeat of one pair. After `close` a method that would have to reach the other member
- * throws, and opening the gate; the others do nothing.
+ * The heartbeat of one pair. After `close`, `openGate` and methods that would have to reach the
+ * peer throw. The others do nothing.
  */
 export interface Heartbeat extends HeartbeatPort {
   view(): HeartbeatView
-  /** Replaces the 32 bytes that each beat carries for show. */
+  /** Replaces the 32 bytes that heartbeats carry for status displays. */
   setCounters(counters: Uint8Array): void
-  /** Where a primary writes what it begins and has sent. */
+  /** Where a primary records its deliveries. */
   readonly marks: SentMarks
-  /** The process of the unit that sends the beats; 0: this one does. */
+  /** The unit process that sends the heartbeats, or 0 if this process sends them. */
   readonly unitPid: number
   /**
-   * The unit that sends the beats has ended, or the connection to it: nobody does any more. False
-   * where there is none.
+   * Whether the unit process, or the connection to it, has ended, so that no heartbeats are being
+   * sent. False without a unit process.
    */
   isLost(): boolean
-  /** The server before this one hung, and the unit has killed it. Left out: there is no unit. */
+  /** Whether the unit killed the previous server because it hung. May be absent without a unit. */
   readonly hasKilledFormer?: boolean
-  /** How the beats of each link fared since it was opened, or since the look `since`. */
+  /** Statistics per link since opening, or since the earlier result `since`. */
   statistics(since?: BeatStatistics): BeatStatistics
 }
 
-// A write takes well under a microsecond, a try of this side about one: a hundred tries fail only
-// when the beat thread was taken off its processor in the middle of a write.
-const mostTries = 100
-const rereadAfter = millis(1)
+/** A consistent reading of the board. */
+export interface HeartbeatView extends HeartbeatState {
+  /** A peer incarnation that a newer one has replaced, or 0n. */
+  readonly goneIncarnation: bigint
+  /** The sequence number of the first heartbeat after the thread's last stall, or 0n. */
+  readonly stallSeq: bigint
+  /** The 32 bytes that the peer passed to `setCounters`. */
+  readonly peerCounters: Uint8Array
+  /** Rejected packets by cause; `refused` is their sum. */
+  readonly badMac: number
+  readonly malformed: number
+  readonly replayed: number
+  readonly otherPair: number
+  /** Connections that timed out or were evicted before they authenticated. */
+  readonly unproved: number
+  /** Which of our key sets authenticated the latest valid heartbeat: 1 or 2; 0 before any. */
+  readonly peerKey: number
+  /** The `host:port` of the last rejected packet or connection, if any. */
+  readonly strangerFrom: string | undefined
+}
+
+const nanosPerMilli = 1e6
+
+// A write takes well under a microsecond and a read about one, so 100 attempts fail only if the
+// heartbeat thread was preempted during a write.
+const maxReadAttempts = 100
+const rereadDelay = millis(1)
+
+/** All members of a process share one `exit` listener. */
+const crashWatchers = new Set<HeartbeatHandle>()
 
 /**
- * Opens the sockets of `options.links` and begins to listen. Beats go out from the first `announce`
- * on. `onRing` is called some time after the board has changed in anything but numbers and times;
- * what it throws is an uncaught exception. The heartbeat does not keep the process alive, and must
- * be closed.
+ * Opens the sockets of `options.links` and starts listening. Heartbeats are sent from the first
+ * `announce` on. `onChange` is called some time after the board has changed in anything but
+ * counters and times; an exception from it is uncaught. The heartbeat does not keep the process
+ * alive, and must be closed.
  *
- * @throws NativeError `ERR_HOTPAIR_ADDRESS_IN_USE` when another process holds a port,
- * `ERR_HOTPAIR_ADDRESS` when an address is not numeric or not of this host, `ERR_HOTPAIR_NATIVE`
- * when the addon or the operating system refuses. With `options.unit` also
- * `ERR_HOTPAIR_SHARED_MEMORY`, and `ERR_HOTPAIR_UNIT` when no unit is there or it cannot be joined.
+ * @throws NativeError `ERR_HOTPAIR_ADDRESS_IN_USE` if another process holds a port,
+ * `ERR_HOTPAIR_ADDRESS` if an address is not numeric or not local, and `ERR_HOTPAIR_NATIVE` for
+ * other failures of the addon or the operating system. With `options.unit`, also
+ * `ERR_HOTPAIR_SHARED_MEMORY`, and `ERR_HOTPAIR_UNIT` if attaching to the unit fails.
  */
-export function openHeartbeat(options: HeartbeatOptions, onRing: () => void): Heartbeat {
+export function openHeartbeat(options: HeartbeatOptions, onChange: () => void): Heartbeat {
   const binding = loadBinding()
-  const handle = native(
-    () => binding.openHeartbeat(options, onRing),
+  const handle = callNative(
+    () => binding.openHeartbeat(options, onChange),
     () => {
-      if (options.unit !== undefined) return `the unit at ${options.unit} cannot be joined`
+      if (options.unit !== undefined) return `cannot attach to the unit at ${options.unit}`
       const links = options.links.map((link) => `${link.selfHost} port ${link.selfPort}`)
-      return `the heartbeat cannot be opened on ${links.join(', ')}`
+      return `cannot open the heartbeat sockets on ${links.join(', ')}`
     },
   )
   if (options.reportsCrashes) {
@@ -74,52 +100,50 @@ export function openHeartbeat(options: HeartbeatOptions, onRing: () => void): He
     if (crashWatchers.size === 0) process.on('exit', reportExit)
     crashWatchers.add(handle)
   }
-  return new BoundHeartbeat(binding, handle, { ...options, onRing })
+  return new NativeHeartbeat(binding, handle, { linkCount: options.links.length, onChange })
 }
-
-/** All members of a process share one `exit` listener. */
-const crashWatchers = new Set<HeartbeatHandle>()
 
 function reportExit(): void {
   for (const handle of crashWatchers) handle.reportCrash()
 }
 
-class BoundHeartbeat implements Heartbeat {
+class NativeHeartbeat implements Heartbeat {
   readonly #binding: Binding
   readonly #handle: HeartbeatHandle
   readonly marks: SentMarks
-  readonly #askGate: () => boolean
+  readonly #isGateOpen: () => boolean
+  /** The board. Its length is 0 after `close`. */
   readonly #words: Int32Array
-  /** The look under way, copied word by word. */
+  /** The target of `#tryCopy`. */
   readonly #copy: Int32Array<ArrayBuffer>
   readonly #linkCount: number
-  /** Where the marks of the frame lie among the words. */
+  /** The indexes in `#words` of the two halves of the current frame number. */
   readonly #frameLow: number
   readonly #frameHigh: number
-  /** What stands in the upper half of the mark. */
+  /** The value last stored at `#frameHigh`. */
   #markedHigh = 0
-  readonly #onRing: () => void
-  #reread: Timer | undefined
-  #last: HeartbeatView
+  readonly #onChange: () => void
+  #rereadTimer: Timer | undefined
+  #lastView: HeartbeatView
   #statistics: BeatStatistics = noStatistics
 
   constructor(
     binding: Binding,
     handle: HeartbeatHandle,
-    { links, onRing }: HeartbeatOptions & { readonly onRing: () => void },
+    { linkCount, onChange }: { readonly linkCount: number; readonly onChange: () => void },
   ) {
     const { board } = binding.facts
     this.#binding = binding
     this.#handle = handle
-    this.#onRing = onRing
-    this.#askGate = handle.gateQuestion()
+    this.#onChange = onChange
+    this.#isGateOpen = handle.gateQuestion()
     this.marks = new SentMarks(handle.marks, binding.facts.sentMarks)
-    this.#linkCount = links.length
+    this.#linkCount = linkCount
     this.#frameLow = board.frameLow / Int32Array.BYTES_PER_ELEMENT
     this.#frameHigh = board.frameHigh / Int32Array.BYTES_PER_ELEMENT
     this.#words = new Int32Array(handle.board)
     this.#copy = new Int32Array(board.end / Int32Array.BYTES_PER_ELEMENT)
-    this.#last = viewOf(binding, this.#copy.buffer)
+    this.#lastView = decodeBoard(binding, this.#copy.buffer)
   }
 
   get unitPid(): number {
@@ -139,19 +163,19 @@ class BoundHeartbeat implements Heartbeat {
   }
 
   view(): HeartbeatView {
-    if (this.#words.length === 0) return this.#last
-    for (let tries = 0; tries < mostTries; tries++) {
+    if (this.#words.length === 0) return this.#lastView
+    for (let attempt = 0; attempt < maxReadAttempts; attempt++) {
       if (!this.#tryCopy()) continue
-      this.#last = viewOf(this.#binding, this.#copy.buffer)
-      return this.#last
+      this.#lastView = decodeBoard(this.#binding, this.#copy.buffer)
+      return this.#lastView
     }
     // The caller gets an old view, and the thread announces each change only once. Without another
     // notification, a new peer or a verdict could go unnoticed for good.
-    this.#reread ??= systemClock.setTimer(rereadAfter, () => {
-      this.#reread = undefined
-      this.#onRing()
+    this.#rereadTimer ??= systemClock.setTimer(rereadDelay, () => {
+      this.#rereadTimer = undefined
+      this.#onChange()
     })
-    return this.#last
+    return this.#lastView
   }
 
   announce(presence: Uint8Array): void {
@@ -179,7 +203,7 @@ class BoundHeartbeat implements Heartbeat {
   }
 
   isGateOpen(): boolean {
-    return this.#askGate()
+    return this.#isGateOpen()
   }
 
   arm(epoch: bigint): void {
@@ -196,7 +220,7 @@ class BoundHeartbeat implements Heartbeat {
 
   markFrame(frameNo: number): void {
     if (this.#words.length === 0) return
-    // Twice a frame: the upper half is left alone while nothing stands in it.
+    // This runs twice per frame, so the upper half is stored only when it changes.
     const high = frameNo < 2 ** 32 ? 0 : Math.floor(frameNo / 2 ** 32)
     if (high !== this.#markedHigh) {
       Atomics.store(this.#words, this.#frameHigh, high)
@@ -214,64 +238,34 @@ class BoundHeartbeat implements Heartbeat {
   }
 
   close(): void {
-    // What stands there at the end can still be read after it.
+    // Cache the final values, so that they stay readable after the board is detached.
     this.view()
     this.statistics()
-    this.#reread?.clear()
+    this.#rereadTimer?.clear()
     crashWatchers.delete(this.#handle)
     if (crashWatchers.size === 0) process.off('exit', reportExit)
     this.#handle.close()
   }
 
-  /** Copies the board; false when the beat thread wrote meanwhile. */
+  /** Copies the board. Returns false if the heartbeat thread wrote to it meanwhile. */
   #tryCopy(): boolean {
     const { sequence, end } = this.#binding.facts.board
     const at = sequence / Int32Array.BYTES_PER_ELEMENT
     const before = Atomics.load(this.#words, at)
     if (before % 2 !== 0) return false
-    // By Atomics, word by word: only so is the order of these loads kept on every processor.
+    // Only atomic loads keep their order relative to the seqlock on every processor.
     const words = end / Int32Array.BYTES_PER_ELEMENT
     for (let i = 0; i < words; i++) this.#copy[i] = Atomics.load(this.#words, i)
     return Atomics.load(this.#words, at) === before
   }
 
-  #call(act: () => void): void {
-    native(act, () => 'the heartbeat refused')
+  #call(call: () => void): void {
+    callNative(call, () => 'a call to the heartbeat thread failed')
   }
 }
 
-/* MERGED beat-view.ts:
- * One look at the beat board: bytes that the beat thread wrote, as values.
- *
- * Where each field stands is told by the addon (`facts.board`), so that the layout is written once,
- * in C++. Whether the bytes are whole is seen to by `heartbeat.ts`.
- */
-
-const nanosPerMilli = 1e6
-
-/** One whole look at the beat board. */
-export interface HeartbeatView extends HeartbeatState {
-  /** The incarnation whose place a newer one has taken; 0n if none. */
-  readonly goneIncarnation: bigint
-  /** The first own beat after the thread last stood still; 0n without such a stall. */
-  readonly stallSeq: bigint
-  /** The 32 bytes of the other's counters. */
-  readonly peerCounters: Uint8Array
-  /** Refused packets by kind; `refused` is their sum. */
-  readonly badMac: number
-  readonly malformed: number
-  readonly replayed: number
-  readonly otherPair: number
-  /** Connections closed because they had proved nothing when their time or place was over. */
-  readonly unproved: number
-  /** Which of the own keys the newest fresh beat bears: 1 or 2; 0 before. */
-  readonly peerKey: number
-  /** `host:port` where the last of all these came from; undefined before. */
-  readonly strangerFrom: string | undefined
-}
-
-/** The values in `buffer`, a whole copy of the board. */
-export function viewOf(binding: Binding, buffer: ArrayBuffer): HeartbeatView {
+/** Decodes a consistent copy of the board. */
+export function decodeBoard(binding: Binding, buffer: ArrayBuffer): HeartbeatView {
   const { board, presenceBytes, counterBytes } = binding.facts
   const data = new DataView(buffer)
   const u32 = (field: keyof BoardFacts) => data.getUint32(board[field], true)
@@ -305,14 +299,14 @@ export function viewOf(binding: Binding, buffer: ArrayBuffer): HeartbeatView {
     otherPair: count('otherPair'),
     unproved: count('unproved'),
     peerKey: count('peerKey'),
-    strangerFrom: strangerIn(binding, data),
+    strangerFrom: lastRejectedAddress(binding, data),
     refused: count('badMac') + count('malformed') + count('replayed') + count('otherPair'),
     roundTripMs: ms('roundTrip'),
     linksUp: u32('linksUp'),
   }
 }
 
-function strangerIn(binding: Binding, data: DataView): string | undefined {
+function lastRejectedAddress(binding: Binding, data: DataView): string | undefined {
   const { strangerFamily, strangerPort, strangerHost } = binding.facts.board
   const family = data.getUint32(strangerFamily, true)
   const port = data.getUint32(strangerPort, true)
@@ -357,5 +351,8 @@ function verdictOf(binding: Binding, code: number): HeartbeatState['verdict'] {
 }
 
 function unknownState(name: string, code: number): NativeError {
-  return new NativeError('ERR_HOTPAIR_NATIVE', `the beat board shows the unknown ${name} ${code}`)
+  return new NativeError(
+    'ERR_HOTPAIR_NATIVE',
+    `the heartbeat thread reported unknown ${name} ${code}`,
+  )
 }

@@ -1,11 +1,9 @@
 /**
- * Loads the addon, and refuses one that does not fit, each time with a sentence that says what to
- * do.
+ * Loads the addon and rejects an incompatible one.
  *
- * node-gyp-build finds the binary: a local build first, else the prebuilt one of this platform. No
- * install script exists, so a platform without a prebuilt binary is told the one command that
- * builds it. This is the only file that loads a `.node`; it must not do so while being imported, so
- * that a member without native parts (a simulation, a type check) needs none.
+ * node-gyp-build prefers a local build to the prebuilt binary for this platform. The package has no
+ * install script, so the errors name the command that compiles the addon. Only this file loads a
+ * `.node` file, and never at import time, so that simulations and type checks work without one.
  */
 
 import { createRequire } from 'node:module'
@@ -25,10 +23,10 @@ export function packageRoot(): string {
 }
 
 /**
- * The addon of this environment. The first call loads it, later ones get the same.
+ * Loads the addon on the first call and returns the same object afterwards.
  *
- * @throws NativeError `ERR_HOTPAIR_NATIVE` when there is no binary for this platform, when it
- * cannot be loaded, or when it was built for another version of the contract.
+ * @throws NativeError `ERR_HOTPAIR_NATIVE` if there is no binary for this platform, it cannot be
+ * loaded, or its ABI version differs.
  */
 export function loadBinding(): Binding {
   try {
@@ -61,7 +59,7 @@ export function loadFrom(folder: string): unknown {
   }
 }
 
-/** Refuses an addon of another `abi`. */
+/** Throws `ERR_HOTPAIR_NATIVE` unless the addon has the expected ABI version. */
 export function checkBinding(addon: unknown): Binding {
   if (isBinding(addon)) return addon
   throw new NativeError(

@@ -1,36 +1,35 @@
 /**
- * The outbox of the addon behind `OutboxPort`: records in, one call of C++ per batch, records out.
+ * Implements `OutboxPort` with the addon. This is a hot path.
  *
- * A batch is written into one buffer that is used again, so that the boundary is crossed once and
- * nothing but the digests is allocated. A batch whose records are larger than the outbox itself is
- * full without asking: so the buffer has the bound of the outbox, and a batch is never cut in two,
- * which could be taken by half.
+ * Each batch is encoded into a reused buffer and passed to C++ in one call, so nothing is allocated
+ * per output. A batch that alone exceeds the outbox limit is `full` without a call. That bounds the
+ * buffer without splitting batches, of which only a part might then be added.
  */
 
 import { NativeError } from '../api/errors.js'
 import type { OutboxPort, OutboxRecord, OutboxSent, OutboxStatus } from '../ports/outbox.js'
 import type { Binding, OutboxHandle } from './binding.js'
-import { native } from './failure.js'
+import { callNative } from './failure.js'
 import { loadBinding } from './load.js'
 
-// Buffers beyond this are dropped after the batch that needed them: usual batches are some ten
-// outputs, and a rare large one should not be remembered for ever.
-const keptBufferBytes = 1 << 20
-const firstBufferBytes = 1 << 14
-const firstDigests = 1 << 8
-const lastChannel = 0xffff
-const wordSize = 2 ** 32
+// A larger buffer is freed after use. Typical batches have tens of outputs, and a rare large one
+// should not pin its memory.
+const maxRetainedBufferBytes = 1 << 20
+const initialBufferBytes = 1 << 14
+const initialDigestCount = 1 << 8
+const maxChannel = 0xffff
+const u32Range = 2 ** 32
 
 /**
- * Opens an outbox that holds at most `limitBytes`, at least 4 KiB.
+ * Opens an outbox that holds at most `limitBytes`, which must be at least 4 KiB.
  *
- * @throws NativeError `ERR_HOTPAIR_NO_MEMORY` when the memory cannot be reserved.
+ * @throws NativeError `ERR_HOTPAIR_NO_MEMORY` if the memory cannot be reserved.
  */
 export function openOutbox(limitBytes: number): OutboxPort {
   const binding = loadBinding()
   return new NativeOutbox(
     binding,
-    native(() => binding.openOutbox(limitBytes)),
+    callNative(() => binding.openOutbox(limitBytes)),
     limitBytes,
   )
 }
@@ -40,12 +39,12 @@ class NativeOutbox implements OutboxPort {
   readonly #facts: Binding['facts']['outbox']
   readonly #statuses: ReadonlyMap<number, OutboxStatus>
   readonly #handle: OutboxHandle
-  #buffer = new Uint8Array(firstBufferBytes)
-  #digests = new Uint32Array(firstDigests)
+  #buffer = new Uint8Array(initialBufferBytes)
+  #digests = new Uint32Array(initialDigestCount)
   #view = new DataView(this.#buffer.buffer)
 
   constructor(binding: Binding, handle: OutboxHandle, limitBytes: number) {
-    // A copy of its own is an ordinary object, which reads faster than one made by the addon.
+    // A plain copy is faster to read than the object that the addon created.
     this.#facts = { ...binding.facts.outbox }
     this.#statuses = new Map([
       [this.#facts.ok, 'ok'],
@@ -58,7 +57,7 @@ class NativeOutbox implements OutboxPort {
   }
 
   get bytes(): number {
-    return native(() => this.#handle.bytes)
+    return callNative(() => this.#handle.bytes)
   }
 
   produce(records: readonly OutboxRecord[]): { status: OutboxStatus; digests: Uint32Array } {
@@ -70,23 +69,22 @@ class NativeOutbox implements OutboxPort {
     if (size > this.limitBytes) return { status: 'full', digests }
     this.#reserve(size)
 
-    // Looked up once a batch and not for each record: `set` is a call, after which the compiler
-    // would have to look again.
+    // Read the fields once per batch: the compiler would reload them after every call to `set`.
     const buffer = this.#buffer
     const view = this.#view
     let at = 0
     for (const { channel, number, data } of records) {
       const { length } = data
       const end = at + recordBytes(recordHeaderBytes, length)
-      // The padding lies in the last 8 bytes; what else they hold is written after it.
+      // Zero the last 8 bytes, which contain the padding. The data then overwrites the rest.
       if (length % 8 !== 0) view.setFloat64(end - 8, 0)
-      this.#putHeader(view, at, channel, number, length)
+      this.#writeHeader(view, at, channel, number, length)
       buffer.set(data, at + recordHeaderBytes)
       at = end
     }
     const batch = buffer.subarray(0, size)
     const status = this.#statusOf(() => this.#handle.produce(batch, count, digests))
-    this.#release()
+    this.#shrink()
     return { status, digests }
   }
 
@@ -99,73 +97,73 @@ class NativeOutbox implements OutboxPort {
     const view = this.#view
     let at = 0
     for (const { channel, number, bytes, digest } of records) {
-      this.#putHeader(view, at, channel, number, bytes)
+      this.#writeHeader(view, at, channel, number, bytes)
       view.setUint32(at + digestAt, digest, true)
       view.setUint32(at + digestAt + 4, 0, true)
       at += sentRecordBytes
     }
     const batch = this.#buffer.subarray(0, size)
     const status = this.#statusOf(() => this.#handle.peerSent(batch, records.length))
-    this.#release()
+    this.#shrink()
     return { status }
   }
 
   sent(channel: number, number: number): void {
-    native(() => this.#handle.sent(channel, number))
+    callNative(() => this.#handle.sent(channel, number))
   }
 
   divergence(): { channel: number; number: number } | undefined {
-    return native(() => this.#handle.divergence())
+    return callNative(() => this.#handle.divergence())
   }
 
-  pending(channel: number, from: number, mostBytes: number): OutboxRecord[] {
-    const read = (room: number) => {
-      this.#reserve(room)
-      const into = this.#buffer.subarray(0, room)
-      return native(() => this.#handle.pending(channel, from, into))
+  pending(channel: number, from: number, maxBytes: number): OutboxRecord[] {
+    const read = (size: number) => {
+      this.#reserve(size)
+      const into = this.#buffer.subarray(0, size)
+      return callNative(() => this.#handle.pending(channel, from, into))
     }
-    let written = read(Math.min(mostBytes, this.limitBytes))
-    // A first one that is larger comes alone.
+    let written = read(Math.min(maxBytes, this.limitBytes))
+    // The first record did not fit: read it alone.
     if (written < 0) written = read(-written)
     const records = this.#readRecords(written)
-    this.#release()
+    this.#shrink()
     return records
   }
 
   reset(channel: number, produced: number, sent: number): void {
-    native(() => this.#handle.reset(channel, produced, sent))
+    callNative(() => this.#handle.reset(channel, produced, sent))
   }
 
   clear(): void {
-    native(() => this.#handle.clear())
+    callNative(() => this.#handle.clear())
   }
 
   close(): void {
     this.#handle.close()
   }
 
-  /** Room for `count` digests, the same memory at each call. */
+  /** Returns a view for `count` digests. The memory is reused by the next call. */
   #digestsFor(count: number): Uint32Array {
     if (count > this.#digests.length) this.#digests = new Uint32Array(2 * count)
     return this.#digests.subarray(0, count)
   }
 
-  #putHeader(view: DataView, at: number, channel: number, number: number, length: number): void {
-    if (!(channel >= 0 && channel <= lastChannel)) {
-      throw new RangeError(`a channel must be 0 to ${lastChannel}, not ${channel}`)
+  #writeHeader(view: DataView, at: number, channel: number, number: number, length: number): void {
+    if (!(channel >= 0 && channel <= maxChannel)) {
+      throw new RangeError(`a channel must be 0 to ${maxChannel}, not ${channel}`)
     }
     if (!Number.isSafeInteger(number) || number < 1) {
       throw new RangeError(`an output number must be 1 to 2^53 - 1, not ${number}`)
     }
     const { channelAt, lengthAt, numberAt } = this.#facts
-    // 32 bits for the channel, because the 16 behind it must be zero.
+    // Writing the channel as a u32 also zeroes the u16 after it.
     view.setUint32(at + channelAt, channel, true)
     view.setUint32(at + lengthAt, length, true)
     view.setUint32(at + numberAt, number, true)
-    view.setUint32(at + numberAt + 4, number / wordSize, true)
+    view.setUint32(at + numberAt + 4, number / u32Range, true)
   }
 
-  // One copy for all: a buffer for each would cost more than all else that a takeover does with it.
+  // The records share one copy. A buffer per record would dominate their cost in a takeover.
   #readRecords(size: number): OutboxRecord[] {
     const { channelAt, lengthAt, numberAt, recordHeaderBytes } = this.#facts
     const records: OutboxRecord[] = []
@@ -178,7 +176,7 @@ class NativeOutbox implements OutboxPort {
       const high = view.getUint32(at + numberAt + 4, true)
       records.push({
         channel: view.getUint32(at + channelAt, true),
-        number: high * wordSize + low,
+        number: high * u32Range + low,
         data: copy.subarray(begin, begin + length),
       })
       at += recordBytes(recordHeaderBytes, length)
@@ -186,11 +184,11 @@ class NativeOutbox implements OutboxPort {
     return records
   }
 
-  // Calls C++ with a batch that this class has written: a malformed one is a fault of ours.
+  // This class encoded the batch, so the status `malformed` is a bug in hotpair.
   #statusOf(call: () => number): OutboxStatus {
-    const status = this.#statuses.get(native(call))
+    const status = this.#statuses.get(callNative(call))
     if (status !== undefined) return status
-    throw new NativeError('ERR_HOTPAIR_NATIVE', 'the addon refused a batch as malformed')
+    throw new NativeError('ERR_HOTPAIR_NATIVE', 'the addon rejected a malformed outbox batch')
   }
 
   #reserve(size: number): void {
@@ -200,8 +198,8 @@ class NativeOutbox implements OutboxPort {
     this.#resize(larger)
   }
 
-  #release(): void {
-    if (this.#buffer.length > keptBufferBytes) this.#resize(firstBufferBytes)
+  #shrink(): void {
+    if (this.#buffer.length > maxRetainedBufferBytes) this.#resize(initialBufferBytes)
   }
 
   #resize(size: number): void {
@@ -210,7 +208,7 @@ class NativeOutbox implements OutboxPort {
   }
 }
 
-// What a record of `length` bytes takes, padded to whole words of 8.
+// The size of a record with `length` bytes of data, padded to a multiple of 8.
 function recordBytes(headerBytes: number, length: number): number {
   return (headerBytes + length + 7) & ~7
 }

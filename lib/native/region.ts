@@ -1,11 +1,10 @@
 /**
- * The region of the addon behind `RegionPort`: memory that JavaScript writes in place, and loads
- * that native threads carry over a side connection.
+ * Implements `RegionPort` with the addon: memory that JavaScript writes in place and that a native
+ * thread transfers over a side connection.
  *
- * Of a plain TCP connection the thread gets a duplicate of the descriptor and no byte comes through
- * here. Of any other it gets one end of a socket pair, and `side-pipe.ts` passes the bytes on. The
- * addon rings one bell a region; what it means stands in the phase of the load, so that a bell of a
- * load that was cancelled since means nothing. Nothing is decided here.
+ * With plain TCP the thread gets a duplicate of the descriptor, and no data passes through
+ * JavaScript. Otherwise `SidePipe` relays it. The addon's notifications carry no data: the handler
+ * reads the current phase, so a late notification from a cancelled transfer is harmless.
  */
 
 import { PairError, reasonOf } from '../api/errors.js'
@@ -18,69 +17,65 @@ import type {
   RegionSending,
   SideStream,
 } from '../ports/region.js'
-import type { Binding, RegionHandle } from './binding.js'
-import { native } from './failure.js'
+import type { Binding, RegionFacts, RegionHandle, RegionOptions } from './binding.js'
+import { callNative } from './failure.js'
 import { loadBinding } from './load.js'
 import { SidePipe } from './side-pipe.js'
 
-/** What a region is made of. */
 export interface RegionSettings {
-  /** 1 to 2^46, rounded up to whole units of 64 KiB. */
+  /** 1 to 2^46, rounded up to a multiple of 64 KiB. */
   readonly bytes: number
-  /** 16 bytes that both members have and no outsider knows: the key of the digests. */
+  /** The secret 16-byte key of the digests, equal on both members. */
   readonly key: Uint8Array
-  /** Find written pages by comparison, although the system may have a better way. */
+  /** Finds modified pages with a shadow copy instead of write protection. Default false. */
   readonly isShadow?: boolean
 }
 
-/**
- * Opens a region of zeros, with the memory of its loads: twice `bytes`, three times by shadow, all
- * of it touched, which takes about 0.5 s for 1 GiB.
- *
- * @throws NativeError `ERR_HOTPAIR_SHARED_MEMORY` with the sum of what is needed when it cannot be
- * had, `ERR_HOTPAIR_NATIVE` when the addon or the operating system refuses otherwise.
- */
-export function openRegion({ bytes, key, isShadow = false }: RegionSettings): KeyedRegion {
-  const binding = loadBinding()
-  return new NativeRegion(binding, key, (ring) =>
-    native(
-      () => binding.openRegion({ bytes, key, isShadow }, ring),
-      () => `the shared state of ${bytes} bytes cannot be kept`,
-    ),
-  )
-}
-
-// One load, in either direction.
-interface Load {
+interface Transfer {
   readonly type: 'sending' | 'receiving'
   readonly side: SideStream
-  readonly to: RegionHandlers
-  /** Undefined where the thread has the connection itself. */
+  readonly handlers: RegionHandlers
+  /** Undefined if the thread uses the connection directly. */
   pipe: SidePipe | undefined
-  /** Its last handler was called, or it was cancelled: nothing more comes of it. */
-  isOver: boolean
-  /** What it had reached when it was over. */
+  /** Its final handler was called, or it was cancelled. No callback follows. */
+  hasEnded: boolean
+  /** The final progress, saved when it ended. */
   progress: RegionProgress | undefined
 }
 
-/** A region whose digests may be by another key from some moment on. */
+/** A region whose digest key can be replaced. */
 export interface KeyedRegion extends RegionPort {
-  /** 16 bytes, as `RegionSettings.key`. Ends the load under way; does nothing if it is the same. */
+  /** Replaces the 16-byte key and cancels any transfer. Does nothing if the key is the same. */
   rekey(key: Uint8Array): void
+}
+
+/**
+ * Opens a zero-filled region. With the memory for transfers it takes twice `bytes`, or three times
+ * with a shadow copy. All of it is touched, which takes about 0.5 s for 1 GiB.
+ *
+ * @throws NativeError `ERR_HOTPAIR_SHARED_MEMORY`, stating the total size required, if the memory
+ * is not available, and `ERR_HOTPAIR_NATIVE` for other failures of the addon or the operating
+ * system.
+ */
+export function openRegion({ bytes, key, isShadow = false }: RegionSettings): KeyedRegion {
+  return new NativeRegion(loadBinding(), { bytes, key, isShadow })
 }
 
 class NativeRegion implements KeyedRegion {
   readonly #binding: Binding
-  readonly #facts: Binding['facts']['region']
+  readonly #facts: RegionFacts
   readonly #handle: RegionHandle
-  #load: Load | undefined
+  #transfer: Transfer | undefined
   #key: Uint8Array
 
-  constructor(binding: Binding, key: Uint8Array, open: (ring: () => void) => RegionHandle) {
+  constructor(binding: Binding, options: RegionOptions) {
     this.#binding = binding
-    this.#key = key
+    this.#key = options.key
     this.#facts = binding.facts.region
-    this.#handle = open(() => this.#onRing())
+    this.#handle = callNative(
+      () => binding.openRegion(options, () => this.#onPhaseChange()),
+      () => `cannot allocate ${options.bytes} bytes of shared state`,
+    )
   }
 
   get buffer(): ArrayBuffer {
@@ -100,53 +95,58 @@ class NativeRegion implements KeyedRegion {
   }
 
   digest(): bigint {
-    return native(() => this.#handle.digest())
+    return callNative(() => this.#handle.digest())
   }
 
   rekey(key: Uint8Array): void {
     if (Buffer.compare(this.#key, key) === 0) return
-    if (this.#load) this.#cancel(this.#load)
-    native(() => this.#handle.rekey(key))
+    if (this.#transfer) this.#cancel(this.#transfer)
+    callNative(() => this.#handle.rekey(key))
     this.#key = key
   }
 
   mark(n: number): void {
-    native(() => this.#handle.mark(n))
+    callNative(() => this.#handle.mark(n))
   }
 
-  send(ask: number, side: SideStream, to: RegionHandlers): RegionSending {
-    const load = this.#begin('sending', side, to, (descriptor) => {
-      this.#handle.send(ask, descriptor)
+  send(request: number, side: SideStream, handlers: RegionHandlers): RegionSending {
+    const transfer = this.#begin('sending', side, handlers, (descriptor) => {
+      this.#handle.send(request, descriptor)
     })
     return {
-      finish: () => this.#finish(load),
-      cancel: () => this.#cancel(load),
-      progress: () => this.#progressOf(load),
+      finish: () => this.#finish(transfer),
+      cancel: () => this.#cancel(transfer),
+      progress: () => this.#progressOf(transfer),
     }
   }
 
-  receive(ask: number, side: SideStream, basis: RegionBasis, to: RegionHandlers): RegionArrival {
+  receive(
+    request: number,
+    side: SideStream,
+    basis: RegionBasis,
+    handlers: RegionHandlers,
+  ): RegionArrival {
     const mark = basis.type === 'changed' ? basis.mark : 0
-    const load = this.#begin('receiving', side, to, (descriptor) => {
-      this.#handle.receive(ask, descriptor, this.#wantedBy(basis), mark)
+    const transfer = this.#begin('receiving', side, handlers, (descriptor) => {
+      this.#handle.receive(request, descriptor, this.#wantedBy(basis), mark)
     })
-    const arrived = () => this.#arrived(load)
+    const arrived = () => this.#arrived(transfer)
     return {
       get arrived() {
         return arrived()
       },
       install: () => {
-        if (this.#load !== load) throw new RangeError('the load was cancelled')
-        native(() => this.#handle.install())
-        this.#cancel(load)
+        if (this.#transfer !== transfer) throw new RangeError('the state transfer was cancelled')
+        callNative(() => this.#handle.install())
+        this.#cancel(transfer)
       },
-      cancel: () => this.#cancel(load),
-      progress: () => this.#progressOf(load),
+      cancel: () => this.#cancel(transfer),
+      progress: () => this.#progressOf(transfer),
     }
   }
 
   close(): void {
-    if (this.#load) this.#cancel(this.#load)
+    if (this.#transfer) this.#cancel(this.#transfer)
     this.#handle.close()
   }
 
@@ -162,93 +162,99 @@ class NativeRegion implements KeyedRegion {
   }
 
   #begin(
-    type: Load['type'],
+    type: Transfer['type'],
     side: SideStream,
-    to: RegionHandlers,
+    handlers: RegionHandlers,
     start: (descriptor: number) => void,
-  ): Load {
-    if (this.#load) this.#cancel(this.#load)
-    const load: Load = { type, side, to, pipe: undefined, isOver: false, progress: undefined }
-    this.#load = load
+  ): Transfer {
+    if (this.#transfer) this.#cancel(this.#transfer)
+    const transfer: Transfer = {
+      type,
+      side,
+      handlers,
+      pipe: undefined,
+      hasEnded: false,
+      progress: undefined,
+    }
+    this.#transfer = transfer
     try {
       if (side.descriptor !== undefined) start(side.descriptor)
-      else load.pipe = new SidePipe(this.#binding, side, start)
+      else transfer.pipe = new SidePipe(this.#binding, side, start)
     } catch (cause) {
       if (!(cause instanceof Error) || !('code' in cause) || cause.code === 'ERR_HOTPAIR_CLOSED') {
-        this.#cancel(load)
-        native(() => {
+        this.#cancel(transfer)
+        callNative(() => {
           throw cause
         })
       }
-      // As any other failure: never within the call.
-      queueMicrotask(() => this.#fail(load, cause))
+      // Like every transfer failure, this is reported asynchronously.
+      queueMicrotask(() => this.#fail(transfer, cause))
     }
-    return load
+    return transfer
   }
 
-  // The bell says only that there is something to see.
-  #onRing(): void {
+  #onPhaseChange(): void {
     const phase = this.#handle.phase()
-    const load = this.#load
-    if (load === undefined || load.isOver) return
-    if (phase === this.#facts.nearly) load.to.nearly?.()
-    if (phase === this.#facts.failed) this.#fail(load, this.#handle.failure())
-    if (phase === this.#facts.done) this.#done(load)
+    const transfer = this.#transfer
+    if (transfer === undefined || transfer.hasEnded) return
+    if (phase === this.#facts.nearly) transfer.handlers.nearly?.()
+    if (phase === this.#facts.failed) this.#fail(transfer, this.#handle.failure())
+    if (phase === this.#facts.done) this.#done(transfer)
   }
 
-  #done(load: Load): void {
+  #done(transfer: Transfer): void {
     const digest = this.#handle.loadDigest()
-    const tell = (): void => {
-      if (load.isOver) return
-      this.#end(load)
-      load.to.done(digest)
+    const report = (): void => {
+      if (transfer.hasEnded) return
+      this.#end(transfer)
+      transfer.handlers.done(digest)
     }
-    // What the receiver said last must have left; then the sender closes.
-    if (load.type === 'receiving' && load.pipe) return load.pipe.flushed(tell)
-    if (load.type === 'sending') this.#closeSide(load)
-    tell()
+    // The receiver waits until its last message is relayed. The sender closes the connection.
+    if (transfer.type === 'receiving' && transfer.pipe) return transfer.pipe.whenFlushed(report)
+    if (transfer.type === 'sending') this.#closeSide(transfer)
+    report()
   }
 
-  #arrived(load: Load): bigint | undefined {
-    if (this.#load !== load || this.#handle.phase() !== this.#facts.done) return undefined
+  #arrived(transfer: Transfer): bigint | undefined {
+    if (this.#transfer !== transfer || this.#handle.phase() !== this.#facts.done) return undefined
     return this.#handle.loadDigest()
   }
 
-  #fail(load: Load, cause: unknown): void {
-    if (load.isOver) return
-    this.#end(load)
-    this.#closeSide(load)
-    const message = `the load of the shared state broke off: ${reasonOf(cause)}`
-    load.to.failed(new PairError('ERR_HOTPAIR_LOAD', message, { cause }))
+  #fail(transfer: Transfer, cause: unknown): void {
+    if (transfer.hasEnded) return
+    this.#end(transfer)
+    this.#closeSide(transfer)
+    const message = `shared state transfer failed: ${reasonOf(cause)}`
+    transfer.handlers.failed(new PairError('ERR_HOTPAIR_LOAD', message, { cause }))
   }
 
-  #finish(load: Load): 'taken' | 'not-yet' | 'too-much' {
-    if (this.#load !== load || load.isOver) return 'not-yet'
+  #finish(transfer: Transfer): 'taken' | 'not-yet' | 'too-much' {
+    if (this.#transfer !== transfer || transfer.hasEnded) return 'not-yet'
     const status = this.#handle.finish()
     if (status === this.#facts.taken) return 'taken'
     return status === this.#facts.tooMuch ? 'too-much' : 'not-yet'
   }
 
-  #cancel(load: Load): void {
-    this.#end(load)
-    this.#closeSide(load)
-    if (this.#load !== load) return
-    this.#load = undefined
+  #cancel(transfer: Transfer): void {
+    this.#end(transfer)
+    this.#closeSide(transfer)
+    if (this.#transfer !== transfer) return
+    this.#transfer = undefined
     this.#handle.cancel()
   }
 
-  #end(load: Load): void {
-    load.progress ??= this.#progressOf(load)
-    load.isOver = true
+  #end(transfer: Transfer): void {
+    transfer.progress ??= this.#progressOf(transfer)
+    transfer.hasEnded = true
   }
 
-  #closeSide(load: Load): void {
-    load.pipe?.close()
-    load.side.close()
+  #closeSide(transfer: Transfer): void {
+    transfer.pipe?.close()
+    transfer.side.close()
   }
 
-  #progressOf(load: Load): RegionProgress {
-    if (load.progress) return load.progress
+  #progressOf(transfer: Transfer): RegionProgress {
+    if (transfer.progress) return transfer.progress
     const { rounds, bytes, bytesPerSecond, writtenPermille, holdNs } = this.#handle.progress()
     return { rounds, bytes, bytesPerSecond, writtenPermille, holdNs }
   }

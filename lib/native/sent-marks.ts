@@ -1,8 +1,9 @@
 /**
- * Writes the marks of what was begun and sent into the words that a unit keeps (sent_marks.hpp).
+ * Delivery marks (docs/PROTOCOL.md#18): per channel, the last output started and the last one
+ * delivered. They are kept in memory that a unit can read after this process has died. The layout
+ * is in native/heartbeat/sent_marks.hpp.
  *
- * Each mark is one store of a whole number as f64, so that whoever reads after this process was
- * killed finds the old number or the new one.
+ * Each mark is written with a single f64 store, so a kill leaves either the old or the new value.
  */
 
 import type { LaneMarks, MarksPort, PeerMarks } from '../ports/heartbeat.js'
@@ -10,57 +11,57 @@ import type { SentMarksFacts } from './binding.js'
 
 export class SentMarks implements MarksPort {
   readonly #words: Float64Array
+  // Indexes and distances in `#words`.
   readonly #epochAt: number
-  readonly #lanesAt: number
-  readonly #first: number
-  readonly #step: number
+  readonly #countAt: number
+  readonly #firstChannelAt: number
+  readonly #stride: number
   readonly #begunAt: number
   readonly #sentAt: number
-  readonly #most: number
+  readonly #maxChannels: number
 
-  /** `buffer` may be detached later: then nothing is written any more. */
+  /** Once `buffer` is detached, writes have no effect. */
   constructor(buffer: ArrayBuffer, facts: SentMarksFacts) {
     const words = (bytes: number) => bytes / Float64Array.BYTES_PER_ELEMENT
     this.#words = new Float64Array(buffer)
     this.#epochAt = words(facts.epoch)
-    this.#lanesAt = words(facts.lanes)
-    this.#first = words(facts.lane)
-    this.#step = words(facts.laneBytes)
+    this.#countAt = words(facts.lanes)
+    this.#firstChannelAt = words(facts.lane)
+    this.#stride = words(facts.laneBytes)
     this.#begunAt = words(facts.begun)
     this.#sentAt = words(facts.sent)
-    this.#most = facts.mostLanes
+    this.#maxChannels = facts.mostLanes
   }
 
-  beginEpoch(epoch: number, lanes: readonly LaneMarks[]): void {
-    // What is on its way goes on: only the epoch is another.
-    if (this.#words[this.#epochAt] === 0) this.#begin(lanes)
+  beginEpoch(epoch: number, channels: readonly LaneMarks[]): void {
+    // A primary that only changes epoch keeps its marks, because its deliveries continue.
+    if (this.#words[this.#epochAt] === 0) this.#initialize(channels)
     this.#words[this.#epochAt] = epoch
   }
 
   begun(channel: number, number: number): void {
-    const at = this.#laneOf(channel)
+    const at = this.#indexOf(channel)
     if (at === undefined) return
     const begunAt = at + this.#begunAt
     if (number > (this.#words[begunAt] ?? 0)) this.#words[begunAt] = number
   }
 
   sent(channel: number, number: number): void {
-    const at = this.#laneOf(channel)
+    const at = this.#indexOf(channel)
     if (at === undefined) return
-    // What the receiver has confirmed though nothing was begun here was begun by the former one.
+    // An output that is confirmed but was not started here was started by the former primary.
     if (number > (this.#words[at + this.#begunAt] ?? 0)) this.#words[at + this.#begunAt] = number
     this.#words[at + this.#sentAt] = number
   }
 
-  /** All of them as they stand. */
   copy(): Float64Array {
     return this.#words.slice()
   }
 
-  /** Puts back what `copy` of another one has returned; of one that was closed, nothing. */
+  /** Restores the `copy()` of another instance. Ignores the empty copy of a closed one. */
   restore(marks: Float64Array): void {
     if (marks.length !== this.#words.length) return
-    // The epoch last: before it the others mean nothing.
+    // Write the epoch last, because it makes the other marks valid.
     this.#words.set(marks.subarray(1), 1)
     this.#words[this.#epochAt] = marks[this.#epochAt] ?? 0
   }
@@ -69,34 +70,38 @@ export class SentMarks implements MarksPort {
     this.#words[this.#epochAt] = 0
   }
 
-  #begin(lanes: readonly LaneMarks[]): void {
-    const known = lanes.slice(0, this.#most)
-    for (const [channel, { begun, sent }] of known.entries()) {
-      const at = this.#first + channel * this.#step
+  #initialize(channels: readonly LaneMarks[]): void {
+    const tracked = channels.slice(0, this.#maxChannels)
+    for (const [channel, { begun, sent }] of tracked.entries()) {
+      const at = this.#firstChannelAt + channel * this.#stride
       this.#words[at + this.#begunAt] = begun
       this.#words[at + this.#sentAt] = sent
     }
-    this.#words[this.#lanesAt] = known.length
+    this.#words[this.#countAt] = tracked.length
   }
 
-  /** A channel that was opened since the reign began gets its lane, and those before it. */
-  #laneOf(channel: number): number | undefined {
-    if (channel >= this.#most) return undefined
-    // The unit's memory: what stands there may be anything, and must not keep this loop for ever.
-    let lanes = Math.max(0, this.#words[this.#lanesAt] ?? 0)
-    for (; lanes <= channel; lanes += 1) {
-      const at = this.#first + lanes * this.#step
+  /**
+   * Returns the word index of a channel's marks, or undefined if there is no room for them. Adds
+   * zeroed entries up to a channel that was opened during this epoch.
+   */
+  #indexOf(channel: number): number | undefined {
+    if (channel >= this.#maxChannels) return undefined
+    // Another process shares this memory. Clamp the count so that garbage cannot make the loop
+    // endless.
+    let count = Math.max(0, this.#words[this.#countAt] ?? 0)
+    for (; count <= channel; count += 1) {
+      const at = this.#firstChannelAt + count * this.#stride
       this.#words[at + this.#begunAt] = 0
       this.#words[at + this.#sentAt] = 0
-      this.#words[this.#lanesAt] = lanes + 1
+      this.#words[this.#countAt] = count + 1
     }
-    return this.#first + channel * this.#step
+    return this.#firstChannelAt + channel * this.#stride
   }
 }
 
-/** What `peerMarks` of the handle says; undefined while it says nothing. */
-export function readPeerMarks(told: BigUint64Array): PeerMarks | undefined {
-  const [incarnation, epoch, ...numbers] = told
+/** Decodes the result of `HeartbeatHandle.peerMarks()`; undefined if it is empty. */
+export function readPeerMarks(words: BigUint64Array): PeerMarks | undefined {
+  const [incarnation, epoch, ...numbers] = words
   if (incarnation === undefined || epoch === undefined) return undefined
   const lanes: { begun: number; sent: number }[] = []
   for (let i = 0; i + 1 < numbers.length; i += 2) {

@@ -1,8 +1,8 @@
 /**
- * Passes the bytes of a load on between a side stream and the native thread that sends or receives
- * it, where the thread cannot have the connection itself: it has one end of a socket pair.
+ * Relays a region transfer between a side stream and the native transfer thread, through a socket
+ * pair. Needed when the thread cannot use the connection directly, as with TLS.
  *
- * Nothing is kept but what the two streams hold: whoever is full makes the other one pause.
+ * The relay has no buffer of its own: when one stream is full, it pauses the other.
  */
 
 import { closeSync } from 'node:fs'
@@ -11,36 +11,36 @@ import type { SideStream } from '../ports/region.js'
 import type { Binding } from './binding.js'
 
 export class SidePipe {
-  readonly #near: Socket
-  #isDry = false
-  #onDry: () => void = () => {}
+  readonly #socket: Socket
+  #isFlushed = false
+  #onFlushed: () => void = () => {}
 
-  /** `start` takes a duplicate of the descriptor that it gets; what it throws goes on. */
+  /** `start` must duplicate the descriptor that it receives. Its exceptions propagate. */
   constructor(binding: Binding, side: SideStream, start: (descriptor: number) => void) {
-    const [near = -1, far = -1] = binding.socketPair()
+    const [localFd = -1, threadFd = -1] = binding.socketPair()
     try {
-      start(far)
+      start(threadFd)
     } catch (error) {
-      closeSync(near)
+      closeSync(localFd)
       throw error
     } finally {
-      closeSync(far)
+      closeSync(threadFd)
     }
-    const socket = new Socket({ fd: near, allowHalfOpen: true })
-    this.#near = socket
+    const socket = new Socket({ fd: localFd, allowHalfOpen: true })
+    this.#socket = socket
     socket.on('data', (bytes: Buffer) => {
       if (!side.write(bytes)) socket.pause()
     })
     socket.on('drain', () => side.resume())
-    // The thread has ended its end: nothing more comes from it.
-    socket.on('end', () => this.#dry())
-    // That the thread has gone shows in the phase of its load.
+    // The thread has closed its end and will write nothing more.
+    socket.on('end', () => this.#markFlushed())
+    // A failure of the thread is reported through the transfer phase.
     socket.on('error', () => {})
-    socket.on('close', () => this.#dry())
+    socket.on('close', () => this.#markFlushed())
     side.open({
       data: (bytes) => {
         if (socket.destroyed) return
-        // They are the stream's own, and valid only now.
+        // Copy, because `bytes` is valid only during this call.
         if (!socket.write(Uint8Array.prototype.slice.call(bytes))) side.pause()
       },
       drained: () => socket.resume(),
@@ -50,20 +50,20 @@ export class SidePipe {
     })
   }
 
-  /** Calls `then` when all that the thread has written was passed on. */
-  flushed(then: () => void): void {
-    if (this.#isDry) return queueMicrotask(then)
-    this.#onDry = then
+  /** Calls `callback` once everything that the thread wrote has been relayed. */
+  whenFlushed(callback: () => void): void {
+    if (this.#isFlushed) return queueMicrotask(callback)
+    this.#onFlushed = callback
   }
 
   close(): void {
-    this.#onDry = () => {}
-    this.#near.destroy()
+    this.#onFlushed = () => {}
+    this.#socket.destroy()
   }
 
-  #dry(): void {
-    if (this.#isDry) return
-    this.#isDry = true
-    this.#onDry()
+  #markFlushed(): void {
+    if (this.#isFlushed) return
+    this.#isFlushed = true
+    this.#onFlushed()
   }
 }

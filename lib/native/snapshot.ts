@@ -1,33 +1,30 @@
 /**
- * The snapshot serializer of the addon behind `SnapshotPort`.
- *
- * C++ cuts an image into chunks with check sums on one side, and checks and stages them on the
- * other; here are only the buffer that a chunk is written into and the names of the verdicts.
+ * Implements `SnapshotPort` with the addon, which splits a snapshot into checksummed chunks on the
+ * sender, and verifies and reassembles them on the receiver.
  */
 
 import { NativeError } from '../api/errors.js'
 import type { ChunkReader, ChunkVerdict, ChunkWriter, SnapshotPort } from '../ports/outbox.js'
-import { native } from './failure.js'
+import { callNative } from './failure.js'
 import { loadBinding } from './load.js'
 
-/** The serializer of the addon. */
 export const nativeSnapshot: SnapshotPort = { cut, stage }
 
-function cut(image: Uint8Array, chunkBytes: number): ChunkWriter {
+function cut(snapshot: Uint8Array, chunkBytes: number): ChunkWriter {
   const binding = loadBinding()
-  const handle = native(() => binding.openChunkWriter(image, chunkBytes))
-  const mostBytes = Math.min(chunkBytes, image.length) + binding.facts.snapshot.chunkHeaderBytes
-  const buffer = new Uint8Array(mostBytes)
+  const handle = callNative(() => binding.openChunkWriter(snapshot, chunkBytes))
+  const maxBytes = Math.min(chunkBytes, snapshot.length) + binding.facts.snapshot.chunkHeaderBytes
+  const buffer = new Uint8Array(maxBytes)
   return {
     next(): Uint8Array | undefined {
-      const written = native(() => handle.next(buffer))
+      const written = callNative(() => handle.next(buffer))
       return written === 0 ? undefined : buffer.subarray(0, written)
     },
     close: () => handle.close(),
   }
 }
 
-function stage(imageBytes: number): ChunkReader {
+function stage(snapshotBytes: number): ChunkReader {
   const binding = loadBinding()
   const facts = binding.facts.snapshot
   const verdicts = new Map<number, ChunkVerdict>([
@@ -37,14 +34,14 @@ function stage(imageBytes: number): ChunkReader {
     [facts.overlap, 'overlap'],
     [facts.outside, 'outside'],
   ])
-  const handle = native(() => binding.openChunkReader(imageBytes))
+  const handle = callNative(() => binding.openChunkReader(snapshotBytes))
   return {
     put(chunk: Uint8Array): ChunkVerdict {
-      const verdict = verdicts.get(native(() => handle.put(chunk)))
+      const verdict = verdicts.get(callNative(() => handle.put(chunk)))
       if (verdict !== undefined) return verdict
-      throw new NativeError('ERR_HOTPAIR_NATIVE', 'the addon gave a verdict that it does not list')
+      throw new NativeError('ERR_HOTPAIR_NATIVE', 'the addon returned an unknown chunk status')
     },
-    take: () => native(() => handle.take()),
+    take: () => callNative(() => handle.take()),
     close: () => handle.close(),
   }
 }

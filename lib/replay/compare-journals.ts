@@ -1,10 +1,10 @@
 /**
- * Holds the journals of two members against each other: the first frame that both have processed
- * and of which they have made different things.
+ * Compares the journals of two members, to find the first frame that both processed with different
+ * results.
  *
- * Frames are the same where history and number are. But a primary that is taken over may have
- * numbered inputs that nobody else was given, and its successor gives those numbers to others. So
- * where the inputs differ the two have parted: nothing is compared until one of them has loaded.
+ * Frames are matched by history and number. However, a replaced primary may have numbered inputs
+ * that its peer never received, and the new primary reuses those numbers. After such a fork,
+ * nothing is compared until either member starts a new segment, as it does after a state transfer.
  */
 
 import type { HistoryId } from '../util/branded.js'
@@ -13,9 +13,9 @@ import type { JournalFile } from './journal-file.js'
 import { areSameOutputs, type FrameStep } from './steps.js'
 
 export interface Comparison {
-  /** Frames that both have. */
+  /** The number of shared frames examined. */
   readonly common: number
-  /** Frame numbers from which on the two were given different inputs: a takeover each. */
+  /** The frame numbers at which the inputs forked, one per takeover. */
   readonly partings: readonly number[]
   readonly difference: RecordedDifference | undefined
 }
@@ -23,29 +23,29 @@ export interface Comparison {
 export interface RecordedDifference {
   readonly in: 'outputs' | 'state'
   readonly frames: readonly [FrameStep, FrameStep]
-  /** After this frame the digests of both states were equal; 0: none was taken before. */
+  /** The last frame after which the state digests were equal, or 0. */
   readonly equalAt: number
 }
 
-/** A frame, and behind how many beginnings it stands in its journal. */
-interface Placed {
+/** A frame and the number of the journal segment that contains it. */
+interface SegmentFrame {
   readonly step: FrameStep
-  readonly stretch: number
+  readonly segment: number
 }
 
 export function compareJournals(one: JournalFile, other: JournalFile): Comparison {
   const partings: number[] = []
-  let parted: readonly number[] | undefined
+  let forkedSegments: readonly number[] | undefined
   let common = 0
   let equalAt = 0
   for (const pair of commonFrames(one, other)) {
-    const stretches = pair.map(({ stretch }) => stretch)
+    const segments = pair.map(({ segment }) => segment)
     common += 1
-    if (parted?.every((stretch, index) => stretch === stretches[index])) continue
+    if (forkedSegments?.every((segment, index) => segment === segments[index])) continue
     const [first, second] = [pair[0].step, pair[1].step]
     const { frameNo } = first.frame
-    parted = isSameInput(first.frame, second.frame) ? undefined : stretches
-    if (parted !== undefined) {
+    forkedSegments = isSameInput(first.frame, second.frame) ? undefined : segments
+    if (forkedSegments !== undefined) {
       partings.push(frameNo)
       continue
     }
@@ -58,16 +58,19 @@ export function compareJournals(one: JournalFile, other: JournalFile): Compariso
   return { common, partings, difference: undefined }
 }
 
-/** The frames that both have, in their order. */
-function* commonFrames(one: JournalFile, other: JournalFile): Generator<readonly [Placed, Placed]> {
+/** Yields the frames that both journals contain, in order. */
+function* commonFrames(
+  one: JournalFile,
+  other: JournalFile,
+): Generator<readonly [SegmentFrame, SegmentFrame]> {
   const known = new Set(historiesIn(other))
   const histories = historiesIn(one).filter((history) => known.has(history))
-  const placeOf = ({ step }: Placed) => histories.indexOf(step.history)
+  const historyIndex = ({ step }: SegmentFrame) => histories.indexOf(step.history)
   const first = framesOf(one, histories)
   const second = framesOf(other, histories)
   let [left, right] = [first.next(), second.next()]
   while (!left.done && !right.done) {
-    const byHistory = placeOf(left.value) - placeOf(right.value)
+    const byHistory = historyIndex(left.value) - historyIndex(right.value)
     const order = byHistory || left.value.step.frame.frameNo - right.value.step.frame.frameNo
     if (order === 0) yield [left.value, right.value]
     if (order <= 0) left = first.next()
@@ -75,15 +78,15 @@ function* commonFrames(one: JournalFile, other: JournalFile): Generator<readonly
   }
 }
 
-function* framesOf(journal: JournalFile, histories: readonly HistoryId[]): Generator<Placed> {
-  let stretch = 0
+function* framesOf(journal: JournalFile, histories: readonly HistoryId[]): Generator<SegmentFrame> {
+  let segment = 0
   for (const step of journal.steps()) {
-    if (step.type === 'begin') stretch += 1
-    if (step.type === 'frame' && histories.includes(step.history)) yield { step, stretch }
+    if (step.type === 'begin') segment += 1
+    if (step.type === 'frame' && histories.includes(step.history)) yield { step, segment }
   }
 }
 
-/** In the order in which they began. */
+/** In order of first appearance. */
 function historiesIn(journal: JournalFile): readonly HistoryId[] {
   const histories = new Set<HistoryId>()
   for (const entry of journal.entries()) {
@@ -93,15 +96,15 @@ function historiesIn(journal: JournalFile): readonly HistoryId[] {
 }
 
 function isSameInput(one: JournalFrame, other: JournalFrame): boolean {
-  const isSamePlace =
+  const isSameOrigin =
     one.kind === other.kind && one.source === other.source && one.seq === other.seq
-  return isSamePlace && one.stamp === other.stamp && Buffer.compare(one.data, other.data) === 0
+  return isSameOrigin && one.stamp === other.stamp && Buffer.compare(one.data, other.data) === 0
 }
 
 function differenceIn(one: FrameStep, other: FrameStep): RecordedDifference['in'] | undefined {
   const [first, second] = [one.outcome, other.outcome]
-  const isSameEnd = one.isSkipped === other.isSkipped && first.fault === second.fault
-  if (!isSameEnd || !areSameOutputs(first.outputs, second.outputs)) return 'outputs'
+  const isSameStatus = one.isSkipped === other.isSkipped && first.fault === second.fault
+  if (!isSameStatus || !areSameOutputs(first.outputs, second.outputs)) return 'outputs'
   const areKnown = first.state !== undefined && second.state !== undefined
   return areKnown && first.state !== second.state ? 'state' : undefined
 }

@@ -1,7 +1,5 @@
 /**
- * A journal in a file, read from its beginning as often as it is wanted, and what it holds.
- *
- * Read by calls that block: whoever replays has nothing else to do.
+ * Reads a journal file, any number of times. I/O is synchronous, since a replay has no other work.
  */
 
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs'
@@ -11,23 +9,22 @@ import { type JournalEntry, type JournalHead, journalStart } from '../wire/journ
 import { entriesOf, refusalOf } from '../wire/read-journal.js'
 import { type Step, stepsOf } from './steps.js'
 
-/** What a journal holds. */
-export interface Survey {
+export interface JournalSummary {
   readonly path: string
   readonly head: JournalHead
-  /** All frames, and those behind a state that can be had again. */
   readonly frames: number
+  /** The frames that can be replayed, because the state before them is known. */
   readonly playable: number
-  /** Of each run of frames of one history, in order. */
-  readonly ranges: readonly Range[]
-  /** Why nothing more was written, in words: empty if the member was closed. */
+  /** In file order. */
+  readonly ranges: readonly FrameRange[]
+  /** Why recording ended: empty if the member was closed, undefined if there is no end entry. */
   readonly end: string | undefined
-  /** Bytes behind the last whole block. */
+  /** The bytes after the last complete block. */
   readonly tornBytes: number
 }
 
-/** Frames in a row. */
-export interface Range {
+/** Consecutive frames of one history, including `from` and `to`. */
+interface FrameRange {
   readonly history: HistoryId
   readonly from: number
   to: number
@@ -35,46 +32,45 @@ export interface Range {
 
 export class JournalFile {
   readonly path: string
-  readonly #file: number
-  readonly #bytes: number
+  readonly #fd: number
+  readonly #size: number
 
-  /** @throws PairError `ERR_HOTPAIR_JOURNAL` for what cannot be read, or is no journal. */
+  /** @throws PairError `ERR_HOTPAIR_JOURNAL` if the file is unreadable or not a journal. */
   constructor(path: string) {
     this.path = path
     try {
-      this.#file = openSync(path, 'r')
-      this.#bytes = fstatSync(this.#file).size
+      this.#fd = openSync(path, 'r')
+      this.#size = fstatSync(this.#fd).size
     } catch (cause) {
-      throw refused(path, reasonOf(cause), cause)
+      throw unusable(path, reasonOf(cause), cause)
     }
-    const why = refusalOf(this.#read(0, journalStart.length))
-    if (why !== undefined) throw refused(path, why)
+    const reason = refusalOf(this.#read(0, journalStart.length))
+    if (reason !== undefined) throw unusable(path, reason)
   }
 
-  /** From the beginning. Returns how many bytes are left behind the last whole block. */
+  /** Yields all entries, and returns the number of bytes after the last complete block. */
   *entries(): Generator<JournalEntry, number> {
-    return this.#bytes - (yield* entriesOf((at, length) => this.#read(at, length)))
+    return this.#size - (yield* entriesOf((at, length) => this.#read(at, length)))
   }
 
-  /** From the beginning. */
   steps(): Generator<Step> {
     return stepsOf(this.entries())
   }
 
-  /** The first entry. Throws as the constructor does. */
+  /** Reads the header. Throws `ERR_HOTPAIR_JOURNAL` if it is missing. */
   head(): JournalHead {
     const first = this.entries().next().value
     if (typeof first === 'object' && first.type === 'head') return first
-    throw refused(this.path, 'it ends before it says whose it is')
+    throw unusable(this.path, 'its header is missing')
   }
 
-  /** Reads all of it once. */
-  survey(): Survey {
+  /** Reads the whole file once. */
+  summarize(): JournalSummary {
     const head = this.head()
-    const ranges: Range[] = []
+    const ranges: FrameRange[] = []
     let end: string | undefined
     let tornBytes = 0
-    const watched = function* (entries: Generator<JournalEntry, number>) {
+    const trackEnd = function* (entries: Generator<JournalEntry, number>) {
       for (let next = entries.next(); ; next = entries.next()) {
         if (next.done) {
           tornBytes = next.value
@@ -87,25 +83,25 @@ export class JournalFile {
     let frames = 0
     let playable = 0
     let isPlayable = false
-    for (const step of stepsOf(watched(this.entries()))) {
+    for (const step of stepsOf(trackEnd(this.entries()))) {
       if (step.type === 'begin') isPlayable = step.state !== 'unknown'
       if (step.type !== 'frame') continue
       frames += 1
       if (isPlayable) playable += 1
-      extend(ranges, step.history, step.frame.frameNo)
+      addToRanges(ranges, step.history, step.frame.frameNo)
     }
     return { path: this.path, head, frames, playable, ranges, end, tornBytes }
   }
 
   close(): void {
-    closeSync(this.#file)
+    closeSync(this.#fd)
   }
 
   #read(at: number, length: number): Uint8Array {
-    const bytes = new Uint8Array(Math.max(0, Math.min(length, this.#bytes - at)))
+    const bytes = new Uint8Array(Math.max(0, Math.min(length, this.#size - at)))
     let read = 0
     while (read < bytes.length) {
-      const more = readSync(this.#file, bytes, read, bytes.length - read, at + read)
+      const more = readSync(this.#fd, bytes, read, bytes.length - read, at + read)
       if (more === 0) break
       read += more
     }
@@ -113,12 +109,12 @@ export class JournalFile {
   }
 }
 
-function extend(ranges: Range[], history: HistoryId, frameNo: number): void {
+function addToRanges(ranges: FrameRange[], history: HistoryId, frameNo: number): void {
   const last = ranges.at(-1)
   if (last?.history === history && last.to + 1 === frameNo) last.to = frameNo
   else ranges.push({ history, from: frameNo, to: frameNo })
 }
 
-function refused(path: string, why: string, cause?: unknown): PairError {
-  return new PairError('ERR_HOTPAIR_JOURNAL', `${path} cannot be used: ${why}`, { cause })
+function unusable(path: string, reason: string, cause?: unknown): PairError {
+  return new PairError('ERR_HOTPAIR_JOURNAL', `${path} cannot be used: ${reason}`, { cause })
 }

@@ -1,66 +1,59 @@
-/**
- * What a run and whoever compares it say to each other: one answer for each question.
- */
+/** The IPC messages between `Runner` and its run process. Each request gets one response. */
 
-import type { Departure, Load, MadeOutput } from './player.js'
+import type { Checkpoint, JournalMismatch, ReplayedOutput } from './player.js'
 
-/** The descriptor on which the lookout of a run is asked, behind that of these messages. */
-export const lookoutFd = 4
+/** The descriptor of the pipe to a run's watchdog thread. Descriptor 3 is the IPC channel. */
+export const watchdogFd = 4
 
-/** Everything that a run needs to begin. */
-export interface Opening {
-  readonly ask: 'open'
+export interface OpenRequest {
+  readonly type: 'open'
   /** The path of the module that exports the application. */
   readonly app: string
   readonly journal: string
-  /** By how much the wall clock of this run is off, in milliseconds. */
+  /** The offset of this run's wall clock. */
   readonly shiftMs: number
-  /** Where it begins; undefined: where the journal does. */
-  readonly load: Load | undefined
+  /** Where to resume; undefined to start at the beginning of the journal. */
+  readonly checkpoint: Checkpoint | undefined
 }
 
-export type Question =
-  | Opening
-  /** Go on behind that frame. */
-  | { readonly ask: 'advance'; readonly to: number }
-  /** What would a member be given that loads here? */
-  | { readonly ask: 'load' }
-  /** What came of the last frame, in full? */
-  | { readonly ask: 'account' }
+export type RunRequest =
+  | OpenRequest
+  /** Replays up to and including position `to`. */
+  | { readonly type: 'advance'; readonly to: number }
+  | { readonly type: 'checkpoint' }
+  | { readonly type: 'details' }
 
-/** A call in `process` that differs between the members. */
-export interface Call {
+export type RunResponse =
+  /** `migratesTo` is the application's version if the journal's states need `app.migrate`. */
+  | { readonly type: 'ready'; readonly migratesTo: string | undefined }
+  | { readonly type: 'status'; readonly status: RunStatus }
+  | { readonly type: 'checkpoint'; readonly checkpoint: Checkpoint }
+  | { readonly type: 'no-checkpoint'; readonly reason: string }
+  | { readonly type: 'details'; readonly details: FrameDetails }
+  | { readonly type: 'failed'; readonly reason: string }
+
+/** A run's status after `advance`. */
+export interface RunStatus {
+  /** The digest of the faults and outputs of this advance. */
+  readonly resultsDigest: bigint
+  /** The digest of state and timers; undefined if there is no state. */
+  readonly stateDigest: bigint | undefined
+  readonly mismatch: JournalMismatch | undefined
+  /** The calls during this advance, one per call site. */
+  readonly calls: readonly NondeterministicCall[]
+}
+
+/** A call in `process` that the determinism guard reported. */
+export interface NondeterministicCall {
   readonly frameNo: number
   readonly message: string
 }
 
-/** Where a run stands. */
-export interface Stand {
-  readonly at: number
-  readonly isOver: boolean
-  /** Digest of all that came of the frames since the last answer. */
-  readonly made: bigint
-  /** Digest of state and timers; undefined: there is no state. */
-  readonly state: bigint | undefined
-  readonly departure: Departure | undefined
-  /** One for each place, since the last answer. */
-  readonly calls: readonly Call[]
-}
-
-/** The last frame of a run. */
-export interface Account {
-  /** What `process` did wrong, in words. */
+/** The full result of the last frame that a run processed. */
+export interface FrameDetails {
+  /** The error message, if `process` failed. */
   readonly fault: string | undefined
-  readonly outputs: readonly MadeOutput[]
-  /** State and timers, serialized; undefined: the state cannot be. */
-  readonly held: Uint8Array | undefined
+  readonly outputs: readonly ReplayedOutput[]
+  /** Serialized with `node:v8`; undefined if the state cannot be serialized. */
+  readonly stateAndTimers: Uint8Array | undefined
 }
-
-/** `load` without a value: no load can be had, for the reason given. */
-export type Answer =
-  /** `migratesTo`: the version whose `migrate` takes the states of the journal; else they fit. */
-  | { readonly type: 'ready'; readonly migratesTo: string | undefined }
-  | { readonly type: 'stand'; readonly stand: Stand }
-  | { readonly type: 'load'; readonly load: Load | undefined; readonly reason: string }
-  | { readonly type: 'account'; readonly account: Account }
-  | { readonly type: 'failed'; readonly reason: string }

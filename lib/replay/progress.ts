@@ -1,35 +1,34 @@
 /**
- * In which frame a run is, in memory that two of its threads share: the one that runs the program
- * writes it, and `lookout.ts` reads it when that one does not come back.
+ * A run's progress, in memory that two threads share. The main thread writes it, and the watchdog
+ * thread can read it even while the application blocks the main thread.
  */
 
-/** What is seen of a run from outside. */
-export interface Glimpse {
-  /** The frame from which `process` has not come back; 0: it is in none. */
+export interface ProgressSample {
+  /** The frame that `process` is working on, or 0. */
   readonly frameNo: number
-  /** Grows whenever a frame begins or ends. */
-  readonly marks: number
+  /** Increases whenever a frame starts or ends. */
+  readonly updates: number
 }
 
 export class Progress {
   readonly memory: SharedArrayBuffer
-  /** `frameNo`, then `marks`. */
+  /** `frameNo`, then `updates`. */
   readonly #numbers: Float64Array
 
-  /** `memory`: that of the other thread. */
+  /** The second thread passes the `memory` of the first. */
   constructor(memory: SharedArrayBuffer = new SharedArrayBuffer(16)) {
     this.memory = memory
     this.#numbers = new Float64Array(memory)
   }
 
-  get glimpse(): Glimpse {
-    const [frameNo = 0, marks = 0] = this.#numbers
-    return { frameNo, marks }
+  sample(): ProgressSample {
+    const [frameNo = 0, updates = 0] = this.#numbers
+    return { frameNo, updates }
   }
 
-  /** `process` begins with a frame; 0: it has ended. */
-  mark(frameNo: number): void {
+  /** Marks the frame being processed, or 0 when it is done. */
+  markFrame(frameNo: number): void {
     this.#numbers[0] = frameNo
-    this.#numbers[1] = this.glimpse.marks + 1
+    this.#numbers[1] = this.sample().updates + 1
   }
 }

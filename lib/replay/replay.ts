@@ -1,110 +1,124 @@
 /**
- * The whole of a replay: the journals are looked through and compared with each other, then one
- * after the other is gone through with the application, until two runs differ.
+ * The top level of `hotpair replay` (docs/REPLAY.md). Compares the journals with each other, then
+ * replays them in turn until two runs differ. A run is a child process that replays one journal.
  */
 
 import { PairError } from '../api/errors.js'
 import { type Millis, millis } from '../util/branded.js'
 import { compareJournals } from './compare-journals.js'
-import { JournalFile, type Survey } from './journal-file.js'
+import { JournalFile, type JournalSummary } from './journal-file.js'
 import {
   type ComparedJournals,
   type ReplayedJournal,
   type ReplayReport,
-  shownDifference,
-  shownJournal,
-  shownRecorded,
+  reportDifference,
+  reportJournal,
+  reportRecordedDifference,
 } from './report.js'
-import { type Plan, search } from './search.js'
+import { search } from './search.js'
 
-/** An application that takes longer for one frame would not be fit for a pair. */
-const usualPatience: Millis = millis(30_000)
+/** Far more than a frame may take in a working pair. */
+const defaultTimeout: Millis = millis(30_000)
 
-/** What may make a run differ from the member, beside the program. */
-const versions = ['node', 'v8', 'icu', 'tz'] as const
+/** Runtime versions that can make a run differ from the member, even with the same application. */
+const runtimeVersions = ['node', 'v8', 'icu', 'tz'] as const
+
+interface ReplayOptions {
+  readonly apps: readonly [string, string]
+  readonly timeout: Millis
+  /** Receives the notes for the report. */
+  readonly notes: string[]
+}
 
 /**
- * `apps`: the modules of the two runs, or one for both, or none: then two journals are compared and
- * nothing is replayed. `patience`: how long a run may take for one frame.
+ * `apps` has one module for each run, or one for both. If it is empty, two journals are only
+ * compared. `timeout` limits the time for one frame.
  *
- * @throws PairError for a journal or an application that cannot be used.
+ * @throws PairError if a journal or an application cannot be used.
  */
 export async function replayJournals(
   paths: readonly string[],
   apps: readonly string[],
-  patience: Millis = usualPatience,
+  timeout: Millis = defaultTimeout,
 ): Promise<ReplayReport> {
   const journals = paths.map((path) => new JournalFile(path))
-  const surveys = journals.map((journal) => journal.survey())
-  const compared = comparedJournals(journals, surveys)
+  const summaries = journals.map((journal) => journal.summarize())
+  const compared = compare(journals, summaries)
   const notes: string[] = []
   const replayed: ReplayedJournal[] = []
-  const [one, other = one] = apps
-  for (const [index, survey] of surveys.entries()) {
+  const [first, second = first] = apps
+  for (const [index, summary] of summaries.entries()) {
     const journal = journals[index]
-    if (journal === undefined || one === undefined || other === undefined) break
-    replayed.push(await replay(journal, survey, { apps: [one, other], patience, notes }))
-    // The other journal would show the same.
+    if (journal === undefined || first === undefined || second === undefined) break
+    replayed.push(await replay(journal, summary, { apps: [first, second], timeout, notes }))
+    // The other journal would show the same difference.
     if (replayed.at(-1)?.difference?.between === 'runs') break
   }
   const isEqual = [compared, ...replayed].every((each) => each?.difference === undefined)
-  return { isEqual, journals: surveys.map(shownJournal), compared, replayed, notes }
+  return { isEqual, journals: summaries.map(reportJournal), compared, replayed, notes }
 }
 
-function comparedJournals(
+function compare(
   [one, other]: readonly JournalFile[],
-  surveys: readonly Survey[],
+  summaries: readonly JournalSummary[],
 ): ComparedJournals | undefined {
   if (one === undefined || other === undefined) return undefined
-  const [pair, another] = surveys.map(({ head }) => head.pair)
-  if (pair !== another)
-    throw unusable(`${one.path} is of pair '${pair}', ${other.path} of '${another}'`)
+  const [pair, otherPair] = summaries.map(({ head }) => head.pair)
+  if (pair !== otherPair) {
+    throw journalError(`${one.path} belongs to pair '${pair}', but ${other.path} to '${otherPair}'`)
+  }
   const { common, partings, difference } = compareJournals(one, other)
-  if (common === 0) throw unusable(`${one.path} and ${other.path} have no frame in common`)
-  return { common, partings, difference: difference && shownRecorded(difference) }
+  if (common === 0) throw journalError(`${one.path} and ${other.path} have no frame in common`)
+  return { common, partings, difference: difference && reportRecordedDifference(difference) }
 }
 
 async function replay(
   journal: JournalFile,
-  survey: Survey,
-  { notes, ...how }: Pick<Plan, 'apps' | 'patience'> & { readonly notes: string[] },
+  summary: JournalSummary,
+  { apps, timeout, notes }: ReplayOptions,
 ): Promise<ReplayedJournal> {
-  const { path, frames, playable, head } = survey
-  if (frames === 0) throw unusable(`${path} holds no frame`)
+  const { path, frames, playable } = summary
+  const { settings } = summary.head
+  if (frames === 0) throw journalError(`${path} contains no frames`)
   if (playable === 0) {
-    const why =
-      head.settings['state'] === 'plain'
-        ? 'that state held something that no load takes either'
-        : 'it is a shared one. Give the journal in which its history begins'
-    throw unusable(`${path} begins in the middle of a state of which it has no image: ${why}`)
+    const reason =
+      settings['state'] === 'plain'
+        ? 'the state held a value that cannot be transferred'
+        : 'shared state is not saved in journals; use the journal in which the history begins'
+    throw journalError(`${path} has no snapshot of its initial state: ${reason}`)
   }
-  notes.push(...notesOn(survey))
-  const { settings } = head
-  const plan = { journal: path, ...how, frames, timeZone: settings['timeZone'] ?? 'UTC' }
-  const finding = await search(plan)
-  if (finding.unloaded !== undefined) {
-    notes.push(`the second run was never loaded, as a standby is: ${finding.unloaded}`)
+  notes.push(...notesOn(summary))
+  const timeZone = settings['timeZone'] ?? 'UTC'
+  const result = await search({ journal: path, apps, timeout, frames, timeZone })
+  if (result.restartFailure !== undefined) {
+    notes.push(`the second run could not simulate a state transfer: ${result.restartFailure}`)
   }
-  const versions = new Set(finding.migrations.filter((version) => version !== undefined))
+  const versions = new Set(result.migrations.filter((version) => version !== undefined))
   for (const version of versions) {
+    const recorded = JSON.stringify(settings['appVersion'] ?? '')
     notes.push(
-      `version ${JSON.stringify(version)} has taken the states of ${path} through app.migrate. What it made of them was not compared with those of version ${JSON.stringify(settings['appVersion'] ?? '')}: only outputs were`,
+      `version ${JSON.stringify(version)} converted the states of ${path} with app.migrate, ` +
+        `so only outputs were compared with version ${recorded}`,
     )
   }
   const compared = versions.size === 0 ? 'outputs and state' : 'outputs'
-  return { path, compared, difference: shownDifference(journal, finding) }
+  return { path, compared, difference: reportDifference(journal, result) }
 }
 
-function notesOn({ path, frames, playable, head }: Survey): readonly string[] {
-  const others = versions.filter((name) => head.settings[name] !== process.versions[name])
-  const notes = others.map((name) => {
-    return `${path} was written with ${name} ${head.settings[name]}, and this is ${process.versions[name]}`
-  })
-  if (playable === frames) return notes
-  const missing = `${frames - playable} of ${frames} frames of ${path} were left out: they stand behind a state of which it has no image`
-  return [...notes, missing]
+function notesOn({ path, frames, playable, head }: JournalSummary): readonly string[] {
+  const notes: string[] = []
+  for (const name of runtimeVersions) {
+    const [recorded, current] = [head.settings[name], process.versions[name]]
+    if (recorded === current) continue
+    notes.push(`${path} was written with ${name} ${recorded}, but is replayed with ${current}`)
+  }
+  if (playable !== frames) {
+    const subject = `${frames - playable} of ${frames} frames of ${path}`
+    notes.push(`${subject} were not replayed: the journal has no snapshot of the state before them`)
+  }
+  return notes
 }
 
-function unusable(why: string): PairError {
-  return new PairError('ERR_HOTPAIR_JOURNAL', why)
+function journalError(message: string): PairError {
+  return new PairError('ERR_HOTPAIR_JOURNAL', message)
 }

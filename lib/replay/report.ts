@@ -1,164 +1,35 @@
 /**
- * What a replay has found, as values that can be written as JSON: everything that somebody needs
- * who looks for the line of code, and nothing without a bound.
+ * The report of a replay: what a developer needs to find the nondeterministic line, with data and
+ * lists truncated. `hotpair replay --json` prints it, so its keys and union values are public.
  */
 
 import { deserialize } from 'node:v8'
 import { wallText } from '../runtime/clock.js'
 import type { RecordedDifference } from './compare-journals.js'
-import type { JournalFile, Survey } from './journal-file.js'
-import type { Account } from './messages.js'
-import { type Difference, type Finding, haveOneForm } from './search.js'
-import { firstPath, type PathDifference } from './state-diff.js'
+import type { JournalFile, JournalSummary } from './journal-file.js'
+import type { FrameDetails } from './messages.js'
+import type { JournalMismatch } from './player.js'
+import { areStatesComparable, type Difference, type SearchResult } from './search.js'
+import { firstDifference, type PathDifference } from './state-diff.js'
 import type { FrameStep, RecordedOutput } from './steps.js'
 
-/** Bytes of an input or an output that are shown. */
-const mostBytes = 200
-/** Outputs of a frame, and calls, that are shown. */
-const mostListed = 20
+/** The maximum bytes shown of an input or an output. */
+const maxBytes = 200
+/** The maximum length of a list of outputs, calls or ranges. */
+const maxItems = 20
 
-/** Bytes as a person reads them: text where it is some, else hexadecimal. */
-export interface ShownBytes {
-  readonly bytes: number
-  readonly text?: string
-  readonly hex?: string
+export interface ReplayReport {
+  readonly isEqual: boolean
+  readonly journals: readonly ShownJournal[]
+  /** Undefined if only one journal was given. */
+  readonly compared: ComparedJournals | undefined
+  /** Empty if no application was given. */
+  readonly replayed: readonly ReplayedJournal[]
+  /** Ways in which the replay may have differed from the member's conditions. */
+  readonly notes: readonly string[]
 }
 
-export interface ShownFrame {
-  readonly history: string
-  readonly frameNo: number
-  readonly kind: string
-  /** Of an input; the name of a timer. */
-  readonly source: string
-  readonly seq: number
-  /** Pair time. */
-  readonly time: string
-  readonly data: ShownBytes
-}
-
-export interface ShownOutput extends Partial<ShownBytes> {
-  readonly channel: string
-  readonly number: number
-  readonly bytes: number
-  /** CRC-32C, in hexadecimal digits. */
-  readonly digest: string
-}
-
-/** What was made of a frame. */
-export interface ShownOutcome {
-  readonly fault: string | undefined
-  /** Undefined: not known. */
-  readonly outputs: readonly ShownOutput[] | undefined
-}
-
-/** The first frame of which two journals say different things. */
-export interface ShownRecorded {
-  readonly frame: ShownFrame
-  readonly in: 'outputs' | 'state'
-  readonly equalAt: number
-  readonly recorded: readonly [ShownOutcome, ShownOutcome]
-}
-
-/** The first frame at which runs differ, from each other or from the journal. */
-export interface ShownDifference {
-  readonly between: 'runs' | 'journal'
-  /** Frames of the journal, counted from 1: the difference lies behind `from`, not behind `to`. */
-  readonly from: number
-  readonly to: number
-  /** The frame `to`. */
-  readonly frame: ShownFrame
-  /** Where the journal says otherwise: in what, and since when that may be. */
-  readonly departure: Difference['departure']
-  readonly runs: readonly ShownOutcome[]
-  readonly recorded: ShownOutcome
-  readonly state: PathDifference | undefined
-  readonly isByLoad: boolean
-  readonly calls: readonly string[]
-  readonly earlierCalls: readonly string[]
-}
-
-export function shownRecorded({ in: where, frames, equalAt }: RecordedDifference): ShownRecorded {
-  const [one, other] = frames
-  const recorded = [recordedOutcome(one), recordedOutcome(other)] as const
-  return { frame: shownFrame(one), in: where, equalAt, recorded }
-}
-
-/** `journal` is the one that was replayed. */
-export function shownDifference(
-  journal: JournalFile,
-  { migrations, difference, isByLoad }: Finding,
-): ShownDifference | undefined {
-  if (difference === undefined) return undefined
-  const { place, accounts, departure, isBetweenRuns } = difference
-  const step = frameAt(journal, place.to)
-  return {
-    between: isBetweenRuns ? 'runs' : 'journal',
-    ...place,
-    frame: shownFrame(step),
-    departure,
-    runs: (accounts ?? []).map(madeOutcome),
-    recorded: recordedOutcome(step),
-    state: isBetweenRuns && haveOneForm(migrations) ? pathIn(accounts) : undefined,
-    isByLoad,
-    calls: difference.calls.slice(0, mostListed).map(({ message }) => message),
-    earlierCalls: difference.earlierCalls.slice(0, mostListed).map(({ message }) => message),
-  }
-}
-
-function pathIn(accounts: Difference['accounts']): PathDifference | undefined {
-  const [one, other] = (accounts ?? []).map(({ held }) => heldIn(held))
-  if (one === undefined || other === undefined) return undefined
-  return firstPath('state', one[0], other[0]) ?? firstPath('timers', one[1], other[1])
-}
-
-/** State and timers. */
-function heldIn(held: Uint8Array | undefined): readonly unknown[] | undefined {
-  const parts: unknown = held && deserialize(held)
-  return Array.isArray(parts) ? parts : undefined
-}
-
-function frameAt(journal: JournalFile, place: number): FrameStep {
-  let at = 0
-  for (const step of journal.steps()) {
-    if (step.type !== 'frame') continue
-    at += 1
-    if (at === place) return step
-  }
-  throw new Error(`${journal.path} has no ${place} frames any more`)
-}
-
-function shownFrame({ history, frame }: FrameStep): ShownFrame {
-  const { frameNo, kind, source, seq, stamp, data } = frame
-  return { history, frameNo, kind, source, seq, time: wallText(stamp), data: shownBytes(data) }
-}
-
-function recordedOutcome({ isSkipped, outcome }: FrameStep): ShownOutcome {
-  const fault = isSkipped ? 'it was left out' : outcome.fault
-  return { fault: fault || undefined, outputs: outcome.outputs?.slice(0, mostListed).map(shown) }
-}
-
-function madeOutcome({ fault, outputs }: Account): ShownOutcome {
-  const list = outputs.slice(0, mostListed)
-  return {
-    fault,
-    outputs: list.map((output) => ({ ...shown(output), ...shownBytes(output.data) })),
-  }
-}
-
-function shown({ channel, number, bytes, digest }: RecordedOutput): ShownOutput {
-  return { channel, number, bytes, digest: digest.toString(16).padStart(8, '0') }
-}
-
-function shownBytes(data: Uint8Array): ShownBytes {
-  const { length } = data
-  const head = Buffer.from(data.subarray(0, mostBytes))
-  const text = head.toString()
-  // A character that was cut through at the end is no reason to show digits.
-  const isText = !/[\p{Cc}\ufffd]/u.test(text.replace(/[\t\r\n]|\ufffd$/g, ''))
-  return isText ? { bytes: length, text } : { bytes: length, hex: head.toString('hex') }
-}
-
-/** A journal in the head of a report. */
+/** The header of a journal and its `JournalSummary`. */
 export interface ShownJournal {
   readonly path: string
   readonly pair: string
@@ -167,43 +38,183 @@ export interface ShownJournal {
   readonly begunAt: string
   readonly frames: number
   readonly playable: number
-  readonly ranges: Survey['ranges']
-  /** Why it ends; undefined: its writer did not come to say so. */
+  /** Only the most recent ones. */
+  readonly ranges: JournalSummary['ranges']
   readonly end: string | undefined
   readonly tornBytes: number
 }
 
-export function shownJournal(survey: Survey): ShownJournal {
-  const { path, head, frames, playable, ranges, end, tornBytes } = survey
-  const { pair, member, begunAt, settings } = head
-  const whose = { pair, member, appVersion: settings['appVersion'] ?? '' }
-  const extent = { frames, playable, ranges: ranges.slice(-mostListed), end, tornBytes }
-  return { path, ...whose, begunAt: wallText(begunAt), ...extent }
-}
-
-/** What two journals say of the frames that both have. */
+/** The comparison of the frames that two journals share. */
 export interface ComparedJournals {
+  /** The number of shared frames examined. */
   readonly common: number
-  /** Frame numbers from which on they were given different inputs. */
+  /** The frame numbers at which the members' inputs forked, as in a takeover. */
   readonly partings: readonly number[]
-  readonly difference: ShownRecorded | undefined
+  readonly difference: ReportedRecordedDifference | undefined
 }
 
-/** What came of one journal. */
+/** The first frame for which two journals record different results. */
+interface ReportedRecordedDifference {
+  readonly frame: ShownFrame
+  readonly in: 'outputs' | 'state'
+  /** The last frame after which the state digests were equal, or 0. */
+  readonly equalAt: number
+  readonly recorded: readonly [ShownOutcome, ShownOutcome]
+}
+
 export interface ReplayedJournal {
   readonly path: string
-  /** In what: a state that `migrate` has made is another one than that in the journal. */
+  /** Only outputs if `app.migrate` was used, because a migrated state has another digest. */
   readonly compared: 'outputs' | 'outputs and state'
   readonly difference: ShownDifference | undefined
 }
 
-export interface ReplayReport {
-  readonly isEqual: boolean
-  readonly journals: readonly ShownJournal[]
-  /** Undefined: there was one journal. */
-  readonly compared: ComparedJournals | undefined
-  /** Empty: there was no application. */
-  readonly replayed: readonly ReplayedJournal[]
-  /** What else may have been otherwise than at the member. */
-  readonly notes: readonly string[]
+/** The first frame at which the runs differ from each other or from the journal. */
+export interface ShownDifference {
+  readonly between: 'runs' | 'journal'
+  /** The difference lies after position `from` and at or before `to`, counting frames from 1. */
+  readonly from: number
+  readonly to: number
+  /** The frame at position `to`. */
+  readonly frame: ShownFrame
+  /** The first mismatch between a run and the journal. */
+  readonly departure: JournalMismatch | undefined
+  /** Empty if the search could not isolate one frame. */
+  readonly runs: readonly ShownOutcome[]
+  readonly recorded: ShownOutcome
+  readonly state: PathDifference | undefined
+  /** The runs differ only after a state transfer: the application keeps data outside its state. */
+  readonly isByLoad: boolean
+  /** Nondeterministic calls in the differing frames, and before them. */
+  readonly calls: readonly string[]
+  readonly earlierCalls: readonly string[]
+}
+
+export interface ShownFrame {
+  readonly history: string
+  readonly frameNo: number
+  readonly kind: string
+  /** The source of an input, or the name of a timer. */
+  readonly source: string
+  readonly seq: number
+  /** Pair time. */
+  readonly time: string
+  readonly data: ShownBytes
+}
+
+/** The result of a frame. */
+export interface ShownOutcome {
+  readonly fault: string | undefined
+  /** Undefined if the journal does not list them. */
+  readonly outputs: readonly ShownOutput[] | undefined
+}
+
+export interface ShownOutput extends Partial<ShownBytes> {
+  readonly channel: string
+  readonly number: number
+  readonly bytes: number
+  /** CRC-32C, in hexadecimal. */
+  readonly digest: string
+}
+
+/** The full length of some data, and its start as text if printable, or else in hexadecimal. */
+export interface ShownBytes {
+  readonly bytes: number
+  readonly text?: string
+  readonly hex?: string
+}
+
+export function reportJournal(summary: JournalSummary): ShownJournal {
+  const { path, head, frames, playable, ranges, end, tornBytes } = summary
+  return {
+    path,
+    pair: head.pair,
+    member: head.member,
+    appVersion: head.settings['appVersion'] ?? '',
+    begunAt: wallText(head.begunAt),
+    frames,
+    playable,
+    ranges: ranges.slice(-maxItems),
+    end,
+    tornBytes,
+  }
+}
+
+export function reportRecordedDifference(found: RecordedDifference): ReportedRecordedDifference {
+  const [one, other] = found.frames
+  const recorded = [recordedOutcome(one), recordedOutcome(other)] as const
+  return { frame: reportFrame(one), in: found.in, equalAt: found.equalAt, recorded }
+}
+
+/** `journal` is the one that was searched. */
+export function reportDifference(
+  journal: JournalFile,
+  { migrations, difference, isCausedByRestart }: SearchResult,
+): ShownDifference | undefined {
+  if (difference === undefined) return undefined
+  const { range, details, mismatch, isBetweenRuns } = difference
+  const step = frameAt(journal, range.to)
+  return {
+    between: isBetweenRuns ? 'runs' : 'journal',
+    from: range.from,
+    to: range.to,
+    frame: reportFrame(step),
+    departure: mismatch,
+    runs: (details ?? []).map(replayedOutcome),
+    recorded: recordedOutcome(step),
+    state: isBetweenRuns && areStatesComparable(migrations) ? stateDifference(details) : undefined,
+    isByLoad: isCausedByRestart,
+    calls: difference.calls.slice(0, maxItems).map(({ message }) => message),
+    earlierCalls: difference.earlierCalls.slice(0, maxItems).map(({ message }) => message),
+  }
+}
+
+function stateDifference(details: Difference['details']): PathDifference | undefined {
+  const [one, other] = (details ?? []).map(({ stateAndTimers }): unknown => {
+    return stateAndTimers && deserialize(stateAndTimers)
+  })
+  if (!Array.isArray(one) || !Array.isArray(other)) return undefined
+  return firstDifference('state', one[0], other[0]) ?? firstDifference('timers', one[1], other[1])
+}
+
+function frameAt(journal: JournalFile, position: number): FrameStep {
+  let at = 0
+  for (const step of journal.steps()) {
+    if (step.type !== 'frame') continue
+    at += 1
+    if (at === position) return step
+  }
+  throw new Error(`${journal.path} changed during the replay: it has fewer than ${position} frames`)
+}
+
+function reportFrame({ history, frame }: FrameStep): ShownFrame {
+  const { frameNo, kind, source, seq, stamp, data } = frame
+  return { history, frameNo, kind, source, seq, time: wallText(stamp), data: reportBytes(data) }
+}
+
+function recordedOutcome({ isSkipped, outcome }: FrameStep): ShownOutcome {
+  const fault = isSkipped ? 'the frame was skipped' : outcome.fault
+  const outputs = outcome.outputs?.slice(0, maxItems).map(reportOutput)
+  return { fault: fault || undefined, outputs }
+}
+
+function replayedOutcome({ fault, outputs }: FrameDetails): ShownOutcome {
+  const listed = outputs.slice(0, maxItems)
+  return {
+    fault,
+    outputs: listed.map((output) => ({ ...reportOutput(output), ...reportBytes(output.data) })),
+  }
+}
+
+function reportOutput({ channel, number, bytes, digest }: RecordedOutput): ShownOutput {
+  return { channel, number, bytes, digest: digest.toString(16).padStart(8, '0') }
+}
+
+function reportBytes(data: Uint8Array): ShownBytes {
+  const { length } = data
+  const head = Buffer.from(data.subarray(0, maxBytes))
+  const text = head.toString()
+  // Ignore a trailing U+FFFD, because the truncation may have split a character.
+  const isText = !/[\p{Cc}\ufffd]/u.test(text.replace(/[\t\r\n]|\ufffd$/g, ''))
+  return isText ? { bytes: length, text } : { bytes: length, hex: head.toString('hex') }
 }

@@ -1,9 +1,6 @@
 /**
- * One run of an application over a journal: a process of its own, which does what it is asked.
- *
- * The trap is set before the application is loaded, so that it also sees functions that the
- * application has taken out of their objects. What the application prints is not ours. Its lookout
- * ends it when whoever has started it is gone.
+ * The entry point of a run: a child process that replays a journal with one application, as
+ * requested by its `Runner`. Its watchdog thread kills it if the parent disappears.
  */
 
 import { serialize } from 'node:v8'
@@ -12,41 +9,47 @@ import { PairError, reasonOf } from '../api/errors.js'
 import { type AppModule, appModule } from '../config/app-module.js'
 import { setTrap, shiftDate, type TrapUser } from '../runtime/determinism-guard.js'
 import { JournalFile } from './journal-file.js'
-import type { Account, Answer, Call, Opening, Question, Stand } from './messages.js'
+import type {
+  FrameDetails,
+  NondeterministicCall,
+  OpenRequest,
+  RunRequest,
+  RunResponse,
+  RunStatus,
+} from './messages.js'
 import { Player } from './player.js'
 import { Progress } from './progress.js'
 
-const whereabouts = new Progress()
-const lookout = new URL('./watchdog.js', import.meta.url)
-new Worker(lookout, { workerData: whereabouts.memory }).unref()
+const progress = new Progress()
+const watchdog = new URL('./watchdog.js', import.meta.url)
+new Worker(watchdog, { workerData: progress.memory }).unref()
 
 class Run {
-  /** The version whose `migrate` takes the states of the journal; undefined: they fit. */
+  /** The application's version if the journal's states need `app.migrate`. */
   readonly migratesTo: string | undefined
   readonly #player: Player<unknown>
-  /** Where the member had calls thrown back, they are part of what came of its frames. */
-  readonly #mode: 'report' | 'throw'
-  #trap: TrapUser | undefined
-  #calls: Call[] = []
+  /** If the member's guard threw, those exceptions are part of the recorded results. */
+  readonly #guardMode: 'report' | 'throw'
+  #guard: TrapUser | undefined
 
-  constructor({ journal, load }: Opening, { app, appVersion }: AppModule) {
+  constructor({ journal, checkpoint }: OpenRequest, { app, appVersion }: AppModule) {
     const file = new JournalFile(journal)
     const { settings } = file.head()
-    this.#mode = settings['trap'] === 'throw' ? 'throw' : 'report'
+    this.#guardMode = settings['trap'] === 'throw' ? 'throw' : 'report'
     const limit = (key: string) => {
       const value = Number(settings[key])
       if (Number.isSafeInteger(value)) return value
-      const text = `${journal} cannot be used: it does not say the bound ${key} of its member`
+      const text = `${journal} cannot be used: its header has no valid limits.${key}`
       throw new PairError('ERR_HOTPAIR_JOURNAL', text)
     }
-    const recorded = settings['appVersion'] ?? ''
-    // A module that does not say its version is taken for the one that wrote the journal.
-    const isOther = appVersion !== undefined && appVersion !== recorded
-    const migrates = isOther && app.state === undefined && app.migrate !== undefined
+    const recordedVersion = settings['appVersion'] ?? ''
+    // A module that exports no version is assumed to be the one that wrote the journal.
+    const isOtherVersion = appVersion !== undefined && appVersion !== recordedVersion
+    const migrates = isOtherVersion && app.state === undefined && app.migrate !== undefined
     this.migratesTo = migrates ? appVersion : undefined
     this.#player = new Player({
       app,
-      fromVersion: migrates ? recorded : undefined,
+      fromVersion: migrates ? recordedVersion : undefined,
       limits: {
         outboxBytes: limit('outboxBytes'),
         sources: limit('sources'),
@@ -55,43 +58,45 @@ class Run {
       },
       steps: file.steps(),
       markFrame: (frameNo) => {
-        whereabouts.mark(frameNo)
-        this.#trap?.markFrame(frameNo)
+        progress.markFrame(frameNo)
+        this.#guard?.markFrame(frameNo)
       },
     })
-    if (load !== undefined) this.#player.begin(load)
+    if (checkpoint !== undefined) this.#player.resume(checkpoint)
   }
 
-  advance(to: number): Stand {
-    // A new one tells of each place again.
+  advance(to: number): RunStatus {
+    const calls: NondeterministicCall[] = []
     const report = ({ message }: PairError, frameNo: number) => {
-      this.#calls.push({ frameNo, message })
+      calls.push({ frameNo, message })
     }
-    this.#calls = []
-    this.#trap = setTrap({ mode: this.#mode, report })
-    const made = this.#player.advance(to)
-    this.#trap.close()
-    const { at, isOver, departure } = this.#player
-    return { at, isOver, made, state: this.#player.digest(), departure, calls: this.#calls }
+    // A guard reports each call site only once, so every advance gets a new one.
+    this.#guard = setTrap({ mode: this.#guardMode, report })
+    const resultsDigest = this.#player.advance(to)
+    this.#guard.close()
+    const stateDigest = this.#player.digest()
+    return { resultsDigest, stateDigest, mismatch: this.#player.departure, calls }
   }
 
-  load(): Answer {
+  checkpoint(): RunResponse {
     try {
-      return { type: 'load', load: this.#player.load(), reason: 'its state has no image there' }
+      const checkpoint = this.#player.checkpoint()
+      if (checkpoint !== undefined) return { type: 'checkpoint', checkpoint }
+      return { type: 'no-checkpoint', reason: 'its state has no snapshot at that point' }
     } catch (error) {
-      return { type: 'load', load: undefined, reason: reasonOf(error) }
+      return { type: 'no-checkpoint', reason: reasonOf(error) }
     }
   }
 
-  account(): Account {
-    const { made, held } = this.#player
-    return { fault: made.fault?.message, outputs: made.outputs, held: serialized(held) }
+  details(): FrameDetails {
+    const { fault, outputs } = this.#player.lastResult
+    return { fault: fault?.message, outputs, stateAndTimers: trySerialize(this.#player.held) }
   }
 }
 
-function serialized(held: unknown): Uint8Array | undefined {
+function trySerialize(value: unknown): Uint8Array | undefined {
   try {
-    return serialize(held)
+    return serialize(value)
   } catch {
     return undefined
   }
@@ -99,25 +104,26 @@ function serialized(held: unknown): Uint8Array | undefined {
 
 let run: Run | undefined
 
-async function begin(opening: Opening): Promise<Answer> {
-  if (opening.shiftMs !== 0) shiftDate(opening.shiftMs)
-  // Never closed: it keeps in place what the application may take out of its objects.
+async function open(request: OpenRequest): Promise<RunResponse> {
+  if (request.shiftMs !== 0) shiftDate(request.shiftMs)
+  // Install the guard before the import and never close it, so that it also covers references that
+  // the application saves, such as `const { random } = Math`.
   setTrap({ mode: 'report', report: () => {} })
-  run = new Run(opening, await appModule(opening.app))
+  run = new Run(request, await appModule(request.app))
   return { type: 'ready', migratesTo: run.migratesTo }
 }
 
-async function answerTo(question: Question): Promise<Answer> {
-  if (question.ask === 'open') return begin(question)
-  if (run === undefined) throw new Error('nothing was opened')
-  if (question.ask === 'load') return run.load()
-  if (question.ask === 'account') return { type: 'account', account: run.account() }
-  return { type: 'stand', stand: run.advance(question.to) }
+async function handle(request: RunRequest): Promise<RunResponse> {
+  if (request.type === 'open') return open(request)
+  if (run === undefined) throw new Error('no journal is open')
+  if (request.type === 'checkpoint') return run.checkpoint()
+  if (request.type === 'details') return { type: 'details', details: run.details() }
+  return { type: 'status', status: run.advance(request.to) }
 }
 
-process.on('message', (question: Question) => {
-  const failed = (error: unknown): Answer => ({ type: 'failed', reason: reasonOf(error) })
-  void answerTo(question)
+process.on('message', (request: RunRequest) => {
+  const failed = (error: unknown): RunResponse => ({ type: 'failed', reason: reasonOf(error) })
+  void handle(request)
     .catch(failed)
-    .then((answer) => process.send?.(answer))
+    .then((response) => process.send?.(response))
 })

@@ -1,6 +1,4 @@
-/**
- * A run from outside: starts its process in surroundings of its own, asks it, and ends it.
- */
+/** The parent's side of a run: starts its process (`run.ts`), sends it requests and kills it. */
 
 import { type ChildProcess, fork } from 'node:child_process'
 import { Duplex } from 'node:stream'
@@ -8,115 +6,115 @@ import { fileURLToPath } from 'node:url'
 import { PairError } from '../api/errors.js'
 import type { Millis } from '../util/branded.js'
 import {
-  type Account,
-  type Answer,
-  lookoutFd,
-  type Opening,
-  type Question,
-  type Stand,
+  type FrameDetails,
+  type OpenRequest,
+  type RunRequest,
+  type RunResponse,
+  type RunStatus,
+  watchdogFd,
 } from './messages.js'
-import type { Load } from './player.js'
+import type { Checkpoint } from './player.js'
 import { ProgressTimeout } from './timeout.js'
 
-/** In what the process of a run differs from that of another. */
-export interface Surroundings {
-  /** Of chance, and of the engine's tables: the same seed makes the same run again. */
+interface RunOptions extends Omit<OpenRequest, 'type'> {
+  /** Seeds `Math.random` and V8's hash tables, which makes the run repeatable. */
   readonly seed: number
-  readonly shiftMs: number
-  /** Alike on both members, so alike in both runs. */
+  /** Equal in both runs, as it is on both members. */
   readonly timeZone: string
-  /** How long it may take for one frame, or for anything else. */
-  readonly patience: Millis
+  /** How long one frame, or any work outside a frame, may take. */
+  readonly timeout: Millis
 }
 
 const program = fileURLToPath(new URL('./run.js', import.meta.url))
 
+/** Requests reject with `ERR_HOTPAIR_JOURNAL` if the run fails, exits or times out. */
 export class Runner {
-  /** The version whose `migrate` takes the states of the journal; undefined: they fit. */
+  /** The application's version if the journal's states need `app.migrate`. */
   migratesTo: string | undefined
   readonly #child: ChildProcess
-  readonly #patience: ProgressTimeout
-  readonly #patienceMs: number
-  #answered: (answer: Answer) => void = () => {}
+  readonly #timeout: ProgressTimeout
+  readonly #timeoutMs: number
+  #onResponse: (response: RunResponse) => void = () => {}
 
-  private constructor({ seed, timeZone, patience }: Surroundings) {
+  private constructor({ seed, timeZone, timeout }: RunOptions) {
     const flags = [`--random-seed=${seed}`, `--hash-seed=${seed}`]
     this.#child = fork(program, {
       execArgv: [...process.execArgv, ...flags],
-      // By the second one `openMember` knows that it must not.
+      // HOTPAIR_REPLAY makes `openMember` refuse, in case the application's module calls it.
       env: { ...process.env, TZ: timeZone, HOTPAIR_REPLAY: '1' },
       serialization: 'advanced',
-      // What the application prints must not stand among what this command says.
+      // Keep the application's output off stdout, which carries the report.
       stdio: ['ignore', process.stderr, process.stderr, 'ipc', 'pipe'],
     })
-    const lookout = this.#child.stdio[lookoutFd]
-    if (!(lookout instanceof Duplex)) throw new Error('a run has no descriptor for its lookout')
-    this.#patience = new ProgressTimeout(lookout, patience)
-    this.#patienceMs = patience
-    this.#child.on('message', (answer: Answer) => this.#answered(answer))
+    const watchdog = this.#child.stdio[watchdogFd]
+    if (!(watchdog instanceof Duplex)) throw new Error('the replay process has no watchdog pipe')
+    this.#timeout = new ProgressTimeout(watchdog, timeout)
+    this.#timeoutMs = timeout
+    this.#child.on('message', (response: RunResponse) => this.#onResponse(response))
     this.#child.on('exit', (code, signal) => {
-      const reason = `the process of a run has ended by itself (${signal ?? `exit code ${code}`})`
-      this.#answered({ type: 'failed', reason })
+      const reason = `the replay process exited unexpectedly (${signal ?? `exit code ${code}`})`
+      this.#onResponse({ type: 'failed', reason })
     })
-    this.#child.on('error', ({ message }) => this.#answered({ type: 'failed', reason: message }))
+    this.#child.on('error', ({ message }) => this.#onResponse({ type: 'failed', reason: message }))
   }
 
-  /** Rejects where journal and application do not go together. */
-  static async open(
-    opening: Pick<Opening, 'app' | 'journal' | 'load'>,
-    surroundings: Surroundings,
-  ): Promise<Runner> {
-    const runner = new Runner(surroundings)
-    const question = { ask: 'open', ...opening, shiftMs: surroundings.shiftMs } as const
-    const answer = await runner.#ask(question)
-    if (answer.type !== 'ready') throw unexpected(answer)
-    runner.migratesTo = answer.migratesTo
+  /** Rejects if the application cannot be loaded or does not fit the journal. */
+  static async open(options: RunOptions): Promise<Runner> {
+    const { app, journal, checkpoint, shiftMs } = options
+    const runner = new Runner(options)
+    const response = await runner.#request({ type: 'open', app, journal, checkpoint, shiftMs })
+    if (response.type !== 'ready') throw unexpected(response)
+    runner.migratesTo = response.migratesTo
     return runner
   }
 
-  async advance(to: number): Promise<Stand> {
-    const answer = await this.#ask({ ask: 'advance', to })
-    if (answer.type === 'stand') return answer.stand
-    throw unexpected(answer)
+  async advance(to: number): Promise<RunStatus> {
+    const response = await this.#request({ type: 'advance', to })
+    if (response.type === 'status') return response.status
+    throw unexpected(response)
   }
 
-  /** A state for another run to go on from, or why there is none. */
-  async load(): Promise<Load | string> {
-    const answer = await this.#ask({ ask: 'load' })
-    if (answer.type === 'load') return answer.load ?? answer.reason
-    throw unexpected(answer)
+  /** Resolves to a checkpoint from which another run can resume, or the reason there is none. */
+  async checkpoint(): Promise<Checkpoint | string> {
+    const response = await this.#request({ type: 'checkpoint' })
+    if (response.type === 'checkpoint') return response.checkpoint
+    if (response.type === 'no-checkpoint') return response.reason
+    throw unexpected(response)
   }
 
-  async account(): Promise<Account> {
-    const answer = await this.#ask({ ask: 'account' })
-    if (answer.type === 'account') return answer.account
-    throw unexpected(answer)
+  async details(): Promise<FrameDetails> {
+    const response = await this.#request({ type: 'details' })
+    if (response.type === 'details') return response.details
+    throw unexpected(response)
   }
 
-  end(): void {
-    this.#answered = () => {}
-    this.#patience.end()
+  kill(): void {
+    this.#onResponse = () => {}
+    this.#timeout.stop()
     this.#child.kill('SIGKILL')
   }
 
-  async #ask(question: Question): Promise<Answer> {
-    const answer = await new Promise<Answer>((resolve) => {
-      this.#answered = resolve
-      this.#child.send(question)
-      this.#patience.begin((frameNo) => resolve({ type: 'failed', reason: this.#stuckIn(frameNo) }))
+  async #request(request: RunRequest): Promise<RunResponse> {
+    const response = await new Promise<RunResponse>((resolve) => {
+      this.#onResponse = resolve
+      this.#child.send(request)
+      this.#timeout.start((frameNo) => {
+        resolve({ type: 'failed', reason: this.#timeoutMessage(frameNo) })
+      })
     })
-    this.#patience.end()
-    if (answer.type !== 'failed') return answer
-    this.end()
-    throw new PairError('ERR_HOTPAIR_JOURNAL', answer.reason)
+    this.#timeout.stop()
+    if (response.type !== 'failed') return response
+    this.kill()
+    throw new PairError('ERR_HOTPAIR_JOURNAL', response.reason)
   }
 
-  #stuckIn(frameNo: number): string {
-    const who = frameNo === 0 ? 'the application' : `process() of frame ${frameNo}`
-    return `${who} has not come back within ${this.#patienceMs / 1_000} s: mend it, or say how long it may take with --patience`
+  #timeoutMessage(frameNo: number): string {
+    const subject = frameNo === 0 ? 'the application' : `process() of frame ${frameNo}`
+    const seconds = this.#timeoutMs / 1_000
+    return `${subject} timed out after ${seconds} s: fix the hang, or raise --patience`
   }
 }
 
-function unexpected(answer: Answer): Error {
-  return new Error(`a run has answered '${answer.type}' to another question`)
+function unexpected(response: RunResponse): Error {
+  return new Error(`unexpected response '${response.type}' from the replay process`)
 }

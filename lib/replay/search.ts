@@ -1,130 +1,134 @@
 /**
- * Finds the first frame at which two runs over one journal differ, or at which they depart from
- * what the journal says.
+ * Finds the first frame at which two runs of one journal differ from each other or from the journal.
  *
- * A digest of the state costs as much as many frames, so few are taken: a pass over the journal
- * compares at some hundred places, and the next pass looks closer between the two where it came
- * apart, until they are neighbours. Each pass begins anew with new processes, for what an
- * application keeps outside of its state is in no image. For the same reason the second run is
- * ended now and then, and another process goes on from its state, as a member does that loads.
+ * A state digest costs as much as many frames, so the search works in passes. Each pass compares
+ * the runs at about a hundred positions, and the next narrows the interval in which they diverged,
+ * down to one frame. Each pass starts new processes, because a snapshot cannot restore what an
+ * application keeps outside its state. To expose such data, the second run is also restarted from
+ * a checkpoint a few times, like a standby after a state transfer.
  */
 
 import type { Millis } from '../util/branded.js'
-import type { Account, Call, Stand } from './messages.js'
-import type { Departure, Load } from './player.js'
+import type { FrameDetails, NondeterministicCall, RunStatus } from './messages.js'
+import type { Checkpoint, JournalMismatch } from './player.js'
 import { Runner } from './runner.js'
 
 /**
- * Places at which a pass compares, by two digests each: three passes find one frame of a million.
- * Ten times as many would spare one of them, and cost ten times as many digests in each.
+ * Comparisons per pass, each costing two digests. Three passes find one frame in a million. Ten
+ * times as many would save one pass, but make each ten times as expensive in digests.
  */
-const stopsAPass = 100
-/** Each makes what is left a hundredth; more are needed only where runs differ by chance. */
-const mostPasses = 10
+const stopsPerPass = 100
+/** Each pass narrows the range 100-fold, so only runs that differ at random need this many. */
+const maxPasses = 10
 /**
- * Parts of the journal behind which the second run is loaded: each costs the start of a process,
- * and what an application keeps outside of its state shows soon after one.
+ * The fractions of the journal after which the second run restarts. Each restart costs a process
+ * start, and data kept outside the state usually shows soon after one.
  */
-const loadsAt = [1 / 32, 1 / 8, 1 / 2] as const
+const restartFractions = [1 / 32, 1 / 8, 1 / 2] as const
 
-/** Some 400 days, hours, minutes and seconds: no part of a date is the same in both runs. */
+/** The second run's clock offset: about 400 days, chosen so that every date field differs. */
 const shiftMs = ((400 * 24 + 3) * 60 + 7) * 60_000 + 11_013
 
-export interface Plan {
+export interface SearchOptions {
   readonly journal: string
-  /** The module of each run: the same one, or two versions. */
+  /** The application module of each run: the same one twice, or two versions. */
   readonly apps: readonly [string, string]
-  /** In the journal. */
+  /** The number of frames in the journal. */
   readonly frames: number
   readonly timeZone: string
-  /** How long a run may take for one frame. */
-  readonly patience: Millis
+  /** How long one frame may take. */
+  readonly timeout: Millis
 }
 
-/** Frames of the journal, by their places: it is behind `from` and not behind `to`. */
-export interface Place {
+/** The journal positions after `from`, up to and including `to`. */
+interface PositionRange {
   readonly from: number
   readonly to: number
 }
 
 export interface Difference {
-  readonly place: Place
+  readonly range: PositionRange
   /** The runs differ from each other, not only from the journal. */
   readonly isBetweenRuns: boolean
-  readonly departure: Departure | undefined
-  /** Of that frame, by each run; undefined where it is not known which one it is. */
-  readonly accounts: readonly [Account, Account] | undefined
-  /** What `process` called in these frames that differs between members, and before them. */
-  readonly calls: readonly Call[]
-  readonly earlierCalls: readonly Call[]
+  readonly mismatch: JournalMismatch | undefined
+  /** Each run's result for the frame; undefined until the search has isolated one frame. */
+  readonly details: readonly [FrameDetails, FrameDetails] | undefined
+  /** The calls since the last comparison that matched, and those before it. */
+  readonly calls: readonly NondeterministicCall[]
+  readonly earlierCalls: readonly NondeterministicCall[]
 }
 
-/**
- * Of each run: the version whose `migrate` has taken the states of the journal; undefined: they
- * fit. Runs in which it is not the same have states that cannot be compared, only outputs.
- */
-export type Migrations = readonly [string | undefined, string | undefined]
+/** The `Runner.migratesTo` of each run. */
+type Migrations = readonly [string | undefined, string | undefined]
 
-export interface Finding {
+export interface SearchResult {
   readonly migrations: Migrations
   readonly difference: Difference | undefined
-  /** They differ only where the second run has loaded: something is kept outside of the state. */
-  readonly isByLoad: boolean
-  /** Why the second run could not be loaded, if it could not. */
-  readonly unloaded: string | undefined
+  /** The runs differ only after a restart, so the application keeps data outside its state. */
+  readonly isCausedByRestart: boolean
+  /** Why the second run could never be restarted, if so. */
+  readonly restartFailure: string | undefined
 }
 
-/** Rejects with ERR_HOTPAIR_JOURNAL where a run cannot go on. */
-export async function search(plan: Plan): Promise<Finding> {
-  let place: Place = { from: 0, to: plan.frames }
+type Statuses = readonly [RunStatus, RunStatus]
+
+/** Rejects with `ERR_HOTPAIR_JOURNAL` if a run fails. */
+export async function search(options: SearchOptions): Promise<SearchResult> {
+  let range: PositionRange = { from: 0, to: options.frames }
   let difference: Difference | undefined
-  let unloaded: string | undefined
+  let restartFailure: string | undefined
   let migrations: Migrations = [undefined, undefined]
-  for (let pass = 0; pass < mostPasses && difference?.accounts === undefined; pass += 1) {
-    await using runs = await Runs.open(plan)
+  for (let pass = 0; pass < maxPasses && difference?.details === undefined; pass += 1) {
+    await using runs = await RunPair.open(options)
     migrations = runs.migrations
-    const found = await runs.compare(place)
-    unloaded = runs.unloaded
-    // What was seen once and not again is a difference all the same.
+    const found = await runs.compare(range)
+    restartFailure = runs.restartFailure
+    // A difference from an earlier pass is reported even if it does not recur.
     if (found === undefined) break
     difference = found
-    place = found.place
+    range = found.range
   }
-  return { migrations, difference, isByLoad: await isByLoad(plan, difference), unloaded }
+  const isCausedByRestart = await vanishesWithoutRestart(options, difference)
+  return { migrations, difference, isCausedByRestart, restartFailure }
 }
 
-/** Whether the runs are alike up to there when none of them is loaded. */
-async function isByLoad(plan: Plan, difference: Difference | undefined): Promise<boolean> {
-  if (difference?.accounts === undefined || !difference.isBetweenRuns) return false
-  if (!loadsIn(plan.frames).some((place) => place < difference.place.to)) return false
-  await using runs = await Runs.open(plan)
-  // Waited for here: on return the runs are ended.
-  return await runs.areAlikeAt(difference.place.to)
+/** States can be compared only if both runs migrate to the same version, or neither migrates. */
+export function areStatesComparable([first, second]: Migrations): boolean {
+  return first === second
 }
 
-type Stands = readonly [Stand, Stand]
+async function vanishesWithoutRestart(
+  options: SearchOptions,
+  difference: Difference | undefined,
+): Promise<boolean> {
+  if (difference?.details === undefined || !difference.isBetweenRuns) return false
+  if (!restartPositions(options.frames).some((at) => at < difference.range.to)) return false
+  await using runs = await RunPair.open(options)
+  // The `await` is needed, because leaving this scope kills the runs.
+  return await runs.areEqualAt(difference.range.to)
+}
 
-/** Two runs side by side. */
-class Runs {
-  /** Why the second run was never loaded. */
-  unloaded: string | undefined
-  #hasLoaded = false
-  readonly #plan: Plan
+/** Two runs that advance in lockstep. */
+class RunPair {
+  /** Why the second run could not be restarted; undefined once a restart has succeeded. */
+  restartFailure: string | undefined
+  #hasRestarted = false
+  readonly #options: SearchOptions
   readonly #runners: [Runner, Runner]
-  readonly #calls: Call[] = []
+  readonly #calls: NondeterministicCall[] = []
 
-  private constructor(plan: Plan, runners: [Runner, Runner]) {
-    this.#plan = plan
+  private constructor(options: SearchOptions, runners: [Runner, Runner]) {
+    this.#options = options
     this.#runners = runners
   }
 
-  static async open(plan: Plan): Promise<Runs> {
-    const starting = [start(plan, 0), start(plan, 1)] as const
+  static async open(options: SearchOptions): Promise<RunPair> {
+    const starting = [startRun(options, 0), startRun(options, 1)] as const
     try {
-      return new Runs(plan, await Promise.all(starting))
+      return new RunPair(options, await Promise.all(starting))
     } catch (error) {
       for (const started of await Promise.allSettled(starting)) {
-        if (started.status === 'fulfilled') started.value.end()
+        if (started.status === 'fulfilled') started.value.kill()
       }
       throw error
     }
@@ -135,109 +139,110 @@ class Runs {
     return [first.migratesTo, second.migratesTo]
   }
 
-  /** Goes through the journal, closely where `place` is; undefined: nothing differs. */
-  async compare(place: Place): Promise<Difference | undefined> {
-    const { frames } = this.#plan
-    const loads = loadsIn(frames)
+  /** Makes one pass over the journal, comparing most often within `range`. */
+  async compare(range: PositionRange): Promise<Difference | undefined> {
+    const { frames } = this.#options
+    const restarts = restartPositions(frames)
     let from = 0
-    for (const to of stopsIn(place, frames, loads)) {
-      const stands = await this.#advance(to)
-      const difference = await this.#judge({ from, to }, stands)
+    for (const to of stopPositions(range, frames, restarts)) {
+      const statuses = await this.#advance(to)
+      const difference = await this.#differenceIn({ from, to }, statuses)
       if (difference !== undefined) return difference
-      this.#calls.push(...callsIn(stands))
-      if (loads.includes(to)) await this.#load()
+      this.#calls.push(...distinctCalls(statuses))
+      if (restarts.includes(to)) await this.#restartSecond()
       from = to
     }
     return undefined
   }
 
-  /** Goes there at once, without a load. */
-  async areAlikeAt(to: number): Promise<boolean> {
-    return !this.#areApart(await this.#advance(to))
+  /** Advances directly to `to`, without a restart. */
+  async areEqualAt(to: number): Promise<boolean> {
+    return !this.#haveDiverged(await this.#advance(to))
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    for (const runner of this.#runners) runner.end()
+    for (const runner of this.#runners) runner.kill()
   }
 
-  #advance(to: number): Promise<Stands> {
+  #advance(to: number): Promise<Statuses> {
     const [first, second] = this.#runners
     return Promise.all([first.advance(to), second.advance(to)])
   }
 
-  #areApart([first, second]: Stands): boolean {
-    if (first.made !== second.made) return true
-    return haveOneForm(this.migrations) && first.state !== second.state
+  #haveDiverged([first, second]: Statuses): boolean {
+    if (first.resultsDigest !== second.resultsDigest) return true
+    return areStatesComparable(this.migrations) && first.stateDigest !== second.stateDigest
   }
 
-  async #judge({ from, to }: Place, stands: Stands): Promise<Difference | undefined> {
-    const isBetweenRuns = this.#areApart(stands)
-    const departure = earliest(stands)
-    if (!isBetweenRuns && departure === undefined) return undefined
-    const last = Math.min(to, departure?.at ?? to)
-    const isExact = to - from === 1
-    const [one, other] = this.#runners
+  async #differenceIn(
+    { from, to }: PositionRange,
+    statuses: Statuses,
+  ): Promise<Difference | undefined> {
+    const isBetweenRuns = this.#haveDiverged(statuses)
+    const mismatch = earliestMismatch(statuses)
+    if (!isBetweenRuns && mismatch === undefined) return undefined
+    const last = Math.min(to, mismatch?.at ?? to)
+    const isSingleFrame = to - from === 1
+    const [first, second] = this.#runners
     return {
-      // Where only the journal differs, its frame is known.
-      place: { from: isBetweenRuns ? from : last - 1, to: last },
+      // If only the journal differs, the mismatch already names the frame.
+      range: { from: isBetweenRuns ? from : last - 1, to: last },
       isBetweenRuns,
-      departure,
-      accounts: isExact ? [await one.account(), await other.account()] : undefined,
-      calls: callsIn(stands),
+      mismatch,
+      details: isSingleFrame ? [await first.details(), await second.details()] : undefined,
+      calls: distinctCalls(statuses),
       earlierCalls: this.#calls,
     }
   }
 
-  /** Another process goes on from the state of the second run. */
-  async #load(): Promise<void> {
+  /** Replaces the second run with a new process that resumes from its checkpoint. */
+  async #restartSecond(): Promise<void> {
     const [, second] = this.#runners
-    const load = await second.load()
-    if (typeof load === 'string') {
-      if (!this.#hasLoaded) this.unloaded = load
+    const checkpoint = await second.checkpoint()
+    if (typeof checkpoint === 'string') {
+      if (!this.#hasRestarted) this.restartFailure = checkpoint
       return
     }
-    this.#hasLoaded = true
-    this.unloaded = undefined
-    const next = await start(this.#plan, 1, load)
-    second.end()
+    this.#hasRestarted = true
+    this.restartFailure = undefined
+    const next = await startRun(this.#options, 1, checkpoint)
+    second.kill()
     this.#runners[1] = next
   }
 }
 
-function start(plan: Plan, index: 0 | 1, load?: Load): Promise<Runner> {
-  const { apps, journal, timeZone, patience } = plan
-  const surroundings = { seed: index + 1, shiftMs: index * shiftMs, timeZone, patience }
-  return Runner.open({ app: apps[index], journal, load }, surroundings)
+function startRun(options: SearchOptions, index: 0 | 1, checkpoint?: Checkpoint): Promise<Runner> {
+  const { apps, journal, timeZone, timeout } = options
+  const perRun = { app: apps[index], seed: index + 1, shiftMs: index * shiftMs }
+  return Runner.open({ ...perRun, journal, checkpoint, timeZone, timeout })
 }
 
-/** Behind which frames the second run is loaded. */
-function loadsIn(frames: number): readonly number[] {
-  return loadsAt.map((part) => Math.floor(frames * part)).filter((place) => place > 0)
+function restartPositions(frames: number): readonly number[] {
+  return restartFractions.map((part) => Math.floor(frames * part)).filter((at) => at > 0)
 }
 
-/** Behind which frames a pass compares: closely inside of `place`, and seldom behind it. */
-function stopsIn({ from, to }: Place, frames: number, loads: readonly number[]): readonly number[] {
-  const stops = new Set([from, ...loads])
-  for (let index = 1; index <= stopsAPass; index += 1) {
-    stops.add(from + Math.ceil(((to - from) * index) / stopsAPass))
-    stops.add(to + Math.ceil(((frames - to) * index) / stopsAPass))
+/** The positions at which a pass compares: densely within the range, and sparsely after it. */
+function stopPositions(
+  { from, to }: PositionRange,
+  frames: number,
+  restarts: readonly number[],
+): readonly number[] {
+  const stops = new Set([from, ...restarts])
+  for (let index = 1; index <= stopsPerPass; index += 1) {
+    stops.add(from + Math.ceil(((to - from) * index) / stopsPerPass))
+    stops.add(to + Math.ceil(((frames - to) * index) / stopsPerPass))
   }
   return [...stops].filter((stop) => stop > 0).sort((one, other) => one - other)
 }
 
-/** Whether the states of both runs are of one version. */
-export function haveOneForm([first, second]: Migrations): boolean {
-  return first === second
-}
-
-function earliest([first, second]: Stands): Departure | undefined {
-  const [one, other] = [first.departure, second.departure]
+function earliestMismatch([first, second]: Statuses): JournalMismatch | undefined {
+  const [one, other] = [first.mismatch, second.mismatch]
   if (one === undefined || other === undefined) return one ?? other
   return one.at <= other.at ? one : other
 }
 
-/** Of both runs, each place once. */
-function callsIn([first, second]: Stands): readonly Call[] {
+/** The calls of both runs, one per call site. */
+function distinctCalls([first, second]: Statuses): readonly NondeterministicCall[] {
   const known = new Set(first.calls.map(({ message }) => message))
   return [...first.calls, ...second.calls.filter(({ message }) => !known.has(message))]
 }

@@ -1,126 +1,136 @@
 /**
- * Where two states differ: the path to the first value that is another one, and both values.
+ * Finds the first difference between two states, for display.
  *
- * They are walked side by side in the order of their names and elements. What the digest of a state
- * counts counts here: the order of names and keys, and which places hold one and the same object.
- * Long lists and deep ones cost no stack.
+ * Both states are walked in parallel, without recursion, so depth cannot overflow the stack. As in
+ * a state digest, key order and object identity are significant.
  */
 
 import { inspect, types } from 'node:util'
 import { type Bag, isBag, kindOf } from '../server/replica/digest.js'
 
-/** A value as a person would look for it, in each state. */
+/** A path such as `state.orders[3].id`, and the value there in each state. */
 export interface PathDifference {
   readonly path: string
   readonly values: readonly [string, string]
 }
 
-/** Characters of a value that are shown: a line or two. */
-const mostShown = 200
+const maxValueLength = 200
 
-/** Two values at one place. */
-interface Pair {
-  readonly place: Place
+/** The values of both states at one path. */
+interface ValuePair {
+  readonly path: Path
   readonly one: unknown
   readonly other: unknown
 }
 
-/** A path from its end: it is put together once, when it is wanted. */
-interface Place {
-  readonly above: Place | undefined
+/** A path as a linked list from its last step, so that a string is built only for a difference. */
+interface Path {
+  readonly parent: Path | undefined
   readonly step: string | number
 }
 
-/** What a list, a map or an object does not have at some place. */
-const nothing = Symbol('nothing')
+type ChildFactory = (step: string | number, one: unknown, other: unknown) => ValuePair
 
-/** The first difference in `one` and `other`, which are called `name`; undefined: none is seen. */
-export function firstPath(name: string, one: unknown, other: unknown): PathDifference | undefined {
-  return new Walk().run({ place: { above: undefined, step: name }, one, other })
+/** Stands for an element or key that only the other state has. */
+const absent = Symbol('absent')
+
+/** Returns undefined if the values are equal. `name` is the root of the path. */
+export function firstDifference(
+  name: string,
+  one: unknown,
+  other: unknown,
+): PathDifference | undefined {
+  return new StateWalker().run({ path: { parent: undefined, step: name }, one, other })
 }
 
-class Walk {
-  /** By object of the first state: its twin in the second, and where they were met. */
-  readonly #met = new Map<Bag, { readonly twin: Bag; readonly place: Place }>()
-  readonly #twins = new Map<Bag, Place>()
+class StateWalker {
+  /** For each visited object of the first state, its counterpart in the second and their path. */
+  readonly #visitedFirst = new Map<Bag, { readonly counterpart: Bag; readonly path: Path }>()
+  /** The path of each visited object of the second state. */
+  readonly #visitedSecond = new Map<Bag, Path>()
 
-  run(root: Pair): PathDifference | undefined {
-    const open: Iterator<Pair>[] = [[root][Symbol.iterator]()]
-    for (let top = open.at(-1); top !== undefined; top = open.at(-1)) {
+  run(root: ValuePair): PathDifference | undefined {
+    const stack: Iterator<ValuePair>[] = [[root][Symbol.iterator]()]
+    for (let top = stack.at(-1); top !== undefined; top = stack.at(-1)) {
       const next = top.next()
       if (next.done) {
-        open.pop()
+        stack.pop()
         continue
       }
-      const { place, one, other } = next.value
+      const { path, one, other } = next.value
       if (!isBag(one) || !isBag(other)) {
         if (Object.is(one, other)) continue
-        return differenceAt(place, shown(one), shown(other))
+        return valuesAt(next.value)
       }
-      const known = this.#met.get(one)
-      const before = this.#twins.get(other)
-      if (known?.twin === other) continue
-      if (known !== undefined || before !== undefined) {
-        return differenceAt(place, sharedWith(known?.place), sharedWith(before))
+      const known = this.#visitedFirst.get(one)
+      const secondPath = this.#visitedSecond.get(other)
+      if (known?.counterpart === other) continue
+      if (known !== undefined || secondPath !== undefined) {
+        const values = [formatAlias(known?.path), formatAlias(secondPath)] as const
+        return { path: formatPath(path), values }
       }
-      this.#met.set(one, { twin: other, place })
-      this.#twins.set(other, place)
-      if (natureOf(one) !== natureOf(other)) return differenceAt(place, shown(one), shown(other))
-      open.push(partsOf(place, one, other))
+      this.#visitedFirst.set(one, { counterpart: other, path })
+      this.#visitedSecond.set(other, path)
+      if (typeTagOf(one) !== typeTagOf(other)) return valuesAt(next.value)
+      stack.push(childrenOf(path, one, other))
     }
     return undefined
   }
 }
 
-function* partsOf(place: Place, one: Bag, other: Bag): Generator<Pair> {
-  const at = (step: string | number, ofOne: unknown, ofOther: unknown): Pair => {
-    return { place: { above: place, step }, one: ofOne, other: ofOther }
+function* childrenOf(path: Path, one: Bag, other: Bag): Generator<ValuePair> {
+  const child = (step: string | number, ofOne: unknown, ofOther: unknown): ValuePair => {
+    return { path: { parent: path, step }, one: ofOne, other: ofOther }
   }
   if (ArrayBuffer.isView(one) && ArrayBuffer.isView(other)) {
-    yield* elementsOf(at, listOf(one), listOf(other))
+    yield* elementsOf(child, listOf(one), listOf(other))
   } else if (Array.isArray(one) && Array.isArray(other)) {
-    yield* elementsOf(at, one, other)
+    yield* elementsOf(child, one, other)
   } else if (types.isMap(one) && types.isMap(other)) {
-    yield* keysOf(at, 'key', [...one.keys()], [...other.keys()])
+    yield* keysOf(child, 'key', [...one.keys()], [...other.keys()])
     const values = other.values()
-    for (const [key, value] of one) yield at(`.get(${shown(key)})`, value, values.next().value)
+    for (const [key, value] of one) {
+      yield child(`.get(${formatValue(key)})`, value, values.next().value)
+    }
   } else if (types.isSet(one) && types.isSet(other)) {
-    yield* keysOf(at, 'element', [...one], [...other])
+    yield* keysOf(child, 'element', [...one], [...other])
   } else {
     const names = Object.keys(one)
-    yield* keysOf(at, 'name', names, Object.keys(other))
-    for (const name of names) yield at(propertyStep(name), one[name], other[name])
+    yield* keysOf(child, 'name', names, Object.keys(other))
+    for (const name of names) yield child(propertyStep(name), one[name], other[name])
     const content = contentOf(one)
-    if (content !== undefined) yield at('', content, contentOf(other))
+    if (content !== undefined) yield child('', content, contentOf(other))
   }
 }
 
-type At = (step: string | number, one: unknown, other: unknown) => Pair
-
-/** Elements that both have, then what only one of them has. */
-function* elementsOf(at: At, one: ArrayLike<unknown>, other: ArrayLike<unknown>): Generator<Pair> {
+/** Yields the elements that are not identical, then the lengths. */
+function* elementsOf(
+  child: ChildFactory,
+  one: ArrayLike<unknown>,
+  other: ArrayLike<unknown>,
+): Generator<ValuePair> {
   const length = Math.max(one.length, other.length)
   for (let index = 0; index < length; index += 1) {
-    // Most are alike, and a pair for each would cost more than the look.
+    // Most elements are identical, and checking that is cheaper than allocating a pair.
     if (index in one && index in other && Object.is(one[index], other[index])) continue
-    const ofOne = index in one ? one[index] : nothing
-    yield at(index, ofOne, index in other ? other[index] : nothing)
+    const ofOne = index in one ? one[index] : absent
+    yield child(index, ofOne, index in other ? other[index] : absent)
   }
-  // One may end with holes.
-  yield at('.length', one.length, other.length)
+  // Lengths can still differ, through trailing holes.
+  yield child('.length', one.length, other.length)
 }
 
-/** Names or keys in their order, which counts. */
+/** Compares keys by position, because their order is significant. */
 function* keysOf(
-  at: At,
-  what: string,
+  child: ChildFactory,
+  label: string,
   one: readonly unknown[],
   other: readonly unknown[],
-): Generator<Pair> {
+): Generator<ValuePair> {
   for (let index = 0; index < Math.max(one.length, other.length); index += 1) {
-    const ofOne = index < one.length ? one[index] : nothing
-    const ofOther = index < other.length ? other[index] : nothing
-    if (!Object.is(ofOne, ofOther)) yield at(`, ${what} ${index + 1}`, ofOne, ofOther)
+    const ofOne = index < one.length ? one[index] : absent
+    const ofOther = index < other.length ? other[index] : absent
+    if (!Object.is(ofOne, ofOther)) yield child(`, ${label} ${index + 1}`, ofOne, ofOther)
   }
 }
 
@@ -129,7 +139,7 @@ function listOf(view: ArrayBufferView): ArrayLike<unknown> {
   return new Uint8Array(view.buffer, view.byteOffset, view.byteLength)
 }
 
-/** What an object holds that is no property of it. */
+/** The internal value of a built-in object, which no property exposes. */
 function contentOf(object: Bag): unknown {
   if (types.isDate(object)) return object.getTime()
   if (types.isBoxedPrimitive(object)) return object.valueOf()
@@ -138,19 +148,19 @@ function contentOf(object: Bag): unknown {
   return types.isRegExp(object) ? String(object) : undefined
 }
 
-/** Two objects of different natures differ whatever they hold. */
-function natureOf(object: Bag): string {
+/** Objects of different types differ regardless of their contents. */
+function typeTagOf(object: Bag): string {
   if (ArrayBuffer.isView(object)) return kindOf(object)
   return Object.prototype.toString.call(object)
 }
 
-function differenceAt(place: Place, one: string, other: string): PathDifference {
-  return { path: pathOf(place), values: [one, other] }
+function valuesAt({ path, one, other }: ValuePair): PathDifference {
+  return { path: formatPath(path), values: [formatValue(one), formatValue(other)] }
 }
 
-function pathOf(place: Place | undefined): string {
+function formatPath(path: Path | undefined): string {
   const steps: string[] = []
-  for (let each = place; each !== undefined; each = each.above) {
+  for (let each = path; each !== undefined; each = each.parent) {
     steps.push(typeof each.step === 'number' ? `[${each.step}]` : each.step)
   }
   return steps.reverse().join('')
@@ -160,12 +170,12 @@ function propertyStep(name: string): string {
   return /^[\p{L}$_][\p{L}\p{N}$_]*$/u.test(name) ? `.${name}` : `[${JSON.stringify(name)}]`
 }
 
-function sharedWith(place: Place | undefined): string {
-  return place === undefined ? 'an object of its own' : `the same object as ${pathOf(place)}`
+function formatAlias(path: Path | undefined): string {
+  return path === undefined ? 'a separate object' : `the same object as ${formatPath(path)}`
 }
 
-function shown(value: unknown): string {
-  if (value === nothing) return 'nothing'
+function formatValue(value: unknown): string {
+  if (value === absent) return 'nothing'
   const text = inspect(value, { depth: 2, breakLength: Number.POSITIVE_INFINITY, compact: true })
-  return text.length > mostShown ? `${text.slice(0, mostShown)}…` : text
+  return text.length > maxValueLength ? `${text.slice(0, maxValueLength)}…` : text
 }

@@ -1,10 +1,10 @@
 /**
- * A journal as the steps that a replica went through: where it began, each frame, and what came of
- * that frame.
+ * Converts journal entries to the steps that a replica took: the start of each segment, changes of
+ * history, and each frame with its result.
  *
- * Outputs are listed in the file some frames behind the one that produced them, for they got their
- * digests in batches. Here they are put to their frame. What was not listed before the journal
- * ended, or before another state took the place of this one, is not known.
+ * The file lists outputs some frames after the one that produced them, because their digests are
+ * computed in batches. This module attaches them to their frame. Outputs that were not listed
+ * before the segment ended remain unknown.
  */
 
 import type { ChannelNumber } from '../ports/journal.js'
@@ -17,7 +17,7 @@ import type {
   SegmentCause,
 } from '../wire/journal.js'
 
-/** One output, as the member that wrote the journal produced it. */
+/** An output of the member that wrote the journal. */
 export interface RecordedOutput {
   readonly channel: string
   readonly number: number
@@ -26,13 +26,13 @@ export interface RecordedOutput {
   readonly digest: number
 }
 
-/** What came of a frame. */
+/** The recorded result of a frame. */
 export interface Outcome {
-  /** The code of what went wrong; empty: nothing did. */
+  /** The error code, or empty if `process` succeeded. */
   readonly fault: string
-  /** Undefined: not known. */
+  /** Undefined if the journal does not list all of them. */
   readonly outputs: readonly RecordedOutput[] | undefined
-  /** Of the state after it; undefined: none was taken. */
+  /** The state digest after the frame, if one was taken. */
   readonly state: bigint | undefined
 }
 
@@ -41,7 +41,7 @@ export interface BeginStep {
   readonly state: SegmentCause
   readonly history: HistoryId
   readonly frameNo: number
-  /** Where `state` is `image`. */
+  /** The snapshot, if `state` is `'image'`. */
   readonly image: Uint8Array
 }
 
@@ -62,10 +62,7 @@ export type Step =
     }
   | FrameStep
 
-/**
- * Whether they have the same numbers and, by their digests, the same bytes. Where one side is not
- * known, nothing speaks against it.
- */
+/** Compares channels, numbers, lengths and digests. An unknown list matches anything. */
 export function areSameOutputs(
   ones: readonly RecordedOutput[] | undefined,
   others: readonly RecordedOutput[] | undefined,
@@ -74,71 +71,71 @@ export function areSameOutputs(
   if (ones.length !== others.length) return false
   return ones.every((one, index) => {
     const other = others[index]
-    const isSamePlace = one.channel === other?.channel && one.number === other.number
-    return isSamePlace && one.bytes === other.bytes && one.digest === other.digest
+    const isSameId = one.channel === other?.channel && one.number === other.number
+    return isSameId && one.bytes === other.bytes && one.digest === other.digest
   })
 }
 
-/** The steps in `entries`; the head and the end are none. */
+/** The header and the end entry produce no step. */
 export function* stepsOf(entries: Iterable<JournalEntry>): Generator<Step> {
-  const collector = new Collector()
-  for (const entry of entries) yield* collector.take(entry)
-  yield* collector.rest()
+  const builder = new StepBuilder()
+  for (const entry of entries) yield* builder.add(entry)
+  yield* builder.flush()
 }
 
 type FrameEntry = Extract<JournalEntry, { type: 'frame' }>
 
-/** A frame whose outputs are still to come. */
-interface Waiting {
+/** A frame whose outputs or state digest may still follow. */
+interface PendingFrame {
   readonly history: HistoryId
   readonly entry: FrameEntry
   readonly outputs: RecordedOutput[]
   state: bigint | undefined
 }
 
-const none: readonly Step[] = []
-const nothing = new Uint8Array(0)
+const noSteps: readonly Step[] = []
+const noBytes = new Uint8Array(0)
 
-class Collector {
+class StepBuilder {
   #history: HistoryId | undefined
-  #waiting: Waiting[] = []
-  #names: string[] = []
+  #pending: PendingFrame[] = []
+  #channelNames: string[] = []
   #begin: JournalBegin | undefined
-  /** Of its image, what has come: a length alone costs no memory. */
+  /** The snapshot parts so far. Nothing is preallocated, since the stated length is untrusted. */
   #parts: Uint8Array[] = []
   #missingBytes = 0
 
-  take(entry: JournalEntry): readonly Step[] {
+  add(entry: JournalEntry): readonly Step[] {
     switch (entry.type) {
       case 'begin':
-        return [...this.rest(), ...this.#beginWith(entry)]
+        return [...this.flush(), ...this.#beginWith(entry)]
       case 'part':
         return this.#addPart(entry.bytes)
       case 'rename':
         this.#history = entry.history
-        return [...this.rest(), entry]
+        return [...this.flush(), entry]
       case 'frame':
         return this.#addFrame(entry)
       case 'channel':
-        this.#names[entry.index] = entry.name
-        return none
+        this.#channelNames[entry.index] = entry.name
+        return noSteps
       case 'outputs':
         for (const output of entry.outputs) this.#addOutput(output)
-        return none
+        return noSteps
       case 'digest': {
-        const newest = this.#waiting.at(-1)
+        const newest = this.#pending.at(-1)
         if (newest?.entry.frameNo === entry.frameNo) newest.state = entry.digest
-        return none
+        return noSteps
       }
       case 'head':
       case 'end':
-        return none
+        return noSteps
     }
   }
 
-  /** What waits for outputs that will not come any more. */
-  rest(): readonly Step[] {
-    return this.#waiting.splice(0).map(stepOf)
+  /** Releases all pending frames, when no further outputs can follow. */
+  flush(): readonly Step[] {
+    return this.#pending.splice(0).map(stepOf)
   }
 
   #beginWith(begin: JournalBegin): readonly Step[] {
@@ -146,41 +143,43 @@ class Collector {
     this.#begin = begin
     this.#parts = []
     this.#missingBytes = begin.imageBytes
-    return this.#addPart(nothing)
+    return this.#addPart(noBytes)
   }
 
   #addPart(bytes: Uint8Array): readonly Step[] {
     const begin = this.#begin
-    if (begin === undefined || bytes.length > this.#missingBytes) return none
+    if (begin === undefined || bytes.length > this.#missingBytes) return noSteps
     this.#parts.push(bytes)
     this.#missingBytes -= bytes.length
-    if (this.#missingBytes > 0) return none
+    if (this.#missingBytes > 0) return noSteps
     this.#begin = undefined
     return [{ ...begin, image: Buffer.concat(this.#parts.splice(0)) }]
   }
 
   #addFrame(entry: FrameEntry): readonly Step[] {
-    // Whoever comes next has the digests of all before it.
-    const unknown = this.#waiting.findIndex(({ outputs, entry }) => {
+    // No digest can follow for earlier frames, so release those whose outputs are complete.
+    const incomplete = this.#pending.findIndex(({ outputs, entry }) => {
       return outputs.length < entry.outputCount
     })
-    const known = unknown < 0 ? this.#waiting.length : unknown
-    const steps = known === 0 ? none : this.#waiting.splice(0, known).map(stepOf)
+    const ready = incomplete < 0 ? this.#pending.length : incomplete
+    const steps = ready === 0 ? noSteps : this.#pending.splice(0, ready).map(stepOf)
     if (this.#history === undefined) return steps
-    this.#waiting.push({ history: this.#history, entry, outputs: [], state: undefined })
+    this.#pending.push({ history: this.#history, entry, outputs: [], state: undefined })
     return steps
   }
 
-  /** In the order of the frames, but for what was pending when the stretch began. */
+  /** Pending frames are consecutive. Ignores outputs of frames from before the segment. */
   #addOutput({ frameNo, channel, number, bytes, digest }: JournalOutput): void {
-    const first = this.#waiting[0]?.entry.frameNo ?? 0
-    const waiting = this.#waiting[frameNo - first]
-    waiting?.outputs.push({ channel: this.#names[channel] ?? `#${channel}`, number, bytes, digest })
+    const first = this.#pending[0]?.entry.frameNo ?? 0
+    const pending = this.#pending[frameNo - first]
+    if (pending === undefined) return
+    const name = this.#channelNames[channel] ?? `#${channel}`
+    pending.outputs.push({ channel: name, number, bytes, digest })
   }
 }
 
-/** Field by field: this is done for every frame, and a spread costs as much as `process`. */
-function stepOf({ history, entry, outputs, state }: Waiting): FrameStep {
+/** Avoids object spread: this runs for every frame, and a spread costs as much as `process`. */
+function stepOf({ history, entry, outputs, state }: PendingFrame): FrameStep {
   const { isSkipped, fault, outputCount } = entry
   const known = outputs.length === outputCount ? outputs : undefined
   return {

@@ -1,62 +1,57 @@
 /**
- * Waits for a run as long as it goes on, however long that takes: a journal may have millions of
- * frames, but one frame that `process` does not come back from is enough.
- *
- * After each span it asks the lookout of the run where that is. Two answers without any frame
- * between them, and the run is stuck.
+ * Detects a run that has stopped making progress. A request has no overall deadline, because a
+ * journal may have millions of frames. Instead the run's watchdog is polled once per interval, and
+ * the run has timed out if no frame started or ended between two samples.
  */
 
 import type { Duplex } from 'node:stream'
 import type { Timer } from '../ports/clock.js'
 import { systemClock } from '../runtime/clock.js'
 import type { Millis } from '../util/branded.js'
-import type { Glimpse } from './progress.js'
+import type { ProgressSample } from './progress.js'
 
-/** Told the frame in which the run is stuck; 0: it is in none. */
-type Stuck = (frameNo: number) => void
+/** Receives the frame in which the run is stuck, or 0 if it is stuck outside `process`. */
+type TimeoutHandler = (frameNo: number) => void
 
 export class ProgressTimeout {
-  readonly #lookout: Duplex
-  readonly #span: Millis
-  #stuck: Stuck | undefined
+  readonly #watchdog: Duplex
+  readonly #interval: Millis
+  #onTimeout: TimeoutHandler | undefined
   #timer: Timer | undefined
-  #isAsking = false
-  /** At the last answer. */
-  #marks: number | undefined
+  #isPollPending = false
+  #lastUpdates: number | undefined
 
-  constructor(lookout: Duplex, span: Millis) {
-    this.#lookout = lookout
-    this.#span = span
-    lookout.on('data', (text) => this.#seen(JSON.parse(String(text))))
-    // That the run has ended is told by its process.
-    lookout.on('error', () => {})
+  constructor(watchdog: Duplex, interval: Millis) {
+    this.#watchdog = watchdog
+    this.#interval = interval
+    watchdog.on('data', (text) => this.#onSample(JSON.parse(String(text))))
+    // `Runner` learns of the run's exit from the child process.
+    watchdog.on('error', () => {})
   }
 
-  /** The run has something to do. */
-  begin(stuck: Stuck): void {
-    this.#stuck = stuck
-    this.#marks = undefined
-    if (!this.#isAsking) this.#wait()
+  start(onTimeout: TimeoutHandler): void {
+    this.#onTimeout = onTimeout
+    this.#lastUpdates = undefined
+    if (!this.#isPollPending) this.#schedulePoll()
   }
 
-  /** It is done. */
-  end(): void {
-    this.#stuck = undefined
+  stop(): void {
+    this.#onTimeout = undefined
     this.#timer?.clear()
   }
 
-  #wait(): void {
-    this.#timer = systemClock.setTimer(this.#span, () => {
-      this.#isAsking = true
-      this.#lookout.write('?')
+  #schedulePoll(): void {
+    this.#timer = systemClock.setTimer(this.#interval, () => {
+      this.#isPollPending = true
+      this.#watchdog.write('?')
     })
   }
 
-  #seen({ frameNo, marks }: Glimpse): void {
-    this.#isAsking = false
-    if (this.#stuck === undefined) return
-    if (marks === this.#marks) return this.#stuck(frameNo)
-    this.#marks = marks
-    this.#wait()
+  #onSample({ frameNo, updates }: ProgressSample): void {
+    this.#isPollPending = false
+    if (this.#onTimeout === undefined) return
+    if (updates === this.#lastUpdates) return this.#onTimeout(frameNo)
+    this.#lastUpdates = updates
+    this.#schedulePoll()
   }
 }

@@ -1,8 +1,8 @@
 /**
- * The addon is what lib/native/binding.ts says: the same exports, the same members of each
- * handle, the same facts, and each function asks for as many arguments as the contract gives it.
+ * The addon matches lib/native/binding.ts: the same exports, handle members and facts, and each
+ * function requires as many arguments as the contract declares.
  *
- * The contract is read as text: a TypeScript interface leaves nothing behind that could be asked.
+ * The contract is parsed as text, because interfaces do not exist at run time.
  */
 
 import { mkdtempSync, readFileSync } from 'node:fs'
@@ -14,9 +14,7 @@ import { bindingAbi } from '#lib/native/binding.js'
 import { loadBinding } from '#lib/native/load.js'
 import { freePort } from '../free-port.js'
 
-const contract = ['binding.ts']
-  .map((name) => readFileSync(new URL(`../../../lib/native/${name}`, import.meta.url), 'utf8'))
-  .join('')
+const contract = readFileSync(new URL('../../../lib/native/binding.ts', import.meta.url), 'utf8')
 const binding = loadBinding()
 
 interface Member {
@@ -58,7 +56,10 @@ function ownNames(value: object): string[] {
 }
 
 // Counts how many of the `valid` arguments a function needs before it no longer refuses the call.
-function askedFor(call: (...list: unknown[]) => unknown, valid: readonly unknown[]): number {
+function requiredArguments(
+  call: (...list: unknown[]) => unknown,
+  valid: readonly unknown[],
+): number {
   let count = 0
   for (; count < valid.length; count++) {
     try {
@@ -84,7 +85,7 @@ t.test('the contract is read', async (t) => {
   t.equal(members.find(({ name }) => name === 'bytes')?.parameters, undefined)
 })
 
-t.test('the addon carries out the version of the contract', async (t) => {
+t.test('the addon has the ABI version of the contract', async (t) => {
   t.equal(binding.abi, bindingAbi)
 })
 
@@ -122,10 +123,7 @@ t.test('the facts are those of Facts, all numbers', async (t) => {
   t.ok(Object.isFrozen(binding.facts))
 })
 
-// A port that is free at this moment, given by the operating system.
-
-/** No service manager waits to hear of the unit. */
-const nobody = { notifySocket: '', watchdogMicros: 0 }
+const noManager = { notifySocket: '', watchdogMicros: 0 }
 
 function socketPath(): string {
   return join(mkdtempSync(join(tmpdir(), 'hp-')), 's')
@@ -155,7 +153,7 @@ async function heartbeatOptions(): Promise<HeartbeatOptions> {
   }
 }
 
-t.test('the handles have the members of the contract and ask for their arguments', async (t) => {
+t.test('the handles have the members of the contract and require their arguments', async (t) => {
   const bytes = new Uint8Array(64)
   const outbox = binding.openOutbox(1 << 16)
   const [socket] = binding.socketPair()
@@ -163,7 +161,7 @@ t.test('the handles have the members of the contract and ask for their arguments
   const reader = binding.openChunkReader(bytes.length)
   const heartbeat = binding.openHeartbeat(await heartbeatOptions(), () => {})
   const region = binding.openRegion(regionOptions, () => {})
-  const unit = binding.openUnit(socketPath(), nobody, () => {})
+  const unit = binding.openUnit(socketPath(), noManager, () => {})
   t.teardown(() => {
     for (const handle of [outbox, writer, reader, heartbeat, unit, region]) handle.close()
   })
@@ -197,7 +195,9 @@ t.test('the handles have the members of the contract and ask for their arguments
       'RegionHandle',
       region,
       {
-        ...{ mark: [1], rekey: [new Uint8Array(16)], send: [1, socket] },
+        mark: [1],
+        rekey: [new Uint8Array(16)],
+        send: [1, socket],
         receive: [1, socket, binding.facts.region.wantAll, 0],
       },
     ],
@@ -213,12 +213,16 @@ t.test('the handles have the members of the contract and ask for their arguments
       t.equal(typeof found?.value === 'function', parameters !== undefined, `${name}.${member}`)
       if (!parameters) continue
       const call = (...list: unknown[]) => Reflect.apply(found?.value, handle, list)
-      t.equal(askedFor(call, valid[member] ?? []), parameters, `${name}.${member} asks for all`)
+      t.equal(
+        requiredArguments(call, valid[member] ?? []),
+        parameters,
+        `${name}.${member} requires all`,
+      )
     }
   }
 })
 
-t.test('the open functions ask for their arguments', async (t) => {
+t.test('the open functions require their arguments', async (t) => {
   const valid: Record<string, unknown[]> = {
     openOutbox: [1 << 16],
     openChunkWriter: [new Uint8Array(1), 1],
@@ -229,13 +233,13 @@ t.test('the open functions ask for their arguments', async (t) => {
     monotonicNanos: [],
     openRegion: [regionOptions, () => {}],
     socketPair: [],
-    openUnit: [socketPath(), nobody, () => {}],
+    openUnit: [socketPath(), noManager, () => {}],
   }
   for (const { name, parameters } of membersOf('Binding')) {
     const list = valid[name]
     if (parameters === undefined) continue
     if (!list) throw new Error(`this test knows no arguments for ${name}`)
     const call = Reflect.get(binding, name) as (...list: unknown[]) => unknown
-    t.equal(askedFor(call, list), parameters, name)
+    t.equal(requiredArguments(call, list), parameters, name)
   }
 })

@@ -1,6 +1,6 @@
 /**
- * What the beat thread reads and writes of a presence stands where lib/wire/presence.ts puts it:
- * a presence that differs in one field differs in that field's bytes and in no other.
+ * The presence offsets that the heartbeat thread uses match lib/wire/presence.ts: changing one
+ * field changes only the bytes at its offset.
  */
 
 import t from 'tap'
@@ -27,10 +27,10 @@ const nothing: Presence = {
   lost: undefined,
   weight: undefined,
 }
-// A value of which each of the eight bytes that an epoch can have is another one.
-const telling = 0x1f_32_43_54_65_76_87
+// An epoch whose bytes all differ, so that a wrong offset or byte order shows.
+const distinctBytes = 0x1f_32_43_54_65_76_87
 
-/** Where `change` shows, as one u64; undefined when it shows in any other byte too. */
+/** The u64 at `offset` after `change`; undefined if any other byte changed too. */
 function shownAt(change: Partial<Presence>, offset: number): bigint | undefined {
   const blank = encodePresence(nothing)
   const bytes = encodePresence({ ...nothing, ...change })
@@ -40,20 +40,20 @@ function shownAt(change: Partial<Presence>, offset: number): bigint | undefined 
   return isElsewhere ? undefined : new DataView(bytes.buffer).getBigUint64(offset, true)
 }
 
-t.test('a beat carries a whole presence', async (t) => {
+t.test('a heartbeat carries a whole presence', async (t) => {
   t.equal(carried, presenceBytes)
 })
 
-t.test('the epochs that the beat thread uses stand where it looks', async (t) => {
+t.test('the epochs are at the offsets that the heartbeat thread uses', async (t) => {
   for (const field of ['epoch', 'renounced', 'askRenounce'] as const) {
-    const shown = shownAt({ [field]: epochOf(telling) }, layout[field])
-    t.equal(shown, BigInt(telling), field)
+    const shown = shownAt({ [field]: epochOf(distinctBytes) }, layout[field])
+    t.equal(shown, BigInt(distinctBytes), field)
   }
 })
 
-t.test('the beat thread knows a primary by its role, and takes no other for one', async (t) => {
+t.test('the heartbeat thread recognizes only the primary role as primary', async (t) => {
   for (const role of ['starting', 'loading', 'standby', 'primary', 'fenced', 'stopped'] as const) {
-    const said = encodePresence({ ...nothing, role })[layout.role]
-    t.equal(said === layout.primary, role === 'primary', role)
+    const encoded = encodePresence({ ...nothing, role })[layout.role]
+    t.equal(encoded === layout.primary, role === 'primary', role)
   }
 })

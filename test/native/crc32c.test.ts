@@ -1,6 +1,6 @@
 /**
- * The check sum through JavaScript: the addon and the reference agree with the published vectors
- * and with each other on any bytes at any alignment.
+ * The addon's CRC-32C and the TypeScript one agree with the published vectors, and with each other
+ * on any bytes at any alignment.
  */
 
 import fc from 'fast-check'

@@ -5,7 +5,7 @@ import { connect, createServer } from 'node:net'
 import t from 'tap'
 import { openHeartbeat } from '#lib/native/heartbeat.js'
 import { freePorts } from '../../examples/demo/ports.js'
-import { eventually, heartbeatOptions, rulingIn } from './beat-options.js'
+import { eventually, heartbeatOptions, presenceOf } from './heartbeat-options.js'
 
 /** Two heartbeats whose only path is the relay; every other probe is refused. */
 async function relayed(t) {
@@ -24,7 +24,7 @@ async function relayed(t) {
     for (const each of both) each.close()
     for (const socket of sockets) socket.destroy()
   })
-  for (const each of both) each.announce(rulingIn(1, 'standby'))
+  for (const each of both) each.announce(presenceOf(1, 'standby'))
   // Well past the second in which an idle connection that proved nothing would be closed.
   await eventually('heartbeats', () => both[0].statistics().links[0].tcp.heard > 60)
   relay.close()

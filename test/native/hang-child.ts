@@ -1,54 +1,52 @@
 /**
- * A primary's heartbeat in a process of its own, whose event loop is made to stand still: by a
- * block, by many short ones with rubbish for the garbage collector, or by one that was announced.
+ * A primary's heartbeat in a child process that stalls its event loop on request: with one block,
+ * with many short ones under GC pressure, or with an announced block. It replies afterwards.
  *
- * Arguments: own port, the other's port, the epoch that it is armed for. It is told by messages
- * what to do and answers when its loop runs again. It is no test by itself.
+ * Arguments: own port, peer port, the epoch for which it is armed.
  */
 
 import { readSync } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import { openHeartbeat } from '#lib/native/heartbeat.js'
-import { heartbeatOptions, rulingIn } from './beat-options.js'
+import { heartbeatOptions, presenceOf } from './heartbeat-options.js'
 
-/** Where in a turn of the event loop: libuv knows each by another step. */
+/** The event loop phase in which to block. Each looks different to libuv. */
 export type Phase = 'timer' | 'poll' | 'immediate' | 'microtask'
 
-/** What a hang-child is asked to do, with times in milliseconds. */
-export type Order =
+/** Times are in milliseconds. */
+export type Command =
   | { readonly type: 'block'; readonly frameNo: number }
   | { readonly type: 'block-in'; readonly phase: Phase }
   | { readonly type: 'announced'; readonly ms?: number; readonly atMost: number }
   | { readonly type: 'storm'; readonly ms: number; readonly blockMs: number }
 
-/** What it says when it is done. */
+/** The child's reply. */
 export interface Done {
   readonly wasOpen: boolean
   readonly opensAgain: boolean
   readonly renounced: string
-  /** The longest turn of a storm: a machine with other work makes some longer than asked for. */
+  /** The longest turn of a storm, which on a busy machine may exceed `blockMs`. */
   readonly longestMs: number
 }
 
-const [ownPort = '', otherPort = '', epoch = ''] = process.argv.slice(2)
-const beats = openHeartbeat(
-  heartbeatOptions('a', Number(ownPort), Number(otherPort)),
+const [ownPort = '', peerPort = '', epoch = ''] = process.argv.slice(2)
+const heartbeat = openHeartbeat(
+  heartbeatOptions('a', Number(ownPort), Number(peerPort)),
   () => undefined,
 )
-beats.announce(rulingIn(Number(epoch), 'primary'))
-beats.openGate()
-beats.arm(BigInt(epoch))
+heartbeat.announce(presenceOf(Number(epoch), 'primary'))
+heartbeat.openGate()
+heartbeat.arm(BigInt(epoch))
 
 /** Blocks for `ms`, or else until the test writes a byte to standard input. */
-function standStill(ms?: number): void {
+function block(ms?: number): void {
   if (ms === undefined) return void readSync(0, Buffer.alloc(1))
   const end = performance.now() + ms
   while (performance.now() < end);
 }
 
 /**
- * Rubbish that lives long enough to be copied, and a stand-still, over and over. Returns the length
- * of the longest turn.
+ * Blocks repeatedly while allocating garbage that survives a scavenge. Returns the longest turn.
  */
 async function storm(ms: number, blockMs: number): Promise<number> {
   const end = performance.now() + ms
@@ -60,7 +58,7 @@ async function storm(ms: number, blockMs: number): Promise<number> {
     const begun = performance.now()
     const until = begun + blockMs
     while (performance.now() < until) {
-      kept.push({ rubbish: kept.length.toString().repeat(8) })
+      kept.push({ garbage: kept.length.toString().repeat(8) })
       if (kept.length > 200_000) kept = []
     }
     await new Promise((resolve) => setImmediate(resolve))
@@ -76,27 +74,27 @@ const enter = {
   microtask: () => Promise.resolve(),
 }
 
-process.on('message', async (order: Order) => {
+process.on('message', async (command: Command) => {
   let longestMs = 0
-  if (order.type === 'block') {
-    beats.markFrame(order.frameNo)
-    standStill()
-    beats.markFrame(0)
-  } else if (order.type === 'block-in') {
-    await enter[order.phase]()
-    standStill()
-  } else if (order.type === 'announced') {
-    beats.announceBlock(order.atMost)
-    standStill(order.ms)
-    beats.announceBlock(0)
+  if (command.type === 'block') {
+    heartbeat.markFrame(command.frameNo)
+    block()
+    heartbeat.markFrame(0)
+  } else if (command.type === 'block-in') {
+    await enter[command.phase]()
+    block()
+  } else if (command.type === 'announced') {
+    heartbeat.announceBlock(command.atMost)
+    block(command.ms)
+    heartbeat.announceBlock(0)
   } else {
-    longestMs = await storm(order.ms, order.blockMs)
+    longestMs = await storm(command.ms, command.blockMs)
   }
-  const wasOpen = beats.isGateOpen()
-  // A rule that does not know yet would try this.
-  beats.openGate()
-  const opensAgain = beats.isGateOpen()
-  const renounced = beats.disarm().toString()
+  const wasOpen = heartbeat.isGateOpen()
+  // A core that has not yet learned of the step-down would try this.
+  heartbeat.openGate()
+  const opensAgain = heartbeat.isGateOpen()
+  const renounced = heartbeat.disarm().toString()
   process.send?.({ wasOpen, opensAgain, renounced, longestMs } satisfies Done)
 })
 process.on('disconnect', () => process.exit(0))

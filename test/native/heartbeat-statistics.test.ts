@@ -1,7 +1,4 @@
-/**
- * The statistics of the beats as JavaScript sees them: copies that only grow, spans by difference,
- * and bounds of buckets that are those of the addon.
- */
+/** Heartbeat statistics: bucket bounds, sums and differences of readings, and real counts. */
 
 import t from 'tap'
 import type { BeatStatistics, Histogram, PathStatistics } from '#lib/api/status.js'
@@ -9,7 +6,7 @@ import { type Heartbeat, openHeartbeat } from '#lib/native/heartbeat.js'
 import { between, noStatistics, together, upperBoundMs } from '#lib/native/heartbeat-statistics.js'
 import { loadBinding } from '#lib/native/load.js'
 import { freePort } from '../free-port.js'
-import { eventually, heartbeatOptions } from './beat-options.js'
+import { eventually, heartbeatOptions } from './heartbeat-options.js'
 
 const facts = loadBinding().facts.beatStatistics
 
@@ -43,7 +40,7 @@ t.test('buckets are whole microseconds, then eight a doubling, up to 16.8 s', as
   }
 })
 
-t.test('a span of time is the difference of two looks', async (t) => {
+t.test('a period is the difference of two readings', async (t) => {
   const before = statistics(100, 3, histogram([1, 50], [2, 49], [512, 1]))
   const after = statistics(300, 5, histogram([1, 50], [2, 247], [4, 2], [512, 1]))
   const [link] = between(before, after).links
@@ -60,7 +57,7 @@ t.test('a span of time is the difference of two looks', async (t) => {
   t.strictSame(between(noStatistics, after).links, after.links)
 })
 
-t.test('two places count together as one that had sent all', async (t) => {
+t.test('the statistics of two successive senders add up', async (t) => {
   const former = statistics(100, 3, histogram([1, 50], [512, 1]))
   const present = statistics(40, 1, histogram([1, 30], [4, 9]))
   const all = together(former, present)
@@ -87,19 +84,19 @@ t.test('two places count together as one that had sent all', async (t) => {
 t.test('two members count what they sent and heard of each other', async (t) => {
   const [portA, portB] = [await freePort(), await freePort()]
   const open = (...options: Parameters<typeof heartbeatOptions>): Heartbeat => {
-    const beats = openHeartbeat(heartbeatOptions(...options), () => undefined)
-    t.teardown(() => beats.close())
-    beats.announce(new Uint8Array(128))
-    return beats
+    const heartbeat = openHeartbeat(heartbeatOptions(...options), () => undefined)
+    t.teardown(() => heartbeat.close())
+    heartbeat.announce(new Uint8Array(128))
+    return heartbeat
   }
   const a = open('a', portA, portB)
   const b = open('b', portB, portA)
-  await eventually('30 beats by TCP', () => (b.statistics().links[0]?.tcp.heard ?? 0) >= 30)
+  await eventually('30 heartbeats by TCP', () => (b.statistics().links[0]?.tcp.heard ?? 0) >= 30)
   const early = b.statistics()
   t.equal(early.links.length, 1)
   const heardOfB = () => a.statistics().links[0]?.udp.heard ?? 0
   const heard = heardOfB()
-  await eventually('30 beats by UDP', () => heardOfB() >= heard + 30)
+  await eventually('30 heartbeats by UDP', () => heardOfB() >= heard + 30)
   const [link] = b.statistics().links
   const [later] = b.statistics(early).links
   if (link === undefined || later === undefined) throw new Error('there is one link')
@@ -121,5 +118,5 @@ t.test('two members count what they sent and heard of each other', async (t) => 
       `jitter by UDP p50 ${link.udp.jitter.p50Ms} ms, p99 ${link.udp.jitter.p99Ms} ms`,
   )
   b.close()
-  t.ok(b.statistics().links[0]?.udp.heard, 'the last look stays')
+  t.ok(b.statistics().links[0]?.udp.heard, 'the last reading stays available')
 })

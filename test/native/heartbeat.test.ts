@@ -1,7 +1,7 @@
 /**
- * The heartbeat through JavaScript: two members in one process, then in two, of which one is
- * killed and one is stopped. What the rules of silence are is tested in C++; here is tested that
- * they reach JavaScript, with real processes behind them.
+ * The heartbeat through JavaScript: two members in one process, then a peer in a child process that
+ * is killed or stopped. The failure detector is tested in C++; these tests check that its results
+ * reach JavaScript.
  */
 
 import { type ChildProcess, spawn } from 'node:child_process'
@@ -12,24 +12,24 @@ import t, { type Test } from 'tap'
 import { type Heartbeat, openHeartbeat } from '#lib/native/heartbeat.js'
 import { loadBinding } from '#lib/native/load.js'
 import { freePort } from '../free-port.js'
-import { eventually, heartbeatOptions, intervalMicros, windowMicros } from './beat-options.js'
+import { eventually, heartbeatOptions, intervalMicros, windowMicros } from './heartbeat-options.js'
 
-const child = fileURLToPath(new URL('./beat-child.js', import.meta.url))
+const child = fileURLToPath(new URL('./heartbeat-child.js', import.meta.url))
 const windowMs = windowMicros / 1_000
 
 interface Opened {
-  readonly beats: Heartbeat
-  rings: number
+  readonly heartbeat: Heartbeat
+  notifications: number
 }
 
 function open(t: Test, ...options: Parameters<typeof heartbeatOptions>): Opened {
   const opened = {
-    rings: 0,
-    beats: openHeartbeat(heartbeatOptions(...options), () => {
-      opened.rings++
+    notifications: 0,
+    heartbeat: openHeartbeat(heartbeatOptions(...options), () => {
+      opened.notifications++
     }),
   }
-  t.teardown(() => opened.beats.close())
+  t.teardown(() => opened.heartbeat.close())
   return opened
 }
 
@@ -38,11 +38,11 @@ async function openPair(t: Test): Promise<[Opened, Opened]> {
   const [portA, portB] = [await freePort(), await freePort()]
   const a = open(t, 'a', portA, portB)
   const b = open(t, 'b', portB, portA)
-  a.beats.announce(new Uint8Array(128).fill(1))
-  b.beats.announce(new Uint8Array(128).fill(2))
+  a.heartbeat.announce(new Uint8Array(128).fill(1))
+  b.heartbeat.announce(new Uint8Array(128).fill(2))
   await eventually('both alive', () =>
-    [a, b].every(({ beats }) => {
-      const view = beats.view()
+    [a, b].every(({ heartbeat }) => {
+      const view = heartbeat.view()
       return view.suspicion === 'alive' && view.linksUp === 1
     }),
   )
@@ -60,80 +60,80 @@ async function spawnPeer(t: Test, change = {}): Promise<[Heartbeat, ChildProcess
     peer.kill('SIGKILL')
     return gone
   })
-  const { beats } = open(t, 'b', portB, portA, change)
-  beats.announce(new Uint8Array(128).fill(2))
+  const { heartbeat } = open(t, 'b', portB, portA, change)
+  heartbeat.announce(new Uint8Array(128).fill(2))
   await eventually('the peer is heard', () => {
-    const view = beats.view()
+    const view = heartbeat.view()
     return view.suspicion === 'alive' && view.linksUp === 1
   })
-  return [beats, peer]
+  return [heartbeat, peer]
 }
 
 const nowMs = () => Number(loadBinding().monotonicNanos()) / 1e6
 
-t.test('members hear each other, see what is announced and are rung', async (t) => {
+t.test('members hear each other, see announcements and are notified', async (t) => {
   const [a, b] = await openPair(t)
-  t.strictSame(b.beats.view().presence, new Uint8Array(128).fill(1))
-  t.strictSame(a.beats.view().presence, new Uint8Array(128).fill(2))
-  await eventually('both are rung', () => a.rings > 0 && b.rings > 0)
-  const rings = b.rings
-  a.beats.announce(new Uint8Array(128).fill(9))
-  await eventually('rung for the announcement', () => b.rings > rings)
-  await eventually('the announcement', () => b.beats.view().presence[0] === 9)
-  const view = b.beats.view()
+  t.strictSame(b.heartbeat.view().presence, new Uint8Array(128).fill(1))
+  t.strictSame(a.heartbeat.view().presence, new Uint8Array(128).fill(2))
+  await eventually('both are notified', () => a.notifications > 0 && b.notifications > 0)
+  const notifications = b.notifications
+  a.heartbeat.announce(new Uint8Array(128).fill(9))
+  await eventually('notified of the announcement', () => b.notifications > notifications)
+  await eventually('the announcement', () => b.heartbeat.view().presence[0] === 9)
+  const view = b.heartbeat.view()
   t.ok(view.peerIncarnation > 0n && view.goneIncarnation === 0n)
   t.ok(view.answeredSeq > 0n && view.ownSeq >= view.answeredSeq)
   t.ok(view.heardAtMs > 0 && view.heardAtMs <= nowMs())
   t.equal(view.refused, 0)
-  await eventually('a round trip', () => b.beats.view().roundTripMs > 0)
+  await eventually('a round trip', () => b.heartbeat.view().roundTripMs > 0)
 })
 
-t.test('counters travel with the beats', async (t) => {
+t.test('counters travel with the heartbeats', async (t) => {
   const [a, b] = await openPair(t)
-  a.beats.setCounters(new Uint8Array(32).fill(5))
-  await eventually('the counters', () => b.beats.view().peerCounters[31] === 5)
+  a.heartbeat.setCounters(new Uint8Array(32).fill(5))
+  await eventually('the counters', () => b.heartbeat.view().peerCounters[31] === 5)
 })
 
-t.test('a look at the board gives values of its own', async (t) => {
+t.test('a view is a copy of the board', async (t) => {
   const [, b] = await openPair(t)
-  const view = b.beats.view()
+  const view = b.heartbeat.view()
   view.presence.fill(0xff)
-  t.equal(b.beats.view().presence[0], 1)
+  t.equal(b.heartbeat.view().presence[0], 1)
 })
 
-t.test('the gate opens, shuts, and is shut after close', async (t) => {
+t.test('the gate opens and closes, and is closed after close()', async (t) => {
   const [a] = await openPair(t)
-  t.equal(a.beats.isGateOpen(), false)
-  a.beats.openGate()
-  t.equal(a.beats.isGateOpen(), true)
-  const seq = a.beats.view().ownSeq
+  t.equal(a.heartbeat.isGateOpen(), false)
+  a.heartbeat.openGate()
+  t.equal(a.heartbeat.isGateOpen(), true)
+  const seq = a.heartbeat.view().ownSeq
   // Longer than the gate is valid without a renewal.
-  const beats = BigInt(windowMicros / intervalMicros + 5)
-  await eventually('beats', () => a.beats.view().ownSeq > seq + beats)
-  t.equal(a.beats.isGateOpen(), a.beats.view().gateLapses === 0)
-  a.beats.closeGate()
-  t.equal(a.beats.isGateOpen(), false)
-  a.beats.openGate()
-  a.beats.close()
-  t.equal(a.beats.isGateOpen(), false)
+  const count = BigInt(windowMicros / intervalMicros + 5)
+  await eventually('heartbeats', () => a.heartbeat.view().ownSeq > seq + count)
+  t.equal(a.heartbeat.isGateOpen(), a.heartbeat.view().gateLapses === 0)
+  a.heartbeat.closeGate()
+  t.equal(a.heartbeat.isGateOpen(), false)
+  a.heartbeat.openGate()
+  a.heartbeat.close()
+  t.equal(a.heartbeat.isGateOpen(), false)
 })
 
-t.test('after close all but close is refused, and the last look stays', async (t) => {
+t.test('after close() calls throw, and the last view stays available', async (t) => {
   const [a, b] = await openPair(t)
-  a.beats.close()
-  a.beats.close()
-  t.equal(a.beats.view().suspicion, 'alive')
+  a.heartbeat.close()
+  a.heartbeat.close()
+  t.equal(a.heartbeat.view().suspicion, 'alive')
   for (const act of [
-    () => a.beats.announce(new Uint8Array(128)),
-    () => a.beats.setCounters(new Uint8Array(32)),
-    () => a.beats.probe(),
-    () => a.beats.setPeerHost(0, '127.0.0.1'),
-    () => a.beats.openGate(),
+    () => a.heartbeat.announce(new Uint8Array(128)),
+    () => a.heartbeat.setCounters(new Uint8Array(32)),
+    () => a.heartbeat.probe(),
+    () => a.heartbeat.setPeerHost(0, '127.0.0.1'),
+    () => a.heartbeat.openGate(),
   ]) {
     t.throws(act, { name: 'NativeError', code: 'ERR_HOTPAIR_CLOSED' })
   }
-  a.beats.closeGate()
-  await eventually('b finds a gone', () => b.beats.view().verdict === 'process-gone')
+  a.heartbeat.closeGate()
+  await eventually('b finds a gone', () => b.heartbeat.view().verdict === 'process-gone')
 })
 
 t.test('a closed board is detached', async (t) => {
@@ -147,7 +147,7 @@ t.test('a closed board is detached', async (t) => {
   t.throws(() => handle.announce(new Uint8Array(128)), { code: 'ERR_HOTPAIR_CLOSED' })
 })
 
-t.test('the bound question about the gate outlives its heartbeat', async (t) => {
+t.test('the bound gate check outlives its heartbeat', async (t) => {
   const port = await freePort()
   const handle = loadBinding().openHeartbeat(heartbeatOptions('a', port, port + 2), () => {})
   const isGateOpen = handle.gateQuestion()
@@ -208,10 +208,10 @@ t.test('options that C++ could not take are refused', async (t) => {
   refused({ links: [{ ...link, peerHost: 'localhost' }] }, { code: 'ERR_HOTPAIR_ADDRESS' })
   // An address of the documentation, which this host does not have.
   refused({ links: [{ ...link, selfHost: '192.0.2.1' }] }, { code: 'ERR_HOTPAIR_ADDRESS' })
-  const { beats } = open(t, 'a', port, port + 2)
-  t.throws(() => beats.announce(new Uint8Array(127)), native)
-  t.throws(() => beats.setPeerHost(1, '127.0.0.1'), native)
-  t.throws(() => beats.setPeerHost(0, 'localhost'), { code: 'ERR_HOTPAIR_ADDRESS' })
+  const { heartbeat } = open(t, 'a', port, port + 2)
+  t.throws(() => heartbeat.announce(new Uint8Array(127)), native)
+  t.throws(() => heartbeat.setPeerHost(1, '127.0.0.1'), native)
+  t.throws(() => heartbeat.setPeerHost(0, 'localhost'), { code: 'ERR_HOTPAIR_ADDRESS' })
 })
 
 t.test('a peer that moved to another host is found there', async (t) => {
@@ -222,10 +222,10 @@ t.test('a peer that moved to another host is found there', async (t) => {
   }))
   const a = open(t, 'a', portA, portB)
   const b = open(t, 'b', portB, portA, { links: wrong })
-  b.beats.announce(new Uint8Array(128).fill(2))
-  b.beats.setPeerHost(0, '127.0.0.1')
-  a.beats.announce(new Uint8Array(128).fill(1))
-  await eventually('the link is up', () => b.beats.view().linksUp === 1)
+  b.heartbeat.announce(new Uint8Array(128).fill(2))
+  b.heartbeat.setPeerHost(0, '127.0.0.1')
+  a.heartbeat.announce(new Uint8Array(128).fill(1))
+  await eventually('the link is up', () => b.heartbeat.view().linksUp === 1)
 })
 
 t.test('two links carry one pair', async (t) => {
@@ -241,53 +241,53 @@ t.test('two links carry one pair', async (t) => {
   const [ofA, ofB] = [ports.slice(0, 2), ports.slice(2)]
   const a = open(t, 'a', 0, 0, { links: links(ofA, ofB) })
   const b = open(t, 'b', 0, 0, { links: links(ofB, ofA) })
-  a.beats.announce(new Uint8Array(128).fill(1))
-  b.beats.announce(new Uint8Array(128).fill(2))
-  await eventually('both links are up', () => b.beats.view().linksUp === 2)
-  t.equal(b.beats.view().refused, 0)
-  a.beats.close()
-  await eventually('a is gone', () => b.beats.view().verdict === 'process-gone')
+  a.heartbeat.announce(new Uint8Array(128).fill(1))
+  b.heartbeat.announce(new Uint8Array(128).fill(2))
+  await eventually('both links are up', () => b.heartbeat.view().linksUp === 2)
+  t.equal(b.heartbeat.view().refused, 0)
+  a.heartbeat.close()
+  await eventually('a is gone', () => b.heartbeat.view().verdict === 'process-gone')
 })
 
 t.test('a killed process is gone long before the window ends', async (t) => {
   // The window outlasts the wait below, so it cannot be what gives the verdict.
-  const [beats, peer] = await spawnPeer(t, { windowMicros: 60_000_000 })
+  const [heartbeat, peer] = await spawnPeer(t, { windowMicros: 60_000_000 })
   const killed = nowMs()
   peer.kill('SIGKILL')
-  await eventually('a verdict', () => beats.view().verdict !== 'none')
-  const view = beats.view()
+  await eventually('a verdict', () => heartbeat.view().verdict !== 'none')
+  const view = heartbeat.view()
   t.equal(view.verdict, 'process-gone')
   const took = view.verdictAtMs - killed
   t.comment(`process-gone ${took.toFixed(2)} ms after the signal`)
 })
 
 t.test('a stopped process is unreachable after the window, and back when it goes on', async (t) => {
-  const [beats, peer] = await spawnPeer(t)
-  const incarnation = beats.view().peerIncarnation
+  const [heartbeat, peer] = await spawnPeer(t)
+  const incarnation = heartbeat.view().peerIncarnation
   peer.kill('SIGSTOP')
-  await eventually('a verdict', () => beats.view().verdict !== 'none')
-  const view = beats.view()
+  await eventually('a verdict', () => heartbeat.view().verdict !== 'none')
+  const view = heartbeat.view()
   t.equal(view.verdict, 'unreachable')
   const silence = view.verdictAtMs - view.heardAtMs
   t.ok(silence >= windowMs, `after ${silence.toFixed(2)} ms of silence`)
   t.comment(`unreachable after ${silence.toFixed(2)} ms of silence, the window is ${windowMs} ms`)
   peer.kill('SIGCONT')
-  await eventually('it is back', () => beats.view().verdict === 'none')
-  t.equal(beats.view().peerIncarnation, incarnation)
+  await eventually('it is back', () => heartbeat.view().verdict === 'none')
+  t.equal(heartbeat.view().peerIncarnation, incarnation)
   peer.kill('SIGKILL')
-  await eventually('it is gone', () => beats.view().verdict === 'process-gone')
+  await eventually('it is gone', () => heartbeat.view().verdict === 'process-gone')
 })
 
-t.test('what a ring throws is an uncaught exception, and others are still rung', async (t) => {
+t.test('an exception in the callback is uncaught, and other pairs are notified', async (t) => {
   const thrower = spawn(process.execPath, [
-    fileURLToPath(new URL('./ring-child.js', import.meta.url)),
+    fileURLToPath(new URL('./throwing-child.js', import.meta.url)),
   ])
   let text = ''
   thrower.stdout.on('data', (chunk: Buffer) => {
     text += chunk
   })
   const [code] = await once(thrower, 'close')
-  t.equal(text, 'caught thrown by the ring\nrung\n')
+  t.equal(text, 'caught thrown by the callback\nnotified\n')
   t.equal(code, 0)
 })
 
@@ -296,17 +296,17 @@ t.test('a read that collides with a write is followed by another notification', 
   const readDuringWrite = () => {
     // An odd sequence number, as when the writer is preempted in the middle of a write.
     const { restore } = t.capture(Atomics, 'load', () => 1)
-    alone.beats.view()
+    alone.heartbeat.view()
     restore()
   }
   for (let round = 0; round < 3; round++) {
-    const before = alone.rings
+    const before = alone.notifications
     readDuringWrite()
-    await eventually('another notification', () => alone.rings > before)
+    await eventually('another notification', () => alone.notifications > before)
   }
   const timers = () => process.getActiveResourcesInfo().filter((name) => name === 'Timeout').length
   const before = timers()
   readDuringWrite()
-  alone.beats.close()
+  alone.heartbeat.close()
   t.equal(timers(), before, 'close cancels it')
 })

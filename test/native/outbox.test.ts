@@ -1,7 +1,6 @@
 /**
- * The outbox through JavaScript: every operation gives the same as the reference in plain
- * TypeScript, on random sequences of them, and misuse is refused with a sentence and never
- * touches memory.
+ * The addon's outbox matches the TypeScript reference on random sequences of operations, and
+ * rejects misuse without corrupting memory.
  */
 
 import assert from 'node:assert/strict'

@@ -1,7 +1,6 @@
 /**
- * Who holds the memory of a region, and how a process or a worker may end while a load is under
- * way: without a crash, without hanging, and with nothing left. Each case runs in a process of its
- * own, because exit itself is part of it.
+ * Ownership of a region's memory, and exits of a process or worker during a transfer, which must
+ * not crash, hang or leak. Each case runs in a child process, because the exit is under test.
  */
 
 import { execFile } from 'node:child_process'
@@ -14,13 +13,13 @@ t.setTimeout(300_000)
 const run = promisify(execFile)
 const loader = import.meta.resolve('#lib/native/load.js')
 
-// Program text: a region that is sent, one that receives it, and nobody who finishes.
-const loads = `
+// Source text that starts a transfer and never finishes it.
+const transferSource = `
   const key = new Uint8Array(16)
   function openRegion(bytes, isShadow = false) {
     return binding.openRegion({ bytes, key, isShadow }, () => {})
   }
-  function beginLoad(bytes, isShadow) {
+  function beginTransfer(bytes, isShadow) {
     const [near, far] = binding.socketPair()
     const sender = openRegion(bytes, isShadow)
     const receiver = openRegion(bytes, isShadow)
@@ -47,7 +46,7 @@ async function child(body: string, env: NodeJS.ProcessEnv = process.env): Promis
     async function collect() {
       for (let i = 0; i < 5; i++) { gc(); await new Promise((done) => setImmediate(done)) }
     }
-    ${loads}`
+    ${transferSource}`
   const flags = ['--expose-gc', '--input-type=module', '--eval', prelude + body]
   const { stdout } = await run(process.execPath, flags, { timeout: 60_000, env })
   return stdout.trim()
@@ -82,13 +81,13 @@ t.test('V8 knows what dropped regions hold', { skip: isLinux !== true && isLinux
   // Without its knowledge nothing would be collected, and 1.6 GiB would be mapped at the end.
   const printed = await child(`
     ${shared}
-    let most = 0
+    let max = 0
     for (let i = 0; i < 100; i++) {
       openRegion(8 << 20)
-      most = Math.max(most, shared())
+      max = Math.max(max, shared())
       await new Promise((done) => setImmediate(done))
     }
-    console.log(most < 800)`)
+    console.log(max < 800)`)
   t.equal(printed, 'true')
 })
 
@@ -117,22 +116,22 @@ t.test('memory that was moved into another ArrayBuffer stays', async (t) => {
 })
 
 for (const isShadow of [false, true]) {
-  const words = isShadow ? 'by shadow' : 'by the best tracker'
-  const begin = `const { sender, receiver } = beginLoad(1 << 20, ${isShadow});`
-  t.test(`a process ends in the middle of a load, ${words}`, async (t) => {
+  const label = isShadow ? 'by shadow' : 'by the best tracker'
+  const begin = `const { sender, receiver } = beginTransfer(1 << 20, ${isShadow});`
+  t.test(`a process ends during a transfer, ${label}`, async (t) => {
     t.equal(await child(begin), '')
     t.equal(await child(`${begin} sender.close(); receiver.close()`), '')
     t.equal(await child(`${begin} process.exit(0)`, withoutLeaks), '')
-    // Without a handle to close: the collector ends the load.
-    t.equal(await child(`beginLoad(1 << 20, ${isShadow}); await collect()`), '')
+    // Without a handle to close: the collector ends the transfer.
+    t.equal(await child(`beginTransfer(1 << 20, ${isShadow}); await collect()`), '')
   })
 
-  t.test(`a worker ends in the middle of a load, ${words}`, async (t) => {
+  t.test(`a worker ends during a transfer, ${label}`, async (t) => {
     const worker = `
       import { parentPort, workerData } from 'node:worker_threads'
       const { loadBinding } = await import(workerData)
       const binding = loadBinding()
-      ${loads}
+      ${transferSource}
       ${begin}
       setInterval(() => sender.digest() + receiver.digest(), 1)
       parentPort.postMessage('up')`

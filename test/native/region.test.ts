@@ -1,7 +1,6 @@
 /**
- * Regions through JavaScript: loads over real connections while the sender is written, broken off
- * and gone on with, refused and hostile ones, and what becomes of the memory. Plain copies of the
- * bytes are the oracle.
+ * Region transfers over real connections: while the sender is being written, interrupted and
+ * resumed, refused, and fed garbage. Plain copies of the bytes are the oracle.
  */
 
 import assert from 'node:assert/strict'
@@ -39,7 +38,7 @@ function touch(of: RegionPort, page: number): void {
   bytes[page * pageBytes] = (bytes[page * pageBytes] ?? 0) + 1
 }
 
-// A load keeps no process alive.
+// A transfer keeps no process alive.
 function stayAwake(t: Test): void {
   const awake = setInterval(() => {}, 1_000)
   t.teardown(() => clearInterval(awake))
@@ -60,9 +59,9 @@ interface Running {
   cut(): void
 }
 
-let asks = 0
+let requests = 0
 
-// Begins a load; `nearly` finishes it unless the caller does.
+// Begins a transfer; `nearly` finishes it unless the caller does.
 async function begin(
   t: Test,
   sender: RegionPort,
@@ -72,7 +71,7 @@ async function begin(
 ): Promise<Running> {
   const { sides, cut } = await sideStreams(t, way)
   stayAwake(t)
-  const ask = ++asks
+  const request = ++requests
   const settled = (start: (done: (d: bigint) => void, failed: (e: PairError) => void) => void) =>
     new Promise<Outcome>((resolve) => {
       start(
@@ -83,23 +82,23 @@ async function begin(
   let arrival: Running['arrival'] | undefined
   let sending: Running['sending'] | undefined
   const received = settled((done, failed) => {
-    arrival = receiver.receive(ask, sides[1], basis, { done, failed })
+    arrival = receiver.receive(request, sides[1], basis, { done, failed })
   })
   const sent = settled((done, failed) => {
     const nearly = onNearly ?? (() => sending?.finish())
-    // Whoever hears of the sender that it is done finds all of it here.
-    const told = (digest: bigint) => {
+    // When the sender is done, the receiver must already have everything.
+    const onDone = (digest: bigint) => {
       assert.equal(arrival?.arrived, digest)
       done(digest)
     }
-    sending = sender.send(ask, sides[0], { nearly, done: told, failed })
+    sending = sender.send(request, sides[0], { nearly, done: onDone, failed })
   })
   assert.ok(arrival && sending)
   return { sent, received, sending, arrival, cut }
 }
 
-// A whole load, put in place; what went over the wire.
-async function load(
+// Completes and installs a transfer. Returns the bytes on the wire.
+async function transfer(
   t: Test,
   sender: RegionPort,
   receiver: RegionPort,
@@ -120,41 +119,44 @@ async function load(
 for (const way of ways) {
   for (const isShadow of [false, true]) {
     const words = `${way}, ${isShadow ? 'shadow' : 'the best tracker'}`
-    t.test(`a load is of the moment of finish while JavaScript writes: ${words}`, async (t) => {
-      const sender = region(t, { isShadow })
-      const receiver = region(t, { isShadow })
-      fill(sender)
-      const first = receiver.buffer
-      let held: Buffer | undefined
-      // One page a turn: under a sanitizer the shadow takes some ms to look through all of them.
-      const write = () => touch(sender, Math.floor(Math.random() * pages))
-      const running = await begin(t, sender, receiver, nothing, {
-        way,
-        onNearly: () => {
-          write()
-          if (running.sending.finish() !== 'taken') return
-          held = copy(sender)
-          write()
-        },
-      })
-      const writer = setInterval(write, 0)
-      const [one, other] = await Promise.all([running.sent, running.received])
-      clearInterval(writer)
-      t.equal(one.error, undefined)
-      t.equal(one.digest, other.digest)
-      t.equal(running.arrival.arrived, one.digest)
-      t.notOk(copy(receiver).equals(held ?? Buffer.alloc(0)), 'nothing is put in place yet')
-      running.arrival.install()
-      t.equal(running.arrival.arrived, undefined)
-      t.ok(held && copy(receiver).equals(held))
-      t.equal(receiver.digest(), other.digest)
-      t.equal(receiver.buffer, first)
-      t.ok(running.sending.progress().bytes >= pages * pageBytes)
-      t.ok(running.sending.progress().holdNs > 0)
-    })
+    t.test(
+      `a transfer captures the moment of finish while JavaScript writes: ${words}`,
+      async (t) => {
+        const sender = region(t, { isShadow })
+        const receiver = region(t, { isShadow })
+        fill(sender)
+        const first = receiver.buffer
+        let held: Buffer | undefined
+        // One page a turn: under a sanitizer the shadow takes some ms to look through all of them.
+        const write = () => touch(sender, Math.floor(Math.random() * pages))
+        const running = await begin(t, sender, receiver, nothing, {
+          way,
+          onNearly: () => {
+            write()
+            if (running.sending.finish() !== 'taken') return
+            held = copy(sender)
+            write()
+          },
+        })
+        const writer = setInterval(write, 0)
+        const [one, other] = await Promise.all([running.sent, running.received])
+        clearInterval(writer)
+        t.equal(one.error, undefined)
+        t.equal(one.digest, other.digest)
+        t.equal(running.arrival.arrived, one.digest)
+        t.notOk(copy(receiver).equals(held ?? Buffer.alloc(0)), 'nothing is put in place yet')
+        running.arrival.install()
+        t.equal(running.arrival.arrived, undefined)
+        t.ok(held && copy(receiver).equals(held))
+        t.equal(receiver.digest(), other.digest)
+        t.equal(receiver.buffer, first)
+        t.ok(running.sending.progress().bytes >= pages * pageBytes)
+        t.ok(running.sending.progress().holdNs > 0)
+      },
+    )
   }
 
-  t.test(`what has come of a broken load is not sent again: ${way}`, async (t) => {
+  t.test(`pages of an interrupted transfer are not sent again: ${way}`, async (t) => {
     const sender = region(t, { bytes: 16 << 20 })
     const receiver = region(t, { bytes: 16 << 20 })
     fill(sender)
@@ -171,7 +173,7 @@ for (const way of ways) {
     t.equal(other.error?.code, 'ERR_HOTPAIR_LOAD')
     t.ok(copy(receiver).equals(before), 'the region in use was not touched')
     touch(sender, 0)
-    t.ok((await load(t, sender, receiver, rest, way)) < 1 << 20)
+    t.ok((await transfer(t, sender, receiver, rest, way)) < 1 << 20)
     t.ok(copy(receiver).equals(copy(sender)))
   })
 }
@@ -185,12 +187,12 @@ t.test('a standby that was only cut off gets what either has changed since the m
   }
   fill(sender)
   t.equal(sender.marked, undefined)
-  await load(t, sender, receiver, nothing)
+  await transfer(t, sender, receiver, nothing)
   for (const each of [sender, receiver]) each.mark(5)
   t.equal(sender.marked, 5)
   touch(sender, 1)
   touch(receiver, 7)
-  t.ok((await load(t, sender, receiver, { type: 'changed', mark: 5 })) < 4 * pageBytes)
+  t.ok((await transfer(t, sender, receiver, { type: 'changed', mark: 5 })) < 4 * pageBytes)
   t.ok(copy(receiver).equals(copy(sender)))
   t.equal(receiver.marked, undefined, 'what came in between is not known')
 
@@ -201,25 +203,25 @@ t.test('a standby that was only cut off gets what either has changed since the m
   const lie = await begin(t, sender, receiver, { type: 'changed', mark: 6 })
   t.match((await lie.received).error?.message, /digest/)
   t.ok((await lie.sent).error)
-  await load(t, sender, receiver, difference)
+  await transfer(t, sender, receiver, difference)
   t.ok(copy(receiver).equals(copy(sender)))
 })
 
-t.test('by shadow no mark is kept, and the digests tell', async (t) => {
+t.test('by shadow no mark is kept, and digests find the changes', async (t) => {
   const sender = region(t, { isShadow: true })
   const receiver = region(t, { isShadow: true })
   t.equal(sender.way, 'shadow')
   t.match(sender.refusal, /shadow/)
   fill(sender)
-  await load(t, sender, receiver, nothing)
+  await transfer(t, sender, receiver, nothing)
   for (const each of [sender, receiver]) each.mark(5)
   t.equal(receiver.marked, undefined)
   touch(sender, 1)
-  t.ok((await load(t, sender, receiver, { type: 'changed', mark: 5 })) < 4 * pageBytes)
+  t.ok((await transfer(t, sender, receiver, { type: 'changed', mark: 5 })) < 4 * pageBytes)
   t.ok(copy(receiver).equals(copy(sender)))
 })
 
-t.test('another load, another key and another size are refused', async (t) => {
+t.test('a different key or size is refused', async (t) => {
   const sender = region(t)
   for (const [receiver, pattern] of [
     [region(t, { key: new Uint8Array(16) }), /key/],
@@ -231,29 +233,29 @@ t.test('another load, another key and another size are refused', async (t) => {
   }
 })
 
-t.test('a load that was cancelled says nothing more, and the next one comes', async (t) => {
+t.test('a cancelled transfer calls no handler, and the next one succeeds', async (t) => {
   const sender = region(t)
   const receiver = region(t)
   fill(sender)
-  const told: string[] = []
+  const calls: string[] = []
   const cancelled = await begin(t, sender, receiver, nothing)
-  void cancelled.sent.then(() => told.push('sent'))
+  void cancelled.sent.then(() => calls.push('sent'))
   cancelled.sending.cancel()
   cancelled.sending.cancel()
   t.equal(cancelled.sending.finish(), 'not-yet')
   t.ok((await cancelled.received).error)
   const replaced = await begin(t, sender, receiver, nothing, { onNearly: () => {} })
-  void replaced.sent.then(() => told.push('replaced'))
-  void replaced.received.then(() => told.push('replaced'))
-  await load(t, sender, receiver, nothing)
-  t.strictSame(told, [])
+  void replaced.sent.then(() => calls.push('replaced'))
+  void replaced.received.then(() => calls.push('replaced'))
+  await transfer(t, sender, receiver, nothing)
+  t.strictSame(calls, [])
   t.throws(() => replaced.arrival.install(), RangeError)
   t.ok(copy(receiver).equals(copy(sender)))
   cancelled.sending.cancel()
   t.ok(replaced.arrival.progress().bytes >= 0)
 })
 
-t.test('what is no stream socket is a load that fails, later', async (t) => {
+t.test('an invalid descriptor fails the transfer asynchronously', async (t) => {
   const sender = region(t)
   let isIn = true
   const side = { ...bySocket((await connectedSockets(t))[0]), descriptor: 0x7fff_fff0 }
@@ -271,7 +273,7 @@ t.test('what is no stream socket is a load that fails, later', async (t) => {
   t.match(error.message, /no stream socket/)
 })
 
-t.test('hostile bytes end a load and leave the region as it was', async (t) => {
+t.test('hostile bytes end a transfer and leave the region as it was', async (t) => {
   stayAwake(t)
   const receiver = region(t)
   const sender = region(t)
@@ -282,7 +284,7 @@ t.test('hostile bytes end a load and leave the region as it was', async (t) => {
     for (const hostile of ['sender', 'receiver'] as const) {
       const [near, far] = await connectedSockets(t)
       const error = await new Promise<PairError>((failed) => {
-        const to = { done: () => assert.fail('it is no load'), failed }
+        const to = { done: () => assert.fail('it is no transfer'), failed }
         if (hostile === 'sender') receiver.receive(run, bySocket(near), difference, to)
         else sender.send(run, bySocket(near), to)
         far.end(noise)
@@ -309,10 +311,10 @@ t.test('views are detached by close, and nothing else is left to call', async (t
   const [near] = await connectedSockets(t)
   const to = { done: () => {}, failed: () => {} }
   t.throws(() => closed.send(1, bySocket(near), to), { code: 'ERR_HOTPAIR_CLOSED' })
-  t.ok(near.writableEnded, 'the connection of a load that cannot be is closed')
+  t.ok(near.writableEnded, 'the connection of a refused transfer is closed')
 })
 
-t.test('closing in the middle of a load ends both ends', async (t) => {
+t.test('closing during a transfer ends both ends', async (t) => {
   for (const way of ways) {
     const sender = region(t)
     const receiver = region(t)
@@ -326,7 +328,7 @@ t.test('closing in the middle of a load ends both ends', async (t) => {
   }
 })
 
-t.test('memory that cannot be had is told with its sum', async (t) => {
+t.test('a failed allocation reports the total size', async (t) => {
   t.throws(() => openRegion({ bytes: 2 ** 45, key }), {
     code: 'ERR_HOTPAIR_SHARED_MEMORY',
     message: new RegExp(`${2 ** 46} bytes`),
@@ -346,7 +348,7 @@ t.test('two regions agree after any history', async (t) => {
     const random = generator(seed)
     let [sender, receiver] = [region(t, { isShadow }), region(t)]
     fill(sender)
-    await load(t, sender, receiver, nothing)
+    await transfer(t, sender, receiver, nothing)
     let mark = 0
     for (let step = 0; step < 40; step++) {
       const before = copy(receiver)
@@ -359,26 +361,26 @@ t.test('two regions agree after any history', async (t) => {
           })
           broken.cut()
           t.ok((await broken.received).error && (await broken.sent).error)
-          t.ok(copy(receiver).equals(before), 'a broken load leaves the region as it was')
+          t.ok(copy(receiver).equals(before), 'a broken transfer leaves the region as it was')
           continue
         }
         case 1:
           mark++
-          await load(t, sender, receiver, difference)
+          await transfer(t, sender, receiver, difference)
           for (const each of [sender, receiver]) each.mark(mark)
           break
         case 2:
           touch(receiver, random(pages))
-          await load(t, sender, receiver, difference)
+          await transfer(t, sender, receiver, difference)
           break
         case 3:
-          await load(t, sender, receiver, random(2) ? rest : nothing)
+          await transfer(t, sender, receiver, random(2) ? rest : nothing)
           break
         default:
-          await load(t, sender, receiver, difference)
+          await transfer(t, sender, receiver, difference)
           ;[sender, receiver] = [receiver, sender]
       }
-      t.ok(copy(sender).equals(copy(receiver)), 'a load makes both equal')
+      t.ok(copy(sender).equals(copy(receiver)), 'a transfer makes both equal')
       const again = region(t)
       view(again).set(view(sender))
       t.equal(again.digest(), sender.digest(), 'a digest is that of the bytes alone')

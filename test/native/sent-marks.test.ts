@@ -1,6 +1,4 @@
-/**
- * The marks of what was begun and sent, as JavaScript writes them for the unit to read.
- */
+/** The delivery marks that JavaScript writes for the unit to read. */
 
 import t from 'tap'
 import type { SentMarksFacts } from '#lib/native/binding.js'
@@ -22,7 +20,9 @@ function open() {
   const marks = new SentMarks(buffer, facts)
   const spoilLanes = (count: number) => data.setFloat64(facts.lanes, count, true)
   return {
-    ...{ marks, lane, spoilLanes },
+    marks,
+    lane,
+    spoilLanes,
     epoch: () => number(facts.epoch),
     lanes: () => number(facts.lanes),
   }
@@ -32,10 +32,10 @@ t.test('both sides know the same bound', async (t) => {
   t.equal(maxLanes, facts.mostLanes)
 })
 
-/** As a reign begins where nothing is in doubt. */
+/** Initial marks with no output in doubt. */
 const settled = (...sent: number[]) => sent.map((number) => ({ begun: number, sent: number }))
 
-t.test('a reign begins with what was sent before it, and what is in doubt', async (t) => {
+t.test('an epoch begins with what was sent before it, and what is in doubt', async (t) => {
   const { marks, lane, epoch, lanes } = open()
   marks.beginEpoch(1001, [...settled(4), { begun: 9, sent: 7 }])
   t.equal(epoch(), 1001)
@@ -44,7 +44,7 @@ t.test('a reign begins with what was sent before it, and what is in doubt', asyn
   t.same(lane(1), { begun: 9, sent: 7 })
 })
 
-t.test('begun goes up only, and what goes on keeps it under its new epoch', async (t) => {
+t.test('begun never decreases, and survives a change of epoch', async (t) => {
   const { marks, lane, epoch } = open()
   marks.beginEpoch(1001, settled(4))
   marks.begun(0, 6)
@@ -71,7 +71,7 @@ t.test('a channel that is opened later has a lane from its first output on', asy
   t.same(lane(2), { begun: 1, sent: 0 })
 })
 
-t.test('a channel beyond the last lane has none, and after the end nothing is said', async (t) => {
+t.test('a channel beyond the last lane has none, and end() clears the epoch', async (t) => {
   const { marks, lanes, epoch } = open()
   marks.beginEpoch(1001, settled(...Array<number>(facts.mostLanes + 5).fill(1)))
   t.equal(lanes(), facts.mostLanes)
@@ -89,7 +89,7 @@ t.test('a broken unit cannot keep a server in a loop', async (t) => {
   t.same(lane(1), { begun: 3, sent: 0 })
 })
 
-t.test('they are carried to another place', async (t) => {
+t.test('marks can be copied to another buffer', async (t) => {
   const from = open()
   const to = open()
   from.marks.beginEpoch(1001, settled(3))
@@ -99,7 +99,7 @@ t.test('they are carried to another place', async (t) => {
   t.same(to.lane(0), { begun: 5, sent: 3 })
 })
 
-t.test('what the other unit has told is read, or nothing', async (t) => {
+t.test('the peer marks are decoded, if there are any', async (t) => {
   t.equal(readPeerMarks(new BigUint64Array()), undefined)
   t.same(readPeerMarks(BigUint64Array.of(7n, 1001n, 5n, 3n, 2n, 2n)), {
     incarnation: 7n,

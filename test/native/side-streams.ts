@@ -1,6 +1,6 @@
 /**
- * Side streams for tests of regions: two ends of a TCP connection over loopback, as descriptors or
- * as bytes that pass through JavaScript.
+ * Side streams for region tests: both ends of a loopback TCP connection, used by descriptor or
+ * through JavaScript.
  */
 
 import { once } from 'node:events'

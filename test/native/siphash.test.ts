@@ -1,8 +1,7 @@
 /**
- * SipHash of the addon, and how the addon is loaded and refused.
+ * The addon's SipHash, and loading the addon.
  *
- * The native unit test has all published vectors; here is shown that JavaScript reaches that code
- * with its bytes in the right order.
+ * The C++ unit test has all published vectors. These check the byte order across the boundary.
  */
 
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -36,7 +35,7 @@ t.test('the addon of this build carries this contract', async (t) => {
   t.equal(loadBinding(), loadBinding())
 })
 
-t.test('an addon of another contract is refused with the command that mends it', async (t) => {
+t.test('an addon of another contract is refused with the command that fixes it', async (t) => {
   for (const addon of [{ abi: bindingAbi + 1 }, { abi: 0 }, {}, null, undefined, 7]) {
     t.throws(() => checkBinding(addon), {
       code: 'ERR_HOTPAIR_NATIVE',
@@ -54,6 +53,6 @@ t.test('a folder without a binary is refused with the command that builds one', 
   } catch (error) {
     t.ok(isPairError(error) && error.code === 'ERR_HOTPAIR_NATIVE')
     t.match(error, { message: /npx hotpair rebuild/ })
-    t.ok(error instanceof Error && error.cause instanceof Error, 'what lay beneath is kept')
+    t.ok(error instanceof Error && error.cause instanceof Error, 'the cause is kept')
   }
 })

@@ -1,7 +1,7 @@
 /**
- * Who holds the memory of an image, under a garbage collector that is made to run: the writer
- * keeps its image alive, what was taken outlives its reader, and dropped handles give theirs
- * back. Each case runs in a process or worker of its own, because exit itself is part of it.
+ * Ownership of snapshot memory under forced garbage collection: a writer keeps its snapshot alive,
+ * a taken snapshot outlives its reader, and dropped handles free their memory. Each case runs in a
+ * child process, because the exit is under test.
  */
 
 import { execFile } from 'node:child_process'
@@ -33,7 +33,7 @@ async function child(body: string, env: NodeJS.ProcessEnv = process.env): Promis
   return stdout.trim()
 }
 
-t.test('the writer keeps its image alive', async (t) => {
+t.test('the writer keeps its snapshot alive', async (t) => {
   const printed = await child(`
     const writer = binding.openChunkWriter(new Uint8Array(1 << 20).fill(7), 1 << 20)
     await collect()
@@ -53,9 +53,9 @@ t.test('what was taken outlives its reader', async (t) => {
       reader.put(chunk.subarray(0, writer.next(chunk)))
       return reader.take()
     }
-    const image = take()
+    const snapshot = take()
     await collect()
-    console.log(image.length, image.every((byte) => byte === 7))`)
+    console.log(snapshot.length, snapshot.every((byte) => byte === 7))`)
   t.equal(printed, '65536 true')
 })
 
@@ -80,14 +80,14 @@ t.test('V8 knows what dropped handles hold', { skip: isLinux !== true && isLinux
   // Without its knowledge nothing would be collected, and 50 GiB would be mapped at the end.
   const printed = await child(`
     ${mapped}
-    let most = 0
+    let max = 0
     for (let i = 0; i < 400; i++) {
       binding.openChunkReader(64 << 20)
       binding.openOutbox(64 << 20)
-      most = Math.max(most, mapped())
+      max = Math.max(max, mapped())
       await new Promise((done) => setImmediate(done))
     }
-    console.log(most < 10)`)
+    console.log(max < 10)`)
   t.equal(printed, 'true')
 })
 

@@ -1,7 +1,6 @@
 /**
- * Images through JavaScript: the addon and the reference cut alike and take each other's chunks
- * in any order, every damage is refused without a change, and memory is handed over and given
- * back.
+ * The addon and the reference split snapshots identically and accept each other's chunks in any
+ * order. Both reject damaged chunks without side effects.
  */
 
 import assert from 'node:assert/strict'
@@ -17,8 +16,8 @@ const ports: [string, SnapshotPort][] = [
   ['reference', referenceSnapshot],
 ]
 
-function cutAll(port: SnapshotPort, image: Uint8Array, chunkBytes: number): Uint8Array[] {
-  const writer = port.cut(image, chunkBytes)
+function cutAll(port: SnapshotPort, snapshot: Uint8Array, chunkBytes: number): Uint8Array[] {
+  const writer = port.cut(snapshot, chunkBytes)
   const chunks: Uint8Array[] = []
   for (let chunk = writer.next(); chunk !== undefined; chunk = writer.next()) {
     chunks.push(chunk.slice())
@@ -29,23 +28,23 @@ function cutAll(port: SnapshotPort, image: Uint8Array, chunkBytes: number): Uint
 
 t.test('both cut alike and take the chunks in any order', async () => {
   const input = fc.record({
-    image: fc.uint8Array({ minLength: 1, maxLength: 2000 }),
+    snapshot: fc.uint8Array({ minLength: 1, maxLength: 2000 }),
     chunkBytes: fc.integer({ min: 1, max: 500 }),
     order: fc.array(fc.nat(), { minLength: 2000, maxLength: 2000 }),
   })
   fc.assert(
-    fc.property(input, ({ image, chunkBytes, order }) => {
-      const chunks = cutAll(nativeSnapshot, image, chunkBytes)
-      assert.deepEqual(chunks, cutAll(referenceSnapshot, image, chunkBytes))
+    fc.property(input, ({ snapshot, chunkBytes, order }) => {
+      const chunks = cutAll(nativeSnapshot, snapshot, chunkBytes)
+      assert.deepEqual(chunks, cutAll(referenceSnapshot, snapshot, chunkBytes))
       const shuffled = chunks
         .map((chunk, index) => ({ chunk, key: order[index] ?? 0 }))
         .sort((a, b) => a.key - b.key)
       for (const [, port] of ports) {
-        const reader = port.stage(image.length)
+        const reader = port.stage(snapshot.length)
         const verdicts = shuffled.map(({ chunk }) => reader.put(chunk))
         const expected = shuffled.map((_, at) => (at + 1 === chunks.length ? 'complete' : 'ok'))
         assert.deepEqual(verdicts, expected)
-        assert.ok(Buffer.compare(reader.take(), image) === 0)
+        assert.ok(Buffer.compare(reader.take(), snapshot) === 0)
       }
     }),
     { numRuns: 40 },
@@ -58,7 +57,7 @@ t.test('both give the same verdict on any chunks at any place', async () => {
     fc.property(fc.array(piece, { maxLength: 20 }), (pieces) => {
       const readers = ports.map(([, port]) => port.stage(100))
       for (const { offset, data } of pieces) {
-        // The piece as a part of an image of its own: its chunk says the right sum.
+        // Split the piece as a snapshot of its own, so that its chunk has a valid checksum.
         const [chunk] = cutAll(referenceSnapshot, data, 1000)
         if (chunk) moveChunk(chunk, offset)
         const verdicts = readers.map((reader) => reader.put(chunk ?? data))
@@ -69,12 +68,12 @@ t.test('both give the same verdict on any chunks at any place', async () => {
   )
 })
 
-// Makes a chunk of an image be one at `offset`, by cutting an image that has it there.
+// Moves `chunk` to `offset`, by splitting a snapshot that has its data there.
 function moveChunk(chunk: Uint8Array, offset: number): void {
-  const image = new Uint8Array(offset + chunk.length - 16)
-  image.set(chunk.subarray(16), offset)
+  const snapshot = new Uint8Array(offset + chunk.length - 16)
+  snapshot.set(chunk.subarray(16), offset)
   if (offset === 0) return
-  const writer = referenceSnapshot.cut(image, offset)
+  const writer = referenceSnapshot.cut(snapshot, offset)
   writer.next()
   const moved = writer.next()
   // A part longer than the offset is cut in more than one chunk, which is a right chunk too.
@@ -83,9 +82,9 @@ function moveChunk(chunk: Uint8Array, offset: number): void {
 
 for (const [name, port] of ports) {
   t.test(`${name}: every truncation and every flipped bit is refused`, async (t) => {
-    const image = Uint8Array.from({ length: 60 }, (_, at) => at * 7)
-    const chunks = cutAll(port, image, 25)
-    const reader = port.stage(image.length)
+    const snapshot = Uint8Array.from({ length: 60 }, (_, at) => at * 7)
+    const chunks = cutAll(port, snapshot, 25)
+    const reader = port.stage(snapshot.length)
     let refused = 0
     const refuse = (reader: ChunkReader, chunk: Uint8Array) => {
       if (reader.put(chunk) === 'corrupt') refused += 1
@@ -106,31 +105,31 @@ for (const [name, port] of ports) {
       t.equal(reader.put(chunk), index + 1 === chunks.length ? 'complete' : 'ok')
     }
     t.equal(tried, 9 * (60 + 3 * 16))
-    t.ok(Buffer.compare(reader.take(), image) === 0)
+    t.ok(Buffer.compare(reader.take(), snapshot) === 0)
   })
 
-  t.test(`${name}: an image is taken once, and only whole`, async (t) => {
-    const image = Uint8Array.of(1, 2, 3, 4)
-    const [first = image, second = image] = cutAll(port, image, 2)
+  t.test(`${name}: a snapshot is taken once, and only whole`, async (t) => {
+    const snapshot = Uint8Array.of(1, 2, 3, 4)
+    const [first = snapshot, second = snapshot] = cutAll(port, snapshot, 2)
     const reader = port.stage(4)
     t.equal(reader.put(first), 'ok')
     t.throws(() => reader.take(), { message: 'the image cannot be taken before it is complete' })
     t.equal(reader.put(first), 'overlap')
     t.equal(reader.put(second), 'complete')
     const taken = reader.take()
-    t.strictSame(taken, image)
+    t.strictSame(taken, snapshot)
     for (const call of [() => reader.take(), () => reader.put(first)]) {
       t.throws(call, { code: 'ERR_HOTPAIR_CLOSED', message: 'the chunk reader is closed' })
     }
     reader.close()
-    t.strictSame(taken, image, 'closing the reader leaves what was taken')
+    t.strictSame(taken, snapshot, 'closing the reader leaves what was taken')
   })
 
   t.test(`${name}: sizes are checked and a closed writer says so`, async (t) => {
     for (const size of [0, -1, 1.5, Number.NaN]) t.throws(() => port.stage(size), RangeError)
     t.throws(() => port.stage(2 ** 52), { code: 'ERR_HOTPAIR_NO_MEMORY' })
     t.throws(() => port.cut(Uint8Array.of(1), 0), RangeError)
-    t.strictSame(cutAll(port, new Uint8Array(0), 10), [], 'an empty image has no chunks')
+    t.strictSame(cutAll(port, new Uint8Array(0), 10), [], 'an empty snapshot has no chunks')
     const writer = port.cut(Uint8Array.of(1), 1)
     writer.close()
     writer.close()
@@ -138,11 +137,11 @@ for (const [name, port] of ports) {
   })
 }
 
-t.test('the writer refuses an image that was taken away', async (t) => {
-  const image = new Uint8Array(100)
-  const writer = nativeSnapshot.cut(image, 10)
+t.test('the writer refuses a snapshot that was taken away', async (t) => {
+  const snapshot = new Uint8Array(100)
+  const writer = nativeSnapshot.cut(snapshot, 10)
   t.equal(writer.next()?.length, 26)
-  structuredClone(image.buffer, { transfer: [image.buffer] })
+  structuredClone(snapshot.buffer, { transfer: [snapshot.buffer] })
   t.throws(() => writer.next(), { message: /was detached or resized/ })
 })
 

@@ -1,6 +1,6 @@
 /**
- * How a process or a worker may end while its beat thread runs: after each step of a heartbeat's
- * life, each way to end, always without a crash and without hanging.
+ * A process or worker can end in any way, at any step of a heartbeat's life, without a crash or
+ * hang.
  */
 
 import { spawn } from 'node:child_process'
@@ -9,9 +9,9 @@ import { fileURLToPath } from 'node:url'
 import t from 'tap'
 import { openHeartbeat } from '#lib/native/heartbeat.js'
 import { freePort } from '../free-port.js'
-import { eventually, heartbeatOptions } from './beat-options.js'
+import { eventually, heartbeatOptions } from './heartbeat-options.js'
 
-const child = fileURLToPath(new URL('./beat-child.js', import.meta.url))
+const child = fileURLToPath(new URL('./heartbeat-child.js', import.meta.url))
 
 /** How each way ends; `signal` where the process does not end by itself. */
 const endings = {
@@ -25,8 +25,8 @@ const endings = {
 const steps = ['open', 'heard', 'closed'] as const
 
 /**
- * After an uncaught throw nothing is freed and nothing is meant to be: a leak detector would report
- * Node's own memory and put its exit code in place of the one that is looked at here.
+ * An uncaught exception frees nothing. A leak detector would report Node's own memory and replace
+ * the exit code under test.
  */
 function environment(ending: string): NodeJS.ProcessEnv {
   if (ending !== 'throw') return process.env
@@ -37,9 +37,9 @@ for (const step of steps) {
   for (const [ending, expected] of Object.entries(endings)) {
     t.test(`a heartbeat that is ${step} survives the ending ${ending}`, async (t) => {
       const [portA, portB] = [await freePort(), await freePort()]
-      const beats = openHeartbeat(heartbeatOptions('b', portB, portA), () => {})
-      t.teardown(() => beats.close())
-      beats.announce(new Uint8Array(128).fill(2))
+      const heartbeat = openHeartbeat(heartbeatOptions('b', portB, portA), () => {})
+      t.teardown(() => heartbeat.close())
+      heartbeat.announce(new Uint8Array(128).fill(2))
       const args = [child, 'a', `${portA}`, `${portB}`, step, ending]
       const peer = spawn(process.execPath, args, { env: environment(ending) })
       let text = ''
@@ -51,7 +51,7 @@ for (const step of steps) {
       peer.stderr.on('data', (chunk: Buffer) => {
         errors += chunk
       })
-      // Not 'exit': what it has said may come after that.
+      // Not 'exit', which may precede the last output.
       const [code, signal] = await once(peer, 'close')
       t.match(text, new RegExp(`^${step}$`, 'm'))
       if ('signal' in expected) t.equal(signal, expected.signal)
@@ -59,7 +59,7 @@ for (const step of steps) {
       if (ending === 'throw') t.match(errors, /thrown on purpose/)
       else t.equal(errors, '')
       if (step === 'heard') {
-        await eventually('the end is found', () => beats.view().verdict === 'process-gone')
+        await eventually('the end is found', () => heartbeat.view().verdict === 'process-gone')
       }
     })
   }

@@ -1,6 +1,6 @@
 /**
- * The journals of two members against each other: what both have processed is compared, and what a
- * takeover has made two different things of is not.
+ * Comparing two members' journals: shared frames are compared, except where a takeover forked the
+ * inputs.
  */
 
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -28,11 +28,11 @@ function keeping(text?: string): PlainApp<State> {
   }
 }
 
-/** `to` loads from `from`, as a standby does. */
-function load(from: Journaled<State>, to: Journaled<State>): void {
+/** Copies the state of `from` to `to`, as a state transfer does. */
+function transfer(from: Journaled<State>, to: Journaled<State>): void {
   const { history, frameNo } = from.replica
-  const image = from.replica.snapshot(epochOf(1), () => [])
-  to.replica.restore(image, { history, frameNo }, instant(0))
+  const snapshot = from.replica.snapshot(epochOf(1), () => [])
+  to.replica.restore(snapshot, { history, frameNo }, instant(0))
 }
 
 async function fileOf(t: Test, { journal, disk }: Journaled<State>): Promise<JournalFile> {
@@ -62,11 +62,11 @@ function feed(members: readonly Journaled<State>[], ...texts: readonly string[])
   }
 }
 
-t.test('members that have made the same are equal, from the load on', async (t) => {
+t.test('members with the same results are equal from the state transfer on', async (t) => {
   const [one, other] = [journaled(keeping()), journaled(keeping())]
   one.replica.init(history)
   one.feed('before', 'say before')
-  load(one, other)
+  transfer(one, other)
   feed([one, other], 'a', 'say b', 'c')
   t.same(await compared(t, one, other), { common: 3, partings: [], difference: undefined })
 })
@@ -74,7 +74,7 @@ t.test('members that have made the same are equal, from the load on', async (t) 
 t.test('the first frame with other outputs is named', async (t) => {
   const [one, other] = [journaled(keeping()), journaled(keeping('say b'))]
   one.replica.init(history)
-  load(one, other)
+  transfer(one, other)
   feed([one, other], 'a')
   feed([one, other], 'say a', 'say b', 'say c')
   const { difference } = await compared(t, one, other)
@@ -88,21 +88,21 @@ t.test('the first frame with other outputs is named', async (t) => {
 t.test('where only the state differs the frame lies between two digests', async (t) => {
   const [one, other] = [journaled(keeping()), journaled(keeping('b'))]
   one.replica.init(history)
-  load(one, other)
+  transfer(one, other)
   feed([one, other], 'a')
   feed([one, other], 'a', 'b', 'c')
   const { difference } = await compared(t, one, other)
   t.match(difference, { in: 'state', equalAt: 1, frames: [{ frame: { frameNo: 4 } }, {}] })
 })
 
-t.test('what only a dead primary had numbered is nobody’s fault', async (t) => {
+t.test('frames that only a dead primary had numbered are not a difference', async (t) => {
   const [one, other] = [journaled(keeping()), journaled(keeping('odd one'))]
   one.replica.init(history)
-  load(one, other)
+  transfer(one, other)
   feed([one, other], 'a')
   one.feed('only here', 'say: only here', 'and here')
-  other.feed('say: it rules', 'b', 'c', 'd')
-  load(other, one)
+  other.feed('say: new primary', 'b', 'c', 'd')
+  transfer(other, one)
   feed([one, other], 'e')
   feed([one, other], 'odd one')
   t.match(await compared(t, one, other), {
@@ -123,7 +123,7 @@ t.test('histories that only one of them has are passed over', async (t) => {
   third.replica.init(otherHistory)
   third.feed('alone')
   third.replica.init(history)
-  load(third, fourth)
+  transfer(third, fourth)
   feed([third, fourth], 'a', 'b')
   t.equal((await compared(t, third, fourth)).common, 2)
 })

@@ -1,6 +1,4 @@
-/**
- * A replica that writes a journal in memory, and what can be read of that journal.
- */
+/** Helpers for journal tests: a replica that records a journal in memory, and readers for it. */
 
 import type { PairError } from '#lib/api/errors.js'
 import type { App } from '#lib/api/options.js'
@@ -23,11 +21,10 @@ export const limits = { outboxBytes: 4_000_000, sources: 4, channels: 4, timers:
 export const history: HistoryId = historyId('1'.padStart(32, '0'))
 export const otherHistory: HistoryId = historyId('2'.padStart(32, '0'))
 
-/** A journal in memory, as a member whose limits these are writes it. */
 export interface MemoryJournal {
   readonly disk: MemoryDisk
   readonly journal: Journal
-  /** Why it has ended. */
+  /** The errors that ended the recording. */
   readonly told: PairError[]
 }
 
@@ -58,13 +55,13 @@ export function memoryJournal(
 export interface Journaled<State> extends MemoryJournal {
   readonly clock: VirtualClock
   readonly replica: Replica<State>
-  /** Processes inputs of these texts, all of them a batch, and sends what came of them. */
+  /** Processes these texts as one batch of inputs, and marks their outputs as sent. */
   feed(...texts: readonly string[]): void
-  /** All files, when the disk has had what waited in memory. */
+  /** Resolves to all files once buffered entries have been written. */
   written(): Promise<readonly Uint8Array[]>
 }
 
-/** Of a member that has just been opened. */
+/** A replica as in a newly opened member. */
 export function journaled<State>(
   app: App<State>,
   bounds: { readonly maxBytes?: number; readonly files?: number } = {},
@@ -87,7 +84,7 @@ export function journaled<State>(
   return { ...memory, clock, replica, feed, written }
 }
 
-/** Goes through `file` with `app`, to its end. */
+/** Replays all of `file` with `app`. */
 export function played<State>(app: App<State>, file: Uint8Array, bounds = limits): Player<State> {
   const steps = stepsIn(file)[Symbol.iterator]()
   const player = new Player({ app, limits: bounds, steps, markFrame: () => {} })

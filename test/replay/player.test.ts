@@ -1,7 +1,6 @@
 /**
- * What a replica went through is gone through again: from its journal alone comes the same state
- * and the same outputs, across everything that may happen to it; and what is otherwise is found at
- * its frame.
+ * Replaying a journal reproduces the replica's state and outputs after any sequence of operations,
+ * and finds the frame of any mismatch.
  */
 
 import { deepStrictEqual } from 'node:assert/strict'
@@ -20,7 +19,7 @@ interface State {
   fired: string[]
 }
 
-/** Uses all that `process` is given; what it does follows from the text of the input. */
+/** Uses the whole context of `process`. The text of the input selects what it does. */
 const busy: PlainApp<State> = {
   init: () => ({ count: 0, last: 0, fired: [] }),
   process(state, { data, timer, now }, ctx) {
@@ -28,7 +27,7 @@ const busy: PlainApp<State> = {
     state.count += 1
     state.last = ctx.random() + now
     if (timer !== undefined) state.fired.push(timer)
-    if (text === 'throw') throw new Error('as it was told')
+    if (text === 'throw') throw new Error('thrown on purpose')
     if (text.startsWith('set')) ctx.setTimer(text, 5, Buffer.from(ctx.uuid()))
     if (text === 'channels') for (const name of 'abcde') ctx.send(data, { channel: name })
     if (text.length % 3 > 0)
@@ -42,10 +41,10 @@ function playerOf<S>(app: App<S>, steps: Iterable<Step>): Player<S> {
   return new Player({ app, limits, steps: steps[Symbol.iterator](), markFrame })
 }
 
-t.test('whatever a replica goes through, its journal gives the same again', async (t) => {
+t.test('a journal reproduces any sequence of replica operations', async (t) => {
   const runs = 200
   let files = 0
-  const deed = fc.oneof(
+  const operation = fc.oneof(
     {
       weight: 20,
       arbitrary: fc.constantFrom('a', 'bb', 'ccc', 'throw', 'channels', 'set 1', 'set 2'),
@@ -53,7 +52,7 @@ t.test('whatever a replica goes through, its journal gives the same again', asyn
     { weight: 3, arbitrary: fc.constantFrom('timer', 'skip', 'digest') },
     { weight: 1, arbitrary: fc.constantFrom('rename', 'load', 'init') },
   )
-  const play = async (deeds: readonly string[]) => {
+  const play = async (operations: readonly string[]) => {
     // So small that most of them take several files.
     const { replica, feed, journal, disk, written, told } = journaled(busy, { maxBytes: 5_000 })
     replica.init(history)
@@ -63,7 +62,7 @@ t.test('whatever a replica goes through, its journal gives the same again', asyn
       drawn += 1n
       return historyId(drawn.toString(16).padStart(32, '0'))
     }
-    const deedsByName: Record<string, () => void> = {
+    const operationsByName: Record<string, () => void> = {
       timer: () => {
         const due = replica.timers.takeDue(Number.POSITIVE_INFINITY)
         if (due === undefined) return
@@ -82,11 +81,11 @@ t.test('whatever a replica goes through, its journal gives the same again', asyn
         replica.restore(replica.snapshot(epochOf(1), pending), { history, frameNo }, instant(0))
       },
     }
-    for (const each of deeds) {
-      const run = deedsByName[each]
+    for (const each of operations) {
+      const run = operationsByName[each]
       if (run === undefined) replica.apply(frameOf(replica.frameNo + 1, each))
       else run()
-      // Some outputs are still on their way when the next thing happens, or not even in the outbox.
+      // Leave some outputs pending, or not yet flushed, when the next operation runs.
       const flushed = each === 'bb' ? [] : replica.ledger.flush()
       if (each !== 'a') for (const { owner, number } of flushed) replica.ledger.sent(owner, number)
       if (each === 'ccc') await written()
@@ -104,12 +103,12 @@ t.test('whatever a replica goes through, its journal gives the same again', asyn
     }
     deepStrictEqual(held, [replica.held?.state, replica.timers.list()])
   }
-  const deeds = fc.array(deed, { minLength: 20, maxLength: 150, size: 'max' })
-  await fc.assert(fc.asyncProperty(deeds, play), { seed: 20_261_218, numRuns: runs })
+  const operations = fc.array(operation, { minLength: 20, maxLength: 150, size: 'max' })
+  await fc.assert(fc.asyncProperty(operations, play), { seed: 20_261_218, numRuns: runs })
   t.ok(files > 1.5 * runs, `${files} files in ${runs} runs`)
 })
 
-t.test('the first frame whose outputs or whose state are otherwise is named', async (t) => {
+t.test('the first frame with different outputs or state is reported', async (t) => {
   const { replica, feed, journal, disk } = journaled(busy)
   replica.init(history)
   feed('a', 'bb')
@@ -144,7 +143,7 @@ t.test('the first frame whose outputs or whose state are otherwise is named', as
   t.same(departureOf(throwing), { at: 5, in: 'outputs', since: 4 })
 })
 
-t.test('a journal that is cut anywhere gives what came before, and nothing else', async (t) => {
+t.test('a journal truncated anywhere replays the frames before the cut', async (t) => {
   const { replica, feed, written } = journaled(busy)
   replica.init(history)
   for (const text of ['a', 'bb', 'set 1', 'throw']) {
@@ -157,12 +156,12 @@ t.test('a journal that is cut anywhere gives what came before, and nothing else'
   for (let length = 12; length <= file.length; length += 1) {
     const player = played(busy, file.subarray(0, length))
     if (player.departure !== undefined) t.fail(`cut at ${length} it differs`)
-    counts.add(player.at)
+    counts.add(player.position)
   }
   t.same([...counts], [0, 1, 2, 3, 4])
 })
 
-t.test('a run goes on from the state of another one, as a member that loads', async (t) => {
+t.test('a player resumes from the checkpoint of another', async (t) => {
   const { replica, feed, journal, disk } = journaled(busy)
   replica.init(history)
   feed('a', 'bb', 'set 1')
@@ -173,10 +172,10 @@ t.test('a run goes on from the state of another one, as a member that loads', as
   const [file = new Uint8Array(0)] = disk.files.values()
   const first = playerOf(busy, stepsIn(file))
   first.advance(5)
-  const load = first.load()
-  t.match(load, { at: 5, history: otherHistory, frameNo: 2 })
+  const checkpoint = first.checkpoint()
+  t.match(checkpoint, { at: 5, history: otherHistory, frameNo: 2 })
   const second = playerOf(busy, stepsIn(file))
-  if (load !== undefined) second.begin(load)
+  if (checkpoint !== undefined) second.resume(checkpoint)
   t.equal(second.digest(), first.digest())
   t.equal(second.advance(7), first.advance(7))
   t.same(second.held, first.held)
@@ -210,9 +209,9 @@ t.test('a shared state is replayed from what init() makes, and not from its midd
   player.advance(1)
   t.equal(player.held[0]?.sum, 5)
   t.equal(player.departure, undefined, 'its digests need the secret of the pair: not compared')
-  t.equal(player.load(), undefined)
+  t.equal(player.checkpoint(), undefined)
   player.advance(2)
-  t.equal(player.at, 2, 'counted')
+  t.equal(player.position, 2, 'counted')
   t.equal(player.held[0]?.sum, 5, 'and not processed')
   t.equal(player.digest(), undefined)
 })

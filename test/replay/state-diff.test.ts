@@ -1,16 +1,15 @@
 /**
- * Two states are told apart where their digests differ, and the first place is named as a person
- * would look for it.
+ * Two states differ exactly when their digests do, and the first difference has a readable path.
  */
 
 import { deserialize, serialize } from 'node:v8'
 import t from 'tap'
-import { firstPath } from '#lib/replay/state-diff.js'
+import { firstDifference } from '#lib/replay/state-diff.js'
 import { digestOf } from '#lib/server/replica/digest.js'
 import { change, generator, grown, type State } from '../server/replica/any-state.js'
 
 function pathOf(one: unknown, other: unknown): string | undefined {
-  const found = firstPath('state', one, other)
+  const found = firstDifference('state', one, other)
   return found && `${found.path}: ${found.values.join(' | ')}`
 }
 
@@ -57,12 +56,12 @@ t.test('the first place that differs is named, with both values', async (t) => {
     [
       { a: shared, b: shared },
       { a: { at: 1 }, b: { at: 1 } },
-      'state.b: the same object as state.a | an object of its own',
+      'state.b: the same object as state.a | a separate object',
     ],
     [
       { a: { at: 1 }, b: { at: 1 } },
       { a: shared, b: shared },
-      'state.b: an object of its own | the same object as state.a',
+      'state.b: a separate object | the same object as state.a',
     ],
   ]
   for (const [one, other, expected] of cases) t.equal(pathOf(one, other), expected)
@@ -78,7 +77,7 @@ t.test('it sees what a digest sees, and nothing else', async (t) => {
     const state = grown(seed, 1 + random(60))
     const twin: State = deserialize(serialize(state))
     if (random(10) > 0) change(twin, random)
-    const found = firstPath('state', state, twin)
+    const found = firstDifference('state', state, twin)
     const isEqual = digestOf(state) === digestOf(twin)
     if (isEqual) equal += 1
     if (isEqual !== (found === undefined)) t.fail(`seed ${seed}`, { found })

@@ -1,6 +1,6 @@
 /**
- * From the entries of a journal to what a replica went through, whatever they say: a file may come
- * from anybody, and its checksums too.
+ * Converting journal entries to steps. The entries are untrusted, even if their checksums are
+ * valid.
  */
 
 import fc from 'fast-check'
@@ -26,19 +26,12 @@ function frame(frameNo: number, outputCount = 0): JournalEntry {
   }
 }
 
-t.test(
-  'an image is put together from its parts, and never made larger than they are',
-  async (t) => {
-    const [step] = [...stepsOf([begin, part('im'), part('age')])]
-    t.match(step, { type: 'begin', frameNo: 4, image: Buffer.from('image') })
-    t.same(
-      [...stepsOf([{ ...begin, imageBytes: 2 ** 48 - 1 }, part('image')])],
-      [],
-      'it never came',
-    )
-    t.same([...stepsOf([begin, part('images')])], [], 'more than was announced')
-  },
-)
+t.test('a snapshot is assembled only from parts that add up to its size', async (t) => {
+  const [step] = [...stepsOf([begin, part('im'), part('age')])]
+  t.match(step, { type: 'begin', frameNo: 4, image: Buffer.from('image') })
+  t.same([...stepsOf([{ ...begin, imageBytes: 2 ** 48 - 1 }, part('image')])], [], 'it never came')
+  t.same([...stepsOf([begin, part('images')])], [], 'more than was announced')
+})
 
 t.test('entries in any order make steps in the order of the frames that are there', async (t) => {
   const number = fc.nat(12)
@@ -53,7 +46,7 @@ t.test('entries in any order make steps in the order of the frames that are ther
   )
   const framesIn = (list: readonly (JournalEntry | Step)[]) =>
     list.filter(({ type }) => type === 'frame').length
-  let most = 0
+  let maxSteps = 0
   fc.assert(
     fc.property(fc.array(entry, { minLength: 5, maxLength: 60, size: 'max' }), (entries) => {
       const behind = entries.slice(
@@ -61,10 +54,10 @@ t.test('entries in any order make steps in the order of the frames that are ther
       )
       const hasHistory = behind[0]?.type === 'begin' || behind[0]?.type === 'rename'
       const steps = [...stepsOf(entries)]
-      most = Math.max(most, steps.length)
+      maxSteps = Math.max(maxSteps, steps.length)
       return framesIn(steps) === (hasHistory ? framesIn(behind) : 0)
     }),
     { seed: 20_261_220, numRuns: 500 },
   )
-  t.ok(most > 10, `${most} steps`)
+  t.ok(maxSteps > 10, `${maxSteps} steps`)
 })

@@ -1,6 +1,6 @@
 /**
- * A journal across an upgrade: a version that keeps its state otherwise takes the states of the
- * former one through `migrate`, and what a member writes down that has loaded so can be replayed.
+ * Journals across an upgrade: a new version replays an old journal through `migrate`, and the
+ * journal of a member that migrated its state can be replayed.
  */
 
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -63,7 +63,7 @@ function day({ replica, feed }: ReturnType<typeof journaled>, ...texts: readonly
   replica.digest()
 }
 
-t.test('a new version goes through the journal of the former one', async (t) => {
+t.test('a new version replays the journal of the former one', async (t) => {
   const member = journaled(one)
   member.replica.init(history)
   day(member, 'a', 'b')
@@ -76,47 +76,47 @@ t.test('a new version goes through the journal of the former one', async (t) => 
   }
   const player = playerOf('1')
   player.advance(Number.POSITIVE_INFINITY)
-  t.equal(player.departure, undefined, 'it says the same, and its states are not compared')
+  t.equal(player.departure, undefined, 'its outputs match, and its states are not compared')
   t.same([...(player.held[0]?.orders.keys() ?? [])], ['a', 'b', 'c'])
   t.same(
-    player.made.outputs.map(({ data }) => Buffer.from(data).toString()),
+    player.lastResult.outputs.map(({ data }) => Buffer.from(data).toString()),
     ['day 3'],
   )
   const first = playerOf('1')
   first.advance(3)
-  const load = first.load()
+  const checkpoint = first.checkpoint()
   const second = playerOf('1')
-  if (load !== undefined) second.begin(load)
+  if (checkpoint !== undefined) second.resume(checkpoint)
   second.advance(Number.POSITIVE_INFINITY)
   t.equal(second.digest(), player.digest(), 'what another run has migrated is taken as it is')
   const other = playerOf('0')
   t.throws(() => other.advance(1), { code: 'ERR_HOTPAIR_MIGRATE', message: /of no known version/ })
 })
 
-t.test('a member that has loaded through migrate writes an image of what came out', async (t) => {
+t.test('a member that migrates its state records a snapshot of the result', async (t) => {
   const former = journaled(one)
   former.replica.init(history)
   day(former, 'a', 'b')
-  const image = former.replica.snapshot(epochOf(1), () => [])
+  const snapshot = former.replica.snapshot(epochOf(1), () => [])
   const member = journaled(two)
-  member.replica.restore(image, { history, frameNo: 3 }, instant(0), undefined, '1')
+  member.replica.restore(snapshot, { history, frameNo: 3 }, instant(0), undefined, '1')
   day(member, 'c')
   await member.journal.close()
   const [file = new Uint8Array(0)] = member.disk.files.values()
   t.match(stepsIn(file)[0], { type: 'begin', state: 'image', history, frameNo: 3 })
   const player = played(two, file)
-  t.equal(player.at, 2)
+  t.equal(player.position, 2)
   t.equal(player.departure, undefined)
   t.same(player.held, [member.replica.held?.state, member.replica.timers.list()])
 })
 
-t.test('a migrated state that no load takes has no image, and the member goes on', async (t) => {
+t.test('a migrated state that cannot be transferred is not recorded', async (t) => {
   const former = journaled(one)
   former.replica.init(history)
-  const image = former.replica.snapshot(epochOf(1), () => [])
+  const snapshot = former.replica.snapshot(epochOf(1), () => [])
   const app: PlainApp<unknown> = { ...one, migrate: () => ({ orders: [], look: () => {} }) }
   const member = journaled(app)
-  member.replica.restore(image, { history, frameNo: 0 }, instant(0), undefined, '1')
+  member.replica.restore(snapshot, { history, frameNo: 0 }, instant(0), undefined, '1')
   member.feed('a')
   t.equal(member.replica.faultAt, 0)
   await member.journal.close()
@@ -124,6 +124,6 @@ t.test('a migrated state that no load takes has no image, and the member goes on
   t.match(stepsIn(file)[0], { type: 'begin', state: 'unknown' })
   const path = join(home, 'without.journal')
   writeFileSync(path, file)
-  const message = /has no image: that state held something that no load takes either$/
+  const message = /has no snapshot .*: the state held a value that cannot be transferred$/
   await t.rejects(replayJournals([path], ['app.js']), { code: 'ERR_HOTPAIR_JOURNAL', message })
 })

@@ -1,13 +1,12 @@
 /**
- * Both members in one process, of which one's ring throws; for the test of what becomes of that.
- *
- * It prints `caught <message>` for the uncaught exception and `rung` when the other pair is rung
- * after it, then ends. In a process of its own because the test runner catches exceptions too.
+ * Both members in one process, where the callback of `a` throws once. Prints `caught <message>` for
+ * the uncaught exception, and `notified` when `b` is notified afterwards. It is a separate process
+ * because the test runner would catch the exception.
  */
 
 import { openHeartbeat } from '#lib/native/heartbeat.js'
 import { freePort } from '../free-port.js'
-import { heartbeatOptions } from './beat-options.js'
+import { heartbeatOptions } from './heartbeat-options.js'
 
 const [portA, portB] = [await freePort(), await freePort()]
 const awake = setInterval(() => {}, 1_000)
@@ -15,17 +14,17 @@ let hasThrown = false
 
 process.on('uncaughtException', (error) => {
   process.stdout.write(`caught ${error.message}\n`)
-  // News for the other pair, which must still be told.
+  // A change of which `b` must still be notified.
   a.announce(new Uint8Array(128).fill(3))
 })
 const a = openHeartbeat(heartbeatOptions('a', portA, portB), () => {
   if (hasThrown) return
   hasThrown = true
-  throw new Error('thrown by the ring')
+  throw new Error('thrown by the callback')
 })
 const b = openHeartbeat(heartbeatOptions('b', portB, portA), () => {
   if (b.view().presence[0] !== 3) return
-  process.stdout.write('rung\n')
+  process.stdout.write('notified\n')
   clearInterval(awake)
   a.close()
   b.close()

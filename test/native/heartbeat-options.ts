@@ -1,7 +1,4 @@
-/**
- * What the heartbeat tests share: options of a member on loopback, and waiting for a
- * condition.
- */
+/** Helpers for heartbeat tests: options for a member on loopback, and polling for a condition. */
 
 import { randomBytes } from 'node:crypto'
 import { setTimeout as wait } from 'node:timers/promises'
@@ -9,20 +6,17 @@ import type { HeartbeatOptions } from '#lib/native/heartbeat.js'
 import { epochOf } from '#lib/util/branded.js'
 import { encodePresence } from '#lib/wire/presence.js'
 
-/**
- * Interval and window of both, in microseconds. A busy machine may hold a process up for a second:
- * that is no silence.
- */
+/** The window is long because a busy machine may stall a process for a second. */
 export const intervalMicros = 20_000
 export const windowMicros = 2_500_000
 /** Shorter than the window, unlike in a pair: a thread's own lateness does not count as a hang. */
 export const hangAfterMs = 500
 
-/** Options of `member`; what is given by `change` replaces the rest. */
+/** Default options for `member`, overridden by `change`. */
 export function heartbeatOptions(
   member: 'a' | 'b',
   ownPort: number,
-  otherPort: number,
+  peerPort: number,
   change: Partial<HeartbeatOptions> = {},
 ): HeartbeatOptions {
   return {
@@ -41,16 +35,20 @@ export function heartbeatOptions(
         selfHost: '127.0.0.1',
         selfPort: ownPort,
         peerHost: '127.0.0.1',
-        peerPort: otherPort,
-        peerDataPort: otherPort + 1,
+        peerPort: peerPort,
+        peerDataPort: peerPort + 1,
       },
     ],
     ...change,
   }
 }
 
-/** What a member of `role` in `epoch` says of itself, asking the other to renounce it or not. */
-export function rulingIn(epoch: number, role: 'primary' | 'standby', isAsking = false): Uint8Array {
+/** An encoded presence. With `isAsking`, it asks the peer to step down from `epoch`. */
+export function presenceOf(
+  epoch: number,
+  role: 'primary' | 'standby',
+  isAsking = false,
+): Uint8Array {
   const none = epochOf(0)
   return encodePresence({
     role,
@@ -70,11 +68,11 @@ export function rulingIn(epoch: number, role: 'primary' | 'standby', isAsking = 
   })
 }
 
-/** Resolves when `holds` does; rejects after ten seconds, which only a failing test takes. */
+/** Resolves once `holds` returns true, and rejects after ten seconds. */
 export async function eventually(what: string, holds: () => boolean): Promise<void> {
   const guard = performance.now() + 10_000
   while (!holds()) {
-    if (performance.now() > guard) throw new Error(`waited in vain: ${what}`)
+    if (performance.now() > guard) throw new Error(`timed out waiting for: ${what}`)
     await wait(1)
   }
 }

@@ -1,16 +1,16 @@
 /**
- * One member's heartbeat in a process of its own, for the tests that kill, stop or end it.
+ * One member's heartbeat in a child process, for tests that kill, stop or end it. Prints a line at
+ * each step.
  *
- * Arguments: member (`a` or `b`), own port, the other's port, after which step it ends and how. It
- * prints a line at each step. It is no test by itself.
+ * Arguments: member (`a` or `b`), own port, peer port, the step after which it ends, and how.
  */
 
 import { setInterval } from 'node:timers'
 import { Worker } from 'node:worker_threads'
 import { openHeartbeat } from '#lib/native/heartbeat.js'
-import { heartbeatOptions } from './beat-options.js'
+import { heartbeatOptions } from './heartbeat-options.js'
 
-const [member = 'a', ownPort = '', otherPort = '', step = 'heard', ending = 'stay'] =
+const [member = 'a', ownPort = '', peerPort = '', step = 'heard', ending = 'stay'] =
   process.argv.slice(2)
 
 function end(): void {
@@ -30,7 +30,7 @@ function end(): void {
 const awake = setInterval(() => {}, 1_000)
 
 if (ending === 'terminate') {
-  const argv = [member, ownPort, otherPort, step, 'stay']
+  const argv = [member, ownPort, peerPort, step, 'stay']
   const worker = new Worker(new URL(import.meta.url), { argv, stdout: true })
   worker.stdout.on('data', async (text: Buffer) => {
     process.stdout.write(text)
@@ -39,19 +39,19 @@ if (ending === 'terminate') {
     clearInterval(awake)
   })
 } else {
-  const options = heartbeatOptions(member === 'a' ? 'a' : 'b', Number(ownPort), Number(otherPort))
-  const beats = openHeartbeat(options, () => {
-    if (beats.view().suspicion !== 'alive') return
+  const options = heartbeatOptions(member === 'a' ? 'a' : 'b', Number(ownPort), Number(peerPort))
+  const heartbeat = openHeartbeat(options, () => {
+    if (heartbeat.view().suspicion !== 'alive') return
     process.stdout.write('alive\n')
     if (step === 'heard') {
       process.stdout.write('heard\n')
       end()
     }
   })
-  beats.announce(new Uint8Array(128).fill(member.charCodeAt(0)))
+  heartbeat.announce(new Uint8Array(128).fill(member.charCodeAt(0)))
   process.stdout.write('open\n')
   if (step === 'closed') {
-    beats.close()
+    heartbeat.close()
     process.stdout.write('closed\n')
   }
   if (step !== 'heard') end()
