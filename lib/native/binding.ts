@@ -59,7 +59,7 @@ export interface Binding {
    * `ERR_HOTPAIR_NATIVE`.
    */
   openRegion(options: RegionOptions, notify: () => void): RegionHandle
-  /** Two connected stream sockets; the caller owns both descriptors. Throws `ERR_HOTPAIR_NATIVE`. */
+  /** Two connected stream sockets, both owned by the caller. Throws `ERR_HOTPAIR_NATIVE`. */
   socketPair(): number[]
   /** Reserves `limitBytes`: `facts.outbox.blockBytes` to 2^43. Throws `ERR_HOTPAIR_NO_MEMORY`. */
   openOutbox(limitBytes: number): OutboxHandle
@@ -461,7 +461,7 @@ export interface RegionOptions {
   readonly bytes: number
   /** The secret 16-byte key of the digests, equal on both members. */
   readonly key: Uint8Array
-  /** Finds modified pages by comparing with a shadow copy, even if write protection is available. */
+  /** Finds modified pages with a shadow copy, even if write protection is available. */
   readonly isShadow: boolean
 }
 

@@ -174,7 +174,7 @@ export class Player<State> {
 
   #beginSegment(step: BeginStep): void {
     this.#hasState = false
-    if (step.state === 'image') this.#restore(step.image, step, this.#fromVersion)
+    if (step.state === 'image') this.#restore(step.snapshot, step, this.#fromVersion)
     if (step.state !== 'init') return
     this.#replica.init(step.history)
     this.#hasState = true

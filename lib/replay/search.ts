@@ -1,5 +1,5 @@
 /**
- * Finds the first frame at which two runs of one journal differ from each other or from the journal.
+ * Finds the first frame at which two runs differ from each other or from their journal.
  *
  * A state digest costs as much as many frames, so the search works in passes. Each pass compares
  * the runs at about a hundred positions, and the next narrows the interval in which they diverged,

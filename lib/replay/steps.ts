@@ -42,7 +42,7 @@ export interface BeginStep {
   readonly history: HistoryId
   readonly frameNo: number
   /** The snapshot, if `state` is `'image'`. */
-  readonly image: Uint8Array
+  readonly snapshot: Uint8Array
 }
 
 export interface FrameStep {
@@ -153,7 +153,7 @@ class StepBuilder {
     this.#missingBytes -= bytes.length
     if (this.#missingBytes > 0) return noSteps
     this.#begin = undefined
-    return [{ ...begin, image: Buffer.concat(this.#parts.splice(0)) }]
+    return [{ ...begin, snapshot: Buffer.concat(this.#parts.splice(0)) }]
   }
 
   #addFrame(entry: FrameEntry): readonly Step[] {

@@ -201,8 +201,8 @@ t.test('a shared state is replayed from what init() makes, and not from its midd
     isSkipped: false,
     outcome: { fault: '', outputs: undefined, state: 7n },
   })
-  const image = new Uint8Array(0)
-  const begin = { type: 'begin', history, frameNo: 0, imageBytes: 0, image } as const
+  const snapshot = new Uint8Array(0)
+  const begin = { type: 'begin', history, frameNo: 0, imageBytes: 0, snapshot } as const
   const unknown = { ...begin, state: 'unknown', frameNo: 2 } as const
   const steps = [{ ...begin, state: 'init' } as const, step(1, 'xx'), unknown, step(3, 'xx')]
   const player = playerOf(app, steps)

@@ -28,7 +28,7 @@ function frame(frameNo: number, outputCount = 0): JournalEntry {
 
 t.test('a snapshot is assembled only from parts that add up to its size', async (t) => {
   const [step] = [...stepsOf([begin, part('im'), part('age')])]
-  t.match(step, { type: 'begin', frameNo: 4, image: Buffer.from('image') })
+  t.match(step, { type: 'begin', frameNo: 4, snapshot: Buffer.from('image') })
   t.same([...stepsOf([{ ...begin, imageBytes: 2 ** 48 - 1 }, part('image')])], [], 'it never came')
   t.same([...stepsOf([begin, part('images')])], [], 'more than was announced')
 })
