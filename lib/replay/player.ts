@@ -86,7 +86,7 @@ const discardingOutbox: OutboxPort = {
 
 export class Player<State> {
   /** The position of the last frame read. */
-  position = 0
+  at = 0
   /** The first mismatch with the journal. */
   departure: JournalMismatch | undefined
   lastResult: FrameResult = { fault: undefined, outputs: [] }
@@ -128,7 +128,7 @@ export class Player<State> {
   /** Replays up to position `to` or the end. Returns a digest of the faults and outputs. */
   advance(to: number): bigint {
     this.#hash = new Hash64()
-    while (this.position < to && !this.#isAtEnd) {
+    while (this.at < to && !this.#isAtEnd) {
       const next = this.#steps.next()
       if (next.done) this.#isAtEnd = true
       else this.#applyStep(next.value)
@@ -144,15 +144,15 @@ export class Player<State> {
     if (!this.#hasState || !this.#isPlain) return undefined
     const { history, frameNo, ledger } = this.#replica
     const snapshot = this.#replica.snapshot(epochOf(0), () => [])
-    return { at: this.position, history, frameNo, snapshot, channels: ledger.channels.numbers() }
+    return { at: this.at, history, frameNo, snapshot, channels: ledger.channels.numbers() }
   }
 
   /** Skips to the checkpoint and restores it. Must be called before `advance`. */
   resume(checkpoint: Checkpoint): void {
-    while (this.position < checkpoint.at) {
+    while (this.at < checkpoint.at) {
       const next = this.#steps.next()
       if (next.done) break
-      if (next.value.type === 'frame') this.position += 1
+      if (next.value.type === 'frame') this.at += 1
     }
     this.#restore(checkpoint.snapshot, checkpoint)
     this.#resetChannels(checkpoint.channels)
@@ -167,7 +167,7 @@ export class Player<State> {
         if (step.history !== this.#replica.history) this.#replica.rename(step.history)
         return this.#resetChannels(step.channels)
       case 'frame':
-        this.position += 1
+        this.at += 1
         if (this.#hasState) this.#replayFrame(step)
     }
   }
@@ -184,7 +184,7 @@ export class Player<State> {
     this.#replica.restore(snapshot, from, instant(0), undefined, fromVersion)
     this.#discardOutputs()
     this.#hasState = true
-    this.#lastEqualAt = this.position
+    this.#lastEqualAt = this.at
   }
 
   /** Continues each channel's numbering after the given number. */
@@ -237,12 +237,12 @@ export class Player<State> {
   }
 
   #compareState(recorded: bigint): void {
-    if (this.#replica.digest() === recorded) this.#lastEqualAt = this.position
+    if (this.#replica.digest() === recorded) this.#lastEqualAt = this.at
     else this.#recordMismatch('state')
   }
 
   #recordMismatch(where: JournalMismatch['in']): void {
-    this.departure = { at: this.position, in: where, since: this.#lastEqualAt }
+    this.departure = { at: this.at, in: where, since: this.#lastEqualAt }
   }
 }
 

@@ -156,7 +156,7 @@ t.test('a journal truncated anywhere replays the frames before the cut', async (
   for (let length = 12; length <= file.length; length += 1) {
     const player = played(busy, file.subarray(0, length))
     if (player.departure !== undefined) t.fail(`cut at ${length} it differs`)
-    counts.add(player.position)
+    counts.add(player.at)
   }
   t.same([...counts], [0, 1, 2, 3, 4])
 })
@@ -211,7 +211,7 @@ t.test('a shared state is replayed from what init() makes, and not from its midd
   t.equal(player.departure, undefined, 'its digests need the secret of the pair: not compared')
   t.equal(player.checkpoint(), undefined)
   player.advance(2)
-  t.equal(player.position, 2, 'counted')
+  t.equal(player.at, 2, 'counted')
   t.equal(player.held[0]?.sum, 5, 'and not processed')
   t.equal(player.digest(), undefined)
 })

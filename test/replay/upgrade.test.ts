@@ -105,7 +105,7 @@ t.test('a member that migrates its state records a snapshot of the result', asyn
   const [file = new Uint8Array(0)] = member.disk.files.values()
   t.match(stepsIn(file)[0], { type: 'begin', state: 'image', history, frameNo: 3 })
   const player = played(two, file)
-  t.equal(player.position, 2)
+  t.equal(player.at, 2)
   t.equal(player.departure, undefined)
   t.same(player.held, [member.replica.held?.state, member.replica.timers.list()])
 })
