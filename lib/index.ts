@@ -1,6 +1,4 @@
-/**
- * The public list of names of `hotpair`, and nothing else.
- */
+/** The public exports of `hotpair`. */
 
 export {
   ClosedError,

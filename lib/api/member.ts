@@ -1,6 +1,4 @@
-/**
- * What a user holds: the types of a member, its status and what it can be asked. Types only.
- */
+/** The `Member` that `openMember` returns, with the arguments and results of its methods. */
 
 import type { Writable } from 'node:stream'
 import type { MemberId } from '../util/branded.js'
@@ -17,37 +15,118 @@ import type {
   SharedStatus,
 } from './status.js'
 
-/** Identity of an input: one run of a sender, which counts without gaps. */
+/** One of the two members of a pair. */
+export interface Member<State> {
+  readonly role: Role
+  /** Undefined unless this member is the primary. */
+  readonly mode: Mode | undefined
+  /** The number of the primary's term: odd for `a`, even for `b`, and 0 while there is none. */
+  readonly epoch: number
+  /** The ID of the current line of state, within which frames and outputs are numbered. */
+  readonly history: string | undefined
+  /**
+   * Submits an input. Resolves once it is accepted, which means that both members have it, or a
+   * solo primary does. Do not modify `data` before then.
+   *
+   * With `id`, duplicates are detected and either member takes the input: a standby buffers it
+   * until the primary has accepted it or the standby takes over.
+   *
+   * @throws InputError `ERR_HOTPAIR_INPUT`, `ERR_HOTPAIR_INPUT_TOO_LARGE`, `ERR_HOTPAIR_INPUT_GAP`,
+   * `ERR_HOTPAIR_NOT_PRIMARY` or `ERR_HOTPAIR_QUEUE_FULL` if the input was rejected.
+   * @throws InputError `ERR_HOTPAIR_DEMOTED` if it may have been accepted; resend it with its `id`.
+   * @throws ClosedError if the member is closed or closing.
+   */
+  receive(data: Uint8Array, id?: InputId): Promise<Received>
+  /**
+   * Returns a stream that passes `{ data, source, seq }` objects to `receive`, with up to
+   * `highWaterMark` (default 256) pending. The first rejection destroys the stream with its error.
+   */
+  intake(options?: { readonly highWaterMark?: number }): Writable
+  /**
+   * Returns `reader(state, frameNo)` on either member, or undefined while this member has no state.
+   * Do not modify the state.
+   */
+  read<Result>(reader: (state: State, frameNo: number) => Result): Result | undefined
+  /**
+   * Resolves when `milestone` is reached, or at once if it holds already. Rejects with the reason
+   * of `signal` if that aborts.
+   *
+   * @throws ClosedError if the member stops first.
+   */
+  until(milestone: Milestone, options?: { readonly signal?: AbortSignal }): Promise<void>
+  /** Adds a listener. What it throws becomes an uncaught exception and does not stop the member. */
+  on<Name extends PairEvent['type']>(name: Name, listener: (event: PairEvents[Name]) => void): this
+  /** Removes a listener. */
+  off<Name extends PairEvent['type']>(name: Name, listener: (event: PairEvents[Name]) => void): this
+  /**
+   * Yields every event from now until the member stops or `signal` aborts. A slow reader gets only
+   * the newest 1,000.
+   */
+  events(options?: { readonly signal?: AbortSignal }): AsyncIterable<PairEvent>
+  /** Returns this member's current view of itself and of the pair. */
+  status(): Status
+  /**
+   * Announces that the event loop will be blocked for up to `atMost` milliseconds, from 1 to
+   * 600,000, so that the peer does not treat it as a hang. Dispose of the result afterwards.
+   *
+   * @throws ConfigError if `atMost` is out of bounds.
+   */
+  announceBlock(block: { readonly atMost: number }): Disposable
+  /**
+   * Returns the heartbeat loss, jitter and round trip of each link since this member was opened, or
+   * since the earlier result `since`.
+   */
+  beatStatistics(since?: BeatStatistics): BeatStatistics
+  /**
+   * Swaps the roles; call it on a paired primary. Resolves when the peer is primary and this member
+   * is its standby. Concurrent calls share one result.
+   *
+   * @throws PairError `ERR_HOTPAIR_SWITCHOVER_STATE` without a connected, in-sync standby, or while
+   * the arbiter is unavailable.
+   * @throws PairError `ERR_HOTPAIR_SWITCHOVER_TIMEOUT` or `ERR_HOTPAIR_SWITCHOVER_FAILED` if this
+   * member is still or again the primary.
+   * @throws PairError `ERR_HOTPAIR_SWITCHOVER_UNKNOWN` if the peer may be primary; watch `role`.
+   * @throws ClosedError if the member is closed first.
+   */
+  switchover(options?: SwitchoverOptions): Promise<SwitchoverResult>
+  /**
+   * Makes a waiting or fenced member primary under a new history, keeping any state it has.
+   * **If the peer is primary but unreachable, this causes split brain**; see docs/RECOVERY.md.
+   *
+   * Resolves when this member is primary, which needs an answer from the arbiter if there is one.
+   * An in-sync member whose arbiter has lost its record rewrites the record and keeps its history.
+   *
+   * @throws PairError `ERR_HOTPAIR_FORCE` if this member is not waiting or is an observer, if a
+   * reachable peer is or may become primary, or if another party acts before the arbiter answers.
+   */
+  force(options?: ForceOptions): Promise<void>
+  /** Emits `error` as a `fault` event, for code that runs alongside the member. */
+  report(error: PairError): void
+  /**
+   * Closes the member. A primary waits up to `closeTimeoutMs` for a joining peer to receive the
+   * state, lets running deliveries finish, and hands over. It emits the fault
+   * `ERR_HOTPAIR_LAST_COPY` if the state is lost with it. Idempotent.
+   */
+  close(): Promise<void>
+  /** The same as `close()`, for `await using`. */
+  [Symbol.asyncDispose](): Promise<void>
+}
+
+/** The identity of an input, by which duplicates and gaps are detected. */
 export interface InputId {
+  /** Names one run of a sender, in 1 to 512 bytes of UTF-8. */
   readonly source: string
+  /** The input's number within its source: an integer from 0 to 2^48 - 1, counted without gaps. */
   readonly seq: number
 }
 
-/** How a planned switchover is asked for. */
-export interface SwitchoverOptions {
-  /**
-   * Milliseconds until all that was taken in must be delivered and acknowledged; else it is rolled
-   * back. Default 5,000, 1 to 600,000.
-   */
-  readonly deadlineMs?: number
-  /** Takes it back while nothing is handed over; afterwards it ends the wait only. */
-  readonly signal?: AbortSignal
-}
-
-/** A switchover that succeeded. */
-export interface SwitchoverResult {
-  /** The reign of the other member. */
+/** An accepted input. */
+export interface Received {
+  /** The frame that carries the input; undefined for a duplicate of an older input. */
+  readonly frameNo: number | undefined
   readonly epoch: number
-  /** Milliseconds from the call until the other was heard to rule. */
-  readonly tookMs: number
-}
-
-/** How an operator's override is asked for. */
-export interface ForceOptions {
-  /** Only says whether it would be refused now. */
-  readonly isDryRun?: boolean
-  /** Ends the wait only. */
-  readonly signal?: AbortSignal
+  /** Whether the input had been accepted before. */
+  readonly duplicate: boolean
 }
 
 /**
@@ -56,180 +135,132 @@ export interface ForceOptions {
  */
 export type Milestone = 'primary' | 'standby' | 'paired' | 'has-primary' | 'ruled'
 
-/** What a member has turned away: strangers, garbage, what is old, and a peer that does not fit. */
-export interface RefusedCounts {
-  /** Beats and what came in their place. */
-  readonly beats: number
-  /** Data connections that were not let in. */
-  readonly connections: number
-  /** Data links closed because the other member broke the protocol. */
-  readonly links: number
+/** The options of `Member.switchover`. */
+export interface SwitchoverOptions {
+  /**
+   * The time allowed for delivering and acknowledging everything accepted so far; after it the
+   * switchover is rolled back. Default 5,000, from 1 to 600,000.
+   */
+  readonly deadlineMs?: number
+  /** Cancels the switchover until the handover, and afterwards only ends the wait. */
+  readonly signal?: AbortSignal
 }
 
-/**
- * The secrets of the pair, each by its place in the option `secret`, from 1. An old one can go when
- * both members show that `heard` and `link` are of the new one.
- */
-export interface SecretsInUse {
-  /** How many this member accepts. */
-  readonly accepted: number
-  /** That of the other member's newest beat; 0: none was heard, or there is no secret. */
-  readonly heard: number
-  /** That by which the data link that stands was proved; 0: none stands, or there is no secret. */
-  readonly link: number
+/** A successful switchover. */
+export interface SwitchoverResult {
+  /** The new primary's epoch. */
+  readonly epoch: number
+  /** Time from the call until the peer was seen to be primary. */
+  readonly tookMs: number
 }
 
-/** A member as it sees itself at one moment. */
+/** The options of `Member.force`. */
+export interface ForceOptions {
+  /** Only checks whether the call would be refused now. Default `false`. */
+  readonly isDryRun?: boolean
+  /** Ends the wait and withdraws the request, unless its claim was already sent to the arbiter. */
+  readonly signal?: AbortSignal
+}
+
+/** A member's view of itself and of the pair at one moment. */
 export interface Status {
   readonly pair: string
   readonly member: MemberId
   readonly role: Role
+  /** Undefined unless this member is the primary. */
   readonly mode: Mode | undefined
   /**
-   * How far a member is that starts (listening; drawing, as both are blank; waiting for the other
-   * one or an operator) or loads (asking; catching-up). Undefined in other roles.
+   * The progress within a role; undefined in the other roles.
+   *
+   * - `starting`: `listening` for the peer, `drawing` the tie-break between two empty members, or
+   *   `waiting` for the peer or an operator.
+   * - `loading`: `asking` for a snapshot, or `catching-up` with the frames after it.
    */
   readonly phase: 'listening' | 'drawing' | 'waiting' | 'asking' | 'catching-up' | undefined
   readonly epoch: number
   readonly history: string | undefined
+  /** The random ID of this start of the member. */
   readonly incarnation: bigint
-  /** Whether the standby could take over now, as this member can tell. */
+  /** Whether the standby could take over now, as far as this member can tell. */
   readonly readiness: Readiness
   /** What weakens the pair now, as found by this member or its linked peer (docs/PROBLEMS.md). */
   readonly problems: readonly Problem[]
   /** Set if the pair started with empty state although this member knew of an earlier history. */
   readonly stateLost: { readonly at: number; readonly formerHistory: string } | undefined
-  /** The other member, once heard. */
+  /** The peer according to its heartbeats; undefined until the first one arrives. */
   readonly peer:
     | {
         readonly role: Role
         readonly epoch: number
         readonly condition: 'alive' | 'process-gone' | 'unreachable' | 'hung'
-        /** Milliseconds since its newest beat. */
+        /** Time since its last heartbeat. */
         readonly silentMs: number
-        /** Milliseconds for which its event loop had not come round then; 0 when it ran. */
+        /** The length of its event loop stall at that heartbeat; 0 if the loop was running. */
         readonly vouchAgeMs: number
       }
     | undefined
+  /** Whether the data link is up. */
   readonly isLinked: boolean
+  /** The heartbeat round trip time. */
   readonly roundTripMs: number
-  /** Who sends the beats: this process, or the unit as a process of its own, with its id. */
+  /** The process that sends the heartbeats: this one (`embedded`) or a separate unit. */
   readonly unit: { readonly place: 'embedded' | 'process'; readonly pid: number }
   readonly counts: ServerCounts
-  /** Frames of this history that a takeover left out (`onSuspect: 'skip'`): the newest 1,000. */
+  /** The newest 1,000 frames of this history that takeovers skipped (`onSuspect: 'skip'`). */
   readonly skipped: readonly SkippedFrame[]
-  /** While the members run two versions of the application (docs/UPGRADING.md). */
+  /** Set while the members run different versions (docs/UPGRADING.md). */
   readonly mixed: MixedStatus | undefined
-  /** Of a state that `sharedState` has made; undefined: it is a plain one. */
+  /** Set if the application has a shared state. */
   readonly shared: SharedStatus | undefined
   readonly secrets: SecretsInUse
-  /** This member's own; undefined: it has none. */
+  /** Set if this member has a certificate. */
   readonly certificate: CertificateStatus | undefined
-  /** What was turned away since this member was opened. */
   readonly refused: RefusedCounts
-  /** Who keeps the record for both; undefined: `arbiter: 'none'`. */
+  /** Undefined with `arbiter: 'none'`. */
   readonly arbiter:
     | {
         readonly name: string
         readonly isReachable: boolean
-        /** It keeps less than it did, and gives no right until a member is forced. */
+        /** The record is missing or outdated, which blocks failover (docs/ARBITERS.md). */
         readonly isRecordLost: boolean
       }
     | undefined
-  /** Where this member keeps its record, and whether that fails; undefined: in memory. */
+  /** The record file in `folder`, and whether writing it fails; undefined without a folder. */
   readonly record: { readonly path: string; readonly isFailing: boolean } | undefined
   /**
-   * The newest file of the journal, once there is one, and whether it has ended before its member;
-   * undefined: there is to be none.
+   * The newest journal file, once there is one, and whether journaling has stopped early; undefined
+   * without a journal.
    */
   readonly journal: { readonly path: string | undefined; readonly hasEnded: boolean } | undefined
-  /** Frames lost with states that gave way to another one since this member was opened. */
+  /** Frames discarded with superseded states since this member was opened. */
   readonly orphanedFrames: number
-  /** What must match on both members, key by key: versions, times, bounds. */
+  /** The versions, timings and limits that the handshake compares. */
   readonly settings: Readonly<Record<string, string>>
-  /** The bounds in force. */
+  /** The effective value of the option `limits`. */
   readonly bounds: Limits
-  /** What this member cannot promise as it is configured, or because of one of `problems`. */
+  /** Caveats for people: guarantees that the configuration or one of `problems` takes away. */
   readonly limits: readonly string[]
 }
 
-/** One side of a pair. */
-export interface Member<State> {
-  readonly role: Role
-  /** Defined while this member rules. */
-  readonly mode: Mode | undefined
-  readonly epoch: number
-  readonly history: string | undefined
-  /**
-   * Takes one input. Resolves once it is accepted: held by both members, or by a primary that rules
-   * alone by right; on a standby when its twin was announced or it rules. `data` must not change
-   * until then.
-   *
-   * @throws InputError with a code that says whether the input may still have been taken.
-   */
-  receive(data: Uint8Array, id?: InputId): Promise<Received>
-  /**
-   * A stream of inputs: objects `{ data, source, seq }`, at most `highWaterMark` (default 256)
-   * unanswered.
-   */
-  intake(options?: { readonly highWaterMark?: number }): Writable
-  /** Reads the state on either member; it must not be changed. Undefined before there is one. */
-  read<Result>(reader: (state: State, frameNo: number) => Result): Result | undefined
-  /**
-   * Resolves when the milestone is reached: this member rules, stands by, its pair is whole, or
-   * somebody rules.
-   */
-  until(milestone: Milestone, options?: { readonly signal?: AbortSignal }): Promise<void>
-  on<Name extends PairEvent['type']>(name: Name, listener: (event: PairEvents[Name]) => void): this
-  off<Name extends PairEvent['type']>(name: Name, listener: (event: PairEvents[Name]) => void): this
-  /** Every event from now on; a slow reader loses the oldest beyond 1,000. */
-  events(options?: { readonly signal?: AbortSignal }): AsyncIterable<PairEvent>
-  status(): Status
-  /**
-   * The event loop is about to stand still for up to `atMost` milliseconds, 1 to 600,000, and does
-   * not hang by that: the other member is told that this one is busy. Dispose of what is returned
-   * as soon as the block is over.
-   *
-   * @throws ConfigError when `atMost` is out of bounds.
-   */
-  announceBlock(block: { readonly atMost: number }): Disposable
-  /**
-   * How the beats of each link fared since this member was opened, or, given an earlier result,
-   * since that: loss, jitter and round trip.
-   */
-  beatStatistics(since?: BeatStatistics): BeatStatistics
-  /**
-   * Gives the rule to the standby, on a primary that is paired. Resolves when the other one is
-   * heard to rule; this member then stands by, in sync. The same on the other one gives it back.
-   *
-   * @throws PairError with a code that says who rules: see the codes `ERR_HOTPAIR_SWITCHOVER_…`.
-   */
-  switchover(options?: SwitchoverOptions): Promise<SwitchoverResult>
-  /**
-   * The operator's word that nobody else rules, or will: a member that waits begins a new history,
-   * over its state if it holds one, and rules. Resolves when it does; an arbiter is waited for.
-   * One in sync, whose arbiter has lost its record, writes that anew and keeps its history.
-   *
-   * @throws PairError `ERR_HOTPAIR_FORCE` for one that does not wait, or hears a member that rules
-   * or may; also later, where somebody else has acted before the arbiter has answered.
-   */
-  force(options?: ForceOptions): Promise<void>
-  /** Tells a fault of what works beside this member as an event `fault`, to whoever listens. */
-  report(error: PairError): void
-  /**
-   * Ends this member: a primary lets running deliveries settle and leaves the rule to the other
-   * one. It first waits up to `closeTimeoutMs` for a joining peer to receive the state, and emits
-   * the fault `ERR_HOTPAIR_LAST_COPY` if the state ends with this member. Idempotent.
-   */
-  close(): Promise<void>
-  [Symbol.asyncDispose](): Promise<void>
+/** Traffic that this member has rejected since it was opened. */
+export interface RefusedCounts {
+  /** Heartbeat packets that were malformed, unauthenticated, replayed or from the wrong sender. */
+  readonly beats: number
+  /** Connections that did not complete the handshake. */
+  readonly connections: number
+  /** Data links that were closed because the peer violated the protocol. */
+  readonly links: number
 }
 
-/** What `receive()` resolves with. */
-export interface Received {
-  /** The frame that carries the input; undefined for a duplicate of an older one. */
-  readonly frameNo: number | undefined
-  readonly epoch: number
-  /** The input had been accepted before. */
-  readonly duplicate: boolean
+/**
+ * Which secrets are in use, by their position (1 or 2) in the option `secret`. During a rotation,
+ * the old one can be removed once `heard` and `link` name the new one on both members.
+ */
+export interface SecretsInUse {
+  /** How many secrets this member accepts. */
+  readonly accepted: number
+  /** The secret of the peer's last heartbeat; 0 without a heartbeat or a secret. */
+  readonly heard: number
+  /** The secret that authenticated the data link; 0 without a link or a secret. */
+  readonly link: number
 }

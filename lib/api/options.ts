@@ -1,381 +1,438 @@
 /**
- * What a user writes: the options of `openMember`, their defaults, units and bounds.
- *
- * One table (`limitsTable`) has every number once; the types, the checks and docs/API.md follow it.
+ * The options of `openMember` and the application's contract. Types only: lib/config validates the
+ * options and holds their defaults and bounds.
  */
 
 import type { SharedState } from '../state/shared-state.js'
 import type { HistoryId, MemberId } from '../util/branded.js'
 
-/** One output on its way to the outside. Its identity is (pair, history, channel, number). */
-export interface Output {
+/**
+ * The options of `openMember`. Members that differ in an option marked "must match" do not pair,
+ * and emit `refused`.
+ */
+export interface MemberOptions<State> {
+  /** The name of the service, 1 to 64 characters. Must match. */
   readonly pair: string
-  readonly history: HistoryId
-  readonly epoch: number
-  /** The first number of this channel that this epoch sends: tells a receiver a gap from a fork. */
-  readonly firstOfEpoch: number
-  readonly channel: string
-  /** Counted from 1 without gaps within (history, channel). */
-  readonly number: number
-  /** CRC-32C of `data`. */
-  readonly digest: number
-  /** Read-only. Other outputs share its `buffer`: copy it to change it or to transfer it. */
-  readonly data: Uint8Array
-  /** The frame that produced it. */
-  readonly frameNo: number
-  /** May have been sent before, by the former primary or by an attempt that failed. */
-  readonly isRepeat: boolean
-}
-
-/** One input as `process` sees it. */
-export interface Frame {
-  readonly frameNo: number
-  /** Pair time in milliseconds since the epoch; never goes back. */
-  readonly now: number
-  readonly source: string | undefined
-  readonly seq: number | undefined
-  /** The name of the timer that is due; undefined for an input. */
-  readonly timer: string | undefined
-  /** Of an input or a timer. Valid during the call: change it in place, copy what you keep. */
-  readonly data: Uint8Array
-}
-
-/** What `process` may use instead of the clock, randomness and I/O. Valid during the call only. */
-export interface ProcessContext {
-  readonly frameNo: number
-  /** The frame's pair time in milliseconds since the epoch. */
-  readonly now: number
-  /** 0 ≤ number < 1, alike on both members. */
-  random(): number
-  /** A version-4 UUID, alike on both members. */
-  uuid(): string
+  /** Which member this is. */
+  readonly member: MemberId
   /**
-   * Queues one output; it leaves when both members hold the frame. Default channel: `'default'`.
+   * The heartbeat addresses of both members as `host:port`: one per link, 1 to 4 links, and the
+   * same number for each member. Replication uses port + 1.
    */
-  send(data: Uint8Array, options?: { readonly channel?: string }): void
+  readonly members: {
+    readonly a: string | readonly string[]
+    readonly b: string | readonly string[]
+  }
   /**
-   * Has a frame with `timer` = `name` and this `data` processed when `delayMs` of pair time have
-   * passed, whoever rules by then; in place of a timer of that name, if one is set. A name has 1 to
-   * 64 characters, `data` at most 4,096 bytes (default: none), a delay 0 ms to ten years.
+   * The shared secret, at least 16 characters. Required unless all addresses are loopback. To
+   * rotate it, give two: the first is used and either is accepted (docs/SECURITY.md).
    */
-  setTimer(name: string, delayMs: number, data?: Uint8Array): void
-  /** Takes the timer back, if it is set: no frame of it is processed afterwards. */
-  clearTimer(name: string): void
+  readonly secret?: string | readonly [string, string] | undefined
+  /**
+   * Certificates that authenticate each member's host on the data link, in addition to `secret`.
+   * Set it on both members or neither (docs/SECURITY.md). Default: none.
+   */
+  readonly certificate?: CertificateOption | undefined
+  /**
+   * The third party that prevents split brain: a witness or etcd (docs/ARBITERS.md). With `'none'`,
+   * a network partition can make both members primary. Must match.
+   */
+  readonly arbiter: ArbiterOption
+  /**
+   * The application's version, up to 200 characters. Different versions pair only if one of them
+   * has `app.migrate`. Default `''`.
+   */
+  readonly appVersion?: string
+  /** The replicated application. */
+  readonly app: App<State>
+  /** The heartbeat interval. Default 100, from 1 to 10,000. Must match. */
+  readonly heartbeatMs?: number
+  /**
+   * The silence after which the peer counts as unreachable. Default 5 × `heartbeatMs`, from
+   * 3 × `heartbeatMs` to 120,000. Must match.
+   */
+  readonly windowMs?: number
+  /**
+   * How long a starting member waits for its peer before it becomes primary alone. Default
+   * 2 × `windowMs`, from `windowMs` to 600,000.
+   */
+  readonly startWindowMs?: number
+  /**
+   * How long the primary waits for an acknowledgement before it asks the standby to step down.
+   * Default `max(500, windowMs)`, from 10 to 600,000.
+   */
+  readonly ackTimeoutMs?: number
+  /**
+   * What to do when no in-sync member is left: `'wait'` for an operator, or `'go'` on under a new
+   * history with whatever state this member has (docs/RECOVERY.md). Default `'wait'`.
+   */
+  readonly onLoss?: 'wait' | 'go'
+  /**
+   * Replicate, but emit `observed` instead of ever becoming primary (docs/OPERATING.md). Default
+   * `false`.
+   */
+  readonly observe?: boolean
+  /**
+   * The event loop stall that counts as a hang; idle time is not a stall. Default
+   * `max(500, windowMs)`, from `max(10, windowMs)` to 600,000. Must match.
+   */
+  readonly hangAfterMs?: number
+  /**
+   * What a takeover does with the frame in which the former primary hung or crashed. Default
+   * `'retry'`. Must match.
+   *
+   * - `'retry'`: process it.
+   * - `'skip'`: leave it out and emit `skipped`.
+   * - `'halt'`: stop before it with `ERR_HOTPAIR_SUSPECT` and wait for an operator.
+   */
+  readonly onSuspect?: 'retry' | 'skip' | 'halt'
+  /**
+   * The timeout of `app.deliver`, which may fire up to 25 % late. Default 10,000, from 10 to
+   * 3,600,000.
+   */
+  readonly deliverTimeoutMs?: number
+  /**
+   * What to do when a channel makes no progress for `deliverTimeoutMs`. Default `'retry'`.
+   *
+   * - `'retry'`: keep trying.
+   * - `'switch'`: hand over to the standby, whose route to the receiver may work. The new primary
+   *   does not do the same until a delivery on that channel has succeeded.
+   */
+  readonly onStuckDeliver?: 'retry' | 'switch'
+  /**
+   * How to resolve a split brain (`arbiter: 'none'` only) in which both members accepted inputs. A
+   * member that accepted none always yields (docs/RECOVERY.md). Default `'more-work'`. Must match.
+   *
+   * - `'more-work'`: the member with more inputs stays primary, and its peer resynchronizes.
+   * - `'halt'`: both stop and wait for an operator.
+   */
+  readonly reunion?: 'more-work' | 'halt'
+  /**
+   * Per channel, what a takeover does with outputs that the former primary may have sent. Channels
+   * that are not listed use `'resend'`.
+   */
+  readonly inDoubt?: Readonly<Record<string, InDoubtPolicy>>
+  /**
+   * The timeout of `app.wasReceived`, after which the output is resent. Default 500, from 1 to
+   * 3,600,000.
+   */
+  readonly askReceiverTimeoutMs?: number
+  /**
+   * The maximum of unconfirmed outputs per channel, and so of outputs in doubt after a takeover.
+   * Default 64, from 1 to 4,096. Must match.
+   */
+  readonly inFlight?: number
+  /**
+   * Frames between comparisons of the members' state digests, which use at most 1 % of the event
+   * loop's time. Default 1,000, up to 1,000,000,000; 0 disables them.
+   */
+  readonly digestEvery?: number
+  /**
+   * The interval of the background check that the state could still be transferred
+   * (docs/PROBLEMS.md). Default 5,000, up to 3,600,000; 0 disables it.
+   */
+  readonly stateCheckMs?: number
+  /**
+   * How long `close()` on a primary waits for a joining peer to receive the state. Default 20,000,
+   * from 0 to 3,600,000.
+   */
+  readonly closeTimeoutMs?: number
+  /**
+   * For development: detects calls to clocks, randomness and timers in `process`, by replacing
+   * those global functions while the member is open. Default `'off'`. Must match.
+   *
+   * - `'report'`: emit `ERR_HOTPAIR_NONDETERMINISM` as a `fault`, once per call site.
+   * - `'throw'`: throw it from every such call.
+   */
+  readonly trap?: 'off' | 'report' | 'throw'
+  /**
+   * A private local directory that persists the record across restarts. A restarted member then
+   * waits for a peer that may hold the state instead of starting empty (docs/RECOVERY.md). It is
+   * created if its parent exists. Default: none; the record is kept in memory.
+   */
+  readonly folder?: string
+  /** Records frames and their results for `hotpair replay` (docs/REPLAY.md). Default: none. */
+  readonly journal?: JournalOption
+  /**
+   * Where the heartbeat sender and failure detector run. Default `'embedded'`.
+   *
+   * - `'embedded'`: on a thread of this process.
+   * - `'process'`: in a separate process, which detects this one's death at once and knows exactly
+   *   which outputs are in doubt.
+   */
+  readonly unit?: 'embedded' | 'process'
+  /**
+   * The socket of the unit process, an absolute path of at most 107 bytes. A unit is started if
+   * none listens there. Needs `unit: 'process'`. Default: a path per user, pair and member.
+   */
+  readonly unitSocket?: string
+  /**
+   * What happens to a hung process after its peer has taken over. Default `'fence'`.
+   *
+   * - `'fence'`: it may not send, and resynchronizes when its event loop resumes.
+   * - `'kill'`: the unit kills it so that a service manager restarts it, unless it holds the last
+   *   copy of the state. Needs `unit: 'process'`.
+   */
+  readonly onHang?: 'fence' | 'kill'
+  /** Buffer and table sizes. */
+  readonly limits?: Partial<Limits>
+  /** Cancels opening, or closes the member if it aborts later. */
+  readonly signal?: AbortSignal
 }
 
-/** The application, whatever its state is kept in. */
+/** The replicated application. */
+export type App<State> = PlainApp<State> | SharedApp<State>
+
+/** An application whose state is a plain JavaScript value (docs/DETERMINISM.md). */
+export interface PlainApp<State> extends AppHooks<State> {
+  readonly state?: undefined
+  /** Returns the initial state of a new history. Called on one member only. */
+  init(): State
+  /**
+   * Converts the state of the application version `fromVersion` to this version, which allows a
+   * rolling upgrade (docs/UPGRADING.md). It may modify and return its argument. If it throws, the
+   * member emits `ERR_HOTPAIR_MIGRATE` and does not install the state.
+   */
+  migrate?(state: unknown, fromVersion: string): State
+}
+
+/** An application whose state is in shared memory (docs/SHARED-STATE.md). */
+export interface SharedApp<State> extends AppHooks<State> {
+  /** The result of `sharedState()`. */
+  readonly state: SharedState<State>
+  /** Fills in the initial state of a new history, which is all zeros. Called on one member only. */
+  init?(state: State): void
+}
+
+/** The functions that both kinds of application have. */
 export interface AppHooks<State> {
-  /** Deterministic and synchronous: no clock, no randomness, no I/O. Changes `state` in place. */
+  /**
+   * Applies one frame by changing `state` in place, on both members. It must be synchronous and
+   * deterministic: use `ctx` instead of clocks, randomness, timers and I/O. If it throws, the
+   * frame's outputs are dropped and its state changes remain (`ERR_HOTPAIR_PROCESS_THREW`).
+   */
   process(state: State, frame: Frame, ctx: ProcessContext): void
   /**
-   * Primary only. Resolve it when the receiver has confirmed: only then is the output sent.
-   * `signal` aborts when the gate closes, or `deliverTimeoutMs` is over: stop, and reject. It is
-   * shared with other deliveries: take your listener off when this one has ended.
+   * Sends an output, on the primary only. Resolve once the receiver has confirmed it; a failed
+   * delivery is retried (`ERR_HOTPAIR_DELIVER`).
+   *
+   * Stop and reject when `signal` aborts, which happens after `deliverTimeoutMs` and when the
+   * member may no longer send. Deliveries share signals, so remove your listeners afterwards.
    */
   deliver(output: Output, context: { readonly signal: AbortSignal }): Promise<void> | void
   /**
-   * For channels whose `inDoubt` is `'ask'`: whether the receiver has this output of a former
-   * primary. It is asked for all of a channel at once; `signal` aborts after
-   * `askReceiverTimeoutMs`, and what was not answered by then is sent again.
+   * Returns whether the receiver already has an output in doubt. Required if `inDoubt` has an
+   * `'ask'` channel, whose outputs are all queried at once after a takeover. `signal` aborts after
+   * `askReceiverTimeoutMs`, and outputs without an answer are then resent.
    */
   wasReceived?(
     output: Output,
     context: { readonly signal: AbortSignal },
   ): Promise<boolean> | boolean
   /**
-   * Called on a loading and a standby member, so that outside connections stand before they are
-   * needed.
+   * Opens connections before a takeover needs them. Called once, when the member first joins a
+   * primary or becomes one. `signal` aborts when the member stops. A failure is emitted as
+   * `ERR_HOTPAIR_DELIVER`.
    */
   prepare?(context: { readonly signal: AbortSignal }): Promise<void> | void
 }
 
-/** An application whose state is a plain JavaScript value. */
-export interface PlainApp<State> extends AppHooks<State> {
-  readonly state?: undefined
-  /** The state with which a history begins. Called on one member only. */
-  init(): State
-  /**
-   * Makes a state of this version out of one that `appVersion` = `fromVersion` has made: with it
-   * members of two versions pair, for an upgrade without a stop (docs/UPGRADING.md). It may change
-   * what it is given and return that. What it throws is told, and nothing is loaded.
-   */
-  migrate?(state: unknown, fromVersion: string): State
+/** An input or expired timer, as `process` receives it. */
+export interface Frame {
+  /** Assigned by the primary, without gaps within a history. */
+  readonly frameNo: number
+  /** Pair time in Unix milliseconds. It is the same on both members and never decreases. */
+  readonly now: number
+  /** The `source` passed to `receive`, if any. */
+  readonly source: string | undefined
+  /** The `seq` passed to `receive`, if any. */
+  readonly seq: number | undefined
+  /** The name of the expired timer; undefined for an input. */
+  readonly timer: string | undefined
+  /** The input's or timer's data. You may modify it during the call; copy what you keep. */
+  readonly data: Uint8Array
 }
 
-/** An application whose state lies in shared memory (docs/SHARED-STATE.md). */
-export interface SharedApp<State> extends AppHooks<State> {
-  /** What `sharedState` has made. */
-  readonly state: SharedState<State>
+/** Deterministic replacements for the clock, randomness, timers and I/O. Valid during the call. */
+export interface ProcessContext {
+  readonly frameNo: number
+  /** The frame's pair time in Unix milliseconds. */
+  readonly now: number
+  /** A number from 0 up to but excluding 1, the same on both members. */
+  random(): number
+  /** A version 4 UUID, the same on both members. */
+  uuid(): string
   /**
-   * Fills the state with which a history begins; it is all zeros before. Called on one member only.
+   * Queues an output, which the primary delivers once the frame is replicated. The default channel
+   * is `'default'`.
+   *
+   * @throws PairError `ERR_HOTPAIR_OUTPUT` for invalid data or an invalid channel name.
    */
-  init?(state: State): void
+  send(data: Uint8Array, options?: { readonly channel?: string }): void
+  /**
+   * Schedules a frame with `timer` set to `name` after `delayMs` of pair time, replacing a pending
+   * timer of that name. Timers are replicated and survive a failover. The name has 1 to 64
+   * characters, the delay is 0 ms to ten years, and `data` has up to 4,096 bytes (default: empty).
+   *
+   * @throws PairError `ERR_HOTPAIR_TIMER` for an invalid argument, or above `limits.timers`.
+   */
+  setTimer(name: string, delayMs: number, data?: Uint8Array): void
+  /** Cancels the timer if it is set, even if its frame is already queued. */
+  clearTimer(name: string): void
 }
 
-/** The application. */
-export type App<State> = PlainApp<State> | SharedApp<State>
+/** An outgoing message, identified by `(pair, history, channel, number)`. */
+export interface Output {
+  readonly pair: string
+  readonly history: HistoryId
+  /** The sending primary's epoch, usable as a fencing token. */
+  readonly epoch: number
+  /** This epoch's first number on the channel, by which a receiver tells a gap from a fork. */
+  readonly firstOfEpoch: number
+  readonly channel: string
+  /** Counts from 1 without gaps, per history and channel. */
+  readonly number: number
+  /** The CRC-32C of `data`. */
+  readonly digest: number
+  /** Shares its buffer with other outputs: copy it before you modify or transfer it. */
+  readonly data: Uint8Array
+  /** The frame that produced it. */
+  readonly frameNo: number
+  /** Whether it may have been sent before, by the former primary or by a failed attempt. */
+  readonly isRepeat: boolean
+}
 
 /**
- * resend: again under the same number, marked as a repeat; ask the receiver first (`wasReceived`);
- * drop: never again, so that it may be lost. Whatever it is, a takeover lists them all.
+ * What a takeover does with an output that the former primary may have sent. The `takeover` event
+ * lists these outputs under every policy.
+ *
+ * - `resend`: send it again under the same number, with `isRepeat` set.
+ * - `ask`: resend it unless `app.wasReceived` returns true.
+ * - `drop`: do not resend it, so it may be lost.
  */
 export type InDoubtPolicy = 'resend' | 'ask' | 'drop'
 
-/** The options of `openMember`. */
-export interface MemberOptions<State> {
-  /** Name of the service, 1 to 64 characters; the same on both members. */
-  readonly pair: string
-  /** Which side this is. */
-  readonly member: MemberId
-  /** `host:port` of each link, the same count on both sides. Data uses port + 1. */
-  readonly members: {
-    readonly a: string | readonly string[]
-    readonly b: string | readonly string[]
-  }
-  /**
-   * At least 16 characters; required as soon as an address is not loopback. Two while the pair goes
-   * from one to the other: this member uses the first and accepts either (docs/OPERATING.md).
-   */
-  readonly secret?: string | readonly [string, string] | undefined
-  /**
-   * Which host a member is, proved by certificates beside the secret, on the data link; on both
-   * members or on neither. Files are read again when they have changed. Default: none.
-   */
-  readonly certificate?: CertificateOption | undefined
-  /**
-   * Third party whose record gives the right to rule without the other member: a witness or an
-   * etcd. `'none'`, a verdict is enough, must be written out.
-   */
-  readonly arbiter: ArbiterOption
-  /**
-   * Version of the application. Members of different versions pair only where one of them has
-   * `app.migrate`. Default `''`.
-   */
-  readonly appVersion?: string
-  readonly app: App<State>
-  /** Milliseconds between heartbeats. Default 100, 1 to 10,000. */
-  readonly heartbeatMs?: number
-  /**
-   * Milliseconds of silence until a member counts as unreachable. Default 5 × `heartbeatMs`; at
-   * least 3 ×.
-   */
-  readonly windowMs?: number
-  /** Milliseconds a starting member listens before it rules alone. Default 2 × `windowMs`. */
-  readonly startWindowMs?: number
-  /**
-   * Milliseconds without an acknowledgement until the primary asks the standby to renounce. Default
-   * `max(500, windowMs)`.
-   */
-  readonly ackTimeoutMs?: number
-  /**
-   * When nobody who is in sync is left: wait for an operator, or go on with what is there under a
-   * new history. Default `'wait'`.
-   */
-  readonly onLoss?: 'wait' | 'go'
-  /** Follows, and tells when it would have taken over, but never rules (docs/OPERATING.md). */
-  readonly observe?: boolean
-  /**
-   * Milliseconds for which the event loop may fail to come round, its wait for events not counted,
-   * until the member counts as hung. Default `max(500, windowMs)`; at least `windowMs`.
-   */
-  readonly hangAfterMs?: number
-  /**
-   * What a takeover does with a frame inside which the former primary hung or crashed:
-   * process it, leave it out and say so, or halt before it and wait for an operator. Default
-   * `'retry'`.
-   */
-  readonly onSuspect?: 'retry' | 'skip' | 'halt'
-  /** Milliseconds after which a `deliver` that has not settled counts as failed. Default 10,000. */
-  readonly deliverTimeoutMs?: number
-  /**
-   * When nothing of a channel settled for `deliverTimeoutMs`: try again, or give the rule to a
-   * standby in sync, whose way to the receiver may be another one; once, and again only when a
-   * delivery of that channel has succeeded under the new reign. Default `'retry'`.
-   */
-  readonly onStuckDeliver?: 'retry' | 'switch'
-  /**
-   * When two members that ruled apart meet again (only with `arbiter: 'none'`) and both have
-   * accepted inputs meanwhile: the one with more of them goes on and the other one loads from it,
-   * or both halt and wait for an operator. One that has accepted none yields in any case. The same
-   * on both members. Default `'more-work'`.
-   */
-  readonly reunion?: 'more-work' | 'halt'
-  /**
-   * What a takeover does with outputs that the former primary may have sent, by channel. Default
-   * `'resend'` for each.
-   */
-  readonly inDoubt?: Readonly<Record<string, InDoubtPolicy>>
-  /** Milliseconds that `app.wasReceived` has. Default 500, 1 to 3,600,000. */
-  readonly askReceiverTimeoutMs?: number
-  /**
-   * Outputs a channel may have begun past the last notice that the standby holds. Default 64, 1 to
-   * 4,096.
-   */
-  readonly inFlight?: number
-  /**
-   * Frames after which the members compare a digest of their states, if that costs less than a
-   * hundredth of the time. Default 1,000; 0: never.
-   */
-  readonly digestEvery?: number
-  /**
-   * Milliseconds between background checks that a changed state could still be transferred.
-   * Default 5,000, at most 3,600,000; 0: never.
-   */
-  readonly stateCheckMs?: number
-  /**
-   * Milliseconds that `close()` on a primary waits for a joining peer to receive the state.
-   * Default 20,000, 0 to 3,600,000.
-   */
-  readonly closeTimeoutMs?: number
-  /**
-   * For development: calls in `process` that differ between the members (clocks, chance, timers)
-   * are told as `fault` once a place, or thrown back. Replaces global functions of this process
-   * while the member is open. The same on both members. Default `'off'`.
-   */
-  readonly trap?: 'off' | 'report' | 'throw'
-  /**
-   * A folder on this host, of this user alone, in which the record survives a restart: a blank
-   * member then waits for whoever it knows to hold the state, instead of beginning anew. It is made
-   * where it is missing, none above it. Default: none; the record is kept in memory.
-   */
-  readonly folder?: string
-  /**
-   * Where this member writes down every frame that it processes and what comes of it, so that
-   * `hotpair replay` can go through it again (docs/REPLAY.md). Default: nowhere.
-   */
-  readonly journal?: JournalOption
-  /**
-   * Where the part lives that beats and judges. `'process'`: apart from this one, so that it
-   * outlives it, knows of its death at once and exactly what it had sent. Default `'embedded'`.
-   */
-  readonly unit?: 'embedded' | 'process'
-  /**
-   * The socket of the unit as a process, an absolute path of at most 107 bytes. Default: in a
-   * folder of this user, named after pair and member. A unit that listens there is joined, else one
-   * is started.
-   */
-  readonly unitSocket?: string
-  /**
-   * What becomes of a server whose event loop hangs, when its beat thread has given its reign up
-   * and the other member rules: it is left alone, shut off, and loads when it comes back; or its
-   * unit kills it, so that whoever has started it starts it again. Never the last one that holds
-   * the state. `'kill'` needs `unit: 'process'`. Default `'fence'`.
-   */
-  readonly onHang?: 'fence' | 'kill'
-  readonly limits?: Partial<Limits>
-  /** Ends opening, and closes the member when it aborts later. */
-  readonly signal?: AbortSignal
-}
-
-/** Every bound, in bytes unless its name says otherwise. */
+/** Buffer and table sizes. Limits marked "must match" have to be the same on both members. */
 export interface Limits {
-  /** One input. Default 1 MiB. */
+  /** The largest input. Default 1 MiB, from 1 byte to 64 MiB. Must match. */
   readonly inputBytes: number
-  /** Inputs that wait, and copies that a standby holds. Default 64 MiB, or 2 × `inputBytes`. */
+  /**
+   * Inputs queued on the primary or buffered on the standby; further ones are rejected. Default the
+   * larger of 64 MiB and 2 × `inputBytes`, from 4 KiB to 4 GiB, and at least `inputBytes` + 192.
+   */
   readonly queueBytes: number
   /**
-   * Frames that the standby has not acknowledged or not processed. Default 64 MiB; intake is
-   * throttled at half.
+   * Frames that the standby has not acknowledged or processed. Intake pauses at half, and a state
+   * transfer restarts at the limit. Default 64 MiB, from 64 KiB to 4 GiB.
    */
   readonly unacknowledgedBytes: number
   /**
-   * Frames that a standby holds and has not processed: they are part of a takeover's time. From
-   * half of it on it acknowledges only what it can process in time, so that the senders wait;
-   * beyond, it gives up being in sync and loads again. Default 100,000: a second of a program that
-   * takes 10 µs a frame.
+   * Frames that the standby has received but not processed, which lengthen a takeover. It slows the
+   * primary at half and resynchronizes above the limit. Default 100,000 (one second at 10 µs per
+   * frame), from 1,024 to 10,000,000.
    */
   readonly lagFrames: number
-  /** Outputs not sent or not noticed; there is room for twice as much. Default 64 MiB. */
+  /**
+   * Outputs not yet confirmed as delivered. Intake pauses at half, and the standby resynchronizes
+   * at double. Default 64 MiB, from 2 MiB to 4 GiB. Must match.
+   */
   readonly outboxBytes: number
   /**
-   * Frames and outputs that a primary remembers while no other member holds them, to tell of them
-   * should its state ever give way to another one; beyond, the oldest are forgotten and only
-   * counted. Default 16 MiB.
+   * Unreplicated frames and outputs that a solo primary retains for an orphan report. Older ones
+   * are only counted. Default 16 MiB, from 0 to 4 GiB.
    */
   readonly orphanBytes: number
-  /** The image of a load. Default 1 GiB. */
+  /** The largest snapshot in a state transfer. Default 1 GiB, from 4 KiB to 4 GiB. */
   readonly stateBytes: number
   /**
-   * Sources checked for gaps and duplicates. Beyond it, the one silent for longest moves to a
-   * compact archive, which still recognizes both. Default 10,000.
+   * Active sources. Above the limit, the longest-idle one moves to a compact archive, which still
+   * detects gaps and duplicates. Default 10,000, from 1 to 1,000,000. Must match.
    */
   readonly sources: number
-  /** Channels of one history. Default 256. */
+  /**
+   * Channels per history. The outputs of a frame that exceeds it are dropped, with a `fault`.
+   * Default 256, from 1 to 65,535. Must match.
+   */
   readonly channels: number
-  /** Timers that are set at once. Default 10,000. */
+  /** Pending timers; `setTimer` throws above it. Default 10,000, 1 to 1,000,000. Must match. */
   readonly timers: number
 }
 
-/** A witness: `hotpair witness`, on a third host. */
-export interface WitnessArbiter {
-  /** `host:port`. */
-  readonly address: string
-  /** For a try to connect and for each answer, in milliseconds; default 1,000, 50 to 60,000. */
-  readonly timeoutMs?: number
-}
-
-/** An etcd of version 3.4 or newer, whose JSON gateway is on, as it is by default. */
-export interface EtcdArbiter {
-  /** One to nine addresses such as `https://etcd-1:2379`; the next one is asked where one fails. */
-  readonly endpoints: string | readonly string[]
-  /** Where the pair's key begins; default `/hotpair/`, up to 200 characters. */
-  readonly prefix?: string
-  /** Both or none. */
-  readonly user?: string
-  readonly password?: string
-  readonly tls?: EtcdTls
-  /** For each try, in milliseconds; default 1,000, 50 to 60,000. */
-  readonly timeoutMs?: number
-}
-
-/** Paths of files in PEM. */
-export interface EtcdTls {
-  /** Authorities that may have signed the server's certificate; default: those of Node. */
-  readonly ca?: string
-  /** The member's own certificate and its key; both or none. */
-  readonly cert?: string
-  readonly key?: string
-}
-
-/** The option `arbiter`. */
+/** The option `arbiter` (docs/ARBITERS.md). */
 export type ArbiterOption =
   | 'none'
   | { readonly witness: WitnessArbiter }
   | { readonly etcd: EtcdArbiter }
 
-/** Paths of files in PEM, and the names of both members. */
+/** The built-in arbiter, `hotpair witness`, running on a third host. */
+export interface WitnessArbiter {
+  /** `host:port`. Unless it is loopback, the pair needs a `secret`. */
+  readonly address: string
+  /** The timeout of each connection attempt and request. Default 1,000, from 50 to 60,000. */
+  readonly timeoutMs?: number
+}
+
+/** An etcd cluster, version 3.4 or later, with its gRPC gateway enabled. */
+export interface EtcdArbiter {
+  /** 1 to 9 URLs such as `https://etcd-1:2379`. If one fails, the next is tried. */
+  readonly endpoints: string | readonly string[]
+  /** Precedes the pair name in the record's key. Default `/hotpair/`, 1 to 200 characters. */
+  readonly prefix?: string
+  /** Set together with `password`. */
+  readonly user?: string
+  readonly password?: string
+  /** For `https://` endpoints. */
+  readonly tls?: EtcdTls
+  /** The timeout of each attempt. Default 1,000, from 50 to 60,000. */
+  readonly timeoutMs?: number
+}
+
+/** Paths of PEM files for the connection to etcd. */
+export interface EtcdTls {
+  /** The authorities trusted to sign etcd's certificate. Default: those of Node.js. */
+  readonly ca?: string
+  /** The client certificate. Set together with `key`. */
+  readonly cert?: string
+  readonly key?: string
+}
+
+/** The option `certificate` (docs/SECURITY.md). The PEM files are reloaded when they change. */
 export interface CertificateOption {
-  /** This member's certificate; behind it those between it and an authority of `ca`, if any. */
+  /** The path of this member's certificate, followed by any intermediates; up to 8,192 bytes. */
   readonly cert: string
+  /** The path of its unencrypted private key. */
   readonly key: string
-  /** The authorities that may have signed the certificate of the other member; no others. */
+  /** The path of the only authorities trusted to sign the peer's certificate; up to 8,192 bytes. */
   readonly ca: string
-  /** Lists of revoked certificates, one of each authority. Default: none is looked up. */
+  /**
+   * The path of one revocation list per authority. An expired list rejects every peer. Default:
+   * revocation is not checked.
+   */
   readonly crl?: string
   /**
-   * What the members are called in their certificates, one name of each being enough. Default: the
-   * hosts of their addresses.
+   * 1 to 8 names per member, one of which must equal a `subjectAltName` of its certificate.
+   * Default: the hosts in `members`.
    */
   readonly names?: {
     readonly a: string | readonly string[]
     readonly b: string | readonly string[]
   }
   /**
-   * False: a member without a certificate is let in by the secret alone, for as long as a pair that
-   * works goes over to certificates (docs/OPERATING.md). Default true.
+   * `false` admits a peer that has the secret but no certificate, to enable certificates in a
+   * running pair. Default `true`.
    */
   readonly isRequired?: boolean
 }
 
-/** The option `journal`. */
+/** The option `journal` (docs/REPLAY.md). */
 export interface JournalOption {
-  /** Of this host and this user alone; it is made where it is missing, none above it. */
+  /** A private local directory. It is created if its parent exists. */
   readonly folder: string
   /**
-   * From there on a new file is begun, with an image of the state, which must not take more than
-   * half of it. Default 256 MiB, 64 KiB to 1 TiB.
+   * The size at which a new file is started. Each file begins with a snapshot, which must fit in
+   * half of it. Default 256 MiB, from 64 KiB to 1 TiB.
    */
   readonly maxBytes?: number
-  /** The newest files that are kept of this member. Default 8, 1 to 10,000. */
+  /** How many of this member's newest files are kept. Default 8, from 1 to 10,000. */
   readonly files?: number
 }

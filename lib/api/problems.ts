@@ -1,4 +1,4 @@
-/** Lasting conditions that weaken a pair, as status shows them. docs/PROBLEMS.md has remedies. */
+/** Lasting conditions that weaken a pair, as listed in the status (docs/PROBLEMS.md). */
 
 import type { MemberId } from '../util/branded.js'
 
@@ -13,15 +13,16 @@ export const problemKinds = [
   'clock-offset',
 ] as const
 
+/** The kind of a problem. docs/PROBLEMS.md gives the cause and the remedy of each. */
 export type ProblemKind = (typeof problemKinds)[number]
 
-/** One condition. It is listed for as long as it lasts. */
+/** A condition that weakens the pair. It stays in `status().problems` for as long as it lasts. */
 export interface Problem {
   /** Stable; later releases may add kinds. */
   readonly kind: ProblemKind
   /** The member that found it. */
   readonly member: MemberId
-  /** The cause, for people. */
+  /** The cause, for people. The text may change. */
   readonly message: string
 }
 

@@ -3,152 +3,145 @@
 /** Whether the standby could take over now. */
 export interface Readiness {
   readonly isReady: boolean
-  /** A sentence without its subject's role: who could, or what is missing. */
+  /** The reason, for people: which member is in sync, or what is missing. The text may change. */
   readonly because: string
 }
 
-/** Numbers of one server, for people. */
+/** A member's frame, input and output counters. */
 export interface ServerCounts {
-  /** Last frame processed. */
+  /** The last frame processed. */
   readonly frameNo: number
-  /** All that it holds since `init()`: frames of former histories too, and those of the lag. */
+  /** All frames since `init()`, including those of earlier histories and those in `lag`. */
   readonly whole: number
-  /** Last frame that both hold, or that a primary alone has accepted. */
+  /** The last frame that both members have, or that a solo primary has accepted. */
   readonly committed: number
-  /** Frames that the mirror has not acknowledged. */
+  /** Frames that the standby has not acknowledged. */
   readonly unacknowledged: number
-  /** Milliseconds since the mirror has last acknowledged anything, while something waits for it. */
+  /** How long the primary has been waiting for an acknowledgement; 0 if none is due. */
   readonly unacknowledgedMs: number
-  /** Frames held here and not processed. */
+  /** Frames that this member has received but not processed. */
   readonly lag: number
-  /** Pair time from the first to the last of them, in milliseconds. */
+  /** The pair time between the first and the last frame in `lag`. */
   readonly lagMs: number
-  /** Last frame after which the states of both were compared, by a load or by digests. */
+  /** The last frame at which the members' states were compared, by a digest or a state transfer. */
   readonly comparedAt: number
-  /** Inputs waiting to be numbered. */
+  /** Inputs queued on the primary that have no frame number yet. */
   readonly waiting: number
-  /** Bytes of them. */
+  /** The size of the inputs in `waiting`. */
   readonly waitingBytes: number
-  /** Bytes of frames that the mirror has not acknowledged. */
+  /** The size of the frames in `unacknowledged`. */
   readonly unacknowledgedBytes: number
-  /** Bytes of inputs held because this member does not rule. */
+  /** The size of the inputs that are buffered because this member is not the primary. */
   readonly heldBytes: number
+  /** Bytes used in the outbox. */
   readonly outboxBytes: number
-  /** Outputs in line for delivery or on their way. */
+  /** Outputs that are queued for delivery or being delivered. */
   readonly pending: number
-  /** Of these begun and not confirmed: they would be in doubt if this member died now. */
+  /** Deliveries started but not confirmed. They would be in doubt if this member died now. */
   readonly begun: number
-  /** Outputs produced and not known as sent, by either member. */
+  /** Outputs that neither member is known to have delivered. */
   readonly unsent: number
-  /** Outputs produced here that the other member has sent, since this member was opened. */
+  /** Outputs that this member produced and its peer delivered, since this member was opened. */
   readonly suppressed: number
-  /** Outputs begun again that may have been sent before, since this member was opened. */
+  /** Deliveries of outputs that may have been sent before, since this member was opened. */
   readonly repeated: number
 }
 
-/** The region of a shared state, at one moment. */
+/** The memory region of a shared state (docs/SHARED-STATE.md). */
 export interface SharedStatus {
-  /** Of the state; its staging is as large, and where pages are compared a shadow too. */
+  /** The size of the state. The staging area needs as much again, and so does a shadow copy. */
   readonly bytes: number
-  /** How pages that were written are found: by the system, or by comparison with a shadow. */
+  /** How changed pages are found: by the kernel, or by comparison with a shadow copy. */
   readonly way: 'write-protection' | 'shadow'
-  /** Why it is not write protection. */
+  /** Why write protection is unavailable. */
   readonly refusal: string | undefined
-  /** The load under way, out of this member or into it. */
+  /** The state transfer in progress, out of this member or into it. */
   readonly load: ({ readonly direction: 'out' | 'in' } & RegionProgress) | undefined
 }
 
-/** How far a load is, for people. */
+/** The progress of a shared state transfer. */
 export interface RegionProgress {
-  /** Passes over the region; the first takes all that is to be sent. */
+  /** Passes over the region. Those after the first send the pages that changed in the meantime. */
   readonly rounds: number
-  /** On the wire. */
+  /** Bytes transferred. */
   readonly bytes: number
-  /** Of the last round that was long enough to tell; 0 before. */
+  /** The rate of the last round that was long enough to measure; 0 until then. */
   readonly bytesPerSecond: number
-  /** Pages written during the last round for each 1,000 that it sent: at 1,000 it never ends. */
+  /** Pages changed per 1,000 sent in the last round. At 1,000 the transfer does not converge. */
   readonly writtenPermille: number
-  /** What the last `finish` took, in nanoseconds; 0 before, and at the receiver. */
+  /** How long the final copy paused the primary, in ns; 0 before it and on the receiver. */
   readonly holdNs: number
 }
 
-/** What has come of the comparison of two versions, in frames since the mirror has loaded. */
+/** How the outputs of two application versions compare, in frames since the state transfer. */
 export interface Compared {
-  /** On which both have said the same, nothing included. */
+  /** Frames for which both versions produced the same outputs, or none. */
   readonly alike: number
+  /** Frames for which their outputs differed. */
   readonly otherwise: number
-  /** The first of these. */
+  /** The first frame that differed. */
   readonly firstOtherwise: number | undefined
 }
 
-/** A member beside one of other versions. */
+/** A pair whose members run different versions (docs/UPGRADING.md). */
 export interface MixedStatus {
-  /** Where they differ, the other one's: `appVersion`, `node`, `v8`, `icu`, `tz`. */
+  /** The peer's value of each version that differs: `appVersion`, `node`, `v8`, `icu` or `tz`. */
   readonly versions: Readonly<Record<string, string>>
-  /** On the standby, which processes what its primary has; undefined on that one. */
+  /** The standby's comparison; undefined on the primary. */
   readonly compared: Compared | undefined
 }
 
-/** What a member knows of its own certificate. */
+/** This member's own certificate. */
 export interface CertificateStatus {
   readonly path: string
-  /** Milliseconds since the epoch, by the wall clock: until when links come up with it. */
+  /** The earliest expiry in the chain and the revocation lists, in Unix milliseconds. */
   readonly validUntil: number
-  /** The files have changed and cannot be used: what they were before is. */
+  /** The files changed and cannot be used, so the previous ones remain in use. */
   readonly isFailing: boolean
 }
 
-/** Spans of time, counted: how many there were and how they lie. */
+/** A distribution of durations. Percentiles are up to one eighth too high, and 0 if it is empty. */
 export interface Histogram {
   readonly count: number
-  /**
-   * Half of them, 99 and 99.9 of a hundred are at most this many milliseconds, to an eighth above;
-   * 0 without any.
-   */
   readonly p50Ms: number
   readonly p99Ms: number
   readonly p999Ms: number
-  /** The longest; of a difference of two looks, the bound of the last bucket that has any. */
+  /** The maximum. With `beatStatistics(since)`, the upper bound of the highest non-empty bucket. */
   readonly maxMs: number
-  /**
-   * Buckets that have any, from below: so many were under `belowMs` and not under the one before.
-   */
+  /** The non-empty buckets in ascending order. The counts are not cumulative. */
   readonly buckets: readonly { readonly belowMs: number; readonly count: number }[]
 }
 
-/** The beats of one path of a link. */
+/** The heartbeats on one path, UDP or TCP, of a link. */
 export interface PathStatistics {
-  /** Handed to the operating system. */
+  /** Passed to the operating system. */
   readonly sent: number
+  /** Received. */
   readonly heard: number
-  /** Missing in the numbers of those that were heard. */
+  /** Missing from the received sequence numbers. */
   readonly lost: number
-  /** Heard more than half of `heartbeatMs` after they were due. */
+  /** Received more than half of `heartbeatMs` after they were due. */
   readonly late: number
-  /** How far the time between two regular beats in a row was from `heartbeatMs`. */
+  /** How far the interval between consecutive regular heartbeats deviated from `heartbeatMs`. */
   readonly jitter: Histogram
 }
 
+/** The heartbeats on one link. */
 export interface LinkStatistics {
   readonly udp: PathStatistics
   readonly tcp: PathStatistics
-  /** Of beats, probes and answers whose echo came by this link. */
+  /** Measured from the heartbeats, probes and replies whose echo arrived on this link. */
   readonly roundTrip: Histogram
 }
 
-/** How the beats of each link fared, in the order of the addresses. */
+/** Heartbeat statistics; docs/TIMING.md derives settings from them. */
 export interface BeatStatistics {
-  /**
-   * The beat thread runs before all ordinary threads of its machine, because the system lets it and
-   * it needs little.
-   */
+  /** Whether the heartbeat thread runs at real-time priority. */
   readonly isRealtime: boolean
-  /**
-   * How long nothing had been heard by any path when something was: what `windowMs` is compared
-   * with, so the time for which the beat thread itself was late is not in it.
-   */
+  /** Gaps between heartbeats across all paths, which `windowMs` limits. Excludes `lateness`. */
   readonly silence: Histogram
-  /** How much later than planned the beat thread woke. */
+  /** How much later than planned this member's heartbeat thread woke. */
   readonly lateness: Histogram
+  /** One entry per link, in the order of the addresses in `members`. */
   readonly links: readonly LinkStatistics[]
 }

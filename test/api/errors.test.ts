@@ -1,23 +1,23 @@
 /**
- * Whatever a program throws has words, for the library must not throw where it tells of it.
+ * Any thrown value can be described, because reporting an error must never throw.
  */
 
 import t from 'tap'
 import { asPairError, PairError, reasonOf } from '#lib/api/errors.js'
 
-t.test('what has a text is told by it', async (t) => {
+t.test('a thrown value is described by its message or string form', async (t) => {
   t.equal(reasonOf(new Error('out of range')), 'out of range')
   t.equal(reasonOf('a word'), 'a word')
   t.equal(reasonOf(undefined), 'undefined')
   t.equal(reasonOf(Symbol('sign')), 'Symbol(sign)')
 })
 
-t.test('what has none is told all the same', async (t) => {
-  const none = 'something that has no text'
+t.test('a value without a string form gets a fixed description', async (t) => {
+  const none = 'a value that cannot be converted to a string'
   const failing = () => {
     throw new Error('in the getter')
   }
-  const untold: Record<string, [unknown, string]> = {
+  const unprintable: Record<string, [unknown, string]> = {
     'no prototype': [Object.create(null), none],
     'a text that throws': [{ toString: failing }, none],
     'a message that throws': [
@@ -33,7 +33,7 @@ t.test('what has none is told all the same', async (t) => {
       none,
     ],
   }
-  for (const [what, [thrown, text]] of Object.entries(untold)) {
+  for (const [what, [thrown, text]] of Object.entries(unprintable)) {
     t.equal(reasonOf(thrown), text, what)
     const error = asPairError(thrown, 'ERR_HOTPAIR_INVARIANT')
     t.ok(error instanceof PairError && error.cause === thrown, what)
