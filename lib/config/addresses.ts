@@ -1,76 +1,47 @@
 /**
- * The addresses of a pair: how they are written, and that no port is named twice.
- *
- * One name stands for two ports, the control port and the data port above it. Two ways to write one
- * address are one address here, as far as that can be known without asking a resolver.
+ * Validates the option `members`. Each address stands for two ports: the control port, which
+ * carries heartbeats, and the data port above it.
  */
 
 import { isIP } from 'node:net'
+import { ConfigError } from '../api/errors.js'
 import type { MemberId } from '../util/branded.js'
-import { refuseUnknown, wrong } from './check.js'
+import { describeValue, refuseUnknown, wrong } from './check.js'
 
-/** One address of one link. Data uses `port + 1`. */
+/** One end of a link. The data port is `port + 1`. */
 export interface Address {
   readonly host: string
   readonly port: number
 }
 
-/** Every address of a pair, from one side. The n-th of both are the two ends of the n-th link. */
+/** The addresses of a pair as one member sees them. `self[n]` and `peer[n]` form link n. */
 export interface Addresses {
   readonly self: readonly Address[]
   readonly peer: readonly Address[]
 }
 
-/** Checks the option `members`. Throws ConfigError. */
+const maxLinks = 4
+
+/** Validates the option `members`. Throws ConfigError. */
 export function addressesOf(members: unknown, member: MemberId): Addresses {
   if (typeof members !== 'object' || members === null) {
     throw wrong('members', "must be { a: 'host:port', b: 'host:port' }", members)
   }
   refuseUnknown(members, new Set(['a', 'b']), 'members.')
-  const both: Readonly<Record<string, unknown>> = { ...members }
-  const a = addressList('members.a', both['a'])
-  const b = addressList('members.b', both['b'])
+  const given: Readonly<Record<string, unknown>> = { ...members }
+  const a = parseAddressList('members.a', given['a'])
+  const b = parseAddressList('members.b', given['b'])
   if (a.length !== b.length) {
-    throw wrong('members', 'must have the same number of addresses on both sides, one a link', [
-      a.length,
-      b.length,
-    ])
+    const requirement = 'must have the same number of addresses for a and b, one per link'
+    throw wrong('members', requirement, [a.length, b.length])
   }
-  refusePortsNamedTwice([...a, ...b])
+  rejectDuplicatePorts([...a, ...b])
   return member === 'a' ? { self: a, peer: b } : { self: b, peer: a }
 }
 
-function refusePortsNamedTwice(addresses: readonly Address[]): void {
-  const taken = new Set<string>()
-  for (const { host, port } of addresses) {
-    for (const each of [port, port + 1]) {
-      const name = `${canonical(host)}:${each}`
-      if (taken.has(name)) {
-        const must = 'names a port twice (data uses the port above the one that is named)'
-        throw wrong('members', must, `${host}:${each}`)
-      }
-      taken.add(name)
-    }
-  }
-}
-
-/** One spelling for all that surely mean the same host. */
-function canonical(host: string): string {
-  if (isIP(host) === 6) return new URL(`tcp://[${host}]`).host
-  const name = host.toLowerCase().replace(/\.$/, '')
-  return name === 'localhost' ? '127.0.0.1' : name
-}
-
-function addressList(key: string, value: unknown): readonly Address[] {
-  const list: readonly unknown[] = Array.isArray(value) ? value : [value]
-  if (list.length < 1 || list.length > 4)
-    throw wrong(key, 'must have 1 to 4 addresses', list.length)
-  return list.map((each) => addressOf(key, each))
-}
-
-/** Checks one address, `host:port`. Throws ConfigError. */
+/** Parses `host:port`. Throws ConfigError. */
 export function addressOf(key: string, value: unknown): Address {
-  const form = "must be 'host:port', a port from 1 to 65,534, an IPv6 host in brackets"
+  const form = "must be 'host:port', with a port from 1 to 65,534 and an IPv6 host in brackets"
   if (typeof value !== 'string') throw wrong(key, form, value)
   const match = /^(?:\[([0-9a-fA-F:.]+)\]|([^:[\]\s]+)):(\d{1,5})$/.exec(value)
   const host = match?.[1] ?? match?.[2]
@@ -86,7 +57,37 @@ export function isPortAsHost(host: string): boolean {
   return /^([1-9]\d{0,4}|0\.[01]\.\d+\.\d+)$/.test(host) && host !== '0.0.0.0'
 }
 
-/** Whether nobody outside this host can reach `host`. A name but `localhost` may be anything. */
+/** Whether `host` is certainly loopback. Names other than `localhost` could resolve to anything. */
 export function isLoopback(host: string): boolean {
   return host === 'localhost' || host === '::1' || (isIP(host) === 4 && host.startsWith('127.'))
+}
+
+function parseAddressList(key: string, value: unknown): readonly Address[] {
+  const list: readonly unknown[] = Array.isArray(value) ? value : [value]
+  if (list.length < 1 || list.length > maxLinks) {
+    throw wrong(key, `must have 1 to ${maxLinks} addresses`, list.length)
+  }
+  return list.map((each) => addressOf(key, each))
+}
+
+function rejectDuplicatePorts(addresses: readonly Address[]): void {
+  const used = new Set<string>()
+  for (const address of addresses) {
+    for (const port of [address.port, address.port + 1]) {
+      const endpoint = `${canonicalHost(address.host)}:${port}`
+      if (used.has(endpoint)) {
+        const shown = describeValue(`${address.host}:${port}`)
+        const remedy = 'each address also uses port + 1 for data, so keep ports at least 2 apart'
+        throw new ConfigError('members', `members uses ${shown} twice: ${remedy}`)
+      }
+      used.add(endpoint)
+    }
+  }
+}
+
+/** Normalizes spellings that are known to mean the same host without asking a resolver. */
+function canonicalHost(host: string): string {
+  if (isIP(host) === 6) return new URL(`tcp://[${host}]`).host
+  const name = host.toLowerCase().replace(/\.$/, '')
+  return name === 'localhost' ? '127.0.0.1' : name
 }

@@ -1,7 +1,4 @@
-/**
- * The module of a user's program that exports `app`, as `hotpair run` opens it and `hotpair replay`
- * goes through a journal with it.
- */
+/** Loads the module that exports the application, for `hotpair run` and `hotpair replay`. */
 
 import { resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -12,36 +9,33 @@ import { text } from './check.js'
 export interface AppModule {
   readonly app: App<unknown>
   readonly appVersion: string | undefined
-  /** All that the module exports. */
+  /** Everything that the module exports. */
   readonly exports: Readonly<Record<string, unknown>>
 }
 
-/**
- * What the module at `path` exports as `app`, or by default.
- *
- * @throws ConfigError
- */
+/** Imports `path` and finds its `app` or default export. Rejects with ConfigError. */
 export async function appModule(path: string): Promise<AppModule> {
   let exports: Readonly<Record<string, unknown>>
   try {
     exports = await import(pathToFileURL(resolve(path)).href)
   } catch (error) {
-    // Its stack says where: it is a program that somebody is writing.
-    const where = error instanceof Error ? error.stack : undefined
-    throw new ConfigError('module', `${path} cannot be loaded: ${where ?? reasonOf(error)}`)
+    // The mistake is in the user's code, so show the stack.
+    const stack = error instanceof Error ? error.stack : undefined
+    throw new ConfigError('module', `${path} cannot be loaded: ${stack ?? reasonOf(error)}`)
   }
-  // What CommonJS exports may stand one step deeper: all of it, or what Node did not find by name.
-  const deeper = exports['default']
-  const all = typeof deeper === 'object' ? { ...deeper, ...exports } : exports
-  const app = [all['app'], deeper].find(isApp)
+  // CommonJS exports that Node.js cannot detect by name exist only on the default export.
+  const defaultExport = exports['default']
+  const all = typeof defaultExport === 'object' ? { ...defaultExport, ...exports } : exports
+  const app = [all['app'], defaultExport].find(isApp)
   if (app === undefined) {
     throw new ConfigError(
       'module',
-      `${path} exports no application: it must export \`app\`, with init (or state) and process, as openMember takes it`,
+      `${path} exports no application: it must export \`app\` as openMember takes it, ` +
+        'with init (or state) and process',
     )
   }
   const { appVersion: given } = all
-  // Left out, it would be that of the version before, whose state `migrate` would never be given.
+  // Ignoring an invalid version would make an upgrade look like none, and skip `migrate`.
   const appVersion = given === undefined ? undefined : text('appVersion', given, 0, 200)
   return { app, appVersion, exports: all }
 }
@@ -51,6 +45,6 @@ function propertyOf(value: unknown, name: string): unknown {
 }
 
 function isApp(value: unknown): value is App<unknown> {
-  const isMade = ['init', 'state'].some((name) => propertyOf(value, name) !== undefined)
-  return isMade && typeof propertyOf(value, 'process') === 'function'
+  const hasInitialState = ['init', 'state'].some((name) => propertyOf(value, name) !== undefined)
+  return hasInitialState && typeof propertyOf(value, 'process') === 'function'
 }

@@ -1,158 +1,157 @@
 /**
- * The option `arbiter`: which third party keeps the record of the pair.
- *
- * It must be written out, `'none'` too. What is wrong is named by its key, as in all options.
+ * Validates the option `arbiter`. It has no default: running without one risks split brain, so the
+ * user must write `'none'`.
  */
 
 import { ConfigError } from '../api/errors.js'
 import type { EtcdArbiter, EtcdTls, WitnessArbiter } from '../api/options.js'
 import { type Address, addressOf, isLoopback, isPortAsHost } from './addresses.js'
 import { partsOf, refuseUnknown, text, within, wrong } from './check.js'
-import { fileOf, maxFileBytes, pathOf } from './files.js'
+import { checkPath, fileOf, maxFileBytes } from './files.js'
 import { certificatePem, keyPairPem, type NamedFile, parseCertificate } from './pem.js'
 
-/** A witness, with every default filled in. */
-export interface WitnessChoice {
+/** The option `arbiter` with its defaults filled in. */
+export type ArbiterChoice = { readonly kind: 'none' } | WitnessConfig | EtcdConfig
+
+interface WitnessConfig {
   readonly kind: 'witness'
   readonly address: Address
   readonly timeoutMs: number
 }
 
-/** An etcd, with every default filled in. */
-export interface EtcdChoice {
+interface EtcdConfig {
   readonly kind: 'etcd'
-  /** Each with its scheme, without a path. */
+  /** Each has a scheme and no path. */
   readonly endpoints: readonly URL[]
   readonly prefix: string
   readonly user: string | undefined
   readonly password: string | undefined
-  /** In PEM. */
+  /** The contents of the PEM files. */
   readonly tls: { readonly [Key in keyof EtcdTls]?: Buffer } | undefined
   readonly timeoutMs: number
 }
 
-export type ArbiterChoice = { readonly kind: 'none' } | WitnessChoice | EtcdChoice
+const witnessKeys = ['address', 'timeoutMs']
+const etcdKeys = ['endpoints', 'prefix', 'user', 'password', 'tls', 'timeoutMs']
+const tlsKeys = ['ca', 'cert', 'key']
 
-const witnessKeys = ['address', 'timeoutMs'] as const
-const etcdKeys = ['endpoints', 'prefix', 'user', 'password', 'tls', 'timeoutMs'] as const
-const tlsKeys = ['ca', 'cert', 'key'] as const
+/** Keeps hotpair's keys apart from those of other users of the same etcd. */
+const defaultPrefix = '/hotpair/'
+const defaultTimeoutMs = 1_000
+const maxEndpoints = 9
 
-/** Default, least and greatest of `timeoutMs`. */
-export const arbiterTimeout = [1_000, 50, 60_000] as const
-
-/** Where keys begin: it keeps them apart from those of other users of the same etcd. */
-const usualPrefix = '/hotpair/'
-const mostEndpoints = 9
-
-/**
- * Checks the option and fills in the defaults. `hasSecret`: the pair has one.
- *
- * @throws ConfigError
- */
+/** Validates the option. `hasSecret` says whether the pair has a secret. Throws ConfigError. */
 export function arbiterOf(option: unknown, hasSecret: boolean): ArbiterChoice {
   if (option === 'none') return { kind: 'none' }
-  const must = "must be 'none', { witness: { … } } or { etcd: { … } }"
-  if (typeof option !== 'object' || option === null) throw wrong('arbiter', must, option)
+  const form = "must be 'none', { witness: { … } } or { etcd: { … } }"
+  if (typeof option !== 'object' || option === null) throw wrong('arbiter', form, option)
   refuseUnknown(option, new Set(['witness', 'etcd']), 'arbiter.')
   const { witness, etcd }: { readonly witness?: unknown; readonly etcd?: unknown } = option
-  if ((witness === undefined) === (etcd === undefined)) throw wrong('arbiter', must, option)
-  return witness === undefined ? etcdOf(etcd) : witnessOf(witness, hasSecret)
+  if ((witness === undefined) === (etcd === undefined)) throw wrong('arbiter', form, option)
+  return witness === undefined ? parseEtcd(etcd) : parseWitness(witness, hasSecret)
 }
 
-/** Which one it is, in one line: two members that ask different ones could both be granted. */
-export function nameOfArbiter(choice: ArbiterChoice): string {
-  switch (choice.kind) {
+/**
+ * Identifies the arbiter in the handshake, so the format is fixed. Members with different arbiters
+ * must not pair, because each arbiter could grant a claim.
+ */
+export function arbiterIdentity(arbiter: ArbiterChoice): string {
+  switch (arbiter.kind) {
     case 'none':
       return 'none'
     case 'witness':
-      return `witness ${choice.address.host}:${choice.address.port}`
+      return `witness ${arbiter.address.host}:${arbiter.address.port}`
     case 'etcd': {
-      const places = choice.endpoints.map(({ origin }) => origin).sort()
-      return `etcd ${places.join(' ')} ${choice.prefix}`
+      const origins = arbiter.endpoints.map(({ origin }) => origin).sort()
+      return `etcd ${origins.join(' ')} ${arbiter.prefix}`
     }
   }
 }
 
-function witnessOf(given: unknown, hasSecret: boolean): WitnessChoice {
-  const prefix = 'arbiter.witness.'
-  const { address, timeoutMs } = partsOf<WitnessArbiter>('arbiter.witness', given, witnessKeys)
-  const place = addressOf(`${prefix}address`, address)
-  if (!hasSecret && !isLoopback(place.host)) {
+function parseWitness(value: unknown, hasSecret: boolean): WitnessConfig {
+  const key = 'arbiter.witness'
+  const given = partsOf<WitnessArbiter>(key, value, witnessKeys)
+  const address = addressOf(`${key}.address`, given.address)
+  if (!hasSecret && !isLoopback(address.host)) {
     throw new ConfigError(
       'secret',
-      `secret is missing, and the witness ${place.host} is not loopback: give the members and the witness the same secret`,
+      `secret is required because the witness host ${address.host} is not loopback: ` +
+        'give the members and the witness the same secret',
     )
   }
-  return { kind: 'witness', address: place, timeoutMs: timeoutOf(`${prefix}timeoutMs`, timeoutMs) }
+  return { kind: 'witness', address, timeoutMs: parseTimeout(`${key}.timeoutMs`, given.timeoutMs) }
 }
 
-function etcdOf(given: unknown): EtcdChoice {
+function parseEtcd(value: unknown): EtcdConfig {
   const key = 'arbiter.etcd'
-  const parts = partsOf<EtcdArbiter>(key, given, etcdKeys)
-  const { user, password, tls } = parts
-  if ((user === undefined) !== (password === undefined)) {
-    const missing = user === undefined ? 'user' : 'password'
-    throw new ConfigError(`${key}.${missing}`, `${key}.${missing} is missing: give both or none`)
-  }
+  const given = partsOf<EtcdArbiter>(key, value, etcdKeys)
+  const { prefix = defaultPrefix, user, password, tls } = given
+  requireBothOrNeither(key, { user, password })
   return {
     kind: 'etcd',
-    endpoints: endpointsOf(`${key}.endpoints`, parts.endpoints, tls !== undefined),
-    prefix: parts.prefix === undefined ? usualPrefix : text(`${key}.prefix`, parts.prefix, 1, 200),
+    endpoints: parseEndpoints(`${key}.endpoints`, given.endpoints, tls !== undefined),
+    prefix: text(`${key}.prefix`, prefix, 1, 200),
     user: user === undefined ? undefined : text(`${key}.user`, user, 1, 200),
-    // The value stays out of the message: it may end up in a log.
-    password: password === undefined ? undefined : hidden(`${key}.password`, password),
-    tls: tls === undefined ? undefined : tlsOf(`${key}.tls`, tls),
-    timeoutMs: timeoutOf(`${key}.timeoutMs`, parts.timeoutMs),
+    password: password === undefined ? undefined : checkPassword(`${key}.password`, password),
+    tls: tls === undefined ? undefined : parseTls(`${key}.tls`, tls),
+    timeoutMs: parseTimeout(`${key}.timeoutMs`, given.timeoutMs),
   }
 }
 
-function endpointsOf(key: string, given: unknown, hasTls: boolean): readonly URL[] {
-  const list: readonly unknown[] = Array.isArray(given) ? given : [given]
-  if (list.length < 1 || list.length > mostEndpoints)
-    throw wrong(key, `must have 1 to ${mostEndpoints} addresses`, list.length)
+function parseEndpoints(key: string, value: unknown, hasTls: boolean): readonly URL[] {
+  const list: readonly unknown[] = Array.isArray(value) ? value : [value]
+  if (list.length < 1 || list.length > maxEndpoints) {
+    throw wrong(key, `must have 1 to ${maxEndpoints} addresses`, list.length)
+  }
+  const form = "must be like 'https://etcd-1:2379': a scheme, a host, a port and nothing else"
   return list.map((each) => {
-    const form = "must be like 'https://etcd-1:2379': a scheme, a host, a port and nothing else"
     const url = typeof each === 'string' && URL.canParse(each) ? new URL(each) : undefined
-    const isPlain = url?.protocol === 'http:'
-    const isBare = url?.pathname === '/' && url.search === '' && url.username === ''
-    if (url === undefined || !(isPlain || url.protocol === 'https:') || !isBare)
+    const isHttp = url?.protocol === 'http:'
+    const isOrigin = url?.pathname === '/' && url.search === '' && url.username === ''
+    if (url === undefined || !(isHttp || url.protocol === 'https:') || !isOrigin) {
       throw wrong(key, form, each)
+    }
     if (isPortAsHost(url.hostname)) throw wrong(key, form, each)
-    if (isPlain && hasTls) throw wrong(key, 'must begin with https:// where tls is given', each)
+    if (isHttp && hasTls) throw wrong(key, 'must start with https:// when tls is set', each)
     return url
   })
 }
 
-function tlsOf(key: string, given: unknown): EtcdChoice['tls'] {
-  const { ca, cert, key: own } = partsOf<EtcdTls>(key, given, tlsKeys)
-  if ((cert === undefined) !== (own === undefined)) {
-    const missing = cert === undefined ? 'cert' : 'key'
-    throw new ConfigError(`${key}.${missing}`, `${key}.${missing} is missing: give both or none`)
-  }
+function parseTls(key: string, value: unknown): EtcdConfig['tls'] {
+  const { ca, cert, key: privateKey } = partsOf<EtcdTls>(key, value, tlsKeys)
+  requireBothOrNeither(key, { cert, key: privateKey })
   return {
-    ...(ca !== undefined && { ca: authoritiesIn(pemFile(`${key}.ca`, ca)) }),
+    ...(ca !== undefined && { ca: authoritiesPem(readPem(`${key}.ca`, ca)) }),
     ...(cert !== undefined &&
-      keyPairPem({ cert: pemFile(`${key}.cert`, cert), key: pemFile(`${key}.key`, own) })),
+      keyPairPem({ cert: readPem(`${key}.cert`, cert), key: readPem(`${key}.key`, privateKey) })),
   }
 }
 
-function pemFile(key: string, given: unknown): NamedFile {
-  return { key, path: pathOf(key, given), bytes: fileOf(key, given, maxFileBytes.pem) }
+function readPem(key: string, path: unknown): NamedFile {
+  return { key, path: checkPath(key, path), bytes: fileOf(key, path, maxFileBytes.pem) }
 }
 
 /** OpenSSL stops at the first damaged certificate; if that is the first one, it trusts nothing. */
-function authoritiesIn(file: NamedFile): Buffer {
+function authoritiesPem(file: NamedFile): Buffer {
   const pem = certificatePem(file)
   parseCertificate(file, pem)
   return pem
 }
 
-function hidden(key: string, given: unknown): string {
-  if (typeof given === 'string' && given.length > 0) return given
+function requireBothOrNeither(parentKey: string, two: Readonly<Record<string, unknown>>): void {
+  const names = Object.keys(two)
+  const missing = names.filter((name) => two[name] === undefined)
+  if (missing.length !== 1) return
+  const key = `${parentKey}.${missing[0]}`
+  throw new ConfigError(key, `${key} is missing: set both ${names.join(' and ')}, or neither`)
+}
+
+/** The message omits the value, because it may end up in a log. */
+function checkPassword(key: string, value: unknown): string {
+  if (typeof value === 'string' && value.length > 0) return value
   throw new ConfigError(key, `${key} must be a string that is not empty`)
 }
 
-function timeoutOf(key: string, given: unknown): number {
-  const [usual, least, most] = arbiterTimeout
-  return within(key, given ?? usual, least, most, false)
+function parseTimeout(key: string, value: unknown): number {
+  return within(key, value ?? defaultTimeoutMs, 50, 60_000, false)
 }

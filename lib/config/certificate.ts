@@ -1,8 +1,6 @@
 /**
- * The option `certificate`: by which files a member proves which host it is, beside the secret.
- *
- * The files are read and checked here once; while the member is open they are read again when they
- * have changed (`peer/certificates.ts`).
+ * Validates the option `certificate` and reads its files for the first time. While the member is
+ * open, `peer/certificates.ts` reloads them when they change.
  */
 
 import { ConfigError } from '../api/errors.js'
@@ -11,67 +9,67 @@ import type { MemberId } from '../util/branded.js'
 import type { Addresses } from './addresses.js'
 import { partsOf, text, wrong } from './check.js'
 import { type CredentialFiles, type Credentials, credentialsOf } from './credentials.js'
-import { fileOf, maxFileBytes, pathOf } from './files.js'
+import { checkPath, fileOf, maxFileBytes } from './files.js'
 import type { NamedFile } from './pem.js'
 
-/** Where each file is. */
-export type CertificatePaths = Readonly<Record<'cert' | 'key' | 'ca', string>> & {
+export interface CertificatePaths {
+  readonly cert: string
+  readonly key: string
+  readonly ca: string
   readonly crl: string | undefined
 }
 
-/** The option, checked. */
+/** The option `certificate` with its defaults filled in. */
 export interface CertificateChoice {
   readonly paths: CertificatePaths
+  /** The names, one of which each member's certificate must have. */
   readonly names: { readonly self: readonly string[]; readonly peer: readonly string[] }
   readonly isRequired: boolean
-  /** As the files were when the member was opened. */
+  /** The credentials as they were when the member was opened. */
   readonly first: Credentials
 }
 
-const keys = ['cert', 'key', 'ca', 'crl', 'names', 'isRequired'] as const
-const prefix = 'certificate.'
+const keys = ['cert', 'key', 'ca', 'crl', 'names', 'isRequired']
 
-/** Names of one member: as many as it may have addresses, and as many again. */
-const mostNames = 8
+/** Per member: twice the maximum number of addresses. */
+const maxNames = 8
 
-/**
- * Checks the option and reads its files. `hasSecret`: the pair has one.
- *
- * @throws ConfigError
- */
+/** Validates the option and reads its files. Throws ConfigError. */
 export function certificateOf(
   option: unknown,
   pair: { readonly member: MemberId; readonly addresses: Addresses; readonly hasSecret: boolean },
 ): CertificateChoice | undefined {
   if (option === undefined) return undefined
-  const parts = partsOf<CertificateOption>('certificate', option, keys)
-  const { cert, key, ca, crl, names, isRequired = true } = parts
+  const given = partsOf<CertificateOption>('certificate', option, keys)
+  const { isRequired = true } = given
   if (!pair.hasSecret) {
-    const why = 'the certificate proves the host, the secret that it belongs to the pair'
-    throw new ConfigError('secret', `secret is missing, and certificate needs it: ${why}`)
+    const why = 'a certificate authenticates the host, and the secret its membership in the pair'
+    throw new ConfigError('secret', `secret is required when certificate is set: ${why}`)
   }
   if (typeof isRequired !== 'boolean') {
-    throw wrong(`${prefix}isRequired`, 'must be true or false', isRequired)
+    throw wrong('certificate.isRequired', 'must be true or false', isRequired)
   }
   const paths: CertificatePaths = {
-    cert: pathOf(`${prefix}cert`, cert),
-    key: pathOf(`${prefix}key`, key),
-    ca: pathOf(`${prefix}ca`, ca),
-    crl: crl === undefined ? undefined : pathOf(`${prefix}crl`, crl),
+    cert: checkPath('certificate.cert', given.cert),
+    key: checkPath('certificate.key', given.key),
+    ca: checkPath('certificate.ca', given.ca),
+    crl: given.crl === undefined ? undefined : checkPath('certificate.crl', given.crl),
   }
-  const both = names === undefined ? hostsOf(pair.addresses) : namesOf(names, pair.member)
-  const read = (name: keyof CertificatePaths, path: string): Buffer =>
-    fileOf(`${prefix}${name}`, path, maxFileBytes.pem)
-  return { paths, names: both, isRequired, first: credentialsOf(filesOf(paths, read), both.self) }
+  const names =
+    given.names === undefined ? defaultNames(pair.addresses) : parseNames(given.names, pair.member)
+  const files = filesOf(paths, (name, path) =>
+    fileOf(`certificate.${name}`, path, maxFileBytes.pem),
+  )
+  return { paths, names, isRequired, first: credentialsOf(files, names.self) }
 }
 
-/** What `credentialsOf` needs, of files that `read` has. */
+/** Gets the bytes of each file from `read`, and labels them with their option key for messages. */
 export function filesOf(
   paths: CertificatePaths,
   read: (name: keyof CertificatePaths, path: string) => Buffer,
 ): CredentialFiles {
   const file = (name: keyof CertificatePaths, path: string): NamedFile => ({
-    key: `${prefix}${name}`,
+    key: `certificate.${name}`,
     path,
     bytes: read(name, path),
   })
@@ -84,27 +82,29 @@ export function filesOf(
   }
 }
 
-function hostsOf({ self, peer }: Addresses): CertificateChoice['names'] {
-  const hosts = (addresses: Addresses['self']): readonly string[] =>
-    addresses.map(({ host }) => withoutDot(host))
-  return { self: hosts(self), peer: hosts(peer) }
+function defaultNames({ self, peer }: Addresses): CertificateChoice['names'] {
+  return {
+    self: self.map(({ host }) => withoutTrailingDot(host)),
+    peer: peer.map(({ host }) => withoutTrailingDot(host)),
+  }
 }
 
-function namesOf(given: unknown, member: MemberId): CertificateChoice['names'] {
-  const names = partsOf<Record<MemberId, unknown>>(`${prefix}names`, given, ['a', 'b'])
-  const a = listOf(`${prefix}names.a`, names.a)
-  const b = listOf(`${prefix}names.b`, names.b)
+function parseNames(value: unknown, member: MemberId): CertificateChoice['names'] {
+  const names = partsOf<Record<MemberId, unknown>>('certificate.names', value, ['a', 'b'])
+  const a = parseNameList('certificate.names.a', names.a)
+  const b = parseNameList('certificate.names.b', names.b)
   return member === 'a' ? { self: a, peer: b } : { self: b, peer: a }
 }
 
-function listOf(key: string, value: unknown): readonly string[] {
+function parseNameList(key: string, value: unknown): readonly string[] {
   const list: readonly unknown[] = Array.isArray(value) ? value : [value]
-  if (list.length < 1 || list.length > mostNames)
-    throw wrong(key, `must have 1 to ${mostNames} names`, list.length)
-  return list.map((each) => withoutDot(text(key, each, 1, 253)))
+  if (list.length < 1 || list.length > maxNames) {
+    throw wrong(key, `must have 1 to ${maxNames} names`, list.length)
+  }
+  return list.map((each) => withoutTrailingDot(text(key, each, 1, 253)))
 }
 
-// Certificates name hosts without the dot that ends a full name.
-function withoutDot(host: string): string {
+/** Certificates omit the trailing dot of a fully qualified name. */
+function withoutTrailingDot(host: string): string {
   return host.replace(/\.$/, '')
 }

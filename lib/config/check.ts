@@ -1,40 +1,44 @@
 /**
- * What the checks of all options have in common: a refusal is one sentence that names the key, the
- * bound and the value.
+ * Validators shared by all options. Each throws a ConfigError whose message names the key, what is
+ * allowed and what was given. Messages end up in logs, so they never show a secret.
  */
 
 import { ConfigError } from '../api/errors.js'
 
-/** Characters of a wrong value that are shown: a name fits, a document does not. */
-const mostShown = 100
+/** Longer values are truncated in messages. */
+const maxShownLength = 100
 
+/** Properties whose values are masked in messages, at any depth. */
+const secretKeys: ReadonlySet<string> = new Set(['secret', 'password', 'token'])
+
+/** A number from `min` to `max`, inclusive. */
 export function within(
   key: string,
   value: unknown,
-  least: number,
-  most: number,
-  isWhole: boolean,
+  min: number,
+  max: number,
+  isInteger: boolean,
 ): number {
-  const isFine = typeof value === 'number' && value >= least && value <= most
-  if (!isFine || (isWhole && !Number.isInteger(value))) {
-    throw wrong(key, `must be a ${isWhole ? 'whole ' : ''}number from ${least} to ${most}`, value)
+  const isInRange = typeof value === 'number' && value >= min && value <= max
+  if (!isInRange || (isInteger && !Number.isInteger(value))) {
+    throw wrong(key, `must be a ${isInteger ? 'whole ' : ''}number from ${min} to ${max}`, value)
   }
   return value
 }
 
-export function text(key: string, value: unknown, least: number, most: number): string {
-  if (typeof value !== 'string' || value.length < least || value.length > most) {
-    throw wrong(key, `must be a string of ${least} to ${most} characters`, value)
+/** A string of `min` to `max` characters. */
+export function text(key: string, value: unknown, min: number, max: number): string {
+  if (typeof value !== 'string' || value.length < min || value.length > max) {
+    throw wrong(key, `must be a string of ${min} to ${max} characters`, value)
   }
   return value
 }
 
-/** As `text`, for what may stand in no message: a password, a token. */
-export function hiddenText(key: string, value: unknown, least: number, most: number): string {
-  if (typeof value === 'string' && value.length >= least && value.length <= most) return value
-  const found = typeof value === 'string' ? `one of ${value.length}` : kindOf(value)
-  const must = `must be a string of ${least} to ${most} characters`
-  throw new ConfigError(key, `${key} ${must}, not ${found}`)
+/** A password or token of `min` to `max` characters. The message shows only its length or type. */
+export function hiddenText(key: string, value: unknown, min: number, max: number): string {
+  if (typeof value === 'string' && value.length >= min && value.length <= max) return value
+  const found = typeof value === 'string' ? `a string of ${value.length}` : describeType(value)
+  throw new ConfigError(key, `${key} must be a string of ${min} to ${max} characters, not ${found}`)
 }
 
 export function oneOf<const Choice extends string>(
@@ -49,59 +53,56 @@ export function oneOf<const Choice extends string>(
   return choice
 }
 
+/** An object without properties other than `keys`. The caller validates their values. */
+export function partsOf<Shape>(
+  key: string,
+  value: unknown,
+  keys: readonly string[],
+): { readonly [Key in keyof Shape]?: unknown } {
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) {
+    throw wrongKind(key, 'must be an object', value)
+  }
+  refuseUnknown(value, new Set(keys), `${key}.`)
+  return value
+}
+
+/** Unknown keys are errors, because a misspelled limit would otherwise go unnoticed. */
 export function refuseUnknown(value: object, keys: ReadonlySet<string>, prefix: string): void {
   for (const key of Object.keys(value)) {
-    if (!keys.has(key)) {
-      throw new ConfigError(
-        `${prefix}${key}`,
-        `${prefix}${key} is no option; there are ${[...keys].join(', ')}`,
-      )
-    }
+    if (keys.has(key)) continue
+    const message = `${prefix}${key} is not an option; valid options are ${[...keys].join(', ')}`
+    throw new ConfigError(`${prefix}${key}`, message)
   }
 }
 
-/** The parts of an option that is an object. None is there that `keys` does not name. */
-export function partsOf<Parts>(
-  key: string,
-  given: unknown,
-  keys: readonly string[],
-): { readonly [Key in keyof Parts]?: unknown } {
-  if (typeof given !== 'object' || given === null || Array.isArray(given))
-    throw wrongKind(key, 'must be an object', given)
-  refuseUnknown(given, new Set(keys), `${key}.`)
-  return given
+/** The error "KEY REQUIREMENT, not VALUE". */
+export function wrong(key: string, requirement: string, value: unknown): ConfigError {
+  return new ConfigError(key, `${key} ${requirement}, not ${describeValue(value)}`)
 }
 
-export function wrong(key: string, must: string, value: unknown): ConfigError {
-  return new ConfigError(key, `${key} ${must}, not ${shown(value)}`)
+/** The error "KEY REQUIREMENT, not TYPE", for a value that may be a misplaced secret. */
+export function wrongKind(key: string, requirement: string, value: unknown): ConfigError {
+  return new ConfigError(key, `${key} ${requirement}, not ${describeType(value)}`)
 }
 
-/** As `wrong`, where a secret may stand in place of what has one inside: says only what it is. */
-export function wrongKind(key: string, must: string, value: unknown): ConfigError {
-  return new ConfigError(key, `${key} ${must}, not ${kindOf(value)}`)
-}
-
-function kindOf(value: unknown): string {
+function describeType(value: unknown): string {
   if (value === undefined || value === null) return String(value)
-  if (Array.isArray(value)) return 'a list'
+  if (Array.isArray(value)) return 'an array'
   return typeof value === 'object' ? 'an object' : `a ${typeof value}`
 }
 
-/** Options whose values are in no message, wherever they stand. */
-const secretKeys: ReadonlySet<string> = new Set(['secret', 'password', 'token'])
-
-/** As a person would write it. Whatever it is, showing it neither throws nor fills a screen. */
-function shown(value: unknown): string {
+/** Formats any value for a message, truncated and with secrets masked. Never throws. */
+export function describeValue(value: unknown): string {
   if (typeof value === 'function') return 'a function'
   if (typeof value === 'number' || typeof value === 'bigint') return String(value)
   try {
-    const text = JSON.stringify(value, withoutSecrets) ?? String(value)
-    return text.length > mostShown ? `${text.slice(0, mostShown)}…` : text
+    const json = JSON.stringify(value, maskSecrets) ?? String(value)
+    return json.length > maxShownLength ? `${json.slice(0, maxShownLength)}…` : json
   } catch {
     return `a value of type ${typeof value}`
   }
 }
 
-function withoutSecrets(key: string, value: unknown): unknown {
+function maskSecrets(key: string, value: unknown): unknown {
   return secretKeys.has(key) ? '…' : value
 }

@@ -1,29 +1,28 @@
 /**
- * What a member shows to prove which host it is, made from the bytes of its files.
+ * Builds a member's TLS credentials from its certificate files.
  *
- * Whatever would be found wrong by the other member, on the day on which a link breaks, is looked
- * for here and named by file: a key of another certificate, an authority that has not signed it, a
- * name that is not this member's. Time is left out: a certificate that has ended is told of, and
- * does not keep a member from starting that may be the last one. What counts in the end is the
- * platform's judgement at the other member.
+ * Mistakes that the peer would otherwise find only at the next reconnect are reported here, by
+ * file: a key that does not match, a missing authority, or the wrong name. Expiry is not an error,
+ * because the member may be the last one running; `peer/certificates.ts` warns of it. The peer's
+ * TLS stack makes the final decision.
  */
 
 import type { X509Certificate } from 'node:crypto'
 import { isIP } from 'node:net'
 import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls'
 import { ConfigError, reasonOf } from '../api/errors.js'
-import { type Span, spanOfCrl } from './crl.js'
+import { crlValidity, type Validity } from './crl.js'
 import {
-  blocksIn,
   certificatePem,
-  fault,
+  fileError,
   keyPairPem,
   type NamedFile,
+  type NonEmpty,
   parseCertificate,
-  type Some,
+  pemBlocks,
 } from './pem.js'
 
-/** The files of a member, read. */
+/** The contents of a member's certificate files. */
 export interface CredentialFiles {
   readonly cert: NamedFile
   readonly key: NamedFile
@@ -31,155 +30,164 @@ export interface CredentialFiles {
   readonly crl: NamedFile | undefined
 }
 
-/** Something without which no link comes up, and when it holds. */
-export interface Term extends Span {
-  /** As in a sentence. */
+/** The validity of a certificate or revocation list. Outside it, no data link can connect. */
+export interface Term extends Validity {
+  /** Names the certificate or list in a message. */
   readonly what: string
 }
 
 export interface Credentials {
-  /** For TLS: who this member is, and whom it believes. */
+  /** This member's identity and the authorities that it trusts. */
   readonly options: SecureContextOptions
-  /** Made of them: that takes a millisecond. */
+  /** Built from `options` once, because that takes a millisecond. */
   readonly context: SecureContext
+  /** One entry per certificate of the chain, then one per revocation list. */
   readonly terms: readonly Term[]
 }
 
 /**
- * All that is shown must fit into a greeting of 16 KiB: the certificates, the names of the
- * authorities, which are less than half of theirs, and up to 3 KiB of keys and signatures. A usual
- * certificate has 500 to 2,000 bytes.
+ * The limit on the certificates in one file. The handshake is limited to 16 KiB, which must hold
+ * the chain, the authorities' names (under half their size) and up to 3 KiB of keys and signatures.
+ * A typical certificate has 500 to 2,000 bytes.
  */
-const mostBytes = 8_192
+const maxCertificateBytes = 8_192
 
-/** Uses of a certificate, where it names any: a member is asked for both. */
-const uses = { serverAuth: '1.3.6.1.5.5.7.3.1', clientAuth: '1.3.6.1.5.5.7.3.2' }
+/** Object IDs that `extendedKeyUsage` must contain if it is present. */
+const requiredUsages = { serverAuth: '1.3.6.1.5.5.7.3.1', clientAuth: '1.3.6.1.5.5.7.3.2' }
 
-/**
- * Checks what the files say. `names`: those of this member.
- *
- * @throws ConfigError
- */
+/** Validates the files. The certificate must have one of `names`. Throws ConfigError. */
 export function credentialsOf(files: CredentialFiles, names: readonly string[]): Credentials {
   const { cert, ca, crl } = files
-  const shown = certificatesIn(cert)
-  const [own] = shown
+  const presented = parseCertificates(cert)
+  const [leaf] = presented
   const keyPair = keyPairPem(files)
-  const path = pathOf(shown, certificatesIn(ca))
-  if (path === undefined) {
-    const way = `from the certificate in ${cert.path}, issued by ${quoted(own.issuer)}`
-    const must = 'add what is missing, to the first file what lies between'
-    throw fault(ca, `no way leads ${way}, to an authority in ${ca.path} that stands alone: ${must}`)
+  const chain = buildChain(presented, parseCertificates(ca))
+  if (chain === undefined) {
+    throw fileError(
+      ca,
+      `the certificate in ${cert.path}, issued by ${quoted(leaf.issuer)}, does not chain to a ` +
+        `root authority in ${ca.path}: add the root to certificate.ca, and any intermediates to ` +
+        'certificate.cert',
+    )
   }
-  checkUse(own, cert)
-  if (!isForOneOf(own, names)) {
-    const called = names.map(quoted).join(' or ')
-    throw fault(cert, `the certificate in ${cert.path} is for ${namesIn(own)}, not for ${called}`)
+  checkKeyUsage(leaf, cert)
+  if (!isForOneOf(leaf, names)) {
+    const expected = names.map(quoted).join(' or ')
+    const message = `the certificate in ${cert.path} is for ${namesIn(leaf)}, not for ${expected}`
+    throw fileError(cert, message)
   }
-  const lists = crl === undefined ? [] : blocksIn(crl, 'X509 CRL')
+  const crls = crl === undefined ? [] : pemBlocks(crl, 'X509 CRL')
   const options: SecureContextOptions = {
     ...keyPair,
     ca: certificatePem(ca),
-    ...(crl !== undefined && { crl: [...lists] }),
+    ...(crl !== undefined && { crl: [...crls] }),
     minVersion: 'TLSv1.3',
     maxVersion: 'TLSv1.3',
   }
-  const ofPath = path.map((each, index) => ({ what: titleOf(each, index, files), ...spanOf(each) }))
-  return { options, context: contextOf(options), terms: [...ofPath, ...termsOf(lists, crl)] }
+  const context = createContext(options)
+  return {
+    options,
+    context,
+    terms: [...chainValidities(chain, files), ...crlValidities(crls, crl)],
+  }
 }
 
 /**
- * Whether `certificate` is for one of `names`, by what it names for this very purpose. The subject
- * does not count, nor does a pattern: one certificate is one host.
+ * Whether a `subjectAltName` of `certificate` equals one of `names`. The subject and wildcards are
+ * ignored, so that a certificate identifies one host.
  */
 export function isForOneOf(certificate: X509Certificate, names: readonly string[]): boolean {
   return names.some((name) => {
-    const found =
+    const match =
       isIP(name) === 0
         ? certificate.checkHost(name, { subject: 'never', wildcards: false })
         : certificate.checkIP(name)
-    return found !== undefined
+    return match !== undefined
   })
 }
 
-/** For which names `certificate` is. */
+/** The names of a certificate, for a message. */
 export function namesIn({ subjectAltName }: X509Certificate): string {
   return subjectAltName === undefined ? 'no name (subjectAltName)' : quoted(subjectAltName)
 }
 
-/** When `certificate` holds. */
-export function spanOf({ validFrom, validTo }: X509Certificate): Span {
+/** Quotes a name from a certificate on one line. It may be untrusted, so it is escaped as JSON. */
+export function quoted(name: string): string {
+  return JSON.stringify(name.replaceAll('\n', ', '))
+}
+
+export function spanOf({ validFrom, validTo }: X509Certificate): Validity {
   return { from: Date.parse(validFrom), until: Date.parse(validTo) }
 }
 
-function certificatesIn(file: NamedFile): Some<X509Certificate> {
-  const read = (pem: string): X509Certificate => parseCertificate(file, pem)
-  const [first, ...others] = blocksIn(file, 'CERTIFICATE')
-  const all: Some<X509Certificate> = [read(first), ...others.map(read)]
-  const length = all.reduce((sum, { raw }) => sum + raw.length, 0)
-  if (length <= mostBytes) return all
-  throw fault(
-    file,
-    `the certificates in ${file.path} have ${length} bytes, ${mostBytes} are the most`,
-  )
+function parseCertificates(file: NamedFile): NonEmpty<X509Certificate> {
+  const parse = (pem: string): X509Certificate => parseCertificate(file, pem)
+  const [head, ...rest] = pemBlocks(file, 'CERTIFICATE')
+  const all: NonEmpty<X509Certificate> = [parse(head), ...rest.map(parse)]
+  const bytes = all.reduce((sum, { raw }) => sum + raw.length, 0)
+  if (bytes <= maxCertificateBytes) return all
+  const limit = `the limit is ${maxCertificateBytes}`
+  throw fileError(file, `the certificates in ${file.path} have ${bytes} bytes; ${limit}`)
 }
 
-/** From the certificate to an authority that is trusted and has signed itself. */
-function pathOf(
-  shown: Some<X509Certificate>,
-  trusted: Some<X509Certificate>,
+/** The chain from the first presented certificate to a trusted, self-signed root, if any. */
+function buildChain(
+  presented: NonEmpty<X509Certificate>,
+  trusted: NonEmpty<X509Certificate>,
 ): readonly X509Certificate[] | undefined {
-  // An authority that was itself renewed may stand there twice.
-  const all = [...trusted, ...shown].sort((one, other) => spanOf(other).until - spanOf(one).until)
-  const path = [shown[0]]
-  for (let last = shown[0]; path.length <= all.length; ) {
+  // A renewed authority may be listed twice; prefer the one that expires later.
+  const all = [...trusted, ...presented].sort((x, y) => spanOf(y).until - spanOf(x).until)
+  const chain = [presented[0]]
+  for (let last = presented[0]; chain.length <= all.length; ) {
     if (isSignedBy(last, last)) {
       const isTrusted = trusted.some(({ fingerprint256 }) => fingerprint256 === last.fingerprint256)
-      return isTrusted ? path : undefined
+      return isTrusted ? chain : undefined
     }
-    const next = all.find((each) => isSignedBy(last, each))
-    if (next === undefined) return undefined
-    path.push(next)
-    last = next
+    const issuer = all.find((each) => isSignedBy(last, each))
+    if (issuer === undefined) return undefined
+    chain.push(issuer)
+    last = issuer
   }
   return undefined
 }
 
-function isSignedBy(one: X509Certificate, other: X509Certificate): boolean {
-  return one.checkIssued(other) && one.verify(other.publicKey)
+function isSignedBy(certificate: X509Certificate, issuer: X509Certificate): boolean {
+  return certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey)
 }
 
-function checkUse({ keyUsage }: X509Certificate, cert: NamedFile): void {
-  for (const [use, id] of Object.entries(uses)) {
+function checkKeyUsage({ keyUsage }: X509Certificate, cert: NamedFile): void {
+  for (const [usage, id] of Object.entries(requiredUsages)) {
     if (keyUsage === undefined || keyUsage.includes(id)) continue
-    const must = 'it must be for serverAuth and clientAuth, or name no use (extendedKeyUsage)'
-    throw fault(cert, `the certificate in ${cert.path} is not for ${use}: ${must}`)
+    const remedy = 'its extendedKeyUsage must have both serverAuth and clientAuth, or be absent'
+    throw fileError(cert, `the certificate in ${cert.path} does not allow ${usage}: ${remedy}`)
   }
 }
 
-// What is left to find: keys and digests that are too weak, a list that is none.
-function contextOf(options: SecureContextOptions): SecureContext {
+/** OpenSSL finds the remaining mistakes: weak keys or digests, and malformed revocation lists. */
+function createContext(options: SecureContextOptions): SecureContext {
   try {
     return createSecureContext(options)
   } catch (error) {
-    const sentence = `certificate: TLS cannot work with these files: ${reasonOf(error)}`
-    throw new ConfigError('certificate', sentence)
+    const message = `certificate: TLS cannot use these files: ${reasonOf(error)}`
+    throw new ConfigError('certificate', message)
   }
 }
 
-function titleOf(each: X509Certificate, index: number, { cert, ca }: CredentialFiles): string {
-  if (index === 0) return `the certificate in ${cert.path}`
-  return `the authority ${quoted(each.subject)} in ${ca.path} or ${cert.path}`
+function chainValidities(chain: readonly X509Certificate[], { cert, ca }: CredentialFiles): Term[] {
+  return chain.map(
+    (each, index): Term => ({
+      what:
+        index === 0
+          ? `the certificate in ${cert.path}`
+          : `the authority ${quoted(each.subject)} in ${ca.path} or ${cert.path}`,
+      ...spanOf(each),
+    }),
+  )
 }
 
-function termsOf(lists: readonly string[], crl: NamedFile | undefined): Term[] {
-  return lists.flatMap((pem) => {
-    const span = spanOfCrl(pem)
-    return span === undefined ? [] : [{ what: `the list in ${crl?.path}`, ...span }]
+function crlValidities(crls: readonly string[], file: NamedFile | undefined): Term[] {
+  return crls.flatMap((pem): Term[] => {
+    const validity = crlValidity(pem)
+    return validity ? [{ what: `the revocation list in ${file?.path}`, ...validity }] : []
   })
-}
-
-/** A name in a certificate, in one line. As JSON: it may have come from outside. */
-export function quoted(text: string): string {
-  return JSON.stringify(text.replaceAll('\n', ', '))
 }

@@ -1,9 +1,9 @@
-/** Decodes text as editors and shells save it: UTF-8 or UTF-16, with or without a byte order mark. */
+/** Decodes text as editors save it: UTF-8 or UTF-16, with or without a byte order mark. */
 
-export interface DecodedText {
+interface DecodedText {
   /** Without a byte order mark. */
   readonly text: string
-  /** False: the bytes are binary or in another encoding, and `text` has lost some of them. */
+  /** False if the bytes are binary or in another encoding, so that `text` is lossy. */
   readonly isValid: boolean
 }
 

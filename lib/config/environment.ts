@@ -1,10 +1,7 @@
 /**
- * What a process that this one starts gets to see of the environment.
- *
- * Not its business: what this process was started with (a profiler, an inspector), and what its
- * service manager waits to hear from it alone.
+ * The environment for a child process. It omits this process's Node.js flags, such as an inspector
+ * or profiler, and the systemd variables through which only this process may report.
  */
-
 export function environmentForOthers(): NodeJS.ProcessEnv {
   const { NODE_OPTIONS, NOTIFY_SOCKET, WATCHDOG_PID, WATCHDOG_USEC, ...rest } = process.env
   return rest

@@ -4,6 +4,7 @@
  */
 
 import { closeSync, createReadStream, openSync, readSync } from 'node:fs'
+import { resolve } from 'node:path'
 import { ConfigError, reasonOf } from '../api/errors.js'
 import { text } from './check.js'
 
@@ -12,14 +13,19 @@ const MiB = 1_048_576
 /** Size limits in bytes. The revocation list of a large authority takes many megabytes. */
 export const maxFileBytes: Readonly<Record<'text' | 'pem', number>> = { text: MiB, pem: 32 * MiB }
 
-/** Checks the path that stands under `key`. Throws ConfigError. */
-export function pathOf(key: string, given: unknown): string {
-  return text(key, given, 1, 4_096)
+/** Validates the file path in the option `key`. Throws ConfigError. */
+export function checkPath(key: string, value: unknown): string {
+  return text(key, value, 1, 4_096)
 }
 
-/** The bytes of the file that the option `key` names. Throws ConfigError. */
-export function fileOf(key: string, given: unknown, maxBytes: number): Buffer {
-  const path = pathOf(key, given)
+/** Makes the folder in the option `key` absolute; it need not exist. Throws ConfigError. */
+export function resolveFolder(key: string, value: unknown): string {
+  return resolve(text(key, value, 1, 4_000))
+}
+
+/** Reads the file that the option `key` names. Throws ConfigError. */
+export function fileOf(key: string, value: unknown, maxBytes: number): Buffer {
+  const path = checkPath(key, value)
   try {
     return readBounded(path, maxBytes)
   } catch (error) {
@@ -27,7 +33,7 @@ export function fileOf(key: string, given: unknown, maxBytes: number): Buffer {
   }
 }
 
-/** As `fileOf`, without blocking the event loop. */
+/** Reads the file that the option `key` names without blocking. Rejects with ConfigError. */
 export async function fileOfAsync(key: string, path: string, maxBytes: number): Promise<Buffer> {
   try {
     const bytes = Buffer.concat(await createReadStream(path, { end: maxBytes }).toArray())
@@ -38,7 +44,7 @@ export async function fileOfAsync(key: string, path: string, maxBytes: number): 
   }
 }
 
-/** As `readFileSync`, but throws a RangeError after `maxBytes`. */
+/** Like `readFileSync`, but throws a RangeError after `maxBytes`. */
 export function readBounded(path: string | URL, maxBytes: number): Buffer {
   const descriptor = openSync(path, 'r')
   try {

@@ -1,9 +1,6 @@
 /**
- * From the options of a user to the settings of a member: every default, bound, contradiction.
- *
- * Everything is checked before anything is opened. What is wrong is named by key, value and bound
- * in one sentence (`ERR_HOTPAIR_CONFIG`); an unknown key is refused, because a misspelt bound that
- * is silently ignored is found out on the day it matters.
+ * Validates the options of `openMember` and fills in the defaults, before anything is opened. The
+ * first mistake throws a ConfigError that names the key, the value and what is allowed.
  */
 
 import { ConfigError } from '../api/errors.js'
@@ -12,30 +9,29 @@ import { heldOverheadBytes } from '../server/input/standby-buffer.js'
 import { SharedState } from '../state/shared-state.js'
 import type { MemberId } from '../util/branded.js'
 import { type Addresses, addressesOf } from './addresses.js'
-import { type ArbiterChoice, arbiterOf, nameOfArbiter } from './arbiter.js'
+import { type ArbiterChoice, arbiterIdentity, arbiterOf } from './arbiter.js'
 import { type CertificateChoice, certificateOf } from './certificate.js'
 import { oneOf, refuseUnknown, text, within, wrong } from './check.js'
-import { folderOf } from './folder.js'
-import { refuseInReplay } from './in-replay.js'
-import { type JournalChoice, journalOf } from './journal.js'
-import { type Policies, policiesOf, policyNames } from './policies.js'
-import { NormalizedSecret, secretsOf } from './secret.js'
-import { type UnitChoice, unitNames, unitOf } from './unit.js'
+import { resolveFolder } from './files.js'
+import { type JournalConfig, parseJournal } from './journal.js'
+import { type Policies, parsePolicies, policyKeys } from './policies.js'
+import { NormalizedSecret, parseSecrets } from './secret.js'
+import { parseUnit, type UnitConfig, unitKeys } from './unit.js'
 
-/** Options with every default filled in. */
-export interface Config<State> extends Policies, UnitChoice {
+/** Validated options with every default filled in. `MemberOptions` documents them. */
+export interface Config<State> extends Policies, UnitConfig {
   readonly pair: string
   readonly member: MemberId
   readonly addresses: Addresses
-  /** None, one, or two: the first is used, either is accepted. */
+  /** None, one or two. The first is used, and either is accepted. */
   readonly secrets: readonly string[]
   /** The second secret is the raw form of the first; see `NormalizedSecret`. */
   readonly hasRawSecret: boolean
   readonly certificate: CertificateChoice | undefined
   readonly arbiter: ArbiterChoice
-  /** An absolute path; undefined: the record is kept in memory. */
+  /** An absolute path, or undefined to keep the record in memory. */
   readonly folder: string | undefined
-  readonly journal: JournalChoice | undefined
+  readonly journal: JournalConfig | undefined
   readonly appVersion: string
   readonly app: App<State>
   readonly heartbeatMs: number
@@ -52,7 +48,7 @@ export interface Config<State> extends Policies, UnitChoice {
   readonly closeTimeoutMs: number
   readonly limits: Limits
   readonly signal: AbortSignal | undefined
-  /** What must match on both members, key by key; compared at the handshake. */
+  /** What the handshake compares with the peer. */
   readonly settings: Readonly<Record<string, string>>
 }
 
@@ -69,26 +65,12 @@ type NumberKey =
   | 'stateCheckMs'
   | 'closeTimeoutMs'
 
+type Bounds<Default = number> = readonly [defaultValue: Default, min: number, max: number]
+
 const MiB = 1_048_576
 
-/** Default, least and greatest of each bound. */
-export const limitsTable: Readonly<Record<keyof Limits, readonly [number, number, number]>> = {
-  inputBytes: [MiB, 1, 64 * MiB],
-  queueBytes: [64 * MiB, 4_096, 4_096 * MiB],
-  unacknowledgedBytes: [64 * MiB, 65_536, 4_096 * MiB],
-  outboxBytes: [64 * MiB, 2 * MiB, 4_096 * MiB],
-  lagFrames: [100_000, 1_024, 10_000_000],
-  orphanBytes: [16 * MiB, 0, 4_096 * MiB],
-  stateBytes: [1_024 * MiB, 4_096, 4_096 * MiB],
-  sources: [10_000, 1, 1_000_000],
-  channels: [256, 1, 65_535],
-  timers: [10_000, 1, 1_000_000],
-}
-
-/** Default, least and greatest of each number; `undefined` as default: it follows from another. */
-export const numbersTable: Readonly<
-  Record<NumberKey, readonly [number | undefined, number, number]>
-> = {
+/** The numeric options. An undefined default is derived from another option. */
+export const numbersTable: Readonly<Record<NumberKey, Bounds<number | undefined>>> = {
   heartbeatMs: [100, 1, 10_000],
   windowMs: [undefined, 3, 120_000],
   startWindowMs: [undefined, 3, 600_000],
@@ -102,10 +84,24 @@ export const numbersTable: Readonly<
   closeTimeoutMs: [20_000, 0, 3_600_000],
 }
 
-/** Counts; the others are milliseconds. */
-const wholeNumbers: ReadonlySet<NumberKey> = new Set(['inFlight', 'digestEvery'])
+/** The numeric options that are counts. The others are milliseconds and may be fractional. */
+const integerKeys: ReadonlySet<NumberKey> = new Set(['inFlight', 'digestEvery'])
 
-const known: ReadonlySet<string> = new Set([
+/** The keys of the option `limits`. */
+export const limitBounds: Readonly<Record<keyof Limits, Bounds>> = {
+  inputBytes: [MiB, 1, 64 * MiB],
+  queueBytes: [64 * MiB, 4_096, 4_096 * MiB],
+  unacknowledgedBytes: [64 * MiB, 65_536, 4_096 * MiB],
+  outboxBytes: [64 * MiB, 2 * MiB, 4_096 * MiB],
+  lagFrames: [100_000, 1_024, 10_000_000],
+  orphanBytes: [16 * MiB, 0, 4_096 * MiB],
+  stateBytes: [1_024 * MiB, 4_096, 4_096 * MiB],
+  sources: [10_000, 1, 1_000_000],
+  channels: [256, 1, 65_535],
+  timers: [10_000, 1, 1_000_000],
+}
+
+const optionKeys: ReadonlySet<string> = new Set([
   'pair',
   'member',
   'members',
@@ -114,8 +110,8 @@ const known: ReadonlySet<string> = new Set([
   'arbiter',
   'appVersion',
   'app',
-  ...policyNames,
-  ...unitNames,
+  ...policyKeys,
+  ...unitKeys,
   'folder',
   'journal',
   'limits',
@@ -124,32 +120,22 @@ const known: ReadonlySet<string> = new Set([
   ...Object.keys(numbersTable),
 ])
 
-/** Checks `options` and fills in the defaults. Throws ConfigError. */
+/** Validates `options` and fills in the defaults. Throws ConfigError. */
 export function configOf<State>(options: MemberOptions<State>): Config<State> {
-  refuseInReplay()
-  if (typeof options !== 'object' || options === null)
+  rejectDuringReplay()
+  if (typeof options !== 'object' || options === null) {
     throw wrong('options', 'must be an object', options)
-  refuseUnknown(options, known, '')
+  }
+  refuseUnknown(options, optionKeys, '')
+  const { appVersion = '', folder, trap = 'off' } = options
   const pair = text('pair', options.pair, 1, 64)
   const member = oneOf('member', options.member, ['a', 'b'])
   const addresses = addressesOf(options.members, member)
-  const secrets = secretsOf(options.secret, [...addresses.self, ...addresses.peer])
+  const secrets = parseSecrets(options.secret, [...addresses.self, ...addresses.peer])
   const hasSecret = secrets.length > 0
   const certificate = certificateOf(options.certificate, { member, addresses, hasSecret })
   const arbiter = arbiterOf(options.arbiter, hasSecret)
-  const heartbeatMs = number(options, 'heartbeatMs', 0)
-  const windowMs = number(options, 'windowMs', 5 * heartbeatMs)
-  if (windowMs < 3 * heartbeatMs) {
-    throw wrong('windowMs', `must be at least 3 × heartbeatMs = ${3 * heartbeatMs}`, windowMs)
-  }
-  const startWindowMs = number(options, 'startWindowMs', 2 * windowMs)
-  if (startWindowMs < windowMs) {
-    throw wrong('startWindowMs', `must be at least windowMs = ${windowMs}`, startWindowMs)
-  }
-  const hangAfterMs = number(options, 'hangAfterMs', Math.max(500, windowMs))
-  if (hangAfterMs < windowMs) {
-    throw wrong('hangAfterMs', `must be at least windowMs = ${windowMs}`, hangAfterMs)
-  }
+  const timing = parseDetectionTiming(options)
   const limits = limitsOf(options.limits)
   const config = {
     pair,
@@ -159,38 +145,143 @@ export function configOf<State>(options: MemberOptions<State>): Config<State> {
     hasRawSecret: options.secret instanceof NormalizedSecret,
     certificate,
     arbiter,
-    appVersion:
-      options.appVersion === undefined ? '' : text('appVersion', options.appVersion, 0, 200),
-    app: appOf(options.app, limits.stateBytes),
-    heartbeatMs,
-    windowMs,
-    startWindowMs,
-    ackTimeoutMs: number(options, 'ackTimeoutMs', Math.max(500, windowMs)),
-    deliverTimeoutMs: number(options, 'deliverTimeoutMs', 0),
-    askReceiverTimeoutMs: number(options, 'askReceiverTimeoutMs', 0),
-    ...policiesOf(options),
-    ...unitOf(options),
-    folder: folderOf(options.folder),
-    journal: journalOf(options.journal),
-    hangAfterMs,
-    inFlight: number(options, 'inFlight', 0),
-    digestEvery: number(options, 'digestEvery', 0),
-    stateCheckMs: number(options, 'stateCheckMs', 0),
-    closeTimeoutMs: number(options, 'closeTimeoutMs', 0),
-    trap:
-      options.trap === undefined ? 'off' : oneOf('trap', options.trap, ['off', 'report', 'throw']),
+    appVersion: text('appVersion', appVersion, 0, 200),
+    app: checkApp(options.app, limits.stateBytes),
+    ...timing,
+    ackTimeoutMs: parseNumber(options, 'ackTimeoutMs', Math.max(500, timing.windowMs)),
+    deliverTimeoutMs: parseNumber(options, 'deliverTimeoutMs'),
+    askReceiverTimeoutMs: parseNumber(options, 'askReceiverTimeoutMs'),
+    ...parsePolicies(options),
+    ...parseUnit(options),
+    folder: folder === undefined ? undefined : resolveFolder('folder', folder),
+    journal: parseJournal(options.journal),
+    inFlight: parseNumber(options, 'inFlight'),
+    digestEvery: parseNumber(options, 'digestEvery'),
+    stateCheckMs: parseNumber(options, 'stateCheckMs'),
+    closeTimeoutMs: parseNumber(options, 'closeTimeoutMs'),
+    trap: oneOf('trap', trap, ['off', 'report', 'throw']),
     limits,
-    signal: signalOf(options.signal),
+    signal: checkSignal(options.signal),
   } as const
-  return { ...config, settings: settingsOf(config) }
+  return { ...config, settings: handshakeSettings(config) }
 }
 
-/** Versions and bounds by which two members would process or judge differently. */
-function settingsOf<State>(config: Omit<Config<State>, 'settings'>): Record<string, string> {
+/** Validates the option `limits` and fills in the defaults. Throws ConfigError. */
+export function limitsOf(option: Partial<Limits> | undefined): Limits {
+  if (option !== undefined && (typeof option !== 'object' || option === null)) {
+    throw wrong('limits', 'must be an object', option)
+  }
+  refuseUnknown(option ?? {}, new Set(Object.keys(limitBounds)), 'limits.')
+  const limit = (key: keyof Limits, defaultValue = limitBounds[key][0]) => {
+    const [, min, max] = limitBounds[key]
+    return within(`limits.${key}`, option?.[key] ?? defaultValue, min, max, true)
+  }
+  const inputBytes = limit('inputBytes')
+  const queueBytes = limit('queueBytes', Math.max(limitBounds.queueBytes[0], 2 * inputBytes))
+  checkQueueFitsInput(queueBytes, inputBytes)
+  return {
+    inputBytes,
+    queueBytes,
+    unacknowledgedBytes: limit('unacknowledgedBytes'),
+    outboxBytes: limit('outboxBytes'),
+    lagFrames: limit('lagFrames'),
+    orphanBytes: limit('orphanBytes'),
+    stateBytes: limit('stateBytes'),
+    sources: limit('sources'),
+    channels: limit('channels'),
+    timers: limit('timers'),
+  }
+}
+
+/** An input that does not fit an empty queue would be rejected forever with "retry later". */
+function checkQueueFitsInput(queueBytes: number, inputBytes: number): void {
+  const minQueueBytes = inputBytes + heldOverheadBytes
+  if (queueBytes >= minQueueBytes) return
+  throw new ConfigError(
+    'limits.queueBytes',
+    `limits.queueBytes is ${queueBytes}, too small for an input of limits.inputBytes = ` +
+      `${inputBytes}: set queueBytes to at least ${minQueueBytes}, or inputBytes to at most ` +
+      `${queueBytes - heldOverheadBytes}`,
+  )
+}
+
+/** `hotpair replay` loads the application with a shifted clock. It must not join the real pair. */
+function rejectDuringReplay(): void {
+  if (process.env['HOTPAIR_REPLAY'] === undefined) return
+  throw new ConfigError(
+    'app',
+    'this process replays a journal (HOTPAIR_REPLAY is set) and opens no member: ' +
+      'export app from a module that does not call openMember',
+  )
+}
+
+/** The failure detector's timing. docs/TIMING.md explains the constraints. */
+function parseDetectionTiming<State>(options: MemberOptions<State>) {
+  const heartbeatMs = parseNumber(options, 'heartbeatMs')
+  const windowMs = parseNumber(options, 'windowMs', 5 * heartbeatMs)
+  if (windowMs < 3 * heartbeatMs) {
+    throw wrong('windowMs', `must be at least 3 × heartbeatMs = ${3 * heartbeatMs}`, windowMs)
+  }
+  const startWindowMs = parseNumber(options, 'startWindowMs', 2 * windowMs)
+  if (startWindowMs < windowMs) {
+    throw wrong('startWindowMs', `must be at least windowMs = ${windowMs}`, startWindowMs)
+  }
+  const hangAfterMs = parseNumber(options, 'hangAfterMs', Math.max(500, windowMs))
+  if (hangAfterMs < windowMs) {
+    throw wrong('hangAfterMs', `must be at least windowMs = ${windowMs}`, hangAfterMs)
+  }
+  return { heartbeatMs, windowMs, startWindowMs, hangAfterMs }
+}
+
+function parseNumber(
+  options: { readonly [Key in NumberKey]?: number },
+  key: NumberKey,
+  derivedDefault?: number,
+): number {
+  const [defaultValue = derivedDefault, min, max] = numbersTable[key]
+  return within(key, options[key] ?? defaultValue, min, max, integerKeys.has(key))
+}
+
+function checkApp<State>(app: App<State>, stateBytes: number): App<State> {
+  if (typeof app !== 'object' || app === null) throw wrong('app', 'must be an object', app)
+  const { state } = app
+  if (state !== undefined && !(state instanceof SharedState)) {
+    throw wrong('app.state', 'must be the result of sharedState()', state)
+  }
+  for (const key of ['init', 'process', 'deliver', 'prepare', 'wasReceived'] as const) {
+    if (typeof app[key] === 'function') continue
+    const isOptional = key === 'prepare' || key === 'wasReceived' || (key === 'init' && state)
+    if (app[key] === undefined && isOptional) continue
+    throw wrong(`app.${key}`, 'must be a function', app[key])
+  }
+  const migrate: unknown = Reflect.get(app, 'migrate')
+  if (migrate !== undefined && state !== undefined) {
+    const message = 'app.migrate cannot be used with app.state: a shared state cannot be migrated'
+    throw new ConfigError('app.migrate', message)
+  }
+  if (migrate !== undefined && typeof migrate !== 'function') {
+    throw wrong('app.migrate', 'must be a function', migrate)
+  }
+  if (state === undefined || state.bytes <= stateBytes) return app
+  const requirement = `must be at least the size of app.state, ${state.bytes} bytes`
+  throw wrong('limits.stateBytes', requirement, stateBytes)
+}
+
+function checkSignal(signal: unknown): AbortSignal | undefined {
+  if (signal === undefined || signal instanceof AbortSignal) return signal
+  throw wrong('signal', 'must be an AbortSignal', signal)
+}
+
+/**
+ * Everything that could make two members process frames or detect failures differently
+ * (docs/PROTOCOL.md, section 11). Keys and value formats are part of the wire protocol.
+ */
+function handshakeSettings<State>(config: Omit<Config<State>, 'settings'>): Record<string, string> {
   const { limits } = config
+  const { state } = config.app
   return {
     appVersion: config.appVersion,
-    arbiter: nameOfArbiter(config.arbiter),
+    arbiter: arbiterIdentity(config.arbiter),
     node: process.versions.node,
     v8: process.versions.v8,
     icu: process.versions['icu'] ?? 'none',
@@ -209,7 +300,7 @@ function settingsOf<State>(config: Omit<Config<State>, 'settings'>): Record<stri
     sources: String(limits.sources),
     channels: String(limits.channels),
     timers: String(limits.timers),
-    state: stateOf(config.app),
+    state: state === undefined ? 'plain' : `shared ${state.bytes} ${state.digest}`,
   }
 }
 
@@ -219,87 +310,4 @@ function regionalSettings(): { timeZone: string; locale: string } {
   // A zone given as a POSIX rule, such as TZ=UTC0, has no name.
   const offset = () => format.formatToParts(0).find(({ type }) => type === 'timeZoneName')?.value
   return { timeZone: timeZone ?? (process.env['TZ'] || String(offset())), locale }
-}
-
-/** How the state is laid out: members that lay it out otherwise must not load from each other. */
-function stateOf<State>({ state }: App<State>): string {
-  return state === undefined ? 'plain' : `shared ${state.bytes} ${state.digest}`
-}
-
-/** Checks the limits and fills in those that are not given. Throws ConfigError. */
-export function limitsOf(given: Partial<Limits> | undefined): Limits {
-  if (given !== undefined && (typeof given !== 'object' || given === null)) {
-    throw wrong('limits', 'must be an object', given)
-  }
-  refuseUnknown(given ?? {}, new Set(Object.keys(limitsTable)), 'limits.')
-  const limit = (key: keyof Limits, usual = limitsTable[key][0]) => {
-    const [, least, most] = limitsTable[key]
-    return within(`limits.${key}`, given?.[key] ?? usual, least, most, true)
-  }
-  const inputBytes = limit('inputBytes')
-  const queueBytes = limit('queueBytes', Math.max(limitsTable.queueBytes[0], 2 * inputBytes))
-  refuseNarrowQueue(queueBytes, inputBytes)
-  return {
-    inputBytes,
-    queueBytes,
-    unacknowledgedBytes: limit('unacknowledgedBytes'),
-    outboxBytes: limit('outboxBytes'),
-    lagFrames: limit('lagFrames'),
-    orphanBytes: limit('orphanBytes'),
-    stateBytes: limit('stateBytes'),
-    sources: limit('sources'),
-    channels: limit('channels'),
-    timers: limit('timers'),
-  }
-}
-
-// An input that does not fit into an empty queue is refused for ever, with the advice to try again.
-function refuseNarrowQueue(queueBytes: number, inputBytes: number): void {
-  const least = inputBytes + heldOverheadBytes
-  if (queueBytes >= least) return
-  throw new ConfigError(
-    'limits.queueBytes',
-    `limits.queueBytes is ${queueBytes}, where no input of limits.inputBytes = ${inputBytes} ` +
-      `can wait: set queueBytes to at least ${least}, or inputBytes to at most ` +
-      `${queueBytes - heldOverheadBytes}`,
-  )
-}
-
-function appOf<State>(app: App<State>, stateBytes: number): App<State> {
-  if (typeof app !== 'object' || app === null) throw wrong('app', 'must be an object', app)
-  const { state } = app
-  if (state !== undefined && !(state instanceof SharedState)) {
-    throw wrong('app.state', 'must be what sharedState() has returned, if there is one', state)
-  }
-  for (const key of ['init', 'process', 'deliver', 'prepare', 'wasReceived'] as const) {
-    if (typeof app[key] === 'function') continue
-    const isFree = key === 'prepare' || key === 'wasReceived' || (key === 'init' && state)
-    if (app[key] === undefined && isFree) continue
-    throw wrong(`app.${key}`, 'must be a function', app[key])
-  }
-  const migrate: unknown = Reflect.get(app, 'migrate')
-  if (migrate !== undefined && state !== undefined) {
-    const why = 'is for a plain state only: what sharedState() has laid out cannot be migrated'
-    throw new ConfigError('app.migrate', `app.migrate ${why}`)
-  }
-  if (migrate !== undefined && typeof migrate !== 'function') {
-    throw wrong('app.migrate', 'must be a function', migrate)
-  }
-  if (state === undefined || state.bytes <= stateBytes) return app
-  const must = `must be at least the ${state.bytes} bytes of app.state`
-  throw wrong('limits.stateBytes', must, stateBytes)
-}
-
-function signalOf(signal: unknown): AbortSignal | undefined {
-  if (signal === undefined || signal instanceof AbortSignal) return signal
-  throw wrong('signal', 'must be an AbortSignal', signal)
-}
-
-function number(
-  options: { readonly [Key in NumberKey]?: number },
-  key: NumberKey,
-  derived: number,
-): number {
-  const [usual, least, most] = numbersTable[key]
-  return within(key, options[key] ?? usual ?? derived, least, most, wholeNumbers.has(key))
 }

@@ -1,37 +1,31 @@
-/**
- * The option `journal`: where a member writes down what it processes, and how much of it is kept.
- *
- * Whether the folder can be used is found out when the member opens.
- */
+/** Validates the option `journal`. The folder itself is checked when the member opens. */
 
-import { resolve } from 'node:path'
 import type { JournalOption } from '../api/options.js'
-import { refuseUnknown, text, within, wrong } from './check.js'
+import { refuseUnknown, within, wrong } from './check.js'
+import { resolveFolder } from './files.js'
 
-/** The option with every default filled in. */
-export interface JournalChoice {
+/** The option `journal` with its defaults filled in. */
+export interface JournalConfig {
   /** An absolute path. */
   readonly folder: string
   readonly maxBytes: number
   readonly files: number
 }
 
-/** Default, least and greatest. */
-const bytesBounds = [268_435_456, 65_536, 2 ** 40] as const
-const filesBounds = [8, 1, 10_000] as const
+const defaultMaxBytes = 256 * 1_048_576
+const defaultFiles = 8
 
-/** Checks the option and fills in the defaults. Throws ConfigError. */
-export function journalOf(option: unknown): JournalChoice | undefined {
+/** Throws ConfigError. */
+export function parseJournal(option: unknown): JournalConfig | undefined {
   if (option === undefined) return undefined
-  if (typeof option !== 'object' || option === null)
+  if (typeof option !== 'object' || option === null) {
     throw wrong('journal', "must be an object such as { folder: '/var/lib/line-4' }", option)
+  }
   refuseUnknown(option, new Set(['folder', 'maxBytes', 'files']), 'journal.')
-  const given: { readonly [Key in keyof JournalOption]?: unknown } = option
-  const number = (key: 'maxBytes' | 'files', [usual, least, most]: readonly number[]) =>
-    within(`journal.${key}`, given[key] ?? usual, least ?? 0, most ?? 0, true)
+  const { folder, maxBytes, files }: { readonly [Key in keyof JournalOption]?: unknown } = option
   return {
-    folder: resolve(text('journal.folder', given.folder, 1, 4_000)),
-    maxBytes: number('maxBytes', bytesBounds),
-    files: number('files', filesBounds),
+    folder: resolveFolder('journal.folder', folder),
+    maxBytes: within('journal.maxBytes', maxBytes ?? defaultMaxBytes, 65_536, 2 ** 40, true),
+    files: within('journal.files', files ?? defaultFiles, 1, 10_000, true),
   }
 }

@@ -14,16 +14,17 @@ export interface NamedFile {
   readonly bytes: Buffer
 }
 
-/** At least one. */
-export type Some<Value> = readonly [Value, ...Value[]]
+export type NonEmpty<Value> = readonly [Value, ...Value[]]
 
 type Label = 'CERTIFICATE' | 'PRIVATE KEY' | 'X509 CRL'
 
 /** A block after other text on its line is commented out, and must not become trusted. */
 const block = /-----BEGIN (?<=(?:^|-----)\s*-----BEGIN )([A-Z\d ]+)-----([^-]+)-----END \1-----/gm
 
+const notText = 'is not UTF-8 or UTF-16 text: convert a DER or PKCS #12 file to PEM'
+
 /** The blocks whose label ends with `label`, such as `RSA PRIVATE KEY`. Throws ConfigError. */
-export function blocksIn(file: NamedFile, label: Label): Some<string> {
+export function pemBlocks(file: NamedFile, label: Label): NonEmpty<string> {
   const { text, isValid } = decodeText(file.bytes)
   const [first, ...others] = [...text.matchAll(block)]
     .filter(([, name = '']) => name.endsWith(label) && !name.startsWith('ENCRYPTED'))
@@ -32,23 +33,21 @@ export function blocksIn(file: NamedFile, label: Label): Some<string> {
       return `-----BEGIN ${name}-----\n${lines}-----END ${name}-----\n`
     })
   if (first !== undefined) return [first, ...others]
-  const cause = isValid ? whyMissing(text, label) : binary
-  throw fault(file, `${file.path} ${cause}`)
+  const cause = isValid ? whyMissing(text, label) : notText
+  throw fileError(file, `${file.path} ${cause}`)
 }
-
-const binary = 'is not UTF-8 or UTF-16 text: convert a DER or PKCS #12 file to PEM'
 
 function whyMissing(text: string, label: Label): string {
   if (label === 'PRIVATE KEY' && /BEGIN ENCRYPTED|Proc-Type: 4,ENCRYPTED/.test(text)) {
     return 'is encrypted: remove the passphrase with `openssl pkey`'
   }
   if (text.includes(`${label}-----`)) return `has a PEM block ${label} that is truncated or damaged`
-  return `has nothing in PEM that begins with BEGIN ${label}`
+  return `has no PEM block that starts with BEGIN ${label}`
 }
 
 /** All certificates of the file, for TLS. Throws ConfigError. */
 export function certificatePem(file: NamedFile): Buffer {
-  return Buffer.from(blocksIn(file, 'CERTIFICATE').join(''))
+  return Buffer.from(pemBlocks(file, 'CERTIFICATE').join(''))
 }
 
 /** Parses the first certificate in `pem`, which is from `file`. Throws ConfigError. */
@@ -56,7 +55,7 @@ export function parseCertificate(file: NamedFile, pem: string | Buffer): X509Cer
   try {
     return new X509Certificate(pem)
   } catch (error) {
-    throw fault(file, `a certificate in ${file.path} cannot be read: ${reasonOf(error)}`)
+    throw fileError(file, `a certificate in ${file.path} cannot be read: ${reasonOf(error)}`)
   }
 }
 
@@ -65,16 +64,16 @@ export function keyPairPem({
   cert,
   key,
 }: Record<'cert' | 'key', NamedFile>): Record<'cert' | 'key', Buffer> {
-  const pem = { cert: certificatePem(cert), key: Buffer.from(blocksIn(key, 'PRIVATE KEY')[0]) }
-  const own = parseCertificate(cert, pem.cert)
+  const pem = { cert: certificatePem(cert), key: Buffer.from(pemBlocks(key, 'PRIVATE KEY')[0]) }
+  const leaf = parseCertificate(cert, pem.cert)
   try {
-    if (own.checkPrivateKey(createPrivateKey(pem.key))) return pem
+    if (leaf.checkPrivateKey(createPrivateKey(pem.key))) return pem
   } catch (error) {
-    throw fault(key, `the key in ${key.path} cannot be read: ${reasonOf(error)}`)
+    throw fileError(key, `the key in ${key.path} cannot be read: ${reasonOf(error)}`)
   }
-  throw fault(key, `the key in ${key.path} is not that of the certificate in ${cert.path}`)
+  throw fileError(key, `the key in ${key.path} does not match the certificate in ${cert.path}`)
 }
 
-export function fault({ key }: NamedFile, sentence: string): ConfigError {
-  return new ConfigError(key, `${key}: ${sentence}`)
+export function fileError({ key }: NamedFile, message: string): ConfigError {
+  return new ConfigError(key, `${key}: ${message}`)
 }

@@ -1,8 +1,6 @@
-/**
- * What a member does where a choice is the user's: what is safest, or what goes on. Every policy
- * has a default that loses nothing.
- */
+/** Validates the options that choose between safety and availability after a failure. */
 
+import { ConfigError } from '../api/errors.js'
 import type { InDoubtPolicy, MemberOptions } from '../api/options.js'
 import { oneOf, wrong } from './check.js'
 
@@ -11,13 +9,13 @@ export interface Policies {
   readonly onLoss: 'wait' | 'go'
   readonly onSuspect: 'retry' | 'skip' | 'halt'
   readonly onStuckDeliver: 'retry' | 'switch'
+  /** The policy for split-brain resolution. */
   readonly reunion: 'more-work' | 'halt'
-  /** By channel; a channel that is not named is sent again. */
+  /** By channel; channels that are not listed use `'resend'`. */
   readonly inDoubt: Readonly<Record<string, InDoubtPolicy>>
 }
 
-/** The names of the options that are policies. */
-export const policyNames = [
+export const policyKeys = [
   'observe',
   'onLoss',
   'onSuspect',
@@ -26,34 +24,30 @@ export const policyNames = [
   'inDoubt',
 ] as const
 
-/** Checks the policies and fills in the defaults. Throws ConfigError. */
-export function policiesOf<State>(options: MemberOptions<State>): Policies {
-  const { observe = false, onLoss, onSuspect, onStuckDeliver, reunion } = options
+/** Throws ConfigError. */
+export function parsePolicies<State>(options: MemberOptions<State>): Policies {
+  const { observe = false, onLoss = 'wait', onSuspect = 'retry' } = options
+  const { onStuckDeliver = 'retry', reunion = 'more-work' } = options
   if (typeof observe !== 'boolean') throw wrong('observe', 'must be true or false', observe)
   return {
     observe,
-    onLoss: onLoss === undefined ? 'wait' : oneOf('onLoss', onLoss, ['wait', 'go']),
-    onSuspect:
-      onSuspect === undefined ? 'retry' : oneOf('onSuspect', onSuspect, ['retry', 'skip', 'halt']),
-    onStuckDeliver:
-      onStuckDeliver === undefined
-        ? 'retry'
-        : oneOf('onStuckDeliver', onStuckDeliver, ['retry', 'switch']),
-    reunion: reunion === undefined ? 'more-work' : oneOf('reunion', reunion, ['more-work', 'halt']),
-    inDoubt: inDoubtOf(options),
+    onLoss: oneOf('onLoss', onLoss, ['wait', 'go']),
+    onSuspect: oneOf('onSuspect', onSuspect, ['retry', 'skip', 'halt']),
+    onStuckDeliver: oneOf('onStuckDeliver', onStuckDeliver, ['retry', 'switch']),
+    reunion: oneOf('reunion', reunion, ['more-work', 'halt']),
+    inDoubt: parseInDoubt(options),
   }
 }
 
-function inDoubtOf<State>({ inDoubt, app }: MemberOptions<State>): Policies['inDoubt'] {
-  if (inDoubt === undefined) return {}
+function parseInDoubt<State>({ inDoubt = {}, app }: MemberOptions<State>): Policies['inDoubt'] {
   if (typeof inDoubt !== 'object' || inDoubt === null) {
     throw wrong('inDoubt', "must be an object such as { alarm: 'ask' }", inDoubt)
   }
   for (const [channel, policy] of Object.entries(inDoubt)) {
     const key = `inDoubt[${JSON.stringify(channel)}]`
-    if (oneOf(key, policy, ['resend', 'ask', 'drop']) !== 'ask') continue
-    if (app?.wasReceived === undefined) {
-      throw wrong(key, "is 'ask', and app.wasReceived is missing: give the hook that asks", policy)
+    if (oneOf(key, policy, ['resend', 'ask', 'drop']) === 'ask' && app?.wasReceived === undefined) {
+      const remedy = "add that function, or use 'resend' or 'drop'"
+      throw new ConfigError(key, `${key} is 'ask', but app.wasReceived is missing: ${remedy}`)
     }
   }
   return { ...inDoubt }

@@ -1,8 +1,4 @@
-/**
- * The secret of a pair: one, or two while the pair goes from one to the other.
- *
- * A value never stands in a message: it may end up in a log.
- */
+/** Validates the option `secret`. Messages never show its value, as they may end up in a log. */
 
 import { ConfigError } from '../api/errors.js'
 import { type Address, isLoopback } from './addresses.js'
@@ -21,29 +17,31 @@ export class NormalizedSecret {
   }
 }
 
-/** The option as a list: none, one, or the one in use and the other that is heard too. */
-export function secretsOf(secret: unknown, addresses: readonly Address[]): readonly string[] {
-  if (secret === undefined) {
-    const open = addresses.find(({ host }) => !isLoopback(host))
-    if (open === undefined) return []
+/** Returns no secret, one, or two during a rotation. Throws ConfigError. */
+export function parseSecrets(option: unknown, addresses: readonly Address[]): readonly string[] {
+  if (option === undefined) {
+    const exposed = addresses.find(({ host }) => !isLoopback(host))
+    if (exposed === undefined) return []
     throw new ConfigError(
       'secret',
-      `secret is missing, and ${open.host} is not loopback: give both members the same secret of at least ${minSecretLength} characters, from a file or the environment`,
+      `secret is required because ${exposed.host} is not loopback: give both members the same ` +
+        `secret of at least ${minSecretLength} characters, from a file or the environment`,
     )
   }
-  if (secret instanceof NormalizedSecret) return secret.forms
-  if (!Array.isArray(secret)) return [checked(secret)]
-  const [one, other] = secret
-  if (secret.length !== 2 || one === other) {
+  if (option instanceof NormalizedSecret) return option.forms
+  if (!Array.isArray(option)) return [checkSecret(option)]
+  const [used, alsoAccepted] = option
+  if (option.length !== 2 || used === alsoAccepted) {
     throw new ConfigError(
       'secret',
-      `secret must be a string, or two that differ: the one in use, and the one that is accepted too; not a list of ${secret.length}${secret.length === 2 ? ' that are alike' : ''}`,
+      'secret must be a string, or two different strings (the one to use, then another to ' +
+        `accept), not an array of ${option.length}${option.length === 2 ? ' equal values' : ''}`,
     )
   }
-  return [checked(one), checked(other)]
+  return [checkSecret(used), checkSecret(alsoAccepted)]
 }
 
-function checked(secret: unknown): string {
+function checkSecret(secret: unknown): string {
   if (typeof secret !== 'string') throw new ConfigError('secret', 'secret must be a string')
   if (secret.length >= minSecretLength) return secret
   throw new ConfigError(

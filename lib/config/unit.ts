@@ -1,42 +1,43 @@
-/**
- * Where the unit of a member lives: in the server's process, or in one of its own.
- */
+/** Validates the options that say where the unit runs: in this process, or in its own. */
 
 import { isAbsolute } from 'node:path'
+import { ConfigError } from '../api/errors.js'
 import type { MemberOptions } from '../api/options.js'
-import { oneOf, text, wrong } from './check.js'
+import { describeValue, oneOf, text, wrong } from './check.js'
 
-export interface UnitChoice {
+export interface UnitConfig {
   readonly unit: 'embedded' | 'process'
-  /** Undefined: the usual one of pair and member. */
+  /** Undefined selects the default path for the pair and member. */
   readonly unitSocket: string | undefined
   readonly onHang: 'fence' | 'kill'
 }
 
-/** The names of the options. */
-export const unitNames = ['unit', 'unitSocket', 'onHang'] as const
+export const unitKeys = ['unit', 'unitSocket', 'onHang'] as const
 
-/** Longest path of a socket, in bytes. */
-const mostPathBytes = 107
+/** Linux has 108 bytes for the path of a Unix socket, including the terminating zero. */
+const maxSocketPathBytes = 107
 
-/** The path of a unit's socket. Throws ConfigError. */
+/** Throws ConfigError. */
+export function parseUnit<State>(options: MemberOptions<State>): UnitConfig {
+  const { unit = 'embedded', unitSocket, onHang = 'fence' } = options
+  oneOf('unit', unit, ['embedded', 'process'])
+  oneOf('onHang', onHang, ['fence', 'kill'])
+  // An embedded unit would kill itself too, and could not report the death to the peer.
+  if (onHang === 'kill' && unit !== 'process') throw needsProcess('onHang', onHang)
+  if (unitSocket === undefined) return { unit, unitSocket, onHang }
+  if (unit !== 'process') throw needsProcess('unitSocket', unitSocket)
+  return { unit, unitSocket: socketPath('unitSocket', unitSocket), onHang }
+}
+
+/** Validates the path of a unit's socket. Throws ConfigError. */
 export function socketPath(key: string, value: unknown): string {
-  const path = text(key, value, 1, mostPathBytes)
-  if (!isAbsolute(path) || Buffer.byteLength(path) > mostPathBytes) {
-    throw wrong(key, `must be an absolute path of at most ${mostPathBytes} bytes`, path)
+  const path = text(key, value, 1, maxSocketPathBytes)
+  if (!isAbsolute(path) || Buffer.byteLength(path) > maxSocketPathBytes) {
+    throw wrong(key, `must be an absolute path of at most ${maxSocketPathBytes} bytes`, path)
   }
   return path
 }
 
-/** Checks the options and fills in the defaults. Throws ConfigError. */
-export function unitOf<State>(options: MemberOptions<State>): UnitChoice {
-  const { unit = 'embedded', unitSocket, onHang = 'fence' } = options
-  const place = oneOf('unit', unit, ['embedded', 'process'])
-  const policy = oneOf('onHang', onHang, ['fence', 'kill'])
-  const isApart = place === 'process'
-  // A beat thread of the same process would end what is to tell the other member of the end.
-  if (policy === 'kill' && !isApart) throw wrong('onHang', "needs unit: 'process'", policy)
-  if (unitSocket === undefined) return { unit: place, unitSocket, onHang: policy }
-  if (!isApart) throw wrong('unitSocket', "needs unit: 'process'", unitSocket)
-  return { unit: place, unitSocket: socketPath('unitSocket', unitSocket), onHang: policy }
+function needsProcess(key: string, value: unknown): ConfigError {
+  return new ConfigError(key, `${key} is ${describeValue(value)}, which needs unit: 'process'`)
 }

@@ -6,7 +6,7 @@
 import { readFileSync } from 'node:fs'
 import t from 'tap'
 import type { MemberOptions } from '#lib/api/options.js'
-import { configOf, limitsTable, numbersTable } from '#lib/config/index.js'
+import { configOf, limitBounds, numbersTable } from '#lib/config/index.js'
 
 const root = new URL('../../../', import.meta.url)
 const read = (path: string) => readFileSync(new URL(path, root), 'utf8')
@@ -50,29 +50,29 @@ t.test('each option is documented once, and nothing else is', async (t) => {
   t.same(limits.map(([name]) => bare(name)).sort(), fieldsOf('Limits').sort())
 })
 
-t.test('what is documented is taken: an unknown name is refused with the list', async (t) => {
-  // Wrong on purpose, so that the refusal lists what there is.
+t.test('the documented options are those that the error for an unknown one lists', async (t) => {
+  // Wrong on purpose, so that the error lists the valid options.
   const wrong = { nothing: 1 } as unknown as MemberOptions<unknown>
   try {
     configOf(wrong)
     t.fail('an unknown option is refused')
   } catch (error) {
-    const [, list = ''] = /there are (.*)$/.exec(String(error)) ?? []
+    const [, list = ''] = /valid options are (.*)$/.exec(String(error)) ?? []
     t.same(list.split(', ').sort(), options.map(([name]) => bare(name)).sort())
   }
 })
 
-t.test('numbers have the documented default and greatest value', async (t) => {
-  for (const [name, [usual, , greatest]] of Object.entries(numbersTable)) {
+t.test('numbers have the documented default and maximum', async (t) => {
+  for (const [name, [defaultValue, , max]] of Object.entries(numbersTable)) {
     const row = options.find(([documented]) => bare(documented) === name)
-    if (usual !== undefined) t.equal(numberOf(row?.[1]), usual, `${name}: default`)
-    const [, most] = /to ([\d,]+)$/.exec(row?.[2] ?? '') ?? []
-    t.equal(numberOf(most), greatest, `${name}: greatest`)
+    if (defaultValue !== undefined) t.equal(numberOf(row?.[1]), defaultValue, `${name}: default`)
+    const [, documentedMax] = /to ([\d,]+)$/.exec(row?.[2] ?? '') ?? []
+    t.equal(numberOf(documentedMax), max, `${name}: max`)
   }
 })
 
 t.test('limits have the documented default and bounds', async (t) => {
-  for (const [name, bounds] of Object.entries(limitsTable)) {
+  for (const [name, bounds] of Object.entries(limitBounds)) {
     const row = limits.find(([documented]) => bare(documented) === name)
     t.same(row?.slice(1, 4).map(numberOf), [...bounds], name)
   }

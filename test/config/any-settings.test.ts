@@ -1,7 +1,6 @@
 /**
- * The files of settings that commands read, with anything in them: bytes that were changed, and
- * values of another kind than they must be. Each is taken, or refused with a sentence that names
- * the file and shows nothing of a secret, which may stand there.
+ * Fuzzes the configuration files that commands read, with changed bytes and values of the wrong
+ * type. Each file is accepted, or rejected with a ConfigError that shows no part of a secret.
  */
 
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -22,7 +21,7 @@ const path = join(folder, 'settings.json')
 /** No part of it is like anything else that stands in a file. */
 const hidden = 'QXZVKJWYQGZXJVKQ'
 /** So much of a secret in a message is no chance, and a help to whoever guesses the rest. */
-const mostShown = 4
+const maxShown = 4
 
 type Json = null | boolean | number | string | readonly Json[] | { readonly [key: string]: Json }
 
@@ -67,7 +66,7 @@ const cases: readonly Case[] = [
 ]
 
 /** Reads `content` as the file; throws where it is refused in any other way than it should be. */
-function look({ read }: Case, content: string | Uint8Array): 'taken' | 'refused' {
+function tryRead({ read }: Case, content: string | Uint8Array): 'taken' | 'refused' {
   writeFileSync(path, content)
   try {
     read()
@@ -75,8 +74,8 @@ function look({ read }: Case, content: string | Uint8Array): 'taken' | 'refused'
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error
     const { message } = error
-    for (let at = 0; at + mostShown < hidden.length; at += 1) {
-      const part = hidden.slice(at, at + mostShown + 1)
+    for (let at = 0; at + maxShown < hidden.length; at += 1) {
+      const part = hidden.slice(at, at + maxShown + 1)
       if (message.includes(part)) throw new Error(`it shows a secret: ${message}`)
     }
     return 'refused'
@@ -117,11 +116,11 @@ const mistake: fc.Arbitrary<(found: Json) => Json> = fc.oneof(
 t.setTimeout(60_000 + fuzzSeconds * 10_000)
 
 function holds(t: Test, one: Case, content: fc.Arbitrary<string | Uint8Array>): void {
-  t.equal(look(one, JSON.stringify(one.good)), 'taken', 'what is right is taken')
+  t.equal(tryRead(one, JSON.stringify(one.good)), 'taken', 'what is right is taken')
   const counts = { taken: 0, refused: 0 }
   fc.assert(
     fc.property(content, (text) => {
-      counts[look(one, text)] += 1
+      counts[tryRead(one, text)] += 1
     }),
     effort,
   )

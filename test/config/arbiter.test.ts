@@ -1,5 +1,5 @@
 /**
- * The option `arbiter`: what is left out gets its default, and what is wrong is named by its key.
+ * The option `arbiter`: omitted keys get their defaults, and errors name their key.
  */
 
 import t from 'tap'
@@ -8,7 +8,7 @@ import { arbiterOf } from '#lib/config/arbiter.js'
 
 const pem = 'never-read.pem'
 
-t.test('what is left out gets its default', async (t) => {
+t.test('omitted keys get their defaults', async (t) => {
   t.same(arbiterOf('none', false), { kind: 'none' })
   t.same(arbiterOf({ witness: { address: 'witness:7500' } }, true), {
     kind: 'witness',
@@ -44,10 +44,10 @@ const wrong: readonly [unknown, string, RegExp][] = [
   ['witness', 'arbiter', /not "witness"/],
   [{}, 'arbiter', /must be 'none'/],
   [{ witness: { address: 'w:1' }, etcd: { endpoints: url } }, 'arbiter', /must be/],
-  [{ zookeeper: {} }, 'arbiter.zookeeper', /no option; there are witness, etcd/],
+  [{ zookeeper: {} }, 'arbiter.zookeeper', /not an option; valid options are witness, etcd/],
   [{ witness: 'w:7500' }, 'arbiter.witness', /must be an object/],
   [{ witness: {} }, 'arbiter.witness.address', /must be 'host:port'/],
-  [{ witness: { adress: 'w:1' } }, 'arbiter.witness.adress', /no option/],
+  [{ witness: { adress: 'w:1' } }, 'arbiter.witness.adress', /not an option/],
   [{ witness: { address: 'w' } }, 'arbiter.witness.address', /not "w"/],
   [{ witness: { address: 'w:1', timeoutMs: 49 } }, 'arbiter.witness.timeoutMs', /from 50 to/],
   [{ etcd: null }, 'arbiter.etcd', /must be an object/],
@@ -64,14 +64,14 @@ const wrong: readonly [unknown, string, RegExp][] = [
   [{ etcd: { endpoints: url, password: 'p' } }, 'arbiter.etcd.user', /is missing/],
   [{ etcd: { endpoints: url, user: 'u', password: 7 } }, 'arbiter.etcd.password', /a string/],
   [{ etcd: { endpoints: url, tls: true } }, 'arbiter.etcd.tls', /must be an object/],
-  [{ etcd: { endpoints: url, tls: { pfx: pem } } }, 'arbiter.etcd.tls.pfx', /no option/],
+  [{ etcd: { endpoints: url, tls: { pfx: pem } } }, 'arbiter.etcd.tls.pfx', /not an option/],
   [{ etcd: { endpoints: url, tls: { cert: pem } } }, 'arbiter.etcd.tls.key', /is missing/],
   [{ etcd: { endpoints: url, tls: { key: pem } } }, 'arbiter.etcd.tls.cert', /is missing/],
   [{ etcd: { endpoints: url, tls: { ca: '/nowhere' } } }, 'arbiter.etcd.tls.ca', /cannot be read/],
   [{ etcd: { endpoints: url, timeoutMs: 'soon' } }, 'arbiter.etcd.timeoutMs', /a number/],
 ]
 
-t.test('what is wrong is named by its key', async (t) => {
+t.test('an error names its key', async (t) => {
   for (const [option, key, message] of wrong) {
     const refuse = () => arbiterOf(option, true)
     t.throws(refuse, { code: 'ERR_HOTPAIR_CONFIG', key, message }, JSON.stringify(option))
@@ -80,7 +80,7 @@ t.test('what is wrong is named by its key', async (t) => {
 
 t.test('a secret is needed for a witness elsewhere, and is never shown', async (t) => {
   const elsewhere = () => arbiterOf({ witness: { address: 'witness:7500' } }, false)
-  t.throws(elsewhere, { key: 'secret', message: /witness is not loopback/ })
+  t.throws(elsewhere, { key: 'secret', message: /host witness is not loopback/ })
   try {
     arbiterOf({ etcd: { endpoints: url, user: 'u', password: ['hunter2'] } }, true)
     t.fail('a list is no password')

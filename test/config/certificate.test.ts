@@ -1,6 +1,6 @@
 /**
- * The option `certificate`: what the other member would refuse on the day on which a link breaks is
- * found when this one is opened, and named by option and file.
+ * The option `certificate`: mistakes that the peer would find at the next reconnect are found when
+ * the member opens, and reported by option and file.
  */
 
 import { createPrivateKey, X509Certificate } from 'node:crypto'
@@ -9,7 +9,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import { arbiterOf } from '#lib/config/arbiter.js'
 import { certificateOf } from '#lib/config/certificate.js'
-import { spanOfCrl } from '#lib/config/crl.js'
+import { crlValidity } from '#lib/config/crl.js'
 import { Authority, dayMs } from '../peer/authority.js'
 import { fileSaver, savedForms } from '../saved-files.js'
 
@@ -40,7 +40,7 @@ t.test('the hosts of the addresses are the names, where no others are given', as
   t.match(certificateOf({ ...good, names }, pair), { names: own })
 })
 
-t.test('of all that must hold it is known until when', async (t) => {
+t.test('the expiry of each certificate and revocation list is known', async (t) => {
   const between = new Authority(t, 'between', authority)
   const crl = authority.list(9 * dayMs)
   const both = file(
@@ -53,7 +53,7 @@ t.test('of all that must hold it is known until when', async (t) => {
   t.match(choice?.first.terms[1]?.what, /authority ".*" in/)
 })
 
-t.test('of an authority that was renewed the later end counts', async (t) => {
+t.test('a renewed authority counts with its later expiry', async (t) => {
   const old = new Authority(t)
   const ca = file(
     'twice.pem',
@@ -64,25 +64,25 @@ t.test('of an authority that was renewed the later end counts', async (t) => {
   t.same(days, [365, 3_650])
 })
 
-t.test('a list of the revoked says until when in two ways, or does not', async (t) => {
-  const span = spanOfCrl(readFileSync(authority.list(30 * 365 * dayMs), 'latin1'))
-  t.equal(Math.round(((span?.until ?? 0) - Date.now()) / dayMs), 30 * 365, 'behind the year 2050')
+t.test('a revocation list has its expiry in one of two time formats, or none', async (t) => {
+  const span = crlValidity(readFileSync(authority.list(30 * 365 * dayMs), 'latin1'))
+  t.equal(Math.round(((span?.until ?? 0) - Date.now()) / dayMs), 30 * 365, 'after the year 2050')
   // SEQUENCE { SEQUENCE { UTCTime 700101000000Z } }
   const short = Buffer.concat([
     Buffer.from([0x30, 17, 0x30, 15, 0x17, 13]),
     Buffer.from('700101000000Z'),
   ])
-  t.equal(spanOfCrl(short.toString('base64')), undefined)
+  t.equal(crlValidity(short.toString('base64')), undefined)
   const twice = Buffer.concat([
     Buffer.from([0x30, 32, 0x30, 30]),
     short.subarray(4),
     short.subarray(4),
   ])
-  t.same(spanOfCrl(twice.toString('base64')), { from: 0, until: 0 })
-  t.equal(spanOfCrl(''), undefined)
+  t.same(crlValidity(twice.toString('base64')), { from: 0, until: 0 })
+  t.equal(crlValidity(''), undefined)
 })
 
-t.test('what has ended is taken: the member may be the last one', async (t) => {
+t.test('an expired certificate is accepted, as the member may be the last one', async (t) => {
   const ended = authority.issue({ from: -9 * dayMs, until: -dayMs })
   t.ok(certificateOf(ended, pair))
 })
@@ -97,7 +97,7 @@ const wrong: readonly [string, unknown, string, RegExp][] = [
     'an unknown part',
     { ...good, pfx: 'x' },
     'certificate.pfx',
-    /is no option; there are cert, key/,
+    /is not an option; valid options are cert, key/,
   ],
   ['no path', { ...good, cert: undefined }, 'certificate.cert', /1 to 4096 characters/],
   ['no file', { ...good, key: '/nowhere' }, 'certificate.key', /\/nowhere cannot be read: ENOENT/],
@@ -105,7 +105,7 @@ const wrong: readonly [string, unknown, string, RegExp][] = [
     'no PEM',
     { ...good, cert: file('no.pem', 'x') },
     'certificate.cert',
-    /no\.pem has nothing in PEM/,
+    /no\.pem has no PEM block/,
   ],
   [
     'no certificate in it',
@@ -121,25 +121,25 @@ const wrong: readonly [string, unknown, string, RegExp][] = [
     'the key of another certificate',
     { ...good, key: authority.issue().key },
     'certificate.key',
-    /is not that of the certificate in/,
+    /does not match the certificate in/,
   ],
   [
     'an authority that has not signed it',
     { ...good, ca: other.ca },
     'certificate.ca',
-    /issued by "CN=a test", to an authority in/,
+    /issued by "CN=a test", does not chain to a root authority in/,
   ],
   [
-    'an authority between that is missing',
+    'a missing intermediate',
     { ...below, cert: file('alone.pem', `${ends.split(end)[0]}${end}`) },
     'certificate.ca',
-    /add what is missing/,
+    /any intermediates to certificate\.cert/,
   ],
   [
-    'a use that is not enough',
+    'an insufficient key usage',
     authority.issue({ use: 'serverAuth' }),
     'certificate.cert',
-    /is not for clientAuth: it must be for serverAuth and clientAuth/,
+    /does not allow clientAuth: its extendedKeyUsage must have both serverAuth and clientAuth/,
   ],
   [
     'another name',
@@ -149,27 +149,27 @@ const wrong: readonly [string, unknown, string, RegExp][] = [
   ],
   ['no name', authority.issue({ names: '' }), 'certificate.cert', /is for no name/],
   [
-    'a pattern',
+    'a wildcard',
     { ...authority.issue({ names: 'DNS:*.example' }), names: { a: 'a.example', b: 'b.example' } },
     'certificate.cert',
     /is for "DNS:\*\.example", not for "b\.example"/,
   ],
   [
-    'more than fits into a greeting',
+    'more than fits into a handshake',
     { ...good, ca: file('many.pem', readFileSync(authority.ca, 'latin1').repeat(40)) },
     'certificate.ca',
-    /bytes, 8192 are the most/,
+    /bytes; the limit is 8192/,
   ],
   ['no list', { ...good, crl: authority.ca }, 'certificate.crl', /BEGIN X509 CRL/],
   [
-    'a list that is none',
+    'a malformed list',
     { ...good, crl: file('odd.crl', '-----BEGIN X509 CRL-----\nAAAA\n-----END X509 CRL-----') },
     'certificate',
-    /TLS cannot work with these files: .*CRL/,
+    /TLS cannot use these files: .*CRL/,
   ],
   ['names of one member', { ...good, names: { a: 'a' } }, 'certificate.names.b', /1 to 253/],
   [
-    'half a wish',
+    'an isRequired that is not a boolean',
     { ...good, isRequired: 'no' },
     'certificate.isRequired',
     /true or false, not "no"/,

@@ -1,6 +1,5 @@
 /**
- * Limits that follow from each other: what one of them is by default, and what is refused, because
- * of another one. Each by itself is in `test/member/options`.
+ * Defaults and bounds of limits that depend on each other. `test/member/options` tests each alone.
  */
 
 import t from 'tap'
