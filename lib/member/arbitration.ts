@@ -1,9 +1,9 @@
 /**
- * What the right to rule rests on beside the other member: the record that this one keeps in its
- * folder, and the arbiter. Both are optional, and neither is waited for while the pair is whole.
+ * Opens and monitors the two places that store the record: the member's `folder` and the arbiter.
+ * Both are optional, and a healthy pair waits for neither.
  */
 
-import { asPairError, PairError } from '../api/errors.js'
+import { PairError, reasonOf } from '../api/errors.js'
 import type { Status } from '../api/member.js'
 import type { Causes } from '../api/problems.js'
 import { openArbiter } from '../arbiter/open.js'
@@ -12,8 +12,8 @@ import { WriteCheck } from '../arbiter/write-check.js'
 import type { Assembly } from '../assembly/assembly.js'
 import type { Config } from '../config/index.js'
 import { keptRecord } from '../core/claims.js'
-import type { State } from '../core/state.js'
-import type { ArbiterNotice, ArbiterPort } from '../ports/arbiter.js'
+import type { State as CoreState } from '../core/state.js'
+import type { ArbiterPort } from '../ports/arbiter.js'
 import type { UntimedEvent } from '../ports/runtime.js'
 import type { ArbiterClaims } from '../runtime/arbiter-claims.js'
 import { systemClock } from '../runtime/clock.js'
@@ -21,48 +21,44 @@ import { systemFiles } from '../store/atomic-file.js'
 import { ownFolder } from '../store/own-folder.js'
 import { RecordStore } from '../store/record-store.js'
 
-export interface ArbitrationOwner {
+interface ArbitrationOwner {
   readonly emit: (event: UntimedEvent) => void
   readonly fault: (error: PairError) => void
 }
 
-type Wanted = Pick<Config<unknown>, 'pair' | 'member' | 'secrets' | 'arbiter' | 'folder'>
-
-type Attached = Pick<Assembly<unknown>, 'store' | 'attachArbiter' | 'post'>
-
-export class Arbitration {
-  readonly #config: Wanted
+export class Arbitration<State> {
+  readonly #config: Config<State>
+  readonly #assembly: Assembly<State>
   readonly #owner: ArbitrationOwner
-  readonly #assembly: Attached
   #arbiter: ArbiterPort | undefined
   #claims: ArbiterClaims | undefined
   #audit: RecordAudit | undefined
   #writeCheck: WriteCheck | undefined
   #isReachable = false
   #whyUnreachable: string | undefined
-  /** The highest reign that the rules have known the arbiter to keep; 0: none. */
-  #keptEpoch = 0
-  /** Who has found that it keeps less. */
-  readonly #lostBy = { rules: false, audit: false }
+  /** The highest epoch that the core has seen in the arbiter's record; 0 before the first. */
+  #highestEpoch = 0
+  /** Which of the two checks currently finds the record lost. */
+  readonly #isLostFor = { core: false, audit: false }
   readonly #watchers = new Set<() => void>()
 
-  constructor(config: Wanted, assembly: Attached, owner: ArbitrationOwner) {
-    this.#assembly = assembly
+  constructor(config: Config<State>, assembly: Assembly<State>, owner: ArbitrationOwner) {
     this.#config = config
+    this.#assembly = assembly
     this.#owner = owner
   }
 
-  /** There is one, and it does not answer. */
-  get isArbiterAway(): boolean {
+  /** False if there is no arbiter. */
+  get isArbiterUnreachable(): boolean {
     return this.#arbiter !== undefined && !this.#isReachable
   }
 
-  /** The arbiter keeps less than it did, and gives no right until a member is forced. */
+  /** The arbiter's record is missing or outdated, so no claim is made until a member is forced. */
   get isRecordLost(): boolean {
-    return this.#lostBy.rules || this.#lostBy.audit
+    return this.#isLostFor.core || this.#isLostFor.audit
   }
 
-  get causes(): Causes {
+  get problems(): Causes {
     return {
       'arbiter-unreachable': this.#whyUnreachable,
       'arbiter-unwritable': this.#writeCheck?.failure,
@@ -70,53 +66,72 @@ export class Arbitration {
   }
 
   get status(): Pick<Status, 'arbiter' | 'record'> {
-    const { name } = this.#arbiter ?? {}
-    const seen = { isReachable: this.#isReachable, isRecordLost: this.isRecordLost }
     const { store } = this.#assembly
     return {
-      arbiter: name === undefined ? undefined : { name, ...seen },
+      arbiter: this.#arbiter && {
+        name: this.#arbiter.name,
+        isReachable: this.#isReachable,
+        isRecordLost: this.isRecordLost,
+      },
       record: store && { path: store.path, isFailing: store.isFailing },
     }
   }
 
-  /** Reads what was kept. The arbiter is not waited for: it may be out of reach. */
+  /** Reads the stored record. Does not wait for the arbiter, which may be unreachable. */
   async open(): Promise<void> {
     const { pair, member, secrets, arbiter, folder } = this.#config
-    const { fault } = this.#owner
+    const clock = systemClock
     if (folder !== undefined) {
-      await this.#own(folder)
-      const place = { files: systemFiles, clock: systemClock, folder, pair, member }
-      this.#assembly.store = await RecordStore.open({ ...place, failed: fault })
+      await prepareFolder(folder)
+      this.#assembly.store = await RecordStore.open({
+        files: systemFiles,
+        clock,
+        folder,
+        pair,
+        member,
+        failed: this.#owner.fault,
+      })
     }
-    const owner = { pair, member, secrets, clock: systemClock, random: Math.random }
-    this.#arbiter = await openArbiter(arbiter, owner)
+    this.#arbiter = await openArbiter(arbiter, {
+      pair,
+      member,
+      secrets,
+      clock,
+      random: Math.random,
+    })
     if (this.#arbiter === undefined) return
-    const reach = (sight: Extract<ArbiterNotice, { kind: 'reach' }>) => this.#reach(sight)
-    const claimed = (error?: unknown) => this.#writeCheck?.claimed(error)
-    const { post } = this.#assembly
-    this.#claims = this.#assembly.attachArbiter({ arbiter: this.#arbiter, post, reach, claimed })
+    this.#claims = this.#assembly.attachArbiter({
+      arbiter: this.#arbiter,
+      post: this.#assembly.post,
+      reach: ({ isReachable, error }) => this.#setReachable(isReachable, error?.message),
+      claimed: (error) => this.#writeCheck?.claimed(error),
+    })
   }
 
   /** Starts the background checks of the arbiter. */
-  begin(): void {
+  start(): void {
     const arbiter = this.#arbiter
-    const known = () => this.#keptEpoch
-    const found = (isLost: boolean) => this.#noteLoss('audit', isLost)
-    this.#audit = arbiter && new RecordAudit({ arbiter, clock: systemClock, known, found })
-    this.#writeCheck = arbiter && new WriteCheck(arbiter, systemClock)
+    if (arbiter === undefined) return
+    this.#audit = new RecordAudit({
+      arbiter,
+      clock: systemClock,
+      known: () => this.#highestEpoch,
+      found: (isLost) => this.#setRecordLost('audit', isLost),
+    })
+    this.#writeCheck = new WriteCheck(arbiter, systemClock)
   }
 
-  /** The rules have come to `state`. */
-  note(state: State): void {
-    this.#keptEpoch = Math.max(this.#keptEpoch, keptRecord(state)?.epoch ?? 0)
-    this.#noteLoss('rules', state.kept === 'lost')
-    for (const changed of this.#watchers) changed()
+  /** Called with the core's state after every transition. */
+  onTransition(state: CoreState): void {
+    this.#highestEpoch = Math.max(this.#highestEpoch, keptRecord(state)?.epoch ?? 0)
+    this.#setRecordLost('core', state.kept === 'lost')
+    for (const watcher of this.#watchers) watcher()
   }
 
-  /** Calls `changed` whenever the rules come to another state. Returns what ends it. */
-  watch(changed: () => void): () => void {
-    this.#watchers.add(changed)
-    return () => this.#watchers.delete(changed)
+  /** Calls `watcher` after every transition of the core. Returns a function that stops that. */
+  watch(watcher: () => void): () => void {
+    this.#watchers.add(watcher)
+    return () => this.#watchers.delete(watcher)
   }
 
   /** Idempotent. */
@@ -128,26 +143,29 @@ export class Arbitration {
     await this.#assembly.store?.close()
   }
 
-  async #own(folder: string): Promise<void> {
-    await ownFolder(folder).catch((cause: unknown) => {
-      const { message } = asPairError(cause, 'ERR_HOTPAIR_FOLDER')
-      const text = `the folder ${folder} cannot be used: ${message}`
-      throw new PairError('ERR_HOTPAIR_FOLDER', text, { cause })
-    })
-  }
-
-  /** Says what the user has to put right, once, whoever finds it first. */
-  #noteLoss(finder: 'rules' | 'audit', isLost: boolean): void {
-    const isNews = isLost && !this.isRecordLost
-    this.#lostBy[finder] = isLost
-    if (!isNews) return
-    const message = `the arbiter ${this.#arbiter?.name} keeps less than it did (reign ${this.#keptEpoch}): it has lost what was entrusted to it. A whole pair works on, and no member gets a right from it any more: bring the record back, or start the standby anew and force the primary. Where a member has died and the other one waits, force that one`
+  /** Emits one fault per loss, whichever check finds it first. */
+  #setRecordLost(check: 'core' | 'audit', isLost: boolean): void {
+    const isNewlyLost = isLost && !this.isRecordLost
+    this.#isLostFor[check] = isLost
+    if (!isNewlyLost) return
+    const message =
+      `the arbiter ${this.#arbiter?.name} has lost its record (last seen with epoch ` +
+      `${this.#highestEpoch}); a healthy pair keeps working but cannot fail over: restore the ` +
+      'record, or restart the standby and force the primary; if one member has died and its peer ' +
+      'is waiting, force the peer'
     this.#owner.fault(new PairError('ERR_HOTPAIR_ARBITER_RECORD', message))
   }
 
-  #reach({ isReachable, error }: Extract<ArbiterNotice, { kind: 'reach' }>): void {
+  #setReachable(isReachable: boolean, reason: string | undefined): void {
     this.#isReachable = isReachable
-    this.#whyUnreachable = error?.message
-    this.#owner.emit({ type: 'arbiter', isReachable, reason: error?.message })
+    this.#whyUnreachable = reason
+    this.#owner.emit({ type: 'arbiter', isReachable, reason })
   }
+}
+
+async function prepareFolder(folder: string): Promise<void> {
+  await ownFolder(folder).catch((cause: unknown) => {
+    const message = `the folder ${folder} cannot be used: ${reasonOf(cause)}`
+    throw new PairError('ERR_HOTPAIR_FOLDER', message, { cause })
+  })
 }

@@ -1,6 +1,6 @@
 /**
- * Names of hosts: this member's own must resolve at open; the other's are asked for again and again
- * while it is not heard, because it may come back under another address.
+ * Resolves the host names in `members`. This member's own must resolve when it opens. The peer's
+ * are resolved again while the peer is absent, because it may return with another address.
  */
 
 import { lookup } from 'node:dns/promises'
@@ -11,169 +11,121 @@ import { type Address, isLoopback } from '../config/addresses.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { millis } from '../util/branded.js'
 
-/** 0: whichever there is. */
-export type Family = 0 | 4 | 6
+/** An IP version; 0 means either. */
+type Family = 0 | 4 | 6
 
-/** Resolves a name to a numeric address of a family; rejects when it cannot. */
-export type Resolve = (host: string, family: Family) => Promise<string>
+/** Resolves a name to an IP address, or rejects. */
+type Resolve = (host: string, family: Family) => Promise<string>
+
+/** The IP addresses of both ends of each link, in the order of `members`. */
+export interface Hosts {
+  readonly own: readonly string[]
+  /** Undefined where the peer's name does not resolve yet. */
+  readonly other: readonly (string | undefined)[]
+}
+
+interface ResolverOwner {
+  /** No heartbeats arrive, so the peer may have moved. */
+  isPeerAbsent(): boolean
+  /** The peer's name on `link` now resolves to `host`. */
+  changed(link: number, host: string): void
+  /**
+   * The peer's `address` does not resolve (reported once, until it resolves again), or its new
+   * address shows that the peer cannot reach this member.
+   */
+  failed(address: Address, message: string): void
+}
+
+/**
+ * How long opening waits for the peer's names. Without them a member sees no peer and may become a
+ * second primary, so the resolver gets time to try its second server (5 s per attempt by default).
+ */
+const openTimeoutMs = 15_000
+
+/** The back-off between lookups while the peer is absent. */
+const minRetryMs = 500
+const maxRetryMs = 10_000
 
 export const systemResolve: Resolve = async (host, family) =>
   (await lookup(host, { family })).address
 
-/** The family of a numeric address. */
-export function familyOf(address: string): Family {
-  return isIP(address) === 6 ? 6 : 4
-}
-
-/**
- * How long opening waits for the names of the other member. Who opens without them hears nobody and
- * may begin to rule beside a member that does: so a resolver has the time to ask its second server
- * (5 s a try, by default), and only one that never answers is not waited for.
- */
-const firstPatienceMs = 15_000
-
-/** First and longest pause between two rounds of questions. */
-const firstPauseMs = 500
-const longestPauseMs = 10_000
-
-/** The numeric address of one of this member's own. Rejects with ERR_HOTPAIR_ADDRESS. */
-export async function resolveOwn({ host, port }: Address, resolve: Resolve): Promise<string> {
-  try {
-    return await resolve(host, 0)
-  } catch (cause) {
-    const text = `the address ${host}:${port} of this member cannot be resolved: ${reasonOf(cause)}`
-    throw new NativeError('ERR_HOTPAIR_ADDRESS', text, { cause })
-  }
-}
-
-/** Whether `address` is one of this host: both members may be here. */
-function isHere(address: string): boolean {
-  if (isLoopback(address)) return true
-  try {
-    const own = Object.values(networkInterfaces()).flatMap((each) => each ?? [])
-    return own.some((each) => each.address === address)
-  } catch {
-    // Listing interfaces needs a free descriptor and AF_NETLINK, which a sandbox may deny.
-    return false
-  }
-}
-
-/**
- * Why the other member, at `other`, cannot reach this one at `own`, which is what its name means
- * here. Debian and Ubuntu write `127.0.1.1` and the name of the host into /etc/hosts: each member
- * would listen where nobody comes, hear nobody, and rule.
- */
-function unreachable({ host }: Address, own: string, other: string): string | undefined {
-  if (isIP(host) !== 0 || !isLoopback(own) || isHere(other)) return undefined
-  return `the name ${host} of this member means ${own} here, where the other member at ${other} cannot reach it: name the network address of this host in \`members\`, or mend its line in /etc/hosts`
-}
-
-/** What `promise` brings, unless `signal` aborts first: then its reason. */
-function unlessAborted<Value>(
-  promise: Promise<Value>,
-  signal: AbortSignal | undefined,
-): Promise<Value> {
-  if (signal === undefined) return promise
-  return new Promise((resolve, reject) => {
-    const abort = () => reject(signal.reason)
-    signal.addEventListener('abort', abort, { once: true })
-    promise.finally(() => signal.removeEventListener('abort', abort)).then(resolve, reject)
-  })
-}
-
-/** Hosts of the two ends of each link, in the order of the addresses. */
-export interface Hosts {
-  readonly own: readonly string[]
-  /** Undefined while its name cannot be resolved. */
-  readonly other: readonly (string | undefined)[]
-}
-
-/** Who follows the names of the other member. */
-export interface NamesOwner {
-  /** The other member is not heard: it may have come back elsewhere. */
-  isAway(): boolean
-  /** The name of `link` means another address. */
-  changed(link: number, host: string): void
-  /**
-   * The other member cannot be found at `address`, as its name cannot be resolved: told once, and
-   * again after it could be. Or it cannot find this one, as is known now.
-   */
-  refused(address: Address, message: string): void
-}
-
-/** The other member's addresses, link by link, followed while it is away. */
+/** Tracks the IP address of the peer on each link. */
 export class PeerNames {
   readonly #addresses: readonly Address[]
   readonly #resolve: Resolve
-  readonly #known: (string | undefined)[] = []
-  /** By link: why its name cannot be resolved, and whether that was told. */
-  readonly #unknown = new Map<number, { readonly reason: string; isTold: boolean }>()
-  /** By link: the question that is not answered yet. */
-  readonly #asked = new Map<number, Promise<string | undefined>>()
+  /** By link: the peer's last known IP address. */
+  readonly #resolved: (string | undefined)[] = []
+  /** By link: why the name does not resolve, and whether that has been reported. */
+  readonly #unresolved = new Map<number, { readonly reason: string; isReported: boolean }>()
+  /** By link: the lookup in progress. */
+  readonly #pending = new Map<number, Promise<string | undefined>>()
   #families: readonly Family[] = []
-  #own: readonly { readonly address: Address; readonly host: string }[] = []
+  /** By link: this member's configured host and its IP address. */
+  #self: readonly { readonly name: string; readonly ip: string }[] = []
+  /** Undefined once closed. */
   #timer: Timer | undefined
-  #pauseMs = firstPauseMs
+  #retryMs = minRetryMs
 
   constructor(addresses: readonly Address[], resolve: Resolve) {
     this.#addresses = addresses
     this.#resolve = resolve
   }
 
-  /** Whether a name cannot be resolved at present. */
-  get hasUnknown(): boolean {
-    return this.#unknown.size > 0
+  get hasUnresolved(): boolean {
+    return this.#unresolved.size > 0
   }
 
   /**
-   * Both ends of each link. Rejects as `resolveOwn`, also where the other member cannot reach what
-   * this one's name means, and when `signal` aborts.
+   * Resolves both ends of each link. Rejects with ERR_HOTPAIR_ADDRESS if an own name does not
+   * resolve or resolves to an address that the peer cannot reach, and with the reason of `signal`.
    */
   async hosts(self: readonly Address[], clock: ClockPort, signal?: AbortSignal): Promise<Hosts> {
-    const asked = Promise.all(self.map((each) => resolveOwn(each, this.#resolve)))
-    const own = await unlessAborted(asked, signal)
-    this.#own = self.map((address, link) => ({ address, host: own[link] ?? '' }))
-    const other = await unlessAborted(this.first(own.map(familyOf), clock), signal)
-    for (const [link, host] of other.entries()) {
-      const message = this.#unreachableFrom(link, host)
+    const lookups = Promise.all(self.map((each) => resolveOwn(each, this.#resolve)))
+    const selfIps = await abortable(lookups, signal)
+    this.#self = self.map(({ host }, link) => ({ name: host, ip: selfIps[link] ?? '' }))
+    const peerIps = await abortable(this.resolvePeer(selfIps.map(familyOf), clock), signal)
+    for (const [link, ip] of peerIps.entries()) {
+      const message = this.#loopbackProblem(link, ip)
       if (message !== undefined) throw new NativeError('ERR_HOTPAIR_ADDRESS', message)
     }
-    return { own, other }
+    return { own: selfIps, other: peerIps }
   }
 
   /**
-   * Asks once for all; what cannot be resolved yet, or not in time, is undefined. `families` are
-   * those of this member's own ends of the links: nothing goes from one family to the other.
+   * The first lookup of the peer's names; a failure or timeout gives undefined. `families` are
+   * those of this member's addresses, because both ends of a link need the same IP version.
    */
-  async first(
+  async resolvePeer(
     families: readonly Family[],
     clock: ClockPort,
   ): Promise<readonly (string | undefined)[]> {
     this.#families = families
-    const late = new Promise<undefined>((resolve) => {
-      this.#timer = clock.setTimer(millis(firstPatienceMs), () => {
-        const reason = `no name server has answered within ${firstPatienceMs} ms`
-        for (const link of this.#asked.keys()) this.#unknown.set(link, { reason, isTold: false })
+    const timeout = new Promise<undefined>((resolve) => {
+      this.#timer = clock.setTimer(millis(openTimeoutMs), () => {
+        const reason = `no name server has answered within ${openTimeoutMs} ms`
+        for (const link of this.#pending.keys()) {
+          this.#unresolved.set(link, { reason, isReported: false })
+        }
         resolve(undefined)
       })
     })
     const links = [...this.#addresses.keys()]
-    const found = await Promise.all(links.map((link) => Promise.race([this.#ask(link), late])))
+    const ips = await Promise.all(links.map((link) => Promise.race([this.#lookup(link), timeout])))
     this.close()
-    this.#known.push(...found)
-    return found
+    this.#resolved.push(...ips)
+    return ips
   }
 
-  /** Asks again, with back-off, while the other is away; tells what has changed. */
-  follow(clock: ClockPort, owner: NamesOwner): void {
-    this.#tellUnknown(owner)
+  /** Repeats the lookups with back-off while the peer is absent, until `close`. */
+  watch(clock: ClockPort, owner: ResolverOwner): void {
+    this.#reportUnresolved(owner)
     if (this.#addresses.every(({ host }) => isIP(host) !== 0)) return
-    this.#timer = clock.setTimer(millis(this.#pauseMs), () => {
-      const isAway = owner.isAway()
-      this.#pauseMs = isAway ? Math.min(2 * this.#pauseMs, longestPauseMs) : firstPauseMs
-      const asked = isAway ? this.#askAgain(owner) : Promise.resolve()
-      void asked.then(() => {
-        if (this.#timer !== undefined) this.follow(clock, owner)
+    this.#timer = clock.setTimer(millis(this.#retryMs), () => {
+      const isAbsent = owner.isPeerAbsent()
+      this.#retryMs = isAbsent ? Math.min(2 * this.#retryMs, maxRetryMs) : minRetryMs
+      const refreshed = isAbsent ? this.#refresh(owner) : Promise.resolve()
+      void refreshed.then(() => {
+        if (this.#timer !== undefined) this.watch(clock, owner)
       })
     })
   }
@@ -183,52 +135,96 @@ export class PeerNames {
     this.#timer = undefined
   }
 
-  async #askAgain(owner: NamesOwner): Promise<void> {
+  async #refresh(owner: ResolverOwner): Promise<void> {
     for (const [link, address] of this.#addresses.entries()) {
-      const found = await this.#ask(link)
-      if (found === undefined || found === this.#known[link] || this.#timer === undefined) continue
-      this.#known[link] = found
-      owner.changed(link, found)
-      const message = this.#unreachableFrom(link, found)
-      if (message !== undefined) owner.refused(address, message)
+      const ip = await this.#lookup(link)
+      if (ip === undefined || ip === this.#resolved[link] || this.#timer === undefined) continue
+      this.#resolved[link] = ip
+      owner.changed(link, ip)
+      const message = this.#loopbackProblem(link, ip)
+      if (message !== undefined) owner.failed(address, message)
     }
   }
 
-  #unreachableFrom(link: number, other: string | undefined): string | undefined {
-    const own = this.#own[link]
-    return own && other !== undefined ? unreachable(own.address, own.host, other) : undefined
+  /** Joins the lookup in progress, if there is one. */
+  #lookup(link: number): Promise<string | undefined> {
+    const pending = this.#pending.get(link) ?? this.#startLookup(link)
+    this.#pending.set(link, pending)
+    return pending
   }
 
-  /** A question that is still under way is not asked a second time. */
-  #ask(link: number): Promise<string | undefined> {
-    const asked = this.#asked.get(link) ?? this.#answer(link)
-    this.#asked.set(link, asked)
-    return asked
-  }
-
-  async #answer(link: number): Promise<string | undefined> {
+  async #startLookup(link: number): Promise<string | undefined> {
     const { host = '' } = this.#addresses[link] ?? {}
     try {
-      const found = await this.#resolve(host, this.#families[link] ?? 0)
-      this.#unknown.delete(link)
-      return found
+      const ip = await this.#resolve(host, this.#families[link] ?? 0)
+      this.#unresolved.delete(link)
+      return ip
     } catch (cause) {
-      const isTold = this.#unknown.get(link)?.isTold ?? false
-      this.#unknown.set(link, { reason: reasonOf(cause), isTold })
+      const isReported = this.#unresolved.get(link)?.isReported ?? false
+      this.#unresolved.set(link, { reason: reasonOf(cause), isReported })
       return undefined
     } finally {
-      this.#asked.delete(link)
+      this.#pending.delete(link)
     }
   }
 
-  #tellUnknown(owner: NamesOwner): void {
-    for (const [link, unknown] of this.#unknown) {
+  #reportUnresolved(owner: ResolverOwner): void {
+    for (const [link, failure] of this.#unresolved) {
       const address = this.#addresses[link]
-      if (unknown.isTold || address === undefined) continue
-      unknown.isTold = true
-      const where = `${address.host}:${address.port}`
-      const message = `the address ${where} of the other member cannot be resolved: ${unknown.reason}`
-      owner.refused(address, message)
+      if (failure.isReported || address === undefined) continue
+      failure.isReported = true
+      const subject = `the peer's address ${address.host}:${address.port}`
+      owner.failed(address, `${subject} cannot be resolved: ${failure.reason}`)
     }
   }
+
+  /**
+   * A message if this member's name resolves to loopback although the peer is on another host.
+   * Debian and Ubuntu map the host name to 127.0.1.1 in /etc/hosts. Each member would then listen
+   * where its peer cannot reach it, and both would become primary.
+   */
+  #loopbackProblem(link: number, peerIp: string | undefined): string | undefined {
+    const self = this.#self[link]
+    if (self === undefined || peerIp === undefined) return undefined
+    if (isIP(self.name) !== 0 || !isLoopback(self.ip) || isLocalAddress(peerIp)) return undefined
+    return (
+      `this member's name ${self.name} resolves to ${self.ip}, which the peer at ${peerIp} ` +
+      "cannot reach: use this host's network address in `members`, or correct /etc/hosts"
+    )
+  }
+}
+
+/** Resolves one of this member's own addresses. Rejects with ERR_HOTPAIR_ADDRESS. */
+export async function resolveOwn({ host, port }: Address, resolve: Resolve): Promise<string> {
+  try {
+    return await resolve(host, 0)
+  } catch (cause) {
+    const message = `this member's address ${host}:${port} cannot be resolved: ${reasonOf(cause)}`
+    throw new NativeError('ERR_HOTPAIR_ADDRESS', message, { cause })
+  }
+}
+
+export function familyOf(ip: string): 4 | 6 {
+  return isIP(ip) === 6 ? 6 : 4
+}
+
+function isLocalAddress(ip: string): boolean {
+  if (isLoopback(ip)) return true
+  try {
+    const interfaces = Object.values(networkInterfaces()).flatMap((each) => each ?? [])
+    return interfaces.some(({ address }) => address === ip)
+  } catch {
+    // Listing interfaces needs a free descriptor and AF_NETLINK, which a sandbox may deny.
+    return false
+  }
+}
+
+/** Settles like `promise`, or rejects with the reason of `signal` if that aborts first. */
+function abortable<Value>(promise: Promise<Value>, signal?: AbortSignal): Promise<Value> {
+  if (signal === undefined) return promise
+  return new Promise((resolve, reject) => {
+    const abort = () => reject(signal.reason)
+    signal.addEventListener('abort', abort, { once: true })
+    promise.finally(() => signal.removeEventListener('abort', abort)).then(resolve, reject)
+  })
 }

@@ -1,8 +1,8 @@
 /**
- * The events of a member: typed listeners by name, and an async iterable with a bounded buffer.
+ * Delivers a member's events to typed listeners and to async iterators with a bounded buffer.
  *
- * A listener that throws must not stop the pair: what it throws is thrown again in a microtask,
- * where the process sees it as any uncaught error, after the pair has done its work.
+ * A listener that throws must not interrupt the pair. Its error is rethrown in a microtask, where
+ * it becomes an ordinary uncaught exception after the current transition has finished.
  */
 
 import type { PairEvent, PairEvents } from '../api/events.js'
@@ -11,8 +11,8 @@ import { printable } from '../util/printable.js'
 type Name = PairEvent['type']
 type Listener = (event: never) => void
 
-/** Events kept for a reader of `events()` that is slow; beyond, the oldest are dropped. */
-export const eventBufferCount = 1_000
+/** Events buffered for a slow reader of `events()`; beyond that, the oldest are dropped. */
+const maxBufferedEvents = 1_000
 
 /** Minimum time between two process warnings with the same code. */
 const warnEveryMs = 60_000
@@ -21,26 +21,26 @@ export class Emitter {
   readonly #warnedAt = new Map<string, number>()
   readonly #listeners = new Map<Name, Set<Listener>>()
   readonly #readers = new Set<(event: PairEvent) => void>()
-  /** The member has stopped: there are no more events. */
-  #isOver = false
+  /** Once the member has stopped, readers end when their buffer is empty. */
+  #isStopped = false
 
-  on<Of extends Name>(name: Of, listener: (event: PairEvents[Of]) => void): void {
+  on<Type extends Name>(name: Type, listener: (event: PairEvents[Type]) => void): void {
     const listeners = this.#listeners.get(name) ?? new Set<Listener>()
     listeners.add(listener)
     this.#listeners.set(name, listeners)
   }
 
-  off<Of extends Name>(name: Of, listener: (event: PairEvents[Of]) => void): void {
+  off<Type extends Name>(name: Type, listener: (event: PairEvents[Type]) => void): void {
     this.#listeners.get(name)?.delete(listener)
   }
 
   emit(event: PairEvent): void {
-    this.#isOver ||= event.type === 'role' && event.role === 'stopped'
-    if (event.type === 'fault') this.#warnIfUnheard(event)
+    this.#isStopped ||= event.type === 'role' && event.role === 'stopped'
+    if (event.type === 'fault') this.#warnIfUnhandled(event)
     for (const read of this.#readers) read(event)
     for (const listener of [...(this.#listeners.get(event.type) ?? [])]) {
       try {
-        // It was put in under this very name, so the event is of its type: a map cannot say that.
+        // The listener was added under this event's name, which the map's type cannot express.
         const call = listener as (event: PairEvent) => void
         call(event)
       } catch (error) {
@@ -51,7 +51,7 @@ export class Emitter {
     }
   }
 
-  #warnIfUnheard({ error: { code, message }, at }: PairEvents['fault']): void {
+  #warnIfUnhandled({ error: { code, message }, at }: PairEvents['fault']): void {
     if (this.#readers.size > 0 || this.#listeners.get('fault')?.size) return
     const last = this.#warnedAt.get(code)
     // `at` is wall time, which can be set back.
@@ -66,7 +66,7 @@ export class Emitter {
     const buffer: PairEvent[] = []
     let wake: (() => void) | undefined
     const read = (event: PairEvent) => {
-      if (buffer.length === eventBufferCount) buffer.shift()
+      if (buffer.length === maxBufferedEvents) buffer.shift()
       buffer.push(event)
       wake?.()
     }
@@ -77,15 +77,15 @@ export class Emitter {
       signal?.removeEventListener('abort', end)
       wake?.()
     }
-    // Not at the first step of the reader's loop: what comes before it is from now on, too.
+    // Subscribe now, not at the first `next()`, so that events before it are buffered too.
     if (!isEnded) {
       this.#readers.add(read)
       signal?.addEventListener('abort', end, { once: true })
     }
-    const isOver = () => this.#isOver
-    async function* steps(): AsyncGenerator<PairEvent, void, undefined> {
+    const isStopped = () => this.#isStopped
+    async function* generate(): AsyncGenerator<PairEvent, void, undefined> {
       try {
-        while (!isEnded && (buffer.length > 0 || !isOver())) {
+        while (!isEnded && (buffer.length > 0 || !isStopped())) {
           const event = buffer.shift()
           if (event !== undefined) yield event
           else {
@@ -99,23 +99,23 @@ export class Emitter {
         end()
       }
     }
-    return endedBy(steps(), end)
+    return withCleanup(generate(), end)
   }
 }
 
-/** `end` is called also for a reader ended before its first step: none of its code runs then. */
-function endedBy<Item>(
+/** A generator that is ended before its first `next()` never runs its `finally`, so call `end`. */
+function withCleanup<Item>(
   reader: AsyncGenerator<Item, void, undefined>,
   end: () => void,
 ): AsyncGenerator<Item, void, undefined> {
-  const { return: leave, throw: fail } = reader
+  const { return: originalReturn, throw: originalThrow } = reader
   reader.return = (value) => {
     end()
-    return leave.call(reader, value)
+    return originalReturn.call(reader, value)
   }
   reader.throw = (error) => {
     end()
-    return fail.call(reader, error)
+    return originalThrow.call(reader, error)
   }
   return reader
 }

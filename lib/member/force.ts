@@ -1,51 +1,56 @@
 /**
- * An operator's override, as a user asks for it: what cannot be is refused with a sentence that
- * says why, at once or when the arbiter has answered. What may be is decided by the rules
- * (`core/roles/force.ts`).
+ * Implements `Member.force()`. The core decides whether a member may be forced
+ * (`core/roles/force.ts`); this module waits for the result and explains a refusal.
  */
 
 import { PairError } from '../api/errors.js'
 import type { ForceOptions } from '../api/member.js'
 import { isWaiting, mayBeForced } from '../core/roles/force.js'
-import type { State } from '../core/state.js'
+import type { State as CoreState } from '../core/state.js'
 import type { Host } from './host.js'
 
-export interface Forced {
-  readonly host: Pick<Host<unknown>, 'state' | 'arbitration' | 'ask'>
+interface ForceTarget<State> {
+  readonly host: Host<State>
   readonly isObserver: boolean
-  /** Resolves when the member rules a reign above `epoch`, with all that comes with the rule. */
-  readonly rulesAbove: (epoch: number, signal: AbortSignal) => Promise<void>
+  /** Resolves when the member is an active primary in an epoch above `epoch`. */
+  readonly untilPrimaryAbove: (epoch: number, signal: AbortSignal) => Promise<void>
 }
 
-/** As `Member.force`. */
-export async function force(member: Forced, { isDryRun, signal }: ForceOptions): Promise<void> {
-  const { host, isObserver, rulesAbove } = member
+const overtaken =
+  'while the arbiter was being asked, the peer appeared, the record changed or the request was ' +
+  'cancelled; check both members before you try again'
+
+export async function force<State>(
+  { host, isObserver, untilPrimaryAbove }: ForceTarget<State>,
+  { isDryRun, signal }: ForceOptions,
+): Promise<void> {
   if (isObserver) {
-    throw new PairError('ERR_HOTPAIR_FORCE', 'this member observes, and never rules: see `observe`')
+    const message = 'this member only observes (`observe: true`) and never becomes primary'
+    throw new PairError('ERR_HOTPAIR_FORCE', message)
   }
   if (!mayBeForced(host.state)) {
-    throw refusal(host.state, whyNot(host.state, host.arbitration.isRecordLost))
+    throw refusal(host.state, refusalReason(host.state, host.arbitration.isRecordLost))
   }
   if (isDryRun) return
   signal?.throwIfAborted()
-  // One that rules to no avail goes on in a reign of its own.
-  const above = host.state.role === 'primary' ? host.state.epoch : 0
-  const ended = new AbortController()
-  const abort = () => ended.abort(signal?.reason)
-  // When all that was posted is decided: a listener may have asked, amid another decision.
-  const look = () =>
+  // A primary that is forced after the arbiter lost its record continues in a new epoch.
+  const fromEpoch = host.state.role === 'primary' ? host.state.epoch : 0
+  const wait = new AbortController()
+  const abort = () => wait.abort(signal?.reason)
+  // Check after the core has handled its queue: a listener may call `force()` during a transition.
+  const check = () =>
     queueMicrotask(() => {
-      if (hasLapsed(host.state, above)) ended.abort(refusal(host.state, overtaken))
+      if (hasLapsed(host.state, fromEpoch)) wait.abort(refusal(host.state, overtaken))
     })
-  const rules = rulesAbove(above, ended.signal)
-  const unwatch = host.arbitration.watch(look)
+  const promoted = untilPrimaryAbove(fromEpoch, wait.signal)
+  const unwatch = host.arbitration.watch(check)
   signal?.addEventListener('abort', abort)
-  host.ask({ type: 'force-asked' })
-  look()
+  host.request({ type: 'force-asked' })
+  check()
   try {
-    await rules
+    await promoted
   } catch (reason) {
-    host.ask({ type: 'force-cancelled' })
+    host.request({ type: 'force-cancelled' })
     throw reason
   } finally {
     unwatch()
@@ -53,25 +58,25 @@ export async function force(member: Forced, { isDryRun, signal }: ForceOptions):
   }
 }
 
-const overtaken =
-  'while its arbiter was asked, the other member was heard, the record was changed, or the wish was taken back. Look at both before you ask again'
-
-/** Nothing has come of the word, and nothing will. One that has stopped says that it is closed. */
-function hasLapsed(state: State, above: number): boolean {
-  if (state.role === 'stopped' || (state.role === 'primary' && state.epoch > above)) return false
+/** The request has failed and is no longer pending. A stopped member rejects with ClosedError. */
+function hasLapsed(state: CoreState, fromEpoch: number): boolean {
+  if (state.role === 'stopped') return false
+  if (state.role === 'primary' && state.epoch > fromEpoch) return false
   return state.claim === undefined && !('isForced' in state && state.isForced)
 }
 
-function refusal({ role }: State, why: string): PairError {
-  return new PairError('ERR_HOTPAIR_FORCE', `this member is ${role}, and not forced: ${why}`)
+function refusal({ role }: CoreState, reason: string): PairError {
+  return new PairError('ERR_HOTPAIR_FORCE', `this member is ${role} and was not forced: ${reason}`)
 }
 
-function whyNot(state: State, isRecordLost: boolean): string {
+function refusalReason(state: CoreState, isRecordLost: boolean): string {
   const isStranded = isRecordLost && (state.role === 'primary' || state.role === 'standby')
   if (!isWaiting(state) && !isStranded) {
-    return 'only one that waits can be. In a pair that works a switchover changes the roles'
+    return 'only a waiting member can be forced; use a switchover to change roles in a working pair'
   }
-  if (state.claim !== undefined) return 'it waits for an answer of its arbiter'
-  if (isStranded) return 'it waits for no right yet. Start the standby anew, then force the primary'
-  return `the other one is heard, and is ${state.peer?.presence.role}: it rules, or may`
+  if (state.claim !== undefined) return 'it is waiting for an answer from the arbiter'
+  if (isStranded) {
+    return 'it does not need the arbiter yet; restart the standby, then force the primary'
+  }
+  return `its peer is reachable (role ${state.peer?.presence.role}) and is or may become primary`
 }

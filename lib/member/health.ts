@@ -10,16 +10,16 @@ import type { Server } from '../server/server.js'
 import { millis, peerOf } from '../util/branded.js'
 import { StateCheck } from './state-check.js'
 
-export interface HealthOwner<State> {
+interface HealthOwner<State> {
   readonly server: Server<State>
-  readonly arbitration: { readonly causes: Causes }
+  readonly arbitration: { readonly problems: Causes }
   announceBlock(atMostMs: number): () => void
   fault(error: PairError): void
 }
 
 const publishEveryMs = millis(250)
 
-/** The other kinds have events of their own, or are no error. */
+/** The other kinds have events of their own, or are not errors. */
 const faultCodes: { readonly [Kind in ProblemKind]?: ErrorCode } = {
   'arbiter-unwritable': 'ERR_HOTPAIR_ARBITER_UNWRITABLE',
   'state-not-transferable': 'ERR_HOTPAIR_STATE',
@@ -40,6 +40,7 @@ export class Health<State> {
   #stateCheck: StateCheck | undefined
   #timer: Timer | undefined
   #published: Causes = {}
+  /** Why the last handshake failed; cleared when a link comes up. */
   #refusal: string | undefined
   #isLinked = false
 
@@ -48,24 +49,28 @@ export class Health<State> {
     this.#owner = owner
   }
 
-  /** Of this member, then of its peer. */
+  /** This member's problems, then its peer's. */
   get problems(): readonly Problem[] {
     const { member } = this.#config
     const { peerCauses } = this.#owner.server
-    return [...listProblems(member, this.#causes), ...listProblems(peerOf(member), peerCauses)]
+    return [...listProblems(member, this.#ownProblems), ...listProblems(peerOf(member), peerCauses)]
   }
 
-  get #causes(): Causes {
-    const { server, arbitration: right } = this.#owner
-    const refusal = { 'peer-refused': this.#refusal }
-    return { ...server.causes, ...right.causes, ...this.#stateCheck?.causes, ...refusal }
+  get #ownProblems(): Causes {
+    const { server, arbitration } = this.#owner
+    return {
+      ...server.causes,
+      ...arbitration.problems,
+      ...this.#stateCheck?.problems,
+      'peer-refused': this.#refusal,
+    }
   }
 
   has(kind: ProblemKind): boolean {
     return this.problems.some((problem) => problem.kind === kind)
   }
 
-  open(): void {
+  start(): void {
     const { app, stateCheckMs, limits } = this.#config
     const { server } = this.#owner
     this.#publish()
@@ -81,7 +86,7 @@ export class Health<State> {
   }
 
   /** Called with every event of the member. */
-  note(event: UntimedEvent): void {
+  onEvent(event: UntimedEvent): void {
     if (event.type === 'link') this.#isLinked = event.up
     if (this.#isLinked) this.#refusal = undefined
     else if (event.type === 'refused' && mismatches.includes(event.code)) {
@@ -96,12 +101,12 @@ export class Health<State> {
 
   #publish(): void {
     this.#timer = systemClock.setTimer(publishEveryMs, () => this.#publish())
-    const before = this.#published
-    this.#published = this.#causes
+    const previous = this.#published
+    this.#published = this.#ownProblems
     this.#owner.server.shareProblems(this.#published)
     for (const { kind, message } of listProblems(this.#config.member, this.#published)) {
       const code = faultCodes[kind]
-      if (code && before[kind] === undefined) this.#owner.fault(new PairError(code, message))
+      if (code && previous[kind] === undefined) this.#owner.fault(new PairError(code, message))
     }
   }
 }

@@ -1,10 +1,14 @@
 /**
- * One member in production: the shared assembly plus the real clock, sockets, addon and disk, and
- * the monitors that report on them. No role decision is made here.
+ * The production environment around the shared assembly (`assembly/assembly.ts`).
+ *
+ * The assembly contains the core, the server and the unit, and runs unchanged in the simulator. The
+ * host supplies the real clock, sockets, addon and disk, opens and closes them in order, and runs
+ * the monitors that report on them. It makes no role decision.
  */
 
 import { randomBytes } from 'node:crypto'
 import { asPairError, PairError } from '../api/errors.js'
+import type { Status } from '../api/member.js'
 import type { BeatStatistics } from '../api/status.js'
 import { Assembly, type CoreSettings } from '../assembly/assembly.js'
 import type { Address } from '../config/addresses.js'
@@ -20,11 +24,8 @@ import { type KeyedRegion, openRegion } from '../native/region.js'
 import { nativeSnapshot } from '../native/snapshot.js'
 import { Certificates } from '../peer/certificates.js'
 import { Peer } from '../peer/peer.js'
-import type { ClockPort } from '../ports/clock.js'
 import type { HeartbeatState } from '../ports/heartbeat.js'
-import type { PeerHandlers } from '../ports/peer.js'
 import type { UntimedEvent } from '../ports/runtime.js'
-import type { ServerOptions, TakeoverReport } from '../ports/server.js'
 import { systemClock, wallText } from '../runtime/clock.js'
 import { setTrap, type TrapUser } from '../runtime/determinism-guard.js'
 import { traceTransition } from '../runtime/diagnostics.js'
@@ -34,125 +35,126 @@ import { Journal } from '../store/journal.js'
 import { systemDisk } from '../store/journal-files.js'
 import { regionKey, settingsDigest } from '../unit/keys.js'
 import type { RemoteHeartbeat } from '../unit/remote-heartbeat.js'
-import {
-  elapsed,
-  frameNo,
-  type Incarnation,
-  type Instant,
-  incarnationOf,
-  peerOf as otherOf,
-} from '../util/branded.js'
+import { frameNo, type Incarnation, incarnationOf, peerOf } from '../util/branded.js'
 import { packetLimit } from '../wire/limits.js'
 import { decodePresence } from '../wire/presence.js'
 import { laterKeys, migrateSetting, observeSetting, versionKeys } from '../wire/settings.js'
 import { Arbitration } from './arbitration.js'
-import { PeerNames, systemResolve } from './dns.js'
+import { DetectionTimes } from './detection-times.js'
+import { type Hosts, PeerNames, systemResolve } from './dns.js'
 import { Health } from './health.js'
-import { type HeartbeatOwner, killedFormer, marksIn, openBeats } from './heartbeat.js'
+import { forwardMarks, openBeats } from './heartbeat.js'
 import { OrphanReporter } from './orphans.js'
 import { RejectionReporter } from './rejections.js'
 import { Secrets } from './secrets.js'
 import { StateLoss } from './state-loss.js'
 import { Warmup } from './warmup.js'
 
-type CoreRequest = Extract<
+/** The core's inputs that come from the user. */
+type UserRequest = Extract<
   CoreInput,
   { type: 'switchover-asked' | 'switchover-cancelled' | 'force-asked' | 'force-cancelled' }
 >
 
+/** Construct it, await `open()`, and end it with `close()`. */
 export class Host<State> {
   readonly incarnation: Incarnation = incarnationOf(randomBytes(8).readBigUInt64LE() | 1n)
   readonly server: Server<State>
   readonly #config: Config<State>
-  readonly #emit: (event: UntimedEvent) => void
+  readonly #publish: (event: UntimedEvent) => void
+  readonly #assembly: Assembly<State>
+
+  // The environment.
+  readonly journal: Journal | undefined
+  readonly arbitration: Arbitration<State>
   readonly #peer: Peer
+  readonly #resolver: PeerNames
+  /** Undefined until `open()` has started it. */
+  #heartbeat: Heartbeat | RemoteHeartbeat | undefined
+  #guard: TrapUser | undefined
+
+  // Monitors and background work.
+  readonly health: Health<State>
+  readonly orphans: OrphanReporter
   readonly rejections: RejectionReporter
   readonly secrets: Secrets
-  readonly arbitration: Arbitration
-  readonly orphans: OrphanReporter
-  readonly #assembly: Assembly<State>
-  readonly #names: PeerNames
-  readonly #warmup = new Warmup(systemClock, () => this.state.role !== 'primary')
-  readonly #detection = new DetectionTimes(systemClock)
-  readonly #closed: Promise<void>
-  #setClosed: () => void = () => {}
-  #beats: Heartbeat | RemoteHeartbeat | undefined
-  #guard: TrapUser | undefined
-  readonly memory: Memory<State>
-  #isClosing = false
-  #expectsTakeover = false
-  readonly health: Health<State>
   readonly stateLoss: StateLoss = new StateLoss()
+  readonly #detection = new DetectionTimes(systemClock)
+  readonly #warmup = new Warmup(systemClock, () => this.state.role !== 'primary')
 
+  #isClosing = false
+  /** This member closed as primary and relies on its standby to keep the state. */
+  #expectsTakeover = false
+  #resolveClosed: () => void = () => {}
+  readonly #closed = new Promise<void>((resolve) => {
+    this.#resolveClosed = resolve
+  })
+
+  /** @throws NativeError if the shared state or the outbox cannot be allocated. */
   constructor(config: Config<State>, publish: (event: UntimedEvent) => void) {
     this.#config = config
-    this.health = new Health(config, this)
-    const emit = (event: UntimedEvent) => {
-      this.#detection.note(event)
-      this.health.note(event)
-      const loss = this.#stateLossAt(event)
-      publish(event)
-      if (loss) this.fault(loss)
-    }
-    this.#emit = emit
-    this.#closed = new Promise((resolve) => {
-      this.#setClosed = resolve
-    })
-    this.#names = new PeerNames(config.addresses.peer, systemResolve)
-    this.memory = createMemory(config, this)
-    this.#assembly = this.#assemble()
-    this.server = this.#assembly.server
+    this.#publish = publish
+    const emit = this.#emit
     const fault = (error: PairError) => this.fault(error)
-    const heard = () => this.beatStatistics().links.map(({ udp, tcp }) => udp.heard + tcp.heard)
-    this.#peer = createPeer(config, this.incarnation, heard, fault)
+    const heartbeat = () => this.#heartbeat?.view()
+    const receivedPerLink = () =>
+      this.beatStatistics().links.map(({ udp, tcp }) => udp.heard + tcp.heard)
+
+    this.health = new Health(config, this)
+    this.#resolver = new PeerNames(config.addresses.peer, systemResolve)
+    // The region is the likeliest to fail, so it comes first and leaves nothing behind.
+    const region = createRegion(config)
+    this.journal = createJournal(config, this.incarnation, fault)
+    this.#assembly = this.#assemble(region)
+    this.server = this.#assembly.server
+    const peer = createPeer(config, this.incarnation, receivedPerLink, fault)
+    this.#peer = peer
     this.orphans = new OrphanReporter(config, { emit, fault })
     this.arbitration = new Arbitration(config, this.#assembly, { emit, fault })
-    const seen = { peer: this.#peer, beats: () => this.#beats?.view() }
-    this.rejections = new RejectionReporter({ clock: systemClock, ...seen, emit })
-    this.secrets = new Secrets(config, this.memory.region, seen)
+    this.rejections = new RejectionReporter({ clock: systemClock, peer, heartbeat, emit })
+    this.secrets = new Secrets(config, { region, peer, heartbeat })
   }
 
   get state(): CoreState {
     return this.#assembly.runtime.state
   }
 
-  /** Undefined until the beats are open. */
-  get beats(): HeartbeatState | undefined {
-    return this.#beats?.view()
+  /** What the heartbeat thread knows of the peer. Undefined until it runs. */
+  get heartbeat(): HeartbeatState | undefined {
+    return this.#heartbeat?.view()
   }
 
-  get unit(): { readonly place: 'embedded' | 'process'; readonly pid: number } {
-    const pid = this.#beats?.unitPid ?? 0
+  get unit(): Status['unit'] {
+    const pid = this.#heartbeat?.unitPid ?? 0
     return pid === 0 ? { place: 'embedded', pid: process.pid } : { place: 'process', pid }
   }
 
-  /** Of no link until the beats are open. */
   beatStatistics(since?: BeatStatistics): BeatStatistics {
-    return this.#beats?.statistics(since) ?? noStatistics
+    return this.#heartbeat?.statistics(since) ?? noStatistics
   }
 
-  /** Opens every port; rejects with nothing left open. */
+  /** Opens the sockets and files, then starts the core. If it rejects, nothing is left open. */
   async open(): Promise<void> {
     const { addresses, signal } = this.#config
     try {
-      this.#openGuard()
-      const hosts = await this.#names.hosts(addresses.self, systemClock, signal)
-      this.#beats = await openBeats(this.#config, this.incarnation, hosts, this.#beatsOwner())
-      this.#assembly.attachHeartbeat(this.#beats)
+      this.#installGuard()
+      const hosts = await this.#resolver.hosts(addresses.self, systemClock, signal)
+      this.#heartbeat = await this.#openHeartbeat(hosts)
+      this.#assembly.attachHeartbeat(this.#heartbeat)
       signal?.throwIfAborted()
       await this.arbitration.open()
-      await this.memory.journal?.open()
-      await this.#peer.open(this.#peerHandlers())
+      await this.journal?.open()
+      await this.#openDataLink()
       signal?.throwIfAborted()
     } catch (error) {
-      await this.#shut()
+      await this.#release()
       throw error
     }
-    // In the next turn, so that who awaits `openMember` hears everything from the first event on.
-    systemClock.nextTurn(() => this.#begin())
+    // Start in the next turn, so that listeners added after `await openMember()` miss no event.
+    systemClock.nextTurn(() => this.#start())
   }
 
-  /** Ends this member in an orderly way. Idempotent. */
+  /** Stops the core, then releases everything. Idempotent. */
   close(): Promise<void> {
     if (this.#isClosing) return this.#closed
     this.#isClosing = true
@@ -166,130 +168,150 @@ export class Host<State> {
     return this.#closed
   }
 
-  #reportLastCopy(): void {
-    const { whole } = this.server.counts
-    if (whole === 0) return
-    const text = `closing discards the last copy of the state (frames processed: ${whole}): no peer is in sync`
-    this.fault(new PairError('ERR_HOTPAIR_LAST_COPY', text))
+  /** Passes a user's request to the core. */
+  request(input: UserRequest): void {
+    this.#assembly.post(input)
   }
 
-  /** The standby stopped or failed while this primary closed, before it could take over. */
-  #hasTakeoverFailed(): boolean {
-    const { beats, state } = this
-    if (!this.#expectsTakeover || beats === undefined || state.role !== 'stopped') return false
-    const peer = decodePresence(beats.presence)
-    return peer?.epoch === state.epoch && (peer.isBlank || beats.verdict === 'process-gone')
-  }
-
-  #stateLossAt(event: UntimedEvent): PairError | undefined {
-    if (event.type !== 'role' || !['primary', 'standby'].includes(event.role)) return undefined
-    return this.stateLoss.joined(event.history, this.server.counts, systemClock.wall())
-  }
-
-  /** Something that its user wants of the rules. */
-  ask(wish: CoreRequest): void {
-    this.#assembly.post(wish)
-  }
-
-  /** Returns what ends the block early. */
+  /** Returns a function that ends the announced block early. */
   announceBlock(atMostMs: number): () => void {
     return this.#assembly.announceBlock(atMostMs)
   }
 
   fault(error: PairError, frame?: number, channel?: string): void {
-    const no = frame === undefined ? undefined : frameNo(frame)
-    this.#emit({ type: 'fault', error, frameNo: no, channel })
+    const affected = frame === undefined ? undefined : frameNo(frame)
+    this.#emit({ type: 'fault', error, frameNo: affected, channel })
   }
 
-  #begin(): void {
-    if (this.#beats?.hasKilledFormer) this.#emit({ type: 'unit', ...killedFormer })
-    this.#assembly.begin()
-    this.arbitration.begin()
-    this.#warmup.begin()
-    this.rejections.open()
-    this.health.open()
-    this.#names.follow(systemClock, {
-      isAway: () => this.state.peer?.condition !== 'alive',
-      changed: (link, host) => this.#assembly.unit?.setPeerHost(link, host),
-      refused: ({ host, port }, message) => {
-        const address = `${host}:${port}`
-        this.#emit({ type: 'refused', code: 'ERR_HOTPAIR_ADDRESS', message, address })
-      },
-    })
+  /** Monitors see each event before the user does, so `status()` is current in a listener. */
+  readonly #emit = (event: UntimedEvent): void => {
+    this.#detection.onEvent(event)
+    this.health.onEvent(event)
+    const stateLost =
+      event.type === 'role' && (event.role === 'primary' || event.role === 'standby')
+        ? this.stateLoss.onJoined(event.history, this.server.counts, systemClock.wall())
+        : undefined
+    this.#publish(event)
+    if (stateLost) this.fault(stateLost)
   }
 
-  #assemble(): Assembly<State> {
+  #assemble(region: KeyedRegion | undefined): Assembly<State> {
     const config = this.#config
-    const marks = config.unit === 'process' ? marksIn(() => this.#beats) : undefined
-    const server = { ...config, ...this.memory, clock: systemClock, marks }
     return new Assembly(
-      { core: coreSettingsOf(config, this.incarnation), server },
+      {
+        core: coreSettingsOf(config, this.incarnation),
+        server: {
+          ...config,
+          region,
+          journal: this.journal,
+          outbox: openOutbox(outboxRoom(config.limits.outboxBytes)),
+          snapshot: nativeSnapshot,
+          clock: systemClock,
+          // Only a separate unit outlives this process and can send the delivery marks.
+          marks: config.unit === 'process' ? forwardMarks(() => this.#heartbeat) : undefined,
+        },
+      },
       {
         emit: this.#emit,
         fault: (error, frame, channel) => this.fault(error, frame, channel),
-        takeover: (report) => this.#emit(this.#detection.takeover(report)),
+        takeover: (report) => this.#emit(this.#detection.takeoverEvent(report)),
         orphaned: (orphans) => this.orphans.report(orphans),
         peerHeard: () => this.#peer.dialNow(),
         linkChanged: ({ address }, reason) =>
           this.#emit({ type: 'link', up: reason === undefined, address, reason }),
-        entropy: () => {
-          const bytes = randomBytes(16)
-          return (bytes.readBigUInt64LE(0) << 64n) | bytes.readBigUInt64LE(8)
-        },
+        entropy: random128,
         trace: (from, input, to) => {
           traceTransition(from, input, to)
-          this.arbitration.note(to)
-          this.stateLoss.note(to)
+          this.arbitration.onTransition(to)
+          this.stateLoss.onTransition(to)
         },
-        ended: () => void this.#end(),
+        ended: () => void this.#onCoreStopped(),
       },
     )
   }
 
-  #openGuard(): void {
+  #installGuard(): void {
     const mode = this.#config.trap
     if (mode === 'off') return
     this.#guard = setTrap({ mode, report: (error, frame) => this.fault(error, frame) })
     this.#assembly.guard = this.#guard
   }
 
-  #beatsOwner(): HeartbeatOwner {
-    return {
+  #openHeartbeat(hosts: Hosts): Promise<Heartbeat | RemoteHeartbeat> {
+    return openBeats(this.#config, this.incarnation, hosts, {
       ring: () => this.#assembly.onHeartbeatChange(),
       moved: (place, reason) => this.#emit({ type: 'unit', place, reason }),
       stuck: (error) => this.fault(asPairError(error, 'ERR_HOTPAIR_UNIT')),
-    }
+    })
   }
 
-  #peerHandlers(): PeerHandlers {
-    return {
+  #openDataLink(): Promise<void> {
+    return this.#peer.open({
       linkUp: (link) => {
-        this.secrets.linkUp()
+        this.secrets.onLinkUp()
         this.#assembly.linkUp(link)
       },
       packet: (link, body) => this.server.packet(link, body),
       drained: () => this.server.drained(),
       linkDown: (link, reason) => this.#assembly.linkDown(link, reason),
       refused: (refusal) => {
-        // The names of data addresses are those of the beats: told once for both.
-        const isTold = refusal.code === 'ERR_HOTPAIR_ADDRESS' && this.#names.hasUnknown
-        if (!isTold) this.#emit({ type: 'refused', ...refusal })
+        // Heartbeats use the same host names, so the resolver reports this failure already.
+        const isReported = refusal.code === 'ERR_HOTPAIR_ADDRESS' && this.#resolver.hasUnresolved
+        if (!isReported) this.#emit({ type: 'refused', ...refusal })
       },
-    }
+    })
   }
 
-  async #end(): Promise<void> {
-    // One that was closed at once and then held up begins only now: what it opens is closed, too.
+  #start(): void {
+    if (this.#heartbeat?.hasKilledFormer) {
+      const reason = 'the previous server hung, and its unit has killed it'
+      this.#emit({ type: 'unit', place: 'process', reason })
+    }
+    this.#assembly.begin()
+    this.arbitration.start()
+    this.#warmup.start()
+    this.rejections.start()
+    this.health.start()
+    this.#resolver.watch(systemClock, {
+      isPeerAbsent: () => this.state.peer?.condition !== 'alive',
+      changed: (link, host) => this.#assembly.unit?.setPeerHost(link, host),
+      failed: ({ host, port }, message) => {
+        const address = `${host}:${port}`
+        this.#emit({ type: 'refused', code: 'ERR_HOTPAIR_ADDRESS', message, address })
+      },
+    })
+  }
+
+  async #onCoreStopped(): Promise<void> {
+    // If the member was closed right after opening, `#start` may still be pending. Let it run
+    // first, so that its timers are released too.
     await new Promise<void>((resolve) => systemClock.nextTurn(resolve))
     if (this.#hasTakeoverFailed()) this.#reportLastCopy()
-    await this.#shut().catch((error) => this.fault(asPairError(error, 'ERR_HOTPAIR_NATIVE')))
-    this.#setClosed()
+    await this.#release().catch((error) => this.fault(asPairError(error, 'ERR_HOTPAIR_NATIVE')))
+    this.#resolveClosed()
+  }
+
+  /** The standby stopped or failed while this primary closed, before it could take over. */
+  #hasTakeoverFailed(): boolean {
+    const { heartbeat, state } = this
+    if (!this.#expectsTakeover || heartbeat === undefined || state.role !== 'stopped') return false
+    const peer = decodePresence(heartbeat.presence)
+    return peer?.epoch === state.epoch && (peer.isBlank || heartbeat.verdict === 'process-gone')
+  }
+
+  #reportLastCopy(): void {
+    const frames = this.server.counts.whole
+    if (frames === 0) return
+    const message =
+      `closing discards the last copy of the state (frames processed: ${frames}): ` +
+      'no peer is in sync'
+    this.fault(new PairError('ERR_HOTPAIR_LAST_COPY', message))
   }
 
   /** Closes every socket, timer and buffer that is open. */
-  async #shut(): Promise<void> {
+  async #release(): Promise<void> {
     await this.#warmup.close()
-    this.#names.close()
+    this.#resolver.close()
     this.rejections.close()
     this.health.close()
     this.server.close()
@@ -297,11 +319,7 @@ export class Host<State> {
     await this.#peer.close()
     this.server.release()
     this.#assembly.unit?.close()
-    await Promise.all([
-      this.arbitration.close(),
-      this.orphans.close(),
-      this.memory.journal?.close(),
-    ])
+    await Promise.all([this.arbitration.close(), this.orphans.close(), this.journal?.close()])
   }
 }
 
@@ -326,34 +344,16 @@ function coreSettingsOf<State>(config: Config<State>, incarnation: Incarnation):
   }
 }
 
-/* MERGED memory.ts:
- * What one member keeps its replica in: outbox, staging of loads, the region of a shared state, and
- * the journal.
- */
-
-export interface Memory<State> extends Pick<ServerOptions<State>, 'outbox' | 'snapshot'> {
-  readonly region: KeyedRegion | undefined
-  readonly journal: Journal | undefined
+/** The memory of a shared state; undefined for a plain state. */
+function createRegion<State>({ app, pair, secrets }: Config<State>): KeyedRegion | undefined {
+  return app.state && openRegion({ bytes: app.state.bytes, key: regionKey(pair, secrets[0]) })
 }
 
-/** Whose memory it is. */
-export interface MemoryOwner {
-  readonly incarnation: Incarnation
-  fault(error: PairError): void
-}
-
-/** @throws NativeError `ERR_HOTPAIR_SHARED_MEMORY` when the region cannot be had. */
-export function createMemory<State>(config: Config<State>, owner: MemoryOwner): Memory<State> {
-  const { app, limits, pair, secrets } = config
-  const { state } = app
-  // The one that may fail comes first, so that nothing is left behind.
-  const region = state && openRegion({ bytes: state.bytes, key: regionKey(pair, secrets[0]) })
-  const journal = createJournal(config, owner)
-  const outbox = openOutbox(outboxRoom(limits.outboxBytes))
-  return { region, journal, outbox, snapshot: nativeSnapshot }
-}
-
-function createJournal<State>(config: Config<State>, owner: MemoryOwner): Journal | undefined {
+function createJournal<State>(
+  config: Config<State>,
+  incarnation: Incarnation,
+  fault: (error: PairError) => void,
+): Journal | undefined {
   const { pair, member, settings, journal } = config
   if (journal === undefined) return undefined
   const binding = loadBinding()
@@ -361,26 +361,25 @@ function createJournal<State>(config: Config<State>, owner: MemoryOwner): Journa
     ...journal,
     disk: systemDisk,
     clock: systemClock,
-    head: { pair, member, incarnation: owner.incarnation, settings },
+    head: { pair, member, incarnation, settings },
     timeText: wallText,
     crc32c: (data) => binding.crc32c(data),
-    failed: (error) => owner.fault(error),
+    failed: fault,
   })
 }
 
-/* MERGED peer.ts:
- * The data link of a member: what it is made with. Data ports lie one above control ports.
+/**
+ * The data link. `receivedPerLink` counts heartbeats, which show the links that work. `fault` gets
+ * the problems of this member's own certificate.
  */
-
-/** `heard`: beats so far on each link. `fault`: of the own certificate. */
-export function createPeer<State>(
+function createPeer<State>(
   config: Config<State>,
   incarnation: Incarnation,
-  heard: () => readonly number[],
+  receivedPerLink: () => readonly number[],
   fault: (error: PairError) => void,
 ): Peer {
   const { pair, member, app, settings, secrets, certificate, addresses, limits, windowMs } = config
-  const data = ({ host, port }: Address): Address => ({ host, port: port + 1 })
+  const dataAddress = ({ host, port }: Address): Address => ({ host, port: port + 1 })
   return new Peer({
     pair,
     self: member,
@@ -393,57 +392,17 @@ export function createPeer<State>(
     secrets,
     certificates:
       certificate &&
-      new Certificates(certificate, { other: otherOf(member), clock: systemClock, onFault: fault }),
-    listen: addresses.self.map(data),
-    dial: addresses.peer.map(data),
+      new Certificates(certificate, { other: peerOf(member), clock: systemClock, onFault: fault }),
+    listen: addresses.self.map(dataAddress),
+    dial: addresses.peer.map(dataAddress),
     maxPacketBytes: packetLimit(limits.inputBytes),
     clock: systemClock,
-    paths: { windowMs, heard },
+    paths: { windowMs, heard: receivedPerLink },
     random: Math.random,
   })
 }
 
-/* MERGED finding.ts:
- * What a takeover rests on: how long the other member had been silent, and when it was found lost.
- * The unit finds it and the server takes over; only here both are known.
- */
-
-interface Found {
-  readonly at: Instant
-  readonly silenceMs: number
-}
-
-export class DetectionTimes {
-  readonly #clock: Pick<ClockPort, 'now'>
-  /** Undefined while the other one is alive, as far as it is known. */
-  #found: Found | undefined
-
-  constructor(clock: Pick<ClockPort, 'now'>) {
-    this.#clock = clock
-  }
-
-  /** Hears what the unit tells. */
-  note(event: UntimedEvent): void {
-    if (event.type !== 'verdict') return
-    const { verdict, silenceMs } = event
-    this.#found = verdict === 'alive' ? undefined : { at: this.#clock.now(), silenceMs }
-  }
-
-  /** The event of a takeover that has just been done. */
-  takeover({ suspect, phases, ...report }: TakeoverReport): UntimedEvent {
-    // One that gave its rule up was not found lost, and nothing was waited for.
-    const found = report.verdict === 'renounced' ? undefined : this.#found
-    const foundMs = found === undefined ? 0 : elapsed(found.at, this.#clock.now())
-    return {
-      type: 'takeover',
-      ...report,
-      frameNo: frameNo(report.frameNo),
-      suspect: suspect === undefined ? undefined : frameNo(suspect),
-      phases: {
-        detectMs: found?.silenceMs ?? 0,
-        confirmMs: Math.max(0, foundMs - report.tookMs),
-        ...phases,
-      },
-    }
-  }
+function random128(): bigint {
+  const bytes = randomBytes(16)
+  return (bytes.readBigUInt64LE(0) << 64n) | bytes.readBigUInt64LE(8)
 }

@@ -1,6 +1,6 @@
 /**
- * `openMember`: from options to a member that works. What a user holds is this class; the parts
- * behind it are joined in `member/host.ts`.
+ * `openMember` and the public `Member`. This module validates arguments and turns events into
+ * promises; `host.ts` does the work.
  */
 
 import { Writable } from 'node:stream'
@@ -33,11 +33,22 @@ import { Host } from './host.js'
 import { statusOf } from './status.js'
 import { Switchovers } from './switchover.js'
 
+/** The longest block that the heartbeat thread accepts. */
+const maxBlockMs = 600_000
+
+/** The default number of pending inputs in an intake stream. */
+const defaultHighWaterMark = 256
+
 /**
- * Opens one member of a pair. Resolves when its ports are open; the role comes by events.
+ * Opens one member of a pair. Resolves once its ports are open; use `until` or the `role` event to
+ * learn its role. Listeners added directly after the `await` receive every event. If it rejects,
+ * nothing is left open.
  *
- * @throws ConfigError before anything is opened; NativeError (`ERR_HOTPAIR_ADDRESS_IN_USE`,
- * `ERR_HOTPAIR_ADDRESS`, `ERR_HOTPAIR_NATIVE`) when it cannot be, and nothing is left open.
+ * @throws ConfigError if an option is invalid.
+ * @throws PairError `ERR_HOTPAIR_ADDRESS` or `ERR_HOTPAIR_ADDRESS_IN_USE` if this member's address
+ * cannot be used. A peer name that does not resolve is retried in the background.
+ * @throws PairError `ERR_HOTPAIR_NATIVE`, `ERR_HOTPAIR_NO_MEMORY`, `ERR_HOTPAIR_SHARED_MEMORY`,
+ * `ERR_HOTPAIR_UNIT`, `ERR_HOTPAIR_FOLDER` or `ERR_HOTPAIR_JOURNAL` if that resource fails.
  */
 export async function openMember<State>(options: MemberOptions<State>): Promise<Member<State>> {
   const config = configOf(options)
@@ -47,17 +58,16 @@ export async function openMember<State>(options: MemberOptions<State>): Promise<
   return member
 }
 
-/** Longest block that can be announced: the bound of the beat thread. */
-const longestBlockMs = 600_000
-
 class PairMember<State> implements Member<State> {
   readonly #config: Config<State>
   readonly #emitter = new Emitter()
   readonly #host: Host<State>
   readonly #switchovers: Switchovers
-  readonly #preparing = new AbortController()
-  readonly #abort = () => void this.close()
-  #toldRole: Role = 'starting'
+  /** Provides the signal of `app.prepare`. */
+  readonly #prepareAbort = new AbortController()
+  readonly #onAbort = () => void this.close()
+  /** The role in the last `role` event. */
+  #emittedRole: Role = 'starting'
   #isPrepared = false
   #isClosing = false
 
@@ -65,17 +75,17 @@ class PairMember<State> implements Member<State> {
     this.#config = config
     this.#host = new Host(config, (event) => this.#emit(event))
     this.#switchovers = new Switchovers({
-      ask: (ms) => this.#host.ask({ type: 'switchover-asked', deadline: millis(ms) }),
-      cancel: () => this.#host.ask({ type: 'switchover-cancelled' }),
-      isArbiterAway: () =>
-        this.#host.arbitration.isArbiterAway || this.#host.health.has('arbiter-unwritable'),
+      request: (ms) => this.#host.request({ type: 'switchover-asked', deadline: millis(ms) }),
+      cancel: () => this.#host.request({ type: 'switchover-cancelled' }),
+      isArbiterUnavailable: () =>
+        this.#host.arbitration.isArbiterUnreachable || this.#host.health.has('arbiter-unwritable'),
     })
   }
 
-  /** A new primary takes nothing before its record is written, and is none for a caller yet. */
+  /** A new primary shows its old role until its record is written and it accepts inputs. */
   get role(): Role {
     const { role } = this.#state
-    return role === 'primary' && !this.#host.server.isActive ? this.#toldRole : role
+    return role === 'primary' && !this.#host.server.isActive ? this.#emittedRole : role
   }
 
   get mode(): Mode | undefined {
@@ -101,20 +111,20 @@ class PairMember<State> implements Member<State> {
 
   async open(): Promise<void> {
     await this.#host.open()
-    this.#config.signal?.addEventListener('abort', this.#abort, { once: true })
+    this.#config.signal?.addEventListener('abort', this.#onAbort, { once: true })
   }
 
   receive(data: Uint8Array, id?: InputId): Promise<Received> {
     return new Promise((resolve, reject) => {
-      const wrong = this.#wrongInput(data, id)
-      if (wrong) return reject(wrong)
+      const error = this.#validateInput(data, id)
+      if (error) return reject(error)
       const { source, seq } = id ?? { source: undefined, seq: 0 }
       this.#host.server.receive({ data, source, seq, answer: { resolve, reject } })
     })
   }
 
   intake(options?: { readonly highWaterMark?: number }): Writable {
-    return intakeOf((data, id) => this.receive(data, id), options?.highWaterMark)
+    return createIntake((data, id) => this.receive(data, id), options?.highWaterMark)
   }
 
   read<Result>(reader: (state: State, frameNo: number) => Result): Result | undefined {
@@ -123,10 +133,10 @@ class PairMember<State> implements Member<State> {
   }
 
   until(milestone: Milestone, options?: { readonly signal?: AbortSignal }): Promise<void> {
-    return this.#when(() => this.#isReached(milestone), options?.signal)
+    return this.#waitFor(() => this.#isReached(milestone), options?.signal)
   }
 
-  #when(isReached: () => boolean, signal: AbortSignal | undefined): Promise<void> {
+  #waitFor(isReached: () => boolean, signal: AbortSignal | undefined): Promise<void> {
     return new Promise((resolve, reject) => {
       const settle = (error?: unknown) => {
         this.#emitter.off('role', check)
@@ -173,7 +183,7 @@ class PairMember<State> implements Member<State> {
   }
 
   announceBlock({ atMost }: { readonly atMost: number }): Disposable {
-    const end = this.#host.announceBlock(within('atMost', atMost, 1, longestBlockMs, false))
+    const end = this.#host.announceBlock(within('atMost', atMost, 1, maxBlockMs, false))
     return { [Symbol.dispose]: end }
   }
 
@@ -183,13 +193,13 @@ class PairMember<State> implements Member<State> {
 
   switchover(options?: SwitchoverOptions): Promise<SwitchoverResult> {
     if (this.role === 'stopped') return Promise.reject(new ClosedError())
-    return this.#switchovers.begin(options)
+    return this.#switchovers.request(options)
   }
 
   force(options: ForceOptions = {}): Promise<void> {
-    const rulesAbove = (epoch: number, signal: AbortSignal) =>
-      this.#when(() => this.role === 'primary' && this.epoch > epoch, signal)
-    return force({ host: this.#host, isObserver: this.#config.observe, rulesAbove }, options)
+    const untilPrimaryAbove = (epoch: number, signal: AbortSignal) =>
+      this.#waitFor(() => this.role === 'primary' && this.epoch > epoch, signal)
+    return force({ host: this.#host, isObserver: this.#config.observe, untilPrimaryAbove }, options)
   }
 
   report(error: PairError): void {
@@ -218,55 +228,58 @@ class PairMember<State> implements Member<State> {
     }
   }
 
-  #wrongInput(data: Uint8Array, id: InputId | undefined): Error | undefined {
+  #validateInput(data: Uint8Array, id: InputId | undefined): Error | undefined {
     const { inputBytes } = this.#config.limits
     if (this.#isClosing || this.role === 'stopped') return new ClosedError()
     if (!(data instanceof Uint8Array)) {
       return new InputError('ERR_HOTPAIR_INPUT', 'an input must be a Uint8Array (a Buffer is one)')
     }
-    if (wasTransferred(data)) {
-      const text = 'the buffer of the input was transferred before, and has no bytes any more'
-      return new InputError('ERR_HOTPAIR_INPUT', text)
+    if (isDetached(data)) {
+      const message = "the input's buffer is detached because it was transferred"
+      return new InputError('ERR_HOTPAIR_INPUT', message)
     }
     if (data.length > inputBytes) {
-      const text = `an input of ${data.length} bytes is above limits.inputBytes = ${inputBytes}; it was not taken`
-      return new InputError('ERR_HOTPAIR_INPUT_TOO_LARGE', text)
+      const message = `an input of ${data.length} bytes exceeds limits.inputBytes = ${inputBytes}`
+      return new InputError('ERR_HOTPAIR_INPUT_TOO_LARGE', message)
     }
     if (id === undefined) return undefined
     const { source, seq } = id
-    if (isSourceName(source) && Number.isSafeInteger(seq) && seq >= 0 && seq <= maxU48)
+    if (isSourceName(source) && Number.isSafeInteger(seq) && seq >= 0 && seq <= maxU48) {
       return undefined
-    const text = `source must be a well-formed text of 1 to ${sourceNameBytes} bytes and seq a whole number from 0 to 2^48 - 1`
-    return new InputError('ERR_HOTPAIR_INPUT', text)
+    }
+    const message =
+      `source must be a well-formed string of 1 to ${sourceNameBytes} bytes, ` +
+      'and seq a whole number from 0 to 2^48 - 1'
+    return new InputError('ERR_HOTPAIR_INPUT', message)
   }
 
   #emit(event: UntimedEvent): void {
     if (event.type === 'role') this.#onRole(event.role)
-    if (event.type === 'switchover') this.#switchovers.ended(event)
+    if (event.type === 'switchover') this.#switchovers.settle(event)
     this.#emitter.emit({ ...event, at: systemClock.wall() })
   }
 
   #onRole(role: Role): void {
-    this.#toldRole = role
+    this.#emittedRole = role
     if (role === 'loading' || role === 'primary') this.#prepare()
     if (role !== 'stopped') return
-    this.#preparing.abort(new ClosedError())
+    this.#prepareAbort.abort(new ClosedError())
     this.#switchovers.close()
-    this.#config.signal?.removeEventListener('abort', this.#abort)
+    this.#config.signal?.removeEventListener('abort', this.#onAbort)
   }
 
-  /** Outside connections are opened before they are needed, once. */
+  /** Calls `app.prepare` once, so that its connections are open before a takeover needs them. */
   #prepare(): void {
     const { app } = this.#config
     if (this.#isPrepared || app.prepare === undefined) return
     this.#isPrepared = true
     const failed = (cause: unknown) => {
-      const text = `prepare() failed: ${reasonOf(cause)}`
-      this.#host.fault(new PairError('ERR_HOTPAIR_DELIVER', text, { cause }))
+      const message = `prepare() failed: ${reasonOf(cause)}`
+      this.#host.fault(new PairError('ERR_HOTPAIR_DELIVER', message, { cause }))
     }
     try {
-      const running: unknown = app.prepare({ signal: this.#preparing.signal })
-      if (isThenable(running)) running.then(undefined, failed)
+      const result: unknown = app.prepare({ signal: this.#prepareAbort.signal })
+      if (isThenable(result)) result.then(undefined, failed)
     } catch (error) {
       failed(error)
     }
@@ -275,67 +288,13 @@ class PairMember<State> implements Member<State> {
 
 function isSourceName(source: unknown): boolean {
   if (typeof source !== 'string' || source === '') return false
-  // Half of a surrogate pair would be another name on the other member. Few names have any.
+  // A lone surrogate would not survive UTF-8 on its way to the peer. The first test is cheaper.
   if (/[\ud800-\udfff]/.test(source) && /\p{Surrogate}/u.test(source)) return false
   return Buffer.byteLength(source) <= sourceNameBytes
 }
 
-/* MERGED intake.ts:
- * Inputs as a stream: a Writable of `{ data, source, seq }` over `receive`, with a bounded window.
- *
- * A write counts as done when it is handed over, as long as fewer than the window are unanswered;
- * then it waits for an answer. The first refusal ends the stream with its error.
- */
-
-/** Unanswered inputs that a stream has at most, unless told otherwise. */
-const usualWindow = 256
-
-/** An input as it is written to the stream. */
-interface Written extends Partial<InputId> {
-  readonly data: Uint8Array
-}
-
-export function intakeOf(
-  receive: (data: Uint8Array, id?: InputId) => Promise<Received>,
-  highWaterMark: number = usualWindow,
-): Writable {
-  let unanswered = 0
-  let goOn: (() => void) | undefined
-  let whenAnswered: (() => void) | undefined
-  const answered = () => {
-    unanswered -= 1
-    // Going on may write the next input at once, which then waits in the same place.
-    const next = goOn
-    goOn = undefined
-    next?.()
-    if (unanswered === 0) whenAnswered?.()
-  }
-  return new Writable({
-    objectMode: true,
-    // What waits behind the window waits with its writer.
-    highWaterMark: 1,
-    write({ data, source, seq }: Written, _encoding, done) {
-      const isNamed = source !== undefined || seq !== undefined
-      // Half an identity is no `InputId`; it is for `receive` to refuse, not to be dropped here.
-      const id = isNamed ? ({ source, seq } as InputId) : undefined
-      unanswered += 1
-      receive(data, id).then(answered, (error) => this.destroy(error))
-      if (unanswered < highWaterMark) done()
-      else goOn = done
-    },
-    // The stream has finished when every input of it is accepted.
-    final(done) {
-      if (unanswered === 0) done()
-      else whenAnswered = done
-    },
-  })
-}
-
-/**
- * Whether the buffer of `data` is another thread's by now, or a reader's. It has no bytes then, but
- * differs from an empty input in that nothing can be copied from it: that throws.
- */
-export function wasTransferred({ length, buffer }: Uint8Array): boolean {
+/** A transferred buffer has length 0 like an empty one, but copying from it throws. */
+function isDetached({ length, buffer }: Uint8Array): boolean {
   if (length > 0) return false
   try {
     buffer.slice(0, 0)
@@ -343,4 +302,45 @@ export function wasTransferred({ length, buffer }: Uint8Array): boolean {
   } catch {
     return true
   }
+}
+
+/**
+ * A Writable of `{ data, source, seq }` over `receive`. A write completes at once while fewer than
+ * `highWaterMark` inputs are pending, and otherwise when one of them is accepted. The first
+ * rejection destroys the stream with its error.
+ */
+export function createIntake(
+  receive: (data: Uint8Array, id?: InputId) => Promise<Received>,
+  highWaterMark: number = defaultHighWaterMark,
+): Writable {
+  let pending = 0
+  let blockedWrite: (() => void) | undefined
+  let finish: (() => void) | undefined
+  const onAccepted = () => {
+    pending -= 1
+    // Clear it first: the callback may write the next input, which then blocks in its place.
+    const resume = blockedWrite
+    blockedWrite = undefined
+    resume?.()
+    if (pending === 0) finish?.()
+  }
+  return new Writable({
+    objectMode: true,
+    // Inputs beyond the window wait in the writer, not in the stream's buffer.
+    highWaterMark: 1,
+    write({ data, source, seq }: Partial<InputId> & { data: Uint8Array }, _encoding, done) {
+      const hasId = source !== undefined || seq !== undefined
+      // Pass an incomplete ID on, so that `receive` rejects it instead of ignoring it.
+      const id = hasId ? ({ source, seq } as InputId) : undefined
+      pending += 1
+      receive(data, id).then(onAccepted, (error) => this.destroy(error))
+      if (pending < highWaterMark) done()
+      else blockedWrite = done
+    },
+    // The stream finishes once all of its inputs are accepted.
+    final(done) {
+      if (pending === 0) done()
+      else finish = done
+    },
+  })
 }

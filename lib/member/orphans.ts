@@ -1,6 +1,6 @@
 /**
- * Tells the user when this member's state has given way to one that lacks some of its frames: the
- * report first, then the event that names it.
+ * Reports frames that were discarded when this member's state was replaced: writes the report file
+ * first, then emits the `orphaned` event with its path.
  */
 
 import { PairError, reasonOf } from '../api/errors.js'
@@ -12,49 +12,50 @@ import { type OrphanReportsOptions, writeOrphanReport } from '../store/orphan-re
 import { folderOfUser } from '../store/own-folder.js'
 import { isDoneInTime, patience } from '../store/timeout.js'
 
-export interface OrphansOwner {
+interface OrphansOwner {
   readonly emit: (event: UntimedEvent) => void
   readonly fault: (error: PairError) => void
 }
 
-type Place = Pick<Config<unknown>, 'pair' | 'member' | 'folder'> &
+/** Tests replace the file system through `files`. */
+type ReportLocation = Pick<Config<unknown>, 'pair' | 'member' | 'folder'> &
   Pick<OrphanReportsOptions, 'files'>
 
 export class OrphanReporter {
-  readonly #place: Place
+  readonly #location: ReportLocation
   readonly #owner: OrphansOwner
   #frameCount = 0
-  #telling: Promise<void> = Promise.resolve()
-  #giveUp: () => void = () => {}
-  /** Resolves when no disk is waited for any more. */
-  readonly #late = new Promise<undefined>((resolve) => {
-    this.#giveUp = () => resolve(undefined)
+  /** Settles when every report so far is done. Reports are written one at a time. */
+  #queue: Promise<void> = Promise.resolve()
+  #abandonWrites: () => void = () => {}
+  /** Resolves when `close` stops waiting for the disk. */
+  readonly #abandoned = new Promise<undefined>((resolve) => {
+    this.#abandonWrites = () => resolve(undefined)
   })
 
-  constructor(place: Place, owner: OrphansOwner) {
-    this.#place = place
+  constructor(location: ReportLocation, owner: OrphansOwner) {
+    this.#location = location
     this.#owner = owner
   }
 
-  /** Frames that were lost with states of this member since it was opened. */
+  /** Frames discarded since this member was opened. */
   get frameCount(): number {
     return this.#frameCount
   }
 
-  /** One report after the other. */
   report(orphans: Orphans): void {
     this.#frameCount += orphans.frameCount
-    this.#telling = this.#telling.then(() => this.#report(orphans))
+    this.#queue = this.#queue.then(() => this.#writeAndEmit(orphans))
   }
 
-  /** Resolves when all is told: with its report, or without it when the disk has had its time. */
+  /** Resolves when every event has been emitted, without a path if the disk timed out. */
   async close(): Promise<void> {
-    if (await isDoneInTime(this.#telling, systemClock)) return
-    this.#giveUp()
-    await this.#telling
+    if (await isDoneInTime(this.#queue, systemClock)) return
+    this.#abandonWrites()
+    await this.#queue
   }
 
-  async #report(orphans: Orphans): Promise<void> {
+  async #writeAndEmit(orphans: Orphans): Promise<void> {
     const { history, epoch, frameCount, frames } = orphans
     const lost = frames.filter(({ kind, isTaken }) => kind === 'input' && isTaken !== true)
     const counts = { frameCount, listedCount: frames.length, lostCount: lost.length }
@@ -63,15 +64,15 @@ export class OrphanReporter {
   }
 
   async #write(orphans: Orphans): Promise<string | undefined> {
-    const { folder = folderOfUser() } = this.#place
+    const { folder = folderOfUser() } = this.#location
     try {
-      const written = writeOrphanReport({ ...this.#place, folder }, orphans, systemClock.wall())
-      const path = await Promise.race([written, this.#late])
-      if (path === undefined) throw new Error(`the disk has taken more than ${patience} ms`)
+      const written = writeOrphanReport({ ...this.#location, folder }, orphans, systemClock.wall())
+      const path = await Promise.race([written, this.#abandoned])
+      if (path === undefined) throw new Error(`the disk did not respond within ${patience} ms`)
       return path
     } catch (cause) {
-      const what = `the report of ${orphans.frameCount} frames that only the former state had cannot be written to ${folder}`
-      const message = `${what}: ${reasonOf(cause)}`
+      const subject = `the report of ${orphans.frameCount} discarded frames`
+      const message = `${subject} cannot be written to ${folder}: ${reasonOf(cause)}`
       this.#owner.fault(new PairError('ERR_HOTPAIR_ORPHANS', message, { cause }))
       return undefined
     }

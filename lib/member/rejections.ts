@@ -1,9 +1,8 @@
 /**
- * Tells the user of strangers: who has come to the ports of this member and was turned away.
+ * Reports unauthenticated traffic that the heartbeat thread and the data link have rejected.
  *
- * A flood must not become a flood of events, nor may it go by unseen. So the counters are looked at
- * each second, and what has come since the last telling is one sentence, at most once a minute. The
- * first is told at the next look. It turns nobody away: that was done where they came.
+ * A flood must be noticed without causing a flood of events. The counters are polled every second,
+ * and their increase is summarized in one `refused` event, at most once a minute.
  */
 
 import type { RefusedCounts } from '../api/member.js'
@@ -13,54 +12,51 @@ import type { ClockPort, Timer } from '../ports/clock.js'
 import type { UntimedEvent } from '../ports/runtime.js'
 import { type Instant, instant, millis } from '../util/branded.js'
 
-/** Between two looks, and between two tellings at least. */
-const lookMs = millis(1_000)
-const quietMs = 60_000
+const pollMs = millis(1_000)
+const minReportIntervalMs = 60_000
 
 /**
- * So many connections that broke off are not told: a member that is started again while it is
- * dialled leaves some. They are counted, and told with those that follow.
+ * This many failed connections cause no event, because a peer that restarts while it is being
+ * dialled leaves some. They are counted, and included in the next report.
  */
-const harmlessCount = 2
+const toleratedConnections = 2
 
-export interface RejectionReporterOptions {
+interface RejectionReporterOptions {
   readonly clock: ClockPort
   readonly peer: Pick<Peer, 'counters' | 'lastUnauthenticated'>
-  /** Undefined until the beats are open. */
-  readonly beats: () => HeartbeatView | undefined
+  /** Returns undefined until the heartbeat thread runs. */
+  readonly heartbeat: () => HeartbeatView | undefined
   readonly emit: (event: UntimedEvent) => void
 }
 
-/** What was counted, by what it is called in a sentence. */
+/** Counters by their label in the message. Only labels of connections contain "connections". */
 type Counts = Readonly<Record<string, number>>
 
 export class RejectionReporter {
   readonly #options: RejectionReporterOptions
   #timer: Timer | undefined
-  #told: Counts = {}
+  /** The counters at the last report. */
+  #reported: Counts = {}
   #quietUntil: Instant = instant(0)
 
   constructor(options: RejectionReporterOptions) {
     this.#options = options
   }
 
-  /** For the status. */
-  get refused(): RefusedCounts {
-    const {
-      refusals,
-      unauthenticated: strangers,
-      evicted,
-      protocolFaults,
-    } = this.#options.peer.counters()
-    const { refused = 0, sameMember = 0, unproved = 0 } = this.#options.beats() ?? {}
-    const connections = refusals + strangers + evicted + unproved
-    return { beats: refused + sameMember, connections, links: protocolFaults }
+  get status(): RefusedCounts {
+    const { refusals, unauthenticated, evicted, protocolFaults } = this.#options.peer.counters()
+    const view = this.#options.heartbeat()
+    return {
+      beats: (view?.refused ?? 0) + (view?.sameMember ?? 0),
+      connections: refusals + unauthenticated + evicted + (view?.unproved ?? 0),
+      links: protocolFaults,
+    }
   }
 
-  open(): void {
-    this.#timer = this.#options.clock.setTimer(lookMs, () => {
-      this.open()
-      this.#look()
+  start(): void {
+    this.#timer = this.#options.clock.setTimer(pollMs, () => {
+      this.start()
+      this.#poll()
     })
   }
 
@@ -68,41 +64,37 @@ export class RejectionReporter {
     this.#timer?.clear()
   }
 
-  #look(): void {
-    const { clock, peer, beats, emit } = this.#options
+  #poll(): void {
+    const { clock, peer, heartbeat, emit } = this.#options
     const now = clock.now()
     if (now < this.#quietUntil) return
-    const view = beats()
-    const ofBeats: Counts = {
-      'packets with another key': view?.badMac ?? 0,
-      'packets that are no beats': view?.malformed ?? 0,
-      'beats of another pair': view?.otherPair ?? 0,
-      'beats that were old or played back': view?.replayed ?? 0,
-      'beat connections that proved nothing': view?.unproved ?? 0,
+    const view = heartbeat()
+    const controlPort: Counts = {
+      'packets with a wrong key': view?.badMac ?? 0,
+      'malformed packets': view?.malformed ?? 0,
+      'heartbeats of another pair': view?.otherPair ?? 0,
+      'stale or replayed heartbeats': view?.replayed ?? 0,
+      'unauthenticated heartbeat connections': view?.unproved ?? 0,
     }
-    const { unauthenticated: strangers, evicted } = peer.counters()
-    const ofPeer: Counts = { 'data connections that proved nothing': strangers + evicted }
-    const counts = { ...ofBeats, ...ofPeer }
-    const grown = Object.entries(counts).filter(([what, count]) => count > this.#before(what))
-    const isWorth = grown.some(([each, count]) => {
-      const isConnection = each.includes('connections')
-      return count - this.#before(each) > (isConnection ? harmlessCount : 0)
-    })
-    if (!isWorth) return
-    const isOfBeats = grown.some(([what]) => what in ofBeats)
-    const from = isOfBeats ? view?.strangerFrom : peer.lastUnauthenticated
-    const what = grown.map(([each, count]) => `${count - this.#before(each)} ${each}`)
-    this.#told = counts
-    this.#quietUntil = instant(now + quietMs)
+    const { unauthenticated, evicted } = peer.counters()
+    const counts = { ...controlPort, 'unauthenticated data connections': unauthenticated + evicted }
+    const increases = Object.entries(counts)
+      .map(([label, count]) => ({ label, count: count - (this.#reported[label] ?? 0) }))
+      .filter(({ count }) => count > 0)
+    const isSignificant = increases.some(
+      ({ label, count }) => !label.includes('connections') || count > toleratedConnections,
+    )
+    if (!isSignificant) return
+    const isOnControlPort = increases.some(({ label }) => label in controlPort)
+    const from = isOnControlPort ? view?.strangerFrom : peer.lastUnauthenticated
+    const summary = increases.map(({ label, count }) => `${count} ${label}`).join(', ')
+    this.#reported = counts
+    this.#quietUntil = instant(now + minReportIntervalMs)
     emit({
       type: 'refused',
       code: 'ERR_HOTPAIR_STRANGERS',
-      message: `turned away: ${what.join(', ')}; the last from ${from ?? 'an unknown address'}`,
+      message: `rejected ${summary}; the last from ${from ?? 'an unknown address'}`,
       address: from ?? 'unknown',
     })
-  }
-
-  #before(what: string): number {
-    return this.#told[what] ?? 0
   }
 }

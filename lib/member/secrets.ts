@@ -1,54 +1,53 @@
 /**
- * What proves this member: which of the secrets of the pair are in use, while it goes from one to
- * another, and its certificate, if it has one.
- *
- * An operator must know when the old one can go; and the digests of a shared state must be by one
- * key on both members, whichever of two secrets each of them has first. The secret of the link that
- * stands is the only one of which both know that the other uses it, so that is the one.
+ * Tracks which secret is in use during a rotation (docs/SECURITY.md). The status shows it, so that
+ * an operator knows when the old secret can be removed.
  */
 
 import type { SecretsInUse, Status } from '../api/member.js'
+import type { Config } from '../config/index.js'
 import type { HeartbeatView } from '../native/heartbeat.js'
 import type { KeyedRegion } from '../native/region.js'
 import type { Peer } from '../peer/peer.js'
 import { regionKey } from '../unit/keys.js'
 
-export interface SecretsSeen {
-  readonly peer: Pick<Peer, 'secretInUse' | 'certificate'>
-  /** Undefined until the beats are open. */
-  readonly beats: () => HeartbeatView | undefined
+type SecretsConfig = Pick<Config<unknown>, 'pair' | 'secrets'>
+
+/** The parts of a member that use a secret. */
+interface SecretUsers {
+  readonly region: KeyedRegion | undefined
+  readonly peer: Peer
+  /** Returns undefined until the heartbeat thread runs. */
+  readonly heartbeat: () => HeartbeatView | undefined
 }
 
 export class Secrets {
-  readonly #config: { readonly pair: string; readonly secrets: readonly string[] }
-  readonly #region: KeyedRegion | undefined
-  readonly #seen: SecretsSeen
+  readonly #config: SecretsConfig
+  readonly #users: SecretUsers
 
-  constructor(
-    config: { readonly pair: string; readonly secrets: readonly string[] },
-    region: KeyedRegion | undefined,
-    seen: SecretsSeen,
-  ) {
+  constructor(config: SecretsConfig, users: SecretUsers) {
     this.#config = config
-    this.#region = region
-    this.#seen = seen
+    this.#users = users
   }
 
   status(isLinked: boolean): Pick<Status, 'secrets' | 'certificate'> {
-    return { secrets: this.#inUse(isLinked), certificate: this.#seen.peer.certificate }
+    return { secrets: this.#inUse(isLinked), certificate: this.#users.peer.certificate }
   }
 
-  /** A link has come up, and nothing was said on it. */
-  linkUp(): void {
+  /**
+   * Call this before anything is sent on a new link. Both members must key the digests of a shared
+   * state alike, and the link's secret is the only one that both are known to have.
+   */
+  onLinkUp(): void {
     const { pair, secrets } = this.#config
-    this.#region?.rekey(regionKey(pair, secrets[this.#seen.peer.secretInUse]))
+    const { region, peer } = this.#users
+    region?.rekey(regionKey(pair, secrets[peer.secretInUse]))
   }
 
   #inUse(isLinked: boolean): SecretsInUse {
     const accepted = this.#config.secrets.length
-    const { peer, beats } = this.#seen
+    const { peer, heartbeat } = this.#users
     if (accepted === 0) return { accepted, heard: 0, link: 0 }
     const link = isLinked ? peer.secretInUse + 1 : 0
-    return { accepted, heard: beats()?.peerKey ?? 0, link }
+    return { accepted, heard: heartbeat()?.peerKey ?? 0, link }
   }
 }

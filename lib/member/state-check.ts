@@ -1,6 +1,6 @@
 /**
  * Checks in the background that the primary's state could still be transferred. Both members of a
- * healthy pair build the state themselves, so nothing else would notice before one of them restarts.
+ * healthy pair build the state themselves, so nothing else would notice before a restart.
  */
 
 import { serialize } from 'node:v8'
@@ -10,13 +10,14 @@ import type { ClockPort, Timer } from '../ports/clock.js'
 import { StateScan } from '../server/replica/state-scan.js'
 import { millis } from '../util/branded.js'
 
-export interface StateCheckOptions {
+interface StateCheckOptions {
   readonly clock: ClockPort
   readonly intervalMs: number
   readonly maxBytes: number
   /** Undefined unless this member is the primary. */
   readonly current: () => { readonly state: unknown; readonly frameNo: number } | undefined
   readonly announceBlock: (atMostMs: number) => () => void
+  /** Called with the size of a state that can be transferred. */
   readonly measured: (estimatedBytes: number) => void
 }
 
@@ -29,10 +30,12 @@ const restFactor = 50
 const maxRestMs = 10_000
 /** Measuring a state that is known to be too large gets 0.1 % of the time. */
 const remeasureFactor = 1_000
+/** The block that is announced for each slice, so that a long one does not count as a hang. */
 const maxBlockMs = 30_000
 
 export class StateCheck {
-  causes: Causes = {}
+  /** The result of the last complete scan. */
+  problems: Causes = {}
   readonly #options: StateCheckOptions
   #timer: Timer | undefined
   #scan: StateScan | undefined
@@ -58,19 +61,19 @@ export class StateCheck {
 
   #run(): void {
     const { current, intervalMs, announceBlock } = this.#options
-    const held = current()
-    if (held === undefined) {
-      this.causes = {}
+    const replica = current()
+    if (replica === undefined) {
+      this.problems = {}
       this.#scan = undefined
       this.#scannedFrameNo = undefined
-    } else if (this.#scan || held.frameNo !== this.#scannedFrameNo) {
-      if (this.#scan === undefined) this.#scannedFrameNo = held.frameNo
+    } else if (this.#scan || replica.frameNo !== this.#scannedFrameNo) {
+      if (this.#scan === undefined) this.#scannedFrameNo = replica.frameNo
       const endBlock = announceBlock(maxBlockMs)
       try {
-        this.#slice(held.state)
+        this.#slice(replica.state)
       } catch (error) {
         this.#scan = undefined
-        this.causes = { 'state-not-transferable': notTransferable(reasonOf(error)) }
+        this.problems = { 'state-not-transferable': notTransferable(reasonOf(error)) }
       }
       endBlock()
     }
@@ -81,19 +84,19 @@ export class StateCheck {
 
   #slice(state: unknown): void {
     const { clock, measured } = this.#options
-    const begun = clock.now()
+    const startedAt = clock.now()
     const scan = this.#scan ?? new StateScan(state)
     let isDone = false
     do isDone = scan.advance(valuesPerStep)
-    while (!isDone && clock.now() - begun < sliceMs)
-    this.#longestSliceMs = Math.max(this.#longestSliceMs, clock.now() - begun)
+    while (!isDone && clock.now() - startedAt < sliceMs)
+    this.#longestSliceMs = Math.max(this.#longestSliceMs, clock.now() - startedAt)
     this.#scan = isDone ? undefined : scan
     if (!isDone) return
     const { refused, altered, bytes } = scan
     if (refused === undefined) measured(bytes)
-    const why = refused ? `it holds ${refused}` : this.#oversize(state, bytes)
-    this.causes = {
-      'state-not-transferable': why && notTransferable(why),
+    const reason = refused ? `it holds ${refused}` : this.#oversize(state, bytes)
+    this.problems = {
+      'state-not-transferable': reason && notTransferable(reason),
       'state-altered-by-transfer':
         altered && `the state holds ${altered}, which a transfer does not preserve`,
     }
@@ -102,18 +105,18 @@ export class StateCheck {
   /** The estimate can be far too high, so a real serialization confirms it. */
   #oversize(state: unknown, estimate: number): string | undefined {
     const { clock, maxBytes } = this.#options
-    const begun = clock.now()
+    const startedAt = clock.now()
     if (estimate <= maxBytes) this.#overestimate = Math.min(0, this.#overestimate)
     const exceeds = () => estimate - this.#overestimate > maxBytes
-    if (exceeds() && (!this.#isTooLarge || begun >= this.#remeasureAt)) {
+    if (exceeds() && (!this.#isTooLarge || startedAt >= this.#remeasureAt)) {
       this.#overestimate = estimate - serialize(state).length
-      this.#remeasureAt = begun + remeasureFactor * (clock.now() - begun)
+      this.#remeasureAt = startedAt + remeasureFactor * (clock.now() - startedAt)
     } else if (exceeds()) this.#scannedFrameNo = undefined
     this.#isTooLarge = exceeds()
     return this.#isTooLarge ? `it is larger than limits.stateBytes = ${maxBytes}` : undefined
   }
 }
 
-function notTransferable(why: string): string {
-  return `the state cannot be transferred to a restarted member: ${why}`
+function notTransferable(reason: string): string {
+  return `the state cannot be transferred to a restarted member: ${reason}`
 }

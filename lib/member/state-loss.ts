@@ -13,25 +13,27 @@ import type { State } from '../core/state.js'
 export class StateLoss {
   status: Status['stateLost']
   /** Histories seen while this member was empty; undefined once it has had a state. */
-  #known: Set<string> | undefined = new Set()
+  #seenHistories: Set<string> | undefined = new Set()
 
-  note(state: State): void {
-    if (this.#known === undefined) return
+  /** Called with the core's state after every transition. */
+  onTransition(state: State): void {
+    if (this.#seenHistories === undefined) return
     for (const source of [state.record, keptRecord(state), state.peer?.presence]) {
-      if (source?.history !== undefined) this.#known.add(source.history)
+      if (source?.history !== undefined) this.#seenHistories.add(source.history)
     }
   }
 
   /** The member has become primary or standby of `history`. Returns the fault to emit, if any. */
-  joined(history: string | undefined, counts: ServerCounts, at: number): PairError | undefined {
-    const formerHistory = [...(this.#known ?? [])].findLast((each) => each !== history)
-    this.#known = undefined
+  onJoined(history: string | undefined, counts: ServerCounts, at: number): PairError | undefined {
+    const formerHistory = [...(this.#seenHistories ?? [])].findLast((each) => each !== history)
+    this.#seenHistories = undefined
     const isBuiltOnEarlierState = counts.whole > counts.frameNo + counts.lag
     if (formerHistory === undefined || isBuiltOnEarlierState) return undefined
     this.status = { at, formerHistory }
     return new PairError(
       'ERR_HOTPAIR_STATE_LOST',
-      `the pair started with empty state; the state of the earlier history ${formerHistory} is lost`,
+      `the pair started with empty state; ` +
+        `the state of the earlier history ${formerHistory} is lost`,
     )
   }
 }

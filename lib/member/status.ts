@@ -14,7 +14,7 @@ export function statusOf<State>(
   { role, mode, epoch, history }: Member<State>,
 ): Status {
   const { pair, member } = config
-  const { state, server, beats: heartbeat, arbitration } = host
+  const { state, server, heartbeat, arbitration } = host
   const { peer } = state
   const { problems } = host.health
   const isLinked = state.link !== undefined
@@ -31,7 +31,7 @@ export function statusOf<State>(
     incarnation: host.incarnation,
     readiness: readinessOf(state, member, {
       observer: observerOf(config, host),
-      isArbiterUnreachable: arbitration.isArbiterAway,
+      isArbiterUnreachable: arbitration.isArbiterUnreachable,
       isRecordLost: arbitration.isRecordLost,
       problems,
     }),
@@ -53,9 +53,9 @@ export function statusOf<State>(
     mixed: server.mixed,
     shared: server.shared,
     ...host.secrets.status(isLinked),
-    refused: host.rejections.refused,
+    refused: host.rejections.status,
     ...arbitration.status,
-    journal: host.memory.journal?.status,
+    journal: host.journal?.status,
     orphanedFrames: host.orphans.frameCount,
     settings: config.settings,
     bounds: config.limits,
@@ -71,7 +71,7 @@ function observerOf<State>(
   return server.isObserved ? peerOf(member) : undefined
 }
 
-/** Guarantees that the configuration gives up. They stay in the status, as startup logs get lost. */
+/** Guarantees that the configuration gives up. Kept in the status, as startup logs get lost. */
 function caveatsOf<State>(config: Config<State>): readonly string[] {
   const { arbiter, certificate, folder, observe, secrets } = config
   const caveats: string[] = []

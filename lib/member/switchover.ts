@@ -1,9 +1,6 @@
 /**
- * The promise of `member.switchover()`: asked of the rules once, answered by the event that says
- * how it ended.
- *
- * One switchover at a time: who asks while one is under way is answered with it. A signal that
- * aborts takes it back as long as nothing has been handed over; after that it only ends the wait.
+ * Implements `Member.switchover()`: sends one request to the core and settles the callers' promises
+ * from the resulting `switchover` event. Calls during a switchover share its result.
  */
 
 import { ClosedError, type ErrorCode, PairError } from '../api/errors.js'
@@ -11,112 +8,116 @@ import type { SwitchoverEvent, SwitchoverOutcome } from '../api/events.js'
 import type { SwitchoverOptions, SwitchoverResult } from '../api/member.js'
 import { within } from '../config/check.js'
 
-const usualDeadlineMs = 5_000
-const longestDeadlineMs = 600_000
+const defaultDeadlineMs = 5_000
+const maxDeadlineMs = 600_000
 
-/** How each outcome but success is said. */
-const failures: Readonly<Record<Exclude<SwitchoverOutcome, 'done'>, [ErrorCode, string]>> = {
+type Failure = Exclude<SwitchoverOutcome, 'done'>
+
+const failures: Readonly<Record<Failure, [ErrorCode, string]>> = {
   'not-possible': [
     'ERR_HOTPAIR_SWITCHOVER_STATE',
-    'this member is no primary whose standby is in sync and linked; nothing was begun',
+    'this member is not a primary with a connected, in-sync standby; nothing changed',
   ],
   timeout: [
     'ERR_HOTPAIR_SWITCHOVER_TIMEOUT',
-    'not all that was taken in was delivered and acknowledged by the deadline; this member rules on',
+    'pending frames and outputs were not confirmed by the deadline; this member remains primary',
   ],
-  cancelled: ['ERR_HOTPAIR_ABORTED', 'the switchover was taken back; this member rules on'],
+  cancelled: ['ERR_HOTPAIR_ABORTED', 'the switchover was cancelled; this member remains primary'],
   'standby-lost': [
     'ERR_HOTPAIR_SWITCHOVER_FAILED',
-    'the standby was lost before the hand-over; this member rules on',
+    'the standby was lost before the handover; this member remains primary',
   ],
   refused: [
     'ERR_HOTPAIR_SWITCHOVER_FAILED',
-    'the other member gave the hand-over up, or was lost; this member rules again',
+    'the peer declined the handover or was lost; this member is primary again',
   ],
   unknown: [
     'ERR_HOTPAIR_SWITCHOVER_UNKNOWN',
-    'this member does not rule and cannot tell whether the other one does',
+    'this member is no longer primary and cannot tell whether its peer is',
   ],
-  closed: ['ERR_HOTPAIR_CLOSED', 'the member was closed before the other one was heard to rule'],
+  closed: ['ERR_HOTPAIR_CLOSED', 'this member was closed before it saw its peer become primary'],
 }
 
-/** Each outcome that an arbiter which is away explains. */
-const arbiterAway: Readonly<Partial<Record<SwitchoverOutcome, string>>> = {
+/** More specific messages for when the arbiter is unavailable. */
+const arbiterFailures: Readonly<Partial<Record<Failure, string>>> = {
   'not-possible':
-    'the arbiter does not answer or cannot write, and it has to record the new primary; nothing was begun. Closing the primary hands over without the arbiter',
+    'the arbiter must record the new primary but does not answer or cannot write; nothing ' +
+    'changed. Closing the primary hands over without the arbiter',
   timeout:
-    'the arbiter, which has to record who is to rule, has not answered by the deadline; this member rules on',
+    'the arbiter must record the new primary but did not answer by the deadline; this member ' +
+    'remains primary',
 }
 
-export interface SwitchoverOwner {
-  ask(deadlineMs: number): void
+interface SwitchoverOwner {
+  request(deadlineMs: number): void
+  /** Has no effect after the handover. */
   cancel(): void
-  isArbiterAway(): boolean
+  /** The arbiter is unreachable or cannot write. */
+  isArbiterUnavailable(): boolean
 }
 
-interface Waiting {
+interface Caller {
   resolve(result: SwitchoverResult): void
   reject(error: unknown): void
 }
 
 export class Switchovers {
-  readonly #rules: SwitchoverOwner
-  #waiting: Waiting[] = []
+  readonly #owner: SwitchoverOwner
+  /** Waiting for the switchover in progress; empty if there is none. */
+  readonly #callers: Caller[] = []
 
-  constructor(rules: SwitchoverOwner) {
-    this.#rules = rules
+  constructor(owner: SwitchoverOwner) {
+    this.#owner = owner
   }
 
-  /** See `Member.switchover`. */
-  async begin(options: SwitchoverOptions = {}): Promise<SwitchoverResult> {
-    const { deadlineMs = usualDeadlineMs, signal } = options
-    within('deadlineMs', deadlineMs, 1, longestDeadlineMs, false)
+  async request(options: SwitchoverOptions = {}): Promise<SwitchoverResult> {
+    const { deadlineMs = defaultDeadlineMs, signal } = options
+    within('deadlineMs', deadlineMs, 1, maxDeadlineMs, false)
     signal?.throwIfAborted()
-    const isFirst = this.#waiting.length === 0
-    // The primary would take nothing more until the deadline.
-    if (isFirst && this.#rules.isArbiterAway()) throw this.#errorOf('not-possible')
-    const ended = new Promise<SwitchoverResult>((resolve, reject) => {
-      this.#waiting.push({ resolve, reject })
+    const isFirst = this.#callers.length === 0
+    // Fail at once, or the primary would pause intake until the deadline for nothing.
+    if (isFirst && this.#owner.isArbiterUnavailable()) throw this.#errorFor('not-possible')
+    const result = new Promise<SwitchoverResult>((resolve, reject) => {
+      this.#callers.push({ resolve, reject })
     })
-    if (isFirst) this.#rules.ask(deadlineMs)
-    if (signal === undefined) return ended
-    return await this.#until(ended, signal)
+    if (isFirst) this.#owner.request(deadlineMs)
+    if (signal === undefined) return result
+    return await this.#cancelOnAbort(result, signal)
   }
 
-  /** The rules have ended it. */
-  ended({ outcome, epoch, tookMs }: Omit<SwitchoverEvent, 'at'>): void {
-    const waiting = this.#waiting
-    this.#waiting = []
-    for (const { resolve, reject } of waiting) {
+  /** Called with the core's `switchover` event. */
+  settle({ outcome, epoch, tookMs }: Omit<SwitchoverEvent, 'at'>): void {
+    for (const { resolve, reject } of this.#callers.splice(0)) {
       if (outcome === 'done') resolve({ epoch, tookMs })
-      else reject(this.#errorOf(outcome))
+      else reject(this.#errorFor(outcome))
     }
   }
 
-  /** The member has stopped: nothing more comes. */
+  /** The member has stopped, so no event will come. */
   close(): void {
-    const waiting = this.#waiting
-    this.#waiting = []
-    for (const { reject } of waiting) reject(new ClosedError())
+    for (const { reject } of this.#callers.splice(0)) reject(new ClosedError())
   }
 
-  #errorOf(outcome: Exclude<SwitchoverOutcome, 'done'>): PairError {
-    const [code, usual] = failures[outcome]
-    const message = (this.#rules.isArbiterAway() && arbiterAway[outcome]) || usual
-    return outcome === 'closed' ? new ClosedError(message) : new PairError(code, message)
+  #errorFor(failure: Failure): PairError {
+    const [code, general] = failures[failure]
+    const message = (this.#owner.isArbiterUnavailable() && arbiterFailures[failure]) || general
+    return failure === 'closed' ? new ClosedError(message) : new PairError(code, message)
   }
 
-  async #until(ended: Promise<SwitchoverResult>, signal: AbortSignal): Promise<SwitchoverResult> {
+  async #cancelOnAbort(
+    result: Promise<SwitchoverResult>,
+    signal: AbortSignal,
+  ): Promise<SwitchoverResult> {
     const aborted = new Promise<never>((_, reject) => {
       const abort = () => {
-        // Said first, so that the reason of the signal is what its owner is told.
+        // Reject first, so that this caller gets the signal's reason and not ERR_HOTPAIR_ABORTED.
         reject(signal.reason)
-        this.#rules.cancel()
+        this.#owner.cancel()
       }
       signal.addEventListener('abort', abort, { once: true })
-      const forget = () => signal.removeEventListener('abort', abort)
-      ended.then(forget, forget)
+      const removeListener = () => signal.removeEventListener('abort', abort)
+      result.then(removeListener, removeListener)
     })
-    return await Promise.race([aborted, ended])
+    return await Promise.race([aborted, result])
   }
 }

@@ -1,12 +1,11 @@
 /**
- * A rehearsal: a simulated pair in this process dies, takes over and changes places, so that the
- * code of the real takeover is compiled when it is needed.
+ * JIT warm-up: runs takeovers and a switchover on a simulated pair in this process, so that their
+ * code is already compiled when a real takeover needs it.
  *
- * A takeover is code that runs once in a process. JavaScript compiles a function at its first call
- * and drops what was not called for some collections, which together was a third of the time from
- * a death to the first output (docs/BENCHMARKS.md). What is rehearsed are the shipped rules,
- * runtime and server themselves, over the network, clock and application of the simulator; it
- * touches nothing of the member.
+ * V8 compiles a function at its first call and discards the code after some garbage collections
+ * without a call. A takeover runs once, so compiling would be a third of the time from a failure to
+ * the first output (docs/BENCHMARKS.md). The simulation runs the production core, runtime and
+ * server with a simulated network, clock and application, and shares no state with the real member.
  */
 
 import type { ClockPort, Timer } from '../ports/clock.js'
@@ -16,14 +15,16 @@ import { SimPair } from '../sim/pair.js'
 import { referenceSnapshot } from '../sim/snapshot.js'
 import { elapsed, type Instant, millis, peerOf } from '../util/branded.js'
 
-/** From one rehearsal to the next: compiled code that is not used lives for some collections. */
-const everyMs = 30_000
-/** Longest that the event loop is kept at a time, if no single step is longer. */
+/** The time between runs, short enough that V8 keeps the compiled code. */
+const intervalMs = 30_000
+/** The simulation yields to the event loop after this long, at the end of a step. */
 const sliceMs = 0.25
-/** Virtual time from one look at the pair to the next, and given up for one thing to happen. */
+/** Virtual time per step. */
 const stepMs = 0.5
-const patienceMs = 2_000
-const framesAnAct = 8
+/** Virtual time after which a run gives up waiting for a role change. */
+const timeoutMs = 2_000
+const framesPerPhase = 8
+const MiB = 1_048_576
 
 export class Warmup {
   readonly #clock: ClockPort
@@ -31,128 +32,130 @@ export class Warmup {
   #timer: Timer | undefined
   #running: Promise<void> = Promise.resolve()
   #isClosed = false
-  /** Rehearsals that reached their end. */
+  /** Completed runs. */
   count = 0
 
-  /** `isWanted`: asked before each but the first: a member that rules has better things to do. */
+  /** `isWanted` is checked before every run but the first: a primary does not need the warm-up. */
   constructor(clock: ClockPort, isWanted: () => boolean) {
     this.#clock = clock
     this.#isWanted = isWanted
   }
 
-  /** Begins in the background, and again from time to time until `close`. */
-  begin(): void {
-    this.#running = this.#rehearse().then(() => this.#again())
+  /** Runs the simulation in the background, now and periodically until `close`. */
+  start(): void {
+    this.#running = this.#runOnce().then(() => this.#scheduleNext())
   }
 
-  /** Resolves when nothing of it runs any more. */
+  /** Resolves when the current run has stopped. */
   close(): Promise<void> {
     this.#isClosed = true
     this.#timer?.clear()
     return this.#running
   }
 
-  #again(): void {
+  #scheduleNext(): void {
     if (this.#isClosed) return
-    this.#timer = this.#clock.setTimer(millis(everyMs), () => {
-      if (this.#isWanted()) this.begin()
-      else this.#again()
+    this.#timer = this.#clock.setTimer(millis(intervalMs), () => {
+      if (this.#isWanted()) this.start()
+      else this.#scheduleNext()
     })
   }
 
-  async #rehearse(): Promise<void> {
-    const stage = new Stage(this.#clock, () => this.#isClosed)
-    if (await stage.play()) this.count += 1
+  async #runOnce(): Promise<void> {
+    const simulation = new Simulation(this.#clock, () => this.#isClosed)
+    if (await simulation.run()) this.count += 1
   }
 }
 
-/** One play: two acts with a death each, one with a change of places. */
-class Stage {
+/** One run: a takeover, a switchover and another takeover. */
+class Simulation {
   readonly #clock: ClockPort
-  readonly #isOver: () => boolean
-  readonly #time = new VirtualClock()
+  readonly #isCancelled: () => boolean
+  readonly #virtualClock = new VirtualClock()
   readonly #pair: SimPair<{ frames: number }>
-  #sliceBegan: Instant
+  #sliceStart: Instant
   #seq = 0
 
-  constructor(clock: ClockPort, isOver: () => boolean) {
+  constructor(clock: ClockPort, isCancelled: () => boolean) {
     this.#clock = clock
-    this.#isOver = isOver
-    this.#sliceBegan = clock.now()
-    this.#pair = new SimPair(optionsOf(this.#time))
+    this.#isCancelled = isCancelled
+    this.#sliceStart = clock.now()
+    this.#pair = new SimPair(simulationOptions(this.#virtualClock))
   }
 
-  /** False: it was ended, or did not get on. */
-  async play(): Promise<boolean> {
+  /** Resolves with false if the run was cancelled or timed out. */
+  async run(): Promise<boolean> {
     this.#pair.start('a')
     this.#pair.start('b')
-    for (const act of [() => this.#die(), () => this.#changePlaces(), () => this.#die()]) {
+    for (const phase of [
+      () => this.#takeover(),
+      () => this.#switchover(),
+      () => this.#takeover(),
+    ]) {
       if (!(await this.#until(() => this.#pair.isPaired))) return false
-      for (let i = 0; i < framesAnAct; i += 1) this.#feed()
-      await this.#run(stepMs)
-      if (!(await act())) return false
+      for (let i = 0; i < framesPerPhase; i += 1) this.#sendInput()
+      await this.#advance(stepMs)
+      if (!(await phase())) return false
     }
     return true
   }
 
-  /** A death with frames under way. */
-  async #die(): Promise<boolean> {
+  /** Kills the primary with frames in flight, then restarts it. */
+  async #takeover(): Promise<boolean> {
     const { primary } = this.#pair
     if (primary === undefined) return false
-    this.#feed()
+    this.#sendInput()
     this.#pair.kill(primary.id)
-    this.#feed()
-    const heir = peerOf(primary.id)
-    if (!(await this.#until(() => this.#pair.member(heir)?.role === 'primary'))) return false
-    this.#feed()
-    await this.#run(stepMs)
+    this.#sendInput()
+    const successor = peerOf(primary.id)
+    if (!(await this.#until(() => this.#pair.member(successor)?.role === 'primary'))) return false
+    this.#sendInput()
+    await this.#advance(stepMs)
     this.#pair.start(primary.id)
     return true
   }
 
-  async #changePlaces(): Promise<boolean> {
+  async #switchover(): Promise<boolean> {
     const { primary } = this.#pair
     if (primary === undefined) return false
-    primary.switchover(patienceMs)
+    primary.switchover(timeoutMs)
     return this.#until(() => this.#pair.member(peerOf(primary.id))?.role === 'primary')
   }
 
-  #feed(): void {
+  #sendInput(): void {
     this.#seq += 1
     const data = Uint8Array.of(this.#seq)
     for (const member of this.#pair.members) {
-      member.receive(data, 'rehearsal', this.#seq).catch(() => {})
+      member.receive(data, 'warm-up', this.#seq).catch(() => {})
     }
   }
 
-  async #until(isSo: () => boolean): Promise<boolean> {
-    const limit = this.#time.now() + patienceMs
-    while (!isSo()) {
-      if (this.#isOver() || this.#time.now() > limit) return false
-      await this.#run(stepMs)
+  async #until(condition: () => boolean): Promise<boolean> {
+    const deadline = this.#virtualClock.now() + timeoutMs
+    while (!condition()) {
+      if (this.#isCancelled() || this.#virtualClock.now() > deadline) return false
+      await this.#advance(stepMs)
     }
     return true
   }
 
-  /** The event loop gets its turn whenever a slice is over. */
-  async #run(ms: number): Promise<void> {
-    await this.#time.run(this.#time.now() + ms)
-    if (elapsed(this.#sliceBegan, this.#clock.now()) < sliceMs) return
+  /** Advances virtual time, and yields to the event loop if the slice is used up. */
+  async #advance(ms: number): Promise<void> {
+    await this.#virtualClock.run(this.#virtualClock.now() + ms)
+    if (elapsed(this.#sliceStart, this.#clock.now()) < sliceMs) return
     await new Promise<void>((resolve) => this.#clock.nextTurn(resolve))
-    this.#sliceBegan = this.#clock.now()
+    this.#sliceStart = this.#clock.now()
   }
 }
 
-const MiB = 1_048_576
-
-function optionsOf(clock: VirtualClock): SimOptions<{ frames: number }> {
-  let last = 1
+function simulationOptions(clock: VirtualClock): SimOptions<{ frames: number }> {
+  let seed = 1
   return {
     clock,
-    // Park and Miller's: any run will do, and the same each time.
+    // The Park-Miller generator with a fixed seed, so that every run is the same.
     random: () => {
-      last = (last * 48_271) % 2_147_483_647
-      return last / 2_147_483_647
+      seed = (seed * 48_271) % 2_147_483_647
+      return seed / 2_147_483_647
     },
     app: () => ({
       init: () => ({ frames: 0 }),

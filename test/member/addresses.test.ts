@@ -1,6 +1,6 @@
 /**
- * Ports that are taken and names that nobody knows: a clear error at open where it is this member's
- * own, patience where it is the other's.
+ * Ports in use and unknown host names: this member's own fail at open with a clear error, and the
+ * peer's are retried.
  */
 
 import { createSocket } from 'node:dgram'
@@ -63,7 +63,7 @@ for (const { what, take, above } of taken) {
     t.match(error.message, '127.0.0.1')
     await free()
     const member = await open(t, optionsOf('a', ports, echo([])))
-    await soon(member.until('primary'), 'it opens and rules when the port is free')
+    await soon(member.until('primary'), 'it opens and becomes primary when the port is free')
   })
 }
 
@@ -82,24 +82,24 @@ t.test("an unknown name of this member's own is refused at open", async (t) => {
 })
 
 for (const self of ['a', 'b'] as const) {
-  t.test(`member ${self} works though the other's name is unknown, and says so once`, async (t) => {
+  t.test(`member ${self} works though the peer's name is unknown, and says so once`, async (t) => {
     const ports = await portsOfPair()
     const other = self === 'a' ? 'b' : 'a'
     const own = `127.0.0.1:${ports[self]}`
     const members = { [self]: own, [other]: `${nobody}:${ports[other]}` }
     const { a = '', b = '' } = members
     const member = await open(t, optionsOf(self, ports, echo([]), { members: { a, b }, secret }))
-    const told = collect(member, 'refused')
-    await soon(member.until('primary'), 'it rules alone')
-    await eventually(() => told.length > 0, 'it says that the name is unknown')
-    t.equal(told[0]?.code, 'ERR_HOTPAIR_ADDRESS')
-    t.match(told[0]?.message, `${nobody}:${ports[other]} of the other member`)
-    t.equal(told[0]?.address, `${nobody}:${ports[other]}`)
-    t.equal(told.length, 1, 'once for beats and data')
+    const reported = collect(member, 'refused')
+    await soon(member.until('primary'), 'it is primary alone')
+    await eventually(() => reported.length > 0, 'it says that the name is unknown')
+    t.equal(reported[0]?.code, 'ERR_HOTPAIR_ADDRESS')
+    t.match(reported[0]?.message, `the peer's address ${nobody}:${ports[other]}`)
+    t.equal(reported[0]?.address, `${nobody}:${ports[other]}`)
+    t.equal(reported.length, 1, 'once for heartbeats and data')
   })
 }
 
-t.test("the other's name is known later: they find each other then", async (t) => {
+t.test("the peer's name is known later: they find each other then", async (t) => {
   const ports = await portsOfPair()
   const { lookup } = dns
   let isKnown = false
@@ -114,10 +114,10 @@ t.test("the other's name is known later: they find each other then", async (t) =
     syncBuiltinESMExports()
   })
   const first = await open(t, optionsOf('a', ports, echo([]), { secret }))
-  await soon(first.until('primary'), 'member a rules')
+  await soon(first.until('primary'), 'member a is primary')
   const members = { a: `control-a:${ports.a}`, b: `127.0.0.1:${ports.b}` }
-  const patience = { members, secret, startWindowMs: 60_000 }
-  const second = await open(t, optionsOf('b', ports, echo([]), patience))
+  const patient = { members, secret, startWindowMs: 60_000 }
+  const second = await open(t, optionsOf('b', ports, echo([]), patient))
   const { message } = await nextEvent(second, 'refused')
   t.match(message, 'control-a')
   t.equal(second.status().isLinked, false)
@@ -129,7 +129,7 @@ t.test('two members find each other by name', async (t) => {
   const ports = await portsOfPair()
   const members = { a: `localhost:${ports.a}`, b: `localhost:${ports.b}` }
   const first = await open(t, optionsOf('a', ports, echo([]), { members }))
-  await soon(first.until('primary'), 'member a rules')
+  await soon(first.until('primary'), 'member a is primary')
   const second = await open(t, optionsOf('b', ports, echo([]), { members }))
   await soon(second.until('standby'), 'member b stands by')
 })

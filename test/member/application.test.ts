@@ -1,9 +1,9 @@
 /**
- * What an application does wrong, seen through a whole pair: `process` throws or waits, `send`
- * comes too late, `deliver` fails in every way it can, the state cannot be cloned.
+ * Application faults in a whole pair: `process` throws or returns a promise, `send` comes too late,
+ * `deliver` fails in every way, the state cannot be cloned.
  *
- * The rule behind all of it: the fault is told with its frame or channel, alike on both members
- * where it happens on both, and the stream goes on alike.
+ * Each fault is emitted with its frame or channel, on both members if it happens on both, and
+ * processing continues identically.
  */
 
 import type { App, Output, PairError, ProcessContext } from 'hotpair'
@@ -58,13 +58,13 @@ t.test('a process that throws loses its outputs, on both members alike', async (
   t.same(second.read(copy), { count: 3, texts: ['one', 'bad', 'two'] }, 'what it changed stays')
   t.same(first.read(copy), second.read(copy))
   await soon(first.close(), 'the primary is closed')
-  await soon(second.until('primary'), 'the standby rules')
+  await soon(second.until('primary'), 'the standby is primary')
   await give(second, 'three')
-  await eventually(() => outputs.length === 3, 'the next output arrives from the other member')
+  await eventually(() => outputs.length === 3, 'the next output arrives from the peer')
   t.equal(outputs[2]?.number, 3, 'and goes on with the next number')
 })
 
-t.test('what has no text may be thrown too: both members tell it and go on', async (t) => {
+t.test('a thrown value without a string form is reported, and both members continue', async (t) => {
   const app = (outputs: Output[]): App<Count> => ({
     ...echo(outputs),
     process(state, frame, ctx) {
@@ -83,7 +83,7 @@ t.test('what has no text may be thrown too: both members tell it and go on', asy
   t.equal(second.role, 'standby')
 })
 
-t.test('a process that returns a promise is told so; its rejection harms nobody', async (t) => {
+t.test('a process that returns a promise causes a fault; its rejection harms nobody', async (t) => {
   const app = (outputs: Output[]): App<Count> => ({
     ...echo(outputs),
     process(state, frame, ctx) {
@@ -202,7 +202,7 @@ t.test('a deliver that throws, rejects or never settles holds its channel alone'
   t.match(faults[2]?.error.message, 'did not settle within 100 ms')
 })
 
-t.test('a state that cannot be cloned is told; when it is mended, they pair', async (t) => {
+t.test('a state that cannot be cloned is reported; once it is fixed, they pair', async (t) => {
   const ports = await portsOfPair()
   const outputs: Output[] = []
   interface Odd extends Count {
@@ -217,10 +217,13 @@ t.test('a state that cannot be cloned is told; when it is mended, they pair', as
     },
   }
   const first = await open(t, optionsOf('a', ports, app))
-  await soon(first.until('primary'), 'member a rules')
+  await soon(first.until('primary'), 'member a is primary')
   const faults = collect(first, 'fault')
   const second = await open(t, optionsOf('b', ports, app))
-  await eventually(() => faults.length >= 2, 'the standby asks again and the reason is told again')
+  await eventually(
+    () => faults.length >= 2,
+    'the standby asks again and the reason is reported again',
+  )
   for (const { error } of faults) {
     t.equal(error.code, 'ERR_HOTPAIR_STATE')
     t.match(error.message, 'cannot be cloned')
@@ -237,7 +240,7 @@ t.test('a state that cannot be cloned is told; when it is mended, they pair', as
   t.equal(faults.length, before)
 })
 
-t.test('a prepare that fails is told, and the member goes on', async (t) => {
+t.test('a prepare that fails is reported, and the member goes on', async (t) => {
   const ports = await portsOfPair()
   const outputs: Output[] = []
   for (const prepare of [
@@ -249,7 +252,7 @@ t.test('a prepare that fails is told, and the member goes on', async (t) => {
     const first = await open(t, optionsOf('a', ports, { ...echo(outputs), prepare }))
     const fault = await nextEvent(first, 'fault')
     t.match(fault.error.message, 'prepare() failed: no line')
-    await soon(first.until('primary'), 'it rules')
+    await soon(first.until('primary'), 'it is primary')
     await give(first, 'one')
     await first.close()
   }
@@ -261,7 +264,7 @@ t.test('a prepare that returns something else than a promise has not failed', as
   const prepare = () => true as never
   const first = await open(t, optionsOf('a', ports, { ...echo([]), prepare }))
   const faults = collect(first, 'fault')
-  await soon(first.until('primary'), 'it rules')
+  await soon(first.until('primary'), 'it is primary')
   await give(first, 'one')
   t.strictSame(faults, [])
 })
@@ -279,7 +282,7 @@ t.test('an init that throws ends the member with a sentence', async (t) => {
   t.equal(await codeOf(give(first, 'one')), 'ERR_HOTPAIR_CLOSED')
 })
 
-/** Hands `data` to a member that rules. */
+/** Hands `data` to a primary. */
 async function give(
   member: { receive(data: Uint8Array): Promise<unknown> },
   data: string,

@@ -1,7 +1,6 @@
 /**
- * The option `arbiter` with real members and a real witness in this process: what a member without
- * it does, what the user is told, and what an arbiter that has lost its record may not do. Cuts and
- * deaths are those of test/process/partitions.
+ * The option `arbiter` with real members and an in-process witness: an unreachable arbiter, what is
+ * reported, and a lost record. test/process/partitions covers partitions and crashes.
  */
 
 import t, { type Test } from 'tap'
@@ -29,7 +28,7 @@ function witnessOf(t: Test, given?: { folder?: string; port?: number }): Promise
 }
 
 function by({ port }: { port: number }): Changes<Count> {
-  // Longer than a busy machine holds it up: one that is not reached gives no right to anything.
+  // Longer than a busy machine holds it up: one that is not reached grants no claim to anything.
   const witness = { address: `127.0.0.1:${port}`, timeoutMs: 3_000 }
   return { secret, arbiter: { witness } }
 }
@@ -43,8 +42,8 @@ t.test('members find each other, pair, and change places by it', async (t) => {
     t.strictSame(member.status().limits, [], 'and nothing is left to be said')
   }
   await first.receive(Buffer.from('one'))
-  await soon(first.switchover(), 'the rule is handed over')
-  await soon(second.until('paired'), 'the other rules')
+  await soon(first.switchover(), 'the switchover')
+  await soon(second.until('paired'), 'the peer is primary')
   await second.receive(Buffer.from('two'))
   await eventually(() => outputs.length === 2, 'both are sent')
   t.strictSame(outputs.map(textOf), ['one', 'two'])
@@ -76,7 +75,7 @@ t.test('a pair that is whole needs no arbiter', async (t) => {
   t.strictSame(roles, [[], []])
   await t.rejects(first.switchover(), {
     code: 'ERR_HOTPAIR_SWITCHOVER_STATE',
-    message: /arbiter does not answer/,
+    message: /arbiter .* does not answer/,
   })
   const isWarned = () =>
     /cannot take over .* while the arbiter/.test(second.status().readiness.because)
@@ -88,22 +87,22 @@ t.test('a pair that is whole needs no arbiter', async (t) => {
   await eventually(() => outputs.length === 2, 'it is sent')
 })
 
-t.test('an arbiter that has lost its record gives no right', async (t) => {
+t.test('an arbiter that has lost its record grants no claim', async (t) => {
   const witness = await witnessOf(t)
   const { ports, first, second, outputs } = await openPair(t, echo, by(witness))
   const faults = collect(first, 'fault')
   await eventually(() => first.status().arbiter?.isReachable === true, 'it is reached')
   await witness.close()
   const folder = folderOf(t)
-  const blank = await witnessOf(t, { port: witness.port, folder })
+  const empty = await witnessOf(t, { port: witness.port, folder })
   await second.close()
   await eventually(() => first.mode === 'solo', 'by renunciation it goes on alone')
-  // It rules on. To have a standby it would have to claim that, and finds out.
+  // It stays primary. To have a standby it would have to claim that, and finds out.
   const again = await open(t, optionsOf('b', ports, echo(outputs), by(witness)))
   await eventually(() => faults.length > 0, 'it is told')
   t.match(faults[0]?.error, {
     code: 'ERR_HOTPAIR_ARBITER_RECORD',
-    message: /keeps less than it did/,
+    message: /has lost its record/,
   })
   t.equal(first.mode === 'paired', false, 'what cannot be recorded is not told')
   t.not(again.role, 'standby')
@@ -116,7 +115,7 @@ t.test('an arbiter that has lost its record gives no right', async (t) => {
       () => true,
     )
   while (await isRefused()) await new Promise((resolve) => setTimeout(resolve, 20))
-  await blank.close()
+  await empty.close()
   const { epoch } = first
   const late = new Error('not wished any more')
   await t.rejects(first.force({ signal: abortedIn(300, late) }), late)
@@ -128,7 +127,7 @@ t.test('an arbiter that has lost its record gives no right', async (t) => {
   await soon(again.until('paired'), 'the pair is whole')
 })
 
-t.test('a whole pair tells of a lost record at once, and sees it come back', async (t) => {
+t.test('a healthy pair reports a lost record at once, and sees it come back', async (t) => {
   const witness = await witnessOf(t)
   const { first, second } = await openPair(t, echo, by(witness))
   const faults = [first, second].map((member) => collect(member, 'fault'))
@@ -139,11 +138,11 @@ t.test('a whole pair tells of a lost record at once, and sees it come back', asy
     })
   await eventually(bothSay(false), 'all is well')
   await witness.close()
-  const blank = await witnessOf(t, { port: witness.port })
+  const empty = await witnessOf(t, { port: witness.port })
   await eventually(bothSay(true), 'a death would not be survived')
   t.equal(first.mode, 'paired')
-  await t.rejects(first.force(), { message: /Start the standby anew, then force the primary/ })
-  await blank.close()
+  await t.rejects(first.force(), { message: /restart the standby, then force the primary/ })
+  await empty.close()
   await witnessOf(t, witness)
   await eventually(bothSay(false), 'its disk is mounted again')
   const codes = faults.map((told) => told.map(({ error }) => error.code))
@@ -155,13 +154,13 @@ t.test('a member that is forced and then hears a primary says that it was not', 
   const ports = await portsOfPair()
   const witness = await witnessOf(t)
   const first = await open(t, optionsOf('a', ports, echo([]), by(witness)))
-  await soon(first.until('primary'), 'it rules')
+  await soon(first.until('primary'), 'it is primary')
   await witness.close()
   // In the turn in which it has opened it has heard nobody yet.
   const second = await open(t, optionsOf('b', ports, echo([]), by(witness)))
   await t.rejects(soon(second.force(), 'it does not wait for ever'), {
     code: 'ERR_HOTPAIR_FORCE',
-    message: /is loading, and not forced: while its arbiter was asked/,
+    message: /is loading and was not forced: while the arbiter was being asked/,
   })
 })
 

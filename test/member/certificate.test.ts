@@ -1,6 +1,5 @@
 /**
- * Members that have certificates beside the secret: what a user sees of them, from the first start
- * to the day on which one has ended.
+ * Members with certificates in addition to the secret, from the first start to expiry.
  */
 
 import { execFileSync } from 'node:child_process'
@@ -40,7 +39,7 @@ function counting(outputs: number[]): App<StateOf<{ count: 'u32'; cells: { u32: 
   }
 }
 
-t.test('a shared state is loaded, and a takeover goes on from the next output', async (t) => {
+t.test('a shared state is transferred, and a takeover goes on from the next output', async (t) => {
   const authority = new Authority(t)
   const ports = await portsOfPair()
   const outputs: number[] = []
@@ -49,7 +48,7 @@ t.test('a shared state is loaded, and a takeover goes on from the next output', 
     return open(t, optionsOf(member, ports, counting(outputs), { secret, certificate }))
   }
   const first = await start('a')
-  await soon(first.until('primary'), 'member a rules')
+  await soon(first.until('primary'), 'member a is primary')
   for (let seq = 1; seq <= 100; seq += 1)
     await first.receive(Buffer.from('x'), { source: 's', seq })
   const second = await start('b')
@@ -63,7 +62,7 @@ t.test('a shared state is loaded, and a takeover goes on from the next output', 
   t.equal(certificate?.isFailing, false)
   t.equal(Math.round(((certificate?.validUntil ?? 0) - Date.now()) / dayMs), 365)
   await first.close()
-  await soon(second.until('primary'), 'member b rules')
+  await soon(second.until('primary'), 'member b is primary')
   await soon(second.receive(Buffer.from('x'), { source: 's', seq: 101 }), 'it takes inputs')
   await eventually(() => outputs.at(-1) === 101, 'the next output')
   t.same(
@@ -78,13 +77,13 @@ t.test('one that ends takes nothing away but the next link, until it is renewed'
   const outputs: Output[] = []
   const changes = { secret, certificate: authority.issue() }
   const first = await open(t, optionsOf('a', ports, echo(outputs), changes))
-  await soon(first.until('primary'), 'member a rules')
+  await soon(first.until('primary'), 'member a is primary')
   const middle = await InTheMiddle.open(t, ports)
   // Long enough to pair by it on a busy machine, too.
   const short = authority.issue({ until: 8_000 })
   const ofB = { secret, certificate: short, members: middle.membersOfB }
   const second = await open(t, optionsOf('b', ports, echo(outputs), ofB))
-  const told = nextEvent(second, 'fault', ({ error }) => / has ended at /.test(error.message))
+  const told = nextEvent(second, 'fault', ({ error }) => / expired at /.test(error.message))
   await soon(Promise.all([first.until('paired'), second.until('standby')]), 'both are paired')
   t.equal((await told).error.code, 'ERR_HOTPAIR_CERTIFICATE')
   await soon(first.receive(Buffer.from('1')), 'the link takes inputs')
@@ -95,12 +94,12 @@ t.test('one that ends takes nothing away but the next link, until it is renewed'
   for (const { ends } of ofData) ends[0].destroy()
   for (const { code, message } of await Promise.all(refused)) {
     t.equal(code, 'ERR_HOTPAIR_PEER_CERTIFICATE')
-    t.match(message, /that of member "b" has ended, .*valid until 20/)
+    t.match(message, /certificate of member "b" .* has expired .*valid until 20/)
   }
   await soon(first.receive(Buffer.from('2')), 'the primary goes on alone')
   t.match([first.role, first.mode], ['primary', 'solo'])
   replace(short, authority.issue())
-  await soon(second.until('standby'), 'the other one is let in, and was not started again')
+  await soon(second.until('standby'), 'the peer is let in, and was not started again')
   await soon(first.until('paired'), 'the pair is whole')
   await eventually(() => outputs.length === 2, 'both outputs have left')
   t.same(outputs.map(textOf), ['1', '2'])

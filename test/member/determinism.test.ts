@@ -1,6 +1,6 @@
 /**
- * What keeps two members alike, seen through a whole pair: timers come as frames on both, digests
- * find what differs, the trap says where it comes from.
+ * Determinism in a whole pair: timers arrive as frames on both members, digests detect divergence,
+ * and the trap names its source.
  */
 
 import type { App, PairError } from 'hotpair'
@@ -47,10 +47,10 @@ t.test('a timer is processed on both members, and goes on with the one that is l
   await first.close()
   await taken
   const count = () => second.read(({ entries }) => entries.filter((e) => e === 'bell:rung').length)
-  await eventually(() => count() === 2, 'the other one has fired, once')
+  await eventually(() => count() === 2, 'the second timer has fired, once')
 })
 
-t.test('states that differ are found and named, and the standby loads again', async (t) => {
+t.test('states that differ are found and named, and the standby resynchronizes', async (t) => {
   let next = 0
   const { first, second } = await openPair(t, () => logging(() => ++next), { digestEvery: 5 })
   const fault = nextEvent(second, 'fault')
@@ -80,7 +80,7 @@ t.test(
     await member.until('primary')
     for (let count = 0; count < 3; count += 1) await member.receive(Buffer.from('x'))
     t.ok(Date.now() > 0)
-    t.equal(faults.length, 1, 'one place is told once')
+    t.equal(faults.length, 1, 'one place is reported once')
     t.match(faults[0], {
       code: 'ERR_HOTPAIR_NONDETERMINISM',
       message: /frame 1 called Date\.now\(\)/,

@@ -1,14 +1,15 @@
 /**
- * Names of the other member: asked for again with back-off while it is away, told when they change.
+ * The peer's host names are resolved again with back-off while it is absent, and changes are
+ * reported.
  */
 
 import { getEventListeners } from 'node:events'
 import { networkInterfaces } from 'node:os'
 import t from 'tap'
-import { PeerNames, resolveOwn } from '#lib/member/dns.js'
+import { type Hosts, PeerNames, resolveOwn } from '#lib/member/dns.js'
 import { VirtualClock } from '#lib/sim/clock.js'
 
-t.test('a name that resolves later, or anew, is followed while the other is away', async (t) => {
+t.test('a name that resolves later, or anew, is followed while the peer is absent', async (t) => {
   const clock = new VirtualClock()
   const answers: (string | undefined)[] = [undefined, undefined, '10.0.0.1', '10.0.0.1', '10.0.0.2']
   let asked = 0
@@ -18,31 +19,31 @@ t.test('a name that resolves later, or anew, is followed while the other is away
     if (answer === undefined) throw new Error('no such host')
     return answer
   })
-  t.same(await names.first([4], clock), [undefined], 'at open it may be unknown')
+  t.same(await names.resolvePeer([4], clock), [undefined], 'at open it may be unknown')
   const changes: string[] = []
   const unknown: string[] = []
-  let isAway = true
-  names.follow(clock, {
-    isAway: () => isAway,
+  let isPeerAbsent = true
+  names.watch(clock, {
+    isPeerAbsent: () => isPeerAbsent,
     changed: (link, host) => changes.push(`${link} ${host}`),
-    refused: (_, message) => unknown.push(message),
+    failed: (_, message) => unknown.push(message),
   })
   await clock.run(499)
   t.equal(asked, 1, 'nobody is asked before the first pause is over')
   await clock.run(60_000)
-  t.same(changes, ['0 10.0.0.1', '0 10.0.0.2'], 'each change is told once')
+  t.same(changes, ['0 10.0.0.1', '0 10.0.0.2'], 'each change is reported once')
   t.same(
     unknown,
-    ['the address control-b:7400 of the other member cannot be resolved: no such host'],
-    'and that it was unknown, twice, is told once',
+    ["the peer's address control-b:7400 cannot be resolved: no such host"],
+    'and that it was unknown, twice, is reported once',
   )
   t.ok(asked < 13, `pauses grow to 10 s: ${asked} questions in a minute`)
-  isAway = false
+  isPeerAbsent = false
   const before = asked
   await clock.run(120_000)
-  t.ok(asked <= before + 1, 'while the other is heard nobody is asked')
+  t.ok(asked <= before + 1, 'no lookups while the peer is alive')
   names.close()
-  isAway = true
+  isPeerAbsent = true
   await clock.run(180_000)
   t.ok(asked <= before + 1, 'after close nobody is asked')
 })
@@ -54,17 +55,17 @@ t.test('numeric addresses are asked for once', async (t) => {
     asked += 1
     return host
   })
-  t.same(await names.first([4], clock), ['127.0.0.1'])
-  names.follow(clock, {
-    isAway: () => true,
+  t.same(await names.resolvePeer([4], clock), ['127.0.0.1'])
+  names.watch(clock, {
+    isPeerAbsent: () => true,
     changed: () => t.fail('nothing changes'),
-    refused: () => t.fail('nothing is unknown'),
+    failed: () => t.fail('nothing is unknown'),
   })
   await clock.run(60_000)
   t.equal(asked, 1)
 })
 
-t.test('a name that is lost again is told again, and its last address is kept', async (t) => {
+t.test('a name that is lost again is reported again, and its last address is kept', async (t) => {
   const clock = new VirtualClock()
   let answer: string | undefined = '10.0.0.1'
   const families: number[] = []
@@ -73,20 +74,20 @@ t.test('a name that is lost again is told again, and its last address is kept', 
     if (answer === undefined) throw new Error('no such host')
     return answer
   })
-  t.same(await names.first([6], clock), ['10.0.0.1'])
-  const told: string[] = []
-  names.follow(clock, {
-    isAway: () => true,
-    changed: (_, host) => told.push(host),
-    refused: ({ host, port }) => told.push(`${host}:${port} is unknown`),
+  t.same(await names.resolvePeer([6], clock), ['10.0.0.1'])
+  const reported: string[] = []
+  names.watch(clock, {
+    isPeerAbsent: () => true,
+    changed: (_, host) => reported.push(host),
+    failed: ({ host, port }) => reported.push(`${host}:${port} is unknown`),
   })
   for (const next of [undefined, '10.0.0.1', undefined, '10.0.0.2']) {
     answer = next
     await clock.run(clock.now() + 30_000)
-    t.equal(names.hasUnknown, next === undefined)
+    t.equal(names.hasUnresolved, next === undefined)
   }
   const unknown = 'control-b:7400 is unknown'
-  t.same(told, [unknown, unknown, '10.0.0.2'])
+  t.same(reported, [unknown, unknown, '10.0.0.2'])
   t.same(new Set(families), new Set([6]), 'in the family of the own end of the link')
   names.close()
 })
@@ -101,21 +102,21 @@ t.test('a name server that is down is not waited for without an end', async (t) 
       answer = resolve
     })
   })
-  const first = names.first([4], clock)
+  const first = names.resolvePeer([4], clock)
   await clock.run(15_000)
   t.same(await first, [undefined])
-  const told: string[] = []
-  names.follow(clock, {
-    isAway: () => true,
-    changed: (_, host) => told.push(host),
-    refused: (_, message) => told.push(message),
+  const reported: string[] = []
+  names.watch(clock, {
+    isPeerAbsent: () => true,
+    changed: (_, host) => reported.push(host),
+    failed: (_, message) => reported.push(message),
   })
-  t.match(told, [/control-b:7400 .* no name server has answered within 15000 ms$/])
+  t.match(reported, [/control-b:7400 .* no name server has answered within 15000 ms$/])
   await clock.run(21_000)
   t.equal(asked, 1, 'the question that is under way is waited for')
   answer('10.0.0.1')
   await clock.run(21_001)
-  t.equal(told[1], '10.0.0.1', 'and its answer is used at once')
+  t.equal(reported[1], '10.0.0.1', 'and its answer is used at once')
   names.close()
 })
 
@@ -132,11 +133,12 @@ t.test('a signal ends the wait for a name, of either member', async (t) => {
     await new Promise((turn) => setImmediate(turn))
     t.equal(getEventListeners(signal, 'abort').length, silent === 'none' ? 0 : 1)
     aborter.abort(reason)
-    t.same(await hosts, silent === 'none' ? { own: ['10.0.0.1'], other: ['10.0.0.1'] } : reason)
+    const resolved: Hosts = { own: ['10.0.0.1'], other: ['10.0.0.1'] }
+    t.same(await hosts, silent === 'none' ? resolved : reason)
   }
 })
 
-/** What becomes of a member whose name, and the other one's, mean these addresses. */
+/** What becomes of a member whose name, and its peer's, mean these addresses. */
 function hostsOf(own: string, other: string, host = 'control-a') {
   const names = new PeerNames([{ host: 'control-b', port: 7400 }], async (name) =>
     name === 'control-b' ? other : own,
@@ -144,8 +146,8 @@ function hostsOf(own: string, other: string, host = 'control-a') {
   return names.hosts([{ host, port: 7400 }], new VirtualClock())
 }
 
-t.test('a name that means loopback is refused where the other member is elsewhere', async (t) => {
-  const message = /^the name control-a of this member means 127\.0\.1\.1 here.*203\.0\.113\.1/
+t.test('a name that means loopback is refused where the peer is elsewhere', async (t) => {
+  const message = /^this member's name control-a resolves to 127\.0\.1\.1,.*203\.0\.113\.1/
   await t.rejects(hostsOf('127.0.1.1', '203.0.113.1'), { code: 'ERR_HOTPAIR_ADDRESS', message })
   await t.rejects(hostsOf('::1', '2001:db8::1'), { code: 'ERR_HOTPAIR_ADDRESS' })
   await t.resolves(hostsOf('203.0.113.2', '203.0.113.1'), 'both are on the network')
@@ -159,7 +161,7 @@ t.test('a pair on one host is never refused for it', async (t) => {
   }
 })
 
-t.test('that a name means loopback is told when the other one is known later', async (t) => {
+t.test('that a name means loopback is reported when the peer is known later', async (t) => {
   const clock = new VirtualClock()
   let isKnown = false
   const names = new PeerNames([{ host: 'control-b', port: 7400 }], async (host) => {
@@ -168,16 +170,19 @@ t.test('that a name means loopback is told when the other one is known later', a
     throw new Error('no such host')
   })
   t.same((await names.hosts([{ host: 'control-a', port: 7400 }], clock)).other, [undefined])
-  const told: string[] = []
-  names.follow(clock, {
-    isAway: () => true,
+  const reported: string[] = []
+  names.watch(clock, {
+    isPeerAbsent: () => true,
     changed: () => {},
-    refused: (_, message) => told.push(message),
+    failed: (_, message) => reported.push(message),
   })
   isKnown = true
   await clock.run(60_000)
-  t.match(told, [/cannot be resolved/, /^the name control-a of this member means 127\.0\.1\.1/])
-  t.equal(told.length, 2, 'once')
+  t.match(reported, [
+    /cannot be resolved/,
+    /^this member's name control-a resolves to 127\.0\.1\.1/,
+  ])
+  t.equal(reported.length, 2, 'once')
   names.close()
 })
 

@@ -1,6 +1,6 @@
 /**
- * The option `folder` with real members: what one remembers when it starts again, what it does with
- * that, and what becomes of folders and files that it cannot use.
+ * The option `folder` with real members: what a restarted member remembers and does, and how
+ * unusable folders and files are handled.
  */
 
 import { execFileSync } from 'node:child_process'
@@ -40,7 +40,7 @@ function homeOf(t: Test): string {
   return home
 }
 
-/** Neither hears the other, as on the first of two hosts that come back after a power cut. */
+/** Neither member reaches its peer, as on the first of two hosts that come back after a power cut. */
 const pauseMs = windowMs + 1_000
 
 t.test('a member that calls itself a primary takes inputs: its record is written', async (t) => {
@@ -52,7 +52,7 @@ t.test('a member that calls itself a primary takes inputs: its record is written
   await soon(member.receive(Buffer.from('first')), 'the first input is accepted')
 })
 
-t.test('a member that was in sync waits for the other one when it starts alone', async (t) => {
+t.test('a member that was in sync waits for the peer when it starts alone', async (t) => {
   const folder = join(homeOf(t), 'records')
   const { ports, first, second, outputs } = await openPair(t, echo, { folder })
   t.match(first.status().record, { path: /test-[0-9a-f]{16}-a\.record$/, isFailing: false })
@@ -63,13 +63,13 @@ t.test('a member that was in sync waits for the other one when it starts alone',
   await Promise.all([first.close(), second.close()])
   const again = await open(t, optionsOf('b', ports, echo(outputs), { folder }))
   await new Promise((resolve) => setTimeout(resolve, pauseMs))
-  t.equal(again.role, 'starting', 'it waits: the other one may hold the state')
+  t.equal(again.role, 'starting', 'it waits: the peer may hold the state')
   const other = await open(t, optionsOf('a', ports, echo(outputs), { folder }))
-  const anyRules = Promise.race([again.until('primary'), other.until('primary')])
-  await soon(anyRules, 'both blank: one of them begins')
-  const ruling = again.role === 'primary' ? again : other
-  await soon(ruling.until('paired'), 'they pair')
-  t.ok(ruling.epoch > epoch, 'reigns go on')
+  const anyPrimary = Promise.race([again.until('primary'), other.until('primary')])
+  await soon(anyPrimary, 'both empty: one of them begins')
+  const primary = again.role === 'primary' ? again : other
+  await soon(primary.until('paired'), 'they pair')
+  t.ok(primary.epoch > epoch, 'epochs keep growing')
 })
 
 t.test("one that may go on alone does so after the start window (onLoss: 'go')", async (t) => {
@@ -81,7 +81,7 @@ t.test("one that may go on alone does so after the start window (onLoss: 'go')",
   await soon(again.until('primary'), 'it begins anew')
 })
 
-t.test('one that waits begins when its operator says that nobody else rules', async (t) => {
+t.test('one that waits begins when its operator says that there is no other primary', async (t) => {
   const folder = join(homeOf(t), 'records')
   const { ports, first, second, outputs } = await openPair(t, echo, { folder })
   await t.rejects(first.force(), { code: 'ERR_HOTPAIR_FORCE', message: /this member is primary/ })
@@ -93,32 +93,32 @@ t.test('one that waits begins when its operator says that nobody else rules', as
   const signal = AbortSignal.abort(new Error('not wished any more'))
   await t.rejects(again.force({ signal }), { message: 'not wished any more' })
   t.equal(again.role, 'starting', 'nothing was begun')
-  await soon(again.force(), 'it rules')
+  await soon(again.force(), 'it is primary')
   t.match(roles, [{ role: 'primary', from: 'starting', cause: 'forced' }])
   const other = await open(t, optionsOf('a', ports, echo(outputs), { folder }))
-  await soon(other.until('standby'), 'the other one loads from it')
+  await soon(other.until('standby'), 'the peer receives its state')
 })
 
-t.test('one that ruled alone begins anew: nobody else can hold the state', async (t) => {
+t.test('a former solo primary starts a new history: nobody else can hold the state', async (t) => {
   const folder = homeOf(t)
   const ports = await portsOfPair()
   const alone = await open(t, optionsOf('a', ports, echo([]), { folder }))
-  await soon(alone.until('primary'), 'it rules')
+  await soon(alone.until('primary'), 'it is primary')
   const { epoch } = alone
   await alone.close()
   const again = await open(t, optionsOf('a', ports, echo([]), { folder }))
-  await soon(again.until('primary'), 'it rules again')
+  await soon(again.until('primary'), 'it is primary again')
   t.ok(again.epoch > epoch)
 })
 
-t.test('after a switchover the one that has started again rules', async (t) => {
+t.test('after a switchover the restarted member is primary', async (t) => {
   const folder = homeOf(t)
   const { ports, first, second, outputs } = await openPair(t, echo, { folder })
   await second.close()
   const again = await open(t, optionsOf('b', ports, echo(outputs), { folder }))
   await soon(Promise.all([first.until('paired'), again.until('standby')]), 'both are paired')
-  await soon(first.switchover(), 'the rule is handed over')
-  await soon(again.until('paired'), 'it rules')
+  await soon(first.switchover(), 'the switchover')
+  await soon(again.until('paired'), 'it is primary')
 })
 
 t.test('what cannot be used is refused before anything is opened', async (t) => {
@@ -131,27 +131,27 @@ t.test('what cannot be used is refused before anything is opened', async (t) => 
     })
   const file = join(home, 'file')
   writeFileSync(file, '')
-  await refused(file, /folder .*file cannot be used: it is no folder/)
+  await refused(file, /folder .*file cannot be used: it is not a directory/)
   await refused(join(home, 'none', 'below'), /cannot be used: ENOENT/)
   const shared = join(home, 'shared')
   const first = await open(t, optionsOf('a', ports, echo([]), { folder: shared }))
-  await soon(first.until('primary'), 'it rules')
+  await soon(first.until('primary'), 'it is primary')
   const path = first.status().record?.path ?? ''
   await first.close()
   writeFileSync(path, 'rubbish')
-  await refused(shared, /not written by a member of hotpair\. Move it away to start without it/)
+  await refused(shared, /not written by a hotpair member\. Move it away while the peer is running/)
   rmSync(path)
   chmodSync(shared, 0o777)
-  await refused(shared, /others may write in it/)
+  await refused(shared, /other users can write to it/)
 })
 
-t.test('a folder that is gone stops nobody, and is told once', async (t) => {
+t.test('a folder that is gone stops nobody, and is reported once', async (t) => {
   const folder = join(homeOf(t), 'records')
   const ports = await portsOfPair()
   const first = await open(t, optionsOf('a', ports, echo([]), { folder }))
   const told: string[] = []
   first.on('fault', ({ error }) => told.push(error.code))
-  await soon(first.until('primary'), 'it rules')
+  await soon(first.until('primary'), 'it is primary')
   rmSync(folder, { recursive: true })
   const second = await open(t, optionsOf('b', ports, echo([])))
   await soon(Promise.all([first.until('paired'), second.until('standby')]), 'both are paired')
@@ -159,12 +159,12 @@ t.test('a folder that is gone stops nobody, and is told once', async (t) => {
   t.strictSame(told, ['ERR_HOTPAIR_FOLDER'])
 })
 
-t.test('a disk that stands still keeps no member open', async (t) => {
+t.test('a disk that hangs keeps no member open', async (t) => {
   const folder = homeOf(t)
   const ports = await portsOfPair()
   const options = optionsOf('a', ports, echo([]), { folder })
   const first = await open(t, options)
-  await soon(first.until('primary'), 'it rules')
+  await soon(first.until('primary'), 'it is primary')
   const { path = '' } = first.status().record ?? {}
   // Who opens a pipe for writing waits until somebody reads it, as at a disk that does not answer.
   const pipe = `${path}.new`

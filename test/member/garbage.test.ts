@@ -42,7 +42,7 @@ const hello = encodeHello({
   settings: {},
 })
 
-/** What a stranger may say first on a connection. */
+/** What an unauthenticated client may send first on a connection. */
 const openings: readonly Buffer[] = [
   Buffer.alloc(0),
   Buffer.from('GET / HTTP/1.1\r\n\r\n'),
@@ -54,7 +54,7 @@ const openings: readonly Buffer[] = [
   noise(100_000, 7),
 ]
 
-/** Sends datagrams of all lengths around that of a beat, and none of them one. */
+/** Sends datagrams of all lengths around that of a heartbeat, and none of them one. */
 async function flood(port: number): Promise<void> {
   const socket = createSocket('udp4')
   for (let length = 0; length < 300; length += 1) {
@@ -83,7 +83,7 @@ async function assail(t: Test, ports: Ports): Promise<void> {
   await Promise.all(control.map(flood))
   // A quarter may stay: the waiting room of each port has eight places.
   const left = () => sockets.filter((socket) => !socket.closed).length
-  await eventually(() => left() <= 4 * 8, 'strangers are turned out')
+  await eventually(() => left() <= 4 * 8, 'unauthenticated connections are closed')
 }
 
 async function work(t: Test, members: readonly Member<Count>[], seqs: number[]): Promise<void> {
@@ -105,7 +105,7 @@ t.test('garbage at every port and stage changes nothing', async (t) => {
   const faults = collect(one, 'fault')
   // At the first stage only a is there; whoever dials b is refused by the system.
   await assail(t, { a: ports.a, b: ports.a })
-  await soon(one.until('primary'), 'it rules')
+  await soon(one.until('primary'), 'it is primary')
   await work(t, [one], [1])
   const loading = assail(t, { a: ports.a, b: ports.a })
   const two = await open(t, optionsOf('b', ports, { ...app, deliver }))
@@ -120,8 +120,8 @@ t.test('garbage at every port and stage changes nothing', async (t) => {
   t.same(verdicts, [], 'and nobody was thought gone')
   for (const member of [one, two]) {
     const { beats, connections } = member.status().refused
-    t.ok(beats > 100, `${beats} packets were counted as no beats`)
-    t.ok(connections > 8, `${connections} connections were counted as strangers`)
+    t.ok(beats > 100, `${beats} packets were counted as invalid heartbeats`)
+    t.ok(connections > 8, `${connections} connections were counted as unauthenticated`)
   }
   const after = assail(t, { a: ports.b, b: ports.b })
   await soon(one.close(), 'the primary is closed')

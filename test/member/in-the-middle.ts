@@ -1,8 +1,8 @@
 /**
- * Somebody between the members of a pair: member b reaches member a only through him, and he hears,
- * keeps, plays back and breaks off whatever passes. He has no secret.
+ * A man in the middle without the secret. Member b reaches member a only through this proxy, which
+ * records, replays and resets traffic.
  *
- * What a says by UDP goes to b directly; all connections pass here, for b dials them.
+ * UDP from a goes directly to b. All connections pass through here, because b dials them.
  */
 
 import { createSocket, type Socket as UdpSocket } from 'node:dgram'

@@ -125,7 +125,7 @@ t.test('a full queue refuses, and takes the same inputs when there is room', asy
   t.equal(second.status().counts.heldBytes, 0, 'nothing stays held')
 })
 
-t.test('a deliver that stands still stops the intake within its bound', async (t) => {
+t.test('a deliver that hangs stops the intake within its bound', async (t) => {
   let open: () => void = () => {}
   const opened = new Promise<void>((resolve) => {
     open = resolve
@@ -181,7 +181,7 @@ t.test('a closing member refuses; what it held is refused with the same code', a
   t.equal(duplicate, false)
 })
 
-t.test('a member that looks for the other holds inputs until somebody rules', async (t) => {
+t.test('a member that looks for its peer holds inputs until there is a primary', async (t) => {
   const ports = await portsOfPair()
   const outputs: Output[] = []
   const first = await open(t, optionsOf('a', ports, echo(outputs)))
@@ -189,7 +189,7 @@ t.test('a member that looks for the other holds inputs until somebody rules', as
   t.equal(await codeOf(first.receive(bytes('x'))), 'ERR_HOTPAIR_NOT_PRIMARY')
   const { frameNo } = await soon(
     first.receive(bytes('one'), { source: 's', seq: 1 }),
-    'it is taken when the member rules',
+    'it is taken when the member is primary',
   )
   t.equal(frameNo, 1)
   t.equal(first.role, 'primary')

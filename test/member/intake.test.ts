@@ -1,11 +1,10 @@
 /**
- * The stream of inputs without a pair: its window, its order, its end, by answers that the test
- * gives.
+ * The intake stream against a stubbed `receive`: its window, order and end.
  */
 
 import t from 'tap'
 import type { Received } from '#lib/api/member.js'
-import { intakeOf } from '#lib/member/member.js'
+import { createIntake } from '#lib/member/member.js'
 
 interface Asked {
   readonly data: Uint8Array
@@ -25,7 +24,7 @@ function setUp(highWaterMark: number) {
         reject,
       })
     })
-  return { asked, stream: intakeOf(receive, highWaterMark) }
+  return { asked, stream: createIntake(receive, highWaterMark) }
 }
 
 const turn = () => new Promise((resolve) => setImmediate(resolve))

@@ -19,7 +19,7 @@ t.test('a member writes down what it processes, for its user alone', async (t) =
   const options = optionsOf('a', await portsOfPair(), echo([]), { journal: { folder } })
   const member = await open(t, { ...options, appVersion: '1.4.0' })
   t.same(member.status().journal, { path: undefined, hasEnded: false })
-  await soon(member.until('primary'), 'it rules')
+  await soon(member.until('primary'), 'it is primary')
   for (const text of ['one', 'two']) await member.receive(Buffer.from(text))
   const { path = '', hasEnded } = member.status().journal ?? {}
   t.notOk(hasEnded)
@@ -44,7 +44,7 @@ t.test('what cannot be used is refused before anything is opened', async (t) => 
   const config = (message: RegExp) => ({ code: 'ERR_HOTPAIR_CONFIG', message })
   await refused('/var', config(/^journal must be an object such as .* not "\/var"/))
   await refused({}, config(/^journal\.folder must be a string/))
-  await refused({ folder: home, maxByte: 1 }, config(/there are folder, maxBytes, files/))
+  await refused({ folder: home, maxByte: 1 }, config(/valid options are folder, maxBytes, files/))
   await refused({ folder: home, maxBytes: 1 }, config(/^journal\.maxBytes must be .* from 65536/))
   await refused({ folder: home, files: 0.5 }, config(/^journal\.files must be a whole number/))
   const unusable = (message: RegExp) => ({ code: 'ERR_HOTPAIR_JOURNAL', message })

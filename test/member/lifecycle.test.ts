@@ -1,8 +1,6 @@
 /**
- * Opening, watching and closing members: what a user holds must end when he ends it, and no sooner.
- *
- * Signals, events, waiting, the stream of inputs, reading the state, disposing; and that many
- * openings in a row leave nothing behind: no descriptor, no timer, no port.
+ * Opening, watching and closing members: signals, events, `until`, intake, `read` and disposal.
+ * Many openings in a row leak no descriptor, timer or port.
  */
 
 import { getEventListeners } from 'node:events'
@@ -30,7 +28,7 @@ t.test('who awaits openMember hears everything from the first event on', async (
   const { a, b } = await portsOfPair()
   const first = await open(t, optionsOf('a', { a, b }, echo([])))
   const events = collect(first, 'role')
-  await soon(first.until('primary'), 'it rules')
+  await soon(first.until('primary'), 'it is primary')
   t.match(events, [{ role: 'primary', from: 'starting', cause: 'first-up', verdict: undefined }])
   t.equal(first.epoch, events[0]?.epoch)
   t.equal(first.history, events[0]?.history)
@@ -137,7 +135,7 @@ t.test('until resolves, aborts, and ends with the member', async (t) => {
   t.equal(await codeOf(first.until('standby')), 'ERR_HOTPAIR_CLOSED')
 })
 
-t.test('a standby sees that somebody rules, and its pair whole', async (t) => {
+t.test('a standby sees that there is a primary, and its pair whole', async (t) => {
   const { second } = await openPair(t, echo)
   await soon(second.until('has-primary'), 'the peer is the primary')
   await soon(second.until('paired'), 'the pair is whole')
@@ -148,7 +146,7 @@ t.test('events come in order, and end with the member', async (t) => {
   const first = await open(t, optionsOf('a', ports, echo([])))
   const read: PairEvent[] = []
   const events = first.events()
-  await soon(first.until('primary'), 'it rules')
+  await soon(first.until('primary'), 'it is primary')
   // What came before the loop began is in it.
   const reading = (async () => {
     for await (const event of events) read.push(event)
@@ -189,7 +187,7 @@ t.test('a reader that is ended before its first step, or while it waits, is gone
   const stream = Readable.from(first.events({ signal }))
   stream.on('error', () => {}).destroy(new Error('not needed'))
   await eventually(() => getEventListeners(signal, 'abort').length === 0, 'the stream lets go')
-  await soon(first.until('primary'), 'it rules')
+  await soon(first.until('primary'), 'it is primary')
   const waiting = first.events({ signal })[Symbol.asyncIterator]()
   const next = waiting.next()
   await waiting.return?.()
@@ -206,7 +204,7 @@ t.test('a reader that sleeps loses the oldest events and no memory', async (t) =
   })
   const ports = await portsOfPair()
   const first = await open(t, optionsOf('a', ports, app([])))
-  await soon(first.until('primary'), 'it rules')
+  await soon(first.until('primary'), 'it is primary')
   const events = first.events()[Symbol.asyncIterator]()
   // One step is taken; the buffer is filled while nobody takes another.
   const begun = events.next()
@@ -222,7 +220,7 @@ t.test('a listener that was taken off hears nothing', async (t) => {
   const first = await open(t, optionsOf('a', ports, echo([])))
   const listener = () => t.fail('it was taken off')
   first.on('role', listener).off('role', listener).off('mode', listener)
-  await soon(first.until('primary'), 'it rules')
+  await soon(first.until('primary'), 'it is primary')
 })
 
 t.test('intake takes a stream on both members, and tells what was refused', async (t) => {
@@ -256,7 +254,7 @@ t.test('read shows the state and its frame on both, and nothing before there is 
     first.read(() => 'a state'),
     undefined,
   )
-  await soon(first.until('primary'), 'it rules')
+  await soon(first.until('primary'), 'it is primary')
   await first.receive(bytes('one'))
   t.same(
     first.read((state, frameNo) => [state.texts.length, frameNo]),
@@ -279,7 +277,7 @@ t.test('two pairs live in one process', async (t) => {
   await one.first.receive(bytes('of one'))
   await two.first.receive(bytes('of two'))
   await soon(one.first.close(), 'one primary is closed')
-  await soon(one.second.until('primary'), 'its standby rules')
+  await soon(one.second.until('primary'), 'its standby is primary')
   await one.second.receive(bytes('of one'))
   t.equal(two.first.mode, 'paired', 'the other pair has seen nothing')
   await two.first.receive(bytes('of two'))
@@ -295,7 +293,7 @@ t.test('fifty openings leave no descriptor, no timer and no port behind', async 
     const member = await openMember(optionsOf('a', ports, echo([])))
     await member.close()
   }
-  // The first ones start what stays: the beat thread and the pool of Node.
+  // The first ones start what stays: the heartbeat thread and the pool of Node.
   await once()
   await once()
   const before = { descriptors: descriptors(), resources: resources() }

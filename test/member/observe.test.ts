@@ -1,5 +1,5 @@
 /**
- * A member that observes, beside one that works: what it tells, and that nothing ever waits for it.
+ * An observer next to a working member: what it emits, and that nothing waits for it.
  */
 
 import t from 'tap'
@@ -8,7 +8,7 @@ import { collect, echo, eventually, open, optionsOf, portsOfPair, soon } from '.
 t.test('it says when it would have taken over, and never does', async (t) => {
   const ports = await portsOfPair()
   const first = await open(t, optionsOf('a', ports, echo([])))
-  await soon(first.until('primary'), 'a rules')
+  await soon(first.until('primary'), 'a is primary')
   const observer = await open(t, optionsOf('b', ports, echo([]), { observe: true, onLoss: 'go' }))
   const observed = collect(observer, 'observed')
   await first.receive(Buffer.from('one'))
@@ -30,7 +30,7 @@ t.test('it says when it would have taken over, and never does', async (t) => {
   await t.rejects(observer.force(), { code: 'ERR_HOTPAIR_FORCE', message: /observes/ })
 
   const again = await open(t, optionsOf('a', ports, echo([])))
-  await soon(again.until('primary'), 'a begins anew, as without the other one')
+  await soon(again.until('primary'), 'a begins anew, as without the peer')
   await again.receive(Buffer.from('two'))
   await eventually(() => observer.read(({ texts }) => texts[0]) === 'two', 'and is followed')
 })

@@ -1,6 +1,6 @@
 /**
- * What only the former state of a member had is told whatever happens: with its report, which is
- * there by then, and where none can be written with the reason.
+ * Discarded frames always cause an `orphaned` event: with the path of a finished report, or with a
+ * fault if the report cannot be written.
  */
 
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -22,14 +22,14 @@ const frames: readonly OrphanedFrame[] = [
 const orphans: Orphans = { history: historyId('0'.repeat(32)), epoch: 105, frameCount: 5, frames }
 const wanted = { type: 'orphaned', epoch: 105, frameCount: 5, listedCount: 2, lostCount: 1 }
 
-function tellerOf(folder: string, files?: Pick<Files, 'rename' | 'sync'>) {
-  const told: UntimedEvent[] = []
+function reporterOf(folder: string, files?: Pick<Files, 'rename' | 'sync'>) {
+  const events: UntimedEvent[] = []
   const faults: PairError[] = []
-  const teller = new OrphanReporter(
+  const reporter = new OrphanReporter(
     { pair: 'line-4', member: 'a', folder, ...(files && { files }) },
-    { emit: (event) => void told.push(event), fault: (error) => void faults.push(error) },
+    { emit: (event) => void events.push(event), fault: (error) => void faults.push(error) },
   )
-  return { teller, told, faults }
+  return { reporter, events, faults }
 }
 
 function homeOf(t: Test): string {
@@ -39,37 +39,47 @@ function homeOf(t: Test): string {
 }
 
 t.test('the event names a report that is there', async (t) => {
-  const { teller, told, faults } = tellerOf(join(homeOf(t), 'own'))
-  teller.report(orphans)
-  t.equal(teller.frameCount, 5)
-  await teller.close()
-  t.match(told, [{ ...wanted, path: /line-4-.*orphans-/ }])
-  const [event] = told
+  const { reporter, events, faults } = reporterOf(join(homeOf(t), 'own'))
+  reporter.report(orphans)
+  t.equal(reporter.frameCount, 5)
+  await reporter.close()
+  t.match(events, [{ ...wanted, path: /line-4-.*orphans-/ }])
+  const [event] = events
   t.ok(event?.type === 'orphaned' && existsSync(event.path ?? ''))
   t.same(faults, [])
 })
 
-t.test('where no report can be written it is told all the same, and why', async (t) => {
+t.test('without a report the event is still emitted, with a fault', async (t) => {
   const file = join(homeOf(t), 'a-file')
   writeFileSync(file, '')
-  const { teller, told, faults } = tellerOf(file)
-  teller.report(orphans)
-  teller.report({ ...orphans, frameCount: 2, frames: [] })
-  await teller.close()
-  t.match(told, [
+  const { reporter, events, faults } = reporterOf(file)
+  reporter.report(orphans)
+  reporter.report({ ...orphans, frameCount: 2, frames: [] })
+  await reporter.close()
+  t.match(events, [
     { ...wanted, path: undefined },
     { frameCount: 2, listedCount: 0 },
   ])
-  t.match(faults, [{ code: 'ERR_HOTPAIR_ORPHANS', message: /5 frames.*cannot be written/ }, {}])
-  t.equal(teller.frameCount, 7)
+  t.match(faults, [
+    { code: 'ERR_HOTPAIR_ORPHANS', message: /5 discarded frames cannot be written/ },
+    {},
+  ])
+  t.equal(reporter.frameCount, 7)
 })
 
-t.test('a disk that stands still keeps no member open', async (t) => {
+t.test('a hung disk does not block close', async (t) => {
   const still = () => new Promise<void>(() => {})
-  const { teller, told, faults } = tellerOf(join(homeOf(t), 'own'), { rename: still, sync: still })
-  teller.report(orphans)
-  teller.report({ ...orphans, frameCount: 2 })
-  await teller.close()
-  t.match(told, [{ ...wanted, path: undefined }, { frameCount: 2 }], 'each is told all the same')
-  t.match(faults, [{ message: /the disk has taken more than 1000 ms/ }, {}])
+  const { reporter, events, faults } = reporterOf(join(homeOf(t), 'own'), {
+    rename: still,
+    sync: still,
+  })
+  reporter.report(orphans)
+  reporter.report({ ...orphans, frameCount: 2 })
+  await reporter.close()
+  t.match(
+    events,
+    [{ ...wanted, path: undefined }, { frameCount: 2 }],
+    'each event is still emitted',
+  )
+  t.match(faults, [{ message: /the disk did not respond within 1000 ms/ }, {}])
 })

@@ -1,12 +1,12 @@
 /**
- * Attacks on a pair that works, by one who has not its secret and hears all that passes: no role
- * changes, no output is lost or comes twice, and what was turned away is counted and told.
+ * A working pair and an eavesdropper without the secret: no role changes, no output is lost or
+ * duplicated, and rejected traffic is counted and reported.
  */
 
 import { connect, type Socket } from 'node:net'
 import type { Member, Output } from 'hotpair'
 import t, { type Test } from 'tap'
-import { forgeriesOf } from './beat-bytes.js'
+import { forgeriesOf } from './forged-heartbeats.js'
 import { InTheMiddle } from './in-the-middle.js'
 import {
   type Count,
@@ -36,7 +36,7 @@ interface Scene {
 
 /**
  * Whoever is in the middle hands everything on by an event loop, which may be late by more than the
- * usual beats of a test: he must not look like a silence.
+ * usual heartbeat interval of a test: it must not look like a silence.
  */
 const unhurried = { secret, heartbeatMs: 100 }
 
@@ -45,7 +45,7 @@ async function scene(t: Test): Promise<Scene> {
   const ports = await portsOfPair()
   const outputs: Output[] = []
   const first = await open(t, optionsOf('a', ports, echo(outputs), unhurried))
-  await soon(first.until('primary'), 'member a rules')
+  await soon(first.until('primary'), 'member a is primary')
   const middle = await InTheMiddle.open(t, ports)
   const changes = { ...unhurried, members: middle.membersOfB }
   const second = await open(t, optionsOf('b', ports, echo(outputs), changes))
@@ -83,10 +83,10 @@ async function scene(t: Test): Promise<Scene> {
   return { ports, first, second, middle, outputs, end }
 }
 
-t.test('beats that are played back, forged or of another key change nothing', async (t) => {
+t.test('heartbeats that are replayed, forged or of another key change nothing', async (t) => {
   const { first, second, middle, end } = await scene(t)
-  await eventually(() => middle.packets.length >= 20, 'beats pass')
-  const told = nextEvent(first, 'refused', ({ code }) => code === 'ERR_HOTPAIR_STRANGERS')
+  await eventually(() => middle.packets.length >= 20, 'heartbeats pass')
+  const reported = nextEvent(first, 'refused', ({ code }) => code === 'ERR_HOTPAIR_STRANGERS')
 
   const heard = middle.packets.slice(0, 20)
   for (let times = 0; times < 5; times += 1) {
@@ -103,15 +103,15 @@ t.test('beats that are played back, forged or of another key change nothing', as
   }
   await eventually(() => first.status().refused.beats >= 80, 'what was injected is counted')
   await eventually(() => second.status().refused.beats >= 9, 'on both sides')
-  const { message, address } = await told
-  t.match(message, 'old or played back')
+  const { message, address } = await reported
+  t.match(message, 'stale or replayed')
   t.match(address, /^127\.0\.0\.1:\d+$/)
   await end()
 })
 
-t.test('beats of an earlier start are of no use', async (t) => {
+t.test('heartbeats of an earlier start are of no use', async (t) => {
   const { ports, first, second, middle, end } = await scene(t)
-  await eventually(() => middle.packets.length >= 20, 'beats pass')
+  await eventually(() => middle.packets.length >= 20, 'heartbeats pass')
   await end()
   const before = middle.packets.slice()
   const { epoch } = first
@@ -130,7 +130,7 @@ t.test('beats of an earlier start are of no use', async (t) => {
 
 t.test('a recorded session opens nothing, at either port', async (t) => {
   const { ports, first, middle, end } = await scene(t)
-  const told = nextEvent(first, 'refused', ({ code }) => code === 'ERR_HOTPAIR_STRANGERS')
+  const reported = nextEvent(first, 'refused', ({ code }) => code === 'ERR_HOTPAIR_STRANGERS')
   await eventually(() => middle.sessions.some(({ length }) => length > 2_000), 'a session passes')
   const links = collect(first, 'link')
   const session = middle.sessions[0] ?? Buffer.alloc(0)
@@ -141,7 +141,7 @@ t.test('a recorded session opens nothing, at either port', async (t) => {
   const after = first.status().refused
   t.ok(after.beats > before.beats, 'what came to the control port is counted')
   t.ok(after.connections > before.connections, 'and what came to the data port')
-  t.match((await told).message, 'no beats')
+  t.match((await reported).message, 'malformed packets')
   t.same(links, [], 'the link has not noticed')
   await end()
 })
@@ -159,13 +159,13 @@ t.test('resets end connections and nothing else', async (t) => {
 
 t.test('a member with another secret is refused and harms nobody', async (t) => {
   const { ports, first, end } = await scene(t)
-  const told = nextEvent(first, 'refused', ({ code }) => code === 'ERR_HOTPAIR_PEER_SECRET')
+  const reported = nextEvent(first, 'refused', ({ code }) => code === 'ERR_HOTPAIR_PEER_SECRET')
   const own = await portsOfPair()
   const members = { a: `127.0.0.1:${ports.a}`, b: `127.0.0.1:${own.b}` }
   const wrong = { secret: 'sixteen letters, others', members }
-  const stranger = await open(t, optionsOf('b', ports, echo([]), wrong))
-  await told
-  await stranger.close()
+  const outsider = await open(t, optionsOf('b', ports, echo([]), wrong))
+  await reported
+  await outsider.close()
   await end()
 })
 

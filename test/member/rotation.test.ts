@@ -18,7 +18,7 @@ const plan = sharedState(schema)
 type State = StateOf<typeof schema>
 type Secret = string | readonly [string, string]
 
-// The one as a process has all that the other one has, and hands the keys on.
+// A unit process does everything that an embedded unit does, and also receives the keys.
 const units =
   process.env['CI_LONG'] === '1' ? (['embedded', 'process'] as const) : (['process'] as const)
 
@@ -116,10 +116,14 @@ t.test('in the middle of the way both show what is in use', async (t) => {
   const start = (member: 'a' | 'b', secret: Secret) =>
     open(t, optionsOf(member, ports, app(outputs), { secret }))
   const a = await start('a', [old, next])
-  await soon(a.until('primary'), 'a rules')
+  await soon(a.until('primary'), 'a is primary')
   t.same(a.status().secrets, { accepted: 2, heard: 0, link: 0 })
   const b = await start('b', [next, old])
   await soon(Promise.all([a.until('paired'), b.until('standby')]), 'both are paired')
   t.same(a.status().secrets, { accepted: 2, heard: 2, link: 2 }, 'b uses what a has as its second')
-  t.same(b.status().secrets, { accepted: 2, heard: 2, link: 1 }, 'a beats by the old one')
+  t.same(
+    b.status().secrets,
+    { accepted: 2, heard: 2, link: 1 },
+    'a sends heartbeats with the old one',
+  )
 })

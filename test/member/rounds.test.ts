@@ -1,7 +1,6 @@
 /**
- * A sender that gives the next input as soon as the former one is answered: a primary alone answers
- * at once, and must leave the event loop its turns all the same. Else no timer fires, no request is
- * served, and a member that comes back cannot load.
+ * A sender submits each input as soon as the previous one is accepted. A solo primary accepts at
+ * once, but must still yield to the event loop, or timers, requests and state transfers starve.
  */
 
 import t from 'tap'

@@ -1,6 +1,6 @@
 /**
- * Real members whose state lies in shared memory: loaded while it is written, over plain
- * connections and with a secret, compared, taken over, and given back.
+ * Real members with a shared state, with and without a secret: transfer during writes, digest
+ * comparison, takeover and switchover.
  */
 
 import {
@@ -98,16 +98,16 @@ for (const [name, secret] of [
   ['plain', undefined],
   ['with a secret', 'sixteen letters and more'],
 ] as const) {
-  t.test(`${name}: loaded while it is written, then equal by digests`, async (t) => {
+  t.test(`${name}: transferred while it is written, then equal by digests`, async (t) => {
     const ports = await portsOfPair()
     const outputs: Output[] = []
     const changes = { ...digestOften, secret }
     const first = await open(t, optionsOf('a', ports, app(outputs), changes))
-    await soon(first.until('primary'), 'member a rules')
+    await soon(first.until('primary'), 'member a is primary')
     const feeding = feed(() => first)
     const second = await open(t, optionsOf('b', ports, app(outputs), changes))
     const faults = [collect(first, 'fault'), collect(second, 'fault')]
-    await soon(second.until('standby'), 'b has loaded')
+    await soon(second.until('standby'), 'b has the state')
     await eventually(
       () => second.status().counts.comparedAt > 0 && first.status().counts.comparedAt > 100,
       'digests were compared',
@@ -125,17 +125,17 @@ for (const [name, secret] of [
     t.equal(shared?.refusal === undefined, shared?.way === 'write-protection')
   })
 
-  t.test(`${name}: the rule goes there and back, and the state with it`, async (t) => {
+  t.test(`${name}: the roles swap back and forth, and the state with it`, async (t) => {
     const { first, second, outputs } = await openPair<State>(t, app, { ...digestOften, secret })
-    let ruling = first
-    const feeding = feed(() => ruling)
+    let primary = first
+    const feeding = feed(() => primary)
     await eventually(() => outputs.length > 50, 'some outputs')
-    await soon(first.switchover(), 'the rule goes to b')
-    ruling = second
+    await soon(first.switchover(), 'the switchover to b')
+    primary = second
     await eventually(() => outputs.length > 100, 'more outputs')
     await soon(second.until('paired'), 'b is paired')
     await soon(second.switchover(), 'and back')
-    ruling = first
+    primary = first
     await feeding.stop()
     await areEqual(t, first, second)
   })
@@ -145,7 +145,7 @@ t.test('a state that only one member has changed is found by digests, and mended
   const { first, second } = await openPair<State>(t, app, digestOften)
   const feeding = feed(() => first)
   await eventually(() => first.status().counts.frameNo > 30, 'frames')
-  // What only one member has done makes it load again.
+  // What only one member has done makes it resynchronize.
   second.read((state) => {
     state.total += 1_000
   })
@@ -155,7 +155,7 @@ t.test('a state that only one member has changed is found by digests, and mended
   await areEqual(t, first, second)
 })
 
-t.test('when the primary closes, the other goes on from the same bytes', async (t) => {
+t.test('when the primary closes, the standby goes on from the same bytes', async (t) => {
   const { ports, first, second, outputs } = await openPair<State>(t, app)
   for (let seq = 1; seq <= 20; seq += 1) {
     await first.receive(Uint8Array.of(1), { source: 's', seq })
@@ -168,7 +168,7 @@ t.test('when the primary closes, the other goes on from the same bytes', async (
     'nothing is read from a closed member',
   )
   t.equal(kept?.cells.length, 0, 'its views are detached')
-  await soon(second.until('primary'), 'b rules')
+  await soon(second.until('primary'), 'b is primary')
   await soon(second.receive(Uint8Array.of(1), { source: 's', seq: 21 }), 'an input')
   await eventually(() => outputs.length === 21, 'an output each')
   t.equal(
@@ -183,7 +183,7 @@ t.test('when the primary closes, the other goes on from the same bytes', async (
 t.test('members that lay their state out otherwise refuse each other, by name', async (t) => {
   const ports = await portsOfPair()
   const first = await open(t, optionsOf('a', ports, app([])))
-  await soon(first.until('primary'), 'member a rules')
+  await soon(first.until('primary'), 'member a is primary')
   const other = sharedState({ count: 'u32', total: 'f64', cells: { f64: cells + 1 } })
   const wrong = { ...app([]), state: other } as App<State>
   const second = await open(t, optionsOf('b', ports, wrong))

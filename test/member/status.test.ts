@@ -1,5 +1,5 @@
 /**
- * What a member says of itself and of the other one, from the first sentence to the takeover.
+ * What a member's status says of itself and its peer, from startup to a takeover.
  */
 
 import t from 'tap'
@@ -19,7 +19,7 @@ t.test('it says whether the standby could take over, and why not', async (t) => 
   const ports = await portsOfPair()
   const first = await open(t, optionsOf('a', ports, echo([])))
   t.match(first.status().readiness, { isReady: false, because: /^member a has no state/ })
-  await soon(first.until('primary'), 'a rules')
+  await soon(first.until('primary'), 'a is primary')
   t.match(first.status().readiness, { isReady: false, because: /^member b has not been seen$/ })
   const second = await open(t, optionsOf('b', ports, echo([])))
   await soon(Promise.all([first.until('paired'), second.until('standby')]), 'they pair')
@@ -56,16 +56,16 @@ t.test('it counts outputs and bytes by what became of them', async (t) => {
   t.match(second.status().peer, { role: 'primary', condition: 'alive' })
   t.ok((second.status().peer?.silentMs ?? 1e9) < windowMs, 'it has just been heard')
   const vouchAgeMs = () => second.status().peer?.vouchAgeMs
-  await eventually(() => vouchAgeMs() === 0, 'a beat that left between two turns of its loop')
+  await eventually(() => vouchAgeMs() === 0, 'a heartbeat that left between two turns of its loop')
   t.equal(first.status().settings['windowMs'], `${windowMs}`)
   t.equal(first.status().bounds.sources, 10_000)
 })
 
-t.test('a takeover tells what its time went into', async (t) => {
+t.test('a takeover reports the duration of its phases', async (t) => {
   const { first, second } = await openPair(t, echo)
-  const told = nextEvent(second, 'takeover')
+  const reported = nextEvent(second, 'takeover')
   await first.close()
-  const { tookMs, phases } = await soon(told, 'b takes over')
+  const { tookMs, phases } = await soon(reported, 'b takes over')
   const { detectMs, confirmMs, fenceMs, drainMs, reconcileMs, openMs } = phases
   t.same([detectMs, confirmMs], [0, 0], 'it was told')
   const sum = fenceMs + drainMs + reconcileMs + openMs

@@ -1,9 +1,8 @@
 /**
- * Real members on loopback for tests: opened by the public call, closed when the test ends.
+ * Real members on loopback for tests, opened through the public API and closed when the test ends.
  *
- * Every wait has a deadline and a sentence that says what was missing: a test that only stops tells
- * nothing. The deadline is no bound of the library; it is a guard, far above what a busy machine
- * needs.
+ * Every wait has a deadline and names what it waited for. The deadline only guards against a hung
+ * test, and is far above what a busy machine needs.
  */
 
 import {
@@ -89,13 +88,13 @@ export async function open<State>(t: Test, options: MemberOptions<State>): Promi
 
 export interface Pair<State> {
   readonly ports: Ports
-  /** Rules when the pair is opened: it was the first. */
+  /** The primary, because it was opened first. */
   readonly first: Member<State>
   readonly second: Member<State>
   readonly outputs: Output[]
 }
 
-/** Opens a, then b, and waits until they are paired; a rules. */
+/** Opens a, then b, and waits until they are paired; a is primary. */
 export async function openPair<State>(
   t: Test,
   appOf: (outputs: Output[]) => App<State>,
@@ -104,7 +103,7 @@ export async function openPair<State>(
   const ports = await portsOfPair()
   const outputs: Output[] = []
   const first = await open(t, optionsOf('a', ports, appOf(outputs), changes))
-  await soon(first.until('primary'), 'member a rules')
+  await soon(first.until('primary'), 'member a is primary')
   const second = await open(t, optionsOf('b', ports, appOf(outputs), changes))
   await soon(Promise.all([first.until('paired'), second.until('standby')]), 'both are paired')
   return { ports, first, second, outputs }

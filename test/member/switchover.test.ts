@@ -1,6 +1,6 @@
 /**
- * `member.switchover()` on real members over loopback: there and back under load, what becomes of
- * inputs that were held, how it is refused, rolled back and taken back.
+ * `member.switchover()` on real members over loopback: back and forth under load, paused inputs,
+ * and refusal, rollback and cancellation.
  */
 
 import type { Output } from 'hotpair'
@@ -21,7 +21,7 @@ import {
 
 const text = (seq: number) => Buffer.from(`input ${seq}`)
 
-t.test('the rule goes there and back twenty times under load, and nothing is lost', async (t) => {
+t.test('the roles swap back and forth twenty times under load, and nothing is lost', async (t) => {
   const { first, second, outputs } = await openPair(t, echo)
   const takeovers = [collect(first, 'takeover'), collect(second, 'takeover')].flat()
   let seq = 0
@@ -41,9 +41,9 @@ t.test('the rule goes there and back twenty times under load, and nothing is los
     const handedOver = soon(from.switchover(), `switchover ${round}`)
     feed(20)
     const { epoch, tookMs } = await handedOver
-    t.equal(to.role, 'primary', `round ${round}: the other one rules`)
+    t.equal(to.role, 'primary', `round ${round}: the peer is primary`)
     t.equal(from.role, 'standby', `round ${round}: the former stands by`)
-    t.ok(epoch > before && epoch === to.epoch, `round ${round}: in the reign that was promised`)
+    t.ok(epoch > before && epoch === to.epoch, `round ${round}: in the epoch that was promised`)
     t.ok(tookMs >= 0)
     feed(5)
   }
@@ -59,7 +59,7 @@ t.test('it may be asked for as soon as the primary says that the pair is whole',
   const ports = await portsOfPair()
   const outputs: Output[] = []
   const first = await open(t, optionsOf('a', ports, echo(outputs)))
-  await soon(first.until('primary'), 'the first one rules')
+  await soon(first.until('primary'), 'the first one is primary')
   const second = await open(t, optionsOf('b', ports, echo(outputs)))
   await soon(first.until('paired'), 'the second one could take over')
   await soon(first.switchover(), 'it does')
@@ -90,13 +90,13 @@ t.test('who asks while one is under way is answered with it', async (t) => {
   t.match(ended, [{ outcome: 'done', epoch: one.epoch }])
 })
 
-t.test('refused where there is nobody to give the rule to, or no rule to give', async (t) => {
+t.test('refused without a standby, and on a member that is not primary', async (t) => {
   const { first, second } = await openPair(t, echo)
   t.equal(await codeOf(second.switchover()), 'ERR_HOTPAIR_SWITCHOVER_STATE')
   t.equal(await codeOf(first.switchover({ deadlineMs: 0 })), 'ERR_HOTPAIR_CONFIG')
   await second.close()
   t.equal(await codeOf(second.switchover()), 'ERR_HOTPAIR_CLOSED')
-  await eventually(() => first.mode === 'solo', 'the other one is alone')
+  await eventually(() => first.mode === 'solo', 'the survivor is solo')
   t.equal(await codeOf(first.switchover()), 'ERR_HOTPAIR_SWITCHOVER_STATE')
 })
 

@@ -1,6 +1,6 @@
 /**
- * Members of two versions of an application, on real sockets: who pairs with whom, what is said of
- * it, and that a version which cannot read the other one's state is told so.
+ * Members with two application versions, on real sockets: which of them pair, what the status
+ * shows, and the fault when a state cannot be migrated.
  */
 
 import { type Output, type PlainApp, type RefusedEvent, sharedState } from 'hotpair'
@@ -43,7 +43,7 @@ t.test('a pair is upgraded without a stop, and compared on the way', async (t) =
   const ports = await portsOfPair()
   const outputs: Output[] = []
   const first = await open(t, optionsOf('a', ports, echo(outputs), { appVersion: '1' }))
-  await soon(first.until('primary'), 'version 1 rules')
+  await soon(first.until('primary'), 'version 1 is primary')
   await first.receive(Buffer.from('one'))
 
   const second = await open(t, optionsOf('b', ports, loud(outputs), { appVersion: '2' }))
@@ -61,7 +61,7 @@ t.test('a pair is upgraded without a stop, and compared on the way', async (t) =
   t.same(second.status().mixed?.compared, { alike: 1, otherwise: 1, firstOtherwise: 2 })
   const faults = [...collect(first, 'fault'), ...collect(second, 'fault')]
 
-  await soon(first.switchover(), 'version 2 is given the rule')
+  await soon(first.switchover(), 'the switchover to version 2')
   t.same(second.status().mixed, { versions: { appVersion: '1' }, compared: undefined })
   await second.receive(Buffer.from('three'))
   t.equal(second.mode, 'paired', 'the former version follows')
@@ -77,32 +77,32 @@ t.test('a pair is upgraded without a stop, and compared on the way', async (t) =
 })
 
 t.test(
-  'a version that cannot migrate does not load from another one, and it is told',
+  'a version that cannot migrate gets no state from another version, and a fault says so',
   async (t) => {
     const ports = await portsOfPair()
-    const ruling = await open(t, optionsOf('a', ports, loud([]), { appVersion: '2' }))
-    await soon(ruling.until('primary'), 'version 2 rules')
-    const faults = collect(ruling, 'fault')
+    const primary = await open(t, optionsOf('a', ports, loud([]), { appVersion: '2' }))
+    await soon(primary.until('primary'), 'version 2 is primary')
+    const faults = collect(primary, 'fault')
     const old = await open(t, optionsOf('b', ports, echo([]), { appVersion: '1' }))
-    await soon(new Promise<void>((heard) => ruling.on('fault', () => heard())), 'it is told')
+    await soon(new Promise<void>((heard) => primary.on('fault', () => heard())), 'it is told')
     const [fault] = faults
     t.equal(fault?.error.code, 'ERR_HOTPAIR_MIGRATE')
-    t.match(fault?.error.message, 'the other member runs version "1" without app.migrate')
+    t.match(fault?.error.message, 'the peer runs version "1" without app.migrate')
     t.equal(old.role, 'loading')
-    t.equal(ruling.mode, 'solo')
+    t.equal(primary.mode, 'solo')
   },
 )
 
-t.test('what migrate throws is told, and nothing is loaded', async (t) => {
+t.test('what migrate throws is reported, and no state is installed', async (t) => {
   const ports = await portsOfPair()
   const first = await open(t, optionsOf('a', ports, echo([]), { appVersion: '0' }))
-  await soon(first.until('primary'), 'version 0 rules')
+  await soon(first.until('primary'), 'version 0 is primary')
   const second = await open(t, optionsOf('b', ports, loud([]), { appVersion: '2' }))
   const faults = collect(second, 'fault')
   await soon(new Promise<void>((heard) => second.on('fault', () => heard())), 'it is told')
   t.match(faults[0]?.error, {
     code: 'ERR_HOTPAIR_MIGRATE',
-    message: 'app.migrate has refused the state of version "0": it is too old',
+    message: 'app.migrate failed for the state of version "0": it is too old',
   })
   t.equal(first.mode, 'solo')
 })
@@ -110,7 +110,7 @@ t.test('what migrate throws is told, and nothing is loaded', async (t) => {
 t.test('two versions without migrate are refused by name', async (t) => {
   const ports = await portsOfPair()
   const first = await open(t, optionsOf('a', ports, echo([]), { appVersion: '1' }))
-  await soon(first.until('primary'), 'version 1 rules')
+  await soon(first.until('primary'), 'version 1 is primary')
   const isOfSettings = ({ code }: RefusedEvent) => code === 'ERR_HOTPAIR_PEER_SETTINGS'
   const refusal = nextEvent(first, 'refused', isOfSettings)
   const second = await open(t, optionsOf('b', ports, echo([]), { appVersion: '2' }))
@@ -131,6 +131,6 @@ t.test('a migrate that is no function, or beside a shared state, is refused', as
   const shared = { state: sharedState({ count: 'u32' }), process() {}, deliver() {}, migrate }
   await t.rejects(open(t, optionsOf('a', ports, shared)), {
     code: 'ERR_HOTPAIR_CONFIG',
-    message: /^app.migrate is for a plain state only/,
+    message: /^app.migrate cannot be used with app.state/,
   })
 })

@@ -1,6 +1,6 @@
 /**
- * What a forger makes of a beat that he has heard: another reign claimed, asked for or given up,
- * and the checksum left as it was, or made by the key of a pair without a secret.
+ * Forgeries of a captured heartbeat: it claims another epoch, asks for a step-down or reports one,
+ * with the MAC unchanged or computed with the key of a pair without a secret.
  */
 
 import { loadBinding } from '#lib/native/load.js'
@@ -14,8 +14,8 @@ const macAt = 264
 /** Each of the three claims of `epoch`, twice. */
 export function forgeriesOf(heard: Buffer, pair: string, epoch: bigint): Buffer[] {
   const { facts, siphash } = loadBinding()
-  const { epoch: reign, renounced, askRenounce } = facts.presence
-  return [reign, renounced, askRenounce].flatMap((at) => {
+  const { epoch: epochAt, renounced, askRenounce } = facts.presence
+  return [epochAt, renounced, askRenounce].flatMap((at) => {
     const claim = Buffer.from(heard)
     claim.writeBigUInt64LE(epoch, presenceAt + at)
     const guessed = Buffer.from(claim)
