@@ -50,9 +50,12 @@ t.test('what cannot be used is refused before anything is opened', async (t) => 
   const unusable = (message: RegExp) => ({ code: 'ERR_HOTPAIR_JOURNAL', message })
   const file = join(home, 'file')
   writeFileSync(file, '')
-  await refused({ folder: file }, unusable(/file of the journal cannot be used: it is no folder/))
+  await refused(
+    { folder: file },
+    unusable(/file of the journal cannot be used: it is not a directory/),
+  )
   await refused({ folder: join(home, 'none', 'below') }, unusable(/ENOENT/))
   const shared = mkdtempSync(join(home, 'shared-'))
   chmodSync(shared, 0o777)
-  await refused({ folder: shared }, unusable(/others may write in it/))
+  await refused({ folder: shared }, unusable(/other users can write to it/))
 })
