@@ -63,7 +63,7 @@ t.test('a gap is refused with the number that is expected', async (t) => {
   if (error instanceof InputError) {
     t.equal(error.code, 'ERR_HOTPAIR_INPUT_GAP')
     t.equal(error.expectedSeq, 6)
-    t.match(error.message, 'source "s" sent 7 where 6 is next')
+    t.match(error.message, 'source "s" sent seq 7, but 6 is next')
   }
   t.equal((await give(6)).duplicate, false)
   t.equal((await give(7)).duplicate, false)

@@ -52,7 +52,7 @@ t.test('what cannot be used is refused before anything is opened', async (t) => 
   writeFileSync(file, '')
   await refused(
     { folder: file },
-    unusable(/file of the journal cannot be used: it is not a directory/),
+    unusable(/journal folder .*file cannot be used: it is not a directory/),
   )
   await refused({ folder: join(home, 'none', 'below') }, unusable(/ENOENT/))
   const shared = mkdtempSync(join(home, 'shared-'))
