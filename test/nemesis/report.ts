@@ -5,7 +5,7 @@
  * of details before it.
  */
 
-import type { Blow, NemesisFault, Outcome } from './run.js'
+import type { FaultResult, NemesisFault, Outcome } from './run.js'
 
 /** At most this many violations are listed. */
 const maxListed = 50
@@ -41,7 +41,7 @@ export function outcomeSummary(outcome: Outcome): string {
   ].join('\n')
 }
 
-function row(name: NemesisFault, faults: readonly Blow[]): string {
+function row(name: NemesisFault, faults: readonly FaultResult[]): string {
   const matching = faults.filter((inject) => inject.name === name)
   const gaps = matching.map(({ silenceMs }) => silenceMs).sort((a, b) => a - b)
   const times = matching.map(({ tookMs }) => tookMs).sort((a, b) => a - b)
