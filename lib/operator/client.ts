@@ -1,52 +1,64 @@
 /**
- * Asks the operator's side of a member over HTTP: the command line does, and each member asks the
- * other one. Every failure says which address, and what was wrong there.
+ * The HTTP client of the operator server, used by the command line and by each member to query its
+ * peer. Every error names the address and the cause.
  */
 
 import { type ErrorCode, errorCodes, PairError } from '../api/errors.js'
-import type { ClockPort, Timer } from '../ports/clock.js'
+import type { Timer } from '../ports/clock.js'
 import { systemClock, timeoutSignal } from '../runtime/clock.js'
 import { type MemberId, type Millis, millis } from '../util/branded.js'
 import type { Entry } from './event-log.js'
 import type { HostStatus } from './host-stats.js'
 import type { MemberStatus, PairStatus } from './status.js'
 
-/** How long an answer may take: a member whose event loop stands is told as such. */
-const answerMs = 2_000
+const defaultTimeoutMs = 2_000
+/** A little over two of the server's 15 s keep-alive intervals. */
+const streamTimeoutMs: Millis = millis(35_000)
+const notAMember = 'is not a hotpair operator server; check the address and port'
 
+/** The body of `POST /switchover`. */
 export interface SwitchoverRequest {
   /**
-   * Who shall rule. Two people who wish the same at the same time then get it once; without it the
-   * rule goes to whoever has not got it when the wish arrives.
+   * The member that is to be primary; this makes the request idempotent. Default: the member that
+   * is not primary when the request arrives.
    */
   readonly to?: MemberId | undefined
+  /** Recorded in the event log. At most 500 characters. */
   readonly reason?: string | undefined
-  /** Milliseconds until all must be drained. */
+  /** Milliseconds allowed for draining. Default 5,000, 1 to 600,000. */
   readonly deadlineMs?: number | undefined
-  /** Only says what would happen. */
+  /** Reports what would happen, and changes nothing. */
   readonly isDryRun?: boolean | undefined
   /**
-   * Nobody rules, and a person says that nobody will: has `to`, which must be there, begin a new
-   * history. What only the other one holds is lost. Refused where anybody rules, or may.
+   * Makes `to`, which must be reachable, the primary of a new history when the pair has none.
+   * Anything that only its peer holds is lost. Refused if a member is or may become primary.
    */
   readonly force?: boolean | undefined
 }
 
-/** What a switchover came to, or would. */
+/** The result of a switchover or of a dry run. */
 export interface SwitchoverAnswer {
+  /** False for a dry run, and if `to` was already primary. */
   readonly isDone: boolean
-  /** Undefined: it was forced, and nobody ruled. */
+  /** Undefined for a forced promotion. */
   readonly from: MemberId | undefined
   readonly to: MemberId
   readonly epoch: number | undefined
   readonly tookMs: number | undefined
-  /** How much of that nobody could send: from the end of one reign until the next one was heard. */
+  /** The part of `tookMs` from the step-down until the new primary's first heartbeat arrived. */
   readonly silentMs?: number | undefined
+  /** A summary in English. */
   readonly says: string
 }
 
-/** It did not answer, or refused; `status` of HTTP where there was one. */
+/** A member's events as they occur. Iteration ends when the connection does. */
+export interface EntryStream extends AsyncIterable<Entry> {
+  close(): void
+}
+
+/** A request failed. `code` is the member's error code, or else `ERR_HOTPAIR_OPERATOR`. */
 export class OperatorError extends PairError {
+  /** The HTTP status, if the member refused the request. */
   readonly status: number | undefined
 
   constructor(code: ErrorCode, message: string, status?: number, cause?: unknown) {
@@ -55,6 +67,7 @@ export class OperatorError extends PairError {
   }
 }
 
+/** A client of one member's operator server. Every method rejects with an `OperatorError`. */
 export class OperatorClient {
   readonly url: URL
   readonly #token: string | undefined
@@ -64,9 +77,9 @@ export class OperatorClient {
     this.#token = token
   }
 
-  /** This member alone, as it sees itself. */
+  /** The status of this member only. Times out after 2 s. */
   async memberStatus(): Promise<MemberStatus> {
-    return this.#known('incarnation', await this.#ask('/status?only=self'))
+    return this.#requireKey('incarnation', await this.#request('/status?only=self'))
   }
 
   /** @deprecated Use `memberStatus()`. */
@@ -74,75 +87,80 @@ export class OperatorClient {
     return this.memberStatus()
   }
 
-  /** Both members. The one that is asked may have to wait for the other one first. */
+  /** The status of the whole pair. Times out after 4 s, since the member queries its peer first. */
   async status(): Promise<PairStatus> {
-    return this.#known('members', await this.#ask('/status', {}, 2 * answerMs))
+    return this.#requireKey('members', await this.#request('/status', {}, 2 * defaultTimeoutMs))
   }
 
-  /** What has happened after entry `after`. */
+  /** The events after entry number `after`. Times out after 2 s. */
   async events(after: number): Promise<readonly Entry[]> {
-    return this.#known('length', await this.#ask(`/events?after=${after}`))
+    return this.#requireKey('length', await this.#request(`/events?after=${after}`))
   }
 
-  /** The same as they come. Resolves when the connection stands. */
+  /** Streams the events after entry number `after`. Resolves once connected. */
   async follow(after: number): Promise<EntryStream> {
     const connection = new AbortController()
-    const timer = systemClock.setTimer(millis(answerMs), () => connection.abort())
+    const timer = systemClock.setTimer(millis(defaultTimeoutMs), () => connection.abort())
     try {
       const headers = this.#headers('text/event-stream')
       const url = new URL(`/events?after=${after}`, this.url)
       const response = await fetch(url, { headers, signal: connection.signal })
-      if (!response.ok || response.body === null)
-        throw this.#refusal(response, jsonIn(await response.text()))
-      return entryStream(response.body, connection, systemClock)
+      if (!response.ok || response.body === null) {
+        throw this.#responseError(response, parseJson(await response.text()))
+      }
+      return entryStream(response.body, connection)
     } catch (cause) {
-      throw cause instanceof OperatorError ? cause : this.#failure(cause, answerMs)
+      throw cause instanceof OperatorError ? cause : this.#networkError(cause, defaultTimeoutMs)
     } finally {
       timer.clear()
     }
   }
 
   /**
-   * Has its beats and its host measured for so long, up to a day. `of: 'peer'`: those of the other
-   * one, whom it asks.
+   * Measures the member's heartbeats and host for `forMs` milliseconds, at most a day. With
+   * `of: 'peer'`, the member has its peer measure instead.
    */
   host(
     forMs: number,
     { of = 'self', signal }: { readonly of?: 'self' | 'peer'; readonly signal?: AbortSignal } = {},
   ): Promise<HostStatus> {
-    const init = signal === undefined ? {} : { signal }
-    return this.#ask(`/host?seconds=${forMs / 1_000}&of=${of}`, init, forMs + 2 * answerMs)
+    const path = `/host?seconds=${forMs / 1_000}&of=${of}`
+    return this.#request(path, signal === undefined ? {} : { signal }, forMs + 2 * defaultTimeoutMs)
   }
 
-  /** Has the rule given to the other member, whichever of them is asked. */
-  switchover(wish: SwitchoverRequest, limitMs: number): Promise<SwitchoverAnswer> {
-    const body = JSON.stringify(wish)
-    return this.#ask('/switchover', { method: 'POST', body }, limitMs)
+  /** Requests a switchover. Either member accepts the request. */
+  switchover(request: SwitchoverRequest, timeoutMs: number): Promise<SwitchoverAnswer> {
+    const body = JSON.stringify(request)
+    return this.#request('/switchover', { method: 'POST', body }, timeoutMs)
   }
 
-  async #ask<Answer>(path: string, init: RequestInit = {}, limitMs = answerMs): Promise<Answer> {
+  async #request<Body>(
+    path: string,
+    init: RequestInit = {},
+    timeoutMs = defaultTimeoutMs,
+  ): Promise<Body> {
     const headers = this.#headers('application/json')
     if (init.body) headers.set('content-type', 'application/json')
-    const late = timeoutSignal(limitMs)
-    const signal = init.signal ? AbortSignal.any([init.signal, late]) : late
+    const timeout = timeoutSignal(timeoutMs)
+    const signal = init.signal ? AbortSignal.any([init.signal, timeout]) : timeout
     let response: Response
     let text: string
     try {
       response = await fetch(new URL(path, this.url), { ...init, headers, signal })
       text = await response.text()
     } catch (cause) {
-      throw this.#failure(cause, limitMs)
+      throw this.#networkError(cause, timeoutMs)
     }
-    const answer = jsonIn(text)
-    // It comes from this same library, whose version is in each sight.
-    if (response.ok && answer !== undefined) return answer as Answer
-    throw this.#refusal(response, answer)
+    const body = parseJson(text)
+    // The server is this library, so the body is not validated.
+    if (response.ok && body !== undefined) return body as Body
+    throw this.#responseError(response, body)
   }
 
-  /** Refuses what has no `key`: a wrong port may be that of any service, which answers too. */
-  #known<Answer extends object>(key: keyof Answer, answer: Answer): Answer {
-    if (typeof answer === 'object' && answer !== null && key in answer) return answer
-    throw new OperatorError('ERR_HOTPAIR_OPERATOR', `${this.url.host} ${noMember}`)
+  /** Catches a wrong port at which some other service returns JSON. */
+  #requireKey<Body extends object>(key: keyof Body, body: Body): Body {
+    if (typeof body === 'object' && body !== null && key in body) return body
+    throw new OperatorError('ERR_HOTPAIR_OPERATOR', `${this.url.host} ${notAMember}`)
   }
 
   #headers(accept: string): Headers {
@@ -151,36 +169,70 @@ export class OperatorClient {
     return headers
   }
 
-  #refusal({ status }: Response, answer: unknown): OperatorError {
-    const { code, message } = refusalIn(answer)
-    // A member does not say what was wrong with a token, nor whether there was one.
-    const isWrong = status === 401 && this.#token !== undefined
-    const why = isWrong ? 'it wants another token than it was shown' : message
-    const says = why === undefined ? `${noMember} (HTTP ${status})` : `refuses: ${why}`
-    return new OperatorError(code, `${this.url.host} ${says}`, status)
+  #responseError({ status }: Response, body: unknown): OperatorError {
+    const fields: { code?: unknown; message?: unknown } =
+      typeof body === 'object' && body !== null ? body : {}
+    // A newer member may use codes that this release does not know.
+    const code = isErrorCode(fields.code) ? fields.code : 'ERR_HOTPAIR_OPERATOR'
+    // The server does not distinguish a wrong token from a missing one, but the client can.
+    const isWrongToken = status === 401 && this.#token !== undefined
+    const reason = isWrongToken ? 'the token is wrong' : fields.message
+    const text =
+      typeof reason === 'string'
+        ? `refused the request: ${reason}`
+        : `${notAMember} (HTTP ${status})`
+    return new OperatorError(code, `${this.url.host} ${text}`, status)
   }
 
-  #failure(cause: unknown, limitMs: number): OperatorError {
-    const says = this.#whyNot(cause, limitMs)
-    return new OperatorError('ERR_HOTPAIR_OPERATOR', says, undefined, cause)
-  }
-
-  #whyNot(cause: unknown, limitMs: number): string {
-    if (cause instanceof Error && ['TimeoutError', 'AbortError'].includes(cause.name)) {
-      return `${this.url.host} has not answered within ${limitMs} ms`
-    }
-    const inner = cause instanceof Error ? cause.cause : undefined
-    const code = inner instanceof Error && 'code' in inner ? String(inner.code) : undefined
-    if (code === 'ECONNREFUSED') return `${this.url.host} cannot be asked: nobody listens there`
-    if (code === 'UND_ERR_SOCKET') return `${this.url.host} has ended the connection`
-    return `${this.url.host} cannot be asked: ${code ?? String(cause)}`
+  #networkError(cause: unknown, timeoutMs: number): OperatorError {
+    const message = `${this.url.host} ${describeNetworkError(cause, timeoutMs)}`
+    return new OperatorError('ERR_HOTPAIR_OPERATOR', message, undefined, cause)
   }
 }
 
-const noMember = 'does not answer as a member does: see which address and port that is'
+/** Parses server-sent events. Aborting `connection` ends `body`. */
+function entryStream(body: AsyncIterable<Uint8Array>, connection: AbortController): EntryStream {
+  return {
+    close: () => connection.abort(),
+    async *[Symbol.asyncIterator]() {
+      const decoder = new TextDecoder()
+      let partialLine = ''
+      let timer: Timer | undefined
+      const resetTimeout = () => {
+        timer?.clear()
+        timer = systemClock.setTimer(streamTimeoutMs, () => connection.abort())
+      }
+      try {
+        resetTimeout()
+        for await (const chunk of body) {
+          resetTimeout()
+          const lines = (partialLine + decoder.decode(chunk, { stream: true })).split('\n')
+          partialLine = lines.pop() ?? ''
+          for (const line of lines) if (line.startsWith('data: ')) yield JSON.parse(line.slice(6))
+        }
+      } catch (error) {
+        // `fetch` reports a broken connection as a TypeError. The caller reconnects.
+        if (!connection.signal.aborted && !(error instanceof TypeError)) throw error
+      } finally {
+        timer?.clear()
+        connection.abort()
+      }
+    },
+  }
+}
 
-/** Undefined: it is none. */
-function jsonIn(text: string): unknown {
+function describeNetworkError(error: unknown, timeoutMs: number): string {
+  if (error instanceof Error && ['TimeoutError', 'AbortError'].includes(error.name)) {
+    return `has not answered within ${timeoutMs} ms`
+  }
+  const cause = error instanceof Error ? error.cause : undefined
+  const code = cause instanceof Error && 'code' in cause ? String(cause.code) : undefined
+  if (code === 'ECONNREFUSED') return 'is unreachable: connection refused'
+  if (code === 'UND_ERR_SOCKET') return 'closed the connection'
+  return `is unreachable: ${code ?? String(error)}`
+}
+
+function parseJson(text: string): unknown {
   try {
     return JSON.parse(text)
   } catch {
@@ -188,67 +240,6 @@ function jsonIn(text: string): unknown {
   }
 }
 
-/** What it says of why; a newer member may have codes that this one has not. */
-function refusalIn(answer: unknown): {
-  readonly code: ErrorCode
-  readonly message: string | undefined
-} {
-  const given: { code?: unknown; message?: unknown } =
-    typeof answer === 'object' && answer !== null ? answer : {}
-  return {
-    code: isCode(given.code) ? given.code : 'ERR_HOTPAIR_OPERATOR',
-    message: typeof given.message === 'string' ? given.message : undefined,
-  }
-}
-
-function isCode(code: unknown): code is ErrorCode {
+function isErrorCode(code: unknown): code is ErrorCode {
   return typeof code === 'string' && Object.hasOwn(errorCodes, code)
-}
-
-/* MERGED entry-stream.ts:
- * Reads events as a member streams them (server-sent events), for as long as the connection lives.
- */
-
-/** A member sends something every 15 seconds: after twice that, and a little, it is not there. */
-const silenceMs: Millis = millis(35_000)
-
-/** Events of one member, as they come. */
-export interface EntryStream extends AsyncIterable<Entry> {
-  /** Ends the connection; the iteration ends with it. */
-  close(): void
-}
-
-/** `connection`: aborting it ends `body`. */
-export function entryStream(
-  body: AsyncIterable<Uint8Array>,
-  connection: AbortController,
-  clock: ClockPort,
-): EntryStream {
-  return {
-    close: () => connection.abort(),
-    async *[Symbol.asyncIterator]() {
-      const decoder = new TextDecoder()
-      let rest = ''
-      let silence: Timer | undefined
-      const watch = () => {
-        silence?.clear()
-        silence = clock.setTimer(silenceMs, () => connection.abort())
-      }
-      try {
-        watch()
-        for await (const piece of body) {
-          watch()
-          const lines = (rest + decoder.decode(piece, { stream: true })).split('\n')
-          rest = lines.pop() ?? ''
-          for (const line of lines) if (line.startsWith('data: ')) yield JSON.parse(line.slice(6))
-        }
-      } catch (error) {
-        // However it ends, the reader asks again.
-        if (!connection.signal.aborted && !(error instanceof TypeError)) throw error
-      } finally {
-        silence?.clear()
-        connection.abort()
-      }
-    },
-  }
 }

@@ -1,20 +1,23 @@
 /**
- * How the beats of a member and the host under it fare for a while: measured when somebody asks,
- * and only then.
+ * Measures a member's heartbeats, event loop and host on request, for `GET /host`. System figures
+ * come from Linux's /proc and are undefined where the system or a container hides them.
  */
 
 import { existsSync, readFileSync } from 'node:fs'
 import { availableParallelism, totalmem } from 'node:os'
 import { join } from 'node:path'
 import { monitorEventLoopDelay } from 'node:perf_hooks'
+import type { Histogram, PathStatistics } from '../api/status.js'
 import type { ClockPort } from '../ports/clock.js'
 import { elapsed, type MemberId, type Millis } from '../util/branded.js'
-import type { Served } from './status.js'
+import type { ServedMember } from './status.js'
 
-type Beats = ReturnType<Served['beatStatistics']>
-type Link = Beats['links'][number]
+/** A day, so that a measurement can cover nightly jobs. */
+export const maxMeasurementMs = 86_400_000
+/** The event loop's sampling interval. Every sample includes it, so it is subtracted. */
+const loopResolutionMs = 10
 
-/** Spans of time: how many there were, and how long they took. */
+/** A distribution of durations, in milliseconds. */
 export interface Spans {
   readonly count: number
   readonly p50: number
@@ -22,19 +25,21 @@ export interface Spans {
   readonly max: number
 }
 
-/** The beats of one path of a link. */
+/** Heartbeat statistics of one transport (UDP or TCP) of a link. */
 export interface PathStatus {
   readonly sent: number
+  /** Heartbeats received. */
   readonly heard: number
   readonly lost: number
-  /** By how much a beat came earlier or later than the one before it lets expect. */
+  /** How far the time between two heartbeats deviated from the interval. */
   readonly jitterMs: Spans
 }
 
-export interface HostStatus extends SystemStatus {
+/** The result of one measurement. */
+export interface HostStatus {
   readonly pair: string
   readonly member: MemberId
-  /** By the wall clock of this host, when it was over. */
+  /** When the measurement ended, by this host's wall clock. */
   readonly at: number
   readonly tookMs: number
   readonly links: readonly {
@@ -42,144 +47,131 @@ export interface HostStatus extends SystemStatus {
     readonly tcp: PathStatus
     readonly roundTripMs: Spans
   }[]
-  /** For how long nothing was heard by any path, whenever something was: `windowMs` judges it. */
+  /** Gaps between heartbeats over all paths together: what `windowMs` is compared with. */
   readonly silenceMs: Spans
-  /** How much later than planned the beat thread woke. */
+  /** How late the heartbeat thread woke. */
   readonly latenessMs: Spans
-  /** For how long the event loop did not come round. */
+  /** Event loop stalls. */
   readonly loopMs: Spans
+  /** Whether the heartbeat thread has real-time priority. */
   readonly isRealtime: boolean
-  /** The real-time priority that the system grants to this process without a privilege. */
+  /** The highest real-time priority that this process may take without privileges. */
   readonly realtimeLimit: number | undefined
+  readonly processors: {
+    readonly count: number
+    /** Shares of CPU time, 0 to 1: in use, and taken by the hypervisor. */
+    readonly busy: number | undefined
+    readonly stolen: number | undefined
+  }
+  /** Pressure: the share of the time in which some process waited for the resource. */
+  readonly waited: Readonly<Record<'cpu' | 'memory' | 'io', number | undefined>>
   readonly memory: {
     readonly usedBytes: number
-    /** What its control group may use, or all that the host has. */
+    /** The cgroup's limit, or else the host's memory. */
     readonly mostBytes: number
     readonly swappedBytes: number | undefined
   }
+  /** The Node.js version. */
   readonly node: string
 }
 
-/** Between two looks at the event loop: one that runs comes round within this and a little. */
-const loopLookMs = 10
+/** Cumulative since boot. */
+interface SystemCounters {
+  /** CPU time of all processors. */
+  readonly ticks: { readonly all: number; readonly idle: number; readonly stolen: number }
+  /** Microseconds of pressure on CPU, memory and I/O, in this order. */
+  readonly pressure: readonly (number | undefined)[]
+}
 
-/** Measures for so long, or until `ended`. */
+/** Measures for `forMs`, or until `signal` aborts. */
 export async function lookAtHost(
-  member: Served,
+  member: ServedMember,
   clock: ClockPort,
   forMs: Millis,
-  ended: AbortSignal,
+  signal: AbortSignal,
 ): Promise<HostStatus> {
-  const began = clock.now()
-  const before = { beats: member.beatStatistics(), system: systemCounts() }
-  const loop = monitorEventLoopDelay({ resolution: loopLookMs })
+  const startedAt = clock.now()
+  const before = { heartbeats: member.beatStatistics(), system: readSystemCounters() }
+  const loop = monitorEventLoopDelay({ resolution: loopResolutionMs })
   loop.enable()
-  await pause(clock, forMs, ended)
+  await sleep(clock, forMs, signal)
   loop.disable()
-  const tookMs = elapsed(began, clock.now())
-  const { isRealtime, silence, lateness, links } = member.beatStatistics(before.beats)
-  const { pair, member: id } = member.status()
-  const beyondLook = (nanos: number) => Math.max(0, nanos / 1e6 - loopLookMs)
+  const tookMs = elapsed(startedAt, clock.now())
+  const { isRealtime, silence, lateness, links } = member.beatStatistics(before.heartbeats)
+  const status = member.status()
+  const stallMs = (nanos: number) => Math.max(0, nanos / 1e6 - loopResolutionMs)
+  const swappedKb = readNumber('/proc/self/status', /^VmSwap:\s+(\d+) kB/m)
   return {
-    ...{ pair, member: id, at: clock.wall(), tookMs },
-    links: links.map(linkOf),
+    pair: status.pair,
+    member: status.member,
+    at: clock.wall(),
+    tookMs,
+    links: links.map(({ udp, tcp, roundTrip }) => ({
+      udp: pathOf(udp),
+      tcp: pathOf(tcp),
+      roundTripMs: spansOf(roundTrip),
+    })),
     silenceMs: spansOf(silence),
     latenessMs: spansOf(lateness),
     loopMs: {
       count: loop.count,
-      p50: beyondLook(loop.percentile(50)),
-      p99: beyondLook(loop.percentile(99)),
-      max: beyondLook(loop.max),
+      p50: stallMs(loop.percentile(50)),
+      p99: stallMs(loop.percentile(99)),
+      max: stallMs(loop.max),
     },
     isRealtime,
-    realtimeLimit: numberIn('/proc/self/limits', /^Max realtime priority +(\d+)/m),
-    ...systemBetween(before.system, systemCounts(), tookMs),
+    realtimeLimit: readNumber('/proc/self/limits', /^Max realtime priority +(\d+)/m),
+    ...systemUsage(before.system, readSystemCounters(), tookMs),
     memory: {
       usedBytes: residentBytes(),
       mostBytes: memoryLimit(),
-      swappedBytes: kilobytes(numberIn('/proc/self/status', /^VmSwap:\s+(\d+) kB/m)),
+      swappedBytes: swappedKb === undefined ? undefined : swappedKb * 1_024,
     },
     node: process.versions.node,
   }
 }
 
-function pause(clock: ClockPort, forMs: Millis, ended: AbortSignal): Promise<void> {
+function sleep(clock: ClockPort, ms: Millis, signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
-    const timer = clock.setTimer(forMs, resolve)
-    ended.addEventListener('abort', () => {
+    const timer = clock.setTimer(ms, resolve)
+    signal.addEventListener('abort', () => {
       timer.clear()
       resolve()
     })
   })
 }
 
-function linkOf({ udp, tcp, roundTrip }: Link): HostStatus['links'][number] {
-  return { udp: pathOf(udp), tcp: pathOf(tcp), roundTripMs: spansOf(roundTrip) }
-}
-
-function pathOf({ sent, heard, lost, jitter }: Link['udp']): PathStatus {
+function pathOf({ sent, heard, lost, jitter }: PathStatistics): PathStatus {
   return { sent, heard, lost, jitterMs: spansOf(jitter) }
 }
 
-function spansOf({ count, p50Ms, p99Ms, maxMs }: Beats['silence']): Spans {
+function spansOf({ count, p50Ms, p99Ms, maxMs }: Histogram): Spans {
   return { count, p50: p50Ms, p99: p99Ms, max: maxMs }
 }
 
-function kilobytes(number: number | undefined): number | undefined {
-  return number === undefined ? undefined : number * 1_024
-}
-
-/* MERGED system.ts:
- * What the operating system counts of a host: how its processors are used, and how long somebody
- * has waited for them, for memory and for disks. Linux tells it in /proc; where a system does not,
- * or a container hides it, it is undefined.
- */
-
-const resources = ['cpu', 'memory', 'io'] as const
-
-/** As the system has counted since its start. */
-export interface SystemCounts {
-  /** Time of all processors in ticks: all, without work, and taken by the host of this one. */
-  readonly ticks: { readonly all: number; readonly idle: number; readonly stolen: number }
-  /** For how many µs some process has waited for each, in the order of `resources`. */
-  readonly waited: readonly (number | undefined)[]
-}
-
-export interface SystemStatus {
-  readonly processors: {
-    readonly count: number
-    /** Shares of their time: at work; and taken away by the host of a virtual machine. */
-    readonly busy: number | undefined
-    readonly stolen: number | undefined
-  }
-  /** The share of the time for which some process had to wait for it. */
-  readonly waited: Readonly<Record<(typeof resources)[number], number | undefined>>
-}
-
-export function systemCounts(): SystemCounts {
-  const [line = ''] = textOf('/proc/stat').split('\n', 1)
+function readSystemCounters(): SystemCounters {
+  const [line = ''] = readText('/proc/stat').split('\n', 1)
   const [, ...ticks] = line.split(/\s+/).map(Number)
-  // What guests of this host have used stands behind these, and in them.
+  // The guest columns that follow are already included in `user` and `nice`.
   const [user = 0, nice = 0, system = 0, idle = 0, disk = 0, irq = 0, soft = 0, stolen = 0] = ticks
   const all = user + nice + system + idle + disk + irq + soft + stolen
-  const waited = resources.map((name) =>
-    numberIn(`/proc/pressure/${name}`, /^some .*\btotal=(\d+)/m),
+  const pressure = ['cpu', 'memory', 'io'].map((name) =>
+    readNumber(`/proc/pressure/${name}`, /^some .*\btotal=(\d+)/m),
   )
-  return { ticks: { all, idle: idle + disk, stolen }, waited }
+  return { ticks: { all, idle: idle + disk, stolen }, pressure }
 }
 
-/** What came between two looks that are `tookMs` apart. */
-export function systemBetween(
-  before: SystemCounts,
-  after: SystemCounts,
+function systemUsage(
+  before: SystemCounters,
+  after: SystemCounters,
   tookMs: number,
-): SystemStatus {
+): Pick<HostStatus, 'processors' | 'waited'> {
   const ticks = after.ticks.all - before.ticks.all
-  const share = (of: number) => (ticks > 0 ? of / ticks : undefined)
-  const [cpu, memory, io] = after.waited.map((now, index) => {
-    const then = before.waited[index]
-    if (now === undefined || then === undefined) return undefined
-    return Math.min(1, (now - then) / (1_000 * Math.max(1, tookMs)))
+  const share = (part: number) => (ticks > 0 ? part / ticks : undefined)
+  const [cpu, memory, io] = after.pressure.map((end, index) => {
+    const start = before.pressure[index]
+    if (end === undefined || start === undefined) return undefined
+    return Math.min(1, (end - start) / (1_000 * Math.max(1, tookMs)))
   })
   return {
     processors: {
@@ -192,7 +184,7 @@ export function systemBetween(
 }
 
 /** The resident set size; its peak where /proc cannot be read. */
-export function residentBytes(): number {
+function residentBytes(): number {
   try {
     return process.memoryUsage.rss()
   } catch {
@@ -202,11 +194,11 @@ export function residentBytes(): number {
 
 /**
  * Bytes that this process may use: the host's memory, or the lowest limit of its cgroup (v1 or v2)
- * and of that one's ancestors, which `process.constrainedMemory()` ignores.
+ * and its ancestors, which `process.constrainedMemory()` ignores.
  */
 export function memoryLimit(
   root: string = '/sys/fs/cgroup',
-  membership: string = textOf('/proc/self/cgroup'),
+  membership: string = readText('/proc/self/cgroup'),
 ): number {
   const v1 = cgroupFolders(
     join(root, 'memory'),
@@ -215,11 +207,11 @@ export function memoryLimit(
   const v2 = cgroupFolders(root, /^0::(.*)/m.exec(membership)?.[1])
   const limits = [
     process.constrainedMemory(),
-    ...v1.map((folder) => numberIn(join(folder, 'memory.limit_in_bytes'), /^(\d+)/)),
+    ...v1.map((folder) => readNumber(join(folder, 'memory.limit_in_bytes'), /^(\d+)/)),
     ...v1.map((folder) =>
-      numberIn(join(folder, 'memory.stat'), /^hierarchical_memory_limit (\d+)/m),
+      readNumber(join(folder, 'memory.stat'), /^hierarchical_memory_limit (\d+)/m),
     ),
-    ...v2.map((folder) => numberIn(join(folder, 'memory.max'), /^(\d+)/)),
+    ...v2.map((folder) => readNumber(join(folder, 'memory.max'), /^(\d+)/)),
   ]
   return Math.min(totalmem(), ...limits.map((limit) => limit || Infinity))
 }
@@ -233,13 +225,13 @@ function cgroupFolders(mount: string, path: string | undefined): readonly string
   return [mount, ...names.map((_, index) => join(mount, ...names.slice(0, index + 1)))]
 }
 
-/** What stands in the first brackets of `pattern` in a file; undefined: it is not told. */
-export function numberIn(path: string, pattern: RegExp): number | undefined {
-  const found = pattern.exec(textOf(path))?.[1]
-  return found === undefined ? undefined : Number(found)
+/** The first capture group of `pattern` in a file; undefined if there is no match. */
+function readNumber(path: string, pattern: RegExp): number | undefined {
+  const digits = pattern.exec(readText(path))?.[1]
+  return digits === undefined ? undefined : Number(digits)
 }
 
-function textOf(path: string): string {
+function readText(path: string): string {
   try {
     return readFileSync(path, 'utf8')
   } catch {

@@ -1,9 +1,6 @@
 /**
- * The status model as Prometheus reads it, by its maintained client, which is an optional peer of
- * this package: without it `/metrics` says what to install.
- *
- * Names and units follow the conventions of Prometheus: seconds, bytes, ratios, `_total` for what
- * only grows. Everything is read when it is asked for; only events are counted as they come.
+ * Prometheus metrics, through the optional peer dependency prom-client. Values are read from the
+ * status at each scrape; only events are counted as they occur.
  */
 
 import type { ServerResponse } from 'node:http'
@@ -20,24 +17,29 @@ import type { Entry, EventLog } from './event-log.js'
 import type { MemberStatus } from './status.js'
 
 type Client = typeof import('prom-client')
-/** One metric that is read: its name, what it means, its value or values, and what these are by. */
-type Reading = readonly [
+/** `read` returns one value, one per value of `label`, or undefined to omit the metric. */
+type Metric = readonly [
   name: string,
   help: string,
-  of: (sight: MemberStatus) => number | undefined | Values,
+  read: (status: MemberStatus) => number | undefined | Values,
   label?: string,
 ]
-type Values = readonly (readonly [by: string, value: number])[]
+type Values = readonly (readonly [labelValue: string, value: number])[]
 
 const roles = ['starting', 'loading', 'standby', 'primary', 'fenced', 'stopped'] as const
 const modes = ['solo', 'paired', 'waiting'] as const
 
-const gauges: readonly Reading[] = [
-  ['role', 'Role of this member: 1 for the one it has', ({ role }) => oneOf(roles, role), 'role'],
-  ['mode', 'Mode of a primary: 1 for the one it has', ({ mode }) => oneOf(modes, mode), 'mode'],
+const gauges: readonly Metric[] = [
+  ['role', '1 for the current role, otherwise 0', ({ role }) => oneOf(roles, role), 'role'],
+  [
+    'mode',
+    '1 for the current mode of a primary, otherwise 0',
+    ({ mode }) => oneOf(modes, mode),
+    'mode',
+  ],
   [
     'takeover_ready',
-    'Whether the standby could take over now, as this member can tell',
+    'Whether this member considers the pair ready for a takeover',
     ({ readiness }) => Number(readiness.isReady),
   ],
   [
@@ -55,8 +57,8 @@ const gauges: readonly Reading[] = [
     'Whether the pair started with empty state although an earlier history is known',
     ({ stateLost }) => Number(stateLost !== undefined),
   ],
-  ['epoch', 'Number of the reign that this member rules or follows', ({ epoch }) => epoch],
-  ['frame_number', 'Last frame processed, in this history', ({ counts }) => counts.frameNo],
+  ['epoch', 'Current epoch', ({ epoch }) => epoch],
+  ['frame_number', 'Last frame processed in this history', ({ counts }) => counts.frameNo],
   [
     'unacknowledged_frames',
     'Frames that the standby has not acknowledged',
@@ -64,60 +66,69 @@ const gauges: readonly Reading[] = [
   ],
   [
     'unacknowledged_seconds',
-    'Time since the standby has acknowledged anything, while something waits for it',
+    'Time since the last acknowledgement while frames are unacknowledged',
     ({ counts }) => counts.unacknowledgedMs / 1_000,
   ],
-  ['lag_frames', 'Frames held and not processed', ({ counts }) => counts.lag],
-  ['lag_seconds', 'Pair time that these frames span', ({ counts }) => counts.lagMs / 1_000],
-  ['pending_outputs', 'Outputs in line for delivery', ({ counts }) => counts.pending],
+  ['lag_frames', 'Frames received but not yet processed', ({ counts }) => counts.lag],
+  [
+    'lag_seconds',
+    'Pair time spanned by the unprocessed frames',
+    ({ counts }) => counts.lagMs / 1_000,
+  ],
+  [
+    'pending_outputs',
+    'Outputs queued for delivery or being delivered',
+    ({ counts }) => counts.pending,
+  ],
   [
     'begun_outputs',
-    'Outputs begun and not confirmed: in doubt if this member died now',
+    'Unconfirmed deliveries, which would be in doubt if this member failed now',
     ({ counts }) => counts.begun,
   ],
   [
     'queue_used_ratio',
-    'How much of a bound is used',
+    'Queue usage as a share of its limit',
     ({ queues }) => queues.map(({ name, used, most }) => [name, used / most]),
     'queue',
   ],
   [
     'peer_silence_seconds',
-    'Time since the newest beat of the other member',
+    'Time since the last heartbeat from the peer',
     ({ peer }) => peer && peer.silentMs / 1_000,
   ],
   [
     'peer_vouch_age_seconds',
-    'Time for which the event loop of the other member has not come round',
+    'Length of the current event loop stall of the peer',
     ({ peer }) => peer && peer.vouchAgeMs / 1_000,
   ],
   ['link_up', 'Whether the data link is up', ({ isLinked }) => Number(isLinked)],
   [
     'link_round_trip_seconds',
-    'Median round trip of the beats in about the last minute',
-    ({ links }) => links.map(({ roundTripMs }, at) => [`${at}`, roundTripMs.p50 / 1_000]),
+    'Median heartbeat round trip over about the last minute',
+    ({ links }) => links.map(({ roundTripMs }, link) => [`${link}`, roundTripMs.p50 / 1_000]),
     'link',
   ],
   [
     'link_jitter_seconds',
-    'How far 99 of 100 beats were from their interval in about the last minute, at most',
-    ({ links }) => links.map(({ jitterMs }, at) => [`${at}`, jitterMs.p99 / 1_000]),
+    '99th percentile of heartbeat jitter over about the last minute',
+    ({ links }) => links.map(({ jitterMs }, link) => [`${link}`, jitterMs.p99 / 1_000]),
     'link',
   ],
   [
     'link_lost_ratio',
-    'Share of the beats that were lost in about the last minute',
-    ({ links }) => links.map(({ lost, heard }, at) => [`${at}`, lost / Math.max(1, lost + heard)]),
+    'Share of heartbeats lost over about the last minute',
+    ({ links }) =>
+      links.map(({ lost, heard }, link) => [`${link}`, lost / Math.max(1, lost + heard)]),
     'link',
   ],
   [
     'arbiter_reachable',
-    'Whether the arbiter answers; absent without one',
+    'Whether the arbiter is reachable; absent without one',
     ({ arbiter }) => arbiter && Number(arbiter.isReachable),
   ],
   [
     'certificate_expiry_timestamp_seconds',
-    'When the certificate of this member ends; absent without one',
+    'When the certificate of this member expires; absent without one',
     ({ certificate }) => certificate && certificate.validUntil / 1_000,
   ],
   [
@@ -127,38 +138,44 @@ const gauges: readonly Reading[] = [
   ],
 ]
 
-/** What only grows, as the member itself counts it. */
-const totals: readonly Reading[] = [
+/** Counters that the member keeps itself. */
+const counters: readonly Metric[] = [
   [
     'outputs_suppressed_total',
-    'Outputs that the other member has sent',
-    (s) => s.counts.suppressed,
+    'Outputs not sent because the peer had sent them',
+    ({ counts }) => counts.suppressed,
   ],
   [
     'outputs_repeated_total',
-    'Outputs begun again that may have been sent',
-    (s) => s.counts.repeated,
+    'Outputs sent again although they may have been delivered',
+    ({ counts }) => counts.repeated,
   ],
-  ['orphaned_frames_total', 'Frames lost with a state that gave way', (s) => s.orphanedFrames],
+  [
+    'orphaned_frames_total',
+    'Frames discarded with a superseded state',
+    ({ orphanedFrames }) => orphanedFrames,
+  ],
   [
     'refused_total',
-    'What was turned away: beats, connections, links',
+    'Refused heartbeats, connections and data links',
     ({ refused }) => Object.entries(refused),
     'what',
   ],
 ]
 
-/** Events by what distinguishes them. */
-const counted: Readonly<Record<string, readonly [name: string, help: string, label: string]>> = {
+/** Counters of events, by event type. `label` is also the event field that gives its value. */
+const eventCounters: Readonly<
+  Record<string, readonly [name: string, help: string, label: string]>
+> = {
   takeover: ['takeovers_total', 'Takeovers by this member', 'verdict'],
-  switchover: ['switchovers_total', 'Switchovers asked of this member', 'outcome'],
-  resync: ['resyncs_total', 'Standbys that have lost step', 'reason'],
-  reunion: ['reunions_total', 'Meetings with another member that ruled too', 'outcome'],
-  fault: ['faults_total', 'Faults that were told', 'code'],
+  switchover: ['switchovers_total', 'Switchovers requested of this member', 'outcome'],
+  resync: ['resyncs_total', 'Times that the standby lost sync', 'reason'],
+  reunion: ['reunions_total', 'Split-brain resolutions', 'outcome'],
+  fault: ['faults_total', 'Fault events', 'code'],
 }
 
-/** These stand there with 0 from the start: the first one is an increase, which alerts look for. */
-const awaited: Readonly<Record<string, Readonly<Record<string, 0>>>> = {
+/** Every series starts at 0, so that `increase()` in an alert detects the first event. */
+const initialCounts: Readonly<Record<string, Readonly<Record<string, 0>>>> = {
   takeover: { 'process-gone': 0, unreachable: 0, hung: 0, renounced: 0 } satisfies Record<
     TakeoverEvent['verdict'],
     0
@@ -189,25 +206,25 @@ const awaited: Readonly<Record<string, Readonly<Record<string, 0>>>> = {
 }
 
 export class Metrics {
-  readonly #sight: () => MemberStatus
+  readonly #status: () => MemberStatus
   /** By event, then by label. */
   readonly #counts = new Map<string, Map<string, number>>()
   /** Loaded at once: by the first scrape there may be no free descriptor. */
   readonly #client = import('prom-client').catch(() => undefined)
   #registry: Registry | undefined
 
-  constructor(eventLog: EventLog, sight: () => MemberStatus) {
-    this.#sight = sight
-    for (const [type, labels] of Object.entries(awaited)) {
+  constructor(eventLog: EventLog, status: () => MemberStatus) {
+    this.#status = status
+    for (const [type, labels] of Object.entries(initialCounts)) {
       this.#counts.set(type, new Map(Object.entries(labels)))
     }
     eventLog.follow((entry) => this.#count(entry))
   }
 
-  async answer(response: ServerResponse): Promise<void> {
-    this.#registry ??= await this.#open()
+  async respond(response: ServerResponse): Promise<void> {
+    this.#registry ??= await this.#createRegistry()
     if (this.#registry === undefined) {
-      const text = 'metrics need the package prom-client: npm install prom-client\n'
+      const text = 'metrics need the package prom-client; run: npm install prom-client\n'
       return void response.writeHead(501, { 'content-type': 'text/plain' }).end(text)
     }
     const text = await this.#registry.metrics()
@@ -216,40 +233,40 @@ export class Metrics {
   }
 
   #count(entry: Entry): void {
-    const label = counted[entry.type]?.[2]
+    const label = eventCounters[entry.type]?.[2]
     const counts = this.#counts.get(entry.type)
     if (label === undefined || counts === undefined) return
-    const value = entry.type === 'fault' ? codeIn(entry['error']) : String(entry[label])
+    const value = entry.type === 'fault' ? errorCodeOf(entry['error']) : String(entry[label])
     counts.set(value, (counts.get(value) ?? 0) + 1)
   }
 
-  async #open(): Promise<Registry | undefined> {
+  async #createRegistry(): Promise<Registry | undefined> {
     const client = await this.#client
     if (client === undefined) return undefined
     const registry = new client.Registry()
-    const { pair, member } = this.#sight()
+    const { pair, member } = this.#status()
     registry.setDefaultLabels({ pair, member })
-    for (const reading of gauges) this.#read(client, registry, 'Gauge', reading)
-    for (const reading of totals) this.#read(client, registry, 'Counter', reading)
-    for (const [type, [name, help, label]] of Object.entries(counted)) {
+    for (const metric of gauges) this.#register(client, registry, 'Gauge', metric)
+    for (const metric of counters) this.#register(client, registry, 'Counter', metric)
+    for (const [type, [name, help, label]] of Object.entries(eventCounters)) {
       const values = () => [...(this.#counts.get(type) ?? [])]
-      this.#read(client, registry, 'Counter', [name, help, values, label])
+      this.#register(client, registry, 'Counter', [name, help, values, label])
     }
     return registry
   }
 
-  /** Set anew each time it is asked for: what is gone meanwhile is not shown any more. */
-  #read(
+  /** Each scrape resets the metric, so that series without a current value disappear. */
+  #register(
     client: Client,
     registry: Registry,
     kind: 'Gauge' | 'Counter',
-    [name, help, of, label]: Reading,
+    [name, help, read, label]: Metric,
   ): void {
     const values = (): readonly (readonly [Record<string, string>, number])[] => {
-      const value = of(this.#sight())
+      const value = read(this.#status())
       if (value === undefined) return []
       if (typeof value === 'number') return [[{}, value]]
-      return value.map(([by, one]) => [label === undefined ? {} : { [label]: by }, one])
+      return value.map(([key, each]) => [label === undefined ? {} : { [label]: key }, each])
     }
     const labelNames = label === undefined ? [] : [label]
     const options = { name: `hotpair_${name}`, help, labelNames, registers: [registry] }
@@ -258,7 +275,7 @@ export class Metrics {
         ...options,
         collect() {
           this.reset()
-          // Without a label it would stand there as 0, which says something else than 'unknown'.
+          // `reset` leaves an unlabelled gauge at 0, which would misreport an unknown value.
           if (label === undefined) this.remove()
           for (const [labels, value] of values()) this.set(labels, value)
         },
@@ -275,12 +292,11 @@ export class Metrics {
   }
 }
 
-/** Of an error as it stands in the chronicle. */
-function codeIn(error: unknown): string {
+function errorCodeOf(error: unknown): string {
   const hasCode = typeof error === 'object' && error !== null && 'code' in error
   return hasCode ? String(error.code) : 'none'
 }
 
-function oneOf<Name extends string>(names: readonly Name[], present: Name | undefined): Values {
-  return names.map((name) => [name, Number(name === present)])
+function oneOf<Name extends string>(names: readonly Name[], current: Name | undefined): Values {
+  return names.map((name) => [name, Number(name === current)])
 }

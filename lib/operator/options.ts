@@ -1,7 +1,4 @@
-/**
- * How the operator's side of a member is opened: options, defaults and bounds. Everything is
- * checked before anything is opened.
- */
+/** The options of `serveOperator`: defaults and validation. */
 
 import { ConfigError } from '../api/errors.js'
 import { isPortAsHost } from '../config/addresses.js'
@@ -10,23 +7,23 @@ import type { Logger } from './log.js'
 
 export interface OperatorOptions {
   /**
-   * `host:port` to listen on. Default `127.0.0.1:7480`; port 0 lets the system choose. Anything but
-   * loopback needs a `token`.
+   * The `host:port` to listen on. Default `127.0.0.1:7480`; port 0 picks a free port. Any host but
+   * loopback requires a `token`.
    */
   readonly listen?: string
   /**
-   * Who asks must show it (`Authorization: Bearer`), but for the checks of load balancers. At least
-   * 16 characters; the same on both members.
+   * The bearer token for everything but health checks and the page's files: 16 to 1,000 printable
+   * ASCII characters, the same on both members. Default: none.
    */
   readonly token?: string
   /**
-   * Where the other member's operator side is: `http://control-b:7480`. Without it that one is not
-   * shown.
+   * The peer's operator server, such as `http://control-b:7480`. Without it, the status shows only
+   * this member, and switchover requests are not forwarded.
    */
   readonly peer?: string
   /**
-   * Gets a line whenever somebody asks for a switchover, forces a member to rule or is turned away:
-   * who, and why. Events of the pair are written by `logTo`. Default: none.
+   * Receives a warning, with client and reason, for switchover requests, forced promotions and
+   * refused requests. Use `logTo` for the pair's own events. Default: none.
    */
   readonly logger?: Logger
 }
@@ -40,73 +37,70 @@ export interface OperatorSettings {
 }
 
 export const defaultListen = '127.0.0.1:7480'
-const known: ReadonlySet<string> = new Set(['listen', 'token', 'peer', 'logger'])
+const optionNames: ReadonlySet<string> = new Set(['listen', 'token', 'peer', 'logger'])
 
-/** Fills in the defaults. Throws ConfigError. */
+/** Validates the options and fills in the defaults. Throws ConfigError. */
 export function operatorSettings(options: OperatorOptions = {}): OperatorSettings {
   if (typeof options !== 'object' || options === null) {
     throw wrong('options', 'must be an object', options)
   }
-  refuseUnknown(options, known, '')
+  refuseUnknown(options, optionNames, '')
   const { listen = defaultListen, token, peer, logger } = options
-  const { host, port } = addressOf(listen)
+  const { host, port } = parseListen(listen)
   if (token !== undefined) refuseUnsaid('token', hiddenText('token', token, 16, 1_000))
-  else if (!isLoopback(host)) {
-    throw wrong('token', `is needed, because ${host} can be reached by others`, token)
+  else if (!isLocalHost(host)) {
+    throw wrong('token', `is needed, because other hosts can reach ${host}`, token)
   }
   if (logger !== undefined && !isLogger(logger)) {
     throw wrong('logger', 'must have the methods info, warn and error', logger)
   }
-  return { host, port, token, logger, peer: peer === undefined ? undefined : urlOf(peer) }
+  return { host, port, token, logger, peer: peer === undefined ? undefined : parsePeer(peer) }
 }
 
-/** What HTTP takes off a token on its way, or cannot carry, nobody could ever show. */
+/** Throws ConfigError for a token that an HTTP header would trim or cannot carry. */
 export function refuseUnsaid(key: string, token: string): void {
   if (/^[!-~]([ -~]*[!-~])?$/.test(token)) return
-  const must =
-    'must be of letters, digits and signs of ASCII, without a space or a line end around it'
-  throw new ConfigError(key, `${key} ${must}`)
+  throw new ConfigError(key, `${key} must be printable ASCII without surrounding whitespace`)
 }
 
-/** Whether only this machine can speak to that host. */
-export function isLoopback(host: string): boolean {
+/** Unlike `isLoopback` in lib/config, accepts non-canonical forms such as 127.000.000.001. */
+export function isLocalHost(host: string): boolean {
   return host === 'localhost' || host === '::1' || /^127\.\d+\.\d+\.\d+$/.test(host)
 }
 
-function isLogger(given: Partial<Logger> | null): boolean {
-  return [given?.info, given?.warn, given?.error].every((method) => typeof method === 'function')
-}
-
-function addressOf(listen: unknown): { readonly host: string; readonly port: number } {
-  const address = text('listen', listen, 1, 300)
-  const found = /^(?:\[([0-9a-fA-F:.]+)\]|([^:/\s]+)):(\d{1,5})$/.exec(address)
-  const port = Number(found?.[3])
-  const host = found?.[1] ?? found?.[2]
-  if (host === undefined || isPortAsHost(host) || port > 65_535) {
-    throw wrong('listen', "must be 'host:port', an IPv6 address in brackets", address)
-  }
-  return { host, port }
-}
-
-function urlOf(peer: unknown): URL {
-  const url = operatorUrl(text('peer', peer, 1, 1_000))
-  if (url !== undefined) return url
-  const must =
-    "must be the address of the other member's, such as http://control-b:7480, and no more"
-  throw wrong('peer', must, withoutLogin(String(peer)))
-}
-
 /**
- * Where an operator's side is; undefined: it is no such address. A path or a name with a password
- * would be left out of each question, without a word.
+ * Parses the URL of an operator server; undefined if it is invalid. It must be a bare origin,
+ * because requests would silently drop a path or credentials.
  */
-export function operatorUrl(given: string): URL | undefined {
-  const url = URL.canParse(given) ? new URL(given) : undefined
+export function operatorUrl(input: string): URL | undefined {
+  const url = URL.canParse(input) ? new URL(input) : undefined
   if (url === undefined || !['http:', 'https:'].includes(url.protocol)) return undefined
   return url.href === `${url.origin}/` && !isPortAsHost(url.hostname) ? url : undefined
 }
 
-/** For a message, which may end up in a log. */
+/** Hides the credentials in a URL, for a message that may be logged. */
 export function withoutLogin(url: string): string {
   return url.replace(/[^/]*@/, '…@')
+}
+
+function isLogger(logger: Partial<Logger> | null): boolean {
+  return [logger?.info, logger?.warn, logger?.error].every((method) => typeof method === 'function')
+}
+
+function parseListen(listen: unknown): { readonly host: string; readonly port: number } {
+  const address = text('listen', listen, 1, 300)
+  const match = /^(?:\[([0-9a-fA-F:.]+)\]|([^:/\s]+)):(\d{1,5})$/.exec(address)
+  const port = Number(match?.[3])
+  const host = match?.[1] ?? match?.[2]
+  if (host === undefined || isPortAsHost(host) || port > 65_535) {
+    throw wrong('listen', "must be 'host:port', with an IPv6 address in brackets", address)
+  }
+  return { host, port }
+}
+
+function parsePeer(peer: unknown): URL {
+  const url = operatorUrl(text('peer', peer, 1, 1_000))
+  if (url !== undefined) return url
+  const requirement = 'must be a URL without path or credentials, such as http://control-b:7480'
+  throw wrong('peer', requirement, withoutLogin(String(peer)))
 }

@@ -1,29 +1,33 @@
 /**
- * The status model: one member as it sees itself and the other one, as it goes over HTTP, to the
- * command line and to the page. All of them show this and nothing else.
- *
- * Times are milliseconds; `at` and `since` by the wall clock of the member that speaks.
+ * The status that `GET /status` returns. The command line, the page and the metrics are all derived
+ * from it. Durations are in milliseconds; timestamps are the reporting member's wall clock.
  */
 
 import type { Mode, PairEvents, Role, RoleCause, TakeoverEvent, Verdict } from '../api/events.js'
 import type { Member, Status } from '../api/member.js'
+import type { BeatStatistics, Histogram } from '../api/status.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { type MemberId, type Millis, millis, peerOf } from '../util/branded.js'
 import type { EventLog } from './event-log.js'
 import { packageVersion } from './version.js'
 
-/** What is needed of a member here, whatever its state is. */
-export type Served = Pick<
+/** The part of a member that the operator server uses; independent of the state's type. */
+export type ServedMember = Pick<
   Member<unknown>,
   'role' | 'status' | 'beatStatistics' | 'on' | 'off' | 'switchover' | 'force'
 >
 
-/** Raised when an old reader would misunderstand. */
-export const statusVersion = 1
+/** Incremented only for a change that an older client would misread. */
+const statusVersion = 1
 
-/** How the beats of one link fared in about the last minute. */
+/** Six samples, ten seconds apart, cover about a minute. */
+const sampleIntervalMs: Millis = millis(10_000)
+const maxSamples = 6
+
+/** Heartbeat statistics of one link over about the last minute. */
 export interface LinkStatus {
   readonly sent: number
+  /** Heartbeats received. */
   readonly heard: number
   readonly lost: number
   readonly late: number
@@ -31,19 +35,25 @@ export interface LinkStatus {
   readonly jitterMs: { readonly p50: number; readonly p99: number; readonly max: number }
 }
 
-/** One bound that is used up more or less. */
+/** The usage of one bounded queue: in frames for `lag`, otherwise in bytes. */
 export interface QueueStatus {
   readonly name: string
   readonly used: number
+  /** The limit. */
   readonly most: number
 }
 
+/** One member's own view. Fields without a comment are those of `Member.status()`. */
 export interface MemberStatus {
+  /** The version of this format. */
   readonly version: typeof statusVersion
-  /** The version of this package; one that is too old to say so has none. */
+  /** The package version; undefined if the member is too old to report it. */
   readonly hotpair: string | undefined
   readonly pair: string
   readonly member: MemberId
+  /** Both members' `host:port` per link, as configured here. Absent for a 0.1.0 member. */
+  readonly addresses?: Readonly<Record<MemberId, readonly string[]>>
+  /** When this status was taken. */
   readonly at: number
   readonly role: Role
   readonly mode: Mode | undefined
@@ -52,18 +62,19 @@ export interface MemberStatus {
   readonly history: string | undefined
   /** 16 hexadecimal digits. */
   readonly incarnation: string
-  /** When and why it came to its role; undefined: it had it before anybody looked. */
+  /** When and why the member took its role; undefined if that preceded the operator server. */
   readonly since: number | undefined
   readonly cause: RoleCause | undefined
   readonly verdict: Verdict | undefined
-  /** Whether the standby could take over now. */
+  /** When a primary entered its `mode`. Undefined like `since`, and for a 0.1.0 member. */
+  readonly modeSince?: number | undefined
   readonly readiness: Status['readiness']
-  /** Absent from the answer of a 0.1.0 member. */
+  /** A 0.1.0 member reports neither `problems` nor `stateLost`. */
   readonly problems?: Status['problems']
   readonly stateLost?: Status['stateLost']
   readonly peer: Status['peer']
   readonly isLinked: boolean
-  /** Of the beats, smoothed, at this moment; 0 before the first that was answered. */
+  /** The smoothed heartbeat round trip; 0 before the first reply. */
   readonly roundTripMs: number
   readonly links: readonly LinkStatus[]
   readonly counts: Status['counts']
@@ -74,194 +85,157 @@ export interface MemberStatus {
   readonly secrets: Status['secrets']
   readonly certificate: Status['certificate']
   readonly refused: Status['refused']
+  /** The number of frames that takeovers have skipped. */
   readonly skipped: number
   readonly orphanedFrames: number
-  /** The last report of such frames, and where it is. */
+  /** The latest `orphaned` event, with the path of its report. */
   readonly orphaned: PairEvents['orphaned'] | undefined
-  /** The last time that a member has lost step, and why: `divergence` wants a look. */
+  /** The latest `resync` event. The reason `divergence` needs investigation. */
   readonly resync: PairEvents['resync'] | undefined
-  /** While the members run two versions of the application. */
   readonly mixed: Status['mixed']
   readonly settings: Status['settings']
   readonly limits: readonly string[]
-  /** The last one by this member that anybody saw. */
+  /** This member's latest `takeover` event, with the outputs in doubt as a count. */
   readonly takeover:
     | (Omit<TakeoverEvent, 'type' | 'inDoubt'> & { readonly inDoubt: number })
     | undefined
-  /** The number of the newest event. */
+  /** The number of the newest entry of `GET /events`. */
   readonly lastEvent: number
 }
 
-/** Both members, as each sees itself. */
-export interface PairStatus {
-  readonly pair: string
-  /** Who was asked. */
-  readonly asked: MemberId
-  /** Where the other one may be asked, for when this one does not answer; undefined: not known. */
-  readonly peer: string | undefined
-  /** Of one that could not be asked: why. */
-  readonly members: Readonly<Record<MemberId, MemberStatus | UnreachableStatus>>
-  /** Whether the pair would go on if its primary died now. */
-  readonly outlook: PairHealth
-}
-
+/** Stands in for a member whose operator server could not be queried. */
 export interface UnreachableStatus {
+  /** The reason. */
   readonly unseen: string
 }
 
-export function isSeen(sight: MemberStatus | UnreachableStatus): sight is MemberStatus {
-  return 'role' in sight
+/** Both members' own views, and the pair's health. */
+export interface PairStatus {
+  readonly pair: string
+  /** The member that responded. */
+  readonly asked: MemberId
+  /** The origin of its peer's operator server, if configured. Clients can fall back to it. */
+  readonly peer: string | undefined
+  readonly members: Readonly<Record<MemberId, MemberStatus | UnreachableStatus>>
+  /** The pair's health. */
+  readonly outlook: PairHealth
 }
 
-/** What `member` says at the moment `at`; `links`: of about the last minute. */
+/** Whether the pair would survive the loss of its primary. */
+export interface PairHealth {
+  /**
+   * `ok`: a takeover would succeed now. `at-risk`: there is a primary, but the pair is not ready
+   * for a takeover. `down`: there is no primary. `split`: both members are primary.
+   */
+  readonly state: 'ok' | 'at-risk' | 'down' | 'split'
+  /** The primary; undefined for `down` and `split`. */
+  readonly ruler: MemberId | undefined
+  /** The reason, in English. */
+  readonly because: string
+}
+
+/** Whether the member's operator server responded. */
+export function isSeen(status: MemberStatus | UnreachableStatus): status is MemberStatus {
+  return 'role' in status
+}
+
 export function memberStatusOf(
-  member: Pick<Member<unknown>, 'status'>,
+  member: ServedMember,
   eventLog: EventLog,
   links: readonly LinkStatus[],
   at: number,
 ): MemberStatus {
   const status = member.status()
-  const { pair, role, mode, phase, epoch, history, readiness, peer, isLinked, counts } = status
-  const { roundTripMs, unit, arbiter, record, secrets, certificate } = status
-  const { refused, mixed, settings, limits, orphanedFrames } = status
-  const { role: last, takeover, orphaned, resync } = eventLog.latest
-  // One that was told before this member came to its role speaks of another one.
-  const change = last?.role === role ? last : undefined
+  const { latest } = eventLog
+  // The status may be ahead of the events, which then describe an earlier role or mode.
+  const roleEvent = latest.role?.role === status.role ? latest.role : undefined
+  const modeEvent = latest.mode?.mode === status.mode ? latest.mode : undefined
   return {
     version: statusVersion,
-    ...{
-      hotpair: packageVersion,
-      pair,
-      member: status.member,
-      at,
-      role,
-      mode,
-      phase,
-      epoch,
-      history,
-    },
+    hotpair: packageVersion,
+    pair: status.pair,
+    member: status.member,
+    at,
+    role: status.role,
+    mode: status.mode,
+    phase: status.phase,
+    epoch: status.epoch,
+    history: status.history,
     incarnation: status.incarnation.toString(16).padStart(16, '0'),
-    since: change?.at,
-    cause: change?.cause,
-    verdict: change?.verdict,
-    ...{ readiness, peer, isLinked, roundTripMs, links, counts },
+    since: roleEvent?.at,
+    cause: roleEvent?.cause,
+    verdict: roleEvent?.verdict,
+    modeSince: modeEvent?.at,
+    readiness: status.readiness,
+    peer: status.peer,
+    isLinked: status.isLinked,
+    roundTripMs: status.roundTripMs,
+    links,
+    counts: status.counts,
     problems: status.problems,
     stateLost: status.stateLost,
     queues: queuesOf(status),
-    ...{
-      unit,
-      arbiter,
-      record,
-      secrets,
-      certificate,
-      refused,
-      mixed,
-      settings,
-      limits,
-      orphanedFrames,
-      orphaned,
-      resync,
-    },
+    unit: status.unit,
+    arbiter: status.arbiter,
+    record: status.record,
+    secrets: status.secrets,
+    certificate: status.certificate,
+    refused: status.refused,
+    mixed: status.mixed,
+    settings: status.settings,
+    limits: status.limits,
+    orphanedFrames: status.orphanedFrames,
+    orphaned: latest.orphaned,
+    resync: latest.resync,
     skipped: status.skipped.length,
-    takeover: takeover && shortOf(takeover),
+    takeover: latest.takeover && summarizeTakeover(latest.takeover),
     lastEvent: eventLog.last,
   }
 }
 
-function shortOf({ type: _, inDoubt, ...rest }: TakeoverEvent) {
-  return { ...rest, inDoubt: inDoubt.length }
-}
-
-/** What has a bound, in the order in which a frame passes it. */
-function queuesOf({ counts, bounds }: Status): readonly QueueStatus[] {
-  return [
-    { name: 'inputs that wait', used: counts.waitingBytes, most: bounds.queueBytes },
-    { name: 'inputs held', used: counts.heldBytes, most: bounds.queueBytes },
-    {
-      name: 'unacknowledged',
-      used: counts.unacknowledgedBytes,
-      most: bounds.unacknowledgedBytes,
-    },
-    { name: 'lag', used: counts.lag, most: bounds.lagFrames },
-    { name: 'outbox', used: counts.outboxBytes, most: bounds.outboxBytes },
-  ]
-}
-
-/* MERGED outlook.ts:
- * The one question that decides a night: if the primary died now, would the pair go on? Answered
- * here from what both members say, or the one that can be asked, for whoever shows it. Pure.
- *
- * Where both are seen both must say yes: the standby knows what it holds, and the primary what it
- * has let go of.
+/**
+ * Judges the pair from the members that responded. If both did, both must be ready: only the
+ * standby knows what it holds, and only the primary knows what it has released.
  */
-
-export interface PairHealth {
-  /**
-   * ok: a takeover would succeed now. at-risk: somebody rules, and nobody could take over. down:
-   * nobody rules. split: both do.
-   */
-  readonly state: 'ok' | 'at-risk' | 'down' | 'split'
-  /** Who rules; undefined where nobody does, or both. */
-  readonly ruler: MemberId | undefined
-  /** What it rests on, or what is missing. */
-  readonly because: string
-}
-
 export function pairHealthOf({ a, b }: PairStatus['members']): PairHealth {
-  const seen = [a, b].filter((sight) => 'role' in sight)
-  const [ruler, second] = seen.filter(({ role }) => role === 'primary')
-  if (ruler === undefined) return withoutRuler(seen)
-  if (second !== undefined) {
-    const because = 'they do not hear each other, or meet just now; then one of them yields'
+  const members = [a, b].filter(isSeen)
+  const [primary, secondPrimary] = members.filter(({ role }) => role === 'primary')
+  if (secondPrimary !== undefined) {
+    const because = 'the members are partitioned or have just reconnected; one will then step down'
     return { state: 'split', ruler: undefined, because }
   }
-  const other = seen.find((sight) => sight !== ruler)
-  const doubter = [ruler, other].find((sight) => sight && !sight.readiness.isReady)
-  return answer(ruler.member, doubter ?? ruler)
-}
-
-/** A standby may hear a primary that cannot be asked itself. */
-function withoutRuler(seen: readonly MemberStatus[]): PairHealth {
-  const standby = seen.find(({ peer }) => peer?.role === 'primary' && peer.condition === 'alive')
-  if (standby !== undefined) return answer(peerOf(standby.member), standby)
-  const because = seen.map(({ readiness }) => readiness.because).join('; ')
+  if (primary !== undefined) {
+    const notReady = [primary, ...members].find(({ readiness }) => !readiness.isReady)
+    return healthFrom(notReady ?? primary, primary.member)
+  }
+  // The primary's operator server may be down while its heartbeats still arrive.
+  const follower = members.find(
+    ({ peer }) => peer?.role === 'primary' && peer.condition === 'alive',
+  )
+  if (follower !== undefined) return healthFrom(follower, peerOf(follower.member))
+  const because = members.map(({ readiness }) => readiness.because).join('; ')
   return { state: 'down', ruler: undefined, because }
 }
 
-function answer(ruler: MemberId, { readiness }: MemberStatus): PairHealth {
-  return { state: readiness.isReady ? 'ok' : 'at-risk', ruler, because: readiness.because }
-}
-
-/* MERGED lately.ts:
- * How the beats fared in about the last minute: the member counts since it was opened, which says
- * little of now.
- */
-
-type Statistics = ReturnType<Member<unknown>['beatStatistics']>
-
-/** A look every ten seconds, of which six are kept. */
-const lookMs: Millis = millis(10_000)
-const mostLooks = 6
-
-export class Lately {
-  readonly #member: Pick<Member<unknown>, 'beatStatistics'>
+/** Turns the member's cumulative heartbeat statistics into those of about the last minute. */
+export class RecentHeartbeats {
+  readonly #member: ServedMember
   readonly #clock: ClockPort
-  #looks: Statistics[] = []
+  #samples: BeatStatistics[] = []
   #timer: Timer | undefined
 
-  constructor(member: Pick<Member<unknown>, 'beatStatistics'>, clock: ClockPort) {
+  constructor(member: ServedMember, clock: ClockPort) {
     this.#member = member
     this.#clock = clock
-    this.#look()
+    this.#sample()
   }
 
   get links(): readonly LinkStatus[] {
-    const { links } = this.#member.beatStatistics(this.#looks[0])
-    return links.map(({ udp, tcp, roundTrip }) => {
-      // Each beat goes both ways: what has come by either was heard.
-      const [better] = [udp, tcp].sort((one, other) => one.lost - other.lost)
-      const { sent, heard, lost, late, jitter } = better ?? udp
-      return { sent, heard, lost, late, roundTripMs: spanOf(roundTrip), jitterMs: spanOf(jitter) }
+    return this.#member.beatStatistics(this.#samples[0]).links.map(({ udp, tcp, roundTrip }) => {
+      // Each heartbeat is sent over both UDP and TCP, and either copy suffices.
+      const { sent, heard, lost, late, jitter } = tcp.lost < udp.lost ? tcp : udp
+      const roundTripMs = percentilesOf(roundTrip)
+      return { sent, heard, lost, late, roundTripMs, jitterMs: percentilesOf(jitter) }
     })
   }
 
@@ -269,12 +243,31 @@ export class Lately {
     this.#timer?.clear()
   }
 
-  #look(): void {
-    this.#looks = [...this.#looks, this.#member.beatStatistics()].slice(-mostLooks)
-    this.#timer = this.#clock.setTimer(lookMs, () => this.#look())
+  #sample(): void {
+    this.#samples = [...this.#samples, this.#member.beatStatistics()].slice(-maxSamples)
+    this.#timer = this.#clock.setTimer(sampleIntervalMs, () => this.#sample())
   }
 }
 
-function spanOf({ p50Ms, p99Ms, maxMs }: Statistics['links'][number]['roundTrip']) {
+function healthFrom({ readiness }: MemberStatus, primary: MemberId): PairHealth {
+  return { state: readiness.isReady ? 'ok' : 'at-risk', ruler: primary, because: readiness.because }
+}
+
+function summarizeTakeover({ type: _, inDoubt, ...rest }: TakeoverEvent) {
+  return { ...rest, inDoubt: inDoubt.length }
+}
+
+/** In the order in which a frame passes them. The names are metric labels and must not change. */
+function queuesOf({ counts, bounds }: Status): readonly QueueStatus[] {
+  return [
+    { name: 'inputs that wait', used: counts.waitingBytes, most: bounds.queueBytes },
+    { name: 'inputs held', used: counts.heldBytes, most: bounds.queueBytes },
+    { name: 'unacknowledged', used: counts.unacknowledgedBytes, most: bounds.unacknowledgedBytes },
+    { name: 'lag', used: counts.lag, most: bounds.lagFrames },
+    { name: 'outbox', used: counts.outboxBytes, most: bounds.outboxBytes },
+  ]
+}
+
+function percentilesOf({ p50Ms, p99Ms, maxMs }: Histogram) {
   return { p50: p50Ms, p99: p99Ms, max: maxMs }
 }

@@ -1,13 +1,10 @@
-/**
- * `GET /host`: a member measures its beats and its host for as long as it is asked to, and has the
- * other one do the same.
- */
+/** `GET /host`: a member measures its heartbeats and its host, or has its peer do so. */
 
 import { createServer } from 'node:http'
-import { type HostSight, OperatorClient, serveOperator } from 'hotpair/operator'
+import { type HostStatus, OperatorClient, serveOperator } from 'hotpair/operator'
 import t from 'tap'
 import { lookAtHost } from '#lib/operator/host-stats.js'
-import { answerHost } from '#lib/operator/http/routes.js'
+import { sendSlowJson } from '#lib/operator/http/streams.js'
 import { systemClock } from '#lib/runtime/clock.js'
 import { type Millis, millis } from '#lib/util/branded.js'
 import { freePorts } from '../../examples/demo/ports.js'
@@ -19,23 +16,23 @@ function standStill(ms: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)
 }
 
-t.test('both are measured by whoever is asked', async (t) => {
+t.test('one member returns the measurements of both', async (t) => {
   const { a } = await openServedPair(t, { token })
   const client = new OperatorClient(new URL(a.url), token)
   const forMs = 3_000
   const asked = Promise.all([client.host(forMs), client.host(forMs, { of: 'peer' })])
   const pauses = setInterval(() => standStill(60), 300)
   t.teardown(() => clearInterval(pauses))
-  const sights = await soon(asked, 'both have measured')
+  const results = await soon(asked, 'both have measured')
   t.same(
-    sights.map(({ member }) => member),
+    results.map(({ member }) => member),
     ['a', 'b'],
   )
-  for (const sight of sights) {
-    const { tookMs, links, silenceMs, latenessMs, loopMs, processors, waited, memory } = sight
+  for (const result of results) {
+    const { tookMs, links, silenceMs, latenessMs, loopMs, processors, waited, memory } = result
     t.ok(tookMs > 0.9 * forMs, `${tookMs} ms`)
     t.equal(links.length, 1)
-    t.ok((links[0]?.udp.heard ?? 0) > 0, 'beats of that time')
+    t.ok((links[0]?.udp.heard ?? 0) > 0, 'heartbeats during the measurement')
     t.ok((links[0]?.roundTripMs.max ?? 0) > 0)
     t.ok(silenceMs.count > 0 && silenceMs.max >= silenceMs.p50)
     t.ok(latenessMs.count > 0)
@@ -44,11 +41,11 @@ t.test('both are measured by whoever is asked', async (t) => {
       t.ok(share === undefined || (share >= 0 && share <= 1), `${share}`)
     }
     t.ok(memory.usedBytes > 1e6 && memory.mostBytes > memory.usedBytes)
-    t.equal(sight.node, process.versions.node)
+    t.equal(result.node, process.versions.node)
   }
 })
 
-t.test('who may not ask, or asks nonsense, is told so', async (t) => {
+t.test('unauthorized and invalid requests are refused', async (t) => {
   const { a } = await openServedPair(t, { token })
   t.equal((await ask(a, '/host?seconds=1')).status, 401)
   for (const seconds of ['0', '-1', '86401', 'long']) {
@@ -60,15 +57,15 @@ t.test('who may not ask, or asks nonsense, is told so', async (t) => {
   const operator = await serveOperator(alone, { listen: '127.0.0.1:0' })
   t.teardown(() => operator.close())
   const client = new OperatorClient(new URL(operator.url))
-  await t.rejects(client.host(1_000, { of: 'peer' }), { message: /its address is not known here/ })
+  await t.rejects(client.host(1_000, { of: 'peer' }), { message: /its address is not known/ })
   const asked = client.host(60_000)
   await operator.close()
   await t.rejects(soon(asked, 'it is told'), {
-    message: /has ended the connection$|nobody listens/,
+    message: /closed the connection$|connection refused/,
   })
 })
 
-t.test('a connection that waits for long is kept, and ends when there is no answer', async (t) => {
+t.test('a slow response is kept alive, and a failure breaks the connection', async (t) => {
   // A thousand times as fast: something goes out every 15 ms.
   let rests = 0
   const clock = {
@@ -84,18 +81,16 @@ t.test('a connection that waits for long is kept, and ends when there is no answ
     const enough = rests + 3
     void eventually(() => rests >= enough, 'something goes out').then(settle)
   }
-  const neighbour = {
-    host: (forMs: Millis) =>
-      new Promise<HostSight>((resolve, reject) =>
-        after(() => {
-          if (forMs === 1) reject(new Error('it is gone'))
-          else resolve(lookAtHost(first, systemClock, millis(1), new AbortController().signal))
-        }),
-      ),
-  }
+  const measure = (forMs: Millis) =>
+    new Promise<HostStatus>((resolve, reject) =>
+      after(() => {
+        if (forMs === 1) reject(new Error('it is gone'))
+        else resolve(lookAtHost(first, systemClock, millis(1), new AbortController().signal))
+      }),
+    )
   const server = createServer(({ url }, response) => {
     const forMs = millis(Number(url?.slice(1)))
-    answerHost(response, { member: first, neighbour, clock }, forMs, true).catch(() => {})
+    sendSlowJson(response, clock, () => measure(forMs)).catch(() => {})
   })
   t.teardown(() => server.close())
   const port = await freePorts(1, [])

@@ -1,9 +1,7 @@
 /**
- * `/metrics`: each metric follows what it is named for, the page is what Prometheus expects, the
- * document lists what there is, and each alert of the examples fires when it should and only then.
- *
- * Most of the sights are made by hand from a real one: what a pair rarely goes through must be read
- * rightly all the more.
+ * `/metrics`: each metric follows its source and is documented, the output is valid, and each
+ * example alert fires only when it should. Most statuses are edited copies of a real one, so that
+ * rare states are covered too.
  */
 
 import { spawnSync } from 'node:child_process'
@@ -24,13 +22,16 @@ import { answerOf, ask, openServedPair } from './support.js'
 
 const root = new URL('../../../', import.meta.url)
 
-/** What is otherwise than in a plain sight. */
+/** Differences from a freshly opened member's status. */
 interface Changes extends Partial<Omit<MemberStatus, 'counts'>> {
   readonly counts?: Partial<MemberStatus['counts']>
 }
 
 const link = {
-  ...{ sent: 100, heard: 90, lost: 10, late: 0 },
+  sent: 100,
+  heard: 90,
+  lost: 10,
+  late: 0,
   roundTripMs: { p50: 2, p99: 3, max: 4 },
   jitterMs: { p50: 1, p99: 5, max: 6 },
 }
@@ -73,7 +74,7 @@ const provoked: readonly (readonly [changes: Changes, line: string])[] = [
 ]
 
 /** Events, and the line that stands there after two of them. */
-const told: readonly (readonly [event: Readonly<Record<string, unknown>>, line: string])[] = [
+const emitted: readonly (readonly [event: Readonly<Record<string, unknown>>, line: string])[] = [
   [{ type: 'takeover', verdict: 'hung', inDoubt: [] }, 'takeovers_total{verdict="hung"} 2'],
   [{ type: 'switchover', outcome: 'timeout' }, 'switchovers_total{outcome="timeout"} 2'],
   [{ type: 'resync', reason: 'gap' }, 'resyncs_total{reason="gap"} 2'],
@@ -96,20 +97,20 @@ async function played(t: Test) {
   await operator.close()
   await member.close()
   const events = new EventEmitter()
-  let sight = plain
-  // Only what the chronicle asks of a member: that it tells.
-  const chronicle = new EventLog(
-    events as unknown as ConstructorParameters<typeof EventLog>[0],
-    'a',
+  let status = plain
+  // The event log needs only an emitter.
+  const eventLog = new EventLog(events as unknown as ConstructorParameters<typeof EventLog>[0], 'a')
+  const metrics = new Metrics(eventLog, () => status)
+  const server = createServer((_, response) => void metrics.respond(response)).listen(
+    0,
+    '127.0.0.1',
   )
-  const metrics = new Metrics(chronicle, () => sight)
-  const server = createServer((_, response) => void metrics.answer(response)).listen(0, '127.0.0.1')
   t.teardown(() => server.close())
   await once(server, 'listening')
   const address = server.address()
   const port = typeof address === 'object' ? address?.port : 0
   const read = async ({ counts, ...changes }: Changes = {}) => {
-    sight = { ...plain, ...changes, counts: { ...plain.counts, ...counts } }
+    status = { ...plain, ...changes, counts: { ...plain.counts, ...counts } }
     const text = await (await fetch(`http://127.0.0.1:${port}/`)).text()
     // Two labels stand on every line.
     return text.replaceAll(',pair="test",member="a"', '').replaceAll('{pair="test",member="a"}', '')
@@ -133,7 +134,7 @@ t.test('each metric follows what it is named for', async (t) => {
     seen.add(full.replace(/[{ ].*$/, ''))
   }
   for (const [changes, line] of provoked) check(line, await read(changes))
-  for (const [event, line] of told) {
+  for (const [event, line] of emitted) {
     events.emit(String(event['type']), event)
     events.emit(String(event['type']), event)
     check(line, await read())
@@ -147,7 +148,7 @@ t.test('each metric follows what it is named for', async (t) => {
   t.same(undocumented(named), [], 'every metric is documented')
 })
 
-t.test('what is unknown does not stand there as 0', async (t) => {
+t.test('an unknown value is omitted, not 0', async (t) => {
   const { read } = await played(t)
   const text = await read()
   for (const name of ['peer_silence_seconds', 'arbiter_reachable', 'record_failing']) {
@@ -155,7 +156,7 @@ t.test('what is unknown does not stand there as 0', async (t) => {
   }
 })
 
-t.test('a takeover of a real pair is counted, and the page is as Prometheus has it', async (t) => {
+t.test('a takeover of a real pair is counted, and promtool accepts the output', async (t) => {
   const { b, first, second } = await openServedPair(t)
   const paired = await (await ask(b, '/metrics')).text()
   t.match(paired, /^hotpair_takeover_ready\{pair="test",member="b"\} 1$/m)

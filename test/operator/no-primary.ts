@@ -1,6 +1,4 @@
-/**
- * Pairs in which member b waits and nobody will rule by itself, or so it seems to b.
- */
+/** Pairs in which member b waits, and sees no way for the pair to get a primary by itself. */
 
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -27,18 +25,18 @@ export interface Waiting {
 }
 
 /**
- * Member b has started anew and is blank: it remembers that a, which does not answer, may hold the
- * state. `isAlive`: a rules all the same, and only its beats do not come through.
+ * Member b has restarted without state. Its record shows that a, which is unreachable, may hold the
+ * state. With `isAlive`, a is still primary, but its heartbeats do not arrive.
  */
 export async function openWaiting(
   t: Test,
   { isAlive = false } = {},
 ): Promise<Waiting & { readonly other: Member<Count> }> {
-  const folder = mkdtempSync(join(tmpdir(), 'hp-unruled-'))
+  const folder = mkdtempSync(join(tmpdir(), 'hp-no-primary-'))
   t.teardown(() => rmSync(folder, { recursive: true, force: true }))
   const { ports, first, second, outputs } = await openPair(t, echo, { folder })
   await Promise.all([second.close(), ...(isAlive ? [] : [first.close()])])
-  // Neither finds the other one where it was.
+  // On new ports, the members cannot find each other.
   const port = await freePorts(4, [ports.a, ports.b])
   const options = optionsOf('b', { a: port, b: port + 2 }, echo(outputs), { folder })
   const member = await open(t, options)
@@ -48,7 +46,7 @@ export async function openWaiting(
 }
 
 /**
- * Member b holds a state that may lack something, for a was closed while b had lost step. Both are
+ * Member b holds a state that may lack something, for a was closed while b was out of sync. Both are
  * served.
  */
 export async function openFenced(t: Test): Promise<ServedPair> {
@@ -57,7 +55,7 @@ export async function openFenced(t: Test): Promise<ServedPair> {
     opened += 1
     const app = echo(outputs)
     if (opened === 1) return app
-    // The second member says something else: it loads again, and soon waits before it does.
+    // The second member diverges, so it resyncs repeatedly and soon backs off.
     const process: typeof app.process = (state, frame, context) => {
       app.process(state, { ...frame, data: Buffer.from('otherwise') }, context)
     }

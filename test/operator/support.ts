@@ -1,12 +1,10 @@
-/**
- * A real pair whose members are served to their operator, each knowing where the other one is.
- */
+/** A real pair with an operator server on each member, and HTTP helpers. */
 
 import type { Output } from 'hotpair'
 import {
   type Operator,
   type OperatorOptions,
-  type PairSight,
+  type PairStatus,
   type SwitchoverAnswer,
   serveOperator,
 } from 'hotpair/operator'
@@ -24,12 +22,12 @@ import {
 export const token = 'a token of some length'
 
 export interface ServedPair extends Pair<Count> {
-  /** Of the first member, which rules at the beginning. */
+  /** The server of the first member, which starts as primary. */
   readonly a: Operator
   readonly b: Operator
 }
 
-/** Opens both members, then the operator's side of each on loopback. */
+/** Opens both members, then an operator server for each on loopback. */
 export async function openServedPair(
   t: Test,
   options: Omit<OperatorOptions, 'listen' | 'peer'> = {},
@@ -38,7 +36,7 @@ export async function openServedPair(
   return servePair(t, await openPair(t, (outputs: Output[]) => echo(outputs), changes), options)
 }
 
-/** Opens the operator's side of each member on loopback. */
+/** Opens an operator server for each member on loopback. */
 export async function servePair(
   t: Test,
   pair: Pair<Count>,
@@ -56,7 +54,7 @@ export async function servePair(
   return { ...pair, a, b: await serve(pair.second, port + 1, port) }
 }
 
-/** Asks a member as anybody would, with a token if one is given. */
+/** Sends a request; `shown` is the bearer token, if any. */
 export function ask(
   { url }: Operator,
   path: string,
@@ -77,12 +75,11 @@ export async function answerOf<Body = Answer>(response: Promise<Response>): Prom
 }
 
 /**
- * The status as soon as both members are seen in it: one that is held up for a quarter of a second
- * is unseen at that look.
+ * Polls until the status has both members: one that stalls for 250 ms is reported as unreachable.
  */
-export function statusOfBoth(operator: Operator, shown?: string): Promise<PairSight> {
-  const look = () => answerOf<PairSight>(ask(operator, '/status', shown ? { shown } : {}))
-  return until(look, ({ members }) => !('unseen' in members.a) && !('unseen' in members.b))
+export function statusOfBoth(operator: Operator, shown?: string): Promise<PairStatus> {
+  const fetchStatus = () => answerOf<PairStatus>(ask(operator, '/status', shown ? { shown } : {}))
+  return until(fetchStatus, ({ members }) => !('unseen' in members.a) && !('unseen' in members.b))
 }
 
 /** Posts `body` as JSON, or as the text that it is. */

@@ -1,6 +1,6 @@
 /**
- * A program that is run at changes of role: what it is told, that there is never more than one,
- * that its deadline ends all of it, and that the member neither waits for it nor starts it itself.
+ * The notify hook: its arguments, that runs never overlap, that the deadline kills its process
+ * group, and that the member neither waits for it nor spawns it itself.
  */
 
 import { spawn } from 'node:child_process'
@@ -58,7 +58,7 @@ function isAlive(pid: string | undefined): boolean {
   return existsSync(path) && readFileSync(path, 'utf8') !== ''
 }
 
-t.test('it is told of each change in words and by its environment', async (t) => {
+t.test('the hook gets each change as arguments and environment variables', async (t) => {
   const program = programIn(
     t,
     `echo "$* from $HOTPAIR_FROM" >> $HERE/log
@@ -68,7 +68,7 @@ in_environment="$HOTPAIR_PAIR $HOTPAIR_MEMBER $HOTPAIR_ROLE $HOTPAIR_CAUSE $HOTP
   )
   const member = await openMember(optionsOf('a', await portsOfPair(), echo([])))
   const notifying = notifyRoles(member, { command: [program.path, 'first word'] })
-  await soon(member.until('primary'), 'it rules')
+  await soon(member.until('primary'), 'it is primary')
   const { epoch } = member
   await eventually(() => program.lines().length > 0, 'the program is run')
   await member.close()
@@ -79,7 +79,7 @@ in_environment="$HOTPAIR_PAIR $HOTPAIR_MEMBER $HOTPAIR_ROLE $HOTPAIR_CAUSE $HOTP
   ])
 })
 
-t.test('one at a time, and the newest change waits; the pair does not', async (t) => {
+t.test('runs never overlap, the newest change is kept, and the pair does not wait', async (t) => {
   const program = programIn(
     t,
     `echo "begin $3" >> $HERE/log
@@ -97,13 +97,13 @@ echo "end $3" >> $HERE/log`,
   }
   t.same(program.lines(), ['begin standby'], 'no other one was begun')
   writeFileSync(join(program.path, '../go'), '')
-  await eventually(() => program.lines().length === 4, 'the newest change is told')
+  await eventually(() => program.lines().length === 4, 'the newest change is reported')
   t.same(program.lines(), ['begin standby', 'end standby', 'begin primary', 'end primary'])
   const [parent] = program.lines('parents')
   t.not(parent, `${process.pid}`, "the member's process did not start it")
 })
 
-t.test('at its deadline all that it has started is ended, and the next is run', async (t) => {
+t.test('the deadline kills the process group, and later changes still run', async (t) => {
   const program = programIn(
     t,
     `sleep 1000 &
@@ -119,7 +119,7 @@ echo $! >> $HERE/children
   t.equal(error.code, 'ERR_HOTPAIR_NOTIFY')
   t.equal(
     error.message,
-    `${program.path} for the role standby was ended after 2000 ms, its deadline`,
+    `${program.path} for the role standby was killed at its deadline of 2000 ms`,
   )
   await eventually(() => !isAlive(program.lines('children')[0]), 'its child is ended too')
   await soon(second.until('paired'), 'the pair is whole')
@@ -128,16 +128,16 @@ echo $! >> $HERE/children
   await eventually(() => !isAlive(program.lines('children')[1]), 'one that ends leaves nobody')
 })
 
-t.test('what goes wrong is told in its own words', async (t) => {
+t.test('a failure is reported with the standard error of the hook', async (t) => {
   const program = programIn(t, 'echo "no such device" >&2; exit 3')
   const member = await openMember(optionsOf('a', await portsOfPair(), echo([])))
   const faults = collect(member, 'fault')
   const notifying = notifyRoles(member, { command: [program.path] })
-  await soon(member.until('primary'), 'it rules')
+  await soon(member.until('primary'), 'it is primary')
   await eventually(() => faults.length === 1, 'a fault')
   t.equal(
     faults[0]?.error.message,
-    `${program.path} for the role primary ended with code 3: no such device`,
+    `${program.path} for the role primary exited with code 3: no such device`,
   )
   rmSync(program.path)
   await member.close()
@@ -146,7 +146,7 @@ t.test('what goes wrong is told in its own words', async (t) => {
   t.equal(faults[1]?.error.code, 'ERR_HOTPAIR_NOTIFY')
 })
 
-t.test('the process that runs it is replaced, and tells the newest change again', async (t) => {
+t.test('a killed runner is replaced and repeats the newest change', async (t) => {
   const program = programIn(t, 'echo "$3" >> $HERE/log; echo $PPID >> $HERE/parents')
   const member = await openMember(optionsOf('a', await portsOfPair(), echo([])))
   t.teardown(() => member.close())
@@ -154,7 +154,7 @@ t.test('the process that runs it is replaced, and tells the newest change again'
   await eventually(() => program.lines('parents').length === 1, 'the program is run')
   const fault = nextEvent(member, 'fault')
   process.kill(Number(program.lines('parents')[0]), 'SIGKILL')
-  t.match((await fault).error.message, /has ended \(SIGKILL\); it is started again now/)
+  t.match((await fault).error.message, /exited \(SIGKILL\); restarting it now/)
   await eventually(() => program.lines('parents').length === 2, 'the program is run again')
   t.same(program.lines(), ['primary', 'primary'])
   t.not(program.lines('parents')[1], program.lines('parents')[0])
@@ -166,7 +166,7 @@ for (const [signal, cause] of [
   ['SIGKILL', 'died'],
   ['SIGTERM', 'closed'],
 ] as const) {
-  t.test(`a process ended by ${signal} is told of: ${cause}`, async (t) => {
+  t.test(`a process ended by ${signal} is reported as ${cause}`, async (t) => {
     const program = programIn(t, 'echo "$3 $4" >> $HERE/log')
     const ports = await portsOfPair()
     const { app: _, ...options } = optionsOf('a', ports, echo([]))
@@ -176,10 +176,10 @@ for (const [signal, cause] of [
     })
     const ended = new Promise((resolve) => child.once('exit', resolve))
     t.teardown(() => child.kill('SIGKILL'))
-    await eventually(() => program.lines().length === 1, 'it rules, and the program is run')
+    await eventually(() => program.lines().length === 1, 'it is primary, and the program is run')
     child.kill(signal)
     await soon(ended, 'the process ends')
-    await eventually(() => program.lines().length === 2, 'its end is told')
+    await eventually(() => program.lines().length === 2, 'its end is reported')
     t.same(program.lines(), ['primary first-up', `stopped ${cause}`])
   })
 }
@@ -201,19 +201,19 @@ echo "end $3 $4" >> $HERE/log`,
     stdio: ['ignore', 'ignore', 'inherit'],
   })
   t.teardown(() => child.kill('SIGKILL'))
-  await eventually(() => program.lines().length === 2, 'it rules, and the program is run')
+  await eventually(() => program.lines().length === 2, 'it is primary, and the program is run')
   child.kill('SIGKILL')
-  await eventually(() => program.lines('processes').length === 2, 'its end is being told')
+  await eventually(() => program.lines('processes').length === 2, 'its end is being reported')
   writeFileSync(join(program.path, '../go'), '')
   // As systemd does with what is left of a service whose main process has ended.
   for (const pid of program.lines('processes')[1]?.split(' ') ?? []) {
     process.kill(Number(pid), 'SIGTERM')
   }
-  await eventually(() => program.lines().length === 5, 'it is told again')
+  await eventually(() => program.lines().length === 5, 'it is reported again')
   t.same(program.lines().slice(2), ['stopped died', 'stopped died', 'end stopped died'])
 })
 
-t.test('a member that is back at once is told of last, and never beside the former', async (t) => {
+t.test('after a quick restart, the runs of both runners stay in order', async (t) => {
   const program = programIn(
     t,
     `echo "begin $3 $4" >> $HERE/log
@@ -231,7 +231,7 @@ echo "end $3 $4" >> $HERE/log`,
       stdio: ['ignore', 'pipe', 'inherit'],
     })
     t.teardown(() => child.kill('SIGKILL'))
-    await soon(once(child.stdout, 'data'), 'it rules')
+    await soon(once(child.stdout, 'data'), 'it is primary')
     return child
   }
   for (const _ of [1, 2]) {
@@ -245,7 +245,7 @@ echo "end $3 $4" >> $HERE/log`,
   await sleep(300)
   t.same(program.lines(), ['begin primary first-up'])
   writeFileSync(join(program.path, '../go'), '')
-  await eventually(() => program.lines().length === 4, 'the newest change is told')
+  await eventually(() => program.lines().length === 4, 'the newest change is reported')
   last.kill('SIGTERM')
   await soon(once(last, 'exit'), 'it closes')
   t.same(program.lines(), [
@@ -255,7 +255,7 @@ echo "end $3 $4" >> $HERE/log`,
   ])
 })
 
-t.test('a death is told also where the member is back, and nothing yet', async (t) => {
+t.test('a death is reported even if the restarted member has no role yet', async (t) => {
   const program = programIn(
     t,
     `echo "$3 $4" >> $HERE/log
@@ -281,11 +281,11 @@ while [ ! -e $HERE/go ]; do sleep 0.05; done`,
   // It waits for its turn by then.
   await sleep(1_500)
   writeFileSync(join(program.path, '../go'), '')
-  await eventually(() => program.lines().length === 2, 'its death is told')
+  await eventually(() => program.lines().length === 2, 'its death is reported')
   t.same(program.lines(), ['primary first-up', 'stopped died'])
 })
 
-t.test('options that make no sense are refused by name', async (t) => {
+t.test('invalid options are refused', async (t) => {
   const member = await openMember(optionsOf('a', await portsOfPair(), echo([])))
   t.teardown(() => member.close())
   const refusal = async (options: object) => {

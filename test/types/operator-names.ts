@@ -1,7 +1,7 @@
 /** Status keys and event types at run time. The type check keeps both lists complete. */
-import type { Entry, MemberSight } from 'hotpair/operator'
+import type { Entry, MemberStatus } from 'hotpair/operator'
 
-export const keys: Readonly<Record<keyof MemberSight, true>> = {
+export const keys: Readonly<Record<keyof MemberStatus, true>> = {
   version: true,
   hotpair: true,
   pair: true,
@@ -16,6 +16,8 @@ export const keys: Readonly<Record<keyof MemberSight, true>> = {
   since: true,
   cause: true,
   verdict: true,
+  modeSince: true,
+  addresses: true,
   readiness: true,
   problems: true,
   stateLost: true,

@@ -1,136 +1,112 @@
-/**
- * Who may ask what. With a token whoever shows it may ask everything; without one, only who is on
- * this machine, and no page of another site.
- *
- * Beyond the token two things are looked at. A browser sends what any page wants to any address, so
- * without a token the request must be meant for this machine by name (`Host`) and must not come
- * from another site (`Origin`). And whoever guesses is not answered any more for a while.
- */
+/** Access control for the operator server, and rate-limited logging of refused requests. */
 
 import { createHash, timingSafeEqual } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
 import type { ClockPort, Timer } from '../../ports/clock.js'
 import { type Instant, type Millis, millis } from '../../util/branded.js'
 import type { EventLog } from '../event-log.js'
-import { isLoopback } from '../options.js'
+import { isLocalHost } from '../options.js'
 
-/** Wrong tokens in a row from one address, until it is not looked at any more. */
-const mostGuesses = 10
-/** For so long. */
-const penaltyMs = 60_000
-/** Addresses that are remembered; beyond, the oldest is forgotten. */
-const mostAddresses = 1_000
+/** Consecutive wrong tokens after which an address is locked out. */
+const maxFailures = 10
+const lockoutMs = 60_000
+/** Beyond this many addresses, the one with the oldest failure is forgotten. */
+const maxAddresses = 1_000
 
-/** Why somebody is turned away, as an HTTP status. */
+const minLogIntervalMs: Millis = millis(60_000)
+/** At 24 entries a day, the pair's own events stay in the event log for a month. */
+const maxLogIntervalMs: Millis = millis(3_600_000)
+
+/** The HTTP status of a refused request. */
 export type Refusal = 401 | 403 | 429
 
-interface Guesses {
-  count: number
-  at: Instant
-}
-
+/**
+ * With a token configured, any client that presents it has full access, and an address that keeps
+ * guessing is locked out.
+ *
+ * Without one, the server listens on loopback only. A page of any site in a local browser can
+ * still reach it, so `Host` must name this machine (against DNS rebinding) and `Origin` must not
+ * be another site.
+ */
 export class Authorizer {
-  readonly #digest: Buffer | undefined
+  readonly #tokenDigest: Buffer | undefined
   readonly #peer: URL | undefined
   readonly #clock: ClockPort
-  readonly #guesses = new Map<string, Guesses>()
+  readonly #failures = new Map<string, { readonly count: number; readonly at: Instant }>()
 
   constructor(token: string | undefined, peer: URL | undefined, clock: ClockPort) {
-    this.#digest = token === undefined ? undefined : digestOf(token)
+    this.#tokenDigest = token === undefined ? undefined : digestOf(token)
     this.#peer = peer
     this.#clock = clock
   }
 
-  /** Undefined: it may ask. */
+  /** Undefined if the request is allowed. */
   refusal(request: IncomingMessage): Refusal | undefined {
     const { host = '', origin, authorization } = request.headers
-    if (this.#digest === undefined) {
-      const isHere = isLoopback(hostOf(host))
-      const isOwn = origin === undefined || this.allowedOrigin(request) !== undefined
-      return isHere && isOwn ? undefined : 403
+    if (this.#tokenDigest === undefined) {
+      const isOriginAllowed = origin === undefined || this.allowedOrigin(request) !== undefined
+      return isLocalHost(hostOf(host)) && isOriginAllowed ? undefined : 403
     }
-    const from = request.socket.remoteAddress ?? ''
-    if (this.#isPunished(from)) return 429
-    const shown = /^Bearer +(.+)$/i.exec(authorization ?? '')?.[1]
-    if (shown !== undefined && timingSafeEqual(digestOf(shown), this.#digest)) {
-      this.#guesses.delete(from)
+    const address = request.socket.remoteAddress ?? ''
+    if (this.#isLockedOut(address)) return 429
+    const token = /^Bearer +(.+)$/i.exec(authorization ?? '')?.[1]
+    if (token !== undefined && timingSafeEqual(digestOf(token), this.#tokenDigest)) {
+      this.#failures.delete(address)
       return undefined
     }
-    // Who shows none has not guessed: a browser asks first without one.
-    if (authorization !== undefined) this.#noteGuess(from)
+    // A missing header is not a guess: the page's first request has none.
+    if (authorization !== undefined) this.#countFailure(address)
     return 401
   }
 
-  /** The origin of a page that may read the answer: this one's own, or the other member's. */
+  /** The request's `Origin`, if that is this member's page or the peer's. */
   allowedOrigin({ headers: { origin, host } }: IncomingMessage): string | undefined {
-    if (origin === undefined) return undefined
-    const from = URL.canParse(origin) ? new URL(origin) : undefined
-    if (from === undefined) return undefined
-    return from.host === host || (this.#peer && isSame(from, this.#peer)) ? origin : undefined
+    if (origin === undefined || !URL.canParse(origin)) return undefined
+    const url = new URL(origin)
+    return url.host === host || (this.#peer && isSameOrigin(url, this.#peer)) ? origin : undefined
   }
 
-  #isPunished(from: string): boolean {
-    const guesses = this.#guesses.get(from)
-    if (guesses === undefined || guesses.count < mostGuesses) return false
-    if (this.#clock.now() - guesses.at < penaltyMs) return true
-    this.#guesses.delete(from)
+  #isLockedOut(address: string): boolean {
+    const failures = this.#failures.get(address)
+    if (failures === undefined || failures.count < maxFailures) return false
+    if (this.#clock.now() - failures.at < lockoutMs) return true
+    this.#failures.delete(address)
     return false
   }
 
-  #noteGuess(from: string): void {
-    const count = (this.#guesses.get(from)?.count ?? 0) + 1
-    this.#guesses.delete(from)
-    this.#guesses.set(from, { count, at: this.#clock.now() })
-    if (this.#guesses.size <= mostAddresses) return
-    const [oldest] = this.#guesses.keys()
-    if (oldest !== undefined) this.#guesses.delete(oldest)
+  #countFailure(address: string): void {
+    const count = (this.#failures.get(address)?.count ?? 0) + 1
+    // Reinserting keeps the map ordered by the latest failure.
+    this.#failures.delete(address)
+    this.#failures.set(address, { count, at: this.#clock.now() })
+    if (this.#failures.size <= maxAddresses) return
+    const [oldest] = this.#failures.keys()
+    if (oldest !== undefined) this.#failures.delete(oldest)
   }
 }
 
-/** This machine has several names, of which a person at the browser takes any. */
-function isSame(one: URL, other: URL): boolean {
-  if (one.origin === other.origin) return true
-  const isHere = [one, other].every(({ hostname }) => isLoopback(hostOf(hostname)))
-  return isHere && one.protocol === other.protocol && one.port === other.port
-}
-
-function digestOf(token: string): Buffer {
-  return createHash('sha256').update(token).digest()
-}
-
-function hostOf(header: string): string {
-  return /^\[(.+)\](?::\d+)?$/.exec(header)?.[1] ?? header.replace(/:\d+$/, '')
-}
-
-/* MERGED refusals.ts:
- * Writes down who was turned away, but not each time: somebody who asks in vain must not crowd what
- * has happened to the pair out of the chronicle.
- *
- * The first is told at once. What comes after it is one entry at the end of a quiet time, with how
- * many there were and who was the last. That time doubles until nobody has come for an hour: a
- * program with a wrong token asks for weeks if nobody looks, and a thousand entries are kept.
- */
-
-/** From one entry to the next at least. */
-const shortestQuietMs: Millis = millis(60_000)
-/** At most: 24 entries a day, so that those of the pair stay for a month beside them. */
-const longestQuietMs: Millis = millis(3_600_000)
-
-interface Refused {
+interface RefusedRequest {
   readonly by: string | undefined
   readonly reason: string
 }
 
-export class Refusals {
+/**
+ * Records refused requests without pushing the pair's events out of the event log: a program with
+ * a wrong token may retry for weeks.
+ *
+ * The first refusal is recorded at once. Later ones are summarized in one entry per interval, and
+ * the interval doubles until there has been no refusal for an hour.
+ */
+export class RefusalLog {
   readonly #eventLog: Pick<EventLog, 'recordAction'>
   readonly #clock: ClockPort
-  /** How long it is quiet after the next entry. */
-  #quietMs = shortestQuietMs
-  /** Set while it is quiet. */
+  /** The interval that follows the next entry. */
+  #intervalMs = minLogIntervalMs
+  /** Set while entries are held back. */
   #timer: Timer | undefined
-  /** Since the last entry. */
+  /** Refusals since the previous entry, and the last of them. */
   #count = 0
-  #last: Refused | undefined
+  #last: RefusedRequest | undefined
   #lastAt: Instant
 
   constructor(eventLog: Pick<EventLog, 'recordAction'>, clock: ClockPort) {
@@ -139,29 +115,45 @@ export class Refusals {
     this.#lastAt = clock.now()
   }
 
-  note(refused: Refused): void {
+  add(request: RefusedRequest): void {
     const now = this.#clock.now()
-    // Not sooner: who asks once a minute would be new each time.
-    if (now - this.#lastAt > longestQuietMs) this.#quietMs = shortestQuietMs
+    // With an earlier reset, a client that retries once a minute would be recorded every time.
+    if (now - this.#lastAt > maxLogIntervalMs) this.#intervalMs = minLogIntervalMs
     this.#lastAt = now
-    this.#last = refused
+    this.#last = request
     this.#count += 1
-    if (this.#timer === undefined) this.#tell()
+    if (this.#timer === undefined) this.#flush()
   }
 
   close(): void {
     this.#timer?.clear()
   }
 
-  /** Says what has come since the last entry, if anything has. */
-  #tell(): void {
+  #flush(): void {
     this.#timer = undefined
     if (this.#last === undefined) return
-    const act = { what: 'refused', count: this.#count, ...this.#last } as const
+    const action = { what: 'refused', count: this.#count, ...this.#last } as const
     this.#last = undefined
     this.#count = 0
-    this.#timer = this.#clock.setTimer(this.#quietMs, () => this.#tell())
-    this.#quietMs = millis(Math.min(2 * this.#quietMs, longestQuietMs))
-    this.#eventLog.recordAction({ at: this.#clock.wall(), ...act })
+    this.#timer = this.#clock.setTimer(this.#intervalMs, () => this.#flush())
+    this.#intervalMs = millis(Math.min(2 * this.#intervalMs, maxLogIntervalMs))
+    this.#eventLog.recordAction({ at: this.#clock.wall(), ...action })
   }
+}
+
+/** Treats all loopback names as one host, because a user may type any of them. */
+function isSameOrigin(one: URL, other: URL): boolean {
+  if (one.origin === other.origin) return true
+  const areLocal = [one, other].every(({ hostname }) => isLocalHost(hostOf(hostname)))
+  return areLocal && one.protocol === other.protocol && one.port === other.port
+}
+
+/** Digests have equal lengths, which `timingSafeEqual` requires. */
+function digestOf(token: string): Buffer {
+  return createHash('sha256').update(token).digest()
+}
+
+/** Strips the port, and the brackets of an IPv6 address. */
+function hostOf(authority: string): string {
+  return /^\[(.+)\](?::\d+)?$/.exec(authority)?.[1] ?? authority.replace(/:\d+$/, '')
 }

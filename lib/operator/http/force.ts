@@ -1,15 +1,14 @@
 /**
- * The way out where nobody rules and nobody will by itself: a person's word, by HTTP, that one
- * member shall begin a new history, or go on with its own where the arbiter has lost its record
+ * Forced promotion over HTTP, for a pair that has no primary and will not get one by itself. The
+ * named member starts a new history, or keeps its own if the arbiter has lost its record
  * (docs/PROTOCOL.md#23).
  *
- * That member refuses by itself beside one whose beats say that it rules, or may. Beats can be cut
- * where this way stands, so whoever can be asked here is asked too, and its word counts as much.
+ * The member itself refuses if the peer's heartbeats show that it is, or may become, primary.
+ * Heartbeats can be cut off while HTTP still works, so the peer's HTTP status is checked as well.
  */
 
 import { PairError, reasonOf } from '../../api/errors.js'
 import type { Role } from '../../api/events.js'
-import type { Member } from '../../api/member.js'
 import type { ClockPort } from '../../ports/clock.js'
 import { elapsed, type MemberId, millis, peerOf } from '../../util/branded.js'
 import {
@@ -19,113 +18,121 @@ import {
   type SwitchoverRequest,
 } from '../client.js'
 import type { EventLog } from '../event-log.js'
-import type { MemberStatus } from '../status.js'
+import type { MemberStatus, ServedMember } from '../status.js'
+import { noPeerAddress } from './peer-proxy.js'
 
-export interface ForcingParts {
-  readonly member: Pick<Member<unknown>, 'status' | 'force'>
+export interface SwitchoverParts {
+  readonly member: ServedMember
   readonly eventLog: EventLog
-  readonly other: OperatorClient | undefined
+  /** Undefined if the option `peer` is not set. */
+  readonly peerClient: OperatorClient | undefined
   readonly clock: ClockPort
 }
 
-export interface ForceRequest extends SwitchoverRequest {
+interface ForceRequest extends SwitchoverRequest {
   readonly to: MemberId
   readonly deadlineMs: number
 }
 
-/** It rules, and only says so when it is forced. Without a record a primary may be stuck. */
+/** Whether forcing would change nothing. A primary whose arbiter lost the record may be stuck. */
 export function needsNoWord({ role, arbiter }: Pick<MemberStatus, 'role' | 'arbiter'>): boolean {
   return role === 'primary' && arbiter?.isRecordLost !== true
 }
 
-/** Whether a member that is forced in `role` goes on with its history. */
+/** Whether a member that is forced in `role` keeps its history. */
 export function keepsHistory(role: Role | undefined): boolean {
   return role === 'primary' || role === 'standby'
 }
 
 /**
- * `forced`: the role of the other one, which is to be forced, where it is known.
+ * Checks the peer of the member to be forced. `forcedRole` is the role of the latter, if known.
  *
- * @throws PairError `ERR_HOTPAIR_FORCE` where a member that can be asked rules, or may.
+ * @throws PairError `ERR_HOTPAIR_FORCE` if that peer is, follows or may become a primary.
  */
 export function refuseBeside(
   { member, role }: Pick<MemberStatus, 'member' | 'role'>,
-  forced?: Role,
+  forcedRole?: Role,
 ): void {
-  if (role === 'loading' && forced === 'primary') return
+  if (role === 'loading' && forcedRole === 'primary') return
   if (role === 'starting' || role === 'fenced' || role === 'stopped') return
-  const does = { primary: 'rules', standby: 'may take over', loading: 'loads from one that rules' }
-  const why = `member ${member} ${does[role]}. In a pair that works a switchover changes the roles`
-  throw new PairError('ERR_HOTPAIR_FORCE', `nobody is forced: ${why}`)
+  const state = {
+    primary: 'is primary',
+    standby: 'may take over',
+    loading: 'is receiving the state from a primary',
+  }[role]
+  const remedy = 'use a switchover to change the roles of a working pair'
+  throw new PairError('ERR_HOTPAIR_FORCE', `cannot force: member ${member} ${state}; ${remedy}`)
 }
 
-/** Has this member begin. `by`: who asks, as far as it is known. */
-export async function forceHere(
-  { member, eventLog, other, clock }: ForcingParts,
+/** Promotes this member. `by` is the client's address. */
+export async function forceSelf(
+  parts: SwitchoverParts,
   { to, reason, deadlineMs, isDryRun }: ForceRequest,
   by: string | undefined,
 ): Promise<SwitchoverAnswer> {
+  const { member, eventLog, clock } = parts
   await member.force({ isDryRun: true })
-  const seen = await lookAt(peerOf(to), member, other)
+  const peer = await fetchPeerStatus(parts, peerOf(to))
   const { role, counts } = member.status()
-  if (typeof seen !== 'string') refuseBeside(seen, role)
-  const history = `a new history ${role === 'starting' ? 'from nothing' : `over a state of ${counts.whole} frames`}`
-  const [would, has] = keepsHistory(role)
-    ? ['write the record anew and go on with its history', 'written the record anew']
-    : [`begin ${history}`, `begun ${history}`]
+  if (typeof peer !== 'string') refuseBeside(peer, role)
+  const state = role === 'starting' ? 'empty state' : `a state of ${counts.whole} frames`
+  const [planned, done] = keepsHistory(role)
+    ? ['rewrite the record and keep its history', 'rewritten the record']
+    : [`start a new history from ${state}`, `started a new history from ${state}`]
   const answer = { from: undefined, to }
   if (isDryRun === true) {
-    const theirs = typeof seen === 'string' ? `not seen: ${seen}` : `${seen.counts.whole} frames`
-    const lost = `what only member ${peerOf(to)} holds would be lost (${theirs})`
-    const says = `member ${to} would ${would}; ${lost}`
+    const held = typeof peer === 'string' ? `unknown: ${peer}` : `${peer.counts.whole} frames`
+    const loss = `anything that only member ${peerOf(to)} holds would be lost (${held})`
+    const says = `member ${to} would ${planned}; ${loss}`
     return { ...answer, isDone: false, epoch: undefined, tookMs: undefined, says }
   }
   eventLog.recordAction({ at: clock.wall(), what: 'force', to, by, reason })
-  const began = clock.now()
-  const late = new AbortController()
+  const startedAt = clock.now()
+  const timeout = new AbortController()
   const timer = clock.setTimer(millis(deadlineMs), () => {
-    const is = `member ${to} is ${member.status().role} after ${deadlineMs} ms`
-    const text = `${is}, and waits no more; what it has asked of its arbiter by then may yet be granted: look before you do more`
-    late.abort(new PairError('ERR_HOTPAIR_ARBITER_UNKNOWN', text))
+    const message =
+      `member ${to} is still ${member.status().role} after ${deadlineMs} ms; the arbiter may ` +
+      'yet grant its request, so check the status before you do anything else'
+    timeout.abort(new PairError('ERR_HOTPAIR_ARBITER_UNKNOWN', message))
   })
-  await member.force({ signal: late.signal }).finally(() => timer.clear())
+  await member.force({ signal: timeout.signal }).finally(() => timer.clear())
   const { epoch } = member.status()
-  const says = `member ${to} rules in reign ${epoch}, and has ${has}`
-  return { ...answer, isDone: true, epoch, tookMs: elapsed(began, clock.now()), says }
+  const says = `member ${to} is primary in epoch ${epoch} and has ${done}`
+  return { ...answer, isDone: true, epoch, tookMs: elapsed(startedAt, clock.now()), says }
 }
 
-/** Has the other member begin, which asks this one in turn. */
-export async function forceThere(
-  { member, eventLog, other, clock }: ForcingParts,
-  wish: ForceRequest,
-  { by, limitMs }: { readonly by: string | undefined; readonly limitMs: number },
+/** Forwards the request to the peer, which checks this member's status in turn. */
+export async function forcePeer(
+  parts: SwitchoverParts,
+  request: ForceRequest,
+  { by, timeoutMs }: { readonly by: string | undefined; readonly timeoutMs: number },
 ): Promise<SwitchoverAnswer> {
-  const { to, reason, isDryRun } = wish
+  const { member, eventLog, peerClient, clock } = parts
+  const { to, reason, isDryRun } = request
   if (member.status().role === 'primary') refuseBeside(member.status())
-  const seen = await lookAt(to, member, other)
-  if (other === undefined || typeof seen === 'string') {
-    const why = `member ${to} cannot be reached from member ${peerOf(to)}: ${seen}`
-    throw new OperatorError('ERR_HOTPAIR_OPERATOR', why)
+  const peer = await fetchPeerStatus(parts, to)
+  if (peerClient === undefined || typeof peer === 'string') {
+    const message = `member ${to} cannot be reached from member ${peerOf(to)}: ${peer}`
+    throw new OperatorError('ERR_HOTPAIR_OPERATOR', message)
   }
-  if (!needsNoWord(seen)) refuseBeside(member.status(), seen.role)
-  // That one sees only that this one asks.
+  if (!needsNoWord(peer)) refuseBeside(member.status(), peer.role)
+  // The peer sees only this member's address, so the real client is recorded here.
   if (isDryRun !== true) eventLog.recordAction({ at: clock.wall(), what: 'force', to, by, reason })
-  return other.switchover(wish, limitMs)
+  return peerClient.switchover(request, timeoutMs)
 }
 
-/** The member `id` as it sees itself, or why it is not seen. */
-async function lookAt(
-  id: MemberId,
-  member: ForcingParts['member'],
-  other: OperatorClient | undefined,
+/** The peer's own status, or why it is unavailable. */
+async function fetchPeerStatus(
+  { member, peerClient }: SwitchoverParts,
+  peerId: MemberId,
 ): Promise<MemberStatus | string> {
-  if (other === undefined) return "its address is not known: set 'peer'"
+  if (peerClient === undefined) return noPeerAddress
   const { pair } = member.status()
   try {
-    const sight = await other.memberStatus()
-    // An address that leads back here would be asked for ever.
-    if (sight.pair === pair && sight.member === id) return sight
-    return `${other.url.host} is member ${sight.member} of ${sight.pair}`
+    const status = await peerClient.memberStatus()
+    // A `peer` address that leads back to this member would forward the request forever.
+    if (status.pair === pair && status.member === peerId) return status
+    return `${peerClient.url.host} is member ${status.member} of ${status.pair}`
   } catch (error) {
     return reasonOf(error)
   }

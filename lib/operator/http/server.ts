@@ -1,50 +1,48 @@
 /**
- * The operator's side of a member: a small HTTP server in its process, which shows the status model
- * and takes a wish for a switchover. It decides nothing about the pair.
- *
- * What load balancers ask (`/healthz`, `/readyz`, `/primary`, `/standby`) is answered to everybody
- * who reaches it, with one word. Everything else is guarded. No GET changes anything.
+ * The operator server: a small HTTP server in the member's process that serves status, events,
+ * metrics and the status page, and accepts switchover requests. The pair does not depend on it.
  */
 
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
+import { createServer, type Server } from 'node:http'
 import { ClosedError, NativeError } from '../../api/errors.js'
 import type { Member } from '../../api/member.js'
-import type { ClockPort } from '../../ports/clock.js'
-import { systemClock } from '../../runtime/clock.js'
+import { systemClock as clock } from '../../runtime/clock.js'
 import { OperatorClient } from '../client.js'
 import { EventLog } from '../event-log.js'
 import { logActions } from '../log.js'
 import { type OperatorOptions, type OperatorSettings, operatorSettings } from '../options.js'
-import type { Served } from '../status.js'
-import { Lately } from '../status.js'
-import { Authorizer, Refusals } from './auth.js'
-import { PeerStatus } from './peer-status.js'
-import { Requests } from './routes.js'
-import { Switching } from './switchover.js'
+import { RecentHeartbeats, type ServedMember } from '../status.js'
+import { Authorizer, RefusalLog } from './auth.js'
+import { PeerProxy } from './peer-proxy.js'
+import { Router } from './routes.js'
+import { SwitchoverHandler } from './switchover.js'
 
-/** What `serveOperator` returns. */
+/** A running operator server. */
 export interface Operator {
-  /** Where it listens: `http://127.0.0.1:7480`. */
+  /** The address it listens on, such as `http://127.0.0.1:7480`. */
   readonly url: string
-  /** Ends it; the member goes on. Idempotent. */
+  /** Stops the server, but not the member. Idempotent. */
   close(): Promise<void>
   [Symbol.asyncDispose](): Promise<void>
 }
 
-/** Longest that a request may take to arrive: it is a few hundred bytes. */
-const requestMs = 5_000
-/** How often that is looked at: by itself Node.js does so every half minute. */
-const lookMs = 1_000
-/** Headers of a browser with many cookies for this host. */
-const headerBytes = 32_768
-/** Connections at once: some pages, a balancer, a scraper, and room for the rest. */
-const mostConnections = 200
+const serverOptions = {
+  // A request is a few hundred bytes.
+  requestTimeout: 5_000,
+  // By default, Node.js enforces that timeout only every 30 s.
+  connectionsCheckingInterval: 1_000,
+  // A browser may send many cookies for this host.
+  maxHeaderSize: 32_768,
+}
+/** Ample for a few open pages, a load balancer and a scraper. */
+const maxConnections = 200
 
 /**
- * Serves status, events, metrics, a page and switchovers of `member` over HTTP.
+ * Serves the status, events, metrics and status page of `member` over HTTP, and accepts switchover
+ * requests.
  *
- * @throws ConfigError before anything is opened; NativeError `ERR_HOTPAIR_ADDRESS_IN_USE` or
- * `ERR_HOTPAIR_ADDRESS` when it cannot listen.
+ * @throws ConfigError for invalid options, before anything is opened.
+ * @throws NativeError `ERR_HOTPAIR_ADDRESS_IN_USE` or `ERR_HOTPAIR_ADDRESS` if it cannot listen.
  */
 export async function serveOperator<State>(
   member: Member<State>,
@@ -55,78 +53,66 @@ export async function serveOperator<State>(
 }
 
 /**
- * The same with a chronicle that was begun before, so that who follows it sees what operators do.
- * It is closed with the server.
+ * Like `serveOperator`, with the caller's event log, so that its listeners also receive operator
+ * actions. Closing the server closes the log.
  */
 export async function serveWith(
-  member: Served,
+  member: ServedMember,
   settings: OperatorSettings,
   eventLog: EventLog,
 ): Promise<Operator> {
   if (settings.logger) logActions(eventLog, member, settings.logger)
-  const side = new OperatorSide(member, settings, { eventLog, clock: systemClock })
-  await side.open()
-  return side
+  const server = new OperatorServer(member, settings, eventLog)
+  await server.listen(settings)
+  return server
 }
 
-class OperatorSide implements Operator {
-  readonly #settings: OperatorSettings
+class OperatorServer implements Operator {
   readonly #eventLog: EventLog
-  readonly #lately: Lately
-  readonly #refusals: Refusals
-  readonly #requests: Requests
+  readonly #heartbeats: RecentHeartbeats
+  readonly #refusalLog: RefusalLog
   readonly #server: Server
   #closing: Promise<void> | undefined
 
-  constructor(
-    member: Served,
-    settings: OperatorSettings,
-    { eventLog, clock }: { readonly eventLog: EventLog; readonly clock: ClockPort },
-  ) {
-    const { member: id } = member.status()
-    const { token, peer } = settings
-    const other = peer && new OperatorClient(peer, token)
-    this.#settings = settings
+  constructor(member: ServedMember, { token, peer }: OperatorSettings, eventLog: EventLog) {
+    const peerClient = peer && new OperatorClient(peer, token)
     this.#eventLog = eventLog
-    this.#lately = new Lately(member, clock)
-    this.#refusals = new Refusals(eventLog, clock)
-    this.#requests = new Requests({
+    this.#heartbeats = new RecentHeartbeats(member, clock)
+    this.#refusalLog = new RefusalLog(eventLog, clock)
+    const router = new Router({
       member,
       clock,
       eventLog,
-      lately: this.#lately,
-      guard: new Authorizer(token, peer, clock),
-      refusals: this.#refusals,
-      neighbour: new PeerStatus(other, clock),
-      switching: new Switching({ member, id }, eventLog, { other, clock }),
-      peer,
+      heartbeats: this.#heartbeats,
+      authorizer: new Authorizer(token, peer, clock),
+      refusalLog: this.#refusalLog,
+      peer: new PeerProxy(peerClient, clock),
+      switchovers: new SwitchoverHandler({ member, eventLog, peerClient, clock }),
     })
-    const limits = {
-      requestTimeout: requestMs,
-      connectionsCheckingInterval: lookMs,
-      maxHeaderSize: headerBytes,
-    }
-    this.#server = createServer(limits, (request, response) => this.#answer(request, response))
-    this.#server.maxConnections = mostConnections
+    this.#server = createServer(serverOptions, (request, response) => {
+      // A client that disconnects must not crash the member.
+      response.on('error', () => {})
+      void router.handle(request, response)
+    })
+    this.#server.maxConnections = maxConnections
   }
 
   get url(): string {
-    const found = this.#server.address()
-    // A text is the path of a socket file, which this one never has.
-    if (found === null || typeof found === 'string') throw new ClosedError()
-    const { address, port, family } = found
+    const bound = this.#server.address()
+    // A string would be the path of a Unix socket, which is never used here.
+    if (bound === null || typeof bound === 'string') throw new ClosedError()
+    const { address, port, family } = bound
     return `http://${family === 'IPv6' ? `[${address}]` : address}:${port}`
   }
 
-  open(): Promise<void> {
-    const { host, port } = this.#settings
+  listen({ host, port }: OperatorSettings): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#server.on('error', (cause: NodeJS.ErrnoException) => {
         // A failed accept (EMFILE, ENOMEM) affects one connection only.
         if (this.#server.listening) return
         void this.close()
-        const isTaken = cause.code === 'EADDRINUSE'
-        const code = isTaken ? 'ERR_HOTPAIR_ADDRESS_IN_USE' : 'ERR_HOTPAIR_ADDRESS'
+        const isInUse = cause.code === 'EADDRINUSE'
+        const code = isInUse ? 'ERR_HOTPAIR_ADDRESS_IN_USE' : 'ERR_HOTPAIR_ADDRESS'
         reject(
           new NativeError(code, `cannot listen on ${host}:${port}: ${cause.message}`, { cause }),
         )
@@ -138,8 +124,8 @@ class OperatorSide implements Operator {
   close(): Promise<void> {
     this.#closing ??= new Promise((resolve) => {
       this.#eventLog.close()
-      this.#lately.close()
-      this.#refusals.close()
+      this.#heartbeats.close()
+      this.#refusalLog.close()
       this.#server.close(() => resolve())
       this.#server.closeAllConnections()
     })
@@ -148,11 +134,5 @@ class OperatorSide implements Operator {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close()
-  }
-
-  #answer(request: IncomingMessage, response: ServerResponse): void {
-    // A connection that breaks off is nobody's fault here.
-    response.on('error', () => {})
-    void this.#requests.answer(request, response)
   }
 }

@@ -1,157 +1,146 @@
 /**
- * A switchover that somebody asks for by HTTP: by whom and why is written down, one at a time, and
- * whichever member is asked, the one that rules does it.
+ * Handles `POST /switchover`, one request at a time. A member that is not primary forwards the
+ * request to its peer. The client's address and reason go to the event log.
  */
 
 import { PairError, reasonOf } from '../../api/errors.js'
-import type { Member } from '../../api/member.js'
-import type { ClockPort } from '../../ports/clock.js'
-import { type Instant, type MemberId, peerOf } from '../../util/branded.js'
-import type { OperatorClient, SwitchoverAnswer, SwitchoverRequest } from '../client.js'
-import type { EventLog } from '../event-log.js'
-import { forceHere, forceThere, needsNoWord } from './force.js'
+import { type Instant, peerOf } from '../../util/branded.js'
+import type { SwitchoverAnswer, SwitchoverRequest } from '../client.js'
+import { counted } from '../text/format.js'
+import { forcePeer, forceSelf, needsNoWord, type SwitchoverParts } from './force.js'
+import { noPeerAddress } from './peer-proxy.js'
 
-/** As `member.switchover()` has it. */
-const usualDeadlineMs = 5_000
-/** Beyond the deadline: for what follows the hand-over, and the way there and back. */
-const marginMs = 10_000
+/** The default of `member.switchover()`. */
+const defaultDeadlineMs = 5_000
+/** Added to the deadline of a forwarded request, for the peer's promotion and the round trip. */
+const forwardMarginMs = 10_000
 
-type Asked = Pick<Member<unknown>, 'role' | 'status' | 'switchover' | 'force' | 'on' | 'off'>
+type TimedRequest = SwitchoverRequest & { readonly deadlineMs: number }
 
-export class Switching {
-  readonly #member: Asked
-  readonly #id: MemberId
-  readonly #eventLog: EventLog
-  readonly #other: OperatorClient | undefined
-  readonly #clock: ClockPort
-  #running: string | undefined
+export class SwitchoverHandler {
+  readonly #parts: SwitchoverParts
+  /** Describes the request in progress. */
+  #inProgress: string | undefined
 
-  constructor(
-    { member, id }: { readonly member: Asked; readonly id: MemberId },
-    eventLog: EventLog,
-    { other, clock }: { readonly other: OperatorClient | undefined; readonly clock: ClockPort },
-  ) {
-    this.#member = member
-    this.#id = id
-    this.#eventLog = eventLog
-    this.#other = other
-    this.#clock = clock
+  constructor(parts: SwitchoverParts) {
+    this.#parts = parts
   }
 
-  /** `by`: who asks, as far as it is known. Rejects with a code and a sentence. */
-  async begin(wish: SwitchoverRequest, by: string | undefined): Promise<SwitchoverAnswer> {
-    const { deadlineMs = usualDeadlineMs } = wish
-    // Asked first: in the middle of it neither of them rules.
-    if (this.#running !== undefined) throw refused(`one is under way already, ${this.#running}`)
-    const isRuling = this.#member.role === 'primary'
-    const { role, readiness, counts, epoch, arbiter } = this.#member.status()
-    const answer = { from: this.#id, to: peerOf(this.#id) }
-    const isAsWished = wish.force === true ? needsNoWord({ role, arbiter }) : isRuling
-    if (isAsWished && wish.to === this.#id) {
-      const says = `member ${this.#id} rules already, in reign ${epoch}`
-      return { from: answer.to, to: this.#id, isDone: false, epoch, tookMs: undefined, says }
+  /** `by` is the client's address. Rejects with a `PairError`. */
+  async run(request: SwitchoverRequest, by: string | undefined): Promise<SwitchoverAnswer> {
+    // Checked first, because during a switchover neither member is primary.
+    if (this.#inProgress !== undefined) {
+      throw refused(`another is already in progress, ${this.#inProgress}`)
     }
-    if (wish.force === true) return this.#force(wish, deadlineMs, by)
-    if (!isRuling) return this.#passOn(wish, deadlineMs)
-    if (!readiness.isReady) throw refused(`the other member cannot take over: ${readiness.because}`)
-    if (arbiter?.isReachable === false)
-      throw refused('the arbiter does not answer, which has to record who is to rule')
-    if (wish.isDryRun === true) {
-      const outputs = counted(counts.pending, 'output')
-      const first = `${outputs} and ${counted(counts.unacknowledged, 'frame')} would be waited for`
-      const says = `${readiness.because}; ${first}, for at most ${deadlineMs} ms`
-      return { ...answer, isDone: false, epoch: undefined, tookMs: undefined, says }
+    const { member } = this.#parts
+    const { deadlineMs = defaultDeadlineMs } = request
+    const status = member.status()
+    const { member: self, readiness, counts, epoch, arbiter } = status
+    const isPrimary = member.role === 'primary'
+    if (request.to === self && (request.force === true ? needsNoWord(status) : isPrimary)) {
+      const says = `member ${self} is already primary in epoch ${epoch}`
+      return { from: peerOf(self), to: self, isDone: false, epoch, tookMs: undefined, says }
     }
-    const at = this.#clock.wall()
-    this.#running = askedFor(wish, by)
-    this.#eventLog.recordAction({ at, what: 'switchover', by, reason: wish.reason })
-    let shutAt: Instant | undefined
+    if (request.force === true) return this.#force({ ...request, deadlineMs }, by)
+    if (!isPrimary) return this.#forward(request, deadlineMs)
+    if (!readiness.isReady) throw refused(`the peer cannot take over: ${readiness.because}`)
+    if (arbiter?.isReachable === false) {
+      throw refused('the arbiter, which must record the new primary, is unreachable')
+    }
+    if (request.isDryRun !== true) return this.#handOver({ ...request, deadlineMs }, by)
+    const outputs = counted(counts.pending, 'output')
+    const backlog = `${outputs} and ${counted(counts.unacknowledged, 'frame')}`
+    const says = `${readiness.because}; ${backlog} would have to drain within ${deadlineMs} ms`
+    const to = peerOf(self)
+    return { from: self, to, isDone: false, epoch: undefined, tookMs: undefined, says }
+  }
+
+  async #handOver(request: TimedRequest, by: string | undefined): Promise<SwitchoverAnswer> {
+    const { member, eventLog, clock } = this.#parts
+    const { deadlineMs, reason } = request
+    const from = member.status().member
+    const to = peerOf(from)
+    this.#inProgress = describeRequest(request, by)
+    eventLog.recordAction({ at: clock.wall(), what: 'switchover', by, reason })
+    let steppedDownAt: Instant | undefined
     const onRole = () => {
-      shutAt = this.#clock.now()
+      steppedDownAt = clock.now()
     }
-    this.#member.on('role', onRole)
+    member.on('role', onRole)
     try {
-      const { epoch, tookMs } = await this.#member.switchover({ deadlineMs })
-      // The loop may have stood still since: then this answer is late, and not the other member.
+      const { epoch, tookMs } = await member.switchover({ deadlineMs })
+      // Capped, because a stall of this event loop delays only the response, not the peer.
       const silentMs =
-        shutAt === undefined ? undefined : Math.min(tookMs, this.#clock.now() - shutAt)
-      const says = `member ${answer.to} rules in reign ${epoch}, after ${tookMs.toFixed(1)} ms`
-      return { ...answer, isDone: true, epoch, tookMs, silentMs, says }
+        steppedDownAt === undefined ? undefined : Math.min(tookMs, clock.now() - steppedDownAt)
+      const says = `member ${to} is primary in epoch ${epoch}, after ${tookMs.toFixed(1)} ms`
+      return { from, to, isDone: true, epoch, tookMs, silentMs, says }
     } finally {
-      this.#member.off('role', onRole)
-      this.#running = undefined
+      member.off('role', onRole)
+      this.#inProgress = undefined
     }
   }
 
-  async #force(
-    wish: SwitchoverRequest,
-    deadlineMs: number,
-    by: string | undefined,
-  ): Promise<SwitchoverAnswer> {
-    const { to } = wish
-    if (to === undefined) throw refused('who is forced must be named')
-    const parts = {
-      member: this.#member,
-      eventLog: this.#eventLog,
-      other: this.#other,
-      clock: this.#clock,
+  async #force(request: TimedRequest, by: string | undefined): Promise<SwitchoverAnswer> {
+    const { to, deadlineMs } = request
+    if (to === undefined) throw refused("force requires 'to'")
+    const forced = { ...request, to }
+    if (to !== this.#parts.member.status().member) {
+      return forcePeer(this.#parts, forced, { by, timeoutMs: deadlineMs + forwardMarginMs })
     }
-    const forced = { ...wish, to, deadlineMs }
-    if (to !== this.#id) return forceThere(parts, forced, { by, limitMs: deadlineMs + marginMs })
-    if (wish.isDryRun === true) return forceHere(parts, forced, by)
-    this.#running = askedFor(wish, by)
+    if (request.isDryRun === true) return forceSelf(this.#parts, forced, by)
+    this.#inProgress = describeRequest(request, by)
     try {
-      return await forceHere(parts, forced, by)
+      return await forceSelf(this.#parts, forced, by)
     } finally {
-      this.#running = undefined
+      this.#inProgress = undefined
     }
   }
 
-  async #passOn(wish: SwitchoverRequest, deadlineMs: number): Promise<SwitchoverAnswer> {
-    const { role, readiness } = this.#member.status()
-    if (this.#other === undefined) {
-      throw refused(`this member is ${role}, and the address of the other one is not known here`)
+  async #forward(request: SwitchoverRequest, deadlineMs: number): Promise<SwitchoverAnswer> {
+    const { member, peerClient } = this.#parts
+    const { role, readiness } = member.status()
+    if (peerClient === undefined) {
+      throw refused(`this member is ${role} and cannot forward to the peer: ${noPeerAddress}`)
     }
-    // It may be just as helpless: then nobody rules, and each would ask the other for ever.
-    const { role: theirs } = await this.#other.memberStatus().catch((error: unknown) => {
-      throw refused(`nobody rules here (${readiness.because}), and ${reasonOf(error)}`)
+    // Without a primary, the members would forward the request to each other forever.
+    const peer = await peerClient.memberStatus().catch((error: unknown) => {
+      throw refused(`this member is not primary (${readiness.because}), and ${reasonOf(error)}`)
     })
-    if (theirs !== 'primary')
-      throw refused(`nobody rules at this moment: one is ${role}, the other ${theirs}`)
-    return this.#other.switchover(wish, deadlineMs + marginMs)
+    if (peer.role !== 'primary') {
+      throw refused(`there is no primary at this moment: the members are ${role} and ${peer.role}`)
+    }
+    return peerClient.switchover(request, deadlineMs + forwardMarginMs)
   }
 }
 
-function counted(number: number, what: string): string {
-  return `${number} ${what}${number === 1 ? '' : 's'}`
-}
-
-function askedFor({ reason }: SwitchoverRequest, by: string | undefined): string {
-  return `asked for by ${by ?? 'somebody'}${reason ? `: ${reason}` : ''}`
-}
-
-function refused(why: string): PairError {
-  return new PairError('ERR_HOTPAIR_SWITCHOVER_STATE', `no switchover: ${why}`)
-}
-
-/** What a wish says that came over HTTP; a sentence where it makes no sense. */
-export function wishIn(given: unknown): SwitchoverRequest | string {
-  if (typeof given !== 'object' || given === null || Array.isArray(given)) {
+/** Validates a parsed request body. Returns the request, or why it is invalid. */
+export function parseSwitchoverRequest(body: unknown): SwitchoverRequest | string {
+  if (typeof body !== 'object' || body === null || Array.isArray(body)) {
     return 'the body must be a JSON object'
   }
-  const { to, reason, deadlineMs, isDryRun, force, ...rest }: Record<string, unknown> = { ...given }
+  const { to, reason, deadlineMs, isDryRun, force, ...rest }: Record<string, unknown> = { ...body }
   const [unknown] = Object.keys(rest)
-  if (unknown !== undefined)
-    return `'${unknown}' is no part of it: to, reason, deadlineMs, isDryRun, force`
+  if (unknown !== undefined) {
+    return `unknown key '${unknown}'; the keys are to, reason, deadlineMs, isDryRun and force`
+  }
   if (to !== undefined && to !== 'a' && to !== 'b') return "to must be 'a' or 'b'"
   if (reason !== undefined && (typeof reason !== 'string' || reason.length > 500)) {
-    return 'reason must be a text of at most 500 characters'
+    return 'reason must be a string of at most 500 characters'
   }
-  const isFine = typeof deadlineMs === 'number' && deadlineMs >= 1 && deadlineMs <= 600_000
-  if (deadlineMs !== undefined && !isFine) return 'deadlineMs must be a number from 1 to 600000'
-  if (isDryRun !== undefined && typeof isDryRun !== 'boolean')
+  const isInRange = typeof deadlineMs === 'number' && deadlineMs >= 1 && deadlineMs <= 600_000
+  if (deadlineMs !== undefined && !isInRange) return 'deadlineMs must be a number from 1 to 600000'
+  if (isDryRun !== undefined && typeof isDryRun !== 'boolean') {
     return 'isDryRun must be true or false'
+  }
   if (force !== undefined && typeof force !== 'boolean') return 'force must be true or false'
-  if (force === true && to === undefined) return "force needs to: 'a' or 'b', who shall begin"
-  return { to, reason, deadlineMs: isFine ? deadlineMs : undefined, isDryRun, force }
+  if (force === true && to === undefined) return "force needs to: 'a' or 'b', the member to promote"
+  return { to, reason, deadlineMs: isInRange ? deadlineMs : undefined, isDryRun, force }
+}
+
+function describeRequest({ reason }: SwitchoverRequest, by: string | undefined): string {
+  return `requested by ${by ?? 'an unknown client'}${reason ? `: ${reason}` : ''}`
+}
+
+function refused(reason: string): PairError {
+  return new PairError('ERR_HOTPAIR_SWITCHOVER_STATE', `no switchover: ${reason}`)
 }

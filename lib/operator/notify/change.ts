@@ -1,13 +1,13 @@
 import type { Role, RoleCause } from '../../api/events.js'
 import type { MemberId } from '../../util/branded.js'
 
-/** What the program is told. */
-export interface Change {
+/** A role change as the hook receives it. Passed as JSON between runners of any release. */
+export interface RoleChange {
   readonly pair: string
   readonly member: MemberId
   readonly role: Role
   readonly from: Role
-  /** `died`: the member's process has ended without stopping. */
+  /** `died`: the member's process exited without closing the member. */
   readonly cause: RoleCause | 'died'
   readonly epoch: number
 }

@@ -1,13 +1,10 @@
 /**
- * Runs a program of the operator's at each change of a member's role.
+ * Runs an operator's program, the hook, at each role change. This is an ordinary event listener;
+ * the pair does not depend on it.
  *
- * It stands here and is no option of `openMember`, because nothing of the pair depends on it: the
- * member tells its events, and this listens as anybody may.
- *
- * Whoever starts a process stands still while the kernel copies the map of its memory: a tenth of a
- * second at a gigabyte, and that in the moment of a takeover. So a small process is started
- * beforehand (`notify-runner.ts`), and at a change the member only writes it a line. It outlives
- * the member's process, and so can tell of that one's death too.
+ * Spawning blocks a process while the kernel copies its page tables, for about 100 ms per gigabyte,
+ * and would do so in the middle of a takeover. A small process, the runner, is therefore started in
+ * advance and only receives a message. It outlives the member, so it can also report its death.
  */
 
 import { type ChildProcess, fork } from 'node:child_process'
@@ -19,172 +16,168 @@ import type { RoleEvent } from '../../api/events.js'
 import type { Member } from '../../api/member.js'
 import { refuseUnknown, text, within, wrong } from '../../config/check.js'
 import { environmentForOthers } from '../../config/environment.js'
-import type { Change } from './change.js'
-import { turnPath } from './lock.js'
-import type { FromRunner, Orders, ToRunner } from './runner.js'
+import type { RoleChange } from './change.js'
+import { lockPathOf } from './lock.js'
+import type { FromRunner, HookSettings, ToRunner } from './runner.js'
 
 export interface NotifyOptions {
   /**
-   * The program, by its absolute path, and its first arguments. Behind them it gets pair, member,
-   * role, cause and epoch. There is no shell.
+   * The program's absolute path and its first arguments, at most 100 strings. Pair, member, role,
+   * cause and epoch are appended. No shell is used.
    */
   readonly command: readonly [string, ...string[]]
   /**
-   * Milliseconds after which the program is ended, with all that it has started. Default 10,000,
-   * 1 to 3,600,000.
+   * Milliseconds after which the program's process group is killed. Default 10,000, 1 to 3,600,000.
    */
   readonly deadlineMs?: number
 }
 
-/** What `notifyRoles` returns. */
+/** The handle that `notifyRoles` returns. */
 export interface Notifier {
   /**
-   * Tells no further change; resolves when the program has been run for the last one. Happens by
-   * itself when the member has stopped. Idempotent.
+   * Stops reporting role changes, and resolves when the last run has finished. A notifier closes by
+   * itself when its member stops. Idempotent.
    */
   close(): Promise<void>
   [Symbol.asyncDispose](): Promise<void>
 }
 
-type Watched = Pick<Member<unknown>, 'status' | 'on' | 'off' | 'report'>
+type WatchedMember = Pick<Member<unknown>, 'status' | 'on' | 'off' | 'report'>
 
-const known: ReadonlySet<string> = new Set(['command', 'deadlineMs'])
-const usualDeadlineMs = 10_000
-const longestDeadlineMs = 3_600_000
-/** Words of a command: a program and a few options. */
-const mostWords = 100
+const optionNames: ReadonlySet<string> = new Set(['command', 'deadlineMs'])
+const defaultDeadlineMs = 10_000
+const maxDeadlineMs = 3_600_000
+const maxCommandLength = 100
 
 /**
- * Runs `command` at each change of role of `member`, one at a time and in order; of changes that
- * come meanwhile only the newest waits. What goes wrong is told by the member as an event `fault`
- * with `ERR_HOTPAIR_NOTIFY`, and nothing waits for any of it.
+ * Runs `command` at each role change of `member`, one run at a time and in order. Of the changes
+ * that occur during a run, only the newest is kept. The member never waits for the program, and
+ * emits failures as `fault` events with the code `ERR_HOTPAIR_NOTIFY`.
  *
- * Call it right behind `openMember`: then no change has come yet.
+ * Call it directly after `openMember`, before the first role change.
  *
- * @throws ConfigError also when there is no such program.
+ * @throws ConfigError for invalid options, or if the program is not executable.
  */
 export function notifyRoles<State>(member: Member<State>, options: NotifyOptions): Notifier {
   return new RoleNotifier(member, ordersOf(options))
 }
 
-/** What is to be run, checked. Throws ConfigError. */
-export function ordersOf(options: NotifyOptions): Orders {
+/** Validates the options and fills in the defaults. Throws ConfigError. */
+export function ordersOf(options: NotifyOptions): HookSettings {
   if (typeof options !== 'object' || options === null) {
     throw wrong('options', 'must be an object', options)
   }
-  refuseUnknown(options, known, '')
-  const { command, deadlineMs = usualDeadlineMs } = options
-  if (!Array.isArray(command) || command.length < 1 || command.length > mostWords) {
-    throw wrong('command', `must be a list of 1 to ${mostWords} words`, command)
+  refuseUnknown(options, optionNames, '')
+  const { command, deadlineMs = defaultDeadlineMs } = options
+  if (!Array.isArray(command) || command.length < 1 || command.length > maxCommandLength) {
+    throw wrong('command', `must be a list of 1 to ${maxCommandLength} strings`, command)
   }
-  const words = command.map((word, index) => text(`command[${index}]`, word, 0, 10_000))
-  const [program = ''] = words
+  const argv = command.map((arg, index) => text(`command[${index}]`, arg, 0, 10_000))
+  const [program = ''] = argv
   if (!isAbsolute(program)) throw wrong('command[0]', 'must be an absolute path', program)
   try {
     accessSync(program, constants.X_OK)
   } catch {
     throw wrong('command[0]', 'must be a program that this user may run', program)
   }
-  return {
-    command: words,
-    deadlineMs: within('deadlineMs', deadlineMs, 1, longestDeadlineMs, false),
-  }
+  return { command: argv, deadlineMs: within('deadlineMs', deadlineMs, 1, maxDeadlineMs, false) }
 }
 
 class RoleNotifier implements Notifier {
-  readonly #member: Watched
-  readonly #orders: Orders
-  readonly #ended: Promise<void>
-  #setEnded: () => void = () => {}
+  readonly #member: WatchedMember
+  readonly #settings: HookSettings
+  readonly #closed: Promise<void>
+  #resolveClosed: () => void = () => {}
   #runner: ChildProcess | undefined
-  #last: Change | undefined
-  #isEnding = false
+  #lastChange: RoleChange | undefined
+  #isClosing = false
 
-  constructor(member: Watched, orders: Orders) {
+  constructor(member: WatchedMember, settings: HookSettings) {
     this.#member = member
-    this.#orders = orders
-    this.#ended = new Promise((resolve) => {
-      this.#setEnded = resolve
+    this.#settings = settings
+    this.#closed = new Promise((resolve) => {
+      this.#resolveClosed = resolve
     })
-    this.#start()
-    member.on('role', this.#changed)
+    this.#startRunner()
+    member.on('role', this.#onRole)
   }
 
   close(): Promise<void> {
-    this.#end()
-    // Who waits for it must not end before.
+    this.#beginClose()
+    // Keep the event loop alive for a caller that awaits the result.
     this.#runner?.ref()
     this.#runner?.channel?.ref()
-    return this.#ended
+    return this.#closed
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close()
   }
 
-  readonly #changed = ({ role, from, cause, epoch }: RoleEvent): void => {
+  readonly #onRole = ({ role, from, cause, epoch }: RoleEvent): void => {
     const { pair, member } = this.#member.status()
-    this.#last = { pair, member, role, from, cause, epoch }
-    if (this.#runner === undefined) this.#start()
-    else this.#say(this.#last)
-    if (role === 'stopped') this.#end()
+    this.#lastChange = { pair, member, role, from, cause, epoch }
+    if (this.#runner === undefined) this.#startRunner()
+    else this.#send(this.#lastChange)
+    if (role === 'stopped') this.#beginClose()
   }
 
-  #end(): void {
-    if (this.#isEnding) return
-    this.#isEnding = true
-    this.#member.off('role', this.#changed)
-    if (this.#runner === undefined) this.#setEnded()
-    else this.#say('end')
+  #beginClose(): void {
+    if (this.#isClosing) return
+    this.#isClosing = true
+    this.#member.off('role', this.#onRole)
+    if (this.#runner === undefined) this.#resolveClosed()
+    else this.#send('end')
   }
 
-  #start(): void {
+  #startRunner(): void {
     try {
       const { pair, member } = this.#member.status()
-      this.#follow(startRunner(this.#orders, turnPath(pair, member, this.#orders.command)))
+      this.#supervise(forkRunner(this.#settings, lockPathOf(pair, member, this.#settings.command)))
     } catch (error) {
-      this.#fault(`cannot be started: ${reasonOf(error)}`)
+      this.#reportRunner(`cannot be started: ${reasonOf(error)}`)
     }
   }
 
-  #follow(runner: ChildProcess): void {
+  #supervise(runner: ChildProcess): void {
     this.#runner = runner
-    let hasBegun = false
-    const over = (why: string) => {
-      // A process that cannot be started may say so twice.
+    let wasReady = false
+    const onExit = (reason: string) => {
+      // A failed spawn can emit both 'error' and 'close'.
       if (this.#runner !== runner) return
       this.#runner = undefined
-      if (this.#isEnding) return this.#setEnded()
-      // One that does not even begin is not tried again and again.
-      this.#fault(`has ended (${why}); it is started again ${hasBegun ? 'now' : 'at the next one'}`)
-      if (hasBegun) this.#start()
+      if (this.#isClosing) return this.#resolveClosed()
+      // A runner that fails at startup is not restarted in a loop.
+      const when = wasReady ? 'now' : 'at the next role change'
+      this.#reportRunner(`exited (${reason}); restarting it ${when}`)
+      if (wasReady) this.#startRunner()
     }
     runner.on('message', (message: FromRunner) => {
-      hasBegun = true
+      wasReady = true
       if (message !== 'ready') this.#member.report(new PairError('ERR_HOTPAIR_NOTIFY', message.why))
     })
-    runner.on('error', (error) => over(reasonOf(error)))
-    runner.on('close', (code, signal) => over(signal ?? `code ${code}`))
-    // What the one before it was told may be lost.
-    if (this.#last !== undefined) this.#say(this.#last)
+    runner.on('error', (error) => onExit(reasonOf(error)))
+    runner.on('close', (code, signal) => onExit(signal ?? `code ${code}`))
+    // The previous runner may have died before it handled this change.
+    if (this.#lastChange !== undefined) this.#send(this.#lastChange)
   }
 
-  #say(message: ToRunner): void {
+  #send(message: ToRunner): void {
     // A runner that has exited or failed to start emits an event. After EMFILE it has no `send`.
     if (this.#runner?.connected) this.#runner.send(message, () => {})
   }
 
-  #fault(what: string): void {
-    const [program] = this.#orders.command
-    const words = `the process that runs ${program} at changes of role ${what}`
-    this.#member.report(new PairError('ERR_HOTPAIR_NOTIFY', words))
+  #reportRunner(failure: string): void {
+    const [program] = this.#settings.command
+    const message = `the process that runs the notify hook ${program} ${failure}`
+    this.#member.report(new PairError('ERR_HOTPAIR_NOTIFY', message))
   }
 }
 
-/** Apart from this process: neither keeps the other one alive. */
-function startRunner(orders: Orders, turn: string): ChildProcess {
+/** The runner is detached, so it survives this process, and does not keep it alive. */
+function forkRunner(settings: HookSettings, lockPath: string): ChildProcess {
   const program = fileURLToPath(new URL('./runner.js', import.meta.url))
-  const runner = fork(program, [JSON.stringify(orders), turn], {
+  const runner = fork(program, [JSON.stringify(settings), lockPath], {
     detached: true,
     stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
     cwd: '/',

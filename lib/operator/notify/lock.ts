@@ -1,11 +1,11 @@
 /**
- * Whose turn it is to run the operator's program, when the process that ran it for a dead member
- * still does and the next one is there already.
+ * Serializes hook runs across a restart, when the dead member's runner is still busy and the new
+ * member has already started its own.
  *
- * The one that outlives its member listens on a socket of its user until its last run is over. The
- * next one connects to it first, and waits for the end of that connection: so there are never two
- * runs at once, and the newest word is the last. What the former one has not told yet it leaves to
- * the next. Where the folder of the socket will not do, nobody waits for anybody.
+ * The old runner listens on a Unix socket until its last run ends. A new runner first connects and
+ * waits for the connection to close, so runs never overlap and the newest change runs last. The old
+ * runner passes its pending change over that connection. If the socket's folder is unusable, there
+ * is no locking.
  */
 
 import { createHash } from 'node:crypto'
@@ -14,73 +14,60 @@ import { createConnection, createServer, type Server, type Socket } from 'node:n
 import { dirname, join } from 'node:path'
 import { folderOfUser, ownFolder } from '../../store/own-folder.js'
 import type { MemberId } from '../../util/branded.js'
-import type { Change } from './change.js'
+import type { RoleChange } from './change.js'
 
-/** Where the runs of `command` for this member take turns. */
-export function turnPath(pair: string, member: MemberId, command: readonly string[]): string {
-  const names = JSON.stringify([pair, member, command])
-  const digest = createHash('sha256').update(names).digest('hex').slice(0, 16)
+/** The socket's path. It must stay the same across releases, for upgrades. */
+export function lockPathOf(pair: string, member: MemberId, command: readonly string[]): string {
+  const key = JSON.stringify([pair, member, command])
+  const digest = createHash('sha256').update(key).digest('hex').slice(0, 16)
   return join(folderOfUser(), `${digest}.turn`)
 }
 
-/**
- * Resolves when nobody else runs the program for a member that is gone: with what that one has left
- * to be told, if anything.
- */
-export async function ownTurn(path: string): Promise<Change | undefined> {
+/** Resolves when no older runner holds the lock, with the change that it left pending, if any. */
+export async function waitForLock(path: string): Promise<RoleChange | undefined> {
   try {
     await ownFolder(dirname(path))
   } catch {
     return undefined
   }
   return new Promise((resolve) => {
-    const former = createConnection(path)
-    let left = ''
-    former.setEncoding('utf8').on('data', (text: string) => {
-      left += text
+    const holder = createConnection(path)
+    let received = ''
+    holder.setEncoding('utf8').on('data', (text: string) => {
+      received += text
     })
-    // Nobody is there, which is the usual case.
-    former.on('error', () => {})
-    former.on('close', () => resolve(changeIn(left)))
+    // Usually there is no holder, and the connection fails.
+    holder.on('error', () => {})
+    holder.on('close', () => resolve(parseChange(received)))
   })
 }
 
-function changeIn(text: string): Change | undefined {
-  try {
-    return JSON.parse(text)
-  } catch {
-    // Nothing was left, or its writer was killed amid it.
-    return undefined
-  }
-}
-
-/** The place of one that still runs the program for a member that is gone. */
-export class LastTurn {
+/** Held by a runner that is still busy after its member has exited. */
+export class HookLock {
   readonly #server: Server
-  readonly #waiting = new Set<Socket>()
-  #isOver = false
+  readonly #waiters = new Set<Socket>()
+  #isReleased = false
 
   constructor(path: string) {
-    this.#server = createServer((next) => {
-      this.#waiting.add(next)
-      next.on('error', () => {})
+    this.#server = createServer((waiter) => {
+      this.#waiters.add(waiter)
+      waiter.on('error', () => {})
     })
     this.#server.on('error', () => {})
     void this.#listen(path)
   }
 
-  /** The next one is there. */
-  get isWanted(): boolean {
-    return this.#waiting.size > 0
+  get hasWaiters(): boolean {
+    return this.#waiters.size > 0
   }
 
-  /** `left`: what the next one is to tell, unless it has newer news. Idempotent. */
-  end(left?: Change): void {
-    if (this.#isOver) return
-    this.#isOver = true
+  /** The next runner runs the hook for `pending`, unless it has a newer change. Idempotent. */
+  release(pending?: RoleChange): void {
+    if (this.#isReleased) return
+    this.#isReleased = true
     this.#server.close()
-    const text = left === undefined ? '' : JSON.stringify(left)
-    for (const next of this.#waiting) next.end(text, () => next.destroy())
+    const text = pending === undefined ? '' : JSON.stringify(pending)
+    for (const waiter of this.#waiters) waiter.end(text, () => waiter.destroy())
   }
 
   async #listen(path: string): Promise<void> {
@@ -89,10 +76,19 @@ export class LastTurn {
     } catch {
       return
     }
-    if (this.#isOver) return
-    // A server removes its file when it closes, which may be that of the next one by then: so it
-    // knows another name. What is left answers nobody, and is replaced by the next.
-    const own = `${path}.${process.pid}`
-    this.#server.listen(own, () => rename(own, path, () => {}))
+    if (this.#isReleased) return
+    // A closing server unlinks its path, which by then may be the next holder's socket. So bind a
+    // private name and rename it. The stale file refuses connections until it is replaced.
+    const privatePath = `${path}.${process.pid}`
+    this.#server.listen(privatePath, () => rename(privatePath, path, () => {}))
+  }
+}
+
+function parseChange(text: string): RoleChange | undefined {
+  try {
+    return JSON.parse(text)
+  } catch {
+    // No change was pending, or the holder was killed while writing it.
+    return undefined
   }
 }

@@ -1,147 +1,149 @@
 /**
- * The process beside a member that runs the operator's program at changes of role, started by
- * `notify.ts`.
+ * The process that runs the notify hook for one member. Its arguments are the `HookSettings` as
+ * JSON and the lock's path.
  *
- * One run at a time; of changes that come meanwhile only the newest waits. A run is over when its
- * program has ended, and then, or at its deadline, all that is left of its process group is ended.
+ * It runs one hook at a time and keeps only the newest pending change. When the hook exits or
+ * reaches its deadline, the rest of its process group is killed.
  *
- * It ends after its last run when it is told to, or when the member's process is gone. If that one
- * has not stopped in order before, that is a change of role too, and this the only one to tell it.
- * If the member is back before its turn comes, whoever runs the program for it by then tells that,
- * or what is newer.
+ * The runner exits after its last run, once it has received 'end' or the member's process is gone.
+ * If the member died without stopping, the runner reports that as a role change itself, or passes
+ * it on to the restarted member's runner (lock.ts).
  */
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { reasonOf } from '../../api/errors.js'
 import { systemClock } from '../../runtime/clock.js'
 import { millis } from '../../util/branded.js'
-import type { Change } from './change.js'
-import { LastTurn, ownTurn } from './lock.js'
+import type { RoleChange } from './change.js'
+import { HookLock, waitForLock } from './lock.js'
 
-/** The first argument, as JSON; the second is the path by which it takes turns. */
-export interface Orders {
+export interface HookSettings {
   readonly command: readonly string[]
   readonly deadlineMs: number
 }
 
-export type ToRunner = Change | 'end'
+export type ToRunner = RoleChange | 'end'
+/** `why` describes a failed run. */
 export type FromRunner = 'ready' | { readonly why: string }
 
-/** Characters of what a program has said on standard error that are told: some lines. */
-const mostSaid = 500
-/** What an ended program has said last is there by then, also on a busy machine. */
-const lastWordsMs = 200
+/** How much of the end of the hook's standard error is reported. */
+const maxStderrLength = 500
+/** How long to keep reading standard error after the hook exits. */
+const stderrGraceMs = 200
 
 class Runner {
-  readonly #orders: Orders
-  readonly #turnPath: string
-  /** Also while somebody runs it for the member's former process. */
-  #isRunning = true
-  #isEnding = false
-  #waiting: Change | undefined
-  #last: Change | undefined
-  #lastTurn: LastTurn | undefined
-  #isSwept = false
+  readonly #settings: HookSettings
+  readonly #lockPath: string
+  /** True during a run, and initially while waiting for the lock. */
+  #isBusy = true
+  #isClosing = false
+  #pending: RoleChange | undefined
+  #lastChange: RoleChange | undefined
+  #lock: HookLock | undefined
+  /** SIGTERM arrived during the current run. */
+  #wasSignalled = false
 
-  constructor(orders: Orders, turnPath: string) {
-    this.#orders = orders
-    this.#turnPath = turnPath
-    void ownTurn(turnPath).then((left) => {
-      this.#waiting ??= left
+  constructor(settings: HookSettings, lockPath: string) {
+    this.#settings = settings
+    this.#lockPath = lockPath
+    void waitForLock(lockPath).then((inherited) => {
+      this.#pending ??= inherited
       this.#next()
     })
   }
 
-  tell(change: Change): void {
-    this.#last = change
-    this.#waiting = change
-    if (!this.#isRunning) this.#next()
+  enqueue(change: RoleChange): void {
+    this.#lastChange = change
+    this.#pending = change
+    if (!this.#isBusy) this.#next()
   }
 
-  end(): void {
-    this.#isEnding = true
-    if (!this.#isRunning) this.#next()
+  close(): void {
+    this.#isClosing = true
+    if (!this.#isBusy) this.#next()
   }
 
-  /** The member's process is gone. */
-  lost(): void {
-    const last = this.#last
-    if (!this.#isEnding && last !== undefined && last.role !== 'stopped') {
-      this.tell({ ...last, role: 'stopped', from: last.role, cause: 'died' })
+  onMemberExit(): void {
+    const last = this.#lastChange
+    if (!this.#isClosing && last !== undefined && last.role !== 'stopped') {
+      this.enqueue({ ...last, role: 'stopped', from: last.role, cause: 'died' })
     }
-    if (this.#isRunning) this.#lastTurn = new LastTurn(this.#turnPath)
+    if (this.#isBusy) this.#lock = new HookLock(this.#lockPath)
   }
 
-  /** Every process of the service is asked to end, the program that runs too. */
-  swept(): void {
-    this.#isSwept = this.#isRunning
+  /**
+   * A service manager may send SIGTERM to every process of the service. The runner stays until its
+   * member is gone, and repeats a run that the signal interrupted.
+   */
+  onSigterm(): void {
+    this.#wasSignalled = this.#isBusy
   }
 
   #next(): void {
-    const change = this.#waiting
-    this.#waiting = undefined
-    if (this.#lastTurn?.isWanted) return this.#lastTurn.end(change)
-    this.#isRunning = change !== undefined
+    const change = this.#pending
+    this.#pending = undefined
+    if (this.#lock?.hasWaiters) return this.#lock.release(change)
+    this.#isBusy = change !== undefined
     if (change !== undefined) this.#run(change)
-    else if (this.#isEnding && process.connected) process.disconnect()
-    else this.#lastTurn?.end()
+    else if (this.#isClosing && process.connected) process.disconnect()
+    else this.#lock?.release()
   }
 
-  #run(change: Change): void {
+  #run(change: RoleChange): void {
     let child: ChildProcess
     try {
-      child = start(this.#orders.command, change)
+      child = spawnHook(this.#settings.command, change)
     } catch (error) {
-      return this.#over(change, `could not be started: ${reasonOf(error)}`)
+      return this.#finish(change, `could not be started: ${reasonOf(error)}`)
     }
-    const { deadlineMs } = this.#orders
-    let said = ''
-    let why: string | undefined
-    let isOver = false
+    const { deadlineMs } = this.#settings
+    let stderr = ''
+    let failure: string | undefined
+    let isFinished = false
     const deadline = systemClock.setTimer(millis(deadlineMs), () => {
-      why = `was ended after ${deadlineMs} ms, its deadline`
-      endGroup(child)
+      failure = `was killed at its deadline of ${deadlineMs} ms`
+      killGroup(child)
     })
-    const over = () => {
-      if (isOver) return
-      isOver = true
+    const finish = () => {
+      if (isFinished) return
+      isFinished = true
       child.stderr?.destroy()
-      if (this.#isSwept && child.signalCode === 'SIGTERM') this.#waiting ??= change
-      this.#isSwept = false
-      this.#over(change, why && `${why}${said.trim() && `: ${said.trim()}`}`)
+      if (this.#wasSignalled && child.signalCode === 'SIGTERM') this.#pending ??= change
+      this.#wasSignalled = false
+      this.#finish(change, failure && `${failure}${stderr.trim() && `: ${stderr.trim()}`}`)
     }
     child.stderr?.setEncoding('utf8').on('data', (text: string) => {
-      said = (said + text).slice(-mostSaid)
+      stderr = (stderr + text).slice(-maxStderrLength)
     })
     child.on('error', (error) => {
       deadline.clear()
-      why = `could not be started: ${reasonOf(error)}`
-      over()
+      failure = `could not be started: ${reasonOf(error)}`
+      finish()
     })
     child.on('exit', (code, signal) => {
       deadline.clear()
-      endGroup(child)
-      if (code !== 0) why ??= `ended with ${signal ?? `code ${code}`}`
-      // Somebody who has left the group may hold its standard error open for ever.
-      const enough = systemClock.setTimer(millis(lastWordsMs), over)
+      killGroup(child)
+      if (code !== 0) failure ??= `exited with ${signal ?? `code ${code}`}`
+      // A descendant that left the process group may hold standard error open forever.
+      const grace = systemClock.setTimer(millis(stderrGraceMs), finish)
       child.on('close', () => {
-        enough.clear()
-        over()
+        grace.clear()
+        finish()
       })
     })
   }
 
-  #over({ role }: Change, why: string | undefined): void {
-    const [program] = this.#orders.command
-    if (why !== undefined) say({ why: `${program} for the role ${role} ${why}` })
+  #finish({ role }: RoleChange, failure: string | undefined): void {
+    const [program] = this.#settings.command
+    if (failure !== undefined) send({ why: `${program} for the role ${role} ${failure}` })
     this.#next()
   }
 }
 
-function start([program = '', ...first]: readonly string[], change: Change): ChildProcess {
+function spawnHook([program = '', ...args]: readonly string[], change: RoleChange): ChildProcess {
   const { pair, member, role, from, cause, epoch } = change
-  return spawn(program, [...first, pair, member, role, cause, `${epoch}`], {
-    // With a process group of its own, by which all of it can be ended.
+  return spawn(program, [...args, pair, member, role, cause, `${epoch}`], {
+    // In its own process group, so that its descendants can be killed with it.
     detached: true,
     stdio: ['ignore', 'ignore', 'pipe'],
     env: {
@@ -156,28 +158,26 @@ function start([program = '', ...first]: readonly string[], change: Change): Chi
   })
 }
 
-function endGroup({ pid }: ChildProcess): void {
+function killGroup({ pid }: ChildProcess): void {
   if (pid === undefined) return
   try {
     process.kill(-pid, 'SIGKILL')
   } catch {
-    // Nobody is left in it.
+    // The group is already empty.
   }
 }
 
-function say(message: FromRunner): void {
+function send(message: FromRunner): void {
   // Without a callback, EPIPE from a member that has just died would end this process too.
   if (process.connected) process.send?.(message, () => {})
 }
 
-const [, , orders = '', turn = ''] = process.argv
-const runner = new Runner(JSON.parse(orders), turn)
+const [, , settingsJson = '', lockPath = ''] = process.argv
+const runner = new Runner(JSON.parse(settingsJson), lockPath)
 process.on('message', (message: ToRunner) => {
-  if (message === 'end') runner.end()
-  else runner.tell(message)
+  if (message === 'end') runner.close()
+  else runner.enqueue(message)
 })
-process.on('disconnect', () => runner.lost())
-// A service manager may ask every process of a service to end: this one ends after the member's,
-// and a program that did not get to its end is run again.
-process.on('SIGTERM', () => runner.swept())
-say('ready')
+process.on('disconnect', () => runner.onMemberExit())
+process.on('SIGTERM', () => runner.onSigterm())
+send('ready')

@@ -1,41 +1,35 @@
-/**
- * The few things that are done to the document. Text goes in as text, never as markup, and only
- * where it differs: what has not changed is not painted again, and not read aloud again.
- */
+/** DOM helpers. Text is always inserted as text, never as markup. */
 
-type Kind<Found extends Element> = abstract new () => Found
-
-/** The one element below `root` that `selector` means; the page is broken without it. */
-export function part<Found extends Element = HTMLElement>(
+/** The first element under `root` that matches. Throws if there is none, or of another type. */
+export function find<Found extends Element = HTMLElement>(
   root: ParentNode,
   selector: string,
-  kind?: Kind<Found>,
+  type?: abstract new () => Found,
 ): Found {
   const found = root.querySelector<Found>(selector)
-  if (found === null || !(found instanceof (kind ?? Element))) {
+  if (found === null || !(found instanceof (type ?? Element))) {
     throw new Error(`the page has no ${selector}`)
   }
   return found
 }
 
-/** A copy of the template with this id. */
-export function copyOf(id: string): DocumentFragment {
-  return document.importNode(part(document, `template#${id}`, HTMLTemplateElement).content, true)
+export function cloneTemplate(id: string): DocumentFragment {
+  return document.importNode(find(document, `template#${id}`, HTMLTemplateElement).content, true)
 }
 
-export function say(element: Element, text: string): void {
+/** Skips unchanged text, which would be repainted and announced by screen readers again. */
+export function setText(element: Element, text: string): void {
   if (element.textContent !== text) element.textContent = text
 }
 
-/** Shows the shape that `name` has in index.html. */
-export function shape(svg: Element, name: string): void {
-  const use = part(svg, 'use', SVGUseElement)
+/** Shows the symbol `shape-NAME` of index.html. */
+export function setShape(svg: Element, name: string): void {
+  const use = find(svg, 'use', SVGUseElement)
   const href = `#shape-${name}`
   if (use.getAttribute('href') !== href) use.setAttribute('href', href)
 }
 
-/** A new element with text, classes and children. */
-export function make(
+export function create(
   tag: string,
   { text, className }: { readonly text?: string; readonly className?: string } = {},
   ...children: readonly Element[]
@@ -47,9 +41,19 @@ export function make(
   return element
 }
 
-/** Sees to it that `list` has exactly `count` children, each made as the others are. */
-export function fill(list: Element, count: number, one: () => Element): readonly Element[] {
-  while (list.childElementCount > count) list.lastElementChild?.remove()
-  while (list.childElementCount < count) list.append(one())
-  return [...list.children]
+/** Adds or removes children until `parent` has `count`, and returns them. */
+export function resizeChildren(
+  parent: Element,
+  count: number,
+  createChild: () => Element,
+): readonly Element[] {
+  while (parent.childElementCount > count) parent.lastElementChild?.remove()
+  while (parent.childElementCount < count) parent.append(createChild())
+  return [...parent.children]
+}
+
+/** Gives `parent` one child per text. Missing children are created as `tag` elements. */
+export function setTexts(parent: Element, tag: string, texts: readonly string[]): void {
+  const children = resizeChildren(parent, texts.length, () => create(tag))
+  for (const [index, child] of children.entries()) setText(child, texts[index] ?? '')
 }

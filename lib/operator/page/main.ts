@@ -1,62 +1,48 @@
-/**
- * The page of the operator's side: asks some times a second and shows what is told. It decides
- * nothing.
- */
+/** The status page's entry point: polls the pair and renders each status. */
 
-import { sleep, steady } from './clock.js'
-import { Contact, Refused, Silence, TokenNeeded } from './contact.js'
-import { part } from './dom.js'
-import { showHappenings } from './event-list.js'
-import { Happenings } from './happenings.js'
+import { Client, RefusedError, TokenError, UnreachableError } from './client.js'
+import { monotonicMs, sleep } from './clock.js'
+import { find } from './dom.js'
+import { EventList } from './events.js'
 import { Page } from './page.js'
 import { SwitchoverDialog } from './switchover-dialog.js'
-import { askToken, keptToken } from './token-dialog.js'
+import { promptForToken, storedToken } from './token-dialog.js'
 
-/** Quick enough that a takeover is seen as it happens, and 1 % of a member's time at most. */
-const lookMs = 250
-/** Whoever refuses is not pressed. */
-const refusedMs = 5_000
+/** Shows a takeover as it happens, and costs a member at most 1 % of its time. */
+const pollIntervalMs = 250
+const retryAfterRefusalMs = 5_000
 
-const contact = new Contact(location.origin, keptToken())
-const page = new Page(contact)
-const list = part(document, '#list')
-const happenings = new Happenings(contact, (all) => {
-  part(document, '#nothing').hidden = true
-  showHappenings(list, all)
-})
-const switchover = new SwitchoverDialog(contact)
+const client = new Client(location.origin, storedToken())
+const page = new Page(client)
+const events = new EventList(client)
+const switchover = new SwitchoverDialog(client)
+find(document, '#switch').addEventListener('click', () => void switchover.open())
 
-part(document, '#switch').addEventListener('click', () => void switchover.open())
-const all = part(document, '#all', HTMLInputElement)
-const showAll = () => list.classList.toggle('all', all.checked)
-all.addEventListener('change', showAll)
-// A browser keeps it over a reload.
-showAll()
-
-async function look(): Promise<number> {
-  const began = steady()
+/** Returns the delay until the next poll, in milliseconds. */
+async function poll(): Promise<number> {
+  const startedAt = monotonicMs()
   try {
-    const pair = await contact.look()
+    const pair = await client.status()
     page.show(pair)
-    void happenings.follow(pair)
+    void events.update(pair)
   } catch (error) {
-    if (error instanceof TokenNeeded) {
-      contact.token = await askToken(contact.token)
+    if (error instanceof TokenError) {
+      client.token = await promptForToken(client.token !== undefined)
       return 0
     }
-    if (error instanceof Refused) {
-      page.lose(`the member refuses: ${error.message}.`)
-      return refusedMs
+    if (error instanceof RefusedError) {
+      page.showStale(`the member refused the request: ${error.message}`)
+      return retryAfterRefusalMs
     }
-    // Anything else is a fault of this page, and must not look like one of the members.
-    if (!(error instanceof Silence)) throw error
-    page.lose('neither member answers.')
+    // Any other error is a bug in this page, and must not be shown as a failure of the pair.
+    if (!(error instanceof UnreachableError)) throw error
+    page.showStale(error.message)
   }
-  return Math.max(0, lookMs - (steady() - began))
+  return Math.max(0, pollIntervalMs - (monotonicMs() - startedAt))
 }
 
-async function watch(): Promise<never> {
-  for (;;) await sleep(await look())
+async function pollForever(): Promise<never> {
+  for (;;) await sleep(await poll())
 }
 
-void watch()
+void pollForever()

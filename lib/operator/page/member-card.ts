@@ -1,142 +1,165 @@
-/**
- * One member: its role by word and shape, its figures, its beats and its queues. Its place on the
- * page never changes, whoever rules.
- */
+/** One member's card: role, addresses, figures, heartbeats and queues. */
 
-import type { LinkStatus, MemberStatus, PairStatus, QueueStatus } from '#lib/operator/status.js'
+import type {
+  LinkStatus,
+  MemberStatus,
+  PairStatus,
+  QueueStatus,
+  UnreachableStatus,
+} from '#lib/operator/status.js'
 import { describeCause } from '../text/events.js'
-import {
-  capitalize as capital,
-  count,
-  duration,
-  roundMillis as millis,
-  sentence,
-} from '../text/format.js'
-import { timeOfDay, wall } from './clock.js'
-import { copyOf, fill, make, part, say, shape } from './dom.js'
+import { capitalize, count, duration, roundMillis, sentence, timeOfDay } from '../text/format.js'
+import { wall } from './clock.js'
+import { cloneTemplate, create, find, resizeChildren, setShape, setText, setTexts } from './dom.js'
 
-type Sight = PairStatus['members']['a']
+type MemberId = PairStatus['asked']
 
-/** Beats that are missed for so long are worth a look. */
+/** A peer that is silent for longer is no longer shown as alive. */
 const longSilenceMs = 1_000
-/** Used so much, a queue is told apart. */
-const muchUsed = 0.7
+/** A queue is highlighted from this usage on. */
+const highUsage = 0.7
+
+const modes = { solo: 'no standby', paired: 'paired', waiting: 'holding back outputs' }
+const phases = {
+  listening: 'looking for the peer',
+  drawing: 'both are empty, drawing lots',
+  waiting: 'waiting for the peer or an operator',
+  asking: 'requesting the state',
+  'catching-up': 'catching up',
+}
+/** The names in the status are also metric labels, so they are translated only here. */
+const queueLabels: Readonly<Record<string, string>> = {
+  'inputs that wait': 'queued inputs',
+  'inputs held': 'buffered inputs',
+}
 
 export class MemberCard {
+  readonly #id: MemberId
   readonly #card: Element
-  /** When it was seen last: its figures are of then. */
+  /** When the member last responded. Its figures stay on the card while it is unreachable. */
   #seenAt: number | undefined
 
-  constructor(home: Element, member: string) {
-    home.append(copyOf('member'))
-    this.#card = part(home, 'article:last-child')
-    this.#card.id = `member-${member}`
-    for (const name of ['.figures', '.silent']) part(this.#card, name).dataset['member'] = member
-    say(part(this.#card, 'h2'), `Member ${member}`)
+  constructor(parent: Element, id: MemberId) {
+    parent.append(cloneTemplate('member'))
+    this.#id = id
+    this.#card = find(parent, 'article:last-child')
+    this.#card.id = `member-${id}`
+    for (const part of ['.figures', '.unreachable']) find(this.#card, part).dataset['member'] = id
+    setText(find(this.#card, 'h2'), `Member ${id}`)
   }
 
-  /** `other`: what the other member says, which may know more of one that is not seen. */
-  show(sight: Sight, other: Sight): void {
-    const role = 'role' in sight ? sight.role : 'unseen'
+  /** `origin` is the operator server that returned `pair`; `rate` is this member's throughput. */
+  update(pair: PairStatus, origin: string, rate: number | null): void {
+    const status = pair.members[this.#id]
+    const peer = pair.members[this.#id === 'a' ? 'b' : 'a']
+    const role = 'role' in status ? status.role : 'unseen'
     this.#card.setAttribute('data-role', role)
-    shape(part(this.#card, '.role svg'), role)
-    this.#say('role', role === 'unseen' ? 'Not seen' : capital(role))
-    const isUnseen = 'unseen' in sight
-    part(this.#card, '[data-is=silent]').hidden = !isUnseen
-    if (isUnseen) this.#showSilence(sight.unseen, other)
-    else this.#showFigures(sight)
-    part(this.#card, '.figures').hidden = this.#seenAt === undefined
+    setShape(find(this.#card, '.role svg'), role)
+    this.#set('role', role === 'unseen' ? 'Unreachable' : capitalize(role))
+    // An unreachable or 0.1.0 member reports no addresses, but its peer knows them too.
+    const addresses = (addressesOf(status) ?? addressesOf(peer))?.[this.#id] ?? []
+    const http = pair.asked === this.#id ? origin : pair.peer
+    const lines = http === undefined ? addresses : [...addresses, http]
+    setTexts(find(this.#card, '.addresses'), 'li', lines)
+    find(this.#card, '.unreachable').hidden = 'role' in status
+    if ('role' in status) this.#showFigures(status, rate)
+    else this.#showUnreachable(status, peer)
+    find(this.#card, '.figures').hidden = this.#seenAt === undefined
   }
 
-  #showSilence(why: string, other: Sight): void {
-    this.#say('more', heardBy(other))
-    const last =
-      this.#seenAt === undefined ? '' : ` What it said last, at ${timeOfDay(this.#seenAt)}:`
-    this.#say('silent', `${sentence(why)}${last}`)
+  #showUnreachable({ unseen }: UnreachableStatus, peer: MemberStatus | UnreachableStatus): void {
+    // The member may be running without its operator server, which its heartbeats would show.
+    const view = 'role' in peer ? peer.peer : undefined
+    const heartbeat =
+      view && `${conditionText(view.condition)}, last heartbeat ${duration(view.silentMs)} ago`
+    this.#set('summary', heartbeat ?? '')
+    const age = this.#seenAt === undefined ? '' : ` Figures as of ${timeOfDay(this.#seenAt)}:`
+    this.#set('unreachable', `${sentence(unseen)}${age}`)
   }
 
-  #say(name: string, text: string): void {
-    say(part(this.#card, `[data-is=${name}]`), text)
-  }
-
-  #showFigures(sight: MemberStatus): void {
-    const { counts, arbiter, peer, record, unit } = sight
+  #showFigures(status: MemberStatus, rate: number | null): void {
+    const { counts, record, unit, epoch } = status
     this.#seenAt = wall()
-    const lost = sight.stateLost ? '; started with empty state, the earlier state is lost' : ''
-    this.#say('more', originOf(sight) + lost)
-    this.#say('frame', count(counts.frameNo))
-    this.#say('unacknowledged', count(counts.unacknowledged))
-    this.#say('lag', counts.lag === 0 ? '0' : `${count(counts.lag)}, ${duration(counts.lagMs)}`)
-    this.#say('pending', count(counts.pending))
-    this.#say('heard', peer === undefined ? 'not yet' : conditionOf(peer))
-    const isUnwritable = sight.problems?.some(({ kind }) => kind === 'arbiter-unwritable')
-    const writes = isUnwritable ? 'cannot write' : 'answers'
-    const answers = arbiter?.isRecordLost ? 'has lost its record' : writes
-    const reached = arbiter?.isReachable ? answers : 'does not answer'
-    this.#say('arbiter', arbiter === undefined ? 'none' : `${arbiter.name} ${reached}`)
-    this.#say('reign', sight.epoch === 0 ? 'none' : String(sight.epoch))
-    const kept = record?.isFailing ? 'cannot be written' : 'on disk'
-    this.#say('record', record === undefined ? 'in memory' : kept)
-    this.#say('unit', unit.place === 'process' ? 'a unit' : 'the server')
-    this.#showLinks(sight.links)
-    this.#showQueues(sight.queues)
+    this.#set('summary', summaryOf(status))
+    this.#set('throughput', rate === null ? '–' : count(rate))
+    this.#set('frame', count(counts.frameNo))
+    this.#set('epoch', epoch === 0 ? 'none' : String(epoch))
+    this.#set('unacknowledged', count(counts.unacknowledged))
+    this.#set('lag', counts.lag === 0 ? '0' : `${count(counts.lag)}, ${duration(counts.lagMs)}`)
+    this.#set('pending', count(counts.pending))
+    this.#set('peer', peerText(status))
+    this.#set('arbiter', arbiterText(status))
+    const stored = record?.isFailing ? 'cannot be written' : 'on disk'
+    this.#set('record', record === undefined ? 'in memory' : stored)
+    this.#set('unit', unit.place === 'process' ? 'unit process' : 'server process')
+    this.#showLinks(status.links)
+    this.#showQueues(status.queues)
   }
 
   #showLinks(links: readonly LinkStatus[]): void {
-    const row = () => make('tr', {}, make('th'), make('td'), make('td'), make('td'))
-    const rows = fill(part(this.#card, 'tbody'), links.length, row)
+    const createRow = () => create('tr', {}, create('th'))
+    const rows = resizeChildren(find(this.#card, 'tbody'), links.length, createRow)
+    const range = ({ p50, p99 }: LinkStatus['jitterMs']) =>
+      `${roundMillis(p50)} / ${roundMillis(p99)} ms`
     for (const [index, { roundTripMs, jitterMs, lost, sent }] of links.entries()) {
-      const span = ({ p50, p99 }: { readonly p50: number; readonly p99: number }) =>
-        `${millis(p50)} – ${millis(p99)} ms`
-      const cells = [`${index + 1}`, span(roundTripMs), span(jitterMs), `${lost} of ${count(sent)}`]
-      for (const [at, text] of cells.entries()) {
-        const cell = rows[index]?.children[at]
-        if (cell) say(cell, text)
-      }
+      const row = rows[index]
+      const cells = [range(roundTripMs), range(jitterMs), `${lost} of ${count(sent)}`]
+      if (row !== undefined) setTexts(row, 'td', [`${index + 1}`, ...cells])
     }
   }
 
   #showQueues(queues: readonly QueueStatus[]): void {
-    const one = () => make('li', {}, make('span'), make('i', {}, make('i')), make('b'))
-    const rows = fill(part(this.#card, '.queues ul'), queues.length, one)
-    for (const [index, { name, used, most }] of queues.entries()) {
+    const createRow = () =>
+      create('li', {}, create('span'), create('i', {}, create('i')), create('b'))
+    const rows = resizeChildren(find(this.#card, '.queues ul'), queues.length, createRow)
+    for (const [index, { name, used, most: limit }] of queues.entries()) {
       const row = rows[index]
       if (row === undefined) continue
-      const share = Math.min(1, used / most)
-      say(part(row, 'span'), name)
-      say(part(row, 'b'), used > 0 && share < 0.01 ? '< 1 %' : `${Math.round(share * 100)} %`)
-      row.classList.toggle('high', share >= muchUsed)
-      part(row, 'i > i').style.width = `${share * 100}%`
+      const usage = Math.min(1, used / limit)
+      setText(find(row, 'span'), queueLabels[name] ?? name)
+      setText(find(row, 'b'), used > 0 && usage < 0.01 ? '< 1 %' : `${Math.round(usage * 100)} %`)
+      row.classList.toggle('high', usage >= highUsage)
+      find(row, 'i > i').style.width = `${usage * 100}%`
     }
+  }
+
+  #set(field: string, text: string): void {
+    setText(find(this.#card, `[data-is=${field}]`), text)
   }
 }
 
-/** `paired since 03:12:10 (takeover: process gone)` */
-function originOf({ mode, phase, since, cause, verdict }: MemberStatus): string {
-  const done = phase === undefined ? '' : phases[phase]
-  const how = mode === undefined ? done : modes[mode]
-  const when = since === undefined ? '' : ` since ${timeOfDay(since)}`
-  const why = cause === undefined ? '' : ` (${describeCause(cause, verdict)})`
-  return `${how}${when}${why}`.trim()
+/** 'Paired since 03:12:15\nPrimary since 03:12:10: takeover after the peer exited'. */
+function summaryOf(status: MemberStatus): string {
+  const { role, mode, modeSince, phase, since, cause, verdict, stateLost } = status
+  const sinceText = (at: number | undefined) => (at === undefined ? '' : ` since ${timeOfDay(at)}`)
+  return [
+    mode && `${modes[mode]}${sinceText(modeSince)}`,
+    phase && phases[phase],
+    cause && `${role}${sinceText(since)}: ${describeCause(cause, verdict)}`,
+    stateLost && 'started with empty state; the earlier state is lost',
+  ]
+    .flatMap((line) => (line ? [capitalize(line)] : []))
+    .join('\n')
 }
 
-const modes = { solo: 'alone', paired: 'paired', waiting: 'sends nothing new' }
-const phases = {
-  listening: 'listens for the other one',
-  drawing: 'draws lots, as both are blank',
-  waiting: 'waits for the other one, or for you',
-  asking: 'asks for the state',
-  'catching-up': 'has a state, and catches up',
+function addressesOf(status: MemberStatus | UnreachableStatus): MemberStatus['addresses'] {
+  return 'role' in status ? status.addresses : undefined
 }
 
-/** `alive`, unless it says nothing for longer than beats should take. */
-function conditionOf({ condition, silentMs }: NonNullable<MemberStatus['peer']>): string {
-  const isLate = condition === 'alive' && silentMs >= longSilenceMs
-  return isLate ? `silent for ${duration(silentMs)}` : condition
+function peerText({ peer }: MemberStatus): string {
+  if (peer === undefined) return 'no heartbeat yet'
+  const isLate = peer.condition === 'alive' && peer.silentMs >= longSilenceMs
+  return isLate ? `silent for ${duration(peer.silentMs)}` : conditionText(peer.condition)
 }
 
-/** A member whose operator's side is gone may live all the same: the beats know. */
-function heardBy(other: Sight): string {
-  if (!('role' in other) || other.peer === undefined) return ''
-  return `${other.peer.condition}, last heard ${duration(other.peer.silentMs)} ago`
+function conditionText(condition: string): string {
+  return condition.replaceAll('-', ' ')
+}
+
+function arbiterText({ arbiter, problems }: MemberStatus): string {
+  if (arbiter === undefined) return 'none'
+  if (!arbiter.isReachable) return `${arbiter.name} is unreachable`
+  if (arbiter.isRecordLost) return `${arbiter.name} has lost its record`
+  const isUnwritable = problems?.some(({ kind }) => kind === 'arbiter-unwritable')
+  return `${arbiter.name} ${isUnwritable ? 'cannot write' : 'is reachable'}`
 }

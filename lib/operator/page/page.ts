@@ -1,108 +1,124 @@
-/**
- * The page as a whole: what each status changes in it, and what it says when nobody answers.
- */
+/** Renders a status, or the lack of one, on the whole page. */
 
 import type { PairStatus } from '#lib/operator/status.js'
-import { sentence } from '../text/format.js'
+import { sentence, timeOfDay } from '../text/format.js'
 import { Charts } from './charts.js'
-import { timeOfDay, wall } from './clock.js'
-import type { Contact } from './contact.js'
-import { fill, make, part, say, shape } from './dom.js'
+import type { Client } from './client.js'
+import { wall } from './clock.js'
+import { create, find, setShape, setText, setTexts } from './dom.js'
+import { type Headline, headlineOf, seenMembers } from './health.js'
 import { MemberCard } from './member-card.js'
-import { inWords, type Outlook } from './outlook.js'
-import { Said } from './said.js'
+import { Throughput } from './series.js'
 
 export class Page {
-  readonly #contact: Contact
-  readonly #switch = part(document, '#switch', HTMLButtonElement)
-  readonly #cards = {
-    a: new MemberCard(part(document, '#members'), 'a'),
-    b: new MemberCard(part(document, '#members'), 'b'),
-  }
-  readonly #said = new Said()
+  readonly #client: Client
+  readonly #switchButton = find(document, '#switch', HTMLButtonElement)
+  readonly #members = (['a', 'b'] as const).map((id) => ({
+    id,
+    card: new MemberCard(find(document, '#members'), id),
+    throughput: new Throughput(),
+  }))
   readonly #charts = new Charts()
-  /** The member that this page came from. */
+  /** The member that served the page. */
   #home: PairStatus['asked'] | undefined
-  /** Since when that one, or everybody, does not answer. */
+  /** Since when that member, and since when both members, have not responded. */
   #homeLostAt: number | undefined
   #allLostAt: number | undefined
+  #announcement: string | undefined
 
-  constructor(contact: Contact) {
-    this.#contact = contact
+  constructor(client: Client) {
+    this.#client = client
   }
 
   show(pair: PairStatus): void {
-    const { a, b } = pair.members
-    const outlook = inWords(pair.outlook)
+    const headline = headlineOf(pair)
     this.#allLostAt = undefined
-    document.body.dataset['contact'] = 'held'
-    say(part(document, '#pair'), pair.pair)
-    say(part(document, '#through'), `seen through member ${pair.asked}`)
-    this.#showOutlook(outlook)
-    this.#cards.a.show(a, b)
-    this.#cards.b.show(b, a)
-    this.#charts.show(pair)
-    this.#said.tell(pair, outlook)
-    this.#switch.disabled = outlook.answer !== 'yes'
-    this.#showLimits([a, b].flatMap((sight) => ('role' in sight ? sight.limits : [])))
-    this.#showHome(pair)
-    const mark = outlook.answer === 'yes' ? '' : '⚠ '
-    const title = `${mark}${pair.pair}: ${outlook.says}`
+    document.body.dataset['contact'] = 'ok'
+    setText(find(document, '#pair'), pair.pair)
+    setText(find(document, '#source'), `as reported by member ${pair.asked}`)
+    showHeadline(headline)
+    const rates = this.#members.map(({ id, card, throughput }) => {
+      const status = pair.members[id]
+      const rate = 'role' in status ? throughput.update(status) : null
+      card.update(pair, this.#client.origin, rate)
+      return rate
+    })
+    this.#charts.update(pair, rates)
+    this.#announce(pair, headline)
+    this.#switchButton.disabled = headline.level !== 'yes'
+    showLimits(pair)
+    this.#showFallback(pair)
+    const title = `${headline.level === 'yes' ? '' : '⚠ '}${pair.pair}: ${titleOf(pair, headline)}`
     if (document.title !== title) document.title = title
   }
 
-  /** Nobody answers, or whoever does refuses: `why`. What is shown is old from now on. */
-  lose(why: string): void {
+  /** Marks everything on the page as stale, because no status is available. */
+  showStale(cause: string): void {
     this.#allLostAt ??= wall()
     document.body.dataset['contact'] = 'lost'
-    this.#switch.disabled = true
+    this.#switchButton.disabled = true
     const since = timeOfDay(this.#allLostAt)
-    this.#tellContact(`${sentence(why)} What you see is from ${since} and may be wrong by now.`)
-    const says = 'Not known'
-    const because = `nothing has been heard since ${since}`
-    const question = 'Would the pair go on?'
-    this.#showOutlook({ answer: 'unknown', question, says, because })
+    showBanner(`${sentence(cause)} This page shows the status as of ${since}.`)
+    showHeadline({
+      level: 'unknown',
+      question: 'Would the service survive a failure?',
+      answer: 'Unknown',
+      reason: `no status has been received since ${since}`,
+    })
     document.title = '⚠ No contact with the pair'
   }
 
-  #showOutlook(outlook: Outlook | (Omit<Outlook, 'answer'> & { answer: 'unknown' })): void {
-    const { answer, question, says, because } = outlook
-    const section = part(document, '#outlook')
-    section.dataset['answer'] = answer
-    shape(part(section, 'svg'), answer)
-    say(part(section, '#question'), question)
-    say(part(section, '#answer'), says)
-    say(part(section, '#because'), sentence(because))
-  }
-
-  /** Whoever reloads a page whose member is gone has none, so that must be said. */
-  #showHome({ asked, members }: PairStatus): void {
-    if (this.#contact.isHome) this.#home = asked
-    const isLost = this.#home !== undefined && !('role' in members[this.#home])
-    if (!isLost) {
+  /** Links to the peer's page, because reloading this one would fail while its member is down. */
+  #showFallback({ asked, members }: PairStatus): void {
+    if (this.#client.isHome) this.#home = asked
+    if (this.#home === undefined || 'role' in members[this.#home]) {
       this.#homeLostAt = undefined
-      return this.#tellContact(undefined)
+      return showBanner(undefined)
     }
     this.#homeLostAt ??= wall()
     const since = timeOfDay(this.#homeLostAt)
-    const lost = `Member ${this.#home}, from which this page came, has not answered since ${since}.`
-    this.#tellContact(`${lost} You see what member ${asked} tells.`, this.#contact.place)
+    const lost = `Member ${this.#home}, which served this page, has not responded since ${since}.`
+    showBanner(`${lost} The status now comes from member ${asked}.`, this.#client.origin)
   }
 
-  #tellContact(text: string | undefined, place?: string): void {
-    const banner = part(document, '#contact')
-    banner.hidden = text === undefined
-    if (text === undefined || banner.firstChild?.textContent === text) return
-    const link = make('a', { text: 'Open the page of that one' })
-    if (place !== undefined) link.setAttribute('href', place)
-    banner.replaceChildren(make('span', { text }), ...(place === undefined ? [] : [link]))
+  /** Screen readers announce changes of the roles and the headline, but never the figures. */
+  #announce({ members }: PairStatus, { question, answer }: Headline): void {
+    const [a, b] = [members.a, members.b].map((each) =>
+      'role' in each ? each.role : 'unreachable',
+    )
+    const text = `Member a is ${a}, member b is ${b}. ${question} ${answer}.`
+    const isChange = this.#announcement !== undefined && this.#announcement !== text
+    this.#announcement = text
+    if (isChange) setText(find(document, '#announcement'), text)
   }
+}
 
-  #showLimits(all: readonly string[]): void {
-    const limits = [...new Set(all)]
-    const section = part(document, '#limits')
-    section.hidden = limits.length === 0
-    const lines = fill(part(section, 'ul'), limits.length, () => make('li'))
-    for (const [index, line] of lines.entries()) say(line, sentence(limits[index] ?? ''))
-  }
+/** The tab's title lacks the question, so it must make sense alone. */
+function titleOf({ outlook }: PairStatus, { answer }: Headline): string {
+  return outlook.state === 'down' ? 'No primary' : answer
+}
+
+function showHeadline({ level, question, answer, reason }: Headline): void {
+  const section = find(document, '#health')
+  section.dataset['level'] = level
+  setShape(find(section, 'svg'), level)
+  setText(find(section, '#question'), question)
+  setText(find(section, '#answer'), answer)
+  setText(find(section, '#reason'), sentence(reason))
+}
+
+function showBanner(text: string | undefined, href?: string): void {
+  const banner = find(document, '#contact')
+  banner.hidden = text === undefined
+  if (text === undefined || banner.firstChild?.textContent === text) return
+  banner.replaceChildren(create('span', { text }))
+  if (href === undefined) return
+  banner.appendChild(create('a', { text: 'Open its page' })).setAttribute('href', href)
+}
+
+function showLimits({ members }: PairStatus): void {
+  const limits = new Set(seenMembers(members).flatMap((status) => status.limits))
+  const section = find(document, '#limits')
+  section.hidden = limits.size === 0
+  setTexts(find(section, 'ul'), 'li', [...limits].map(sentence))
 }

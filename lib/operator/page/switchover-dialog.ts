@@ -1,104 +1,103 @@
 /**
- * A switchover by hand: first what would happen, then a reason and the word to begin, then what
- * came of it. The member decides; the page only asks and tells.
+ * The switchover dialog: shows a dry run, asks for a reason, then shows the result.
  */
 
-import type { SwitchoverAnswer } from '#lib/operator/client.js'
+import type { SwitchoverAnswer, SwitchoverRequest } from '#lib/operator/client.js'
 import { duration, sentence } from '../text/format.js'
-import { every, steady } from './clock.js'
-import type { Contact } from './contact.js'
-import { part, say } from './dom.js'
+import type { Client } from './client.js'
+import { every, monotonicMs } from './clock.js'
+import { find, setText } from './dom.js'
 
-/** The members give up by themselves before that. */
-const longestMs = 30_000
+/** Longer than the members' own timeouts. */
+const timeoutMs = 30_000
 
 export class SwitchoverDialog {
-  readonly #contact: Contact
+  readonly #client: Client
   readonly #dialog: HTMLDialogElement
-  readonly #begin: HTMLButtonElement
-  readonly #leave: HTMLButtonElement
+  readonly #submit: HTMLButtonElement
+  readonly #cancel: HTMLButtonElement
   readonly #reason: HTMLInputElement
   #isRunning = false
-  /** As it was shown: if somebody else has done it meanwhile, it is not undone. */
+  /** The target of the dry run. Naming it keeps a concurrent switchover from being reversed. */
   #to: SwitchoverAnswer['to'] | undefined
 
-  constructor(contact: Contact) {
-    this.#contact = contact
-    this.#dialog = part(document, '#switchover', HTMLDialogElement)
-    this.#begin = part(this.#dialog, '[data-is=begin]', HTMLButtonElement)
-    this.#leave = part(this.#dialog, '[data-is=leave]', HTMLButtonElement)
-    this.#reason = part(this.#dialog, 'input', HTMLInputElement)
-    this.#leave.addEventListener('click', () => this.#dialog.close())
+  constructor(client: Client) {
+    this.#client = client
+    this.#dialog = find(document, '#switchover', HTMLDialogElement)
+    this.#submit = find(this.#dialog, '[data-is=submit]', HTMLButtonElement)
+    this.#cancel = find(this.#dialog, '[data-is=cancel]', HTMLButtonElement)
+    this.#reason = find(this.#dialog, 'input', HTMLInputElement)
+    this.#cancel.addEventListener('click', () => this.#dialog.close())
     this.#dialog.addEventListener('submit', (event) => {
       event.preventDefault()
-      void this.#handOver()
+      void this.#run()
     })
-    // It cannot be called back: whoever began it sees how it ends.
+    // A running switchover cannot be cancelled, so keep the dialog open for its result.
     this.#dialog.addEventListener('cancel', (event) => {
       if (this.#isRunning) event.preventDefault()
     })
   }
 
-  /** Shows what would happen. */
   async open(): Promise<void> {
     this.#reason.value = ''
     this.#reason.disabled = false
-    this.#begin.hidden = false
-    this.#begin.disabled = true
-    say(this.#leave, 'Cancel')
-    this.#say('preview', 'Asking what would happen…')
-    this.#say('result', '')
+    this.#submit.hidden = false
+    this.#submit.disabled = true
+    setText(this.#cancel, 'Cancel')
+    this.#set('preview', 'Checking…')
+    this.#set('result', '')
     this.#dialog.removeAttribute('data-result')
     this.#dialog.showModal()
     this.#reason.focus()
     try {
-      const { from, to, says } = await this.#ask({ isDryRun: true })
+      const { from, to, says: summary } = await this.#request({ isDryRun: true })
       this.#to = to
-      this.#say('preview', `Member ${from} would hand over to member ${to}. ${sentence(says)}`)
-      this.#begin.disabled = false
+      this.#set('preview', `Member ${from} would hand over to member ${to}. ${sentence(summary)}`)
+      this.#submit.disabled = false
     } catch (error) {
-      this.#say('preview', messageOf(error))
+      this.#set('preview', messageOf(error))
       this.#reason.disabled = true
     }
   }
 
-  async #handOver(): Promise<void> {
-    if (this.#isRunning || this.#begin.disabled) return
+  async #run(): Promise<void> {
+    if (this.#isRunning || this.#submit.disabled) return
     this.#isRunning = true
-    this.#begin.disabled = true
-    this.#leave.disabled = true
+    this.#submit.disabled = true
+    this.#cancel.disabled = true
     this.#reason.disabled = true
-    const began = steady()
-    const tell = () => this.#say('result', `Handing over… ${duration(steady() - began)}`)
-    this.#say('result', 'Handing over…')
-    const stop = every(1_000, tell)
+    const startedAt = monotonicMs()
+    const showProgress = () =>
+      this.#set('result', `Switching over… ${duration(monotonicMs() - startedAt)}`)
+    this.#set('result', 'Switching over…')
+    const stop = every(1_000, showProgress)
     try {
-      const { says } = await this.#ask({ to: this.#to, reason: this.#reason.value })
-      this.#end('done', sentence(says))
+      const { says: summary } = await this.#request({ to: this.#to, reason: this.#reason.value })
+      this.#showResult('done', sentence(summary))
     } catch (error) {
-      this.#end('failed', messageOf(error))
+      this.#showResult('failed', messageOf(error))
     } finally {
       stop()
       this.#isRunning = false
     }
   }
 
-  #end(result: 'done' | 'failed', text: string): void {
+  #showResult(result: 'done' | 'failed', text: string): void {
     this.#dialog.setAttribute('data-result', result)
-    this.#say('result', text)
-    this.#begin.hidden = true
-    this.#leave.disabled = false
-    say(this.#leave, 'Close')
-    this.#leave.focus()
+    this.#set('result', text)
+    this.#submit.hidden = true
+    this.#cancel.disabled = false
+    setText(this.#cancel, 'Close')
+    this.#cancel.focus()
   }
 
-  async #ask(wish: object): Promise<SwitchoverAnswer> {
-    // The answer comes from this same library.
-    return (await this.#contact.ask('/switchover', wish, longestMs)) as SwitchoverAnswer
+  async #request(request: SwitchoverRequest): Promise<SwitchoverAnswer> {
+    // The server is this library, so the body is not validated.
+    return (await this.#client.request('/switchover', request, timeoutMs)) as SwitchoverAnswer
   }
 
-  #say(name: string, text: string): void {
-    say(part(this.#dialog, `[data-is=${name}]`), text)
+  #set(field: string, text: string): void {
+    setText(find(this.#dialog, `[data-is=${field}]`), text)
   }
 }
 

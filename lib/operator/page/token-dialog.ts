@@ -1,36 +1,35 @@
 /**
- * Asks for the token when a member wants one. It stays in this tab's memory (sessionStorage): no
- * other tab has it, and it is gone when the tab is closed.
+ * Prompts for the token. It is kept in `sessionStorage`, so other tabs cannot read it and it is
+ * discarded with this tab.
  */
 
-import { part, say } from './dom.js'
+import { find, setText } from './dom.js'
 
 const key = 'hotpair-token'
 
-export function keptToken(): string | undefined {
+export function storedToken(): string | undefined {
   return sessionStorage.getItem(key) ?? undefined
 }
 
-/** Resolves with what was typed in; `refused`: the token that did not do, if one was shown. */
-export function askToken(refused: string | undefined): Promise<string> {
-  const dialog = part(document, '#ask-token', HTMLDialogElement)
-  const field = part(dialog, 'input', HTMLInputElement)
-  const why =
-    refused === undefined
-      ? 'The members of this pair answer only who shows it.'
-      : 'This token is wrong. After ten wrong ones a member does not listen for a minute.'
-  say(part(dialog, '[data-is=why]'), why)
-  dialog.toggleAttribute('data-wrong', refused !== undefined)
+/** Resolves with the entered token. `wasWrong`: the member refused the previous one. */
+export function promptForToken(wasWrong: boolean): Promise<string> {
+  const dialog = find(document, '#ask-token', HTMLDialogElement)
+  const field = find(dialog, 'input', HTMLInputElement)
+  const message = wasWrong
+    ? 'This token is wrong. After ten wrong tokens, your address is locked out for a minute.'
+    : 'Enter the operator token of this pair.'
+  setText(find(dialog, '[data-is=message]'), message)
+  dialog.toggleAttribute('data-wrong', wasWrong)
   field.value = ''
   dialog.showModal()
   return new Promise((resolve) => {
-    const done = () => {
-      // Escape closes it without one, and there is nothing to see without one.
+    const onClose = () => {
+      // Escape closes the dialog, but the page is useless without a token.
       if (field.value === '') return dialog.showModal()
-      dialog.removeEventListener('close', done)
+      dialog.removeEventListener('close', onClose)
       sessionStorage.setItem(key, field.value)
       resolve(field.value)
     }
-    dialog.addEventListener('close', done)
+    dialog.addEventListener('close', onClose)
   })
 }

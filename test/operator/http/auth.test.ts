@@ -1,12 +1,10 @@
-/**
- * Who may ask what: tokens, guessing, pages of other sites.
- */
+/** Access control: tokens, lockout, and cross-site requests. */
 
 import type { Entry } from 'hotpair/operator'
 import t from 'tap'
 import { answerOf, ask, openServedPair, post, statusOfBoth, token } from '../support.js'
 
-t.test('with a token only who shows it is answered, but for balancers', async (t) => {
+t.test('a configured token is required, except for health checks', async (t) => {
   const { a, first } = await openServedPair(t, { token })
   t.equal((await ask(a, '/primary')).status, 200)
   for (const path of ['/status', '/events', '/metrics']) {
@@ -24,11 +22,11 @@ t.test('with a token only who shows it is answered, but for balancers', async (t
   const entries = await answerOf<Entry[]>(ask(a, '/events', { shown: token }))
   const refused = entries.filter(({ type }) => type === 'operator')
   t.match(refused, [{ what: 'refused', by: '127.0.0.1' }], 'who guesses is written down')
-  // Each asks the other one with the same token.
+  // Each member queries its peer with the same token.
   t.match((await statusOfBoth(a, token)).members.b, { role: 'standby' })
 })
 
-t.test('who goes on guessing is not looked at any more', async (t) => {
+t.test('ten wrong tokens lock an address out', async (t) => {
   const { a, b } = await openServedPair(t, { token })
   for (let guess = 0; guess < 10; guess += 1) {
     t.equal((await ask(a, '/status', { shown: `guess ${guess}` })).status, 401)
@@ -38,7 +36,7 @@ t.test('who goes on guessing is not looked at any more', async (t) => {
   t.equal((await ask(b, '/status', { shown: token })).status, 200)
 })
 
-t.test('so is who shows what is no token', async (t) => {
+t.test('another authorization scheme counts as a wrong token', async (t) => {
   const { a } = await openServedPair(t, { token })
   const authorization = `Basic ${Buffer.from(`metrics:${token}`).toString('base64')}`
   for (let guess = 0; guess < 10; guess += 1) {
@@ -47,7 +45,7 @@ t.test('so is who shows what is no token', async (t) => {
   t.equal((await ask(a, '/metrics', { headers: { authorization } })).status, 429)
 })
 
-t.test('the word before the token may be written in any way', async (t) => {
+t.test('the scheme is case-insensitive', async (t) => {
   const { a } = await openServedPair(t, { token })
   for (const word of ['bearer', 'BEARER', 'Bearer ']) {
     const headers = { authorization: `${word} ${token}` }
@@ -55,7 +53,7 @@ t.test('the word before the token may be written in any way', async (t) => {
   }
 })
 
-t.test('no page of another site asks for somebody on this machine', async (t) => {
+t.test('without a token, cross-site requests are refused', async (t) => {
   const { a, b, first } = await openServedPair(t)
   const json = { 'content-type': 'application/json', origin: 'http://elsewhere.example' }
   const forged = await ask(a, '/switchover', { method: 'POST', body: '{}', headers: json })
@@ -65,7 +63,7 @@ t.test('no page of another site asks for somebody on this machine', async (t) =>
   t.equal(read.status, 403)
   t.equal(read.headers.get('access-control-allow-origin'), null)
 
-  // The page of the other member may: it goes on here when its own member is gone.
+  // The peer's page is allowed: it falls back to this member when its own is down.
   const { origin } = new URL(b.url)
   const known = await ask(a, '/status', { headers: { origin } })
   t.same([known.status, known.headers.get('access-control-allow-origin')], [200, origin])

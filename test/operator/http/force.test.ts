@@ -1,6 +1,6 @@
 /**
- * A member that is forced over HTTP: done by whichever member is asked, written down, and refused
- * where anybody rules, also where only this way leads to that one.
+ * Forced promotion over HTTP: either member accepts and records it, and it is refused if there is
+ * a primary, even one that is reachable only over HTTP.
  */
 
 import { type Entry, serveOperator } from 'hotpair/operator'
@@ -11,14 +11,17 @@ import { answerOf, ask, openServedPair, post } from '../support.js'
 
 const force = { to: 'b', force: true }
 
-t.test('a blank member that waits begins from nothing when it is told so', async (t) => {
+t.test('a waiting member without state starts an empty history', async (t) => {
   const { member, operator } = await openWaiting(t)
   const without = await post(operator, '/switchover', { to: 'b' })
   t.equal(without.status, 409)
 
   const shown = await answerOf(post(operator, '/switchover', { ...force, isDryRun: true }))
   t.match(shown, { isDone: false, to: 'b' })
-  t.match(shown.says, /^member b would begin a new history from nothing; what only member a holds/)
+  t.match(
+    shown.says,
+    /^member b would start a new history from empty state; .* only member a holds/,
+  )
   t.equal(member.role, 'starting', 'nothing was begun')
   t.same(await answerOf<Entry[]>(ask(operator, '/events')), [], 'nor written down')
 
@@ -26,8 +29,10 @@ t.test('a blank member that waits begins from nothing when it is told so', async
   const done = await post(operator, '/switchover', { ...force, reason })
   t.equal(done.status, 200)
   t.match(await done.json(), {
-    ...{ isDone: true, to: 'b', epoch: member.epoch },
-    says: `member b rules in reign ${member.epoch}, and has begun a new history from nothing`,
+    isDone: true,
+    to: 'b',
+    epoch: member.epoch,
+    says: `member b is primary in epoch ${member.epoch} and has started a new history from empty state`,
   })
   t.equal(member.role, 'primary')
   const [first, ...since] = await answerOf<Entry[]>(ask(operator, '/events'))
@@ -38,17 +43,17 @@ t.test('a blank member that waits begins from nothing when it is told so', async
 
   const { epoch } = member
   const again = await answerOf(post(operator, '/switchover', force))
-  t.match(again, { isDone: false, says: /^member b rules already/ }, 'the same wish twice')
+  t.match(again, { isDone: false, says: /^member b is already primary/ }, 'a repeated request')
   t.equal(member.epoch, epoch)
 })
 
-t.test('one that holds a state goes on over it, whichever member is asked', async (t) => {
+t.test('a fenced member keeps its state, whichever member gets the request', async (t) => {
   const { a, b, second } = await openFenced(t)
   const { whole } = second.status().counts
   const former = second.history
   const done = await answerOf(post(a, '/switchover', { ...force, reason: 'a is closed' }))
   t.match(done, { isDone: true, to: 'b' })
-  t.match(done.says, `a new history over a state of ${whole} frames`)
+  t.match(done.says, `a new history from a state of ${whole} frames`)
   t.equal(second.role, 'primary')
   t.not(second.history, former)
   t.same([second.status().counts.frameNo, second.status().counts.whole], [0, whole])
@@ -59,21 +64,21 @@ t.test('one that holds a state goes on over it, whichever member is asked', asyn
   }
 })
 
-t.test('in a pair that works nobody is forced', async (t) => {
+t.test('force is refused in a working pair', async (t) => {
   const { a, b, first, second } = await openServedPair(t)
   for (const side of [a, b]) {
     const refused = await post(side, '/switchover', force)
     t.equal(refused.status, 409)
     const { code, message } = await answerOf<Record<string, string>>(Promise.resolve(refused))
     t.equal(code, 'ERR_HOTPAIR_FORCE')
-    t.match(message, /In a pair that works a switchover changes the roles/)
+    t.match(message, /switchover/)
   }
   const already = await answerOf(post(b, '/switchover', { to: 'a', force: true }))
-  t.match(already, { isDone: false, says: /^member a rules already/ })
+  t.match(already, { isDone: false, says: /^member a is already primary/ })
   t.same([first.role, first.mode, second.role], ['primary', 'paired', 'standby'])
 })
 
-t.test('one that does not hear the other asks it here, and believes that it rules', async (t) => {
+t.test('force is refused if the peer reports over HTTP that it is primary', async (t) => {
   const { member, other } = await openWaiting(t, { isAlive: true })
   const theirs = await serveOperator(other, { listen: '127.0.0.1:0' })
   t.teardown(() => theirs.close())
@@ -81,12 +86,12 @@ t.test('one that does not hear the other asks it here, and believes that it rule
   t.teardown(() => own.close())
   for (const isDryRun of [true, false]) {
     const refused = answerOf(post(own, '/switchover', { ...force, isDryRun }))
-    t.match(await refused, { code: 'ERR_HOTPAIR_FORCE', message: /member a rules/ })
+    t.match(await refused, { code: 'ERR_HOTPAIR_FORCE', message: /member a is primary/ })
   }
   t.same([member.role, other.role], ['starting', 'primary'])
 })
 
-t.test('who cannot be reached, or only observes, is not forced', async (t) => {
+t.test('an unreachable member or an observer is not forced', async (t) => {
   const { member, operator } = await openWaiting(t)
   const unknown = answerOf(post(operator, '/switchover', { to: 'a', force: true }))
   const message = /member a cannot be reached from member b: its address is not known/

@@ -1,13 +1,10 @@
-/**
- * What a member answers over HTTP: load balancers, the status of both, events as they come,
- * switchovers, and requests that make no sense.
- */
+/** The HTTP routes: health checks, status, events, switchovers and invalid requests. */
 
 import {
   type Entry,
   type Logger,
-  type MemberSight,
-  type PairSight,
+  type MemberStatus,
+  type PairStatus,
   serveOperator,
 } from 'hotpair/operator'
 import t from 'tap'
@@ -22,7 +19,7 @@ import {
 } from '../../member/support.js'
 import { answerOf, ask, openServedPair, post, statusOfBoth, until } from '../support.js'
 
-t.test('a balancer is told who is who, in one word', async (t) => {
+t.test('health checks return the role', async (t) => {
   const { a, b, first, second } = await openServedPair(t)
   const answers = async () => {
     const found: Record<string, string> = {}
@@ -44,7 +41,7 @@ t.test('a balancer is told who is who, in one word', async (t) => {
     'b/readyz': '200 standby',
     'b/healthz': '200 ok',
   })
-  await soon(first.switchover(), 'the rule goes over')
+  await soon(first.switchover(), 'the switchover completes')
   t.equal((await ask(a, '/primary')).status, 503)
   t.equal((await ask(b, '/primary')).status, 200)
   await first.close()
@@ -70,22 +67,22 @@ t.test('the status shows both members, each as it sees itself', async (t) => {
     })
     t.match(status.members.a, { readiness: first.status().readiness })
   }
-  const self = await answerOf<MemberSight>(ask(b, '/status?only=self'))
+  const self = await answerOf<MemberStatus>(ask(b, '/status?only=self'))
   t.match(self, { member: 'b', incarnation: /^[0-9a-f]{16}$/ })
 
   await a.close()
-  // An answer of the other one is good for a fifth of a second, and a question may be held up.
-  const nobody = /^127\.0\.0\.1:\d+ cannot be asked: nobody listens there$/
+  // The peer's status is cached for 200 ms, and a request may be delayed.
+  const refused = /^127\.0\.0\.1:\d+ is unreachable: connection refused$/
   const alone = await until(
-    () => answerOf<PairSight>(ask(b, '/status')),
-    ({ members }) => 'unseen' in members.a && nobody.test(members.a.unseen),
+    () => answerOf<PairStatus>(ask(b, '/status')),
+    ({ members }) => 'unseen' in members.a && refused.test(members.a.unseen),
   )
   t.match(alone.members.b, { role: 'standby' })
 })
 
 t.test('events are numbered, and a listener that was cut off misses none', async (t) => {
   const { b, first, second } = await openServedPair(t)
-  await soon(first.switchover(), 'the rule goes over')
+  await soon(first.switchover(), 'the switchover completes')
   await eventually(() => second.mode === 'paired', 'and the pair is whole again')
   const entries = await answerOf<Entry[]>(ask(b, '/events'))
   const numbers = entries.map(({ no }) => no)
@@ -114,7 +111,7 @@ t.test('events are numbered, and a listener that was cut off misses none', async
     }
   })()
   await first.close()
-  await soon(reading, 'the end of the other member is told')
+  await soon(reading, "the peer's exit is streamed")
   const ids = [...heard.matchAll(/^id: (\d+)$/gm)].map(([, id]) => Number(id))
   t.equal(ids[0], numbers.at(-1), 'what was missed comes first')
   t.same(
@@ -123,10 +120,10 @@ t.test('events are numbered, and a listener that was cut off misses none', async
   )
 })
 
-t.test('a switchover: shown, done by whoever rules, and written down', async (t) => {
+t.test('a switchover is previewed, forwarded to the primary and recorded', async (t) => {
   const { a, b, first, second } = await openServedPair(t)
   const shown = await answerOf(post(b, '/switchover', { isDryRun: true }))
-  t.match(shown, { isDone: false, from: 'a', to: 'b', says: /member b is in sync in reign \d+; 0/ })
+  t.match(shown, { isDone: false, from: 'a', to: 'b', says: /member b is in sync in \w+ \d+; 0/ })
   t.equal(first.role, 'primary', 'nothing was done')
 
   const reason = 'the fans of a are loud'
@@ -147,35 +144,35 @@ t.test('a switchover: shown, done by whoever rules, and written down', async (t)
   )
 })
 
-t.test('a switchover that cannot be: why, and nothing happens', async (t) => {
+t.test('a refused switchover gives the reason and changes nothing', async (t) => {
   const { a, b, first, second } = await openServedPair(t)
-  const wishes = [a, b, a, b].map((side) => answerOf(post(side, '/switchover', { to: 'b' })))
-  const answers = await Promise.all(wishes)
+  const requests = [a, b, a, b].map((side) => answerOf(post(side, '/switchover', { to: 'b' })))
+  const answers = await Promise.all(requests)
   t.equal(answers.filter(({ isDone }) => isDone).length, 1, 'of four at once one is done')
   for (const { isDone, says, message } of answers) {
-    if (!isDone) t.match(says ?? message, /under way already|rules already|at this moment/)
+    if (!isDone) t.match(says ?? message, /already in progress|already primary|at this moment/)
   }
-  t.equal(second.role, 'primary', 'and nobody has sent the rule back')
+  t.equal(second.role, 'primary', 'and none has reversed it')
 
   await first.close()
   await eventually(() => second.mode === 'solo', 'b is alone')
   const alone = await post(b, '/switchover', {})
   t.equal(alone.status, 409)
-  t.match(await alone.json(), { message: /^no switchover: the other member cannot take over: / })
+  t.match(await alone.json(), { message: /^no switchover: the peer cannot take over: / })
   const passedOn = await answerOf(post(a, '/switchover', {}))
   t.match(passedOn.message, /cannot take over/, 'whoever is asked')
 })
 
-t.test('requests that make no sense are told so', async (t) => {
+t.test('invalid requests get a reason', async (t) => {
   const { a, first } = await openServedPair(t)
-  const told = async (response: Response) => [
+  const refusal = async (response: Response) => [
     response.status,
     (await answerOf(Promise.resolve(response))).message,
   ]
-  t.same(await told(await ask(a, '/nothing')), [404, 'there is no /nothing'])
-  t.same(await told(await ask(a, '/switchover')), [405, '/switchover takes POST'])
-  t.same(await told(await post(a, '/status', {})), [405, '/status takes GET'])
-  t.same(await told(await ask(a, '/switchover', { method: 'POST', body: '{}' })), [
+  t.same(await refusal(await ask(a, '/nothing')), [404, 'no such route: /nothing'])
+  t.same(await refusal(await ask(a, '/switchover')), [405, '/switchover requires POST'])
+  t.same(await refusal(await post(a, '/status', {})), [405, '/status requires GET'])
+  t.same(await refusal(await ask(a, '/switchover', { method: 'POST', body: '{}' })), [
     415,
     'the body must be application/json',
   ])
@@ -189,7 +186,7 @@ t.test('requests that make no sense are told so', async (t) => {
     [{ isDryRun: 'yes' }, /true or false/],
     [{ force: 'yes', to: 'b' }, /force must be true or false/],
     [{ force: true }, /force needs to/],
-    [{ hurry: true }, /'hurry' is no part of it/],
+    [{ hurry: true }, /unknown key 'hurry'/],
   ] as const) {
     const response = await post(a, '/switchover', body)
     t.equal(response.status, 400, JSON.stringify(body).slice(0, 40))

@@ -1,7 +1,6 @@
 /**
- * What anybody may send to the operator's port before he has shown a token: in any bytes, without
- * end, slowly or not at all, on any number of connections. The member works on, and so does the
- * port.
+ * Unauthenticated clients may send any bytes, endlessly, slowly or not at all, on any number of
+ * connections. The member and its operator server keep working.
  */
 
 import { once } from 'node:events'
@@ -23,15 +22,15 @@ async function served(t: Test): Promise<{ operator: Operator; member: Member<Cou
   return { operator, member }
 }
 
-function stranger(t: Test, { url }: Operator): Socket {
+function connectTo(t: Test, { url }: Operator): Socket {
   const socket = connect(Number(new URL(url).port), '127.0.0.1').on('error', () => {})
   t.teardown(() => socket.destroy())
   return socket
 }
 
-/** Says `bytes` and no more; returns what came until the connection was closed. */
-async function say(t: Test, operator: Operator, bytes: string | Uint8Array): Promise<string> {
-  const socket = stranger(t, operator)
+/** Sends `bytes` and ends; returns what came until the connection was closed. */
+async function send(t: Test, operator: Operator, bytes: string | Uint8Array): Promise<string> {
+  const socket = connectTo(t, operator)
   const came: Buffer[] = []
   socket.on('data', (piece) => came.push(piece))
   socket.end(bytes)
@@ -42,7 +41,7 @@ async function say(t: Test, operator: Operator, bytes: string | Uint8Array): Pro
 const requestOf = (target: string, more = '') =>
   `GET ${target} HTTP/1.1\r\nhost: here\r\nconnection: close\r\n${more}\r\n`
 
-t.test('an address that is none is answered, and the member lives', async (t) => {
+t.test('a malformed request target gets a response', async (t) => {
   const { operator } = await served(t)
   for (const [target, status] of [
     ['//', 401],
@@ -52,11 +51,11 @@ t.test('an address that is none is answered, and the member lives', async (t) =>
     ['*', 400],
     ['http://elsewhere/healthz', 200],
   ] as const) {
-    t.match(await say(t, operator, requestOf(target)), new RegExp(`^HTTP/1.1 ${status} `), target)
+    t.match(await send(t, operator, requestOf(target)), new RegExp(`^HTTP/1.1 ${status} `), target)
   }
 })
 
-t.test('so it does after any bytes', async (t) => {
+t.test('the member survives arbitrary bytes', async (t) => {
   const { operator, member } = await served(t)
   const good = [
     requestOf('/status?only=self', 'origin: http://here\r\nauthorization: Bearer guess\r\n'),
@@ -65,7 +64,7 @@ t.test('so it does after any bytes', async (t) => {
   ].map((text) => Buffer.from(text))
   const changes = fc.array(change, { minLength: 1, maxLength: 4 })
   const property = fc.asyncProperty(fc.constantFrom(...good), changes, async (one, some) => {
-    await say(t, operator, changed(one, some))
+    await send(t, operator, changed(one, some))
   })
   await fc.assert(property, effort)
   t.equal((await ask(operator, '/healthz')).status, 200)
@@ -75,14 +74,14 @@ t.test('so it does after any bytes', async (t) => {
 t.test('a request whose head does not end is refused', async (t) => {
   const { operator } = await served(t)
   const long = requestOf('/status', `x: ${'y'.repeat(40_000)}\r\n`)
-  t.match(await say(t, operator, long), /^HTTP\/1.1 431 /)
+  t.match(await send(t, operator, long), /^HTTP\/1.1 431 /)
 })
 
-t.test('who is silent, or slow, is closed after five seconds', async (t) => {
+t.test('a silent or slow client is disconnected after five seconds', async (t) => {
   const { operator } = await served(t)
   const began = performance.now()
-  const silent = stranger(t, operator)
-  const slow = stranger(t, operator)
+  const silent = connectTo(t, operator)
+  const slow = connectTo(t, operator)
   const drip = setInterval(() => slow.write('x'), 100)
   t.teardown(() => clearInterval(drip))
   slow.write('GET /status HTTP/1.1\r\nx: ')
@@ -93,11 +92,11 @@ t.test('who is silent, or slow, is closed after five seconds', async (t) => {
   t.ok(tookMs > 4_500 && tookMs < 20_000, `${Math.round(tookMs)} ms`)
 })
 
-t.test('two hundred have a place, and one that is left is free again', async (t) => {
+t.test('connections are limited to 200, and closing one frees its slot', async (t) => {
   const { operator } = await served(t)
-  const crowd = Array.from({ length: 200 }, () => stranger(t, operator))
+  const crowd = Array.from({ length: 200 }, () => connectTo(t, operator))
   await Promise.all(crowd.map((each) => once(each, 'connect')))
-  const late = stranger(t, operator)
+  const late = connectTo(t, operator)
   late.resume()
   await once(late, 'close')
   t.notOk(crowd.some(({ closed }) => closed))

@@ -1,14 +1,12 @@
 /**
- * Whoever is asked says the same: `/status` of either member, `/metrics`, `/events`, the commands
- * `status` and `events`, and the page, read at rest after each kind of fault.
- *
- * The members are processes of their own, and real signals strike them.
+ * After each kind of fault, `/status` of both members, `/metrics`, `/events`, the commands `status`
+ * and `events`, and the page must agree. The members are real processes and receive real signals.
  */
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { isDeepStrictEqual } from 'node:util'
-import { type Entry, isSeen, OperatorClient, type PairSight } from 'hotpair/operator'
+import { type Entry, isSeen, OperatorClient, type PairStatus } from 'hotpair/operator'
 import type { Page } from 'playwright-core'
 import t, { type Test } from 'tap'
 import { freePorts } from '../../../examples/demo/ports.js'
@@ -39,7 +37,7 @@ class Pair {
     })
   }
 
-  /** Where the operator's side of a member is. */
+  /** The URL of a member's operator server. */
   url(member: Name): string {
     return `http://127.0.0.1:${this.#first + (member === 'a' ? 4 : 5)}`
   }
@@ -52,10 +50,15 @@ class Pair {
     const first = this.#first
     const surroundings: Surroundings = {
       options: {
-        ...{ pair: 'line-4', member, arbiter: 'none' },
+        pair: 'line-4',
+        member,
+        arbiter: 'none',
         members: { a: `127.0.0.1:${first}`, b: `127.0.0.1:${first + 2}` },
         // Beside a browser a member may wait for a processor: that is no death.
-        ...{ heartbeatMs: 100, windowMs: 2_000, hangAfterMs: 2_000, startWindowMs: 2_000 },
+        heartbeatMs: 100,
+        windowMs: 2_000,
+        hangAfterMs: 2_000,
+        startWindowMs: 2_000,
       },
       operator: {
         listen: new URL(this.url(member)).host,
@@ -69,10 +72,10 @@ class Pair {
     this.#children.get(member)?.kill(signal)
   }
 
-  /** Resolves when whoever is there says that its roles are these, and that it is at rest. */
+  /** Resolves when every running member reports these roles and the pair has settled. */
   async comesTo(roles: Readonly<Record<Name, string>>): Promise<void> {
     const there = names.filter((name) => roles[name] !== 'unseen')
-    const isThere = ({ members, outlook }: PairSight) =>
+    const isThere = ({ members, outlook }: PairStatus) =>
       names.every((name) => roleOf(members[name]) === roles[name]) &&
       (there.length === 1 || outlook.state === 'ok')
     for (const name of there) {
@@ -86,7 +89,7 @@ class Pair {
   }
 }
 
-const roleOf = (sight: PairSight['members']['a']) => (isSeen(sight) ? sight.role : 'unseen')
+const roleOf = (status: PairStatus['members']['a']) => (isSeen(status) ? status.role : 'unseen')
 
 /** The value of a metric, with the labels beside pair and member in braces. */
 function metric(text: string, name: string): number | undefined {
@@ -97,72 +100,84 @@ function metric(text: string, name: string): number | undefined {
   return line === undefined ? undefined : Number(line.split(' ').at(-1))
 }
 
-/** What did not fit at one look at everybody. */
-class Look {
-  readonly oddities: string[] = []
+/** Collects the differences found in one pass over all views. */
+class Comparison {
+  readonly differences: string[] = []
 
   same(found: unknown, wanted: unknown, what: string): void {
     if (isDeepStrictEqual(found, wanted)) return
-    this.oddities.push(`${what}: ${JSON.stringify(found)}, not ${JSON.stringify(wanted)}`)
+    this.differences.push(`${what}: ${JSON.stringify(found)}, not ${JSON.stringify(wanted)}`)
   }
 }
 
 /**
- * Waits until everybody who answers says the same. A pair that lives may do something between two
- * questions, and who is held up for a moment is not seen: that is no disagreement, for the next
- * look does not find it any more.
+ * Retries until all views agree. The pair may change between two requests, and a briefly stalled
+ * member is reported as unreachable; such differences vanish in the next pass.
  */
 async function agree(t: Test, pair: Pair, page: Page, there: readonly Name[]): Promise<void> {
   const end = Date.now() + deadlineMs
   for (;;) {
-    const { oddities } = await lookAtAll(t, pair, page, there)
-    if (oddities.length === 0 || Date.now() > end) {
-      return void t.same(oddities, [], 'everybody says the same')
+    const { differences } = await compareViews(t, pair, page, there)
+    if (differences.length === 0 || Date.now() > end) {
+      return void t.same(differences, [], 'all views agree')
     }
-    t.comment(`looking again: ${oddities.join('; ')}`)
+    t.comment(`looking again: ${differences.join('; ')}`)
   }
 }
 
-async function lookAtAll(t: Test, pair: Pair, page: Page, there: readonly Name[]): Promise<Look> {
-  const look = new Look()
+async function compareViews(
+  t: Test,
+  pair: Pair,
+  page: Page,
+  there: readonly Name[],
+): Promise<Comparison> {
+  const comparison = new Comparison()
   const [one = 'a'] = there
   const status = await pair.client(one).status()
   const { outlook } = status
   for (const name of there) {
-    const said = await pair.client(name).status()
+    const reported = await pair.client(name).status()
     const same = ['role', 'mode', 'epoch', 'history', 'since', 'cause'] as const
-    look.same(said.outlook.state, outlook.state, `${name}: the outlook`)
+    comparison.same(reported.outlook.state, outlook.state, `${name}: pair health`)
     for (const member of names) {
-      const [sight, other] = [said.members[member], status.members[member]]
-      look.same(isSeen(sight), isSeen(other), `${name}: whether ${member} is seen`)
-      if (!isSeen(sight) || !isSeen(other)) continue
-      for (const key of same) look.same(sight[key], other[key], `${name}: ${key} of ${member}`)
+      const [own, other] = [reported.members[member], status.members[member]]
+      comparison.same(isSeen(own), isSeen(other), `${name}: whether ${member} is seen`)
+      if (!isSeen(own) || !isSeen(other)) continue
+      for (const key of same) comparison.same(own[key], other[key], `${name}: ${key} of ${member}`)
     }
 
-    const sight = said.members[name]
-    if (!isSeen(sight)) throw new Error(`${name} does not see itself`)
-    const { role, epoch, readiness, counts } = sight
+    const own = reported.members[name]
+    if (!isSeen(own)) throw new Error(`${name} does not see itself`)
+    const { role, epoch, readiness, counts } = own
     const metrics = await (await fetch(`${pair.url(name)}/metrics`)).text()
-    look.same(metric(metrics, `role{role="${role}"}`), 1, `${name}: the metric of its role`)
-    look.same(metric(metrics, 'epoch'), epoch, `${name}: that of its reign`)
-    look.same(metric(metrics, 'takeover_ready'), Number(readiness.isReady), `${name}: readiness`)
-    look.same(metric(metrics, 'frame_number'), counts.frameNo, `${name}: frames`)
+    comparison.same(metric(metrics, `role{role="${role}"}`), 1, `${name}: the metric of its role`)
+    comparison.same(metric(metrics, 'epoch'), epoch, `${name}: the epoch metric`)
+    comparison.same(
+      metric(metrics, 'takeover_ready'),
+      Number(readiness.isReady),
+      `${name}: readiness`,
+    )
+    comparison.same(metric(metrics, 'frame_number'), counts.frameNo, `${name}: frames`)
 
     const events: readonly Entry[] = await pair.client(name).events(0)
     const change = events.findLast((event) => event.type === 'role')
-    look.same([change?.teller, change?.['role']], [name, role], `${name}: its last change of role`)
-    // One that is left alone begins a reign without a change of role.
-    const reign = events.findLast((event) => 'epoch' in event)
-    look.same(reign?.['epoch'], epoch, `${name}: its reign`)
+    comparison.same(
+      [change?.teller, change?.['role']],
+      [name, role],
+      `${name}: its last change of role`,
+    )
+    // One that is left alone starts an epoch without a change of role.
+    const latest = events.findLast((event) => 'epoch' in event)
+    comparison.same(latest?.['epoch'], epoch, `${name}: its epoch`)
     const takeovers = events.filter(({ type }) => type === 'takeover').length
     const counted = ['process-gone', 'unreachable', 'hung', 'renounced'].map(
       (verdict) => metric(metrics, `takeovers_total{verdict="${verdict}"}`) ?? 0,
     )
     const sum = counted.reduce((sum, count) => sum + count)
-    look.same(sum, takeovers, `${name}: takeovers`)
+    comparison.same(sum, takeovers, `${name}: takeovers`)
     const { out: lines } = await hotpair(t, ['events', pair.url(name), '--json'])
     const listed = lines.trimEnd().split('\n')
-    look.same(
+    comparison.same(
       listed.slice(0, events.length).map((line) => JSON.parse(line)),
       JSON.parse(JSON.stringify(events)),
       `${name}: hotpair events`,
@@ -172,21 +187,21 @@ async function lookAtAll(t: Test, pair: Pair, page: Page, there: readonly Name[]
   const urls = there.map((name) => pair.url(name))
   const { code, out } = await hotpair(t, ['status', ...urls, '--json'])
   const shown = JSON.parse(out)
-  look.same(shown.state, outlook.state, 'hotpair status')
-  look.same(code, outlook.state === 'ok' ? 0 : 1, 'and its exit code')
+  comparison.same(shown.state, outlook.state, 'hotpair status')
+  comparison.same(code, outlook.state === 'ok' ? 0 : 1, 'and its exit code')
   for (const member of names) {
     const role = roleOf(status.members[member])
-    look.same(roleOf(shown.members[member]), role, `hotpair status: ${member}`)
+    comparison.same(roleOf(shown.members[member]), role, `hotpair status: ${member}`)
     const card = page.locator(`#member-${member}`)
-    look.same(await card.getAttribute('data-role'), role, `the page: ${member}`)
+    comparison.same(await card.getAttribute('data-role'), role, `the page: ${member}`)
   }
   const answer = (await page.textContent('#answer')) ?? ''
   const wanted = outlook.state === 'ok' ? 'Yes, member' : 'No, the service would stop'
-  look.same(answer.includes(wanted), true, `the page says “${answer}”`)
-  return look
+  comparison.same(answer.includes(wanted), true, `the page says “${answer}”`)
+  return comparison
 }
 
-t.test('everybody says the same, whatever has happened', { skip }, async (t) => {
+t.test('all views agree after each fault', { skip }, async (t) => {
   const pair = new Pair(t, await freePorts(6, []))
   const browser = await openBrowser()
   t.teardown(() => browser.close())

@@ -1,7 +1,4 @@
-/**
- * Debian's Chromium, without a window, and what a test asks of a page in it. Pictures of it are
- * kept in `.tap/page`, to be looked at.
- */
+/** Headless Chromium and helpers for page tests. Screenshots are saved in `.tap/page`. */
 
 import { existsSync, mkdirSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
@@ -11,8 +8,8 @@ import type { Test } from 'tap'
 const executablePath = '/usr/bin/chromium'
 const pictures = fileURLToPath(new URL('../../../../.tap/page/', import.meta.url))
 
-/** A guard against a page that never gets there; on an idle machine each wait takes a second. */
-const patienceMs = 30_000
+/** Only guards against a hang; on an idle machine each wait takes about a second. */
+const timeoutMs = 30_000
 
 /** Why the tests cannot run, for tap's `skip`; where CI is set they have to. */
 export function whyNoBrowser(): string | false {
@@ -35,9 +32,9 @@ export async function openPage(
   options: BrowserContextOptions = {},
 ): Promise<Page> {
   const page = await browser.newPage({ viewport: { width: 1280, height: 900 }, ...options })
-  page.setDefaultTimeout(patienceMs)
+  page.setDefaultTimeout(timeoutMs)
   t.teardown(async () => {
-    // What a person would have seen says more than a selector that was waited for.
+    // The page's text explains a failure better than the selector that timed out.
     if (!t.passing()) t.comment(await page.evaluate('document.body.innerText'))
     await page.close()
   })
@@ -55,11 +52,15 @@ export async function picture(page: Page, name: string): Promise<void> {
 }
 
 /** Waits until member `member` has this role on the page. */
-export async function shown(page: Page, member: 'a' | 'b', role: string): Promise<void> {
+export async function waitForRole(page: Page, member: 'a' | 'b', role: string): Promise<void> {
   await page.waitForSelector(`#member-${member}[data-role=${role}]`)
 }
 
 /** Waits until `selector` has a text that contains `text`. */
-export async function says(page: Page, selector: string, text: string): Promise<void> {
+export async function waitForText(
+  page: Page,
+  selector: string,
+  text: string | RegExp,
+): Promise<void> {
   await page.locator(selector, { hasText: text }).first().waitFor()
 }

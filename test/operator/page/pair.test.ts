@@ -1,6 +1,6 @@
 /**
- * The page in a browser, with the demo's pair behind it: what people do there, and what happens to
- * the members meanwhile, must not be seen in the stream.
+ * The page in a browser, against the demo's pair. Switchovers and failures must leave the output
+ * stream intact.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -10,7 +10,14 @@ import type { RunResult } from '../../../examples/demo/judge.js'
 import { flights, loadRecords } from '../../../examples/demo/records.js'
 import { run } from '../../../examples/demo/run.js'
 import { type ServedStage, unhurried } from '../../../examples/demo/serving.js'
-import { openBrowser, openPage, picture, says, shown, whyNoBrowser } from './browser.js'
+import {
+  openBrowser,
+  openPage,
+  picture,
+  waitForRole,
+  waitForText,
+  whyNoBrowser,
+} from './browser.js'
 
 // Members are processes of their own: what the test runner loads into its children is not theirs.
 process.env['NODE_OPTIONS'] = ''
@@ -24,12 +31,12 @@ interface Show extends ServedStage {
 
 async function openShow(log: string[], signal: AbortSignal): Promise<Show> {
   const enough = new AbortController()
-  let tell: (stage: ServedStage) => void = () => {}
+  let onOpen: (stage: ServedStage) => void = () => {}
   const opened = new Promise<ServedStage>((resolve) => {
-    tell = resolve
+    onOpen = resolve
   })
   const until = async (stage: ServedStage) => {
-    tell(stage)
+    onOpen(stage)
     while (!enough.signal.aborted) await sleep(20, undefined, { signal })
   }
   // Beside a browser on two processors a member may stand still for a second: that is no death.
@@ -68,30 +75,33 @@ t.test('a pair on the page', { skip }, async (t) => {
   const paired = () => members.until(() => members.isPaired, 'paired', giveUp.signal)
   await paired()
 
-  await t.test('shows both members, who rules, and whether the other could', async (t) => {
-    const page = await openPage(t, browser, pages.a)
-    const rules = members.primary?.member ?? 'a'
-    const stands = rules === 'a' ? 'b' : 'a'
-    await shown(page, rules, 'primary')
-    await shown(page, stands, 'standby')
-    await says(page, `#member-${stands} .role`, 'Standby')
-    await says(page, '#answer', `Yes, member ${stands} would take over`)
-    await says(page, '#list', 'paired with a standby')
-    const frame = `#member-${rules} [data-is=frame]`
-    const before = (await page.textContent(frame)) ?? ''
-    await page.locator(frame, { hasNotText: before }).waitFor()
-    await page.waitForSelector('#round-trip canvas')
-    t.equal(await page.title(), `demo: Yes, member ${stands} would take over`)
-    await picture(page, 'light')
-    await page.emulateMedia({ colorScheme: 'dark' })
-    await picture(page, 'dark')
-  })
+  await t.test(
+    'shows both members, the primary, and whether the standby could take over',
+    async (t) => {
+      const page = await openPage(t, browser, pages.a)
+      const primary = members.primary?.member ?? 'a'
+      const standby = primary === 'a' ? 'b' : 'a'
+      await waitForRole(page, primary, 'primary')
+      await waitForRole(page, standby, 'standby')
+      await waitForText(page, `#member-${standby} .role`, 'Standby')
+      await waitForText(page, '#answer', `Yes, member ${standby} would take over`)
+      await waitForText(page, '#list', 'paired with a standby')
+      const frame = `#member-${primary} [data-is=frame]`
+      const before = (await page.textContent(frame)) ?? ''
+      await page.locator(frame, { hasNotText: before }).waitFor()
+      await page.waitForSelector('#round-trip canvas')
+      t.equal(await page.title(), `demo: Yes, member ${standby} would take over`)
+      await picture(page, 'light')
+      await page.emulateMedia({ colorScheme: 'dark' })
+      await picture(page, 'dark')
+    },
+  )
 
   await t.test('fits a phone', async (t) => {
     for (const width of [320, 390, 768]) {
       const page = await openPage(t, browser, pages.a, { viewport: { width, height: 800 } })
       await page.waitForSelector('#round-trip canvas')
-      await says(page, '#list', 'paired with a standby')
+      await waitForText(page, '#list', 'paired with a standby')
       t.equal(await page.evaluate('document.documentElement.scrollWidth'), width, `${width} wide`)
       if (width === 390) await picture(page, 'phone')
     }
@@ -101,17 +111,21 @@ t.test('a pair on the page', { skip }, async (t) => {
     const page = await openPage(t, browser, pages.a)
     const next = members.primary === members.a ? 'b' : 'a'
     await page.click('#switch')
-    await says(page, '#switchover [data-is=preview]', `would hand over to member ${next}`)
+    await waitForText(page, '#switchover [data-is=preview]', `would hand over to member ${next}`)
     t.equal(members.primary?.member === next, false, 'nothing was done yet')
     await page.fill('#switchover input', 'new fans')
     await picture(page, 'switchover')
-    await page.click('text=Hand over now')
+    await page.click('text=Switch over now')
     await page.waitForSelector('#switchover[data-result=done]')
-    await says(page, '#switchover [data-is=result]', `Member ${next} rules`)
+    await waitForText(page, '#switchover [data-is=result]', `Member ${next} is primary`)
     await page.click('#switchover >> text=Close')
-    await shown(page, next, 'primary')
-    await says(page, '#said', `Member ${next} is primary`.replace('Member b', 'member b'))
-    await says(page, '#list', 'switchover requested by 127.0.0.1: new fans')
+    await waitForRole(page, next, 'primary')
+    await waitForText(
+      page,
+      '#announcement',
+      `Member ${next} is primary`.replace('Member b', 'member b'),
+    )
+    await waitForText(page, '#list', 'switchover requested by 127.0.0.1: new fans')
   })
 
   await t.test('switches over by the keyboard alone', async (t) => {
@@ -122,39 +136,39 @@ t.test('a pair on the page', { skip }, async (t) => {
     await page.keyboard.press('Tab')
     t.equal(await page.evaluate('document.activeElement.id'), 'switch', 'the first stop')
     await page.keyboard.press('Enter')
-    await page.waitForSelector('[data-is=begin]:enabled')
+    await page.waitForSelector('[data-is=submit]:enabled')
     await page.keyboard.type('by hand')
     await page.keyboard.press('Enter')
     await page.waitForSelector('#switchover[data-result=done]')
     await page.keyboard.press('Enter')
     await page.waitForSelector('#switchover', { state: 'hidden' })
-    await shown(page, next, 'primary')
+    await waitForRole(page, next, 'primary')
   })
 
   for (const isHome of [false, true]) {
-    const name = isHome ? 'goes on with the other member when its own dies' : 'shows a takeover'
+    const name = isHome ? 'falls back to the peer when its own member dies' : 'shows a takeover'
     await t.test(name, async (t) => {
       await paired()
       const victim = members.primary ?? members.a
-      const heir = members.other(victim)
-      const page = await openPage(t, browser, pages[isHome ? victim.member : heir.member])
-      await shown(page, victim.member, 'primary')
-      await says(page, '#answer', `Yes, member ${heir.member} would take over`)
-      const seen = page.evaluate<number>(whenPrimary(heir.member))
+      const successor = members.other(victim)
+      const page = await openPage(t, browser, pages[isHome ? victim.member : successor.member])
+      await waitForRole(page, victim.member, 'primary')
+      await waitForText(page, '#answer', `Yes, member ${successor.member} would take over`)
+      const seen = page.evaluate<number>(whenPrimary(successor.member))
       const at = Date.now()
       victim.child?.kill('SIGKILL')
       const seenAt = await seen
       t.comment(`seen ${seenAt - at} ms after the death of the primary`)
-      await says(page, '#list', 'took over in')
-      await says(page, '#list .phases', 'reconcile')
-      await says(page, '#answer', 'No, the service would stop')
-      const lost = `Member ${victim.member}, from which this page came, has not answered since`
-      if (isHome) await says(page, '#contact', lost)
+      await waitForText(page, '#list', /Took over in .* to detect and confirm/)
+      await waitForText(page, '#list .phases', 'reconcile')
+      await waitForText(page, '#answer', 'No, the service would stop')
+      const lost = `Member ${victim.member}, which served this page, has not responded since`
+      if (isHome) await waitForText(page, '#contact', lost)
       await picture(page, isHome ? 'own-member-dead' : 'takeover')
       // It is started again, and the page sees that, too.
-      await shown(page, victim.member, 'standby')
-      await says(page, '#answer', `Yes, member ${victim.member} would take over`)
-      // It may be asked a moment later than the other one.
+      await waitForRole(page, victim.member, 'standby')
+      await waitForText(page, '#answer', `Yes, member ${victim.member} would take over`)
+      // Its operator server may respond a moment later than its peer's.
       await page.waitForSelector('#contact', { state: 'hidden' })
     })
   }

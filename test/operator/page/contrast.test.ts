@@ -1,28 +1,9 @@
-/**
- * What the page says, without a browser: figures, and colours that can be read.
- */
+/** The contrast of the page's colours. */
 
 import { readFileSync } from 'node:fs'
 import t from 'tap'
-import { Past } from '#lib/operator/page/past.js'
 
-t.test('of each second the worst is kept, for ten minutes', async (t) => {
-  const past = new Past(2)
-  t.equal(past.add(1, [3, null]), true)
-  t.equal(past.add(1, [2, 5]), false)
-  t.same(past.table, [[1], [3], [5]])
-  for (let second = 2; second <= 700; second++) past.add(second, [second, null])
-  t.same(
-    past.table.map((list) => [list.length, list[0]]),
-    [
-      [600, 101],
-      [600, 101],
-      [600, null],
-    ],
-  )
-})
-
-t.test('every text can be read on its ground, by day and by night', async (t) => {
+t.test('all text is legible in the light and the dark scheme', async (t) => {
   const css = readFileSync(
     new URL('../../../../lib/operator/page/page.css', import.meta.url),
     'utf8',
@@ -33,14 +14,14 @@ t.test('every text can be read on its ground, by day and by night', async (t) =>
     ),
   )
   t.equal(schemes.length, 2)
-  for (const { ground, surface, text, muted, rule, yes, no, one, two } of schemes) {
+  for (const { background, surface, text, muted, primary, yes, no, one, two } of schemes) {
     const white = '#ffffff'
     const pairs = { text, muted, yes, one, two }
     for (const [name, colour] of Object.entries(pairs)) {
       t.ok(contrast(colour, surface) >= 4.5, `${name} on a surface`)
     }
-    t.ok(contrast(muted, ground) >= 4.5, 'muted on the ground')
-    for (const strong of [rule, no]) t.ok(contrast(white, strong) >= 4.5, `white on ${strong}`)
+    t.ok(contrast(muted, background) >= 4.5, 'muted on the background')
+    for (const strong of [primary, no]) t.ok(contrast(white, strong) >= 4.5, `white on ${strong}`)
   }
 })
 

@@ -1,24 +1,21 @@
-/**
- * What a member tells of the other one, for a page that reaches only one of them: its events, and
- * that it hangs, without hanging itself.
- */
+/** A member relays its peer's status and events, and does not hang when the peer does. */
 
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { type Entry, type PairSight, serveOperator } from 'hotpair/operator'
+import { type Entry, type PairStatus, serveOperator } from 'hotpair/operator'
 import t from 'tap'
 import { echo, eventually, open, optionsOf, portsOfPair, soon } from '../../member/support.js'
 import { answerOf, ask, openServedPair } from '../support.js'
 
 t.test('either member gives the events of both, and says where the other is', async (t) => {
   const { a, b, first, second } = await openServedPair(t)
-  await soon(first.switchover(), 'the rule goes over')
+  await soon(first.switchover(), 'the switchover completes')
   await eventually(() => second.mode === 'paired', 'and the pair is whole again')
   const own = await answerOf<Entry[]>(ask(b, '/events'))
   t.ok(own.length > 0)
   const passedOn = await answerOf<Entry[]>(ask(a, '/events?of=peer'))
   t.same(passedOn.slice(0, own.length), own, 'and what has happened since')
-  t.equal((await answerOf<PairSight>(ask(a, '/status'))).peer, b.url)
+  t.equal((await answerOf<PairStatus>(ask(a, '/status'))).peer, b.url)
   // People call this machine by any of its names.
   const origin = b.url.replace('127.0.0.1', 'localhost')
   const response = await ask(a, '/status', { headers: { origin } })
@@ -27,7 +24,7 @@ t.test('either member gives the events of both, and says where the other is', as
   t.match(policy, `connect-src 'self' ${b.url}`)
 })
 
-t.test('a member that hangs does not keep waiting who looks at both', async (t) => {
+t.test('a hung peer does not delay the status', async (t) => {
   const silent = createServer(() => {})
   await new Promise<void>((done) => silent.listen(0, '127.0.0.1', done))
   t.teardown(() => silent.close().closeAllConnections())
@@ -37,7 +34,7 @@ t.test('a member that hangs does not keep waiting who looks at both', async (t) 
   const peer = `http://127.0.0.1:${port}`
   const operator = await serveOperator(member, { listen: '127.0.0.1:0', peer })
   t.teardown(() => operator.close())
-  const { members } = await answerOf<PairSight>(ask(operator, '/status'))
+  const { members } = await answerOf<PairStatus>(ask(operator, '/status'))
   t.same(members.b, { unseen: `127.0.0.1:${port} has not answered within 250 ms` })
   const events = await ask(operator, '/events?of=peer')
   t.equal(events.status, 409)

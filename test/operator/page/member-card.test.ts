@@ -1,0 +1,46 @@
+/** What the member cards show, also for a member that reports only the keys of release 0.1.0. */
+
+import type { MemberStatus, PairStatus } from 'hotpair/operator'
+import t from 'tap'
+import { night, pairOf } from '../../cli/statuses.js'
+import { openServedPair } from '../support.js'
+import { openBrowser, openPage, waitForText, whyNoBrowser } from './browser.js'
+
+t.setTimeout(300_000)
+
+t.test('member cards', { skip: whyNoBrowser() }, async (t) => {
+  const browser = await openBrowser()
+  t.teardown(() => browser.close())
+  const { a, b, first } = await openServedPair(t)
+
+  await t.test('show the HTTP addresses and the throughput of a real pair', async (t) => {
+    const page = await openPage(t, browser, a.url)
+    const inputs = setInterval(() => void first.receive(Buffer.from('x')).catch(() => {}), 20)
+    t.teardown(() => clearInterval(inputs))
+    for (const [member, { url }] of Object.entries({ a, b })) {
+      await waitForText(page, `#member-${member} .addresses`, url)
+      await waitForText(page, `#member-${member} [data-is=throughput]`, /^[1-9]\d*$/)
+    }
+    await page.waitForSelector('#throughput canvas')
+  })
+
+  await t.test('show link addresses and times, as far as they are reported', async (t) => {
+    const addresses = { a: ['10.0.0.1:7400'], b: ['10.0.0.2:7400', '[fd00::2]:7400'] }
+    const current: Partial<MemberStatus> = { addresses, modeSince: night - 60_000 }
+    let json: PairStatus = pairOf(current)
+    const page = await openPage(t, browser, a.url, { timezoneId: 'UTC' })
+    await page.route('**/status', (route) => route.fulfill({ json }))
+    await waitForText(page, '#pair', 'line-4')
+    const summary = '#member-a [data-is=summary]'
+    const primarySince = 'Primary since 03:10:00: takeover after the peer hung'
+    t.equal(await page.textContent(summary), `Paired since 03:14:00\n${primarySince}`)
+    const listed = (member: string) => page.locator(`#member-${member} .addresses li`)
+    t.same(await listed('a').allTextContents(), [...addresses.a, a.url])
+    t.same(await listed('b').allTextContents(), [...addresses.b, json.peer], 'known from the peer')
+
+    json = { ...pairOf(), pair: 'old' }
+    await waitForText(page, '#pair', 'old')
+    t.equal(await page.textContent(summary), `Paired\n${primarySince}`)
+    t.same(await listed('a').allTextContents(), [a.url])
+  })
+})

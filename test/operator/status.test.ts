@@ -1,0 +1,27 @@
+/** The status fields that are derived from a member's events. */
+
+import { type Entry, OperatorClient, serveOperator } from 'hotpair/operator'
+import t from 'tap'
+import { echo, open, optionsOf, portsOfPair, soon } from '../member/support.js'
+import { until } from './support.js'
+
+t.test(
+  'modeSince is when the pair became paired, not when the member became primary',
+  async (t) => {
+    const ports = await portsOfPair()
+    const first = await open(t, optionsOf('a', ports, echo([])))
+    const operator = await serveOperator(first, { listen: '127.0.0.1:0' })
+    t.teardown(() => operator.close())
+    const client = new OperatorClient(new URL(operator.url))
+    await soon(first.until('primary'), 'a is primary')
+    await open(t, optionsOf('b', ports, echo([])))
+    const isPaired = ({ type, mode }: Entry) => type === 'mode' && mode === 'paired'
+    const events = await until(
+      () => client.events(0),
+      (entries) => entries.some(isPaired),
+    )
+    const { since = Infinity, modeSince = 0 } = await client.memberStatus()
+    t.equal(modeSince, events.findLast(isPaired)?.at)
+    t.ok(modeSince > since)
+  },
+)
