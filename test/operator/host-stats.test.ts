@@ -60,7 +60,7 @@ t.test('unauthorized and invalid requests are refused', async (t) => {
   await t.rejects(client.host(1_000, { of: 'peer' }), { message: /its address is not known/ })
   const asked = client.host(60_000)
   await operator.close()
-  await t.rejects(soon(asked, 'it is told'), {
+  await t.rejects(soon(asked, 'the request fails'), {
     message: /closed the connection$|connection refused/,
   })
 })

@@ -46,8 +46,8 @@ export async function openWaiting(
 }
 
 /**
- * Member b holds a state that may lack something, for a was closed while b was out of sync. Both are
- * served.
+ * Member b is fenced, because a was closed while b was out of sync. Both members have an operator
+ * server.
  */
 export async function openFenced(t: Test): Promise<ServedPair> {
   let opened = 0

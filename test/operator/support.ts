@@ -70,7 +70,7 @@ export type Answer = Partial<SwitchoverAnswer> & { readonly message?: string }
 
 /** The body of a response; the assertions of a test look at what matters of it. */
 export async function answerOf<Body = Answer>(response: Promise<Response>): Promise<Body> {
-  // Not checked: whoever asked knows what the address gives.
+  // Not validated: the caller knows what the route returns.
   return (await (await response).json()) as Body
 }
 

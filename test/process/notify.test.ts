@@ -95,7 +95,7 @@ echo "end $3" >> $HERE/log`,
     await soon(primary.until('paired'), 'the pair is whole')
     await soon(primary.switchover(), 'roles change while the program stands still')
   }
-  t.same(program.lines(), ['begin standby'], 'no other one was begun')
+  t.same(program.lines(), ['begin standby'], 'no second run was started')
   writeFileSync(join(program.path, '../go'), '')
   await eventually(() => program.lines().length === 4, 'the newest change is reported')
   t.same(program.lines(), ['begin standby', 'end standby', 'begin primary', 'end primary'])

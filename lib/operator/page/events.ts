@@ -4,7 +4,7 @@ import type { TakeoverEvent } from '#lib/api/events.js'
 import type { Entry, LoggedEvent } from '#lib/operator/event-log.js'
 import type { PairStatus } from '#lib/operator/status.js'
 import { describeEvent } from '../text/events.js'
-import { capitalize, duration, exactTime } from '../text/format.js'
+import { duration, exactTime } from '../text/format.js'
 import type { Client } from './client.js'
 import { create, find } from './dom.js'
 import { seenMembers } from './health.js'
@@ -64,7 +64,7 @@ export class EventList {
 function renderEvent(event: ListedEvent): Element {
   const time = create('time', { text: exactTime(event.at) })
   const member = create('b', { text: event.teller })
-  const text = create('span', { text: capitalize(describeEvent(event)) })
+  const text = create('span', { text: describeEvent(event) })
   const row = create('li', { className: importanceOf(event) }, time, create('p', {}, member, text))
   if (event.type === 'takeover') row.append(renderPhases(event))
   return row

@@ -72,7 +72,7 @@ export class MemberCard {
     const view = 'role' in peer ? peer.peer : undefined
     const heartbeat =
       view && `${conditionText(view.condition)}, last heartbeat ${duration(view.silentMs)} ago`
-    this.#set('summary', heartbeat ?? '')
+    this.#set('summary', capitalize(heartbeat ?? ''))
     const age = this.#seenAt === undefined ? '' : ` Figures as of ${timeOfDay(this.#seenAt)}:`
     this.#set('unreachable', `${sentence(unseen)}${age}`)
   }

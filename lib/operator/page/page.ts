@@ -48,7 +48,8 @@ export class Page {
     this.#switchButton.disabled = headline.level !== 'yes'
     showLimits(pair)
     this.#showFallback(pair)
-    const title = `${headline.level === 'yes' ? '' : '⚠ '}${pair.pair}: ${titleOf(pair, headline)}`
+    const warning = headline.level === 'yes' ? '' : '⚠ '
+    const title = `${warning}${pair.pair}: ${titleOf(pair, headline)}`
     if (document.title !== title) document.title = title
   }
 

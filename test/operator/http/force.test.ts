@@ -25,6 +25,7 @@ t.test('a waiting member without state starts an empty history', async (t) => {
   t.equal(member.role, 'starting', 'nothing was begun')
   t.same(await answerOf<Entry[]>(ask(operator, '/events')), [], 'nor written down')
 
+  const history = 'a new history from empty state'
   const reason = 'the host of a has burnt down'
   const done = await post(operator, '/switchover', { ...force, reason })
   t.equal(done.status, 200)
@@ -32,12 +33,12 @@ t.test('a waiting member without state starts an empty history', async (t) => {
     isDone: true,
     to: 'b',
     epoch: member.epoch,
-    says: `member b is primary in epoch ${member.epoch} and has started a new history from empty state`,
+    says: `member b is primary in epoch ${member.epoch} and has started ${history}`,
   })
   t.equal(member.role, 'primary')
   const [first, ...since] = await answerOf<Entry[]>(ask(operator, '/events'))
   t.match(first, { type: 'operator', what: 'force', to: 'b', by: '127.0.0.1', reason })
-  // A record that is kept slowly is told of before.
+  // An event about a slow record write may come first.
   const role = since.find(({ type }) => type === 'role')
   t.match(role, { role: 'primary', cause: 'forced' })
 
@@ -71,7 +72,7 @@ t.test('force is refused in a working pair', async (t) => {
     t.equal(refused.status, 409)
     const { code, message } = await answerOf<Record<string, string>>(Promise.resolve(refused))
     t.equal(code, 'ERR_HOTPAIR_FORCE')
-    t.match(message, /switchover/)
+    t.match(message, /switchover (to change|changes) the roles/)
   }
   const already = await answerOf(post(b, '/switchover', { to: 'a', force: true }))
   t.match(already, { isDone: false, says: /^member a is already primary/ })

@@ -7,7 +7,7 @@ import t from 'tap'
 import { echo, eventually, open, optionsOf, portsOfPair, soon } from '../../member/support.js'
 import { answerOf, ask, openServedPair } from '../support.js'
 
-t.test('either member gives the events of both, and says where the other is', async (t) => {
+t.test('a member returns the events and the address of its peer', async (t) => {
   const { a, b, first, second } = await openServedPair(t)
   await soon(first.switchover(), 'the switchover completes')
   await eventually(() => second.mode === 'paired', 'and the pair is whole again')
