@@ -60,7 +60,7 @@ export function refuseBeside(
     standby: 'may take over',
     loading: 'is receiving the state from a primary',
   }[role]
-  const remedy = 'use a switchover to change the roles of a working pair'
+  const remedy = 'use a switchover to change roles in a working pair'
   throw new PairError('ERR_HOTPAIR_FORCE', `cannot force: member ${member} ${state}; ${remedy}`)
 }
 

@@ -72,7 +72,7 @@ t.test('force is refused in a working pair', async (t) => {
     t.equal(refused.status, 409)
     const { code, message } = await answerOf<Record<string, string>>(Promise.resolve(refused))
     t.equal(code, 'ERR_HOTPAIR_FORCE')
-    t.match(message, /switchover (to change|changes) the roles/)
+    t.match(message, /use a switchover to change roles in a working pair/)
   }
   const already = await answerOf(post(b, '/switchover', { to: 'a', force: true }))
   t.match(already, { isDone: false, says: /^member a is already primary/ })
