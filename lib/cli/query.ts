@@ -36,7 +36,7 @@ export const queryFlags = {
 } as const
 
 export const queryUsage = `\
-  --url URL          A member's operator endpoint, such as control-a:7480. Repeat it to name both
+  --url URL          A member's operator endpoint, e.g. control-a:7480. Repeat it to name both
                      members (default: HOTPAIR_URL, then 127.0.0.1:7480)
   --config FILE      Read both endpoints and the token from a member's settings file
   --token-file FILE  Read the token from FILE (default: HOTPAIR_TOKEN_FILE, then HOTPAIR_TOKEN)`

@@ -40,7 +40,7 @@ t.test('a long event loop stall, and a missing member', async (t) => {
   await second.close()
   await b.close()
   const alone = await hotpair(t, ['doctor', urls.a, '--seconds', '1'])
-  const missing = /^FAIL {2}test: .*cannot measure member b: .* nobody listens there\n/s
+  const missing = /^FAIL {2}test: .*cannot measure member b: .* connection refused\n/s
   t.match(alone, { code: 1, out: missing, err: '' })
 })
 

@@ -12,8 +12,14 @@ t.test('events of both members, as text and as lines of JSON', async (t) => {
   await soon(first.switchover(), 'b is primary')
   const { code, out, err } = await hotpair(t, ['events', ...urls])
   t.same([code, err], [0, ''])
-  t.match(out, /^[-\d]+ [:\d]+\.\d{3} {2}a {2}role {8}from primary to standby in .*: switchover$/m)
-  t.match(out, /^[-\d]+ [:\d]+\.\d{3} {2}b {2}role {8}from standby to primary in .*: switchover$/m)
+  t.match(
+    out,
+    /^[-\d]+ [:\d]+\.\d{3} {2}a {2}role {8}changed from primary to standby in .*: switchover$/m,
+  )
+  t.match(
+    out,
+    /^[-\d]+ [:\d]+\.\d{3} {2}b {2}role {8}changed from standby to primary in .*: switchover$/m,
+  )
 
   const after = async (no: number) => {
     const listed = await hotpair(t, ['events', urls[0], '--json', '--after', `${no}`])
@@ -48,7 +54,7 @@ t.test('an unreachable member is named', async (t) => {
   const { first, b, urls } = await openOperated(t)
   await soon(first.switchover(), 'there are events')
   await b.close()
-  const silent = `${urls[1]} cannot be asked: nobody listens there`
+  const silent = `${urls[1]} is unreachable: connection refused`
   const half = { code: 0, out: /role/, err: `hotpair: ${silent}\n` }
   t.match(await hotpair(t, ['events', ...urls]), half)
   const none = { code: 3, out: '', err: `hotpair: no member is reachable\n  ${silent}\n` }

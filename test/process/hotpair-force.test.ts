@@ -23,7 +23,7 @@ t.test('a script passes --yes, and an ordinary switchover suggests --force', asy
   const unasked = await hotpair(t, ['switchover', operator.url, ...force])
   t.match(unasked, { code: 2, out: '', err: /needs a terminal .* pass --yes/ })
   const dry = await hotpair(t, ['switchover', operator.url, ...force, '--dry-run'])
-  t.match(dry, { code: 0, out: /^member b would begin a new history from nothing/ })
+  t.match(dry, { code: 0, out: /^member b would start a new history from empty state/ })
   t.equal(member.role, 'starting', 'nothing has changed')
 
   const reason = ['--reason', 'fire']
@@ -39,9 +39,12 @@ t.test('a script passes --yes, and an ordinary switchover suggests --force', asy
   t.match(done.err, /WARNING: no status from a .*\nIf a is still primary, this causes split brain/)
   t.equal(member.role, 'primary')
   const events = await hotpair(t, ['events', operator.url])
-  t.match(events.out, /force of member b asked for by 127\.0\.0\.1: fire\n.*an operator forced it/)
+  t.match(
+    events.out,
+    /forced promotion of member b requested by 127\.0\.0\.1: fire\n.*forced by an operator/,
+  )
   const already = await hotpair(t, ['switchover', operator.url, ...force, '--yes'])
-  t.match(already, { code: 0, out: /^member b rules already/, err: '' })
+  t.match(already, { code: 0, out: /^member b is already primary/, err: '' })
 })
 
 t.test('a person sees what may be lost, and names the member once more', async (t) => {
@@ -60,7 +63,10 @@ t.test('a person sees what may be lost, and names the member once more', async (
 
   const yes = await confirmWith('b')
   t.match(yes, { code: 0, out: /state +\d+ frames +\d+ frames/ })
-  t.match(yes.out, /member b rules in reign \d+, and has begun a new history over a state of \d+/)
+  t.match(
+    yes.out,
+    /member b is primary in epoch \d+ and has started a new history from a state of \d+/,
+  )
   t.equal(second.role, 'primary')
 })
 
@@ -70,7 +76,7 @@ t.test('force is refused while the peer is primary, even if the member cannot te
   t.teardown(() => theirs.close())
   const urls = [operator.url, theirs.url]
   const refused = await hotpair(t, ['switchover', ...urls, ...force, '--yes'])
-  t.match(refused, { code: 1, out: '', err: /nobody is forced: member a rules.*now a is primary/ })
+  t.match(refused, { code: 1, out: '', err: /cannot force: member a is primary.*now a is primary/ })
   t.same([member.role, other.role], ['starting', 'primary'])
 })
 

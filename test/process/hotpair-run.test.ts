@@ -71,13 +71,13 @@ t.test('init, check and run set up a working pair', async (t) => {
     code: 0,
     out: /a is primary, b can take over/,
   })
-  t.match(a.out, /^limit: arbiter 'none': two members .* may both rule\nlimit: the record is kept/)
+  t.match(a.out, /^limit: arbiter 'none': a network partition .*\nlimit: no folder/)
   t.match(b.out, /^{"type":"limit","says":"arbiter 'none': /)
 
   const guess = join(folder, 'guess')
   writeFileSync(guess, 'no token of this pair')
   await hotpair(t, ['status', endpoint[0] ?? '', '--token-file', guess])
-  const rejected = /operator +127\.0\.0\.1 was turned away: a token is needed\n/
+  const rejected = /operator +refused a request from 127\.0\.0\.1: a token is needed\n/
   await eventually(() => rejected.test(a.out), 'what operators do is among the events')
 
   a.child.kill('SIGTERM')

@@ -10,7 +10,7 @@ import { hotpair, openOperated, start } from './commands.js'
 
 t.setTimeout(300_000)
 
-t.test('a takeover would succeed, until there is nobody to take over', async (t) => {
+t.test('a takeover would succeed, until the standby is gone', async (t) => {
   const { first, second, b, urls } = await openOperated(t)
   const [atA, atB] = urls
   const well = { code: 0, out: /^OK {2}test: a is primary, b can take over\n/, err: '' }
@@ -29,12 +29,12 @@ t.test('a takeover would succeed, until there is nobody to take over', async (t)
   const alone = /^AT RISK {2}test: a is primary, b CANNOT take over: member b .*warnings/s
   t.match(await hotpair(t, ['status', atA]), { code: 1, out: alone, err: '' })
   // The unreachable member is named with the cause, and its peer supplies the status.
-  const silent = `  ${atB} cannot be asked: nobody listens there`
+  const failure = `  ${atB} is unreachable: connection refused`
   t.match(await hotpair(t, ['status', '--url', atB, '--url', atA]), { code: 1, out: alone })
-  t.match((await hotpair(t, ['status', atB, atA])).out, silent)
-  const nobody = { code: 3, out: '', err: `hotpair: no member is reachable\n${silent}\n` }
+  t.match((await hotpair(t, ['status', atB, atA])).out, failure)
+  const nobody = { code: 3, out: '', err: `hotpair: no member is reachable\n${failure}\n` }
   t.same(await hotpair(t, ['status', atB]), nobody)
-  const inJson = { ...nobody, out: `${JSON.stringify({ failures: [silent.trim()] })}\n`, err: '' }
+  const inJson = { ...nobody, out: `${JSON.stringify({ failures: [failure.trim()] })}\n`, err: '' }
   t.same(await hotpair(t, ['status', atB, '--json']), inJson)
 })
 
@@ -56,7 +56,11 @@ t.test('a token is taken from a file or the environment', async (t) => {
   const file = join(folder, 'token')
   writeFileSync(file, `${token}\n`)
   const { urls } = await openOperated(t, { token })
-  const without = { code: 3, out: '', err: /refuses: a token is needed; pass it with --token-file/ }
+  const without = {
+    code: 3,
+    out: '',
+    err: /refused the request: a token is needed; pass it with --token-file/,
+  }
   t.match(await hotpair(t, ['status', urls[0]]), without)
   t.match(await hotpair(t, ['status', urls[0], '--token-file', file]), { code: 0, err: '' })
   t.match(await hotpair(t, ['status', urls[0]], { HOTPAIR_TOKEN_FILE: file }), { code: 0 })
@@ -65,7 +69,7 @@ t.test('a token is taken from a file or the environment', async (t) => {
 
 t.test('a wrong token is distinguished from a missing one', async (t) => {
   const { urls } = await openOperated(t, { token: 'sixteen and more characters' })
-  const err = /refuses: it wants another token than it was shown; pass it with --token-file/
+  const err = /refused the request: the token is wrong; pass it with --token-file/
   const shown = { HOTPAIR_TOKEN: 'the token of another pair' }
   t.match(await hotpair(t, ['status', urls[0]], shown), { code: 3, err })
   // Retrying would make the member lock out this whole host.
@@ -85,7 +89,7 @@ t.test('a service that is not a member is reported as such', async (t) => {
   const port = await new Promise<number>((resolve) => {
     server.listen(0, '127.0.0.1', () => resolve(Number(Object(server.address()).port)))
   })
-  const err = /no member is reachable\n {2}127\.0\.0\.1:\d+ does not answer as a member does/
+  const err = /no member is reachable\n {2}127\.0\.0\.1:\d+ is not a hotpair operator server/
   for (const command of ['status', 'switchover', 'events']) {
     t.match(await hotpair(t, [command, `127.0.0.1:${port}`]), { code: 3, out: '', err }, command)
   }

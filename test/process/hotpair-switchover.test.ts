@@ -10,17 +10,17 @@ t.setTimeout(300_000)
 t.test('the standby becomes primary, through either member', async (t) => {
   const { first, second, urls } = await openOperated(t)
   const dry = await hotpair(t, ['switchover', urls[1], '--dry-run'])
-  t.match(dry, { code: 0, out: /^member b is in sync in reign \d+; 0 outputs and 0 frames/ })
+  t.match(dry, { code: 0, out: /^member b is in sync in epoch \d+; 0 outputs and 0 frames/ })
   t.equal(first.role, 'primary')
   const reason = 'new disk in a'
   const done = await hotpair(t, ['switchover', ...urls, '--reason', reason])
-  t.match(done, { code: 0, out: /^member b rules in reign \d+, after [\d.]+ ms\n$/, err: '' })
+  t.match(done, { code: 0, out: /^member b is primary in epoch \d+, after [\d.]+ ms\n$/, err: '' })
   t.equal(second.role, 'primary')
   t.match((await hotpair(t, ['events', urls[0]])).out, `by 127.0.0.1: ${reason}`)
   await soon(second.until('paired'), 'a can take over')
   const back = JSON.parse((await hotpair(t, ['switchover', urls[0], '--json'])).out)
   t.match(back, { isDone: true, from: 'b', to: 'a', epoch: first.epoch })
-  const already = { code: 0, out: /^member a rules already/ }
+  const already = { code: 0, out: /^member a is already primary/ }
   t.match(await hotpair(t, ['switchover', urls[1], '--to', 'a']), already)
 })
 
@@ -30,7 +30,7 @@ t.test('a refusal has the cause, the primary and a remedy', async (t) => {
   await eventually(() => !first.status().readiness.isReady, 'a knows that it is alone')
   const { code, out, err } = await hotpair(t, ['switchover', urls[0]])
   t.same([code, out], [1, ''])
-  t.match(err, /the other member cannot take over: member b .*; now a is primary/)
+  t.match(err, /the peer cannot take over: member b .*; now a is primary/)
   t.match(err, "wait until 'hotpair status' shows OK")
   const json = await hotpair(t, ['switchover', urls[0], '--json'])
   const refused = { isDone: false, code: 'ERR_HOTPAIR_SWITCHOVER_STATE' }
@@ -57,6 +57,6 @@ t.test('a missed deadline leaves the roles unchanged', async (t) => {
   t.match(late, { code: 1, err: /by the deadline.*now a is primary.*longer --deadline/ })
   settle()
   t.match(await hotpair(t, ['switchover', url, '--to', 'b']), { code: 0 })
-  const there = { code: 1, err: /the address of the other one is not known here/ }
+  const there = { code: 1, err: /cannot forward to the peer/ }
   t.match(await hotpair(t, ['switchover', url, '--to', 'b']), there)
 })

@@ -81,7 +81,7 @@ t.test('invalid arguments are named, with exit code 2', async (t) => {
   t.match(hotpair('unit', '--sokcet', '/run/x'), { code: 2, out: '', err: /'--sokcet'/ })
   const path = join(folder(t), 'unit.json')
   writeFileSync(path, JSON.stringify({ socket: '/run/x', linger: 5 }))
-  const err = /in .*unit\.json: linger is no option/
+  const err = /in .*unit\.json: linger is not an option/
   t.match(hotpair('unit', '--config', path), { code: 2, out: '', err })
 })
 
@@ -201,7 +201,10 @@ t.test('a server whose unit cannot listen says why, without waiting for it', asy
       unitSocket,
       app: { init: () => ({}), process: () => {}, deliver: () => {} },
     }),
-    { code: 'ERR_HOTPAIR_UNIT', message: /the one that was started ended: .*folder of the socket/ },
+    {
+      code: 'ERR_HOTPAIR_UNIT',
+      message: /a new unit was started but exited: .*folder of the socket/,
+    },
   )
   t.comment(`refused after ${Date.now() - begun} ms`)
 })

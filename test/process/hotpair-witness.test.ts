@@ -102,7 +102,7 @@ t.test('a second witness on the same folder is refused, on any address', async (
   const first = await start(t, place)
   const { a } = await portsOfPair()
   const second = await placeOf(t, { folder: place.folder, port: a })
-  const refused = { code: 1, out: '', err: /another witness works in the folder/ }
+  const refused = { code: 1, out: '', err: /another witness holds the lock/ }
   t.match(hotpair('witness', '--config', second.config), refused)
   first.kill('SIGKILL')
   await once(first, 'exit')

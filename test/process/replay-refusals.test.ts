@@ -19,13 +19,13 @@ t.test('unusable input is refused with the cause', async (t) => {
   refused(['--ap', app, journal], /Unknown option '--ap'/)
   refused(['--app', app, journal, journal, journal], /got 3/)
   refused(['--app', app, '--patience', '0', journal], /--patience must be a whole number/)
-  refused(['--app', app, app], /is no journal of hotpair/)
+  refused(['--app', app, app], /is not a hotpair journal/)
   refused(['--app', app, join(home, 'none')], /cannot be used: ENOENT/)
   refused(['--app', join(home, 'none.mjs'), journal], /Cannot find module/)
   refused(['--app', moduleOf('seldom'), journal], /exports no application: it must export `app`/)
   const empty = join(home, 'empty.journal')
   writeFileSync(empty, '')
-  refused(['--app', app, empty], /is no journal/)
+  refused(['--app', app, empty], /is not a hotpair journal/)
   t.match(hotpair('--help'), { code: 0, out: /usage: hotpair replay --app MODULE/ })
 })
 
@@ -43,7 +43,7 @@ await openMember({})
 
 t.test('a program that exits its process is reported', async (t) => {
   const ended = hotpair('--app', moduleOf('quitting'), await journalOf('quitting', 10))
-  const err = /the process of a run has ended by itself \(exit code 3\)/
+  const err = /the replay process exited unexpectedly \(exit code 3\)/
   t.match(ended, { code: 2, out: '', err })
 })
 
@@ -51,13 +51,12 @@ t.test('a program that hangs is stopped, and its frame is named', async (t) => {
   const journal = await journalOf('hanging', 10)
   // Until then a run must have come to its frame, though it may stall for a second.
   const hung = hotpair('--app', moduleOf('hanging'), '--patience', '3', journal)
-  const err =
-    /^hotpair: process\(\) of frame 7 has not come back within 3 s: .* \(ERR_HOTPAIR_JOURNAL\)/
+  const err = /^hotpair: process\(\) of frame 7 timed out after 3 s: .* \(ERR_HOTPAIR_JOURNAL\)/
   t.match(hung, { code: 2, out: '', err })
   const path = join(home, 'waiting.mjs')
   writeFileSync(path, 'await new Promise((resolve) => setInterval(resolve, 2 ** 30))\n')
   const waiting = hotpair('--app', path, '--patience', '1', journal)
-  t.match(waiting, { code: 2, out: '', err: /the application has not come back within 1 s/ })
+  t.match(waiting, { code: 2, out: '', err: /the application timed out after 1 s/ })
 })
 
 t.test('the runs of a killed replay end with it, even in an endless loop', async (t) => {

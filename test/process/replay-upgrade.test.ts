@@ -37,7 +37,7 @@ t.test('a new version is given the states of the journal through migrate', async
   const same = hotpair('--app', listing('8', 2), journal)
   t.match(same, { code: 0, err: '' })
   t.match(same.out, /match the journal in outputs; states were not compared\.\n/)
-  t.match(same.out, /\nNote: version "8" has taken the states of .* of version "7": only outputs/)
+  t.match(same.out, /\nNote: version "8" converted the states of .* only outputs .* version "7"/)
   const dearer = hotpair('--app', moduleOf('sound'), '--app', listing('9', 3), '--json', journal)
   t.equal(dearer.code, 1)
   const [replayed] = JSON.parse(dearer.out).replayed

@@ -83,7 +83,7 @@ t.test('the operator endpoint cannot use the port of a member', async (t) => {
 })
 
 t.test('a token that HTTP cannot carry is refused', async (t) => {
-  const message = /token must be of letters, digits and signs of ASCII, without a space/
+  const message = /token must be printable ASCII without surrounding whitespace/
   for (const token of [
     'an operator token\n',
     ' an operator token',
@@ -100,7 +100,9 @@ t.test('a wrong value is named with its file', async (t) => {
   t.throws(() => settings('a', { app: './app.js' }), {
     message: /app must be omitted from a settings file/,
   })
-  t.throws(() => settings('a', { operator: { port: 1 } }), { message: /operator\.port is no opt/ })
+  t.throws(() => settings('a', { operator: { port: 1 } }), {
+    message: /operator\.port is not an opt/,
+  })
 })
 
 t.test('a duplicate key is refused, because only the last would count', async (t) => {

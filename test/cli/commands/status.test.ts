@@ -41,7 +41,7 @@ t.test('the first line says why the standby cannot take over', async (t) => {
   // Only the standby knows that it has stalled.
   t.equal(firstOf({}, { readiness }), `${line}${because}`)
   const gone = { isReady: false, because: 'member b is process-gone' }
-  t.equal(firstOf({ readiness: gone }, { unseen: 'nobody listens' }), `${line}${gone.because}`)
+  t.equal(firstOf({ readiness: gone }, { unseen: 'connection refused' }), `${line}${gone.because}`)
 })
 
 t.test('a state that cannot be transferred still allows one failover', async (t) => {
@@ -73,9 +73,9 @@ t.test('an unreachable primary counts while its standby receives heartbeats', as
 
 t.test('an unreachable member is described by its peer', async (t) => {
   const peer = { role: 'standby', epoch: 7, condition: 'process-gone', vouchAgeMs: 0 } as const
-  const gone = show({ peer: { ...peer, silentMs: 300_000 } }, { unseen: 'nobody listens' })
+  const gone = show({ peer: { ...peer, silentMs: 300_000 } }, { unseen: 'connection refused' })
   const line =
-    'no status from b: nobody listens; a reports it process-gone, last heartbeat 5 min ago'
+    'no status from b: connection refused; a reports it process-gone, last heartbeat 5 min ago'
   t.ok(gone.endsWith(`\n  ${line}`), gone)
   t.match(
     show({ peer: undefined }, { unseen: 'no name' }),
@@ -91,7 +91,7 @@ t.test('no primary, or two', async (t) => {
   const readiness = { isReady: false, because: 'member a has no state' }
   const blank = { role: 'starting', mode: undefined, peer: undefined, readiness } as const
   const down = `DOWN  line-4: nobody is primary: ${readiness.because}`
-  t.equal(firstOf(blank, { unseen: 'nobody listens' }), down)
+  t.equal(firstOf(blank, { unseen: 'connection refused' }), down)
   t.match(firstOf({}, { role: 'primary' }), /^SPLIT {2}line-4: both members are primary/)
   t.equal(summarize(pairOf({}, { role: 'primary' })).state, 'split')
 })

@@ -71,7 +71,10 @@ const wrongFiles: readonly [unknown, RegExp][] = [
   [[], /must contain one JSON object/],
   ['null', /must contain one JSON object/],
   [{}, /missing socket/],
-  [{ sockets: '/run/unit.sock' }, /in .*unit\.json: sockets is no option; there are socket, pair/],
+  [
+    { sockets: '/run/unit.sock' },
+    /in .*unit\.json: sockets is not an option; valid options are socket, pair/,
+  ],
   [{ socket: 4 }, /in .*unit\.json: socket must be a string.*not 4/],
   [{ socket: 'unit.sock' }, /in .*unit\.json: socket must be an absolute path/],
   [{ socket: '/run/unit.sock', member: 'a' }, /set either socket, or pair and member/],

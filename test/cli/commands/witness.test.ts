@@ -45,7 +45,7 @@ t.test('a file', async (t) => {
 })
 
 const wrong: readonly [object, RegExp][] = [
-  [{ port: 1 }, /port is no option; there are listen, folder, pairs, quiet/],
+  [{ port: 1 }, /port is not an option; valid options are listen, folder, pairs, quiet/],
   [{ listen: undefined }, /listen must be 'host:port'/],
   [{ listen: [] }, /listen must have 1 to 8 addresses/],
   [{ listen: 'witness' }, /listen must be 'host:port'.*"witness"/],
@@ -64,7 +64,7 @@ const wrong: readonly [object, RegExp][] = [
   [{ pairs: { one: { secret: [] } } }, /one secret, or two/],
   [{ pairs: { one: { secret: [secret, secret, secret] } } }, /one secret, or two/],
   [{ pairs: { one: { secretFile: '/nowhere' } } }, /\/nowhere cannot be read: ENOENT/],
-  [{ pairs: { one: { sekret: secret } } }, /pairs\.one\.sekret is no option/],
+  [{ pairs: { one: { sekret: secret } } }, /pairs\.one\.sekret is not an option/],
   [{ pairs: { ['x'.repeat(65)]: { secret } } }, /a name in pairs must be a string of 1 to 64/],
   [{ listen: '127.0.0.1:1', pairs: { one: {}, two: { secret } } }, /for every pair or for none/],
   [{ quiet: 'yes' }, /quiet must be true or false/],
