@@ -181,6 +181,8 @@ export interface Status {
   readonly history: string | undefined
   /** The random ID of this start of the member. */
   readonly incarnation: bigint
+  /** Both members' `host:port` per link, as given in the option `members`. */
+  readonly addresses: Readonly<Record<MemberId, readonly string[]>>
   /** Whether the standby could take over now, as far as this member can tell. */
   readonly readiness: Readiness
   /** What weakens the pair now, as found by this member or its linked peer (docs/PROBLEMS.md). */

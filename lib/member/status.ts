@@ -2,6 +2,7 @@
 
 import type { Member, Status } from '../api/member.js'
 import type { Config } from '../config/index.js'
+import { formatAddress } from '../peer/address.js'
 import { monotonicMs } from '../runtime/clock.js'
 import { crashAgeMs } from '../unit/unit.js'
 import { type MemberId, peerOf } from '../util/branded.js'
@@ -29,6 +30,10 @@ export function statusOf<State>(
     history,
     phase: 'phase' in state ? state.phase : undefined,
     incarnation: host.incarnation,
+    addresses: {
+      a: config.addresses[member === 'a' ? 'self' : 'peer'].map(formatAddress),
+      b: config.addresses[member === 'b' ? 'self' : 'peer'].map(formatAddress),
+    },
     readiness: readinessOf(state, member, {
       observer: observerOf(config, host),
       isArbiterUnreachable: arbitration.isArbiterUnreachable,

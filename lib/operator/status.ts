@@ -155,6 +155,7 @@ export function memberStatusOf(
     hotpair: packageVersion,
     pair: status.pair,
     member: status.member,
+    addresses: status.addresses,
     at,
     role: status.role,
     mode: status.mode,

@@ -23,5 +23,7 @@ t.test(
     const { since = Infinity, modeSince = 0 } = await client.memberStatus()
     t.equal(modeSince, events.findLast(isPaired)?.at)
     t.ok(modeSince > since)
+    const addresses = { a: [`127.0.0.1:${ports.a}`], b: [`127.0.0.1:${ports.b}`] }
+    t.same((await client.memberStatus()).addresses, addresses, 'both addresses are reported')
   },
 )
