@@ -7,8 +7,8 @@
 
 import { randomBytes } from 'node:crypto'
 import { connect, type Socket } from 'node:net'
-import { configOf } from '#lib/config/index.js'
-import { openBeats } from '#lib/member/heartbeat.js'
+import { parseMemberOptions } from '#lib/config/index.js'
+import { openMemberHeartbeat } from '#lib/member/heartbeat.js'
 import type { HeartbeatPort } from '#lib/ports/heartbeat.js'
 import { epochOf, incarnationOf, type MemberId } from '#lib/util/branded.js'
 import { encodePresence } from '#lib/wire/presence.js'
@@ -100,7 +100,7 @@ async function open(order: BareUnitOrder): Promise<void> {
   world.on('error', () => {})
   world.write(pack(1, () => [0, process.pid]))
   const { self: member, members, heartbeatMs, windowMs } = order
-  const config = configOf({
+  const config = parseMemberOptions({
     ...{ pair: 'bench-bare', member, members, heartbeatMs, windowMs },
     arbiter: 'none',
     unit: 'process',
@@ -111,7 +111,7 @@ async function open(order: BareUnitOrder): Promise<void> {
     throw error
   }
   const owner = { ring: look, moved: () => {}, stuck }
-  beats = await openBeats(config, incarnation, { own: [host], other: [host] }, owner)
+  beats = await openMemberHeartbeat(config, incarnation, { self: [host], peer: [host] }, owner)
   ;({ epoch, isPrimary } = order)
   announce()
   report()

@@ -93,8 +93,8 @@ export async function injectFault(
   const returnMs = random.between(...pace.beforeReturn)
   const primary = await primaryFor(name, members, signal)
   // No `await` from here to the injection, so that the check above is still valid.
-  const victim = faultKinds[name].target === 'standby' ? members.other(primary) : primary
-  const survivor = members.other(victim)
+  const victim = faultKinds[name].target === 'standby' ? members.peerOf(primary) : primary
+  const survivor = members.peerOf(victim)
   const at = performance.now()
   const fault: Fault = {
     name,

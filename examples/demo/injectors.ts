@@ -180,7 +180,7 @@ async function injectPoison(context: FaultContext): Promise<void> {
   await members.until(isHung, 'a member hangs on the poison record', signal)
   // The roles may have changed since the victim was chosen.
   const victim = members[members.hangs.victim ?? context.victim.member]
-  const hung = { ...context, victim, survivor: members.other(victim) }
+  const hung = { ...context, victim, survivor: members.peerOf(victim) }
   await awaitSurvivor(hung)
   if (fault.isMissed) {
     fault.releasedSeq = seq

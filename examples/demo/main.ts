@@ -13,7 +13,7 @@ import { expectedOutputs } from './oracle.js'
 import { flights, loadRecords } from './records.js'
 import { runJson, runLine, runSummary, runsJson } from './report.js'
 import { run } from './run.js'
-import { type ServedStage, unhurried } from './serving.js'
+import { type ServedPair, slowPace } from './serving.js'
 import { parseSettings, type Settings, usage } from './settings.js'
 
 /** How much of the stream a short run replays. */
@@ -60,13 +60,13 @@ async function serve(
 ): Promise<RunResult[]> {
   const length = Math.min(settings.rate * maxServedSeconds, maxServedRecords)
   const records = Array.from({ length }, (_, index) => all[index % all.length] ?? '')
-  const until = async ({ pages, members }: ServedStage) => {
+  const until = async ({ pages, members }: ServedPair) => {
     print(`\n  Status pages: ${pages.a} (member a), ${pages.b} (member b)`)
     print(`  To see a takeover: kill -9 ${members.a.child?.pid} (a) or ${members.b.child?.pid} (b)`)
     print('  Press Ctrl-C to end the stream and check the output\n')
     if (!stop.aborted) await once(stop, 'abort')
   }
-  const plan = { ...settings, records, expected: undefined, pace: unhurried, serving: { until } }
+  const plan = { ...settings, records, expected: undefined, pace: slowPace, serving: { until } }
   return [await run(plan, print, signal)]
 }
 

@@ -12,7 +12,7 @@
 import { type Member, openMember } from 'hotpair'
 import { serveOperator } from 'hotpair/operator'
 import { openIntake } from './intake.js'
-import type { MemberSettings, Order, Report } from './messages.js'
+import type { Command, MemberSettings, Report } from './messages.js'
 import { withPoison } from './poison.js'
 import { SinkLink } from './sink-link.js'
 import { type Version, version1, version2 } from './versions.js'
@@ -132,7 +132,7 @@ function codeOf(error: unknown): string {
   return error instanceof Error && 'code' in error ? String(error.code) : ''
 }
 
-async function handle(command: Order): Promise<void> {
+async function handle(command: Command): Promise<void> {
   switch (command.type) {
     case 'open':
       return open(command.settings)
@@ -153,7 +153,7 @@ function blockEventLoop(milliseconds: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, milliseconds)
 }
 
-process.on('message', (command: Order) => {
+process.on('message', (command: Command) => {
   handle(command).catch((error: unknown) => {
     reportError(error)
     process.exitCode = 1

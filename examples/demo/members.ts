@@ -11,7 +11,7 @@ import { type ChildProcess, fork } from 'node:child_process'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { MemberId, Mode, Role } from 'hotpair'
 import { Hangs } from './hangs.js'
-import type { AppVersion, MemberSettings, Order, Report } from './messages.js'
+import type { AppVersion, Command, MemberSettings, Report } from './messages.js'
 
 /** The last reported state of one member. `role` is `gone` while it has no open process. */
 export interface MemberProcess {
@@ -103,10 +103,10 @@ export class Members {
   get isPaired(): boolean {
     const primary = this.primary
     if (primary?.mode !== 'paired') return false
-    return this.other(primary).role === 'standby'
+    return this.peerOf(primary).role === 'standby'
   }
 
-  other(side: MemberProcess): MemberProcess {
+  peerOf(side: MemberProcess): MemberProcess {
     return side === this.a ? this.b : this.a
   }
 
@@ -218,7 +218,7 @@ export class Members {
   }
 
   /** Sends a command. Send errors are ignored, because the exit of a process is reported anyway. */
-  send({ child }: MemberProcess, command: Order): void {
+  send({ child }: MemberProcess, command: Command): void {
     if (child?.connected) child.send(command, () => {})
   }
 

@@ -35,7 +35,7 @@ export interface MemberSettings {
 }
 
 /** A command from the main process to a member. */
-export type Order =
+export type Command =
   | { readonly type: 'open'; readonly settings: MemberSettings }
   | { readonly type: 'close' }
   /** Block the event loop. */

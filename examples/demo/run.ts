@@ -24,7 +24,7 @@ import {
   operatorOptions,
   pageAt,
   restartAfterDelay,
-  type ServedStage,
+  type ServedPair,
   type Serving,
 } from './serving.js'
 import { Sink } from './sink.js'
@@ -117,7 +117,7 @@ interface RunContext extends RunLog {
   readonly failure: AbortController
   /** A temporary folder, removed after the run. */
   readonly unitFolder: string | undefined
-  readonly pages: ServedStage['pages']
+  readonly pages: ServedPair['pages']
   expected: readonly string[] | undefined
 }
 
@@ -241,7 +241,7 @@ async function runStream(
   await sleep(settleMs, undefined, { signal })
   timeline.log('main', 'closing both members; expect an ERR_HOTPAIR_LAST_COPY warning')
   const primary = members.primary ?? members.a
-  await members.close(members.other(primary), signal)
+  await members.close(members.peerOf(primary), signal)
   await members.close(primary, signal)
 }
 

@@ -14,17 +14,17 @@ export interface Serving {
   /** The token that the operator's HTTP server requires. */
   readonly token?: string
   /** Called once both members are opening. When it resolves, the stream ends and is evaluated. */
-  readonly until: (stage: ServedStage) => Promise<void>
+  readonly until: (stage: ServedPair) => Promise<void>
 }
 
-export interface ServedStage {
+export interface ServedPair {
   /** The URL of each member's status page. */
   readonly pages: Readonly<Record<MemberId, string>>
   readonly members: Members
 }
 
 /** Leaves time to watch each fault on the status page. */
-export const unhurried: Pace = { beforeFault: [8_000, 15_000], beforeReturn: [3_000, 5_000] }
+export const slowPace: Pace = { beforeFault: [8_000, 15_000], beforeReturn: [3_000, 5_000] }
 
 /** The delay before a killed member is restarted, long enough to see it on the page. */
 const restartDelayMs = 3_000

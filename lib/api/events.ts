@@ -264,7 +264,7 @@ export interface Weighed {
 }
 
 /** Everything that a member reports for split-brain resolution. Internal. */
-export interface Weight extends Weighed {
+export interface SplitBrainWork extends Weighed {
   /** The epoch of the competing primary. */
   readonly against: Epoch
   /** Frames in this member's state when it went solo. */

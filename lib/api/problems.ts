@@ -27,9 +27,9 @@ export interface Problem {
 }
 
 /** The problems of one member: a message for each kind that it has. */
-export type Causes = { readonly [Kind in ProblemKind]?: string | undefined }
+export type ProblemMessages = { readonly [Kind in ProblemKind]?: string | undefined }
 
-export function listProblems(member: MemberId, causes: Causes): Problem[] {
+export function listProblems(member: MemberId, causes: ProblemMessages): Problem[] {
   return problemKinds.flatMap((kind) => {
     const message = causes[kind]
     return message === undefined ? [] : [{ kind, member, message }]

@@ -2,7 +2,7 @@
  * Creates the client for the configured arbiter. No other module knows the implementations.
  */
 
-import type { ArbiterChoice } from '../config/arbiter.js'
+import type { ArbiterConfig } from '../config/arbiter.js'
 import type { ArbiterPort } from '../ports/arbiter.js'
 import type { ClockPort } from '../ports/clock.js'
 import { type MemberId, millis } from '../util/branded.js'
@@ -21,7 +21,7 @@ interface ArbiterContext {
 
 /** Returns a client that connects on first use, or undefined for `arbiter: 'none'`. */
 export async function openArbiter(
-  choice: ArbiterChoice,
+  choice: ArbiterConfig,
   context: ArbiterContext,
 ): Promise<ArbiterPort | undefined> {
   switch (choice.kind) {

@@ -18,9 +18,9 @@ interface RecordAuditOptions {
   readonly arbiter: Pick<ArbiterPort, 'read' | 'watch'>
   readonly clock: ClockPort
   /** The highest epoch that the arbiter is known to have stored, or 0. */
-  readonly known: () => number
+  readonly knownEpoch: () => number
   /** Reports whether the arbiter's record is older than that. May repeat the same result. */
-  readonly found: (isLost: boolean) => void
+  readonly onResult: (isLost: boolean) => void
 }
 
 export class RecordAudit {
@@ -46,19 +46,19 @@ export class RecordAudit {
     this.#cancelRead()
     if (notice.kind === 'reach') {
       // A watch misses a record that was written and lost again between two polls.
-      if (notice.isReachable && options.known() > 0) this.#read()
-    } else if ((notice.record?.epoch ?? 0) < options.known()) this.#read()
-    else options.found(false)
+      if (notice.isReachable && options.knownEpoch() > 0) this.#read()
+    } else if ((notice.record?.epoch ?? 0) < options.knownEpoch()) this.#read()
+    else options.onResult(false)
   }
 
   #read(): void {
     const options = this.#options
-    const minEpoch = options.known()
+    const minEpoch = options.knownEpoch()
     const read = options.arbiter.read()
     this.#pendingRead = read
     read.then(
       (record) => {
-        if (this.#pendingRead === read) options.found((record?.epoch ?? 0) < minEpoch)
+        if (this.#pendingRead === read) options.onResult((record?.epoch ?? 0) < minEpoch)
       },
       () => {
         if (this.#pendingRead !== read) return

@@ -35,7 +35,7 @@ export class WriteCheck {
   }
 
   /** Reports the end of a claim, with `error` if it failed. */
-  claimed(error?: unknown): void {
+  onClaimResult(error?: unknown): void {
     const isFirstFailure = error !== undefined && this.#claimError === undefined
     this.#claimError = error
     if (error === undefined) this.failure = undefined

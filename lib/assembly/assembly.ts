@@ -123,7 +123,7 @@ export class Assembly<State> implements LoopPort {
       post: this.post,
       emit: this.#owner.emit,
       peerHeard: this.#owner.peerHeard,
-      lastWords: (marks) => this.server.takeover.lastWords.tell(marks),
+      peerMarks: (marks) => this.server.takeover.peerMarks.set(marks),
     })
   }
 
@@ -139,12 +139,12 @@ export class Assembly<State> implements LoopPort {
     this.#claims?.open()
     const remembered = this.store?.remembered
     this.post(remembered === undefined ? { type: 'opened' } : { type: 'opened', remembered })
-    this.#unit?.look()
+    this.#unit?.poll()
   }
 
   /** The heartbeat thread has something to report. */
   onHeartbeatChange(): void {
-    if (this.#isBegun) this.#unit?.look()
+    if (this.#isBegun) this.#unit?.poll()
   }
 
   linkUp(link: PeerLink): void {

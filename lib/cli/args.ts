@@ -2,7 +2,7 @@
 
 import { type ParseArgsConfig, parseArgs } from 'node:util'
 import { ConfigError, reasonOf } from '../api/errors.js'
-import { wrong } from '../config/check.js'
+import { invalidValue } from '../config/check.js'
 import { printableBlock } from '../util/printable.js'
 
 /** Every command accepts these, even one whose output is always JSON. */
@@ -65,7 +65,7 @@ export function integerFlag(name: string, given: string | undefined, bounds: Bou
 /** An on/off key of a settings file; false if absent. Throws ConfigError. */
 export function flag(key: string, value: unknown): boolean {
   if (value === undefined) return false
-  if (typeof value !== 'boolean') throw wrong(key, 'must be true or false', value)
+  if (typeof value !== 'boolean') throw invalidValue(key, 'must be true or false', value)
   return value
 }
 

@@ -5,11 +5,11 @@
 
 import { getNodeValue, parseTree, printParseErrorCode, visit } from 'jsonc-parser'
 import { ConfigError } from '../api/errors.js'
-import { partsOf } from '../config/check.js'
+import { checkObject } from '../config/check.js'
 import { decodeText, encodingProblem } from '../config/encoding.js'
-import { fileOf, maxFileBytes } from '../config/files.js'
+import { maxFileBytes, readOptionFile } from '../config/files.js'
 import { minSecretLength } from '../config/secret.js'
-import { type OperatorOptions, refuseUnsaid } from '../operator/options.js'
+import { checkTokenCharacters, type OperatorOptions } from '../operator/options.js'
 import { printWarning } from './output.js'
 
 /**
@@ -44,7 +44,7 @@ export function readSettings<Settings>(
 }
 
 function parseFile(path: string, warn: Warn): SettingsObject {
-  const { text: saved, isValid } = decodeText(fileOf('--config', path, maxFileBytes.text))
+  const { text: saved, isValid } = decodeText(readOptionFile('--config', path, maxFileBytes.text))
   const text = saved.trimEnd()
   const fail = (problem: string): never => {
     throw new ConfigError('--config', `the file ${path} ${problem}`)
@@ -133,7 +133,7 @@ function checkSecret(key: string, given: unknown): string {
 
 /** The secret in a file, followed by its raw form if that differs: see `NormalizedSecret`. */
 function secretsInFile(key: string, path: unknown, warn: Warn): readonly string[] {
-  const bytes = fileOf(key, path, maxFileBytes.text)
+  const bytes = readOptionFile(key, path, maxFileBytes.text)
   const raw = checkSecret(key, bytes.toString().replace(/\r?\n$/, ''))
   const { text, isValid } = decodeText(bytes)
   const secret = text
@@ -156,10 +156,10 @@ function secretsInFile(key: string, path: unknown, warn: Warn): readonly string[
 
 /** The operator token in the file that `key` names. Throws ConfigError. */
 export function tokenInFile(key: string, path: unknown): string {
-  const { text, isValid } = decodeText(fileOf(key, path, maxFileBytes.text))
+  const { text, isValid } = decodeText(readOptionFile(key, path, maxFileBytes.text))
   if (!isValid) throw new ConfigError(key, `${key}: the file ${path} ${encodingProblem}`)
   const token = checkSecret(key, text.trim())
-  refuseUnsaid(`${key}: the token in ${path}`, token)
+  checkTokenCharacters(`${key}: the token in ${path}`, token)
   return token
 }
 
@@ -192,7 +192,7 @@ export function warnIfDubious(subject: string, value: unknown, warn: Warn): void
 /** The `operator` section of a member's file. An `override` token replaces the configured one. */
 export function operatorSection(given: unknown, override?: string): OperatorOptions | undefined {
   if (given === undefined) return undefined
-  const { tokenFile, ...rest } = partsOf<Record<(typeof operatorKeys)[number], unknown>>(
+  const { tokenFile, ...rest } = checkObject<Record<(typeof operatorKeys)[number], unknown>>(
     'operator',
     given,
     operatorKeys,

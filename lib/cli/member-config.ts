@@ -5,10 +5,10 @@
 
 import type { App, MemberOptions } from '../api/options.js'
 import type { Addresses } from '../config/addresses.js'
-import { partsOf, wrong } from '../config/check.js'
-import { type Config, configOf } from '../config/index.js'
+import { checkObject, invalidValue } from '../config/check.js'
+import { type Config, parseMemberOptions } from '../config/index.js'
 import { NormalizedSecret } from '../config/secret.js'
-import { type NotifyOptions, ordersOf } from '../operator/notify/index.js'
+import { hookSettingsOf, type NotifyOptions } from '../operator/notify/index.js'
 import { type OperatorSettings, operatorSettings } from '../operator/options.js'
 import {
   operatorSection,
@@ -43,7 +43,7 @@ export function memberSettings(path: string, warn?: Warn): MemberSettings {
 export function checkMemberSettings(given: SettingsObject, warn: Warn): MemberSettings {
   const { secret, secretFile, operator: section, notify: hook, ...rest } = given
   for (const key of ['app', 'signal']) {
-    if (key in rest) throw wrong(key, 'must be omitted from a settings file', rest[key])
+    if (key in rest) throw invalidValue(key, 'must be omitted from a settings file', rest[key])
   }
   const [first, second] = readSecrets('', { secret, secretFile }, warn)
   const both = first && second ? ([first, second] as const) : undefined
@@ -53,7 +53,7 @@ export function checkMemberSettings(given: SettingsObject, warn: Warn): MemberSe
   const operator = operatorSection(section)
   const operatorConfig = operator && operatorSettings(operator)
   const notify = notifySection(hook)
-  const config = configOf({ ...options, app: stubApp })
+  const config = parseMemberOptions({ ...options, app: stubApp })
   if (operatorConfig) checkPortConflict(operatorConfig, config.addresses)
   warnIfDubious('operator.token', operatorConfig?.token, warn)
   const { arbiter } = config
@@ -69,14 +69,14 @@ function checkPortConflict({ host, port }: OperatorSettings, { self, peer }: Add
   )
   if (!onSameHost.some((each) => port === each.port || port === each.port + 1)) return
   const must = "must use a port other than a member's port and the one above it"
-  throw wrong('operator.listen', must, `${host}:${port}`)
+  throw invalidValue('operator.listen', must, `${host}:${port}`)
 }
 
 function notifySection(given: unknown): NotifyOptions | undefined {
   if (given === undefined) return undefined
-  const parts = partsOf<Record<'command' | 'deadlineMs', unknown>>('notify', given, notifyKeys)
+  const parts = checkObject<Record<'command' | 'deadlineMs', unknown>>('notify', given, notifyKeys)
   // `ordersOf` validates this cast.
   const notify = parts as unknown as NotifyOptions
-  ordersOf(notify)
+  hookSettingsOf(notify)
   return notify
 }

@@ -9,11 +9,11 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { ConfigError, reasonOf } from '../api/errors.js'
 import { OperatorClient, OperatorError } from '../operator/client.js'
 import {
+  checkTokenCharacters,
   defaultListen,
   operatorSettings,
   operatorUrl,
-  refuseUnsaid,
-  withoutLogin,
+  withoutCredentials,
 } from '../operator/options.js'
 import {
   isSeen,
@@ -121,7 +121,7 @@ function readEndpoints(
 function tokenFromEnv(env: NodeJS.ProcessEnv): string | undefined {
   const { HOTPAIR_TOKEN_FILE: path, HOTPAIR_TOKEN: token } = env
   if (path) return tokenInFile('HOTPAIR_TOKEN_FILE', path)
-  if (token) refuseUnsaid('HOTPAIR_TOKEN', token)
+  if (token) checkTokenCharacters('HOTPAIR_TOKEN', token)
   return token || undefined
 }
 
@@ -133,7 +133,10 @@ function parseUrl(key: string, given: string): URL {
   const url = operatorUrl(hasScheme ? address : `http://${address}${port}`)
   if (url !== undefined) return url
   const form = 'an address such as control-a:7480 or https://control-a, without a path or login'
-  throw new ConfigError(key, `${key} must be ${form}, not ${JSON.stringify(withoutLogin(given))}`)
+  throw new ConfigError(
+    key,
+    `${key} must be ${form}, not ${JSON.stringify(withoutCredentials(given))}`,
+  )
 }
 
 /** Queries all endpoints in parallel and merges their replies. */

@@ -6,7 +6,7 @@
 import { isIP } from 'node:net'
 import { ConfigError } from '../api/errors.js'
 import type { MemberId } from '../util/branded.js'
-import { describeValue, refuseUnknown, wrong } from './check.js'
+import { describeValue, invalidValue, rejectUnknownKeys } from './check.js'
 
 /** One end of a link. The data port is `port + 1`. */
 export interface Address {
@@ -23,32 +23,32 @@ export interface Addresses {
 const maxLinks = 4
 
 /** Validates the option `members`. Throws ConfigError. */
-export function addressesOf(members: unknown, member: MemberId): Addresses {
+export function parseMembers(members: unknown, member: MemberId): Addresses {
   if (typeof members !== 'object' || members === null) {
-    throw wrong('members', "must be { a: 'host:port', b: 'host:port' }", members)
+    throw invalidValue('members', "must be { a: 'host:port', b: 'host:port' }", members)
   }
-  refuseUnknown(members, new Set(['a', 'b']), 'members.')
+  rejectUnknownKeys(members, new Set(['a', 'b']), 'members.')
   const given: Readonly<Record<string, unknown>> = { ...members }
   const a = parseAddressList('members.a', given['a'])
   const b = parseAddressList('members.b', given['b'])
   if (a.length !== b.length) {
     const requirement = 'must have the same number of addresses for a and b, one per link'
-    throw wrong('members', requirement, [a.length, b.length])
+    throw invalidValue('members', requirement, [a.length, b.length])
   }
   rejectDuplicatePorts([...a, ...b])
   return member === 'a' ? { self: a, peer: b } : { self: b, peer: a }
 }
 
 /** Parses `host:port`. Throws ConfigError. */
-export function addressOf(key: string, value: unknown): Address {
+export function parseHostPort(key: string, value: unknown): Address {
   const form = "must be 'host:port', with a port from 1 to 65,534 and an IPv6 host in brackets"
-  if (typeof value !== 'string') throw wrong(key, form, value)
+  if (typeof value !== 'string') throw invalidValue(key, form, value)
   const match = /^(?:\[([0-9a-fA-F:.]+)\]|([^:[\]\s]+)):(\d{1,5})$/.exec(value)
   const host = match?.[1] ?? match?.[2]
   const port = Number(match?.[3])
-  if (host === undefined || !(port >= 1 && port <= 65_534)) throw wrong(key, form, value)
-  if (match?.[1] !== undefined && isIP(host) !== 6) throw wrong(key, form, value)
-  if (isPortAsHost(host)) throw wrong(key, form, value)
+  if (host === undefined || !(port >= 1 && port <= 65_534)) throw invalidValue(key, form, value)
+  if (match?.[1] !== undefined && isIP(host) !== 6) throw invalidValue(key, form, value)
+  if (isPortAsHost(host)) throw invalidValue(key, form, value)
   return { host, port }
 }
 
@@ -65,9 +65,9 @@ export function isLoopback(host: string): boolean {
 function parseAddressList(key: string, value: unknown): readonly Address[] {
   const list: readonly unknown[] = Array.isArray(value) ? value : [value]
   if (list.length < 1 || list.length > maxLinks) {
-    throw wrong(key, `must have 1 to ${maxLinks} addresses`, list.length)
+    throw invalidValue(key, `must have 1 to ${maxLinks} addresses`, list.length)
   }
-  return list.map((each) => addressOf(key, each))
+  return list.map((each) => parseHostPort(key, each))
 }
 
 function rejectDuplicatePorts(addresses: readonly Address[]): void {

@@ -4,7 +4,7 @@ import { resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { ConfigError, reasonOf } from '../api/errors.js'
 import type { App } from '../api/options.js'
-import { text } from './check.js'
+import { checkString } from './check.js'
 
 export interface AppModule {
   readonly app: App<unknown>
@@ -14,7 +14,7 @@ export interface AppModule {
 }
 
 /** Imports `path` and finds its `app` or default export. Rejects with ConfigError. */
-export async function appModule(path: string): Promise<AppModule> {
+export async function loadAppModule(path: string): Promise<AppModule> {
   let exports: Readonly<Record<string, unknown>>
   try {
     exports = await import(pathToFileURL(resolve(path)).href)
@@ -36,7 +36,7 @@ export async function appModule(path: string): Promise<AppModule> {
   }
   const { appVersion: given } = all
   // Ignoring an invalid version would make an upgrade look like none, and skip `migrate`.
-  const appVersion = given === undefined ? undefined : text('appVersion', given, 0, 200)
+  const appVersion = given === undefined ? undefined : checkString('appVersion', given, 0, 200)
   return { app, appVersion, exports: all }
 }
 

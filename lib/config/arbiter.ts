@@ -5,13 +5,13 @@
 
 import { ConfigError } from '../api/errors.js'
 import type { EtcdArbiter, EtcdTls, WitnessArbiter } from '../api/options.js'
-import { type Address, addressOf, isLoopback, isPortAsHost } from './addresses.js'
-import { partsOf, refuseUnknown, text, within, wrong } from './check.js'
-import { checkPath, fileOf, maxFileBytes } from './files.js'
+import { type Address, isLoopback, isPortAsHost, parseHostPort } from './addresses.js'
+import { checkNumber, checkObject, checkString, invalidValue, rejectUnknownKeys } from './check.js'
+import { checkPath, maxFileBytes, readOptionFile } from './files.js'
 import { certificatePem, keyPairPem, type NamedFile, parseCertificate } from './pem.js'
 
 /** The option `arbiter` with its defaults filled in. */
-export type ArbiterChoice = { readonly kind: 'none' } | WitnessConfig | EtcdConfig
+export type ArbiterConfig = { readonly kind: 'none' } | WitnessConfig | EtcdConfig
 
 interface WitnessConfig {
   readonly kind: 'witness'
@@ -41,13 +41,13 @@ const defaultTimeoutMs = 1_000
 const maxEndpoints = 9
 
 /** Validates the option. `hasSecret` says whether the pair has a secret. Throws ConfigError. */
-export function arbiterOf(option: unknown, hasSecret: boolean): ArbiterChoice {
+export function parseArbiter(option: unknown, hasSecret: boolean): ArbiterConfig {
   if (option === 'none') return { kind: 'none' }
   const form = "must be 'none', { witness: { … } } or { etcd: { … } }"
-  if (typeof option !== 'object' || option === null) throw wrong('arbiter', form, option)
-  refuseUnknown(option, new Set(['witness', 'etcd']), 'arbiter.')
+  if (typeof option !== 'object' || option === null) throw invalidValue('arbiter', form, option)
+  rejectUnknownKeys(option, new Set(['witness', 'etcd']), 'arbiter.')
   const { witness, etcd }: { readonly witness?: unknown; readonly etcd?: unknown } = option
-  if ((witness === undefined) === (etcd === undefined)) throw wrong('arbiter', form, option)
+  if ((witness === undefined) === (etcd === undefined)) throw invalidValue('arbiter', form, option)
   return witness === undefined ? parseEtcd(etcd) : parseWitness(witness, hasSecret)
 }
 
@@ -55,7 +55,7 @@ export function arbiterOf(option: unknown, hasSecret: boolean): ArbiterChoice {
  * Identifies the arbiter in the handshake, so the format is fixed. Members with different arbiters
  * must not pair, because each arbiter could grant a claim.
  */
-export function arbiterIdentity(arbiter: ArbiterChoice): string {
+export function arbiterIdentity(arbiter: ArbiterConfig): string {
   switch (arbiter.kind) {
     case 'none':
       return 'none'
@@ -70,8 +70,8 @@ export function arbiterIdentity(arbiter: ArbiterChoice): string {
 
 function parseWitness(value: unknown, hasSecret: boolean): WitnessConfig {
   const key = 'arbiter.witness'
-  const given = partsOf<WitnessArbiter>(key, value, witnessKeys)
-  const address = addressOf(`${key}.address`, given.address)
+  const given = checkObject<WitnessArbiter>(key, value, witnessKeys)
+  const address = parseHostPort(`${key}.address`, given.address)
   if (!hasSecret && !isLoopback(address.host)) {
     throw new ConfigError(
       'secret',
@@ -84,14 +84,14 @@ function parseWitness(value: unknown, hasSecret: boolean): WitnessConfig {
 
 function parseEtcd(value: unknown): EtcdConfig {
   const key = 'arbiter.etcd'
-  const given = partsOf<EtcdArbiter>(key, value, etcdKeys)
+  const given = checkObject<EtcdArbiter>(key, value, etcdKeys)
   const { prefix = defaultPrefix, user, password, tls } = given
   requireBothOrNeither(key, { user, password })
   return {
     kind: 'etcd',
     endpoints: parseEndpoints(`${key}.endpoints`, given.endpoints, tls !== undefined),
-    prefix: text(`${key}.prefix`, prefix, 1, 200),
-    user: user === undefined ? undefined : text(`${key}.user`, user, 1, 200),
+    prefix: checkString(`${key}.prefix`, prefix, 1, 200),
+    user: user === undefined ? undefined : checkString(`${key}.user`, user, 1, 200),
     password: password === undefined ? undefined : checkPassword(`${key}.password`, password),
     tls: tls === undefined ? undefined : parseTls(`${key}.tls`, tls),
     timeoutMs: parseTimeout(`${key}.timeoutMs`, given.timeoutMs),
@@ -101,7 +101,7 @@ function parseEtcd(value: unknown): EtcdConfig {
 function parseEndpoints(key: string, value: unknown, hasTls: boolean): readonly URL[] {
   const list: readonly unknown[] = Array.isArray(value) ? value : [value]
   if (list.length < 1 || list.length > maxEndpoints) {
-    throw wrong(key, `must have 1 to ${maxEndpoints} addresses`, list.length)
+    throw invalidValue(key, `must have 1 to ${maxEndpoints} addresses`, list.length)
   }
   const form = "must be like 'https://etcd-1:2379': a scheme, a host, a port and nothing else"
   return list.map((each) => {
@@ -109,16 +109,16 @@ function parseEndpoints(key: string, value: unknown, hasTls: boolean): readonly 
     const isHttp = url?.protocol === 'http:'
     const isOrigin = url?.pathname === '/' && url.search === '' && url.username === ''
     if (url === undefined || !(isHttp || url.protocol === 'https:') || !isOrigin) {
-      throw wrong(key, form, each)
+      throw invalidValue(key, form, each)
     }
-    if (isPortAsHost(url.hostname)) throw wrong(key, form, each)
-    if (isHttp && hasTls) throw wrong(key, 'must start with https:// when tls is set', each)
+    if (isPortAsHost(url.hostname)) throw invalidValue(key, form, each)
+    if (isHttp && hasTls) throw invalidValue(key, 'must start with https:// when tls is set', each)
     return url
   })
 }
 
 function parseTls(key: string, value: unknown): EtcdConfig['tls'] {
-  const { ca, cert, key: privateKey } = partsOf<EtcdTls>(key, value, tlsKeys)
+  const { ca, cert, key: privateKey } = checkObject<EtcdTls>(key, value, tlsKeys)
   requireBothOrNeither(key, { cert, key: privateKey })
   return {
     ...(ca !== undefined && { ca: authoritiesPem(readPem(`${key}.ca`, ca)) }),
@@ -128,7 +128,7 @@ function parseTls(key: string, value: unknown): EtcdConfig['tls'] {
 }
 
 function readPem(key: string, path: unknown): NamedFile {
-  return { key, path: checkPath(key, path), bytes: fileOf(key, path, maxFileBytes.pem) }
+  return { key, path: checkPath(key, path), bytes: readOptionFile(key, path, maxFileBytes.pem) }
 }
 
 /** OpenSSL stops at the first damaged certificate; if that is the first one, it trusts nothing. */
@@ -153,5 +153,5 @@ function checkPassword(key: string, value: unknown): string {
 }
 
 function parseTimeout(key: string, value: unknown): number {
-  return within(key, value ?? defaultTimeoutMs, 50, 60_000, false)
+  return checkNumber(key, value ?? defaultTimeoutMs, 50, 60_000, false)
 }

@@ -7,9 +7,9 @@ import { ConfigError } from '../api/errors.js'
 import type { CertificateOption } from '../api/options.js'
 import type { MemberId } from '../util/branded.js'
 import type { Addresses } from './addresses.js'
-import { partsOf, text, wrong } from './check.js'
-import { type CredentialFiles, type Credentials, credentialsOf } from './credentials.js'
-import { checkPath, fileOf, maxFileBytes } from './files.js'
+import { checkObject, checkString, invalidValue } from './check.js'
+import { buildCredentials, type CredentialFiles, type Credentials } from './credentials.js'
+import { checkPath, maxFileBytes, readOptionFile } from './files.js'
 import type { NamedFile } from './pem.js'
 
 export interface CertificatePaths {
@@ -20,13 +20,13 @@ export interface CertificatePaths {
 }
 
 /** The option `certificate` with its defaults filled in. */
-export interface CertificateChoice {
+export interface CertificateConfig {
   readonly paths: CertificatePaths
   /** The names, one of which each member's certificate must have. */
   readonly names: { readonly self: readonly string[]; readonly peer: readonly string[] }
   readonly isRequired: boolean
   /** The credentials as they were when the member was opened. */
-  readonly first: Credentials
+  readonly initialCredentials: Credentials
 }
 
 const keys = ['cert', 'key', 'ca', 'crl', 'names', 'isRequired']
@@ -35,19 +35,19 @@ const keys = ['cert', 'key', 'ca', 'crl', 'names', 'isRequired']
 const maxNames = 8
 
 /** Validates the option and reads its files. Throws ConfigError. */
-export function certificateOf(
+export function parseCertificateOption(
   option: unknown,
   pair: { readonly member: MemberId; readonly addresses: Addresses; readonly hasSecret: boolean },
-): CertificateChoice | undefined {
+): CertificateConfig | undefined {
   if (option === undefined) return undefined
-  const given = partsOf<CertificateOption>('certificate', option, keys)
+  const given = checkObject<CertificateOption>('certificate', option, keys)
   const { isRequired = true } = given
   if (!pair.hasSecret) {
     const why = 'a certificate authenticates the host, and the secret its membership in the pair'
     throw new ConfigError('secret', `secret is required when certificate is set: ${why}`)
   }
   if (typeof isRequired !== 'boolean') {
-    throw wrong('certificate.isRequired', 'must be true or false', isRequired)
+    throw invalidValue('certificate.isRequired', 'must be true or false', isRequired)
   }
   const paths: CertificatePaths = {
     cert: checkPath('certificate.cert', given.cert),
@@ -57,14 +57,14 @@ export function certificateOf(
   }
   const names =
     given.names === undefined ? defaultNames(pair.addresses) : parseNames(given.names, pair.member)
-  const files = filesOf(paths, (name, path) =>
-    fileOf(`certificate.${name}`, path, maxFileBytes.pem),
+  const files = readCredentialFiles(paths, (name, path) =>
+    readOptionFile(`certificate.${name}`, path, maxFileBytes.pem),
   )
-  return { paths, names, isRequired, first: credentialsOf(files, names.self) }
+  return { paths, names, isRequired, initialCredentials: buildCredentials(files, names.self) }
 }
 
 /** Gets the bytes of each file from `read`, and labels them with their option key for messages. */
-export function filesOf(
+export function readCredentialFiles(
   paths: CertificatePaths,
   read: (name: keyof CertificatePaths, path: string) => Buffer,
 ): CredentialFiles {
@@ -82,15 +82,15 @@ export function filesOf(
   }
 }
 
-function defaultNames({ self, peer }: Addresses): CertificateChoice['names'] {
+function defaultNames({ self, peer }: Addresses): CertificateConfig['names'] {
   return {
     self: self.map(({ host }) => withoutTrailingDot(host)),
     peer: peer.map(({ host }) => withoutTrailingDot(host)),
   }
 }
 
-function parseNames(value: unknown, member: MemberId): CertificateChoice['names'] {
-  const names = partsOf<Record<MemberId, unknown>>('certificate.names', value, ['a', 'b'])
+function parseNames(value: unknown, member: MemberId): CertificateConfig['names'] {
+  const names = checkObject<Record<MemberId, unknown>>('certificate.names', value, ['a', 'b'])
   const a = parseNameList('certificate.names.a', names.a)
   const b = parseNameList('certificate.names.b', names.b)
   return member === 'a' ? { self: a, peer: b } : { self: b, peer: a }
@@ -99,9 +99,9 @@ function parseNames(value: unknown, member: MemberId): CertificateChoice['names'
 function parseNameList(key: string, value: unknown): readonly string[] {
   const list: readonly unknown[] = Array.isArray(value) ? value : [value]
   if (list.length < 1 || list.length > maxNames) {
-    throw wrong(key, `must have 1 to ${maxNames} names`, list.length)
+    throw invalidValue(key, `must have 1 to ${maxNames} names`, list.length)
   }
-  return list.map((each) => withoutTrailingDot(text(key, each, 1, 253)))
+  return list.map((each) => withoutTrailingDot(checkString(key, each, 1, 253)))
 }
 
 /** Certificates omit the trailing dot of a fully qualified name. */

@@ -12,7 +12,7 @@ const maxShownLength = 100
 const secretKeys: ReadonlySet<string> = new Set(['secret', 'password', 'token'])
 
 /** A number from `min` to `max`, inclusive. */
-export function within(
+export function checkNumber(
   key: string,
   value: unknown,
   min: number,
@@ -21,53 +21,57 @@ export function within(
 ): number {
   const isInRange = typeof value === 'number' && value >= min && value <= max
   if (!isInRange || (isInteger && !Number.isInteger(value))) {
-    throw wrong(key, `must be a ${isInteger ? 'whole ' : ''}number from ${min} to ${max}`, value)
+    throw invalidValue(
+      key,
+      `must be a ${isInteger ? 'whole ' : ''}number from ${min} to ${max}`,
+      value,
+    )
   }
   return value
 }
 
 /** A string of `min` to `max` characters. */
-export function text(key: string, value: unknown, min: number, max: number): string {
+export function checkString(key: string, value: unknown, min: number, max: number): string {
   if (typeof value !== 'string' || value.length < min || value.length > max) {
-    throw wrong(key, `must be a string of ${min} to ${max} characters`, value)
+    throw invalidValue(key, `must be a string of ${min} to ${max} characters`, value)
   }
   return value
 }
 
 /** A password or token of `min` to `max` characters. The message shows only its length or type. */
-export function hiddenText(key: string, value: unknown, min: number, max: number): string {
+export function checkSecretString(key: string, value: unknown, min: number, max: number): string {
   if (typeof value === 'string' && value.length >= min && value.length <= max) return value
   const found = typeof value === 'string' ? `a string of ${value.length}` : describeType(value)
   throw new ConfigError(key, `${key} must be a string of ${min} to ${max} characters, not ${found}`)
 }
 
-export function oneOf<const Choice extends string>(
+export function checkOneOf<const Choice extends string>(
   key: string,
   value: unknown,
   choices: readonly Choice[],
 ): Choice {
   const choice = choices.find((each) => each === value)
   if (choice === undefined) {
-    throw wrong(key, `must be ${choices.map((each) => `'${each}'`).join(' or ')}`, value)
+    throw invalidValue(key, `must be ${choices.map((each) => `'${each}'`).join(' or ')}`, value)
   }
   return choice
 }
 
 /** An object without properties other than `keys`. The caller validates their values. */
-export function partsOf<Shape>(
+export function checkObject<Shape>(
   key: string,
   value: unknown,
   keys: readonly string[],
 ): { readonly [Key in keyof Shape]?: unknown } {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) {
-    throw wrongKind(key, 'must be an object', value)
+    throw invalidType(key, 'must be an object', value)
   }
-  refuseUnknown(value, new Set(keys), `${key}.`)
+  rejectUnknownKeys(value, new Set(keys), `${key}.`)
   return value
 }
 
 /** Unknown keys are errors, because a misspelled limit would otherwise go unnoticed. */
-export function refuseUnknown(value: object, keys: ReadonlySet<string>, prefix: string): void {
+export function rejectUnknownKeys(value: object, keys: ReadonlySet<string>, prefix: string): void {
   for (const key of Object.keys(value)) {
     if (keys.has(key)) continue
     const message = `${prefix}${key} is not an option; valid options are ${[...keys].join(', ')}`
@@ -76,12 +80,12 @@ export function refuseUnknown(value: object, keys: ReadonlySet<string>, prefix: 
 }
 
 /** The error "KEY REQUIREMENT, not VALUE". */
-export function wrong(key: string, requirement: string, value: unknown): ConfigError {
+export function invalidValue(key: string, requirement: string, value: unknown): ConfigError {
   return new ConfigError(key, `${key} ${requirement}, not ${describeValue(value)}`)
 }
 
 /** The error "KEY REQUIREMENT, not TYPE", for a value that may be a misplaced secret. */
-export function wrongKind(key: string, requirement: string, value: unknown): ConfigError {
+export function invalidType(key: string, requirement: string, value: unknown): ConfigError {
   return new ConfigError(key, `${key} ${requirement}, not ${describeType(value)}`)
 }
 

@@ -31,9 +31,9 @@ export interface CredentialFiles {
 }
 
 /** The validity of a certificate or revocation list. Outside it, no data link can connect. */
-export interface Term extends Validity {
+export interface CredentialValidity extends Validity {
   /** Names the certificate or list in a message. */
-  readonly what: string
+  readonly label: string
 }
 
 export interface Credentials {
@@ -42,7 +42,7 @@ export interface Credentials {
   /** Built from `options` once, because that takes a millisecond. */
   readonly context: SecureContext
   /** One entry per certificate of the chain, then one per revocation list. */
-  readonly terms: readonly Term[]
+  readonly validities: readonly CredentialValidity[]
 }
 
 /**
@@ -56,7 +56,7 @@ const maxCertificateBytes = 8_192
 const requiredUsages = { serverAuth: '1.3.6.1.5.5.7.3.1', clientAuth: '1.3.6.1.5.5.7.3.2' }
 
 /** Validates the files. The certificate must have one of `names`. Throws ConfigError. */
-export function credentialsOf(files: CredentialFiles, names: readonly string[]): Credentials {
+export function buildCredentials(files: CredentialFiles, names: readonly string[]): Credentials {
   const { cert, ca, crl } = files
   const presented = parseCertificates(cert)
   const [leaf] = presented
@@ -65,15 +65,15 @@ export function credentialsOf(files: CredentialFiles, names: readonly string[]):
   if (chain === undefined) {
     throw fileError(
       ca,
-      `the certificate in ${cert.path}, issued by ${quoted(leaf.issuer)}, does not chain to a ` +
+      `the certificate in ${cert.path}, issued by ${quoteName(leaf.issuer)}, does not chain to a ` +
         `root authority in ${ca.path}: add the root to certificate.ca, and any intermediates to ` +
         'certificate.cert',
     )
   }
   checkKeyUsage(leaf, cert)
-  if (!isForOneOf(leaf, names)) {
-    const expected = names.map(quoted).join(' or ')
-    const message = `the certificate in ${cert.path} is for ${namesIn(leaf)}, not for ${expected}`
+  if (!matchesAnyName(leaf, names)) {
+    const expected = names.map(quoteName).join(' or ')
+    const message = `the certificate in ${cert.path} is for ${describeNames(leaf)}, not for ${expected}`
     throw fileError(cert, message)
   }
   const crls = crl === undefined ? [] : pemBlocks(crl, 'X509 CRL')
@@ -88,7 +88,7 @@ export function credentialsOf(files: CredentialFiles, names: readonly string[]):
   return {
     options,
     context,
-    terms: [...chainValidities(chain, files), ...crlValidities(crls, crl)],
+    validities: [...chainValidities(chain, files), ...crlValidities(crls, crl)],
   }
 }
 
@@ -96,7 +96,7 @@ export function credentialsOf(files: CredentialFiles, names: readonly string[]):
  * Whether a `subjectAltName` of `certificate` equals one of `names`. The subject and wildcards are
  * ignored, so that a certificate identifies one host.
  */
-export function isForOneOf(certificate: X509Certificate, names: readonly string[]): boolean {
+export function matchesAnyName(certificate: X509Certificate, names: readonly string[]): boolean {
   return names.some((name) => {
     const match =
       isIP(name) === 0
@@ -107,16 +107,16 @@ export function isForOneOf(certificate: X509Certificate, names: readonly string[
 }
 
 /** The names of a certificate, for a message. */
-export function namesIn({ subjectAltName }: X509Certificate): string {
-  return subjectAltName === undefined ? 'no name (subjectAltName)' : quoted(subjectAltName)
+export function describeNames({ subjectAltName }: X509Certificate): string {
+  return subjectAltName === undefined ? 'no name (subjectAltName)' : quoteName(subjectAltName)
 }
 
 /** Quotes a name from a certificate on one line. It may be untrusted, so it is escaped as JSON. */
-export function quoted(name: string): string {
+export function quoteName(name: string): string {
   return JSON.stringify(name.replaceAll('\n', ', '))
 }
 
-export function spanOf({ validFrom, validTo }: X509Certificate): Validity {
+export function validityOf({ validFrom, validTo }: X509Certificate): Validity {
   return { from: Date.parse(validFrom), until: Date.parse(validTo) }
 }
 
@@ -136,7 +136,7 @@ function buildChain(
   trusted: NonEmpty<X509Certificate>,
 ): readonly X509Certificate[] | undefined {
   // A renewed authority may be listed twice; prefer the one that expires later.
-  const all = [...trusted, ...presented].sort((x, y) => spanOf(y).until - spanOf(x).until)
+  const all = [...trusted, ...presented].sort((x, y) => validityOf(y).until - validityOf(x).until)
   const chain = [presented[0]]
   for (let last = presented[0]; chain.length <= all.length; ) {
     if (isSignedBy(last, last)) {
@@ -173,21 +173,24 @@ function createContext(options: SecureContextOptions): SecureContext {
   }
 }
 
-function chainValidities(chain: readonly X509Certificate[], { cert, ca }: CredentialFiles): Term[] {
+function chainValidities(
+  chain: readonly X509Certificate[],
+  { cert, ca }: CredentialFiles,
+): CredentialValidity[] {
   return chain.map(
-    (each, index): Term => ({
-      what:
+    (each, index): CredentialValidity => ({
+      label:
         index === 0
           ? `the certificate in ${cert.path}`
-          : `the authority ${quoted(each.subject)} in ${ca.path} or ${cert.path}`,
-      ...spanOf(each),
+          : `the authority ${quoteName(each.subject)} in ${ca.path} or ${cert.path}`,
+      ...validityOf(each),
     }),
   )
 }
 
-function crlValidities(crls: readonly string[], file: NamedFile | undefined): Term[] {
-  return crls.flatMap((pem): Term[] => {
+function crlValidities(crls: readonly string[], file: NamedFile | undefined): CredentialValidity[] {
+  return crls.flatMap((pem): CredentialValidity[] => {
     const validity = crlValidity(pem)
-    return validity ? [{ what: `the revocation list in ${file?.path}`, ...validity }] : []
+    return validity ? [{ label: `the revocation list in ${file?.path}`, ...validity }] : []
   })
 }

@@ -6,7 +6,7 @@
 import { closeSync, createReadStream, openSync, readSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { ConfigError, reasonOf } from '../api/errors.js'
-import { text } from './check.js'
+import { checkString } from './check.js'
 
 const MiB = 1_048_576
 
@@ -15,16 +15,16 @@ export const maxFileBytes: Readonly<Record<'text' | 'pem', number>> = { text: Mi
 
 /** Validates the file path in the option `key`. Throws ConfigError. */
 export function checkPath(key: string, value: unknown): string {
-  return text(key, value, 1, 4_096)
+  return checkString(key, value, 1, 4_096)
 }
 
 /** Makes the folder in the option `key` absolute; it need not exist. Throws ConfigError. */
 export function resolveFolder(key: string, value: unknown): string {
-  return resolve(text(key, value, 1, 4_000))
+  return resolve(checkString(key, value, 1, 4_000))
 }
 
 /** Reads the file that the option `key` names. Throws ConfigError. */
-export function fileOf(key: string, value: unknown, maxBytes: number): Buffer {
+export function readOptionFile(key: string, value: unknown, maxBytes: number): Buffer {
   const path = checkPath(key, value)
   try {
     return readBounded(path, maxBytes)
@@ -34,7 +34,11 @@ export function fileOf(key: string, value: unknown, maxBytes: number): Buffer {
 }
 
 /** Reads the file that the option `key` names without blocking. Rejects with ConfigError. */
-export async function fileOfAsync(key: string, path: string, maxBytes: number): Promise<Buffer> {
+export async function readOptionFileAsync(
+  key: string,
+  path: string,
+  maxBytes: number,
+): Promise<Buffer> {
   try {
     const bytes = Buffer.concat(await createReadStream(path, { end: maxBytes }).toArray())
     if (bytes.length > maxBytes) throw tooLarge(maxBytes)

@@ -5,13 +5,13 @@
 
 import { ConfigError } from '../api/errors.js'
 import type { App, Limits, MemberOptions } from '../api/options.js'
-import { heldOverheadBytes } from '../server/input/standby-buffer.js'
+import { bufferedInputOverheadBytes } from '../server/input/standby-buffer.js'
 import { SharedState } from '../state/shared-state.js'
 import type { MemberId } from '../util/branded.js'
-import { type Addresses, addressesOf } from './addresses.js'
-import { type ArbiterChoice, arbiterIdentity, arbiterOf } from './arbiter.js'
-import { type CertificateChoice, certificateOf } from './certificate.js'
-import { oneOf, refuseUnknown, text, within, wrong } from './check.js'
+import { type Addresses, parseMembers } from './addresses.js'
+import { type ArbiterConfig, arbiterIdentity, parseArbiter } from './arbiter.js'
+import { type CertificateConfig, parseCertificateOption } from './certificate.js'
+import { checkNumber, checkOneOf, checkString, invalidValue, rejectUnknownKeys } from './check.js'
 import { resolveFolder } from './files.js'
 import { type JournalConfig, parseJournal } from './journal.js'
 import { type Policies, parsePolicies, policyKeys } from './policies.js'
@@ -27,8 +27,8 @@ export interface Config<State> extends Policies, UnitConfig {
   readonly secrets: readonly string[]
   /** The second secret is the raw form of the first; see `NormalizedSecret`. */
   readonly hasRawSecret: boolean
-  readonly certificate: CertificateChoice | undefined
-  readonly arbiter: ArbiterChoice
+  readonly certificate: CertificateConfig | undefined
+  readonly arbiter: ArbiterConfig
   /** An absolute path, or undefined to keep the record in memory. */
   readonly folder: string | undefined
   readonly journal: JournalConfig | undefined
@@ -70,7 +70,7 @@ type Bounds<Default = number> = readonly [defaultValue: Default, min: number, ma
 const MiB = 1_048_576
 
 /** The numeric options. An undefined default is derived from another option. */
-export const numbersTable: Readonly<Record<NumberKey, Bounds<number | undefined>>> = {
+export const numberBounds: Readonly<Record<NumberKey, Bounds<number | undefined>>> = {
   heartbeatMs: [100, 1, 10_000],
   windowMs: [undefined, 3, 120_000],
   startWindowMs: [undefined, 3, 600_000],
@@ -117,26 +117,26 @@ const optionKeys: ReadonlySet<string> = new Set([
   'limits',
   'trap',
   'signal',
-  ...Object.keys(numbersTable),
+  ...Object.keys(numberBounds),
 ])
 
 /** Validates `options` and fills in the defaults. Throws ConfigError. */
-export function configOf<State>(options: MemberOptions<State>): Config<State> {
+export function parseMemberOptions<State>(options: MemberOptions<State>): Config<State> {
   rejectDuringReplay()
   if (typeof options !== 'object' || options === null) {
-    throw wrong('options', 'must be an object', options)
+    throw invalidValue('options', 'must be an object', options)
   }
-  refuseUnknown(options, optionKeys, '')
+  rejectUnknownKeys(options, optionKeys, '')
   const { appVersion = '', folder, trap = 'off' } = options
-  const pair = text('pair', options.pair, 1, 64)
-  const member = oneOf('member', options.member, ['a', 'b'])
-  const addresses = addressesOf(options.members, member)
+  const pair = checkString('pair', options.pair, 1, 64)
+  const member = checkOneOf('member', options.member, ['a', 'b'])
+  const addresses = parseMembers(options.members, member)
   const secrets = parseSecrets(options.secret, [...addresses.self, ...addresses.peer])
   const hasSecret = secrets.length > 0
-  const certificate = certificateOf(options.certificate, { member, addresses, hasSecret })
-  const arbiter = arbiterOf(options.arbiter, hasSecret)
+  const certificate = parseCertificateOption(options.certificate, { member, addresses, hasSecret })
+  const arbiter = parseArbiter(options.arbiter, hasSecret)
   const timing = parseDetectionTiming(options)
-  const limits = limitsOf(options.limits)
+  const limits = parseLimits(options.limits)
   const config = {
     pair,
     member,
@@ -145,7 +145,7 @@ export function configOf<State>(options: MemberOptions<State>): Config<State> {
     hasRawSecret: options.secret instanceof NormalizedSecret,
     certificate,
     arbiter,
-    appVersion: text('appVersion', appVersion, 0, 200),
+    appVersion: checkString('appVersion', appVersion, 0, 200),
     app: checkApp(options.app, limits.stateBytes),
     ...timing,
     ackTimeoutMs: parseNumber(options, 'ackTimeoutMs', Math.max(500, timing.windowMs)),
@@ -159,7 +159,7 @@ export function configOf<State>(options: MemberOptions<State>): Config<State> {
     digestEvery: parseNumber(options, 'digestEvery'),
     stateCheckMs: parseNumber(options, 'stateCheckMs'),
     closeTimeoutMs: parseNumber(options, 'closeTimeoutMs'),
-    trap: oneOf('trap', trap, ['off', 'report', 'throw']),
+    trap: checkOneOf('trap', trap, ['off', 'report', 'throw']),
     limits,
     signal: checkSignal(options.signal),
   } as const
@@ -167,14 +167,14 @@ export function configOf<State>(options: MemberOptions<State>): Config<State> {
 }
 
 /** Validates the option `limits` and fills in the defaults. Throws ConfigError. */
-export function limitsOf(option: Partial<Limits> | undefined): Limits {
+export function parseLimits(option: Partial<Limits> | undefined): Limits {
   if (option !== undefined && (typeof option !== 'object' || option === null)) {
-    throw wrong('limits', 'must be an object', option)
+    throw invalidValue('limits', 'must be an object', option)
   }
-  refuseUnknown(option ?? {}, new Set(Object.keys(limitBounds)), 'limits.')
+  rejectUnknownKeys(option ?? {}, new Set(Object.keys(limitBounds)), 'limits.')
   const limit = (key: keyof Limits, defaultValue = limitBounds[key][0]) => {
     const [, min, max] = limitBounds[key]
-    return within(`limits.${key}`, option?.[key] ?? defaultValue, min, max, true)
+    return checkNumber(`limits.${key}`, option?.[key] ?? defaultValue, min, max, true)
   }
   const inputBytes = limit('inputBytes')
   const queueBytes = limit('queueBytes', Math.max(limitBounds.queueBytes[0], 2 * inputBytes))
@@ -195,13 +195,13 @@ export function limitsOf(option: Partial<Limits> | undefined): Limits {
 
 /** An input that does not fit an empty queue would be rejected forever with "retry later". */
 function checkQueueFitsInput(queueBytes: number, inputBytes: number): void {
-  const minQueueBytes = inputBytes + heldOverheadBytes
+  const minQueueBytes = inputBytes + bufferedInputOverheadBytes
   if (queueBytes >= minQueueBytes) return
   throw new ConfigError(
     'limits.queueBytes',
     `limits.queueBytes is ${queueBytes}, too small for an input of limits.inputBytes = ` +
       `${inputBytes}: set queueBytes to at least ${minQueueBytes}, or inputBytes to at most ` +
-      `${queueBytes - heldOverheadBytes}`,
+      `${queueBytes - bufferedInputOverheadBytes}`,
   )
 }
 
@@ -220,15 +220,19 @@ function parseDetectionTiming<State>(options: MemberOptions<State>) {
   const heartbeatMs = parseNumber(options, 'heartbeatMs')
   const windowMs = parseNumber(options, 'windowMs', 5 * heartbeatMs)
   if (windowMs < 3 * heartbeatMs) {
-    throw wrong('windowMs', `must be at least 3 × heartbeatMs = ${3 * heartbeatMs}`, windowMs)
+    throw invalidValue(
+      'windowMs',
+      `must be at least 3 × heartbeatMs = ${3 * heartbeatMs}`,
+      windowMs,
+    )
   }
   const startWindowMs = parseNumber(options, 'startWindowMs', 2 * windowMs)
   if (startWindowMs < windowMs) {
-    throw wrong('startWindowMs', `must be at least windowMs = ${windowMs}`, startWindowMs)
+    throw invalidValue('startWindowMs', `must be at least windowMs = ${windowMs}`, startWindowMs)
   }
   const hangAfterMs = parseNumber(options, 'hangAfterMs', Math.max(500, windowMs))
   if (hangAfterMs < windowMs) {
-    throw wrong('hangAfterMs', `must be at least windowMs = ${windowMs}`, hangAfterMs)
+    throw invalidValue('hangAfterMs', `must be at least windowMs = ${windowMs}`, hangAfterMs)
   }
   return { heartbeatMs, windowMs, startWindowMs, hangAfterMs }
 }
@@ -238,21 +242,21 @@ function parseNumber(
   key: NumberKey,
   derivedDefault?: number,
 ): number {
-  const [defaultValue = derivedDefault, min, max] = numbersTable[key]
-  return within(key, options[key] ?? defaultValue, min, max, integerKeys.has(key))
+  const [defaultValue = derivedDefault, min, max] = numberBounds[key]
+  return checkNumber(key, options[key] ?? defaultValue, min, max, integerKeys.has(key))
 }
 
 function checkApp<State>(app: App<State>, stateBytes: number): App<State> {
-  if (typeof app !== 'object' || app === null) throw wrong('app', 'must be an object', app)
+  if (typeof app !== 'object' || app === null) throw invalidValue('app', 'must be an object', app)
   const { state } = app
   if (state !== undefined && !(state instanceof SharedState)) {
-    throw wrong('app.state', 'must be the result of sharedState()', state)
+    throw invalidValue('app.state', 'must be the result of sharedState()', state)
   }
   for (const key of ['init', 'process', 'deliver', 'prepare', 'wasReceived'] as const) {
     if (typeof app[key] === 'function') continue
     const isOptional = key === 'prepare' || key === 'wasReceived' || (key === 'init' && state)
     if (app[key] === undefined && isOptional) continue
-    throw wrong(`app.${key}`, 'must be a function', app[key])
+    throw invalidValue(`app.${key}`, 'must be a function', app[key])
   }
   const migrate: unknown = Reflect.get(app, 'migrate')
   if (migrate !== undefined && state !== undefined) {
@@ -260,16 +264,16 @@ function checkApp<State>(app: App<State>, stateBytes: number): App<State> {
     throw new ConfigError('app.migrate', message)
   }
   if (migrate !== undefined && typeof migrate !== 'function') {
-    throw wrong('app.migrate', 'must be a function', migrate)
+    throw invalidValue('app.migrate', 'must be a function', migrate)
   }
   if (state === undefined || state.bytes <= stateBytes) return app
   const requirement = `must be at least the size of app.state, ${state.bytes} bytes`
-  throw wrong('limits.stateBytes', requirement, stateBytes)
+  throw invalidValue('limits.stateBytes', requirement, stateBytes)
 }
 
 function checkSignal(signal: unknown): AbortSignal | undefined {
   if (signal === undefined || signal instanceof AbortSignal) return signal
-  throw wrong('signal', 'must be an AbortSignal', signal)
+  throw invalidValue('signal', 'must be an AbortSignal', signal)
 }
 
 /**

@@ -2,7 +2,7 @@
 
 import { ConfigError } from '../api/errors.js'
 import type { InDoubtPolicy, MemberOptions } from '../api/options.js'
-import { oneOf, wrong } from './check.js'
+import { checkOneOf, invalidValue } from './check.js'
 
 export interface Policies {
   readonly observe: boolean
@@ -28,24 +28,27 @@ export const policyKeys = [
 export function parsePolicies<State>(options: MemberOptions<State>): Policies {
   const { observe = false, onLoss = 'wait', onSuspect = 'retry' } = options
   const { onStuckDeliver = 'retry', reunion = 'more-work' } = options
-  if (typeof observe !== 'boolean') throw wrong('observe', 'must be true or false', observe)
+  if (typeof observe !== 'boolean') throw invalidValue('observe', 'must be true or false', observe)
   return {
     observe,
-    onLoss: oneOf('onLoss', onLoss, ['wait', 'go']),
-    onSuspect: oneOf('onSuspect', onSuspect, ['retry', 'skip', 'halt']),
-    onStuckDeliver: oneOf('onStuckDeliver', onStuckDeliver, ['retry', 'switch']),
-    reunion: oneOf('reunion', reunion, ['more-work', 'halt']),
+    onLoss: checkOneOf('onLoss', onLoss, ['wait', 'go']),
+    onSuspect: checkOneOf('onSuspect', onSuspect, ['retry', 'skip', 'halt']),
+    onStuckDeliver: checkOneOf('onStuckDeliver', onStuckDeliver, ['retry', 'switch']),
+    reunion: checkOneOf('reunion', reunion, ['more-work', 'halt']),
     inDoubt: parseInDoubt(options),
   }
 }
 
 function parseInDoubt<State>({ inDoubt = {}, app }: MemberOptions<State>): Policies['inDoubt'] {
   if (typeof inDoubt !== 'object' || inDoubt === null) {
-    throw wrong('inDoubt', "must be an object such as { alarm: 'ask' }", inDoubt)
+    throw invalidValue('inDoubt', "must be an object such as { alarm: 'ask' }", inDoubt)
   }
   for (const [channel, policy] of Object.entries(inDoubt)) {
     const key = `inDoubt[${JSON.stringify(channel)}]`
-    if (oneOf(key, policy, ['resend', 'ask', 'drop']) === 'ask' && app?.wasReceived === undefined) {
+    if (
+      checkOneOf(key, policy, ['resend', 'ask', 'drop']) === 'ask' &&
+      app?.wasReceived === undefined
+    ) {
       const remedy = "add that function, or use 'resend' or 'drop'"
       throw new ConfigError(key, `${key} is 'ask', but app.wasReceived is missing: ${remedy}`)
     }

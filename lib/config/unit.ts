@@ -3,7 +3,7 @@
 import { isAbsolute } from 'node:path'
 import { ConfigError } from '../api/errors.js'
 import type { MemberOptions } from '../api/options.js'
-import { describeValue, oneOf, text, wrong } from './check.js'
+import { checkOneOf, checkString, describeValue, invalidValue } from './check.js'
 
 export interface UnitConfig {
   readonly unit: 'embedded' | 'process'
@@ -20,20 +20,20 @@ const maxSocketPathBytes = 107
 /** Throws ConfigError. */
 export function parseUnit<State>(options: MemberOptions<State>): UnitConfig {
   const { unit = 'embedded', unitSocket, onHang = 'fence' } = options
-  oneOf('unit', unit, ['embedded', 'process'])
-  oneOf('onHang', onHang, ['fence', 'kill'])
+  checkOneOf('unit', unit, ['embedded', 'process'])
+  checkOneOf('onHang', onHang, ['fence', 'kill'])
   // An embedded unit would kill itself too, and could not report the death to the peer.
   if (onHang === 'kill' && unit !== 'process') throw needsProcess('onHang', onHang)
   if (unitSocket === undefined) return { unit, unitSocket, onHang }
   if (unit !== 'process') throw needsProcess('unitSocket', unitSocket)
-  return { unit, unitSocket: socketPath('unitSocket', unitSocket), onHang }
+  return { unit, unitSocket: checkSocketPath('unitSocket', unitSocket), onHang }
 }
 
 /** Validates the path of a unit's socket. Throws ConfigError. */
-export function socketPath(key: string, value: unknown): string {
-  const path = text(key, value, 1, maxSocketPathBytes)
+export function checkSocketPath(key: string, value: unknown): string {
+  const path = checkString(key, value, 1, maxSocketPathBytes)
   if (!isAbsolute(path) || Buffer.byteLength(path) > maxSocketPathBytes) {
-    throw wrong(key, `must be an absolute path of at most ${maxSocketPathBytes} bytes`, path)
+    throw invalidValue(key, `must be an absolute path of at most ${maxSocketPathBytes} bytes`, path)
   }
   return path
 }

@@ -38,7 +38,7 @@ export function claim<Of extends State>(
     return { state, effects: [] }
   const next: ArbiterRecord = { ...record, claim: BigInt.asUintN(128, context.entropy) }
   const highest = epochOf(Math.max(state.highest, record.epoch))
-  const expected = keptRecord(state)
+  const expected = arbiterRecord(state)
   return {
     state: { ...state, claim: { purpose, record: next, expected }, highest },
     effects: [{ type: 'claim', expected, next, delay }],
@@ -53,7 +53,7 @@ export function readIfUnknown<Of extends State>(state: Of): Transition<Of> {
 }
 
 /** The arbiter's record, if it has been read, exists and is not lost. */
-export function keptRecord({ kept }: State): ArbiterRecord | undefined {
+export function arbiterRecord({ kept }: State): ArbiterRecord | undefined {
   return typeof kept === 'object' ? kept : undefined
 }
 
@@ -62,7 +62,7 @@ export function keptRecord({ kept }: State): ArbiterRecord | undefined {
  * names it as in sync, or the record names only a peer that has stepped down from it.
  */
 export function mayClaim(state: State, config: CoreConfig): boolean {
-  const kept = keptRecord(state)
+  const kept = arbiterRecord(state)
   if (kept === undefined || state.claim !== undefined) return false
   if (!('history' in state) || state.history !== kept.history) return false
   return isUnpairedPrimary(state) || namesSelf(kept, config) || isAbandoned(kept, state.peer)
@@ -70,7 +70,7 @@ export function mayClaim(state: State, config: CoreConfig): boolean {
 
 /** Whether the record shows a later epoch without this member, whose state may thus be outdated. */
 export function isSuperseded(state: State, config: CoreConfig): boolean {
-  const kept = keptRecord(state)
+  const kept = arbiterRecord(state)
   if (kept === undefined || !('epoch' in state) || kept.epoch <= state.epoch) return false
   if (isUnpairedPrimary(state) && state.history === kept.history) return false
   return !namesSelf(kept, config) && !isAbandoned(kept, state.peer)
@@ -87,7 +87,7 @@ function isUnpairedPrimary(state: State): state is PrimaryState {
 
 /** Whether the record has a later epoch than this unpaired primary. Nobody uses that epoch. */
 export function isOutranked(state: PrimaryState): boolean {
-  return isUnpairedPrimary(state) && (keptRecord(state)?.epoch ?? 0) > state.epoch
+  return isUnpairedPrimary(state) && (arbiterRecord(state)?.epoch ?? 0) > state.epoch
 }
 
 function namesSelf({ inSync }: PairRecord, { self, incarnation }: CoreConfig): boolean {
@@ -127,7 +127,7 @@ export function applyRead<Of extends State>(
   kept: ArbiterRecord | undefined,
   config: CoreConfig,
 ): Of {
-  const known = keptRecord(state)
+  const known = arbiterRecord(state)
   if (state.kept === 'lost' && !isRestored(state, kept, config)) return state
   if (kept === undefined) return known ? state : { ...state, kept: 'nothing' }
   if (known !== undefined && isOlder(kept, known, config)) return state

@@ -12,9 +12,9 @@ import type {
   ReunionOutcome,
   Role,
   RoleCause,
+  SplitBrainWork,
   SwitchoverOutcome,
   Verdict,
-  Weight,
 } from '../api/events.js'
 import type { Epoch, HistoryId, Incarnation, MemberId, Millis } from '../util/branded.js'
 import type { TimerName } from './event.js'
@@ -144,8 +144,8 @@ export type InstantEffect =
       readonly type: 'emit-split-brain'
       readonly outcome: ReunionOutcome
       readonly epoch: Epoch
-      readonly own: Weight | undefined
-      readonly other: Weight | undefined
+      readonly own: SplitBrainWork | undefined
+      readonly other: SplitBrainWork | undefined
     }
   /** Report that this observer would now have taken over from the primary of `epoch`. */
   | {

@@ -8,9 +8,9 @@
  * Inputs are published on a diagnostics channel, so their `type` strings and fields are fixed.
  */
 
-import type { Weight } from '../api/events.js'
+import type { SplitBrainWork } from '../api/events.js'
 import type { Epoch, HistoryId, Incarnation, Instant, Millis } from '../util/branded.js'
-import type { ArbiterRecord, Presence, Remembered } from './state.js'
+import type { ArbiterRecord, PersistedState, Presence } from './state.js'
 
 /** What the runtime adds to every input. */
 export interface EventContext {
@@ -22,11 +22,11 @@ export interface EventContext {
 }
 
 /** Why a follower has lost sync with its primary. */
-export type OutOfStep = 'gap' | 'divergence' | 'overflow' | 'lag' | 'state' | 'protocol'
+export type SyncLossReason = 'gap' | 'divergence' | 'overflow' | 'lag' | 'state' | 'protocol'
 
 export type CoreInput =
   /** The member's ports are open. `remembered` comes from its folder, if it has one. */
-  | { readonly type: 'opened'; readonly remembered?: Remembered }
+  | { readonly type: 'opened'; readonly remembered?: PersistedState }
   /** A heartbeat of the peer changed something or ended a silence. See `PeerView`. */
   | {
       readonly type: 'heard'
@@ -91,7 +91,7 @@ export type CoreInput =
   /** The primary's `in-sync` message arrived on the data link. */
   | { readonly type: 'told-in-sync'; readonly incarnation: Incarnation; readonly epoch: Epoch }
   /** This follower has lost sync and cannot continue from its state. */
-  | { readonly type: 'out-of-step'; readonly reason: OutOfStep }
+  | { readonly type: 'out-of-step'; readonly reason: SyncLossReason }
   /** The follower has left a frame or notice unacknowledged for `ackTimeoutMs`. */
   | { readonly type: 'ack-timeout' }
   /**
@@ -121,7 +121,7 @@ export type CoreInput =
       readonly isExact: boolean
     }
   /** The server has counted this member's work for split-brain resolution. */
-  | ({ readonly type: 'weighed' } & Omit<Weight, 'against'>)
+  | ({ readonly type: 'weighed' } & Omit<SplitBrainWork, 'against'>)
   /** The arbiter's record (`kept`) was read or has changed. */
   | { readonly type: 'kept'; readonly kept: ArbiterRecord | undefined }
   /** The arbiter has stored the record of `claim`. */

@@ -10,7 +10,7 @@ import type { ResyncReason } from '../api/events.js'
 import { type MemberId, type Millis, millis } from '../util/branded.js'
 import type { Effect } from './effect.js'
 import type { EventContext } from './event.js'
-import type { CoreConfig, LostStep, Presence } from './state.js'
+import type { CoreConfig, Presence, ResyncInfo } from './state.js'
 
 /** The number of consecutive resyncs at which the back-off and the fault begin. */
 export const resyncFaultThreshold = 3
@@ -29,7 +29,7 @@ export function nextResync(
   previous: number,
   context: EventContext,
   config: CoreConfig,
-): LostStep {
+): ResyncInfo {
   const inARow = Math.min(maxInARow, previous + 1)
   return { reason, inARow, wait: backOff(inARow, context, config) }
 }
@@ -47,12 +47,12 @@ export function steadyDelay({ window }: CoreConfig): Millis {
   return millis(steadyWindows * window)
 }
 
-export function emitResync(member: MemberId, lost: LostStep): Effect {
+export function emitResync(member: MemberId, lost: ResyncInfo): Effect {
   return { type: 'emit-resync', member, ...lost }
 }
 
 /** The resync that `now` reports, unless the same incarnation already reported it in `before`. */
-export function newResync(before: Presence | undefined, now: Presence): LostStep | undefined {
+export function newResync(before: Presence | undefined, now: Presence): ResyncInfo | undefined {
   const { lost } = now
   const known = before?.lost
   return lost?.inARow === known?.inARow && lost?.reason === known?.reason ? undefined : lost

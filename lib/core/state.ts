@@ -10,7 +10,7 @@
  * 0 always means none.
  */
 
-import type { Mode, ResyncReason, Role, Verdict, Weight } from '../api/events.js'
+import type { Mode, ResyncReason, Role, SplitBrainWork, Verdict } from '../api/events.js'
 import type { Epoch, HistoryId, Incarnation, Instant, MemberId, Millis } from '../util/branded.js'
 
 /** What a member announces in every heartbeat. Derived from its state by `presenceOf`. */
@@ -46,15 +46,15 @@ export interface Presence {
    */
   readonly askRenounce: Epoch
   /** Why a loading member lost sync; undefined if it was not in sync before. */
-  readonly lost: LostStep | undefined
+  readonly lost: ResyncInfo | undefined
   /** The work that the member reports for split-brain resolution. */
-  readonly weight: Weight | undefined
+  readonly weight: SplitBrainWork | undefined
   /** Digest of the settings that must match. Members whose digests differ never pair. */
   readonly settings: bigint
 }
 
 /** Why a former standby resynchronizes, and how long it waits first. */
-export interface LostStep {
+export interface ResyncInfo {
   readonly reason: ResyncReason
   /** Consecutive resyncs including this one, from 1. Resets after a stable period in sync. */
   readonly inARow: number
@@ -68,11 +68,11 @@ export interface PairRecord {
   readonly epoch: Epoch
   readonly primary: MemberId
   /** The incarnations that hold everything accepted or released. Only they may take over. */
-  readonly inSync: readonly Holder[]
+  readonly inSync: readonly InSyncMember[]
 }
 
 /** What a starting member reads from its folder (docs/PROTOCOL.md#22). */
-export interface Remembered {
+export interface PersistedState {
   readonly record: PairRecord | undefined
   /** This member has never used an epoch above this one. */
   readonly highest: Epoch
@@ -116,7 +116,7 @@ export type ClaimPurpose =
   | { readonly type: 'hand-over' }
 
 /** One incarnation of one member. */
-export interface Holder {
+export interface InSyncMember {
   readonly member: MemberId
   readonly incarnation: Incarnation
 }
@@ -204,7 +204,7 @@ export interface LoadingState extends CommonState {
   /** Failed transfers, installed or not, since loading began. Determines the retry delay. */
   readonly failures: number
   /** Why this member lost sync; undefined if it was never in sync with this primary. */
-  readonly lost: LostStep | undefined
+  readonly lost: ResyncInfo | undefined
   /** The resync back-off is running: no transfer is requested until the `ask` timer fires. */
   readonly isHeldOff: boolean
   /**
@@ -298,7 +298,7 @@ export interface FencedState extends ForceableState {
   /** The epoch of the rival primary, while a split brain is unresolved. */
   readonly met?: Epoch
   /** This member's work in a split brain, once the server has counted it. */
-  readonly weight?: Weight
+  readonly weight?: SplitBrainWork
 }
 
 /** A closed member. It never leaves this role. */

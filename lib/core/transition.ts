@@ -16,7 +16,7 @@ import type {
   CommonState,
   CoreConfig,
   FencedState,
-  Holder,
+  InSyncMember,
   LoadingState,
   PairRecord,
   PeerView,
@@ -104,9 +104,9 @@ export function recordOf(
   history: HistoryId,
   epoch: Epoch,
   config: CoreConfig,
-  ...others: readonly Holder[]
+  ...others: readonly InSyncMember[]
 ): PairRecord {
-  const self: Holder = { member: config.self, incarnation: config.incarnation }
+  const self: InSyncMember = { member: config.self, incarnation: config.incarnation }
   return { history, epoch, primary: config.self, inSync: [self, ...others] }
 }
 
@@ -131,7 +131,10 @@ export function loadFrom(
 ): Transition<State> {
   const { epoch, history } = peer.presence
   if (history === undefined) return stay(state)
-  const holder: Holder = { member: config.self === 'a' ? 'b' : 'a', incarnation: peer.incarnation }
+  const holder: InSyncMember = {
+    member: config.self === 'a' ? 'b' : 'a',
+    incarnation: peer.incarnation,
+  }
   // A new epoch of the same primary does not remove the cause of a resync, so keep the back-off.
   const previous =
     state.role === 'loading' && state.primary === peer.incarnation ? state : undefined

@@ -5,20 +5,20 @@
 
 import { PairError, reasonOf } from '../api/errors.js'
 import type { Status } from '../api/member.js'
-import type { Causes } from '../api/problems.js'
+import type { ProblemMessages } from '../api/problems.js'
 import { openArbiter } from '../arbiter/open.js'
 import { RecordAudit } from '../arbiter/record-audit.js'
 import { WriteCheck } from '../arbiter/write-check.js'
 import type { Assembly } from '../assembly/assembly.js'
 import type { Config } from '../config/index.js'
-import { keptRecord } from '../core/claims.js'
+import { arbiterRecord } from '../core/claims.js'
 import type { State as CoreState } from '../core/state.js'
 import type { ArbiterPort } from '../ports/arbiter.js'
 import type { UntimedEvent } from '../ports/runtime.js'
 import type { ArbiterClaims } from '../runtime/arbiter-claims.js'
 import { systemClock } from '../runtime/clock.js'
 import { systemFiles } from '../store/atomic-file.js'
-import { ownFolder } from '../store/own-folder.js'
+import { ensureFolder } from '../store/own-folder.js'
 import { RecordStore } from '../store/record-store.js'
 
 interface ArbitrationOwner {
@@ -58,7 +58,7 @@ export class Arbitration<State> {
     return this.#isLostFor.core || this.#isLostFor.audit
   }
 
-  get problems(): Causes {
+  get problems(): ProblemMessages {
     return {
       'arbiter-unreachable': this.#whyUnreachable,
       'arbiter-unwritable': this.#writeCheck?.failure,
@@ -89,7 +89,7 @@ export class Arbitration<State> {
         folder,
         pair,
         member,
-        failed: this.#owner.fault,
+        onError: this.#owner.fault,
       })
     }
     this.#arbiter = await openArbiter(arbiter, {
@@ -104,7 +104,7 @@ export class Arbitration<State> {
       arbiter: this.#arbiter,
       post: this.#assembly.post,
       reach: ({ isReachable, error }) => this.#setReachable(isReachable, error?.message),
-      claimed: (error) => this.#writeCheck?.claimed(error),
+      claimed: (error) => this.#writeCheck?.onClaimResult(error),
     })
   }
 
@@ -115,15 +115,15 @@ export class Arbitration<State> {
     this.#audit = new RecordAudit({
       arbiter,
       clock: systemClock,
-      known: () => this.#highestEpoch,
-      found: (isLost) => this.#setRecordLost('audit', isLost),
+      knownEpoch: () => this.#highestEpoch,
+      onResult: (isLost) => this.#setRecordLost('audit', isLost),
     })
     this.#writeCheck = new WriteCheck(arbiter, systemClock)
   }
 
   /** Called with the core's state after every transition. */
   onTransition(state: CoreState): void {
-    this.#highestEpoch = Math.max(this.#highestEpoch, keptRecord(state)?.epoch ?? 0)
+    this.#highestEpoch = Math.max(this.#highestEpoch, arbiterRecord(state)?.epoch ?? 0)
     this.#setRecordLost('core', state.kept === 'lost')
     for (const watcher of this.#watchers) watcher()
   }
@@ -164,7 +164,7 @@ export class Arbitration<State> {
 }
 
 async function prepareFolder(folder: string): Promise<void> {
-  await ownFolder(folder).catch((cause: unknown) => {
+  await ensureFolder(folder).catch((cause: unknown) => {
     const message = `the folder ${folder} cannot be used: ${reasonOf(cause)}`
     throw new PairError('ERR_HOTPAIR_FOLDER', message, { cause })
   })

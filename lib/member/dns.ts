@@ -18,10 +18,10 @@ type Family = 0 | 4 | 6
 type Resolve = (host: string, family: Family) => Promise<string>
 
 /** The IP addresses of both ends of each link, in the order of `members`. */
-export interface Hosts {
-  readonly own: readonly string[]
+export interface ResolvedHosts {
+  readonly self: readonly string[]
   /** Undefined where the peer's name does not resolve yet. */
-  readonly other: readonly (string | undefined)[]
+  readonly peer: readonly (string | undefined)[]
 }
 
 interface ResolverOwner {
@@ -50,7 +50,7 @@ export const systemResolve: Resolve = async (host, family) =>
   (await lookup(host, { family })).address
 
 /** Tracks the IP address of the peer on each link. */
-export class PeerNames {
+export class PeerResolver {
   readonly #addresses: readonly Address[]
   readonly #resolve: Resolve
   /** By link: the peer's last known IP address. */
@@ -79,7 +79,11 @@ export class PeerNames {
    * Resolves both ends of each link. Rejects with ERR_HOTPAIR_ADDRESS if an own name does not
    * resolve or resolves to an address that the peer cannot reach, and with the reason of `signal`.
    */
-  async hosts(self: readonly Address[], clock: ClockPort, signal?: AbortSignal): Promise<Hosts> {
+  async resolveAll(
+    self: readonly Address[],
+    clock: ClockPort,
+    signal?: AbortSignal,
+  ): Promise<ResolvedHosts> {
     const lookups = Promise.all(self.map((each) => resolveOwn(each, this.#resolve)))
     const selfIps = await abortable(lookups, signal)
     this.#self = self.map(({ host }, link) => ({ name: host, ip: selfIps[link] ?? '' }))
@@ -88,7 +92,7 @@ export class PeerNames {
       const message = this.#loopbackProblem(link, ip)
       if (message !== undefined) throw new NativeError('ERR_HOTPAIR_ADDRESS', message)
     }
-    return { own: selfIps, other: peerIps }
+    return { self: selfIps, peer: peerIps }
   }
 
   /**

@@ -1,7 +1,12 @@
 /** Collects the problems of a member, shares them with its peer, and emits a fault for new ones. */
 
 import { type ErrorCode, PairError } from '../api/errors.js'
-import { type Causes, listProblems, type Problem, type ProblemKind } from '../api/problems.js'
+import {
+  listProblems,
+  type Problem,
+  type ProblemKind,
+  type ProblemMessages,
+} from '../api/problems.js'
 import type { Config } from '../config/index.js'
 import type { Timer } from '../ports/clock.js'
 import type { UntimedEvent } from '../ports/runtime.js'
@@ -12,7 +17,7 @@ import { StateCheck } from './state-check.js'
 
 interface HealthOwner<State> {
   readonly server: Server<State>
-  readonly arbitration: { readonly problems: Causes }
+  readonly arbitration: { readonly problems: ProblemMessages }
   announceBlock(atMostMs: number): () => void
   fault(error: PairError): void
 }
@@ -39,7 +44,7 @@ export class Health<State> {
   readonly #owner: HealthOwner<State>
   #stateCheck: StateCheck | undefined
   #timer: Timer | undefined
-  #published: Causes = {}
+  #published: ProblemMessages = {}
   /** Why the last handshake failed; cleared when a link comes up. */
   #refusal: string | undefined
   #isLinked = false
@@ -56,7 +61,7 @@ export class Health<State> {
     return [...listProblems(member, this.#ownProblems), ...listProblems(peerOf(member), peerCauses)]
   }
 
-  get #ownProblems(): Causes {
+  get #ownProblems(): ProblemMessages {
     const { server, arbitration } = this.#owner
     return {
       ...server.causes,
@@ -79,9 +84,9 @@ export class Health<State> {
       clock: systemClock,
       intervalMs: stateCheckMs,
       maxBytes: limits.stateBytes,
-      current: () => (server.isActive ? server.held : undefined),
+      current: () => (server.isPrimary ? server.current : undefined),
       announceBlock: (ms) => this.#owner.announceBlock(ms),
-      measured: (bytes) => server.stateMeasured(bytes),
+      measured: (bytes) => server.setStateBytes(bytes),
     })
   }
 

@@ -7,12 +7,12 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { createConnection, Socket } from 'node:net'
 import { fileURLToPath } from 'node:url'
 import { isPairError, NativeError, reasonOf } from '../api/errors.js'
-import { environmentForOthers } from '../config/environment.js'
+import { childEnvironment } from '../config/environment.js'
 import type { Config } from '../config/index.js'
 import { type Heartbeat, type HeartbeatOptions, openHeartbeat } from '../native/heartbeat.js'
 import type { MarksPort } from '../ports/heartbeat.js'
 import { systemClock } from '../runtime/clock.js'
-import { beatKeys, pairDigest } from '../unit/keys.js'
+import { heartbeatKeys, pairDigest } from '../unit/keys.js'
 import {
   type HeartbeatStart,
   RemoteHeartbeat,
@@ -20,7 +20,7 @@ import {
 } from '../unit/remote-heartbeat.js'
 import { unitSocketPath } from '../unit/socket-path.js'
 import { type Incarnation, millis } from '../util/branded.js'
-import { familyOf, type Hosts } from './dns.js'
+import { familyOf, type ResolvedHosts } from './dns.js'
 
 type HeartbeatOwner = Pick<RemoteHeartbeatOptions, 'ring' | 'moved' | 'stuck'>
 
@@ -28,7 +28,7 @@ type HeartbeatOwner = Pick<RemoteHeartbeatOptions, 'ring' | 'moved' | 'stuck'>
 const unspecifiedAddress = { 4: '0.0.0.0', 6: '::' } as const
 
 /** The start of a new incarnation, which has sent and received nothing. */
-const freshStart: HeartbeatStart = { firstSeq: 0n, known: 0n }
+const freshStart: HeartbeatStart = { firstSeq: 0n, knownPeer: 0n }
 
 /** How long a newly started unit may take to listen, and how often its socket is tried. */
 const unitStartTimeoutMs = 5_000
@@ -46,17 +46,17 @@ const maxStderrLength = 2_000
  * @throws NativeError if the ports cannot be opened, or `ERR_HOTPAIR_UNIT` if no unit listens in
  * time.
  */
-export async function openBeats<State>(
+export async function openMemberHeartbeat<State>(
   config: Config<State>,
   incarnation: Incarnation,
-  hosts: Hosts,
+  hosts: ResolvedHosts,
   owner: HeartbeatOwner,
 ): Promise<Heartbeat | RemoteHeartbeat> {
   const options = (start: HeartbeatStart) => heartbeatOptions(config, incarnation, hosts, start)
   if (config.unit === 'embedded') return openHeartbeat(options(freshStart), () => owner.ring())
   const path = config.unitSocket ?? unitSocketPath(config.pair, config.member)
   let remote: RemoteHeartbeat | undefined
-  const onChange = () => remote?.rung()
+  const onChange = () => remote?.onNotified()
   const attach = (start: HeartbeatStart) =>
     openHeartbeat({ ...options(start), unit: path }, onChange)
   const attached = await attachOrStartUnit(path, () => attach(freshStart))
@@ -101,7 +101,7 @@ export function startUnit(path: string, onExit: (reason: string) => void): void 
       detached: true,
       stdio: ['ignore', 'ignore', 'pipe'],
       cwd: '/',
-      env: environmentForOthers(),
+      env: childEnvironment(),
     })
   } catch (error) {
     // Node.js throws some failures, such as ENOMEM, and emits others.
@@ -127,8 +127,8 @@ export function startUnit(path: string, onExit: (reason: string) => void): void 
 function heartbeatOptions<State>(
   config: Config<State>,
   incarnation: Incarnation,
-  hosts: Hosts,
-  { firstSeq, known }: HeartbeatStart,
+  hosts: ResolvedHosts,
+  { firstSeq, knownPeer }: HeartbeatStart,
 ): HeartbeatOptions {
   const { pair, member, secrets, heartbeatMs, windowMs, hangAfterMs, onHang, addresses } = config
   return {
@@ -136,8 +136,8 @@ function heartbeatOptions<State>(
     self: member === 'a' ? 0 : 1,
     incarnation,
     firstSeq,
-    known,
-    keys: beatKeys(pair, secrets),
+    known: knownPeer,
+    keys: heartbeatKeys(pair, secrets),
     followsPeerKeys: config.hasRawSecret,
     intervalMicros: Math.round(heartbeatMs * 1_000),
     windowMicros: Math.round(windowMs * 1_000),
@@ -145,12 +145,12 @@ function heartbeatOptions<State>(
     dials: member === 'b',
     killsHung: onHang === 'kill',
     reportsCrashes: config.onSuspect !== 'retry',
-    links: hosts.own.map((selfHost, link) => {
+    links: hosts.self.map((selfHost, link) => {
       const { port = 0 } = addresses.peer[link] ?? {}
       return {
         selfHost,
         selfPort: addresses.self[link]?.port ?? 0,
-        peerHost: hosts.other[link] ?? unspecifiedAddress[familyOf(selfHost)],
+        peerHost: hosts.peer[link] ?? unspecifiedAddress[familyOf(selfHost)],
         peerPort: port,
         peerDataPort: port + 1,
       }

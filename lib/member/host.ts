@@ -27,9 +27,9 @@ import { Peer } from '../peer/peer.js'
 import type { HeartbeatState } from '../ports/heartbeat.js'
 import type { UntimedEvent } from '../ports/runtime.js'
 import { systemClock, wallText } from '../runtime/clock.js'
-import { setTrap, type TrapUser } from '../runtime/determinism-guard.js'
+import { setTrap, type TrapHandle } from '../runtime/determinism-guard.js'
 import { traceTransition } from '../runtime/diagnostics.js'
-import { outboxRoom } from '../server/input/flow-control.js'
+import { outboxCapacity } from '../server/input/flow-control.js'
 import type { Server } from '../server/server.js'
 import { Journal } from '../store/journal.js'
 import { systemDisk } from '../store/journal-files.js'
@@ -38,12 +38,12 @@ import type { RemoteHeartbeat } from '../unit/remote-heartbeat.js'
 import { frameNo, type Incarnation, incarnationOf, peerOf } from '../util/branded.js'
 import { packetLimit } from '../wire/limits.js'
 import { decodePresence } from '../wire/presence.js'
-import { laterKeys, migrateSetting, observeSetting, versionKeys } from '../wire/settings.js'
+import { migrateSetting, observeSetting, version2Keys, versionKeys } from '../wire/settings.js'
 import { Arbitration } from './arbitration.js'
 import { DetectionTimes } from './detection-times.js'
-import { type Hosts, PeerNames, systemResolve } from './dns.js'
+import { PeerResolver, type ResolvedHosts, systemResolve } from './dns.js'
 import { Health } from './health.js'
-import { forwardMarks, openBeats } from './heartbeat.js'
+import { forwardMarks, openMemberHeartbeat } from './heartbeat.js'
 import { OrphanReporter } from './orphans.js'
 import { RejectionReporter } from './rejections.js'
 import { Secrets } from './secrets.js'
@@ -68,10 +68,10 @@ export class Host<State> {
   readonly journal: Journal | undefined
   readonly arbitration: Arbitration<State>
   readonly #peer: Peer
-  readonly #resolver: PeerNames
+  readonly #resolver: PeerResolver
   /** Undefined until `open()` has started it. */
   #heartbeat: Heartbeat | RemoteHeartbeat | undefined
-  #guard: TrapUser | undefined
+  #guard: TrapHandle | undefined
 
   // Monitors and background work.
   readonly health: Health<State>
@@ -101,7 +101,7 @@ export class Host<State> {
       this.beatStatistics().links.map(({ udp, tcp }) => udp.heard + tcp.heard)
 
     this.health = new Health(config, this)
-    this.#resolver = new PeerNames(config.addresses.peer, systemResolve)
+    this.#resolver = new PeerResolver(config.addresses.peer, systemResolve)
     // The region is the likeliest to fail, so it comes first and leaves nothing behind.
     const region = createRegion(config)
     this.journal = createJournal(config, this.incarnation, fault)
@@ -138,7 +138,7 @@ export class Host<State> {
     const { addresses, signal } = this.#config
     try {
       this.#installGuard()
-      const hosts = await this.#resolver.hosts(addresses.self, systemClock, signal)
+      const hosts = await this.#resolver.resolveAll(addresses.self, systemClock, signal)
       this.#heartbeat = await this.#openHeartbeat(hosts)
       this.#assembly.attachHeartbeat(this.#heartbeat)
       signal?.throwIfAborted()
@@ -204,7 +204,7 @@ export class Host<State> {
           ...config,
           region,
           journal: this.journal,
-          outbox: openOutbox(outboxRoom(config.limits.outboxBytes)),
+          outbox: openOutbox(outboxCapacity(config.limits.outboxBytes)),
           snapshot: nativeSnapshot,
           clock: systemClock,
           // Only a separate unit outlives this process and can send the delivery marks.
@@ -237,8 +237,8 @@ export class Host<State> {
     this.#assembly.guard = this.#guard
   }
 
-  #openHeartbeat(hosts: Hosts): Promise<Heartbeat | RemoteHeartbeat> {
-    return openBeats(this.#config, this.incarnation, hosts, {
+  #openHeartbeat(hosts: ResolvedHosts): Promise<Heartbeat | RemoteHeartbeat> {
+    return openMemberHeartbeat(this.#config, this.incarnation, hosts, {
       ring: () => this.#assembly.onHeartbeatChange(),
       moved: (place, reason) => this.#emit({ type: 'unit', place, reason }),
       stuck: (error) => this.fault(asPairError(error, 'ERR_HOTPAIR_UNIT')),
@@ -251,8 +251,8 @@ export class Host<State> {
         this.secrets.onLinkUp()
         this.#assembly.linkUp(link)
       },
-      packet: (link, body) => this.server.packet(link, body),
-      drained: () => this.server.drained(),
+      packet: (link, body) => this.server.onPacket(link, body),
+      drained: () => this.server.onLinkWritable(),
       linkDown: (link, reason) => this.#assembly.linkDown(link, reason),
       refused: (refusal) => {
         // Heartbeats use the same host names, so the resolver reports this failure already.
@@ -317,7 +317,7 @@ export class Host<State> {
     this.server.close()
     this.#guard?.close()
     await this.#peer.close()
-    this.server.release()
+    this.server.releaseRegion()
     this.#assembly.unit?.close()
     await Promise.all([this.arbitration.close(), this.orphans.close(), this.journal?.close()])
   }
@@ -327,7 +327,7 @@ function coreSettingsOf<State>(config: Config<State>, incarnation: Incarnation):
   const { startWindowMs, windowMs, heartbeatMs, onLoss, onSuspect, onStuckDeliver } = config
   // Members of different versions may be compatible; the handshake decides that.
   const settings = { ...config.settings }
-  for (const key of [...versionKeys, ...laterKeys]) delete settings[key]
+  for (const key of [...versionKeys, ...version2Keys]) delete settings[key]
   return {
     self: config.member,
     isObserver: config.observe,
@@ -362,9 +362,9 @@ function createJournal<State>(
     disk: systemDisk,
     clock: systemClock,
     head: { pair, member, incarnation, settings },
-    timeText: wallText,
+    formatTime: wallText,
     crc32c: (data) => binding.crc32c(data),
-    failed: fault,
+    onError: fault,
   })
 }
 
@@ -392,12 +392,12 @@ function createPeer<State>(
     secrets,
     certificates:
       certificate &&
-      new Certificates(certificate, { other: peerOf(member), clock: systemClock, onFault: fault }),
+      new Certificates(certificate, { peer: peerOf(member), clock: systemClock, onFault: fault }),
     listen: addresses.self.map(dataAddress),
     dial: addresses.peer.map(dataAddress),
     maxPacketBytes: packetLimit(limits.inputBytes),
     clock: systemClock,
-    paths: { windowMs, heard: receivedPerLink },
+    paths: { windowMs, heartbeatCounts: receivedPerLink },
     random: Math.random,
   })
 }

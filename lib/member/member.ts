@@ -18,14 +18,14 @@ import type {
 } from '../api/member.js'
 import type { MemberOptions } from '../api/options.js'
 import type { BeatStatistics } from '../api/status.js'
-import { within } from '../config/check.js'
-import { type Config, configOf } from '../config/index.js'
+import { checkNumber } from '../config/check.js'
+import { type Config, parseMemberOptions } from '../config/index.js'
 import type { State as CoreState } from '../core/state.js'
 import type { UntimedEvent } from '../ports/runtime.js'
 import { systemClock } from '../runtime/clock.js'
 import { millis } from '../util/branded.js'
 import { isThenable } from '../util/thenable.js'
-import { sourceNameBytes } from '../wire/limits.js'
+import { maxSourceNameBytes } from '../wire/limits.js'
 import { maxU48 } from '../wire/packet.js'
 import { Emitter } from './emitter.js'
 import { force } from './force.js'
@@ -51,7 +51,7 @@ const defaultHighWaterMark = 256
  * `ERR_HOTPAIR_UNIT`, `ERR_HOTPAIR_FOLDER` or `ERR_HOTPAIR_JOURNAL` if that resource fails.
  */
 export async function openMember<State>(options: MemberOptions<State>): Promise<Member<State>> {
-  const config = configOf(options)
+  const config = parseMemberOptions(options)
   config.signal?.throwIfAborted()
   const member = new PairMember(config)
   await member.open()
@@ -85,7 +85,7 @@ class PairMember<State> implements Member<State> {
   /** A new primary shows its old role until its record is written and it accepts inputs. */
   get role(): Role {
     const { role } = this.#state
-    return role === 'primary' && !this.#host.server.isActive ? this.#emittedRole : role
+    return role === 'primary' && !this.#host.server.isPrimary ? this.#emittedRole : role
   }
 
   get mode(): Mode | undefined {
@@ -128,8 +128,8 @@ class PairMember<State> implements Member<State> {
   }
 
   read<Result>(reader: (state: State, frameNo: number) => Result): Result | undefined {
-    const { held } = this.#host.server
-    return held && reader(held.state, held.frameNo)
+    const { current } = this.#host.server
+    return current && reader(current.state, current.frameNo)
   }
 
   until(milestone: Milestone, options?: { readonly signal?: AbortSignal }): Promise<void> {
@@ -183,7 +183,7 @@ class PairMember<State> implements Member<State> {
   }
 
   announceBlock({ atMost }: { readonly atMost: number }): Disposable {
-    const end = this.#host.announceBlock(within('atMost', atMost, 1, maxBlockMs, false))
+    const end = this.#host.announceBlock(checkNumber('atMost', atMost, 1, maxBlockMs, false))
     return { [Symbol.dispose]: end }
   }
 
@@ -248,7 +248,7 @@ class PairMember<State> implements Member<State> {
       return undefined
     }
     const message =
-      `source must be a well-formed string of 1 to ${sourceNameBytes} bytes, ` +
+      `source must be a well-formed string of 1 to ${maxSourceNameBytes} bytes, ` +
       'and seq a whole number from 0 to 2^48 - 1'
     return new InputError('ERR_HOTPAIR_INPUT', message)
   }
@@ -290,7 +290,7 @@ function isSourceName(source: unknown): boolean {
   if (typeof source !== 'string' || source === '') return false
   // A lone surrogate would not survive UTF-8 on its way to the peer. The first test is cheaper.
   if (/[\ud800-\udfff]/.test(source) && /\p{Surrogate}/u.test(source)) return false
-  return Buffer.byteLength(source) <= sourceNameBytes
+  return Buffer.byteLength(source) <= maxSourceNameBytes
 }
 
 /** A transferred buffer has length 0 like an empty one, but copying from it throws. */

@@ -9,8 +9,8 @@ import type { Config } from '../config/index.js'
 import type { UntimedEvent } from '../ports/runtime.js'
 import { systemClock } from '../runtime/clock.js'
 import { type OrphanReportsOptions, writeOrphanReport } from '../store/orphan-reports.js'
-import { folderOfUser } from '../store/own-folder.js'
-import { isDoneInTime, patience } from '../store/timeout.js'
+import { defaultUserFolder } from '../store/own-folder.js'
+import { diskTimeoutMs, waitForDisk } from '../store/timeout.js'
 
 interface OrphansOwner {
   readonly emit: (event: UntimedEvent) => void
@@ -50,7 +50,7 @@ export class OrphanReporter {
 
   /** Resolves when every event has been emitted, without a path if the disk timed out. */
   async close(): Promise<void> {
-    if (await isDoneInTime(this.#queue, systemClock)) return
+    if (await waitForDisk(this.#queue, systemClock)) return
     this.#abandonWrites()
     await this.#queue
   }
@@ -64,11 +64,11 @@ export class OrphanReporter {
   }
 
   async #write(orphans: Orphans): Promise<string | undefined> {
-    const { folder = folderOfUser() } = this.#location
+    const { folder = defaultUserFolder() } = this.#location
     try {
       const written = writeOrphanReport({ ...this.#location, folder }, orphans, systemClock.wall())
       const path = await Promise.race([written, this.#abandoned])
-      if (path === undefined) throw new Error(`the disk did not respond within ${patience} ms`)
+      if (path === undefined) throw new Error(`the disk did not respond within ${diskTimeoutMs} ms`)
       return path
     } catch (cause) {
       const subject = `the report of ${orphans.frameCount} discarded frames`

@@ -48,7 +48,7 @@ export class RejectionReporter {
     const view = this.#options.heartbeat()
     return {
       beats: (view?.refused ?? 0) + (view?.sameMember ?? 0),
-      connections: refusals + unauthenticated + evicted + (view?.unproved ?? 0),
+      connections: refusals + unauthenticated + evicted + (view?.unauthenticatedConnections ?? 0),
       links: protocolFaults,
     }
   }
@@ -74,7 +74,7 @@ export class RejectionReporter {
       'malformed packets': view?.malformed ?? 0,
       'heartbeats of another pair': view?.otherPair ?? 0,
       'stale or replayed heartbeats': view?.replayed ?? 0,
-      'unauthenticated heartbeat connections': view?.unproved ?? 0,
+      'unauthenticated heartbeat connections': view?.unauthenticatedConnections ?? 0,
     }
     const { unauthenticated, evicted } = peer.counters()
     const counts = { ...controlPort, 'unauthenticated data connections': unauthenticated + evicted }
@@ -86,7 +86,7 @@ export class RejectionReporter {
     )
     if (!isSignificant) return
     const isOnControlPort = increases.some(({ label }) => label in controlPort)
-    const from = isOnControlPort ? view?.strangerFrom : peer.lastUnauthenticated
+    const from = isOnControlPort ? view?.lastRejectedFrom : peer.lastUnauthenticated
     const summary = increases.map(({ label, count }) => `${count} ${label}`).join(', ')
     this.#reported = counts
     this.#quietUntil = instant(now + minReportIntervalMs)

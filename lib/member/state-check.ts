@@ -5,7 +5,7 @@
 
 import { serialize } from 'node:v8'
 import { reasonOf } from '../api/errors.js'
-import type { Causes } from '../api/problems.js'
+import type { ProblemMessages } from '../api/problems.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { StateScan } from '../server/replica/state-scan.js'
 import { millis } from '../util/branded.js'
@@ -35,7 +35,7 @@ const maxBlockMs = 30_000
 
 export class StateCheck {
   /** The result of the last complete scan. */
-  problems: Causes = {}
+  problems: ProblemMessages = {}
   readonly #options: StateCheckOptions
   #timer: Timer | undefined
   #scan: StateScan | undefined

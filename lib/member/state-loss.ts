@@ -7,7 +7,7 @@
 import { PairError } from '../api/errors.js'
 import type { Status } from '../api/member.js'
 import type { ServerCounts } from '../api/status.js'
-import { keptRecord } from '../core/claims.js'
+import { arbiterRecord } from '../core/claims.js'
 import type { State } from '../core/state.js'
 
 export class StateLoss {
@@ -18,7 +18,7 @@ export class StateLoss {
   /** Called with the core's state after every transition. */
   onTransition(state: State): void {
     if (this.#seenHistories === undefined) return
-    for (const source of [state.record, keptRecord(state), state.peer?.presence]) {
+    for (const source of [state.record, arbiterRecord(state), state.peer?.presence]) {
       if (source?.history !== undefined) this.#seenHistories.add(source.history)
     }
   }

@@ -73,7 +73,7 @@ function observerOf<State>(
   { server }: Host<State>,
 ): MemberId | undefined {
   if (observe) return member
-  return server.isObserved ? peerOf(member) : undefined
+  return server.isPeerObserver ? peerOf(member) : undefined
 }
 
 /** Guarantees that the configuration gives up. Kept in the status, as startup logs get lost. */

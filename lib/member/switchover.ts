@@ -6,7 +6,7 @@
 import { ClosedError, type ErrorCode, PairError } from '../api/errors.js'
 import type { SwitchoverEvent, SwitchoverOutcome } from '../api/events.js'
 import type { SwitchoverOptions, SwitchoverResult } from '../api/member.js'
-import { within } from '../config/check.js'
+import { checkNumber } from '../config/check.js'
 
 const defaultDeadlineMs = 5_000
 const maxDeadlineMs = 600_000
@@ -72,7 +72,7 @@ export class Switchovers {
 
   async request(options: SwitchoverOptions = {}): Promise<SwitchoverResult> {
     const { deadlineMs = defaultDeadlineMs, signal } = options
-    within('deadlineMs', deadlineMs, 1, maxDeadlineMs, false)
+    checkNumber('deadlineMs', deadlineMs, 1, maxDeadlineMs, false)
     signal?.throwIfAborted()
     const isFirst = this.#callers.length === 0
     // Fail at once, or the primary would pause intake until the deadline for nothing.

@@ -66,7 +66,7 @@ export function readStatistics(
 }
 
 /** Adds the statistics of two heartbeat threads that served the same links in succession. */
-export function together(previous: BeatStatistics, current: BeatStatistics): BeatStatistics {
+export function addStatistics(previous: BeatStatistics, current: BeatStatistics): BeatStatistics {
   const count = Math.max(previous.links.length, current.links.length)
   return {
     isRealtime: current.isRealtime,
@@ -106,7 +106,7 @@ function addHistograms(one: Histogram, other: Histogram): Histogram {
 }
 
 /** The statistics of the period between two readings of the same links. */
-export function between(earlier: BeatStatistics, later: BeatStatistics): BeatStatistics {
+export function statisticsBetween(earlier: BeatStatistics, later: BeatStatistics): BeatStatistics {
   return {
     isRealtime: later.isRealtime,
     silence: histogramBetween(earlier.silence, later.silence),

@@ -14,7 +14,7 @@ import { systemClock } from '../runtime/clock.js'
 import { millis } from '../util/branded.js'
 import type { Binding, BoardFacts, HeartbeatHandle, HeartbeatOptions } from './binding.js'
 import { callNative } from './failure.js'
-import { between, noStatistics, readStatistics } from './heartbeat-statistics.js'
+import { noStatistics, readStatistics, statisticsBetween } from './heartbeat-statistics.js'
 import { loadBinding } from './load.js'
 import { readPeerMarks, SentMarks } from './sent-marks.js'
 
@@ -57,11 +57,11 @@ export interface HeartbeatView extends HeartbeatState {
   readonly replayed: number
   readonly otherPair: number
   /** Connections that timed out or were evicted before they authenticated. */
-  readonly unproved: number
+  readonly unauthenticatedConnections: number
   /** Which of our key sets authenticated the latest valid heartbeat: 1 or 2; 0 before any. */
   readonly peerKey: number
   /** The `host:port` of the last rejected packet or connection, if any. */
-  readonly strangerFrom: string | undefined
+  readonly lastRejectedFrom: string | undefined
 }
 
 const nanosPerMilli = 1e6
@@ -234,7 +234,7 @@ class NativeHeartbeat implements Heartbeat {
       const { facts } = this.#binding
       this.#statistics = readStatistics(this.#words.buffer, facts, this.#linkCount)
     }
-    return since === undefined ? this.#statistics : between(since, this.#statistics)
+    return since === undefined ? this.#statistics : statisticsBetween(since, this.#statistics)
   }
 
   close(): void {
@@ -288,7 +288,7 @@ export function decodeBoard(binding: Binding, buffer: ArrayBuffer): HeartbeatVie
     peerLoopStallMs: u32('peerVouchAge'),
     isPeerBusy: u32('peerBusy') !== 0,
     peerInFrame: count('peerInFrame'),
-    renouncedNatively: u64('renouncedNatively'),
+    steppedDownEpoch: u64('renouncedNatively'),
     stallCount: u32('stallCount'),
     stallSeq: u64('stallSeq'),
     gateLapses: count('gateLapses'),
@@ -297,9 +297,9 @@ export function decodeBoard(binding: Binding, buffer: ArrayBuffer): HeartbeatVie
     malformed: count('malformed'),
     replayed: count('replayed'),
     otherPair: count('otherPair'),
-    unproved: count('unproved'),
+    unauthenticatedConnections: count('unproved'),
     peerKey: count('peerKey'),
-    strangerFrom: lastRejectedAddress(binding, data),
+    lastRejectedFrom: lastRejectedAddress(binding, data),
     refused: count('badMac') + count('malformed') + count('replayed') + count('otherPair'),
     roundTripMs: ms('roundTrip'),
     linksUp: u32('linksUp'),

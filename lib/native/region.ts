@@ -10,11 +10,11 @@
 import { PairError, reasonOf } from '../api/errors.js'
 import type { RegionProgress } from '../api/status.js'
 import type {
-  RegionArrival,
+  IncomingTransfer,
+  OutgoingTransfer,
   RegionBasis,
   RegionHandlers,
   RegionPort,
-  RegionSending,
   SideStream,
 } from '../ports/region.js'
 import type { Binding, RegionFacts, RegionHandle, RegionOptions } from './binding.js'
@@ -109,7 +109,7 @@ class NativeRegion implements KeyedRegion {
     callNative(() => this.#handle.mark(n))
   }
 
-  send(request: number, side: SideStream, handlers: RegionHandlers): RegionSending {
+  send(request: number, side: SideStream, handlers: RegionHandlers): OutgoingTransfer {
     const transfer = this.#begin('sending', side, handlers, (descriptor) => {
       this.#handle.send(request, descriptor)
     })
@@ -125,7 +125,7 @@ class NativeRegion implements KeyedRegion {
     side: SideStream,
     basis: RegionBasis,
     handlers: RegionHandlers,
-  ): RegionArrival {
+  ): IncomingTransfer {
     const mark = basis.type === 'changed' ? basis.mark : 0
     const transfer = this.#begin('receiving', side, handlers, (descriptor) => {
       this.#handle.receive(request, descriptor, this.#wantedBy(basis), mark)

@@ -6,7 +6,7 @@
  * Each mark is written with a single f64 store, so a kill leaves either the old or the new value.
  */
 
-import type { LaneMarks, MarksPort, PeerMarks } from '../ports/heartbeat.js'
+import type { ChannelMarks, MarksPort, PeerMarks } from '../ports/heartbeat.js'
 import type { SentMarksFacts } from './binding.js'
 
 export class SentMarks implements MarksPort {
@@ -33,7 +33,7 @@ export class SentMarks implements MarksPort {
     this.#maxChannels = facts.mostLanes
   }
 
-  beginEpoch(epoch: number, channels: readonly LaneMarks[]): void {
+  beginEpoch(epoch: number, channels: readonly ChannelMarks[]): void {
     // A primary that only changes epoch keeps its marks, because its deliveries continue.
     if (this.#words[this.#epochAt] === 0) this.#initialize(channels)
     this.#words[this.#epochAt] = epoch
@@ -70,7 +70,7 @@ export class SentMarks implements MarksPort {
     this.#words[this.#epochAt] = 0
   }
 
-  #initialize(channels: readonly LaneMarks[]): void {
+  #initialize(channels: readonly ChannelMarks[]): void {
     const tracked = channels.slice(0, this.#maxChannels)
     for (const [channel, { begun, sent }] of tracked.entries()) {
       const at = this.#firstChannelAt + channel * this.#stride
@@ -107,5 +107,5 @@ export function readPeerMarks(words: BigUint64Array): PeerMarks | undefined {
   for (let i = 0; i + 1 < numbers.length; i += 2) {
     lanes.push({ begun: Number(numbers[i]), sent: Number(numbers[i + 1]) })
   }
-  return { incarnation, epoch: Number(epoch), lanes }
+  return { incarnation, epoch: Number(epoch), channels: lanes }
 }

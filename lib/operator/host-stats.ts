@@ -84,7 +84,7 @@ interface SystemCounters {
 }
 
 /** Measures for `forMs`, or until `signal` aborts. */
-export async function lookAtHost(
+export async function measureHost(
   member: ServedMember,
   clock: ClockPort,
   forMs: Millis,

@@ -2,7 +2,7 @@
 
 import { ConfigError } from '../api/errors.js'
 import { isPortAsHost } from '../config/addresses.js'
-import { hiddenText, refuseUnknown, text, wrong } from '../config/check.js'
+import { checkSecretString, checkString, invalidValue, rejectUnknownKeys } from '../config/check.js'
 import type { Logger } from './log.js'
 
 export interface OperatorOptions {
@@ -42,23 +42,24 @@ const optionNames: ReadonlySet<string> = new Set(['listen', 'token', 'peer', 'lo
 /** Validates the options and fills in the defaults. Throws ConfigError. */
 export function operatorSettings(options: OperatorOptions = {}): OperatorSettings {
   if (typeof options !== 'object' || options === null) {
-    throw wrong('options', 'must be an object', options)
+    throw invalidValue('options', 'must be an object', options)
   }
-  refuseUnknown(options, optionNames, '')
+  rejectUnknownKeys(options, optionNames, '')
   const { listen = defaultListen, token, peer, logger } = options
   const { host, port } = parseListen(listen)
-  if (token !== undefined) refuseUnsaid('token', hiddenText('token', token, 16, 1_000))
+  if (token !== undefined)
+    checkTokenCharacters('token', checkSecretString('token', token, 16, 1_000))
   else if (!isLocalHost(host)) {
-    throw wrong('token', `is needed, because other hosts can reach ${host}`, token)
+    throw invalidValue('token', `is needed, because other hosts can reach ${host}`, token)
   }
   if (logger !== undefined && !isLogger(logger)) {
-    throw wrong('logger', 'must have the methods info, warn and error', logger)
+    throw invalidValue('logger', 'must have the methods info, warn and error', logger)
   }
   return { host, port, token, logger, peer: peer === undefined ? undefined : parsePeer(peer) }
 }
 
 /** Throws ConfigError for a token that an HTTP header would trim or cannot carry. */
-export function refuseUnsaid(key: string, token: string): void {
+export function checkTokenCharacters(key: string, token: string): void {
   if (/^[!-~]([ -~]*[!-~])?$/.test(token)) return
   throw new ConfigError(key, `${key} must be printable ASCII without surrounding whitespace`)
 }
@@ -79,7 +80,7 @@ export function operatorUrl(input: string): URL | undefined {
 }
 
 /** Hides the credentials in a URL, for a message that may be logged. */
-export function withoutLogin(url: string): string {
+export function withoutCredentials(url: string): string {
   return url.replace(/[^/]*@/, '…@')
 }
 
@@ -88,19 +89,19 @@ function isLogger(logger: Partial<Logger> | null): boolean {
 }
 
 function parseListen(listen: unknown): { readonly host: string; readonly port: number } {
-  const address = text('listen', listen, 1, 300)
+  const address = checkString('listen', listen, 1, 300)
   const match = /^(?:\[([0-9a-fA-F:.]+)\]|([^:/\s]+)):(\d{1,5})$/.exec(address)
   const port = Number(match?.[3])
   const host = match?.[1] ?? match?.[2]
   if (host === undefined || isPortAsHost(host) || port > 65_535) {
-    throw wrong('listen', "must be 'host:port', with an IPv6 address in brackets", address)
+    throw invalidValue('listen', "must be 'host:port', with an IPv6 address in brackets", address)
   }
   return { host, port }
 }
 
 function parsePeer(peer: unknown): URL {
-  const url = operatorUrl(text('peer', peer, 1, 1_000))
+  const url = operatorUrl(checkString('peer', peer, 1, 1_000))
   if (url !== undefined) return url
   const requirement = 'must be a URL without path or credentials, such as http://control-b:7480'
-  throw wrong('peer', requirement, withoutLogin(String(peer)))
+  throw invalidValue('peer', requirement, withoutCredentials(String(peer)))
 }

@@ -10,9 +10,17 @@
 import { stat } from 'node:fs/promises'
 import { PairError, reasonOf } from '../api/errors.js'
 import type { CertificateStatus } from '../api/status.js'
-import { type CertificateChoice, type CertificatePaths, filesOf } from '../config/certificate.js'
-import { type Credentials, credentialsOf, type Term } from '../config/credentials.js'
-import { fileOfAsync, maxFileBytes } from '../config/files.js'
+import {
+  type CertificateConfig,
+  type CertificatePaths,
+  readCredentialFiles,
+} from '../config/certificate.js'
+import {
+  buildCredentials,
+  type Credentials,
+  type CredentialValidity,
+} from '../config/credentials.js'
+import { maxFileBytes, readOptionFileAsync } from '../config/files.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { elapsed, type Instant, type MemberId, millis } from '../util/branded.js'
 import type { ExpectedPeer } from './verify-certificate.js'
@@ -36,7 +44,7 @@ const warningFraction = 1 / 5
 
 export interface CertificatesOptions {
   /** The peer, whose certificate is expected. */
-  readonly other: MemberId
+  readonly peer: MemberId
   readonly clock: ClockPort
   /** This member's certificate cannot be reloaded, is not valid now, or expires soon. */
   readonly onFault: (error: PairError) => void
@@ -49,7 +57,7 @@ export class Certificates {
   readonly expected: ExpectedPeer
   /** Whether a peer without a certificate is refused. */
   readonly isRequired: boolean
-  readonly #choice: CertificateChoice
+  readonly #choice: CertificateConfig
   readonly #options: CertificatesOptions
   #current: Credentials
   // File metadata at the last reload.
@@ -60,12 +68,12 @@ export class Certificates {
   #timer: Timer | undefined
   #isClosed = false
 
-  constructor(choice: CertificateChoice, options: CertificatesOptions) {
-    this.expected = { member: options.other, names: choice.names.peer }
+  constructor(choice: CertificateConfig, options: CertificatesOptions) {
+    this.expected = { member: options.peer, names: choice.names.peer }
     this.isRequired = choice.isRequired
     this.#choice = choice
     this.#options = options
-    this.#current = choice.first
+    this.#current = choice.initialCredentials
   }
 
   /** The credentials for new connections. */
@@ -74,7 +82,7 @@ export class Certificates {
   }
 
   get status(): CertificateStatus {
-    const validUntil = Math.min(...this.#current.terms.map(({ until }) => until))
+    const validUntil = Math.min(...this.#current.validities.map(({ until }) => until))
     return { path: this.#choice.paths.cert, validUntil, isFailing: this.#failure !== undefined }
   }
 
@@ -113,8 +121,8 @@ export class Certificates {
     const { paths, names } = this.#choice
     try {
       const contents = await readContents(paths)
-      this.#current = credentialsOf(
-        filesOf(paths, (name) => contents[name]),
+      this.#current = buildCredentials(
+        readCredentialFiles(paths, (name) => contents[name]),
         names.self,
       )
       this.#failure = undefined
@@ -141,7 +149,7 @@ export class Certificates {
 
   #reportValidity(): void {
     const now = this.#options.clock.wall()
-    const terms = [...this.#current.terms].sort((one, other) => one.until - other.until)
+    const terms = [...this.#current.validities].sort((one, other) => one.until - other.until)
     const message = terms
       .map((term) => validityWarning(term, now))
       .find((each) => each !== undefined)
@@ -156,17 +164,20 @@ export class Certificates {
 }
 
 /** The warning for a certificate or revocation list at wall-clock time `now`, if one is due. */
-function validityWarning({ what, from, until }: Term, now: number): string | undefined {
+function validityWarning(
+  { label, from, until }: CredentialValidity,
+  now: number,
+): string | undefined {
   const end = new Date(until).toISOString()
   if (now < from) {
     const begin = new Date(from).toISOString()
-    return `${what} is not valid before ${begin}: the data link cannot connect until then`
+    return `${label} is not valid before ${begin}: the data link cannot connect until then`
   }
   if (now >= until) {
-    return `${what} expired at ${end}: the data link cannot connect until it is renewed`
+    return `${label} expired at ${end}: the data link cannot connect until it is renewed`
   }
   if (until - now >= Math.min(maxWarningMs, (until - from) * warningFraction)) return undefined
-  return `${what} expires at ${end}: renew it, or the data link cannot connect after that`
+  return `${label} expires at ${end}: renew it, or the data link cannot connect after that`
 }
 
 // Changes whenever a file is written, replaced, removed or restored.
@@ -185,7 +196,7 @@ async function fingerprintOf(paths: CertificatePaths): Promise<string> {
 
 async function readContents({ cert, key, ca, crl }: CertificatePaths): Promise<Contents> {
   const read = (name: keyof CertificatePaths, path: string): Promise<Buffer> =>
-    fileOfAsync(`certificate.${name}`, path, maxFileBytes.pem)
+    readOptionFileAsync(`certificate.${name}`, path, maxFileBytes.pem)
   return {
     cert: await read('cert', cert),
     key: await read('key', key),

@@ -19,7 +19,7 @@ const minCheckIntervalMs = 200
 export interface Paths {
   readonly windowMs: number
   /** Heartbeats received so far on each path, in the order of the addresses. */
-  readonly heard: () => readonly number[]
+  readonly heartbeatCounts: () => readonly number[]
 }
 
 export interface DataPathOptions extends Paths {
@@ -42,7 +42,7 @@ export class DataPath {
   /** Starts monitoring the path with this index. */
   watch(path: number): void {
     this.stop()
-    this.#scheduleCheck(path, this.#options.heard())
+    this.#scheduleCheck(path, this.#options.heartbeatCounts())
   }
 
   stop(): void {
@@ -52,7 +52,7 @@ export class DataPath {
 
   #scheduleCheck(path: number, before: readonly number[]): void {
     this.#timer = this.#options.clock.setTimer(this.#checkIntervalMs, () => {
-      const now = this.#options.heard()
+      const now = this.#options.heartbeatCounts()
       const received = now.map((count, index) => count - (before[index] ?? count))
       if (received[path] === 0 && received.some((count) => count >= minHeartbeats))
         this.#options.onDead(path)

@@ -31,7 +31,7 @@ import { maxHandshakeBytes } from '../wire/limits.js'
 import { needsCertificates } from '../wire/settings.js'
 import { CertificateExchange, type Side } from './certificate-exchange.js'
 import type { Certificates } from './certificates.js'
-import { type PacketReceiver, PacketSocket } from './channel.js'
+import { type PacketReceiver, PacketSocket } from './packet-socket.js'
 import { type PreSharedKeys, type Secured, secureAsDialer, secureAsListener } from './tls.js'
 
 // A handshake is four one-way trips and about a millisecond of work. One second is ample across a

@@ -12,7 +12,7 @@ import { type Instant, millis } from '../util/branded.js'
 import { firstLinkType } from '../wire/limits.js'
 import type { PacketFault } from '../wire/packet.js'
 import type { DataAddress } from './address.js'
-import type { PacketReceiver, PacketSocket } from './channel.js'
+import type { PacketReceiver, PacketSocket } from './packet-socket.js'
 
 export interface LinkOwner {
   packet(link: Link, body: Uint8Array): void

@@ -15,9 +15,9 @@ import type { SideRequest } from '../ports/peer.js'
 import type { SideHandlers, SideStream } from '../ports/region.js'
 import { type Incarnation, millis } from '../util/branded.js'
 import { encodeReady, isReady } from '../wire/hello.js'
-import type { PacketSocket } from './channel.js'
 import { Handshake, type HandshakeContext } from './handshake.js'
 import type { Link } from './link.js'
+import type { PacketSocket } from './packet-socket.js'
 
 /**
  * Well above the handshake timeout, because the peer's event loop may be blocked, and a failed
@@ -77,7 +77,7 @@ export class SideConnections {
     const deadline = clock.setTimer(requestTimeoutMs, () => this.#fail(pending, timedOut))
     const { incarnation } = link.hello
     const pending: PendingRequest = {
-      ask: request.ask,
+      requestNo: request.requestNo,
       end: request.end,
       opened: (side) => request.opened(side),
       failed: (reason) => request.failed(reason),
@@ -152,7 +152,7 @@ export class SideConnections {
     socket.on('error', () => {})
     socket.once('connect', () => {
       if (this.#request !== request) return
-      const context: HandshakeContext = { ...this.#context, requestNo: request.ask }
+      const context: HandshakeContext = { ...this.#context, requestNo: request.requestNo }
       const handshake = new Handshake(socket, 'dialer', context, (outcome) => {
         if (outcome.kind !== 'accepted') return this.#fail(request, notAccepted)
         if (this.#request === request && outcome.hello.incarnation === request.incarnation) {
@@ -233,7 +233,7 @@ export class SideConnections {
 }
 
 function matches(request: PendingRequest, incarnation: Incarnation, requestNo: number): boolean {
-  return request.incarnation === incarnation && request.ask === requestNo
+  return request.incarnation === incarnation && request.requestNo === requestNo
 }
 
 /**

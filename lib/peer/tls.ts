@@ -35,7 +35,7 @@ const suite: SecureContextOptions = {
 }
 
 /** Context options for both ends. No certificate authority is trusted, so only a PSK passes. */
-export const alone: SecureContextOptions = { ...suite, ca: [] }
+export const pskOnlyOptions: SecureContextOptions = { ...suite, ca: [] }
 
 // The listener's error when the client's key does not match. A replayed session has a valid binder
 // and fails later.
@@ -57,7 +57,7 @@ export class PreSharedKeys {
 
   constructor(secrets: readonly string[], pair: string) {
     this.keys = secrets.map((secret) => keyOf(secret, pair))
-    this.context = createSecureContext(alone)
+    this.context = createSecureContext(pskOnlyOptions)
   }
 
   /** Index of the key that the dialer offers. */
@@ -82,7 +82,7 @@ function keyOf(secret: string, pair: string): PairKey {
  * The secured socket, or the cause of failure. `wrong-secret`: the remote end used a hotpair key
  * that does not match. `ended`: the connection closed. `not-ours`: any other failure.
  */
-export type SecureOutcome = TLSSocket | TlsFailure
+export type TlsOutcome = TLSSocket | TlsFailure
 type TlsFailure = 'wrong-secret' | 'ended' | 'not-ours'
 
 /** A secured connection, and the index of the local secret that secured it. */
@@ -110,7 +110,7 @@ export function secureAsListener(
     },
   }
   const isWrongSecret = (code: string): boolean => hasOfferedKey && code === wrongBinder
-  settleSecure(new TLSSocket(raw, options), 'secure', isWrongSecret, (outcome) =>
+  awaitTlsHandshake(new TLSSocket(raw, options), 'secure', isWrongSecret, (outcome) =>
     done(typeof outcome === 'string' ? outcome : { socket: outcome, secretIndex }),
   )
 }
@@ -131,7 +131,7 @@ export function secureAsDialer(
     checkServerIdentity: () => new Error('the server sent a certificate instead of using the PSK'),
   })
   const isWrongSecret = (code: string): boolean => wrongSecretAlerts.test(code)
-  settleSecure(socket, 'secureConnect', isWrongSecret, (outcome) =>
+  awaitTlsHandshake(socket, 'secureConnect', isWrongSecret, (outcome) =>
     done(typeof outcome === 'string' ? outcome : { socket: outcome, secretIndex }),
   )
 }
@@ -143,14 +143,14 @@ function throwNoKey(): never {
 /**
  * Waits until the TLS handshake of `socket` has succeeded with a PSK or failed. Calls `done` once.
  */
-export function settleSecure(
+export function awaitTlsHandshake(
   socket: TLSSocket,
   event: 'secure' | 'secureConnect',
   isWrongSecret: (code: string) => boolean,
-  done: (outcome: SecureOutcome) => void,
+  done: (outcome: TlsOutcome) => void,
 ): void {
   let isSettled = false
-  const once = (outcome: SecureOutcome): void => {
+  const once = (outcome: TlsOutcome): void => {
     if (isSettled) return
     isSettled = true
     done(outcome)

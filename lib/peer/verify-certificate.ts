@@ -8,7 +8,7 @@
 
 import type { X509Certificate } from 'node:crypto'
 import type { TLSSocket } from 'node:tls'
-import { isForOneOf, namesIn, quoted, spanOf } from '../config/credentials.js'
+import { describeNames, matchesAnyName, quoteName, validityOf } from '../config/credentials.js'
 import type { MemberId } from '../util/branded.js'
 import type { Refusal } from '../wire/hello.js'
 
@@ -24,14 +24,17 @@ export function verifyCertificate(
   { member, names }: ExpectedPeer,
 ): Refusal | undefined {
   const certificate = socket.getPeerX509Certificate()
-  if (certificate === undefined) return refusal(`member ${quoted(member)} presented no certificate`)
-  const subject = `the certificate of member ${quoted(member)}`
+  if (certificate === undefined)
+    return refusal(`member ${quoteName(member)} presented no certificate`)
+  const subject = `the certificate of member ${quoteName(member)}`
   if (!socket.authorized) {
     // `authorizationError` is a string code, although it is typed as an Error.
     return refusal(`${subject} ${describeFailure(String(socket.authorizationError), certificate)}`)
   }
-  if (isForOneOf(certificate, names)) return undefined
-  return refusal(`${subject} is for ${namesIn(certificate)}, which does not identify that member`)
+  if (matchesAnyName(certificate, names)) return undefined
+  return refusal(
+    `${subject} is for ${describeNames(certificate)}, which does not identify that member`,
+  )
 }
 
 function refusal(message: string): Refusal {
@@ -40,7 +43,7 @@ function refusal(message: string): Refusal {
 
 // `code` is an OpenSSL verification error, as Node.js names it.
 function describeFailure(code: string, certificate: X509Certificate): string {
-  const { from, until } = spanOf(certificate)
+  const { from, until } = validityOf(certificate)
   const iso = (timeMs: number): string => new Date(timeMs).toISOString()
   switch (code) {
     case 'CERT_HAS_EXPIRED':
@@ -58,7 +61,7 @@ function describeFailure(code: string, certificate: X509Certificate): string {
     case 'UNABLE_TO_GET_ISSUER_CERT':
     case 'UNABLE_TO_GET_ISSUER_CERT_LOCALLY':
     case 'UNABLE_TO_VERIFY_LEAF_SIGNATURE':
-      return `was issued by ${quoted(certificate.issuer)}, which its peer does not trust`
+      return `was issued by ${quoteName(certificate.issuer)}, which its peer does not trust`
     default:
       return `failed verification: ${code}`
   }

@@ -41,11 +41,11 @@ export interface HeartbeatState {
   /** The frame that the peer was processing when its latest heartbeat left, or 0. */
   readonly peerInFrame: number
   /** The last epoch from which this member's heartbeat thread stepped down, or 0n. See `disarm`. */
-  readonly renouncedNatively: bigint
+  readonly steppedDownEpoch: bigint
 }
 
 /** The delivery marks of one channel (docs/PROTOCOL.md#18). */
-export interface LaneMarks {
+export interface ChannelMarks {
   /** The last output that may have arrived: started in this epoch, or inherited in doubt. */
   readonly begun: number
   /** All outputs up to this number were delivered. */
@@ -57,7 +57,7 @@ export interface PeerMarks {
   readonly incarnation: bigint
   readonly epoch: number
   /** Indexed by channel. No delivery was started on channels beyond the end of the list. */
-  readonly lanes: readonly LaneMarks[]
+  readonly channels: readonly ChannelMarks[]
 }
 
 /**
@@ -66,7 +66,7 @@ export interface PeerMarks {
  */
 export interface MarksPort {
   /** Starts an epoch with these marks per channel, on becoming primary or changing epoch. */
-  beginEpoch(epoch: number, channels: readonly LaneMarks[]): void
+  beginEpoch(epoch: number, channels: readonly ChannelMarks[]): void
   /** Output `number` of the channel with this index is about to be delivered. */
   begun(channel: number, number: number): void
   /** All outputs of the channel up to `number` were delivered. */

@@ -24,7 +24,7 @@ export interface PeerHello {
 /** A request for a side connection, which carries the pages of one shared state transfer. */
 export interface SideRequest {
   /** The number of the transfer request. */
-  readonly ask: number
+  readonly requestNo: number
   readonly end: 'sender' | 'receiver'
   /** The connection is up, and the callee now owns it. */
   opened(side: SideStream): void

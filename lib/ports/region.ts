@@ -52,7 +52,7 @@ export interface RegionHandlers {
 }
 
 /** An outgoing transfer. */
-export interface RegionSending {
+export interface OutgoingTransfer {
   /**
    * Copies the last modified pages, during which nobody may write to the region. `taken` means that
    * the snapshot is of this moment and writing may resume. Otherwise the transfer continues and
@@ -65,7 +65,7 @@ export interface RegionSending {
 }
 
 /** An incoming transfer, staged next to the live region. */
-export interface RegionArrival {
+export interface IncomingTransfer {
   /**
    * The digest of the staged pages, once all have arrived. It may be set before `done` is called
    * here, and is always set once the sender's `done` has been called.
@@ -115,7 +115,7 @@ export interface RegionPort {
   /** The latest mark; undefined if there is none or the changes since are unknown. */
   readonly marked: number | undefined
   /** Sends the region for transfer number `request`. Takes ownership of `side`. */
-  send(request: number, side: SideStream, handlers: RegionHandlers): RegionSending
+  send(request: number, side: SideStream, handlers: RegionHandlers): OutgoingTransfer
   /**
    * Receives transfer number `request`. Takes ownership of `side`. Nobody may write to the region
    * until the transfer has ended.
@@ -125,7 +125,7 @@ export interface RegionPort {
     side: SideStream,
     basis: RegionBasis,
     handlers: RegionHandlers,
-  ): RegionArrival
+  ): IncomingTransfer
   /** Cancels any transfer, frees the memory and detaches `buffer`. Idempotent. */
   close(): void
 }

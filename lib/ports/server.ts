@@ -4,10 +4,16 @@
  */
 
 import type { PairError } from '../api/errors.js'
-import type { Orphans, SkippedFrame, TakeoverEvent, Verdict, Weight } from '../api/events.js'
+import type {
+  Orphans,
+  SkippedFrame,
+  SplitBrainWork,
+  TakeoverEvent,
+  Verdict,
+} from '../api/events.js'
 import type { App, InDoubtPolicy, Limits } from '../api/options.js'
 import type { HistoryStart, Suspect } from '../core/effect.js'
-import type { OutOfStep } from '../core/event.js'
+import type { SyncLossReason } from '../core/event.js'
 import type { Epoch, HistoryId, Incarnation, Instant } from '../util/branded.js'
 import type { ClockPort } from './clock.js'
 import type { MarksPort } from './heartbeat.js'
@@ -74,7 +80,7 @@ export interface ServerEvents {
   caughtUp(follower: Incarnation): void
   /** The primary `from` has declared `addressee` in sync. */
   inSyncReceived(addressee: Incarnation, from: Incarnation, epoch: Epoch): void
-  lostSync(reason: OutOfStep): void
+  lostSync(reason: SyncLossReason): void
   /** The follower has left a frame or notice unacknowledged for `ackTimeoutMs`. */
   ackTimeout(): void
   /** No delivery on some channel has settled for `deliverTimeoutMs`. */
@@ -82,7 +88,7 @@ export interface ServerEvents {
   /** Input is paused for a switchover, and no frame, output or notice is outstanding. */
   drained(): void
   /** How much work this member holds, for split-brain resolution. */
-  workCounted(work: Omit<Weight, 'against'>): void
+  workCounted(work: Omit<SplitBrainWork, 'against'>): void
   /** The primary offers its role. `isExact` means that this member's counts match the offer. */
   handedOver(from: Incarnation, former: Epoch, epoch: Epoch, isExact: boolean): void
   fault(error: PairError, frameNo?: number, channel?: string): void
@@ -99,7 +105,7 @@ export interface ServerPort {
   readonly standby: StandbyPort
   readonly switchover: SwitchoverPort
   /** Starts a history, with this member as its solo primary. */
-  begin(start: HistoryStart): void
+  beginHistory(start: HistoryStart): void
   /** Continues as primary in a new epoch, without waiting for acknowledgements. */
   goSolo(epoch: Epoch): void
   takeOver(
@@ -113,11 +119,11 @@ export interface ServerPort {
   /** Stops being primary. Uncommitted inputs are buffered if identified, and rejected otherwise. */
   demote(): void
   /** Counts this member's work after a split brain and reports `workCounted`. */
-  weigh(): void
+  countWork(): void
   openGate(): void
   closeGate(): void
   /** Rejects all further inputs, because the member is closing. */
-  stopIntake(): void
+  stopInput(): void
   /** Waits until all inputs are answered and all outputs delivered and noticed, up to a timeout. */
   settle(timeoutMs: number): Promise<void>
   /** Reads what a lost primary had already sent on the data link, which is down afterwards. */
@@ -127,42 +133,42 @@ export interface ServerPort {
 /** The primary's end of the data link. */
 export interface ReplicatorPort {
   /** Answers the pending transfer request with a snapshot, followed by every later frame. */
-  sendLoad(to: Incarnation): void
+  startTransfer(to: Incarnation): void
   /** Refuses the pending transfer request, which the follower will repeat. */
-  postponeLoad(): void
+  postponeTransfer(): void
   /** Continues the stream over a new link, from the frame that the standby has named. */
   resumeStream(to: Incarnation): void
   refuseResume(): void
   /** Ends the stream and informs the follower, if it is connected. */
   dropStream(): void
   /** Begins pairing: commits only acknowledged frames from now on, and reports `caughtUp`. */
-  hold(): void
+  beginPairing(): void
   /** Abandons pairing: commits frames at once again. */
-  release(): void
+  cancelPairing(): void
   sendInSync(epoch: Epoch): void
 }
 
 /** The follower's end of the data link. */
 export interface StandbyPort {
   /** Requests a state transfer. `highest` is the highest epoch this member may have used. */
-  askLoad(highest: Epoch): void
+  requestTransfer(highest: Epoch): void
   /** Abandons the state transfer and discards the unprocessed frames. The state is kept. */
-  dropLoad(): void
+  abandonTransfer(): void
   /** Asks the primary to continue the stream after the last frame received. */
-  askResume(epoch: Epoch, history: HistoryId): void
+  requestResume(epoch: Epoch, history: HistoryId): void
   stopAcknowledging(): void
 }
 
 /** Both ends of a switchover. */
 export interface SwitchoverPort {
   /** Stops numbering inputs, and reports `drained` once nothing is outstanding. */
-  holdIntake(): void
+  pauseInput(): void
   /** Numbers inputs again after a cancelled switchover. */
-  releaseIntake(): void
+  resumeInput(): void
   /** Ends the epoch `former`, offers `epoch` to the standby and follows it. */
   handOver(former: Epoch, epoch: Epoch): void
   /** Becomes primary in `epoch`, with the former primary in sync from the next frame on. */
-  succeed(epoch: Epoch, formerPrimary: Incarnation): void
+  acceptHandOver(epoch: Epoch, formerPrimary: Incarnation): void
 }
 
 /** When the takeover steps that precede the server's own were completed. */

@@ -6,7 +6,7 @@ import { closeSync, fstatSync, openSync, readSync } from 'node:fs'
 import { PairError, reasonOf } from '../api/errors.js'
 import type { HistoryId } from '../util/branded.js'
 import { type JournalEntry, type JournalHead, journalStart } from '../wire/journal.js'
-import { entriesOf, refusalOf } from '../wire/read-journal.js'
+import { checkJournalStart, readJournalEntries } from '../wire/read-journal.js'
 import { type Step, stepsOf } from './steps.js'
 
 export interface JournalSummary {
@@ -44,13 +44,13 @@ export class JournalFile {
     } catch (cause) {
       throw unusable(path, reasonOf(cause), cause)
     }
-    const reason = refusalOf(this.#read(0, journalStart.length))
+    const reason = checkJournalStart(this.#read(0, journalStart.length))
     if (reason !== undefined) throw unusable(path, reason)
   }
 
   /** Yields all entries, and returns the number of bytes after the last complete block. */
   *entries(): Generator<JournalEntry, number> {
-    return this.#size - (yield* entriesOf((at, length) => this.#read(at, length)))
+    return this.#size - (yield* readJournalEntries((at, length) => this.#read(at, length)))
   }
 
   steps(): Generator<Step> {

@@ -10,7 +10,7 @@ import type { PairError } from '../api/errors.js'
 import type { App } from '../api/options.js'
 import type { ChannelNumber } from '../ports/journal.js'
 import type { OutboxPort } from '../ports/outbox.js'
-import { ownTimer } from '../server/mixed-version.js'
+import { toLocalTimerFrame } from '../server/mixed-version.js'
 import { Replica, type ReplicaLimits } from '../server/replica/replica.js'
 import { createStateStore, type StateMemory } from '../server/replica/state-store.js'
 import type { TimerTable } from '../server/replica/timers.js'
@@ -86,9 +86,9 @@ const discardingOutbox: OutboxPort = {
 
 export class Player<State> {
   /** The position of the last frame read. */
-  at = 0
+  position = 0
   /** The first mismatch with the journal. */
-  departure: JournalMismatch | undefined
+  mismatch: JournalMismatch | undefined
   lastResult: FrameResult = { fault: undefined, outputs: [] }
   readonly #replica: Replica<State>
   readonly #steps: Iterator<Step>
@@ -116,8 +116,8 @@ export class Player<State> {
     this.#fromVersion = fromVersion
   }
 
-  get held(): readonly [state: State | undefined, timers: TimerTable] {
-    return [this.#replica.held?.state, this.#replica.timers.list()]
+  get stateAndTimers(): readonly [state: State | undefined, timers: TimerTable] {
+    return [this.#replica.current?.state, this.#replica.timers.list()]
   }
 
   /** The digest of state and timers; undefined if there is no state. */
@@ -128,7 +128,7 @@ export class Player<State> {
   /** Replays up to position `to` or the end. Returns a digest of the faults and outputs. */
   advance(to: number): bigint {
     this.#hash = new Hash64()
-    while (this.at < to && !this.#isAtEnd) {
+    while (this.position < to && !this.#isAtEnd) {
       const next = this.#steps.next()
       if (next.done) this.#isAtEnd = true
       else this.#applyStep(next.value)
@@ -144,15 +144,15 @@ export class Player<State> {
     if (!this.#hasState || !this.#isPlain) return undefined
     const { history, frameNo, ledger } = this.#replica
     const snapshot = this.#replica.snapshot(epochOf(0), () => [])
-    return { at: this.at, history, frameNo, snapshot, channels: ledger.channels.numbers() }
+    return { at: this.position, history, frameNo, snapshot, channels: ledger.channels.numbers() }
   }
 
   /** Skips to the checkpoint and restores it. Must be called before `advance`. */
   resume(checkpoint: Checkpoint): void {
-    while (this.at < checkpoint.at) {
+    while (this.position < checkpoint.at) {
       const next = this.#steps.next()
       if (next.done) break
-      if (next.value.type === 'frame') this.at += 1
+      if (next.value.type === 'frame') this.position += 1
     }
     this.#restore(checkpoint.snapshot, checkpoint)
     this.#resetChannels(checkpoint.channels)
@@ -164,10 +164,10 @@ export class Player<State> {
         return this.#beginSegment(step)
       case 'rename':
         if (!this.#hasState) return
-        if (step.history !== this.#replica.history) this.#replica.rename(step.history)
+        if (step.history !== this.#replica.history) this.#replica.switchHistory(step.history)
         return this.#resetChannels(step.channels)
       case 'frame':
-        this.at += 1
+        this.position += 1
         if (this.#hasState) this.#replayFrame(step)
     }
   }
@@ -184,7 +184,7 @@ export class Player<State> {
     this.#replica.restore(snapshot, from, instant(0), undefined, fromVersion)
     this.#discardOutputs()
     this.#hasState = true
-    this.#lastEqualAt = this.at
+    this.#lastEqualAt = this.position
   }
 
   /** Continues each channel's numbering after the given number. */
@@ -197,7 +197,7 @@ export class Player<State> {
 
   #replayFrame({ frame: recorded, isSkipped, outcome }: FrameStep): void {
     const isMigrated = this.#fromVersion !== undefined
-    const frame = isMigrated ? ownTimer(recorded, this.#replica.timers) : recorded
+    const frame = isMigrated ? toLocalTimerFrame(recorded, this.#replica.timers) : recorded
     this.lastResult = { fault: undefined, outputs: [] }
     if (isSkipped) this.#replica.skip(frame)
     else this.#replica.apply(frame)
@@ -208,7 +208,7 @@ export class Player<State> {
     this.lastResult = { fault, outputs }
     this.#discardOutputs()
     this.#hashResult(frame.frameNo)
-    if (this.departure !== undefined) return
+    if (this.mismatch !== undefined) return
     if (!this.#matchesRecorded(outcome)) this.#recordMismatch('outputs')
     else if (outcome.state !== undefined && this.#isPlain && !isMigrated) {
       this.#compareState(outcome.state)
@@ -218,7 +218,7 @@ export class Player<State> {
   /** Marks all outputs as sent, because a replay delivers nothing. */
   #discardOutputs(): void {
     const { ledger } = this.#replica
-    for (const channel of ledger.channels) ledger.sent(channel, channel.produced)
+    for (const channel of ledger.channels) ledger.markSent(channel, channel.produced)
   }
 
   #hashResult(frameNo: number): void {
@@ -237,12 +237,12 @@ export class Player<State> {
   }
 
   #compareState(recorded: bigint): void {
-    if (this.#replica.digest() === recorded) this.#lastEqualAt = this.at
+    if (this.#replica.digest() === recorded) this.#lastEqualAt = this.position
     else this.#recordMismatch('state')
   }
 
   #recordMismatch(where: JournalMismatch['in']): void {
-    this.departure = { at: this.at, in: where, since: this.#lastEqualAt }
+    this.mismatch = { at: this.position, in: where, since: this.#lastEqualAt }
   }
 }
 

@@ -20,7 +20,7 @@ const maxItems = 20
 
 export interface ReplayReport {
   readonly isEqual: boolean
-  readonly journals: readonly ShownJournal[]
+  readonly journals: readonly ReportedJournal[]
   /** Undefined if only one journal was given. */
   readonly compared: ComparedJournals | undefined
   /** Empty if no application was given. */
@@ -30,7 +30,7 @@ export interface ReplayReport {
 }
 
 /** The header of a journal and its `JournalSummary`. */
-export interface ShownJournal {
+export interface ReportedJournal {
   readonly path: string
   readonly pair: string
   readonly member: string
@@ -55,33 +55,33 @@ export interface ComparedJournals {
 
 /** The first frame for which two journals record different results. */
 interface ReportedRecordedDifference {
-  readonly frame: ShownFrame
+  readonly frame: ReportedFrame
   readonly in: 'outputs' | 'state'
   /** The last frame after which the state digests were equal, or 0. */
   readonly equalAt: number
-  readonly recorded: readonly [ShownOutcome, ShownOutcome]
+  readonly recorded: readonly [ReportedOutcome, ReportedOutcome]
 }
 
 export interface ReplayedJournal {
   readonly path: string
   /** Only outputs if `app.migrate` was used, because a migrated state has another digest. */
   readonly compared: 'outputs' | 'outputs and state'
-  readonly difference: ShownDifference | undefined
+  readonly difference: ReportedDifference | undefined
 }
 
 /** The first frame at which the runs differ from each other or from the journal. */
-export interface ShownDifference {
+export interface ReportedDifference {
   readonly between: 'runs' | 'journal'
   /** The difference lies after position `from` and at or before `to`, counting frames from 1. */
   readonly from: number
   readonly to: number
   /** The frame at position `to`. */
-  readonly frame: ShownFrame
+  readonly frame: ReportedFrame
   /** The first mismatch between a run and the journal. */
   readonly departure: JournalMismatch | undefined
   /** Empty if the search could not isolate one frame. */
-  readonly runs: readonly ShownOutcome[]
-  readonly recorded: ShownOutcome
+  readonly runs: readonly ReportedOutcome[]
+  readonly recorded: ReportedOutcome
   readonly state: PathDifference | undefined
   /** The runs differ only after a state transfer: the application keeps data outside its state. */
   readonly isByLoad: boolean
@@ -90,7 +90,7 @@ export interface ShownDifference {
   readonly earlierCalls: readonly string[]
 }
 
-export interface ShownFrame {
+export interface ReportedFrame {
   readonly history: string
   readonly frameNo: number
   readonly kind: string
@@ -99,17 +99,17 @@ export interface ShownFrame {
   readonly seq: number
   /** Pair time. */
   readonly time: string
-  readonly data: ShownBytes
+  readonly data: ReportedBytes
 }
 
 /** The result of a frame. */
-export interface ShownOutcome {
+export interface ReportedOutcome {
   readonly fault: string | undefined
   /** Undefined if the journal does not list them. */
-  readonly outputs: readonly ShownOutput[] | undefined
+  readonly outputs: readonly ReportedOutput[] | undefined
 }
 
-export interface ShownOutput extends Partial<ShownBytes> {
+export interface ReportedOutput extends Partial<ReportedBytes> {
   readonly channel: string
   readonly number: number
   readonly bytes: number
@@ -118,13 +118,13 @@ export interface ShownOutput extends Partial<ShownBytes> {
 }
 
 /** The full length of some data, and its start as text if printable, or else in hexadecimal. */
-export interface ShownBytes {
+export interface ReportedBytes {
   readonly bytes: number
   readonly text?: string
   readonly hex?: string
 }
 
-export function reportJournal(summary: JournalSummary): ShownJournal {
+export function reportJournal(summary: JournalSummary): ReportedJournal {
   const { path, head, frames, playable, ranges, end, tornBytes } = summary
   return {
     path,
@@ -150,7 +150,7 @@ export function reportRecordedDifference(found: RecordedDifference): ReportedRec
 export function reportDifference(
   journal: JournalFile,
   { migrations, difference, isCausedByRestart }: SearchResult,
-): ShownDifference | undefined {
+): ReportedDifference | undefined {
   if (difference === undefined) return undefined
   const { range, details, mismatch, isBetweenRuns } = difference
   const step = frameAt(journal, range.to)
@@ -187,18 +187,18 @@ function frameAt(journal: JournalFile, position: number): FrameStep {
   throw new Error(`${journal.path} changed during the replay: it has fewer than ${position} frames`)
 }
 
-function reportFrame({ history, frame }: FrameStep): ShownFrame {
+function reportFrame({ history, frame }: FrameStep): ReportedFrame {
   const { frameNo, kind, source, seq, stamp, data } = frame
   return { history, frameNo, kind, source, seq, time: wallText(stamp), data: reportBytes(data) }
 }
 
-function recordedOutcome({ isSkipped, outcome }: FrameStep): ShownOutcome {
+function recordedOutcome({ isSkipped, outcome }: FrameStep): ReportedOutcome {
   const fault = isSkipped ? 'the frame was skipped' : outcome.fault
   const outputs = outcome.outputs?.slice(0, maxItems).map(reportOutput)
   return { fault: fault || undefined, outputs }
 }
 
-function replayedOutcome({ fault, outputs }: FrameDetails): ShownOutcome {
+function replayedOutcome({ fault, outputs }: FrameDetails): ReportedOutcome {
   const listed = outputs.slice(0, maxItems)
   return {
     fault,
@@ -206,11 +206,11 @@ function replayedOutcome({ fault, outputs }: FrameDetails): ShownOutcome {
   }
 }
 
-function reportOutput({ channel, number, bytes, digest }: RecordedOutput): ShownOutput {
+function reportOutput({ channel, number, bytes, digest }: RecordedOutput): ReportedOutput {
   return { channel, number, bytes, digest: digest.toString(16).padStart(8, '0') }
 }
 
-function reportBytes(data: Uint8Array): ShownBytes {
+function reportBytes(data: Uint8Array): ReportedBytes {
   const { length } = data
   const head = Buffer.from(data.subarray(0, maxBytes))
   const text = head.toString()

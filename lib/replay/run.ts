@@ -6,8 +6,8 @@
 import { serialize } from 'node:v8'
 import { Worker } from 'node:worker_threads'
 import { PairError, reasonOf } from '../api/errors.js'
-import { type AppModule, appModule } from '../config/app-module.js'
-import { setTrap, shiftDate, type TrapUser } from '../runtime/determinism-guard.js'
+import { type AppModule, loadAppModule } from '../config/app-module.js'
+import { setTrap, shiftDate, type TrapHandle } from '../runtime/determinism-guard.js'
 import { JournalFile } from './journal-file.js'
 import type {
   FrameDetails,
@@ -30,7 +30,7 @@ class Run {
   readonly #player: Player<unknown>
   /** If the member's guard threw, those exceptions are part of the recorded results. */
   readonly #guardMode: 'report' | 'throw'
-  #guard: TrapUser | undefined
+  #guard: TrapHandle | undefined
 
   constructor({ journal, checkpoint }: OpenRequest, { app, appVersion }: AppModule) {
     const file = new JournalFile(journal)
@@ -75,7 +75,7 @@ class Run {
     const resultsDigest = this.#player.advance(to)
     this.#guard.close()
     const stateDigest = this.#player.digest()
-    return { resultsDigest, stateDigest, mismatch: this.#player.departure, calls }
+    return { resultsDigest, stateDigest, mismatch: this.#player.mismatch, calls }
   }
 
   checkpoint(): RunResponse {
@@ -90,7 +90,11 @@ class Run {
 
   details(): FrameDetails {
     const { fault, outputs } = this.#player.lastResult
-    return { fault: fault?.message, outputs, stateAndTimers: trySerialize(this.#player.held) }
+    return {
+      fault: fault?.message,
+      outputs,
+      stateAndTimers: trySerialize(this.#player.stateAndTimers),
+    }
   }
 }
 
@@ -109,7 +113,7 @@ async function open(request: OpenRequest): Promise<RunResponse> {
   // Install the guard before the import and never close it, so that it also covers references that
   // the application saves, such as `const { random } = Math`.
   setTrap({ mode: 'report', report: () => {} })
-  run = new Run(request, await appModule(request.app))
+  run = new Run(request, await loadAppModule(request.app))
   return { type: 'ready', migratesTo: run.migratesTo }
 }
 

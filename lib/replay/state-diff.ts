@@ -6,7 +6,7 @@
  */
 
 import { inspect, types } from 'node:util'
-import { type Bag, isBag, kindOf } from '../server/replica/digest.js'
+import { type AnyObject, isObject, viewTypeOf } from '../server/replica/digest.js'
 
 /** A path such as `state.orders[3].id`, and the value there in each state. */
 export interface PathDifference {
@@ -45,9 +45,12 @@ export function firstDifference(
 
 class StateWalker {
   /** For each visited object of the first state, its counterpart in the second and their path. */
-  readonly #visitedFirst = new Map<Bag, { readonly counterpart: Bag; readonly path: Path }>()
+  readonly #visitedFirst = new Map<
+    AnyObject,
+    { readonly counterpart: AnyObject; readonly path: Path }
+  >()
   /** The path of each visited object of the second state. */
-  readonly #visitedSecond = new Map<Bag, Path>()
+  readonly #visitedSecond = new Map<AnyObject, Path>()
 
   run(root: ValuePair): PathDifference | undefined {
     const stack: Iterator<ValuePair>[] = [[root][Symbol.iterator]()]
@@ -58,7 +61,7 @@ class StateWalker {
         continue
       }
       const { path, one, other } = next.value
-      if (!isBag(one) || !isBag(other)) {
+      if (!isObject(one) || !isObject(other)) {
         if (Object.is(one, other)) continue
         return valuesAt(next.value)
       }
@@ -78,7 +81,7 @@ class StateWalker {
   }
 }
 
-function* childrenOf(path: Path, one: Bag, other: Bag): Generator<ValuePair> {
+function* childrenOf(path: Path, one: AnyObject, other: AnyObject): Generator<ValuePair> {
   const child = (step: string | number, ofOne: unknown, ofOther: unknown): ValuePair => {
     return { path: { parent: path, step }, one: ofOne, other: ofOther }
   }
@@ -140,7 +143,7 @@ function listOf(view: ArrayBufferView): ArrayLike<unknown> {
 }
 
 /** The internal value of a built-in object, which no property exposes. */
-function contentOf(object: Bag): unknown {
+function contentOf(object: AnyObject): unknown {
   if (types.isDate(object)) return object.getTime()
   if (types.isBoxedPrimitive(object)) return object.valueOf()
   if (types.isAnyArrayBuffer(object)) return new Uint8Array(object)
@@ -149,8 +152,8 @@ function contentOf(object: Bag): unknown {
 }
 
 /** Objects of different types differ regardless of their contents. */
-function typeTagOf(object: Bag): string {
-  if (ArrayBuffer.isView(object)) return kindOf(object)
+function typeTagOf(object: AnyObject): string {
+  if (ArrayBuffer.isView(object)) return viewTypeOf(object)
   return Object.prototype.toString.call(object)
 }
 

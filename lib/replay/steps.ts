@@ -142,7 +142,7 @@ class StepBuilder {
     this.#history = begin.history
     this.#begin = begin
     this.#parts = []
-    this.#missingBytes = begin.imageBytes
+    this.#missingBytes = begin.snapshotBytes
     return this.#addPart(noBytes)
   }
 

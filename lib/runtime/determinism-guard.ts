@@ -70,7 +70,7 @@ const maxSites = 1_000
 const libraryUrl = (): string => new URL('..', import.meta.url).href
 
 /** One member's handle on the trap. */
-export interface TrapUser {
+export interface TrapHandle {
   /** Marks the start of `process` for `frameNo`, or its end with 0. */
   markFrame(frameNo: number): void
   /** Restores the globals, unless another member still uses the trap. Idempotent. */
@@ -84,7 +84,7 @@ export interface TrapOptions {
 }
 
 /** Sets the trap in this process for one member. */
-export function setTrap(options: TrapOptions): TrapUser {
+export function setTrap(options: TrapOptions): TrapHandle {
   return trap.join(options)
 }
 
@@ -96,13 +96,13 @@ interface MemberContext {
 }
 
 class Trap {
-  readonly #users = new Set<TrapUser>()
+  readonly #users = new Set<TrapHandle>()
   readonly #undo: (() => void)[] = []
   #current: MemberContext | undefined
 
-  join(options: TrapOptions): TrapUser {
+  join(options: TrapOptions): TrapHandle {
     const frame: MemberContext = { options, sites: new Set(), frameNo: 0 }
-    const user: TrapUser = {
+    const user: TrapHandle = {
       markFrame: (frameNo) => {
         frame.frameNo = frameNo
         this.#current = frameNo > 0 ? frame : undefined

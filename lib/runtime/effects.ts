@@ -1,7 +1,7 @@
 /** Translates effects into calls on the server, and into events and faults for the user. */
 
 import { PairError } from '../api/errors.js'
-import type { ResyncReason, Weighed, Weight } from '../api/events.js'
+import type { ResyncReason, SplitBrainWork, Weighed } from '../api/events.js'
 import type { Effect, InstantEffect } from '../core/effect.js'
 import { resyncFaultThreshold } from '../core/resync.js'
 import type { State } from '../core/state.js'
@@ -48,7 +48,7 @@ export function applyServerEffect(
 ): void {
   switch (effect.type) {
     case 'begin':
-      return server.begin(effect)
+      return server.beginHistory(effect)
     case 'take-over':
       return server.takeOver(effect.epoch, effect.verdict, times, effect.suspect)
     case 'halt':
@@ -58,17 +58,17 @@ export function applyServerEffect(
     case 'demote':
       return server.demote()
     case 'count-work':
-      return server.weigh()
+      return server.countWork()
     case 'stop-input':
-      return server.stopIntake()
+      return server.stopInput()
     case 'pause-input':
-      return server.switchover.holdIntake()
+      return server.switchover.pauseInput()
     case 'resume-input':
-      return server.switchover.releaseIntake()
+      return server.switchover.resumeInput()
     case 'hand-over':
       return server.switchover.handOver(effect.former, effect.epoch)
     case 'accept-hand-over':
-      return server.switchover.succeed(effect.epoch, effect.standby)
+      return server.switchover.acceptHandOver(effect.epoch, effect.standby)
     case 'ask-load':
     case 'drop-load':
     case 'ask-resume':
@@ -86,13 +86,13 @@ function applyStandbyEffect(
 ): void {
   switch (type) {
     case 'ask-load':
-      return standby.askLoad(state.highest)
+      return standby.requestTransfer(state.highest)
     case 'drop-load':
-      return standby.dropLoad()
+      return standby.abandonTransfer()
     case 'stop-acknowledging':
       return standby.stopAcknowledging()
     case 'ask-resume':
-      if (state.role === 'standby') standby.askResume(state.epoch, state.history)
+      if (state.role === 'standby') standby.requestResume(state.epoch, state.history)
   }
 }
 
@@ -117,9 +117,9 @@ function applyReplicatorEffect(
 ): void {
   switch (effect.type) {
     case 'send-load':
-      return replicator.sendLoad(effect.to)
+      return replicator.startTransfer(effect.to)
     case 'postpone-load':
-      return replicator.postponeLoad()
+      return replicator.postponeTransfer()
     case 'resume-stream':
       return replicator.resumeStream(effect.to)
     case 'refuse-resume':
@@ -127,9 +127,9 @@ function applyReplicatorEffect(
     case 'drop-stream':
       return replicator.dropStream()
     case 'hold-outputs':
-      return replicator.hold()
+      return replicator.beginPairing()
     case 'release-outputs':
-      return replicator.release()
+      return replicator.cancelPairing()
     case 'send-in-sync':
       return replicator.sendInSync(effect.epoch)
     default:
@@ -169,6 +169,6 @@ export function emitSplitBrain(
   emit({ type: 'fault', error, frameNo: undefined, channel: undefined })
 }
 
-function publicWeight(weight: Weight | undefined): Weighed | undefined {
+function publicWeight(weight: SplitBrainWork | undefined): Weighed | undefined {
   return weight && { alone: weight.alone, whole: weight.whole }
 }

@@ -15,11 +15,11 @@ import { type Epoch, type HistoryId, historyId } from '../util/branded.js'
 import { Hash64 } from '../util/hash64.js'
 import {
   anyFrame,
-  type ChannelSaid,
-  type FrameWords,
+  type ChannelProgress,
+  type FrameDigest,
+  type MixedProgressMessage,
   maxNamedChannels,
   type NumbersMessage,
-  type SaidMessage,
 } from '../wire/mixed-version.js'
 import { canMigrate, isObserver, versionKeys } from '../wire/settings.js'
 import { FrameDigests } from './output/frame-digests.js'
@@ -87,17 +87,17 @@ export function saidMessages(
   ledger: Ledger,
   { epoch, inFlight }: { readonly epoch: Epoch; readonly inFlight: number },
   processed: number,
-): readonly SaidMessage[] {
-  if (ledger.words === undefined) return []
+): readonly MixedProgressMessage[] {
+  if (ledger.frameDigests === undefined) return []
   // Outputs that wait for room in the outbox have no digest yet, so these frames are not compared.
-  const digests = ledger.isFull ? undefined : ledger.words
+  const digests = ledger.isFull ? undefined : ledger.frameDigests
   let from = digests?.from ?? processed
   let frames = digests?.take(processed) ?? []
   const all = channelProgress(ledger, inFlight, processed)
   const before = all.reduce((min, channel) => Math.min(min, channel.before), processed + 1)
-  const ahead = ledger.words.answeredFrom(before)
+  const ahead = ledger.frameDigests.channelsSentFrom(before)
   const named = all.filter(({ name, begun }) => ahead.has(name) || begun !== anyFrame)
-  const messages: SaidMessage[] = []
+  const messages: MixedProgressMessage[] = []
   do {
     const channels = named.splice(0, maxNamedChannels)
     messages.push({ type: 'said', epoch, from, frames, channels, before })
@@ -113,7 +113,7 @@ function channelProgress(
   { channels, waiting }: Ledger,
   inFlight: number,
   processed: number,
-): readonly ChannelSaid[] {
+): readonly ChannelProgress[] {
   // Outputs that wait for room in a full outbox come after those in it.
   const firstWaiting = new Map<string, number>()
   for (const { owner, frameNo } of waiting) {
@@ -155,7 +155,7 @@ export function deriveSeries(history: HistoryId, epoch: Epoch): HistoryId {
  * Maps a timer frame to the local timer of the same name, because each version numbers its own
  * settings. If that timer is not due, the frame gets setting 0, which matches no timer.
  */
-export function ownTimer(frame: LoggedFrame, timers: Timers): LoggedFrame {
+export function toLocalTimerFrame(frame: LoggedFrame, timers: Timers): LoggedFrame {
   const { kind, source, stamp } = frame
   if (kind !== 'timer') return frame
   const { setting: seq = 0, data = frame.data } = timers.due(source, stamp) ?? {}
@@ -168,14 +168,14 @@ export class MixedOutputTracker {
   readonly #ledger: Ledger
   /** The frame at which the stream began, if no output was pending then. */
   readonly #idleAt: number | undefined
-  #channels: ReadonlyMap<string, ChannelSaid> = new Map()
+  #channels: ReadonlyMap<string, ChannelProgress> = new Map()
 
   /** The stream begins after `frameNo`, the last frame processed. */
   constructor(ledger: Ledger, frameNo: number) {
     this.#ledger = ledger
     const isIdle = ledger.channels.pendingCount === 0 && !ledger.isFull
     this.#idleAt = isIdle ? frameNo : undefined
-    ledger.words = new FrameDigests(frameNo)
+    ledger.frameDigests = new FrameDigests(frameNo)
   }
 
   /**
@@ -192,7 +192,7 @@ export class MixedOutputTracker {
   }
 
   /** All frames up to `processed` must have been processed here. */
-  apply({ from, frames, channels, before }: SaidMessage, processed: number): void {
+  apply({ from, frames, channels, before }: MixedProgressMessage, processed: number): void {
     this.#compare(from, frames, processed)
     this.#channels = new Map(channels.map((channel) => [channel.name, channel]))
     for (const channel of this.#ledger.channels) {
@@ -203,8 +203,8 @@ export class MixedOutputTracker {
     }
   }
 
-  #compare(from: number, peerFrames: readonly FrameWords[], processed: number): void {
-    const digests = this.#ledger.words
+  #compare(from: number, peerFrames: readonly FrameDigest[], processed: number): void {
+    const digests = this.#ledger.frameDigests
     if (digests === undefined) return
     // Frames that either member has forgotten are not compared.
     digests.take(from)

@@ -17,7 +17,7 @@ import type { ServerContext } from './context.js'
 import { FlowControl, turnMs } from './input/flow-control.js'
 import { type Input, InputQueue } from './input/queue.js'
 import { Sequencer } from './input/sequencer.js'
-import { letGo, marksOf } from './output/channel-queue.js'
+import { initialMarks, releaseData } from './output/channel-queue.js'
 import type { Channel, OutputItem } from './output/channels.js'
 import { Delivery } from './output/delivery.js'
 import type { LoggedFrame } from './replica/frame-log.js'
@@ -130,7 +130,9 @@ export class Primary<State> {
     this.delivery.beginEpoch(ledger.channels.series, epoch)
     this.#options.marks?.beginEpoch(
       epoch,
-      Array.from(ledger.channels, (channel) => marksOf(channel, this.delivery.pending(channel))),
+      Array.from(ledger.channels, (channel) =>
+        initialMarks(channel, this.delivery.pending(channel)),
+      ),
     )
     this.schedule()
   }
@@ -140,7 +142,7 @@ export class Primary<State> {
     const accepted = this.isActive ? this.committed : undefined
     this.#epoch = undefined
     this.dropStream()
-    if (accepted !== undefined) this.#soloLog.end(accepted)
+    if (accepted !== undefined) this.#soloLog.endEpoch(accepted)
     this.#sequencer.clearWakeUp()
     this.delivery.clear()
     this.#options.marks?.end()
@@ -168,7 +170,7 @@ export class Primary<State> {
   dropStream(): void {
     const { channels } = this.#replica.ledger
     const pending = () => [...channels].flatMap((channel) => this.delivery.pending(channel))
-    if (this.#outbound) this.#soloLog.adopt(this.#outbound.unacknowledged, pending)
+    if (this.#outbound) this.#soloLog.addUnacknowledged(this.#outbound.unacknowledged, pending)
     this.#outbound?.close()
     this.#outbound = undefined
     this.#notices = []
@@ -210,7 +212,7 @@ export class Primary<State> {
     if (isGateOpen) this.#runBatches()
     this.#reportProgress()
     this.#outbound?.pump()
-    this.#replica.sources.seal()
+    this.#replica.sources.computeChecksums()
     // The throttle gives up on a stalled peer, and never applies to an observer.
     if (this.isSolo && this.#flowControl.isOverflowing(this.#outbound)) this.#onOverflow()
     this.commit()
@@ -281,7 +283,7 @@ export class Primary<State> {
 
   /** Stores new outputs in the outbox and queues them for delivery. */
   flushOutputs(): void {
-    const items = this.#soloLog.note(this.#replica.ledger.flush())
+    const items = this.#soloLog.addOutputs(this.#replica.ledger.flush())
     for (const item of items) this.delivery.enqueue(item)
   }
 
@@ -299,7 +301,7 @@ export class Primary<State> {
     if (outbound && typeof result === 'object') {
       for (const [index, number] of result.notices) {
         const channel = this.#replica.ledger.channels.at(index)
-        if (channel) this.delivery.notice(channel, number)
+        if (channel) this.delivery.acknowledgeNotice(channel, number)
       }
       if (result.hasAdvanced) {
         this.#acked = outbound.acked
@@ -327,8 +329,8 @@ export class Primary<State> {
 
   /** The receiver has confirmed an output. The follower gets a notice in the next turn. */
   #onSent(channel: Channel, item: OutputItem): void {
-    this.#replica.ledger.sent(channel, item.number)
-    letGo(item)
+    this.#replica.ledger.markSent(channel, item.number)
+    releaseData(item)
     if (this.#outbound) this.#notices.push(item)
     this.schedule()
   }
@@ -437,7 +439,7 @@ class DrainTracker {
 
 type DigestSource = Pick<
   Replica<unknown>,
-  'frameNo' | 'faultAt' | 'digest' | 'digestMs' | 'markEqual'
+  'frameNo' | 'lastFaultFrame' | 'digest' | 'digestMs' | 'markEqual'
 >
 
 /**
@@ -496,9 +498,9 @@ export class DigestScheduler {
     outbound: Pick<OutboundStream, 'digest' | 'epoch'> | undefined,
     batchStartedAt: Instant,
   ): void {
-    const { frameNo, faultAt, digestMs } = this.#replica
+    const { frameNo, lastFaultFrame, digestMs } = this.#replica
     if (outbound === undefined || this.#digestEvery === 0) return
-    if (frameNo - this.#comparedAt < this.#digestEvery && faultAt <= this.#comparedAt) return
+    if (frameNo - this.#comparedAt < this.#digestEvery && lastFaultFrame <= this.#comparedAt) return
     if (batchStartedAt < this.#pausedUntil) return
     const expectedMs = Math.min(digestMs / 2, this.stateBytes / digestBytesPerMs)
     if (expectedMs > this.#maxMs) return

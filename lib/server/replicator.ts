@@ -130,7 +130,7 @@ export class Replicator<State> implements ReplicatorPort {
 
   // State transfer (docs/PROTOCOL.md#4)
 
-  sendLoad(to: Incarnation): void {
+  startTransfer(to: Incarnation): void {
     const link = this.#link
     const requestNo = this.#requestNo
     const { epoch } = this.#primary
@@ -148,7 +148,7 @@ export class Replicator<State> implements ReplicatorPort {
     this.#sendSnapshot(this.#openStream(to, { requestNo, epoch, frameNo }), link, snapshot)
   }
 
-  postponeLoad(): void {
+  postponeTransfer(): void {
     if (this.#requestNo !== undefined) this.#refuse(this.#requestNo, postponedReason)
     this.#requestNo = undefined
   }
@@ -164,7 +164,7 @@ export class Replicator<State> implements ReplicatorPort {
     this.send({ type: 'begin-pages', ask: requestNo })
     if (!this.#versions.isPeerObserver) primary.throttle.beginPages(this.#replica.frameNo)
     this.#pages = new PageSender(region, link, requestNo, {
-      blocking: (run) => this.#replica.blocking(run),
+      blocking: (run) => this.#replica.runBlocking(run),
       captured: () => {
         const { epoch } = primary
         const snapshot = epoch && this.#takeSnapshot(epoch, requestNo)
@@ -277,8 +277,8 @@ export class Replicator<State> implements ReplicatorPort {
       caughtUp: () => this.#events.caughtUp(to),
     })
     const isMixed = this.#versions.differences !== undefined
-    ledger.words = isMixed ? new FrameDigests(start.frameNo) : undefined
-    this.#primary.delivery.noticeAll()
+    ledger.frameDigests = isMixed ? new FrameDigests(start.frameNo) : undefined
+    this.#primary.delivery.acknowledgeAllNotices()
     this.#primary.replicateTo(outbound)
     return outbound
   }
@@ -307,16 +307,16 @@ export class Replicator<State> implements ReplicatorPort {
     this.send({ type: 'refuse-resume' })
   }
 
-  hold(): void {
+  beginPairing(): void {
     this.#primary.beginPairing()
   }
 
-  release(): void {
+  cancelPairing(): void {
     this.#primary.cancelPairing()
   }
 
   sendInSync(epoch: Epoch): void {
-    this.#soloLog.cover()
+    this.#soloLog.markReplicated()
     this.#primary.outbound?.sendInSync(epoch)
   }
 

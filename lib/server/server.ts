@@ -19,7 +19,7 @@
 
 import { ClosedError, InputError, PairError } from '../api/errors.js'
 import type { SkippedFrame } from '../api/events.js'
-import type { Causes } from '../api/problems.js'
+import type { ProblemMessages } from '../api/problems.js'
 import type { MixedStatus, ServerCounts, SharedStatus } from '../api/status.js'
 import type { HistoryStart } from '../core/effect.js'
 import type { Timer } from '../ports/clock.js'
@@ -48,7 +48,7 @@ export class Server<State> implements ServerPort {
   readonly switchover: Switchover<State>
   readonly takeover: Takeover<State>
   /** The problems that the peer has reported over the current link. */
-  peerCauses: Causes = {}
+  peerCauses: ProblemMessages = {}
   readonly #options: ServerOptions<State>
   readonly #events: ServerEvents
   readonly #replica: Replica<State>
@@ -91,7 +91,7 @@ export class Server<State> implements ServerPort {
   receive(input: Input): void {
     if (this.#isInputStopped) return input.answer.reject(new ClosedError())
     if (this.#primary.isActive) return this.#primary.receive(input)
-    if (input.source !== undefined) return this.standby.take(input, input.source)
+    if (input.source !== undefined) return this.standby.receive(input, input.source)
     const text =
       'this member is not the primary; send the input to the primary, ' +
       'or pass { source, seq } so that it can be forwarded'
@@ -114,12 +114,12 @@ export class Server<State> implements ServerPort {
   }
 
   /** The link's socket accepts writes again. */
-  drained(): void {
+  onLinkWritable(): void {
     this.#primary.outbound?.onWritable()
   }
 
   /** Handles one packet from the peer. Throws `ERR_HOTPAIR_PEER_PROTOCOL` if it is invalid. */
-  packet(link: PeerLink, body: Uint8Array): void {
+  onPacket(link: PeerLink, body: Uint8Array): void {
     if (link !== this.#link) return
     const message = readMessage(body)
     if (message !== undefined && this.#onMessage(message, link.hello.incarnation)) return
@@ -140,7 +140,7 @@ export class Server<State> implements ServerPort {
         events.resumeRefused(from)
         return true
       case 'refuse-load':
-        if (this.isActive) this.replicator.onTransferRejected(message.ask, message.reason)
+        if (this.isPrimary) this.replicator.onTransferRejected(message.ask, message.reason)
         else if (this.standby.isLatestRequest(message.ask)) events.transferFailed()
         return true
       case 'problems':
@@ -179,7 +179,7 @@ export class Server<State> implements ServerPort {
 
   // Effects of the core, documented in `ServerPort`
 
-  begin(start: HistoryStart): void {
+  beginHistory(start: HistoryStart): void {
     this.takeover.beginHistory(start)
   }
 
@@ -199,7 +199,7 @@ export class Server<State> implements ServerPort {
   }
 
   closeGate(): void {
-    this.#primary.delivery.shut()
+    this.#primary.delivery.close()
   }
 
   demote(): void {
@@ -225,10 +225,10 @@ export class Server<State> implements ServerPort {
     this.#events.fault(new PairError('ERR_HOTPAIR_SUSPECT', text), frameNo)
   }
 
-  weigh(): void {
+  countWork(): void {
     this.#events.workCounted({
-      alone: this.#soloLog.inputs,
-      from: this.#soloLog.from,
+      alone: this.#soloLog.inputCount,
+      from: this.#soloLog.startFrames,
       whole: this.#replica.epochHistory.frames,
     })
   }
@@ -237,7 +237,7 @@ export class Server<State> implements ServerPort {
     await this.#link?.readOut(timeoutMs)
   }
 
-  stopIntake(): void {
+  stopInput(): void {
     this.#isInputStopped = true
     this.#primary.stopTimers()
     rejectAll(this.standby.takeBufferedInputs(), new ClosedError())
@@ -250,7 +250,7 @@ export class Server<State> implements ServerPort {
   // Shutdown
 
   close(): void {
-    this.stopIntake()
+    this.stopInput()
     this.#timeoutCheck?.clear()
     rejectAll(this.#primary.end(), new ClosedError())
     this.replicator.stopSendingPages()
@@ -260,25 +260,25 @@ export class Server<State> implements ServerPort {
   }
 
   /** Frees the region. That takes up to a second, so call it after the last heartbeat has left. */
-  release(): void {
+  releaseRegion(): void {
     this.#options.region?.close()
   }
 
   // Status
 
   /** Whether this member is doing the work of a primary. */
-  get isActive(): boolean {
+  get isPrimary(): boolean {
     return this.#primary.isActive
   }
 
   /** Whether the peer is an observer, which never becomes primary. */
-  get isObserved(): boolean {
+  get isPeerObserver(): boolean {
     return this.#versions.isPeerObserver
   }
 
   /** The application's state and the last frame processed; undefined while the member is empty. */
-  get held(): { readonly state: State; readonly frameNo: number } | undefined {
-    const current = this.#replica.held
+  get current(): { readonly state: State; readonly frameNo: number } | undefined {
+    const current = this.#replica.current
     if (this.#isClosed && this.#options.region) return undefined
     return current && { state: current.state, frameNo: this.#replica.frameNo }
   }
@@ -303,7 +303,7 @@ export class Server<State> implements ServerPort {
   /** Undefined unless the peer runs different versions. */
   get mixed(): MixedStatus | undefined {
     const versions = this.#versions.differences
-    const compared = this.isActive ? undefined : this.standby.divergence.mixedOutputs?.compared
+    const compared = this.isPrimary ? undefined : this.standby.divergence.mixedOutputs?.compared
     return versions && { versions, compared }
   }
 
@@ -337,7 +337,7 @@ export class Server<State> implements ServerPort {
   }
 
   /** The problems that replication has found. */
-  get causes(): Causes {
+  get causes(): ProblemMessages {
     const { clock } = this.#options
     const { isActive, outbound, digests } = this.#primary
     const transfer = (isActive ? this.replicator : this.standby).transferFailure
@@ -353,7 +353,7 @@ export class Server<State> implements ServerPort {
   }
 
   /** Sends all problems of this member to the peer, if they have changed. */
-  shareProblems(causes: Causes): void {
+  shareProblems(causes: ProblemMessages): void {
     const json = JSON.stringify(causes)
     if (json === this.#sentCauses || (this.#link?.hello.protocol ?? 0) < 2) return
     this.#sentCauses = json
@@ -361,7 +361,7 @@ export class Server<State> implements ServerPort {
   }
 
   /** Takes a new estimate of the state's size, from which the cost of a digest is predicted. */
-  stateMeasured(estimatedBytes: number): void {
+  setStateBytes(estimatedBytes: number): void {
     this.#primary.digests.stateBytes = estimatedBytes
   }
 }

@@ -9,7 +9,7 @@
 
 import { PairError, reasonOf } from '../api/errors.js'
 import type { RegionProgress } from '../api/status.js'
-import type { OutOfStep } from '../core/event.js'
+import type { SyncLossReason } from '../core/event.js'
 import type { ClockPort } from '../ports/clock.js'
 import type { PeerLink } from '../ports/peer.js'
 import type { ServerEvents, ServerOptions, StandbyPort } from '../ports/server.js'
@@ -26,8 +26,8 @@ import type { Message } from '../wire/message.js'
 import type { ServerContext } from './context.js'
 import { turnMs } from './input/flow-control.js'
 import type { Input } from './input/queue.js'
-import { refusal, StandbyBuffer } from './input/standby-buffer.js'
-import { MixedOutputTracker, ownTimer, type VersionComparison } from './mixed-version.js'
+import { forwardRefusedError, StandbyBuffer } from './input/standby-buffer.js'
+import { MixedOutputTracker, toLocalTimerFrame, type VersionComparison } from './mixed-version.js'
 import type { LoggedFrame } from './replica/frame-log.js'
 import type { Replica } from './replica/replica.js'
 import { replaceState, type SoloLog } from './replica/solo-log.js'
@@ -124,7 +124,7 @@ export class Standby<State> implements StandbyPort {
   onMessage(message: Message): boolean {
     if (message.type !== 'refuse-forward') return this.#inbound.onMessage(message)
     const { source, seq, code, expected } = message
-    this.#inputs.reject(source, seq, refusal(code, expected))
+    this.#inputs.reject(source, seq, forwardRefusedError(code, expected))
     return true
   }
 
@@ -136,7 +136,7 @@ export class Standby<State> implements StandbyPort {
   // Inputs (docs/PROTOCOL.md#12)
 
   /** Answers an identified input at once if the pair has it already, and buffers it otherwise. */
-  take(input: Input, source: string): void {
+  receive(input: Input, source: string): void {
     const { sources } = this.#replica
     const match = this.#isDedupCurrent ? sources.classify(source, input.seq) : undefined
     if (match?.type === 'known') {
@@ -180,7 +180,7 @@ export class Standby<State> implements StandbyPort {
 
   // State transfer (docs/PROTOCOL.md#4)
 
-  askLoad(highest: Epoch): void {
+  requestTransfer(highest: Epoch): void {
     this.#isDedupCurrent = false
     this.#inbound.requestTransfer(highest)
   }
@@ -189,7 +189,7 @@ export class Standby<State> implements StandbyPort {
     return requestNo === this.#inbound.latestRequestNo
   }
 
-  dropLoad(): void {
+  abandonTransfer(): void {
     this.#inbound.reset()
   }
 
@@ -247,10 +247,10 @@ export class Standby<State> implements StandbyPort {
         this.#arrivedAt ??= clock.now()
         this.#replica.clock.observe(stamp, this.#arrivedAt)
         if (kind === 'timer' || source === '') return
-        this.#replica.sources.take(source, seq, frameNo, frame.data)
+        this.#replica.sources.record(source, seq, frameNo, frame.data)
         this.#inputs.resolve(source, seq, frameNo, epoch)
       },
-      framesDiscarded: (frames) => this.#replica.sources.giveUp(frames),
+      framesDiscarded: (frames) => this.#replica.sources.markDiscarded(frames),
       process: (frame, digest) => {
         this.#replica.apply(this.divergence.toLocalFrame(frame))
         // The application may have closed the member from `process`.
@@ -277,7 +277,7 @@ export class Standby<State> implements StandbyPort {
           this.#arrivedAt = undefined
           this.#turnBudget.begin()
           this.#inbound.turn()
-          this.#replica.sources.seal()
+          this.#replica.sources.computeChecksums()
         }
         if (afterIo) clock.nextTurn(turn)
         else clock.defer(turn)
@@ -286,7 +286,7 @@ export class Standby<State> implements StandbyPort {
     }
   }
 
-  askResume(epoch: Epoch, history: HistoryId): void {
+  requestResume(epoch: Epoch, history: HistoryId): void {
     this.#inbound.requestResume(epoch, history)
   }
 
@@ -302,7 +302,7 @@ export class Standby<State> implements StandbyPort {
    */
   followFrom(epoch: Epoch, frameNo: number): number {
     this.#isDedupCurrent = true
-    this.#soloLog.cover()
+    this.#soloLog.markReplicated()
     this.#replica.beginEpoch(epoch)
     this.divergence.begin()
     this.#inbound.followFrom(epoch, frameNo)
@@ -329,7 +329,7 @@ export class Standby<State> implements StandbyPort {
       if (ledger.isBatchLarge) this.#applyDueReports(reports)
     }
     this.#applyDueReports(reports)
-    this.#replica.sources.takeBack(this.#replica.frameNo)
+    this.#replica.sources.rollBackDiscarded(this.#replica.frameNo)
   }
 
   /** Stores new outputs, then removes and applies the reports whose frames are processed. */
@@ -376,13 +376,13 @@ class DivergenceCheck<State> {
   /** A new stream starts after the last frame processed. */
   begin(): void {
     const { ledger, frameNo } = this.#replica
-    ledger.words = undefined
+    ledger.frameDigests = undefined
     this.#mixedOutputs = this.#versions.differences && new MixedOutputTracker(ledger, frameNo)
   }
 
   /** Returns the primary's frame in the form that this member's version must process. */
   toLocalFrame(frame: LoggedFrame): LoggedFrame {
-    return this.#mixedOutputs === undefined ? frame : ownTimer(frame, this.#replica.timers)
+    return this.#mixedOutputs === undefined ? frame : toLocalTimerFrame(frame, this.#replica.timers)
   }
 
   /** Records that both states are equal after the last frame processed. */
@@ -393,7 +393,7 @@ class DivergenceCheck<State> {
   }
 
   /** Compares the state with the primary's digest for `frameNo`, the last frame processed. */
-  checkState(frameNo: number, expected: bigint, epoch: Epoch): OutOfStep | undefined {
+  checkState(frameNo: number, expected: bigint, epoch: Epoch): SyncLossReason | undefined {
     if (this.#mixedOutputs !== undefined) return undefined
     const startedAt = this.#clock.now()
     let actual: bigint
@@ -416,14 +416,14 @@ class DivergenceCheck<State> {
   }
 
   /** Marks outputs as sent by the primary. All frames of the report must be processed. */
-  applyReport({ processed, notices, said }: OutputReport): OutOfStep | undefined {
+  applyReport({ processed, notices, said }: OutputReport): SyncLossReason | undefined {
     if (this.#mixedOutputs === undefined) this.#replica.ledger.peerSent(notices)
     else if (said !== undefined) this.#mixedOutputs.apply(said, processed)
     return this.checkOutputs()
   }
 
   /** Reports an output that differs from the one that the primary sent under the same number. */
-  checkOutputs(): OutOfStep | undefined {
+  checkOutputs(): SyncLossReason | undefined {
     const { divergence } = this.#replica.ledger
     if (divergence === undefined) return undefined
     const { channel, number, frameNo } = divergence

@@ -47,11 +47,11 @@ export class Switchover<State> implements SwitchoverPort {
 
   // On the primary
 
-  holdIntake(): void {
+  pauseInput(): void {
     this.#primary.drain.pauseInput(() => this.#events.drained())
   }
 
-  releaseIntake(): void {
+  resumeInput(): void {
     this.#primary.drain.resumeInput()
     this.#primary.schedule()
   }
@@ -59,7 +59,7 @@ export class Switchover<State> implements SwitchoverPort {
   handOver(former: Epoch, epoch: Epoch): void {
     const { frameNo, history, ledger } = this.#replica
     // Frame digests exist only if the standby runs a different version, and so counts differently.
-    const numbers = ledger.words === undefined ? [] : numbersMessages(ledger, former)
+    const numbers = ledger.frameDigests === undefined ? [] : numbersMessages(ledger, former)
     const unnumbered = this.#primary.end()
     const requestNo = this.#standby.followFrom(epoch, frameNo)
     const outputs = ledger.channels.sentCount
@@ -120,11 +120,11 @@ export class Switchover<State> implements SwitchoverPort {
       return channels.map(({ name, sent }) => ({ name, produced: sent, sent, firstOfEpoch: 1 }))
     })
     if (first === undefined || entries.length > this.#maxChannels) return false
-    this.#replica.goOnBehind(entries, first.series)
+    this.#replica.adoptOutputNumbers(entries, first.series)
     return true
   }
 
-  succeed(epoch: Epoch, formerPrimary: Incarnation): void {
+  acceptHandOver(epoch: Epoch, formerPrimary: Incarnation): void {
     this.#standby.finish()
     this.#primary.beginEpoch(epoch, 'paired')
     const start = { requestNo: this.#peerRequestNo, epoch, frameNo: this.#replica.frameNo }

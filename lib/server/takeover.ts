@@ -20,7 +20,7 @@ import type { Primary } from './primary.js'
 import type { Standby } from './standby.js'
 
 /** Channels for which a unit keeps delivery marks (native/heartbeat/sent_marks.hpp). */
-export const maxLanes = 256
+export const maxMarkedChannels = 256
 
 /** The last output that the former primary started in a channel, or undefined if unknown. */
 type LastStarted = (channelIndex: number) => number | undefined
@@ -42,7 +42,7 @@ interface InDoubtOutput {
 
 export class Takeover<State> {
   /** The delivery marks that the peer's unit sent after its server died. */
-  readonly lastWords: PeerDeliveryMarks = new PeerDeliveryMarks()
+  readonly peerMarks: PeerDeliveryMarks = new PeerDeliveryMarks()
   readonly #context: ServerContext<State>
   readonly #primary: Primary<State>
   readonly #standby: Standby<State>
@@ -76,7 +76,7 @@ export class Takeover<State> {
       policies: options.inDoubt,
       lastStarted: mustRenumber
         ? this.#beginSeries(epoch, mixedOutputs, acked)
-        : this.lastWords.apply(ledger, formerEpoch),
+        : this.peerMarks.apply(ledger, formerEpoch),
     })
     const reconciledAt = clock.now()
 
@@ -115,7 +115,7 @@ export class Takeover<State> {
     const { ledger } = replica
     ledger.store()
     const counts = countInDoubt(ledger, inFlight, acked)
-    replica.rename(history)
+    replica.switchHistory(history)
     ledger.store()
     queuePending(ledger, this.#primary.delivery, {
       inFlight,
@@ -133,7 +133,7 @@ export class Takeover<State> {
    */
   #beginSeries(epoch: Epoch, mixedOutputs: MixedOutputTracker, acked: number): LastStarted {
     const { replica } = this.#context
-    replica.renumber(deriveSeries(replica.history, epoch))
+    replica.renumberOutputs(deriveSeries(replica.history, epoch))
     replica.ledger.store()
     const { channels } = replica.ledger
     return (index) => {
@@ -164,7 +164,7 @@ export class Takeover<State> {
 export class PeerDeliveryMarks {
   #marks: PeerMarks | undefined
 
-  tell(marks: PeerMarks): void {
+  set(marks: PeerMarks): void {
     this.#marks = marks
   }
 
@@ -176,12 +176,12 @@ export class PeerDeliveryMarks {
     const marks = this.#marks
     if (marks === undefined || marks.epoch !== followedEpoch) return () => undefined
     for (const channel of ledger.channels) {
-      const sent = marks.lanes[channel.index]?.sent ?? 0
+      const sent = marks.channels[channel.index]?.sent ?? 0
       // A paired primary sends nothing that this member lacks, so a higher mark is wrong.
-      if (sent > channel.sent && sent <= channel.produced) ledger.sent(channel, sent)
+      if (sent > channel.sent && sent <= channel.produced) ledger.markSent(channel, sent)
     }
     // The list omits trailing channels in which nothing was started, and those beyond its limit.
-    return (index) => (index < maxLanes ? (marks.lanes[index]?.begun ?? 0) : undefined)
+    return (index) => (index < maxMarkedChannels ? (marks.channels[index]?.begun ?? 0) : undefined)
   }
 }
 
@@ -210,10 +210,10 @@ export function queuePending(
       }
       item.isRepeat = isInDoubt
       item.state = 'waiting'
-      if (isInDoubt && policy === 'drop') ledger.sent(channel, item.number)
+      if (isInDoubt && policy === 'drop') ledger.markSent(channel, item.number)
       else delivery.enqueue(item)
     }
-    if (policy === 'ask' && inDoubtCount > 0) delivery.askFor(channel, inDoubtCount)
+    if (policy === 'ask' && inDoubtCount > 0) delivery.queryBeforeSending(channel, inDoubtCount)
   }
   return inDoubt
 }

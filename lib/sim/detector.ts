@@ -57,7 +57,7 @@ interface SimDetectorOptions {
 }
 
 /** The part of `HeartbeatView` that describes the peer. */
-type PeerView = Omit<HeartbeatView, 'ownSeq' | 'stallCount' | 'gateLapses' | 'renouncedNatively'>
+type PeerView = Omit<HeartbeatView, 'ownSeq' | 'stallCount' | 'gateLapses' | 'steppedDownEpoch'>
 
 const nothing = new Uint8Array(0)
 
@@ -111,8 +111,8 @@ export class SimDetector {
       malformed: 0,
       replayed: 0,
       otherPair: 0,
-      unproved: 0,
-      strangerFrom: undefined,
+      unauthenticatedConnections: 0,
+      lastRejectedFrom: undefined,
       peerKey: 1,
       roundTripMs: 0,
       linksUp: 1,

@@ -6,7 +6,7 @@
  */
 
 import type { ClockPort } from '../ports/clock.js'
-import type { FileOut, Files } from '../store/atomic-file.js'
+import type { Files, FileWriter } from '../store/atomic-file.js'
 import type { Millis } from '../util/branded.js'
 
 interface Content {
@@ -71,7 +71,7 @@ export class SimDisk {
     }
   }
 
-  #create(path: string, step: () => Promise<void>): FileOut {
+  #create(path: string, step: () => Promise<void>): FileWriter {
     const content: Content = { cached: nothing, durable: nothing }
     this.#names.set(path, content)
     return {

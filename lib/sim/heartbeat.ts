@@ -138,7 +138,7 @@ export class SimHeartbeat implements Heartbeat {
       ownSeq: BigInt(this.#ownSeq),
       stallCount: this.#stallCount,
       gateLapses: this.#gate.lapses,
-      renouncedNatively: this.#loopWatch.steppedDown,
+      steppedDownEpoch: this.#loopWatch.steppedDown,
     }
   }
 
@@ -404,11 +404,11 @@ class SimGate {
 function readMarks(marks: SentMarks, incarnation: Incarnation): PeerMarks | undefined {
   const [epoch = 0, count = 0, ...fields] = marks.copy()
   if (epoch === 0) return undefined
-  const lanes = Array.from({ length: count }, (_, lane) => ({
+  const channels = Array.from({ length: count }, (_, lane) => ({
     begun: fields[2 * lane] ?? 0,
     sent: fields[2 * lane + 1] ?? 0,
   }))
   // Like the native reader, discard all marks if one is inconsistent.
-  if (lanes.some(({ begun, sent }) => sent > begun)) return undefined
-  return { incarnation, epoch, lanes }
+  if (channels.some(({ begun, sent }) => sent > begun)) return undefined
+  return { incarnation, epoch, channels }
 }

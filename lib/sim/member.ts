@@ -16,7 +16,7 @@ import type { UntimedEvent } from '../ports/runtime.js'
 import type { ServerOptions } from '../ports/server.js'
 import type { ArbiterClaims } from '../runtime/arbiter-claims.js'
 import type { Runtime } from '../runtime/runtime.js'
-import { outboxRoom } from '../server/input/flow-control.js'
+import { outboxCapacity } from '../server/input/flow-control.js'
 import type { Server } from '../server/server.js'
 import { RecordStore } from '../store/record-store.js'
 import { type Incarnation, type MemberId, millis } from '../util/branded.js'
@@ -161,7 +161,7 @@ export class SimMember<App> implements SimEndOwner {
     if (disk === undefined) return this.#assembly.begin()
     const place = { files: disk.filesOf(clock), clock, folder: '/kept', pair: 'simulated' }
     const failed = (error: unknown) => this.fault(error)
-    RecordStore.open({ ...place, member: id, failed }).then(
+    RecordStore.open({ ...place, member: id, onError: failed }).then(
       (store) => {
         this.#assembly.store = store
         this.act(() => this.#assembly.begin())
@@ -246,7 +246,7 @@ export class SimMember<App> implements SimEndOwner {
     const link = this.#link
     if (this.#socket !== socket || link === undefined) return true
     try {
-      const fault = this.#decoder?.push(bytes, (body) => this.server.packet(link, body))
+      const fault = this.#decoder?.push(bytes, (body) => this.server.onPacket(link, body))
       return fault === undefined
     } catch (error) {
       this.fault(error)
@@ -255,7 +255,7 @@ export class SimMember<App> implements SimEndOwner {
   }
 
   drained(socket: PeerLink): void {
-    if (this.#socket === socket) this.server.drained()
+    if (this.#socket === socket) this.server.onLinkWritable()
   }
 
   linkDown(socket: PeerLink): void {
@@ -341,7 +341,7 @@ function serverOptionsOf<App>(
     ackTimeoutMs,
     digestEvery: options.digestEvery ?? defaultDigestEvery,
     digestOf: options.wraps?.digestOf,
-    outbox: openReferenceOutbox(outboxRoom(limits.outboxBytes)),
+    outbox: openReferenceOutbox(outboxCapacity(limits.outboxBytes)),
     snapshot,
     region: regionOf(options, own),
     journal: options.wraps?.journal?.(),

@@ -403,7 +403,12 @@ class SimSides {
 
   #connectIfMatched(): void {
     const [one, other] = this.#pending
-    if (one === undefined || other === undefined || one.request.ask !== other.request.ask) return
+    if (
+      one === undefined ||
+      other === undefined ||
+      one.request.requestNo !== other.request.requestNo
+    )
+      return
     this.#pending[0] = undefined
     this.#pending[1] = undefined
     const ends = [new SimSideEnd(one), new SimSideEnd(other)] as const

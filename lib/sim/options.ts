@@ -49,11 +49,11 @@ export interface GenericSimOptions<State, Member> {
   readonly inDoubt: ServerOptions<State>['inDoubt']
   /** One-way delays of the data link and of heartbeats, drawn for each packet. */
   readonly linkDelay: () => Millis
-  readonly beatDelay: () => Millis
+  readonly heartbeatDelay: () => Millis
   /** See `SimNetOptions`. */
-  readonly beatLoss: number
-  readonly beatDuplicates: number
-  readonly mostBeatsLostInRow: number
+  readonly heartbeatLoss: number
+  readonly heartbeatDuplicates: number
+  readonly maxHeartbeatsLostInRow: number
   readonly drift: Readonly<Record<MemberId, Drift>>
   /** See `SimLinkOptions`. */
   readonly pieceMs: number

@@ -38,10 +38,10 @@ export class SimPair<State> {
     this.net = new SimNet({
       clock,
       random,
-      delay: options.beatDelay,
-      loss: options.beatLoss,
-      duplicates: options.beatDuplicates,
-      maxLostInRow: options.mostBeatsLostInRow,
+      delay: options.heartbeatDelay,
+      loss: options.heartbeatLoss,
+      duplicates: options.heartbeatDuplicates,
+      maxLostInRow: options.maxHeartbeatsLostInRow,
     })
     this.hosts = { a: this.#makeHost('a'), b: this.#makeHost('b') }
   }
@@ -100,7 +100,7 @@ export class SimPair<State> {
     if (member === undefined) return
     member.block()
     this.hosts[id].heartbeatOf(member.incarnation)?.reportCrash()
-    this.options.clock.setTimer(millis(2 * this.options.beatDelay()), () => this.kill(id))
+    this.options.clock.setTimer(millis(2 * this.options.heartbeatDelay()), () => this.kill(id))
   }
 
   /** The server of `id` exits after a clean close. */
@@ -253,8 +253,8 @@ export class SimPair<State> {
     const { id, incarnation } = dead
     if (this.member(id)?.incarnation === incarnation) return
     if (this.hosts[id].heartbeatOf(incarnation) !== undefined) return
-    const { clock, detectMs, beatDelay } = this.options
-    clock.setTimer(millis(beatDelay() + detectMs), () => this.#probeDead(dead))
+    const { clock, detectMs, heartbeatDelay } = this.options
+    clock.setTimer(millis(heartbeatDelay() + detectMs), () => this.#probeDead(dead))
   }
 
   /** The peer probes and is refused, which needs a network that works in both directions. */

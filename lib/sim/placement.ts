@@ -7,7 +7,7 @@ import { NativeError } from '../api/errors.js'
 import type { Heartbeat } from '../native/heartbeat.js'
 import type { ClockPort } from '../ports/clock.js'
 import type { HeartbeatPort, MarksPort } from '../ports/heartbeat.js'
-import type { HeartbeatHosts, HeartbeatStart } from '../unit/remote-heartbeat.js'
+import type { HeartbeatPlaces, HeartbeatStart } from '../unit/remote-heartbeat.js'
 import { RemoteHeartbeat, type RemoteHeartbeatOptions } from '../unit/remote-heartbeat.js'
 import { type Incarnation, incarnationOf, millis } from '../util/branded.js'
 import type { SimHeartbeat } from './heartbeat.js'
@@ -21,7 +21,7 @@ const withoutUnit = { closed: () => {}, superseded: () => {} }
 
 /** Test replacements for the parts of a member that has a unit process. */
 export interface PlacementWraps {
-  readonly places?: (places: HeartbeatHosts) => HeartbeatHosts
+  readonly places?: (places: HeartbeatPlaces) => HeartbeatPlaces
   readonly marks?: (marks: MarksPort) => MarksPort
 }
 
@@ -121,7 +121,7 @@ class UnitPlacement implements SimPlacement {
   constructor(options: PlacementOptions) {
     const { host, clock, moved, stuck, onChange, wraps } = options
     this.#options = options
-    const own: HeartbeatHosts = {
+    const own: HeartbeatPlaces = {
       here: (start) => this.#openHere(start),
       atUnit: (start) => this.#openAtUnit(start),
       startUnit: () => host.startUnit(),
@@ -130,7 +130,7 @@ class UnitPlacement implements SimPlacement {
     const places = wraps?.places?.(own) ?? own
     // A starting server waits for a unit, and is invisible to the peer until then.
     host.ensureUnit()
-    const first = places.atUnit({ firstSeq: 0n, known: 0n })
+    const first = places.atUnit({ firstSeq: 0n, knownPeer: 0n })
     const heartbeatMs = host.options.heartbeat.intervalMs
     this.heartbeat = new RemoteHeartbeat(
       { clock, heartbeatMs, places, moved, stuck, ring: onChange },
@@ -233,16 +233,16 @@ class UnitPlacement implements SimPlacement {
 
   #ring(ms: number): void {
     const { act, host, nextTurn } = this.#options
-    const notify = () => act(() => this.heartbeat.rung())
+    const notify = () => act(() => this.heartbeat.onNotified())
     if (ms === 0) return nextTurn(notify)
     host.time.setTimer(millis(ms), notify)
   }
 }
 
-function startOf({ firstSeq, known }: HeartbeatStart) {
+function startOf({ firstSeq, knownPeer }: HeartbeatStart) {
   return {
     firstSeq: Number(firstSeq),
-    known: known === 0n ? undefined : incarnationOf(known),
+    known: knownPeer === 0n ? undefined : incarnationOf(knownPeer),
   }
 }
 

@@ -10,11 +10,11 @@ import { ClosedError, PairError } from '../api/errors.js'
 import type { RegionProgress } from '../api/status.js'
 import type { ClockPort } from '../ports/clock.js'
 import type {
-  RegionArrival,
+  IncomingTransfer,
+  OutgoingTransfer,
   RegionBasis,
   RegionHandlers,
   RegionPort,
-  RegionSending,
   SideStream,
 } from '../ports/region.js'
 import { millis } from '../util/branded.js'
@@ -124,7 +124,7 @@ export class ReferenceRegion implements RegionPort {
     })
   }
 
-  send(ask: number, side: SideStream, handlers: RegionHandlers): RegionSending {
+  send(ask: number, side: SideStream, handlers: RegionHandlers): OutgoingTransfer {
     this.#begin()
     const sending = new ReferenceSending(this, ask, side, handlers)
     this.#transfer = sending
@@ -136,7 +136,7 @@ export class ReferenceRegion implements RegionPort {
     side: SideStream,
     basis: RegionBasis,
     handlers: RegionHandlers,
-  ): RegionArrival {
+  ): IncomingTransfer {
     this.#begin()
     const arrival = new ReferenceArrival(this, { ask, side, basis, handlers })
     this.#transfer = arrival
@@ -168,7 +168,7 @@ export class ReferenceRegion implements RegionPort {
 }
 
 /** Receives a region. Pages are staged beside the live region until all are there and verified. */
-class ReferenceArrival implements RegionArrival {
+class ReferenceArrival implements IncomingTransfer {
   readonly #region: ReferenceRegion
   readonly #side: SideStream
   readonly #handlers: RegionHandlers
@@ -279,7 +279,7 @@ class ReferenceArrival implements RegionArrival {
  * Sends a region by iterative pre-copy: each round sends the pages that the receiver lacks, until
  * so few are dirty that the application can be paused for the rest.
  */
-class ReferenceSending implements RegionSending {
+class ReferenceSending implements OutgoingTransfer {
   readonly #region: ReferenceRegion
   readonly #requestNo: number
   readonly #side: SideStream
@@ -476,11 +476,11 @@ function readRegionMessage(body: Uint8Array): RegionMessage | undefined {
       const ask = reader.u48()
       const mark = reader.u48()
       const digests = new Map<number, bigint>()
-      for (let left = reader.u32(); left > 0 && reader.isSound; left -= 1) {
+      for (let left = reader.u32(); left > 0 && reader.isValid; left -= 1) {
         digests.set(reader.u32(), reader.u64())
       }
       const changed: number[] = []
-      for (let left = reader.u32(); left > 0 && reader.isSound; left -= 1)
+      for (let left = reader.u32(); left > 0 && reader.isValid; left -= 1)
         changed.push(reader.u32())
       return reader.isComplete ? { type: 'want', ask, mark, digests, changed } : undefined
     }

@@ -15,7 +15,7 @@ import { reasonOf } from '../api/errors.js'
 import { createFile } from './own-folder.js'
 
 /** A file that is open for writing. */
-export interface FileOut {
+export interface FileWriter {
   write(bytes: Uint8Array): Promise<void>
   sync(): Promise<void>
   close(): Promise<void>
@@ -26,7 +26,7 @@ export interface Files {
   /** Resolves with undefined if the file does not exist. */
   read(path: string): Promise<Uint8Array | undefined>
   /** Creates or truncates the file. */
-  create(path: string): Promise<FileOut>
+  create(path: string): Promise<FileWriter>
   rename(from: string, to: string): Promise<void>
   /** Calls fsync on an existing file or folder. */
   sync(path: string): Promise<void>

@@ -9,9 +9,9 @@
 import { open, readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { reasonOf } from '../api/errors.js'
-import { blockHeader, entryBytes, journalStart, writeEntry } from '../wire/journal.js'
+import { blockHeader, journalStart, maxEntryBytes, writeEntry } from '../wire/journal.js'
 import { PacketWriter } from '../wire/packet.js'
-import { ownFolder } from './own-folder.js'
+import { ensureFolder } from './own-folder.js'
 
 export const journalSuffix = '.journal'
 /** Snapshots are written in parts of this size, each copied and checksummed in about 0.1 ms. */
@@ -91,7 +91,7 @@ export class JournalFiles {
   appendSnapshot(snapshot: Uint8Array): void {
     this.queuedBytes += snapshot.length
     this.#enqueue(async () => {
-      const writer = new PacketWriter(entryBytes)
+      const writer = new PacketWriter(maxEntryBytes)
       for (let at = 0; at < snapshot.length; at += partBytes) {
         const bytes = snapshot.subarray(at, at + partBytes)
         writeEntry(writer, { type: 'part', bytes })
@@ -144,7 +144,7 @@ export class JournalFiles {
   async #writeEndEntry(reason: string): Promise<void> {
     const file = this.#file
     if (file === undefined) return
-    const writer = new PacketWriter(entryBytes)
+    const writer = new PacketWriter(maxEntryBytes)
     writeEntry(writer, { type: 'end', reason })
     try {
       await file.truncate(this.#validBytes)
@@ -169,7 +169,7 @@ export class JournalFiles {
 }
 
 export const systemDisk: JournalDisk = {
-  ensureFolder: ownFolder,
+  ensureFolder: ensureFolder,
   list: readdir,
   // An operator may already have removed the file.
   remove: (path) => rm(path, { force: true }),

@@ -14,11 +14,11 @@ import type { ClockPort, Timer } from '../ports/clock.js'
 import type { ChannelNumber, JournalPort, NumberedOutput } from '../ports/journal.js'
 import { type HistoryId, type Millis, millis } from '../util/branded.js'
 import {
-  entryBytes,
   type FrameOutcome,
   type JournalEntry,
   type JournalFrame,
   type JournalHead,
+  maxEntryBytes,
   type SegmentCause,
   writeEntry,
   writeJournalFrame,
@@ -26,7 +26,7 @@ import {
 import { PacketWriter, slabBytes } from '../wire/packet.js'
 import { fileStem } from './file-name.js'
 import { type JournalDisk, JournalFiles, journalSuffix } from './journal-files.js'
-import { isDoneInTime } from './timeout.js'
+import { waitForDisk } from './timeout.js'
 
 /** The longest that an entry stays buffered. A killed process loses buffered entries. */
 const flushDelayMs: Millis = millis(20)
@@ -47,10 +47,10 @@ interface JournalOptions {
   readonly files: number
   readonly head: Omit<JournalHead, 'type' | 'begunAt'>
   /** Formats a wall clock time for a file name. The results must sort chronologically. */
-  readonly timeText: (wall: number) => string
+  readonly formatTime: (wall: number) => string
   readonly crc32c: (data: Uint8Array) => number
   /** Called at most once, if the journal stops while the member is still open. */
-  readonly failed: (error: PairError) => void
+  readonly onError: (error: PairError) => void
 }
 
 export class Journal implements JournalPort {
@@ -58,7 +58,7 @@ export class Journal implements JournalPort {
   readonly #options: JournalOptions
   readonly #files: JournalFiles
   readonly #slabs = new SlabPool()
-  readonly #entries = new PacketWriter(entryBytes, () => this.#slabs.next())
+  readonly #entries = new PacketWriter(maxEntryBytes, () => this.#slabs.next())
   /** The current file; undefined before the first segment. */
   #path: string | undefined
   #begunAt = 0
@@ -111,7 +111,7 @@ export class Journal implements JournalPort {
     this.#flush()
     if (this.#path === undefined || this.#fileBytes + size > maxBytes) this.#rotate()
     this.#namedChannels.clear()
-    this.#write({ type: 'begin', state: cause, history, frameNo, imageBytes: size })
+    this.#write({ type: 'begin', state: cause, history, frameNo, snapshotBytes: size })
     this.#flush()
     if (size > 0 && snapshot !== undefined) this.#files.appendSnapshot(snapshot)
     this.#snapshotBytes = size
@@ -151,7 +151,7 @@ export class Journal implements JournalPort {
     this.#write({ type: 'end', reason: '' })
     this.#flush()
     this.#isStopped = true
-    await isDoneInTime(this.#files.close(), this.#options.clock)
+    await waitForDisk(this.#files.close(), this.#options.clock)
   }
 
   #write(entry: JournalEntry): void {
@@ -185,10 +185,10 @@ export class Journal implements JournalPort {
   }
 
   #rotate(): void {
-    const { head, clock, folder, timeText } = this.#options
+    const { head, clock, folder, formatTime } = this.#options
     // File names must stay in order even if the wall clock steps back.
     this.#begunAt = Math.max(clock.wall(), this.#begunAt + 1)
-    const time = timeText(this.#begunAt).replace(/[-:]/g, '')
+    const time = formatTime(this.#begunAt).replace(/[-:]/g, '')
     const name = `${fileStem(head.pair, head.member)}-${time}${journalSuffix}`
     if (this.#path !== undefined) this.#write({ type: 'end', reason: `it goes on in ${name}` })
     this.#flush()
@@ -213,7 +213,7 @@ export class Journal implements JournalPort {
     this.#flushTimer?.clear()
     const problem = `the journal ${this.#path ?? 'of this member'} has stopped: ${reason}`
     const message = `${problem}. The pair keeps running; restart this member to resume journaling`
-    this.#options.failed(new PairError('ERR_HOTPAIR_JOURNAL', message))
+    this.#options.onError(new PairError('ERR_HOTPAIR_JOURNAL', message))
   }
 }
 

@@ -14,7 +14,7 @@ import type { OrphanedFrame, Orphans } from '../api/events.js'
 import type { MemberId } from '../util/branded.js'
 import { type Files, systemFiles } from './atomic-file.js'
 import { fileStem } from './file-name.js'
-import { createFile, ownFolder } from './own-folder.js'
+import { createFile, ensureFolder } from './own-folder.js'
 
 export interface OrphanReportsOptions {
   readonly folder: string
@@ -39,7 +39,7 @@ export async function writeOrphanReport(
   orphans: Orphans,
   at: number,
 ): Promise<string> {
-  await ownFolder(folder)
+  await ensureFolder(folder)
   const prefix = `${fileStem(pair, member)}.orphans-`
   const names = await readdir(folder)
   const count = names.filter((name) => name.startsWith(prefix) && name.endsWith(suffix)).length

@@ -11,7 +11,7 @@ import { isAbsolute, join } from 'node:path'
  * The default folder, shared by this user's processes: under `XDG_RUNTIME_DIR` if that is set,
  * otherwise a per-user folder in the temporary directory.
  */
-export function folderOfUser(): string {
+export function defaultUserFolder(): string {
   const runtimeDir = process.env['XDG_RUNTIME_DIR']
   return runtimeDir !== undefined && isAbsolute(runtimeDir)
     ? join(runtimeDir, 'hotpair')
@@ -25,7 +25,7 @@ export function folderOfUser(): string {
  * A configured folder may be shared through its group, as Kubernetes' `fsGroup` does with volumes.
  * The default folder may not: its name is predictable, so another user could create it first.
  */
-export async function ownFolder(folder: string): Promise<void> {
+export async function ensureFolder(folder: string): Promise<void> {
   await mkdir(folder, { mode: 0o700 }).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'EEXIST') throw error
   })
@@ -33,7 +33,7 @@ export async function ownFolder(folder: string): Promise<void> {
   if (!stats.isDirectory()) throw new Error('it is not a directory')
   const { uid } = stats
   const self = process.geteuid?.() ?? uid
-  const isDefault = folder === folderOfUser()
+  const isDefault = folder === defaultUserFolder()
   if (uid !== self && (isDefault || !isWritableThroughGroup(stats))) {
     throw new Error(`it belongs to user ${uid}, but this process runs as ${self}: change its owner`)
   }

@@ -11,15 +11,15 @@
  */
 
 import { PairError, reasonOf } from '../api/errors.js'
-import type { PairRecord, Remembered } from '../core/state.js'
+import type { PairRecord, PersistedState } from '../core/state.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import type { StorePort } from '../ports/runtime.js'
 import { type Epoch, epochOf, type MemberId, millis } from '../util/branded.js'
 import { decodeRecord, encodeRecord } from '../wire/record.js'
-import { decodeKept, encodeKept } from '../wire/record-file.js'
+import { decodeRecordFile, encodeRecordFile } from '../wire/record-file.js'
 import { AtomicFile, type Files } from './atomic-file.js'
 import { recordFileName } from './file-name.js'
-import { isDoneInTime, patience } from './timeout.js'
+import { diskTimeoutMs, waitForDisk } from './timeout.js'
 
 interface RecordStoreOptions {
   readonly files: Files
@@ -29,7 +29,7 @@ interface RecordStoreOptions {
   readonly pair: string
   readonly member: MemberId
   /** Called when a write fails or stalls, and not again until one has succeeded. */
-  readonly failed: (error: PairError) => void
+  readonly onError: (error: PairError) => void
 }
 
 /** The content of the file. */
@@ -101,13 +101,13 @@ export class RecordStore implements StorePort {
       throw folderError(`${file.path} cannot be read: ${reasonOf(cause)}`, cause)
     })
     const none = { reserved: epochOf(0), record: undefined }
-    const stored = bytes === undefined ? none : keptIn(pair, member, bytes)
+    const stored = bytes === undefined ? none : decodeMemberFile(pair, member, bytes)
     if (typeof stored !== 'string') return new RecordStore(options, file, stored)
     const remedy = 'Move it away while the peer is running, or while both members are stopped'
     throw folderError(`${file.path} cannot be used: ${stored}. ${remedy}`)
   }
 
-  get remembered(): Remembered {
+  get remembered(): PersistedState {
     return { record: this.#durable.record, highest: this.#durable.reserved }
   }
 
@@ -120,8 +120,8 @@ export class RecordStore implements StorePort {
     this.note(record, record.epoch)
     if (this.#covers(record) || this.#isFailing || this.#isClosed) return undefined
     return new Promise((resolve) => {
-      const timer = this.#options.clock.setTimer(patience, () => {
-        this.#reportFailure(`writing ${this.path} has taken more than ${patience} ms`)
+      const timer = this.#options.clock.setTimer(diskTimeoutMs, () => {
+        this.#reportFailure(`writing ${this.path} has taken more than ${diskTimeoutMs} ms`)
         this.#releaseWaiters()
       })
       this.#waiters.push({
@@ -149,12 +149,12 @@ export class RecordStore implements StorePort {
     const paths = unfinishedWrites.get(this.#options.files) ?? new Set()
     unfinishedWrites.set(this.#options.files, paths.add(this.path))
     const written = this.#writing.then(() => paths.delete(this.path))
-    if (await isDoneInTime(written, this.#options.clock)) return
+    if (await waitForDisk(written, this.#options.clock)) return
     this.#file.abandon()
     if (this.#isFailing) return
     const problem = `${this.path} could not be written before this member closed`
     const effect = 'The member may restart with an outdated record; check the disk'
-    this.#options.failed(folderError(`${problem}: the disk is stalled. ${effect}`))
+    this.#options.onError(folderError(`${problem}: the disk is stalled. ${effect}`))
   }
 
   /** True if the record has changed, a caller waits, or half of the reserved epochs are used. */
@@ -205,7 +205,7 @@ export class RecordStore implements StorePort {
     const reserved = epochOf(this.#highest + epochsAhead)
     const next: StoredRecord = { reserved, record: this.#recordToWrite }
     try {
-      await this.#file.save(fileOf(pair, member, next))
+      await this.#file.save(encodeMemberFile(pair, member, next))
     } catch (error) {
       this.#reportFailure(`${this.path} cannot be written: ${reasonOf(error)}`, error)
       this.#releaseWaiters()
@@ -237,7 +237,7 @@ export class RecordStore implements StorePort {
     this.#isFailing = true
     const effect = 'Until a retry succeeds, this member may restart with an outdated record'
     const message = `${problem}. The pair keeps running. ${effect}; check the disk`
-    this.#options.failed(folderError(message, cause))
+    this.#options.onError(folderError(message, cause))
   }
 }
 
@@ -250,7 +250,7 @@ function folderError(message: string, cause?: unknown): PairError {
  *
  *     u8 member (0 a, 1 b) │ 7 bytes zero │ u64 highest reserved epoch │ record or nothing
  */
-export function fileOf(
+export function encodeMemberFile(
   pair: string,
   member: MemberId,
   { reserved, record }: StoredRecord,
@@ -260,12 +260,16 @@ export function fileOf(
   content.writeUInt8(members.indexOf(member))
   content.writeBigUInt64LE(BigInt(reserved), 8)
   content.set(tail, headerBytes)
-  return encodeKept('member', pair, content)
+  return encodeRecordFile('member', pair, content)
 }
 
 /** Decodes a member's record file, or returns why it is unusable. Never throws. */
-export function keptIn(pair: string, member: MemberId, file: Uint8Array): StoredRecord | string {
-  const content = decodeKept('member', pair, file)
+export function decodeMemberFile(
+  pair: string,
+  member: MemberId,
+  file: Uint8Array,
+): StoredRecord | string {
+  const content = decodeRecordFile('member', pair, file)
   if (typeof content === 'string') return content
   const unsupported = 'its content has an unsupported format'
   if (content.length < headerBytes) return unsupported

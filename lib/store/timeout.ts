@@ -6,13 +6,13 @@
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { type Millis, millis } from '../util/branded.js'
 
-export const patience: Millis = millis(1_000)
+export const diskTimeoutMs: Millis = millis(1_000)
 
 /** Whether `work` finishes within the disk timeout. Rejects if `work` rejects first. */
-export async function isDoneInTime(work: Promise<unknown>, clock: ClockPort): Promise<boolean> {
+export async function waitForDisk(work: Promise<unknown>, clock: ClockPort): Promise<boolean> {
   let timer: Timer | undefined
   const timedOut = new Promise<false>((resolve) => {
-    timer = clock.setTimer(patience, () => resolve(false))
+    timer = clock.setTimer(diskTimeoutMs, () => resolve(false))
   })
   try {
     return await Promise.race([work.then(() => true), timedOut])

@@ -10,8 +10,8 @@
 import { AssertionError } from 'node:assert'
 import type { PairError } from '../api/errors.js'
 import type { App, InDoubtPolicy, Limits, Output, PlainApp, SharedApp } from '../api/options.js'
-import { wrong } from '../config/check.js'
-import { limitsOf } from '../config/index.js'
+import { invalidValue } from '../config/check.js'
+import { parseLimits } from '../config/index.js'
 import type { UntimedEvent } from '../ports/runtime.js'
 import { digestOf } from '../server/replica/digest.js'
 import { VirtualClock } from '../sim/clock.js'
@@ -150,12 +150,12 @@ export class SimulatedPair<State> {
 
   /** The live state of `id`, or undefined if it has none. Do not modify it. */
   state(id: MemberId): State | undefined {
-    return this.#pair.member(id)?.server.held?.state
+    return this.#pair.member(id)?.server.current?.state
   }
 
   /** The last frame that `id` has processed, or undefined if it has no state. */
   frameNo(id: MemberId): number | undefined {
-    return this.#pair.member(id)?.server.held?.frameNo
+    return this.#pair.member(id)?.server.current?.frameNo
   }
 
   /**
@@ -376,18 +376,18 @@ export function settingsOf<State>(options: SimulatedPairOptions<State>): Setting
   const { seed = 1, latencyMs = 0.2, heartbeatMs = 20 } = options
   const { windowMs = 5 * heartbeatMs } = options
   const { hangAfterMs = Math.max(500, windowMs), deliverTimeoutMs = 10_000 } = options
-  if (!Number.isSafeInteger(seed)) throw wrong('seed', 'must be a whole number', seed)
+  if (!Number.isSafeInteger(seed)) throw invalidValue('seed', 'must be a whole number', seed)
   const isTooShort = !(heartbeatMs >= 1 && windowMs >= 3 * heartbeatMs)
-  if (isTooShort) throw wrong('windowMs', 'must be at least 3 × heartbeatMs', windowMs)
+  if (isTooShort) throw invalidValue('windowMs', 'must be at least 3 × heartbeatMs', windowMs)
   const isBadLatency = !(latencyMs > 0 && latencyMs * 4 <= windowMs)
   if (isBadLatency)
-    throw wrong('latencyMs', 'must be above 0 and at most a quarter of windowMs', latencyMs)
+    throw invalidValue('latencyMs', 'must be above 0 and at most a quarter of windowMs', latencyMs)
   const random = seededRandom(seed)
   const delay = () => millis(latencyMs * (0.5 + random()))
   const drift = { rate: 1, wallOffsetMs: 0 }
   return {
     random,
-    limits: limitsOf(options.limits),
+    limits: parseLimits(options.limits),
     snapshot: referenceSnapshot,
     heartbeatMs,
     windowMs,
@@ -401,10 +401,10 @@ export function settingsOf<State>(options: SimulatedPairOptions<State>): Setting
     reunion: options.reunion ?? 'more-work',
     inDoubt: options.inDoubt ?? {},
     linkDelay: delay,
-    beatDelay: delay,
-    beatLoss: 0,
-    beatDuplicates: 0,
-    mostBeatsLostInRow: 0,
+    heartbeatDelay: delay,
+    heartbeatLoss: 0,
+    heartbeatDuplicates: 0,
+    maxHeartbeatsLostInRow: 0,
     drift: { a: drift, b: drift },
     pieceMs: 0,
     highWaterPieces: 64,
@@ -421,7 +421,7 @@ function programOf<State>(
   // A JavaScript caller can easily pass a factory that returns nothing.
   const hasState = typeof app?.init === 'function' || app?.state !== undefined
   if (!hasState || typeof app.process !== 'function') {
-    throw wrong('app', 'must be, or return, an object with init (or state) and process', app)
+    throw invalidValue('app', 'must be, or return, an object with init (or state) and process', app)
   }
   const { state, init } = app
   const process: SimulatedApp<State>['process'] = (...args) => app.process(...args)

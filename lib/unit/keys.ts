@@ -13,7 +13,7 @@ import { createHash, hkdfSync } from 'node:crypto'
  * Returns 32 bytes per secret: the SipHash key for heartbeats from a to b, then the one from b to
  * a. No secret is treated as one empty secret.
  */
-export function beatKeys(pair: string, secrets: readonly string[]): Uint8Array {
+export function heartbeatKeys(pair: string, secrets: readonly string[]): Uint8Array {
   const each = secrets.length === 0 ? [''] : secrets
   const keys = each.map((secret) => hkdfSync('sha256', secret, pair, 'hotpair beat keys 1', 32))
   return Buffer.concat(keys.map((key) => new Uint8Array(key)))

@@ -10,7 +10,7 @@
 import { NativeError, reasonOf } from '../api/errors.js'
 import type { BeatStatistics } from '../api/status.js'
 import type { Heartbeat, HeartbeatView } from '../native/heartbeat.js'
-import { between, noStatistics, together } from '../native/heartbeat-statistics.js'
+import { addStatistics, noStatistics, statisticsBetween } from '../native/heartbeat-statistics.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import type { HeartbeatPort, MarksPort, PeerMarks } from '../ports/heartbeat.js'
 import { type Millis, millis } from '../util/branded.js'
@@ -47,11 +47,11 @@ export interface HeartbeatStart {
    * The peer's incarnation, or 0n if it was never heard or is lost. Without it, a new place would
    * not detect the death of a peer that it has not yet heard.
    */
-  readonly known: bigint
+  readonly knownPeer: bigint
 }
 
 /** Opens the heartbeat in this process or in the unit, and manages the unit process. */
-export interface HeartbeatHosts {
+export interface HeartbeatPlaces {
   here(start: HeartbeatStart): Heartbeat
   atUnit(start: HeartbeatStart): Heartbeat
   /** Starts a unit, which listens a little later. Calls `ended` if it cannot start, or exits. */
@@ -63,7 +63,7 @@ export interface HeartbeatHosts {
 export interface RemoteHeartbeatOptions {
   readonly clock: ClockPort
   readonly heartbeatMs: number
-  readonly places: HeartbeatHosts
+  readonly places: HeartbeatPlaces
   /** The heartbeat has moved to `place`, or has to stay there. */
   readonly moved: (place: 'embedded' | 'process', reason: string) => void
   /**
@@ -131,7 +131,7 @@ export class RemoteHeartbeat implements HeartbeatPort {
   }
 
   /** Handles a notification from the current place. */
-  rung(): void {
+  onNotified(): void {
     const isLost = this.#isAtUnit && this.#current?.isLost() === true
     if (isLost && !this.#isClosed && this.#retry === undefined) this.#fallBack()
     this.#options.ring()
@@ -141,7 +141,7 @@ export class RemoteHeartbeat implements HeartbeatPort {
     const view = this.#merged(this.#current?.view() ?? this.#previousView)
     return {
       ...view,
-      renouncedNatively: view.renouncedNatively || this.#previousStepDown,
+      steppedDownEpoch: view.steppedDownEpoch || this.#previousStepDown,
       gateLapses: view.gateLapses + this.#lapses,
       stallCount: view.stallCount + this.#stalls,
     }
@@ -217,8 +217,8 @@ export class RemoteHeartbeat implements HeartbeatPort {
   /** Summed over all places, so that no counter ever decreases. */
   statistics(since?: BeatStatistics): BeatStatistics {
     const present = this.#current?.statistics() ?? noStatistics
-    const all = together(this.#statistics, present)
-    return since === undefined ? all : between(since, all)
+    const all = addStatistics(this.#statistics, present)
+    return since === undefined ? all : statisticsBetween(since, all)
   }
 
   close(): void {
@@ -327,15 +327,15 @@ export class RemoteHeartbeat implements HeartbeatPort {
     const isOpen = previous.isGateOpen()
     const steppedDown = previous.disarm()
     if (steppedDown !== 0n) this.#uncollectedStepDown = steppedDown
-    if (view.renouncedNatively !== 0n) this.#previousStepDown = view.renouncedNatively
+    if (view.steppedDownEpoch !== 0n) this.#previousStepDown = view.steppedDownEpoch
     this.#lapses += view.gateLapses
     this.#stalls += view.stallCount
-    this.#previousView = { ...view, gateLapses: 0, stallCount: 0, renouncedNatively: 0n }
+    this.#previousView = { ...view, gateLapses: 0, stallCount: 0, steppedDownEpoch: 0n }
     this.#peerMarks = previous.peerMarks() ?? this.#peerMarks
     const marks = previous.marks.copy()
     previous.close()
     // Read after `close`, so that these are the final figures.
-    this.#statistics = together(this.#statistics, previous.statistics())
+    this.#statistics = addStatistics(this.#statistics, previous.statistics())
     return { start: startAfter(view), isOpen, marks }
   }
 
@@ -356,7 +356,7 @@ export class RemoteHeartbeat implements HeartbeatPort {
 /** The starting state for the successor of a place with the given last view. */
 function startAfter({ ownSeq, peerIncarnation, verdict }: HeartbeatView): HeartbeatStart {
   const isLost = verdict === 'process-gone' || verdict === 'unreachable'
-  return { firstSeq: ownSeq + seqMargin, known: isLost ? 0n : peerIncarnation }
+  return { firstSeq: ownSeq + seqMargin, knownPeer: isLost ? 0n : peerIncarnation }
 }
 
 /**

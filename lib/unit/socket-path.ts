@@ -7,11 +7,11 @@
 
 import { createHash } from 'node:crypto'
 import { join } from 'node:path'
-import { folderOfUser } from '../store/own-folder.js'
+import { defaultUserFolder } from '../store/own-folder.js'
 import type { MemberId } from '../util/branded.js'
 
 /** The file name is a digest because a socket path is limited to 107 bytes. */
 export function unitSocketPath(pair: string, member: MemberId): string {
   const digest = createHash('sha256').update(pair).digest('hex').slice(0, 16)
-  return join(folderOfUser(), `${digest}-${member}.sock`)
+  return join(defaultUserFolder(), `${digest}-${member}.sock`)
 }

@@ -25,7 +25,7 @@ export interface UnitOptions {
   /** The peer was heard, so a data link may be possible now. */
   readonly peerHeard: () => void
   /** Receives the delivery marks of the peer's dead server, before the verdict is posted. */
-  readonly lastWords?: (marks: PeerMarks) => void
+  readonly peerMarks?: (marks: PeerMarks) => void
 }
 
 export class Unit implements UnitPort {
@@ -89,7 +89,7 @@ export class Unit implements UnitPort {
   }
 
   /** Reads the heartbeat thread's state and posts the changes. */
-  look(): void {
+  poll(): void {
     const view = this.#heartbeat.view()
     const before = this.#lastView
     this.#lastView = view
@@ -98,9 +98,9 @@ export class Unit implements UnitPort {
       // The next heartbeat is the first that is certain to be sent after the stall.
       this.#options.post({ type: 'stalled', seq: view.ownSeq + 1n })
     }
-    const { renouncedNatively } = view
-    if (renouncedNatively !== (before?.renouncedNatively ?? 0n)) {
-      this.#options.post({ type: 'fenced', epoch: epochOf(Number(renouncedNatively)) })
+    const { steppedDownEpoch } = view
+    if (steppedDownEpoch !== (before?.steppedDownEpoch ?? 0n)) {
+      this.#options.post({ type: 'fenced', epoch: epochOf(Number(steppedDownEpoch)) })
     }
     if (view.sameMember > (before?.sameMember ?? 0)) this.#reportDuplicate()
     if (view.peerIncarnation !== 0n) this.#checkPeer(view)
@@ -115,7 +115,7 @@ export class Unit implements UnitPort {
     const { clock, heartbeatMs } = this.#options
     this.#pollTimer = clock.setTimer(millis(heartbeatMs / 4), () => {
       this.#schedulePoll()
-      this.look()
+      this.poll()
     })
   }
 
@@ -157,7 +157,7 @@ export class Unit implements UnitPort {
   /** Reports the delivery marks of the incarnation `ended`, if its unit sent any. */
   #reportFinalMarks(ended: bigint | undefined): void {
     const marks = this.#heartbeat.peerMarks()
-    if (marks !== undefined && marks.incarnation === ended) this.#options.lastWords?.(marks)
+    if (marks !== undefined && marks.incarnation === ended) this.#options.peerMarks?.(marks)
   }
 
   /** Posts hangs, crashes and recoveries of the peer's event loop. */

@@ -32,7 +32,7 @@ export class BodyReader {
   }
 
   /** Whether every read so far succeeded. */
-  get isSound(): boolean {
+  get isValid(): boolean {
     return !this.#isBroken
   }
 

@@ -50,7 +50,7 @@ export interface JournalBegin {
   readonly history: HistoryId
   readonly frameNo: number
   /** The size of the snapshot in the `part` entries that follow. */
-  readonly imageBytes: number
+  readonly snapshotBytes: number
 }
 
 /** A frame as it was processed. */
@@ -98,7 +98,7 @@ export type JournalEntry =
   | { readonly type: 'end'; readonly reason: string }
 
 /** The largest entry that the u32 length can describe. */
-export const entryBytes = 0xffff_ffff
+export const maxEntryBytes = 0xffff_ffff
 
 /** Type bytes. Append only. */
 export const entryType = {
@@ -121,7 +121,7 @@ export function writeEntry(writer: PacketWriter, entry: JournalEntry): void {
       break
     case 'begin':
       writer.u8(segmentCauses.indexOf(entry.state)).raw(historyToBytes(entry.history))
-      writer.u48(entry.frameNo).u48(entry.imageBytes)
+      writer.u48(entry.frameNo).u48(entry.snapshotBytes)
       break
     case 'part':
       writer.raw(entry.bytes)

@@ -38,7 +38,7 @@ export function packetLimit(inputBytes: number): number {
   return Math.max(inputBytes, chunkBytes) + packetOverheadBytes
 }
 
-export const sourceNameBytes = 512
+export const maxSourceNameBytes = 512
 
 /** An upper bound on the bytes of a frame packet other than its source and data. */
 export const frameOverheadBytes = 64

@@ -7,7 +7,7 @@
  * `ask` is the number of the follower's request for one.
  */
 
-import { type Causes, problemKinds } from '../api/problems.js'
+import { type ProblemMessages, problemKinds } from '../api/problems.js'
 import type { Epoch, HistoryId, Incarnation } from '../util/branded.js'
 import { historyToBytes } from './fields.js'
 import { type MixedMessage, writeMixed } from './mixed-version.js'
@@ -96,7 +96,7 @@ export interface BeginLoadMessage {
   readonly epoch: Epoch
   readonly history: HistoryId
   readonly frameNo: number
-  readonly imageBytes: number
+  readonly snapshotBytes: number
   /** The request that this transfer answers. */
   readonly ask: number
 }
@@ -163,7 +163,7 @@ export type Message =
       readonly expected: number
     }
   /** All current problems of the sender. Protocol version 2. */
-  | { readonly type: 'problems'; readonly causes: Causes }
+  | { readonly type: 'problems'; readonly causes: ProblemMessages }
   | HandOverMessage
   | MixedMessage
 
@@ -204,7 +204,7 @@ export function writeMessage(writer: PacketWriter, message: Message): void {
       return
     case 'begin-load':
       writer.begin(messageType.beginLoad).u48(message.epoch).raw(historyToBytes(message.history))
-      writer.u48(message.frameNo).u48(message.imageBytes).u48(message.ask).end()
+      writer.u48(message.frameNo).u48(message.snapshotBytes).u48(message.ask).end()
       return
     case 'chunk':
       writer.begin(messageType.chunk).raw(message.bytes).end()
@@ -272,7 +272,7 @@ function writeProgress(writer: PacketWriter, message: ProgressMessage): void {
   writer.end()
 }
 
-function writeProblems(writer: PacketWriter, causes: Causes): void {
+function writeProblems(writer: PacketWriter, causes: ProblemMessages): void {
   const present = problemKinds.filter((kind) => causes[kind] !== undefined)
   writer.begin(messageType.problems).u8(present.length)
   for (const kind of present) writer.string(kind).string(truncate(String(causes[kind])))

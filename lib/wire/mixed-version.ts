@@ -21,7 +21,7 @@ export const maxDigestFrames = 4_096
 export const maxNamedChannels = 1_000
 
 /** A digest of one frame's outputs. Equal outputs in the same order give equal digests. */
-export interface FrameWords {
+export interface FrameDigest {
   readonly frameNo: number
   readonly digest: number
 }
@@ -30,7 +30,7 @@ export interface FrameWords {
 export const anyFrame: number = 2 ** 48 - 1
 
 /** The delivery progress of one channel. */
-export interface ChannelSaid {
+export interface ChannelProgress {
   readonly name: string
   /** All of the channel's outputs from earlier frames are delivered. */
   readonly before: number
@@ -39,15 +39,15 @@ export interface ChannelSaid {
 }
 
 /** Precedes a progress message, and covers the frames up to that message's `done`. */
-export interface SaidMessage {
+export interface MixedProgressMessage {
   readonly type: 'said'
   readonly epoch: Epoch
   /** Frames up to this one were reported earlier, or their digests are no longer available. */
   readonly from: number
   /** The frames after `from` that produced outputs, in order. */
-  readonly frames: readonly FrameWords[]
+  readonly frames: readonly FrameDigest[]
   /** Channels that are ahead of `before`, or have more pending outputs than may be in flight. */
-  readonly channels: readonly ChannelSaid[]
+  readonly channels: readonly ChannelProgress[]
   /** All outputs from earlier frames are delivered, in every channel. */
   readonly before: number
 }
@@ -63,7 +63,7 @@ export interface NumbersMessage {
   readonly channels: readonly { readonly name: string; readonly sent: number }[]
 }
 
-export type MixedMessage = SaidMessage | NumbersMessage
+export type MixedMessage = MixedProgressMessage | NumbersMessage
 
 /** Writes the fields that follow the type byte. */
 export function writeMixed(writer: PacketWriter, message: MixedMessage): void {
@@ -81,7 +81,7 @@ function writeNumbers(writer: PacketWriter, { series, channels }: NumbersMessage
 }
 
 /** The caller must check `reader.isComplete`. */
-export function readMixedProgress(reader: BodyReader): SaidMessage {
+export function readMixedProgress(reader: BodyReader): MixedProgressMessage {
   const epoch = epochOf(reader.u48())
   const from = reader.u48()
   const before = reader.u48()
@@ -107,6 +107,6 @@ export function readNumbers(reader: BodyReader): NumbersMessage | undefined {
 function readList<Item>(reader: BodyReader, read: () => Item): readonly Item[] {
   const count = reader.u16()
   const items: Item[] = []
-  while (items.length < count && reader.isSound) items.push(read())
+  while (items.length < count && reader.isValid) items.push(read())
   return items
 }

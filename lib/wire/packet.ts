@@ -44,7 +44,7 @@ export class PacketDecoder {
   }
 
   /** Bytes buffered for an incomplete packet. */
-  get heldBytes(): number {
+  get bufferedBytes(): number {
     return this.#staged
   }
 

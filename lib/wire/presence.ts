@@ -16,8 +16,8 @@
  * Little-endian. Reserved bytes must be zero, so that a later version can use them.
  */
 
-import type { Mode, ResyncReason, Role, Weight } from '../api/events.js'
-import type { LostStep, Presence } from '../core/state.js'
+import type { Mode, ResyncReason, Role, SplitBrainWork } from '../api/events.js'
+import type { Presence, ResyncInfo } from '../core/state.js'
 import { incarnationOf, millis } from '../util/branded.js'
 import { epochAt, historyFromBytes, historyToBytes, safeIntegerAt } from './fields.js'
 
@@ -112,13 +112,13 @@ export function decodePresence(bytes: Uint8Array): Presence | undefined {
   }
 }
 
-function lostAt(view: DataView): LostStep | undefined {
+function lostAt(view: DataView): ResyncInfo | undefined {
   const reason = reasons[view.getUint8(80)]
   if (reason === undefined) return undefined
   return { reason, inARow: view.getUint8(81), wait: millis(view.getUint32(84, true)) }
 }
 
-function weightAt(view: DataView): Weight | undefined | 'invalid' {
+function weightAt(view: DataView): SplitBrainWork | undefined | 'invalid' {
   const against = epochAt(view, 88)
   const alone = safeIntegerAt(view, 96)
   const from = safeIntegerAt(view, 104)

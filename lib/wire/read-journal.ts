@@ -17,7 +17,7 @@ import {
   journalStart,
   segmentCauses,
 } from './journal.js'
-import { sourceNameBytes } from './limits.js'
+import { maxSourceNameBytes } from './limits.js'
 import { frameKinds } from './message.js'
 import { PacketDecoder } from './packet.js'
 
@@ -30,7 +30,7 @@ const sharedReader = new BodyReader()
 export type ReadAt = (at: number, length: number) => Uint8Array
 
 /** Why a file with this magic and version cannot be read, or undefined if it can. */
-export function refusalOf(start: Uint8Array): string | undefined {
+export function checkJournalStart(start: Uint8Array): string | undefined {
   const magicBytes = journalStart.length - 4
   if (!areEqual(start.subarray(0, magicBytes), journalStart.subarray(0, magicBytes)))
     return 'it is not a hotpair journal'
@@ -45,13 +45,13 @@ export function refusalOf(start: Uint8Array): string | undefined {
  * Yields the entries of a file whose start has been checked. Returns the offset at which the last
  * intact block ends. Anything after it is truncated, damaged or of an unknown format.
  */
-export function* entriesOf(read: ReadAt): Generator<JournalEntry, number> {
+export function* readJournalEntries(read: ReadAt): Generator<JournalEntry, number> {
   let at = journalStart.length
   for (;;) {
     const header = sharedReader.of(read(at, blockHeaderBytes))
     const length = header.u32()
     const digest = header.u32()
-    if (!header.isSound) return at
+    if (!header.isValid) return at
     const body = read(at + blockHeaderBytes, length)
     if (body.length < length || crc32c(body) !== digest) return at
     const entries = readEntries(body)
@@ -66,7 +66,7 @@ function readEntries(body: Uint8Array): readonly JournalEntry[] | undefined {
   const entries: (JournalEntry | undefined)[] = []
   const decoder = new PacketDecoder(body.length)
   const fault = decoder.push(body, (packet) => entries.push(readEntry(packet)))
-  if (fault !== undefined || decoder.heldBytes > 0) return undefined
+  if (fault !== undefined || decoder.bufferedBytes > 0) return undefined
   const supported = entries.filter((entry) => entry !== undefined)
   return supported.length > 0 && supported.length === entries.length ? supported : undefined
 }
@@ -113,7 +113,7 @@ function readHead(reader: BodyReader): JournalEntry | undefined {
   const begunAt = reader.f64()
   const count = reader.u16()
   const settings: [string, string][] = []
-  for (let index = 0; index < count && reader.isSound; index += 1)
+  for (let index = 0; index < count && reader.isValid; index += 1)
     settings.push([reader.string(maxTextBytes), reader.string(maxTextBytes)])
   if (member === undefined || incarnation === 0n) return undefined
   return {
@@ -130,16 +130,16 @@ function readBegin(reader: BodyReader): JournalEntry | undefined {
   const state = segmentCauses[reader.u8()]
   const history = readHistory(reader)
   const frameNo = reader.u48()
-  const imageBytes = reader.u48()
+  const snapshotBytes = reader.u48()
   if (state === undefined || history === undefined) return undefined
-  return { type: 'begin', state, history, frameNo, imageBytes }
+  return { type: 'begin', state, history, frameNo, snapshotBytes }
 }
 
 function readRename(reader: BodyReader): JournalEntry | undefined {
   const history = readHistory(reader)
   const count = reader.u16()
   const channels: { name: string; number: number }[] = []
-  for (let index = 0; index < count && reader.isSound; index += 1)
+  for (let index = 0; index < count && reader.isValid; index += 1)
     channels.push({ name: reader.string(maxTextBytes), number: reader.u48() })
   return history && { type: 'rename', history, channels }
 }
@@ -151,7 +151,7 @@ function readFrame(reader: BodyReader): JournalEntry | undefined {
   const skipped = reader.u8()
   const outputCount = reader.u32()
   const fault = reader.string(maxTextBytes)
-  const source = reader.string(sourceNameBytes)
+  const source = reader.string(maxSourceNameBytes)
   const seq = reader.u48()
   const data = reader.rest()
   if (kind === undefined || skipped > 1) return undefined
@@ -162,7 +162,7 @@ function readFrame(reader: BodyReader): JournalEntry | undefined {
 function readOutputs(reader: BodyReader): JournalEntry {
   const count = reader.u32()
   const outputs: JournalOutput[] = []
-  for (let index = 0; index < count && reader.isSound; index += 1) {
+  for (let index = 0; index < count && reader.isValid; index += 1) {
     const place = { frameNo: reader.u48(), channel: reader.u16(), number: reader.u48() }
     outputs.push({ ...place, bytes: reader.u32(), digest: reader.u32() })
   }

@@ -8,7 +8,7 @@
 import { epochOf, incarnationOf } from '../util/branded.js'
 import { BodyReader } from './body.js'
 import { readHistory } from './fields.js'
-import { sourceNameBytes } from './limits.js'
+import { maxSourceNameBytes } from './limits.js'
 import {
   frameKinds,
   type Message,
@@ -71,14 +71,14 @@ function readFields(type: number, reader: BodyReader): Message | undefined {
     case messageType.forward:
       return {
         type: 'forward',
-        source: reader.string(sourceNameBytes),
+        source: reader.string(maxSourceNameBytes),
         seq: reader.u48(),
         data: reader.rest(),
       }
     case messageType.refuseForward:
       return {
         type: 'refuse-forward',
-        source: reader.string(sourceNameBytes),
+        source: reader.string(maxSourceNameBytes),
         seq: reader.u48(),
         code: reader.string(maxReasonBytes),
         expected: reader.u48(),
@@ -109,7 +109,7 @@ function readFrame(reader: BodyReader): Message | undefined {
   const frameNo = reader.u48()
   const stamp = reader.f64()
   const kind = frameKinds[reader.u8()]
-  const source = reader.string(sourceNameBytes)
+  const source = reader.string(maxSourceNameBytes)
   const seq = reader.u48()
   const data = reader.rest()
   if (kind === undefined) return undefined
@@ -123,7 +123,7 @@ function readProgress(reader: BodyReader): Message | undefined {
   const count = reader.u32()
   const sent: SentNotice[] = []
   // The count is untrusted. Reading stops at the end of the body, so a forged one costs nothing.
-  for (let index = 0; index < count && reader.isSound; index += 1) {
+  for (let index = 0; index < count && reader.isValid; index += 1) {
     sent.push({
       channel: reader.u16(),
       number: reader.u48(),
@@ -138,10 +138,10 @@ function readBeginLoad(reader: BodyReader): Message | undefined {
   const epoch = epochOf(reader.u48())
   const history = readHistory(reader)
   const frameNo = reader.u48()
-  const imageBytes = reader.u48()
+  const snapshotBytes = reader.u48()
   const ask = reader.u48()
   if (history === undefined) return undefined
-  return { type: 'begin-load', epoch, history, frameNo, imageBytes, ask }
+  return { type: 'begin-load', epoch, history, frameNo, snapshotBytes, ask }
 }
 
 function readInSync(reader: BodyReader): Message | undefined {

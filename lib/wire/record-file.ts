@@ -20,7 +20,7 @@ const magics: Readonly<Record<FileOwner, Buffer>> = {
   member: Buffer.from('hotpairm'),
 }
 
-export function encodeKept(owner: FileOwner, pair: string, content: Uint8Array): Uint8Array {
+export function encodeRecordFile(owner: FileOwner, pair: string, content: Uint8Array): Uint8Array {
   const magic = magics[owner]
   const name = Buffer.from(pair)
   const file = Buffer.alloc(magic.length + 4 + name.length + content.length + 4)
@@ -34,7 +34,11 @@ export function encodeKept(owner: FileOwner, pair: string, content: Uint8Array):
 }
 
 /** Returns the content of `file`, or a string that says why it is unusable for `pair`. */
-export function decodeKept(owner: FileOwner, pair: string, file: Uint8Array): Uint8Array | string {
+export function decodeRecordFile(
+  owner: FileOwner,
+  pair: string,
+  file: Uint8Array,
+): Uint8Array | string {
   const magic = magics[owner]
   const reader = new BodyReader().of(file)
   if (!magic.equals(reader.raw(magic.length))) return `it was not written by a hotpair ${owner}`
@@ -44,7 +48,7 @@ export function decodeKept(owner: FileOwner, pair: string, file: Uint8Array): Ui
   const name = reader.string(maxPairNameBytes)
   const rest = reader.rest()
   const checksum = new BodyReader().of(rest.subarray(-4)).u32()
-  if (!reader.isSound || rest.length < 4 || checksum !== crc32c(file.subarray(0, -4)))
+  if (!reader.isValid || rest.length < 4 || checksum !== crc32c(file.subarray(0, -4)))
     return 'it is truncated or damaged: its checksum is wrong'
   if (name !== pair) return `it belongs to pair ${JSON.stringify(name)}`
   return rest.slice(0, -4)

@@ -14,7 +14,7 @@
  * Little-endian, except for history and claim, which are big-endian.
  */
 
-import type { ArbiterRecord, Holder } from '../core/state.js'
+import type { ArbiterRecord, InSyncMember } from '../core/state.js'
 import { historyId, incarnationOf } from '../util/branded.js'
 import { crc32c } from './crc32c.js'
 import { epochAt, idFromBytes, idToBytes, members } from './fields.js'
@@ -93,7 +93,7 @@ export function areSameBytes(one: Uint8Array, other: Uint8Array): boolean {
   return one.length === other.length && one.every((byte, index) => byte === other[index])
 }
 
-function canonicalOrder(holders: readonly Holder[]): readonly Holder[] {
+function canonicalOrder(holders: readonly InSyncMember[]): readonly InSyncMember[] {
   const sorted = [...holders].sort((one, other) => (isBefore(one, other) ? -1 : 1))
   return sorted.filter((holder, index) => {
     const previous = sorted[index - 1]
@@ -101,14 +101,14 @@ function canonicalOrder(holders: readonly Holder[]): readonly Holder[] {
   })
 }
 
-function isBefore(one: Holder, other: Holder): boolean {
+function isBefore(one: InSyncMember, other: InSyncMember): boolean {
   if (one.member !== other.member) return one.member < other.member
   return one.incarnation < other.incarnation
 }
 
 // Undefined if a field is invalid or the order is not canonical.
-function holdersAt(view: DataView, count: number): readonly Holder[] | undefined {
-  const holders: Holder[] = []
+function holdersAt(view: DataView, count: number): readonly InSyncMember[] | undefined {
+  const holders: InSyncMember[] = []
   for (let index = 0; index < count; index++) {
     const at = headerBytes + index * holderBytes
     const number = view.getBigUint64(at, true)

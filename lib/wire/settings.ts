@@ -26,7 +26,7 @@ export function certificateSetting(isRequired: boolean): Settings {
  */
 export const versionKeys = ['appVersion', 'node', 'v8', 'icu', 'tz'] as const
 /** Settings added in protocol version 2. They are compared only if both members send them. */
-export const laterKeys: readonly string[] = ['locale']
+export const version2Keys: readonly string[] = ['locale']
 
 const migrateKey = 'migrate'
 const observeKey = 'observe'
@@ -59,7 +59,8 @@ export function describeDifferences(local: Sender, peer: Sender): string[] {
 // Versions may differ during an upgrade, and certificates while they are being introduced.
 function mayDiffer(key: string, a: Sender, b: Sender): boolean {
   if (versionKeys.some((each) => each === key)) return canMigrate(a) || canMigrate(b)
-  if (laterKeys.includes(key)) return [a, b].some(({ settings }) => !Object.hasOwn(settings, key))
+  if (version2Keys.includes(key))
+    return [a, b].some(({ settings }) => !Object.hasOwn(settings, key))
   if (key === migrateKey || key === observeKey) return true
   return key === certificateKey && [a, b].some(({ settings }) => settings[key] === 'offered')
 }

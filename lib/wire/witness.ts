@@ -30,7 +30,7 @@ export const witnessProtocol = 1
  * The maximum packet body in either direction. It fits two records, a pair name or an error
  * message, and bounds what an unauthenticated client can make the witness buffer.
  */
-export const witnessPacketBytes = 1_024
+export const maxWitnessPacketBytes = 1_024
 
 const maxMessageBytes = 512
 const maxCodeBytes = 64
@@ -38,13 +38,13 @@ const magic = Buffer.from('hotpairw')
 const types = { ask: 1, welcome: 2, refuse: 3, read: 4, swap: 5, record: 6, swapped: 7, failed: 8 }
 
 /** Why a connection was refused or a request failed. */
-export interface Reason {
+export interface WitnessFailure {
   readonly code: ErrorCode
   readonly message: string
 }
 
 /** From member to witness. Byte arrays are views of the packet; copy them to keep them. */
-export type WitnessQuestion =
+export type WitnessRequest =
   | {
       readonly type: 'ask'
       readonly protocol: number
@@ -60,15 +60,15 @@ export type WitnessQuestion =
     }
 
 /** From witness to member. */
-export type WitnessAnswer =
+export type WitnessResponse =
   | { readonly type: 'welcome' }
-  | ({ readonly type: 'refuse' } & Reason)
+  | ({ readonly type: 'refuse' } & WitnessFailure)
   | { readonly type: 'record'; readonly number: number; readonly record: Uint8Array }
   | { readonly type: 'swapped'; readonly number: number }
-  | ({ readonly type: 'failed'; readonly number: number } & Reason)
+  | ({ readonly type: 'failed'; readonly number: number } & WitnessFailure)
 
-export function encodeWitness(message: WitnessQuestion | WitnessAnswer): Uint8Array {
-  const writer = new PacketWriter(witnessPacketBytes).begin(types[message.type])
+export function encodeWitness(message: WitnessRequest | WitnessResponse): Uint8Array {
+  const writer = new PacketWriter(maxWitnessPacketBytes).begin(types[message.type])
   switch (message.type) {
     case 'ask':
       writer
@@ -100,10 +100,10 @@ export function encodeWitness(message: WitnessQuestion | WitnessAnswer): Uint8Ar
 }
 
 /** Returns undefined if `body` is not a valid request. */
-export function decodeQuestion(body: Uint8Array): WitnessQuestion | undefined {
+export function decodeWitnessRequest(body: Uint8Array): WitnessRequest | undefined {
   const reader = new BodyReader().of(body)
   const type = reader.u8()
-  let message: WitnessQuestion | undefined
+  let message: WitnessRequest | undefined
   if (type === types.ask) message = readAsk(reader)
   else if (type === types.read) message = { type: 'read', number: reader.u32() }
   else if (type === types.swap) {
@@ -115,10 +115,10 @@ export function decodeQuestion(body: Uint8Array): WitnessQuestion | undefined {
 }
 
 /** Returns undefined if `body` is not a valid response. */
-export function decodeAnswer(body: Uint8Array): WitnessAnswer | undefined {
+export function decodeWitnessResponse(body: Uint8Array): WitnessResponse | undefined {
   const reader = new BodyReader().of(body)
   const type = reader.u8()
-  let message: WitnessAnswer | undefined
+  let message: WitnessResponse | undefined
   if (type === types.welcome) message = { type: 'welcome' }
   else if (type === types.swapped) message = { type: 'swapped', number: reader.u32() }
   else if (type === types.record) {
@@ -134,7 +134,7 @@ export function decodeAnswer(body: Uint8Array): WitnessAnswer | undefined {
   return reader.isComplete ? message : undefined
 }
 
-function readAsk(reader: BodyReader): WitnessQuestion | undefined {
+function readAsk(reader: BodyReader): WitnessRequest | undefined {
   if (!magic.equals(reader.raw(magic.length))) return undefined
   const protocol = reader.u16()
   const pair = reader.string(maxPairNameBytes)
@@ -142,7 +142,7 @@ function readAsk(reader: BodyReader): WitnessQuestion | undefined {
   return member && { type: 'ask', protocol, pair, member }
 }
 
-function readFailure(reader: BodyReader): Reason | undefined {
+function readFailure(reader: BodyReader): WitnessFailure | undefined {
   const code = reader.string(maxCodeBytes)
   const message = reader.string(maxMessageBytes)
   return isCode(code) ? { code, message } : undefined

@@ -6,7 +6,7 @@
 import { readFileSync } from 'node:fs'
 import t from 'tap'
 import type { MemberOptions } from '#lib/api/options.js'
-import { configOf, limitBounds, numbersTable } from '#lib/config/index.js'
+import { limitBounds, numberBounds, parseMemberOptions } from '#lib/config/index.js'
 
 const root = new URL('../../../', import.meta.url)
 const read = (path: string) => readFileSync(new URL(path, root), 'utf8')
@@ -54,7 +54,7 @@ t.test('the documented options are those that the error for an unknown one lists
   // Wrong on purpose, so that the error lists the valid options.
   const wrong = { nothing: 1 } as unknown as MemberOptions<unknown>
   try {
-    configOf(wrong)
+    parseMemberOptions(wrong)
     t.fail('an unknown option is refused')
   } catch (error) {
     const [, list = ''] = /valid options are (.*)$/.exec(String(error)) ?? []
@@ -63,7 +63,7 @@ t.test('the documented options are those that the error for an unknown one lists
 })
 
 t.test('numbers have the documented default and maximum', async (t) => {
-  for (const [name, [defaultValue, , max]] of Object.entries(numbersTable)) {
+  for (const [name, [defaultValue, , max]] of Object.entries(numberBounds)) {
     const row = options.find(([documented]) => bare(documented) === name)
     if (defaultValue !== undefined) t.equal(numberOf(row?.[1]), defaultValue, `${name}: default`)
     const [, documentedMax] = /to ([\d,]+)$/.exec(row?.[2] ?? '') ?? []

@@ -33,8 +33,8 @@ function open() {
       },
     },
     clock,
-    known: () => known.epoch,
-    found: (isLost) => void results.push(isLost),
+    knownEpoch: () => known.epoch,
+    onResult: (isLost) => void results.push(isLost),
   })
   const show = (epoch: number) => notify({ kind: 'record', record: kept(epoch) })
   const reach = () =>

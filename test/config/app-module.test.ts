@@ -4,7 +4,7 @@
 
 import { join } from 'node:path'
 import t from 'tap'
-import { appModule } from '#lib/config/app-module.js'
+import { loadAppModule } from '#lib/config/app-module.js'
 
 const parts = 'init: () => ({}), process() {}, deliver() {}'
 
@@ -20,7 +20,7 @@ t.test('version and feed are found beside the application, however it is exporte
   }
   const folder = t.testdir(forms)
   for (const name of Object.keys(forms)) {
-    const { app, appVersion, exports } = await appModule(join(folder, name))
+    const { app, appVersion, exports } = await loadAppModule(join(folder, name))
     t.type(app.process, 'function', name)
     t.equal(appVersion, '2', name)
     t.type(exports['feed'], 'function', name)
@@ -30,5 +30,5 @@ t.test('version and feed are found beside the application, however it is exporte
 t.test('a version that is no text is refused, and not passed over', async (t) => {
   const folder = t.testdir({ 'app.mjs': `export const app = { ${parts} }, appVersion = 2` })
   const message = /^appVersion must be a string of 0 to 200 characters, not 2$/
-  await t.rejects(appModule(join(folder, 'app.mjs')), { code: 'ERR_HOTPAIR_CONFIG', message })
+  await t.rejects(loadAppModule(join(folder, 'app.mjs')), { code: 'ERR_HOTPAIR_CONFIG', message })
 })

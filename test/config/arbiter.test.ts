@@ -4,23 +4,23 @@
 
 import t from 'tap'
 import type { ConfigError } from '#lib/api/errors.js'
-import { arbiterOf } from '#lib/config/arbiter.js'
+import { parseArbiter } from '#lib/config/arbiter.js'
 
 const pem = 'never-read.pem'
 
 t.test('omitted keys get their defaults', async (t) => {
-  t.same(arbiterOf('none', false), { kind: 'none' })
-  t.same(arbiterOf({ witness: { address: 'witness:7500' } }, true), {
+  t.same(parseArbiter('none', false), { kind: 'none' })
+  t.same(parseArbiter({ witness: { address: 'witness:7500' } }, true), {
     kind: 'witness',
     address: { host: 'witness', port: 7_500 },
     timeoutMs: 1_000,
   })
-  t.same(arbiterOf({ witness: { address: '[::1]:7500', timeoutMs: 50 } }, false), {
+  t.same(parseArbiter({ witness: { address: '[::1]:7500', timeoutMs: 50 } }, false), {
     kind: 'witness',
     address: { host: '::1', port: 7_500 },
     timeoutMs: 50,
   })
-  t.same(arbiterOf({ etcd: { endpoints: 'http://etcd-1:2379' } }, false), {
+  t.same(parseArbiter({ etcd: { endpoints: 'http://etcd-1:2379' } }, false), {
     kind: 'etcd',
     endpoints: [new URL('http://etcd-1:2379')],
     prefix: '/hotpair/',
@@ -35,7 +35,7 @@ t.test('omitted keys get their defaults', async (t) => {
     user: 'line-4',
     password: 'pw',
   }
-  t.match(arbiterOf({ etcd }, true), { ...etcd, endpoints: [{}, {}] })
+  t.match(parseArbiter({ etcd }, true), { ...etcd, endpoints: [{}, {}] })
 })
 
 const url = 'https://etcd-1:2379'
@@ -73,16 +73,16 @@ const wrong: readonly [unknown, string, RegExp][] = [
 
 t.test('an error names its key', async (t) => {
   for (const [option, key, message] of wrong) {
-    const refuse = () => arbiterOf(option, true)
+    const refuse = () => parseArbiter(option, true)
     t.throws(refuse, { code: 'ERR_HOTPAIR_CONFIG', key, message }, JSON.stringify(option))
   }
 })
 
 t.test('a secret is needed for a witness elsewhere, and is never shown', async (t) => {
-  const elsewhere = () => arbiterOf({ witness: { address: 'witness:7500' } }, false)
+  const elsewhere = () => parseArbiter({ witness: { address: 'witness:7500' } }, false)
   t.throws(elsewhere, { key: 'secret', message: /host witness is not loopback/ })
   try {
-    arbiterOf({ etcd: { endpoints: url, user: 'u', password: ['hunter2'] } }, true)
+    parseArbiter({ etcd: { endpoints: url, user: 'u', password: ['hunter2'] } }, true)
     t.fail('a list is no password')
   } catch (error) {
     t.notMatch((error as ConfigError).message, /hunter2/)

@@ -7,8 +7,8 @@ import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { arbiterOf } from '#lib/config/arbiter.js'
-import { certificateOf } from '#lib/config/certificate.js'
+import { parseArbiter } from '#lib/config/arbiter.js'
+import { parseCertificateOption } from '#lib/config/certificate.js'
 import { crlValidity } from '#lib/config/crl.js'
 import { Authority, dayMs } from '../peer/authority.js'
 import { fileSaver, savedForms } from '../saved-files.js'
@@ -30,14 +30,14 @@ const pair = {
 } as const
 
 t.test('the hosts of the addresses are the names, where no others are given', async (t) => {
-  t.equal(certificateOf(undefined, pair), undefined)
-  t.match(certificateOf(good, pair), {
+  t.equal(parseCertificateOption(undefined, pair), undefined)
+  t.match(parseCertificateOption(good, pair), {
     paths: { ...good, crl: undefined },
     names: { self: ['127.0.0.1'], peer: ['node-a.example'] },
   })
   const names = { a: ['x', 'y.example.'], b: '127.0.0.1' }
   const own = { self: ['127.0.0.1'], peer: ['x', 'y.example'] }
-  t.match(certificateOf({ ...good, names }, pair), { names: own })
+  t.match(parseCertificateOption({ ...good, names }, pair), { names: own })
 })
 
 t.test('the expiry of each certificate and revocation list is known', async (t) => {
@@ -47,10 +47,12 @@ t.test('the expiry of each certificate and revocation list is known', async (t) 
     'both.crl',
     readFileSync(crl, 'latin1') + readFileSync(between.list(), 'latin1'),
   )
-  const choice = certificateOf({ ...between.issue({ until: 5 * dayMs }), crl: both }, pair)
-  const days = choice?.first.terms.map(({ until }) => Math.round((until - Date.now()) / dayMs))
+  const choice = parseCertificateOption({ ...between.issue({ until: 5 * dayMs }), crl: both }, pair)
+  const days = choice?.initialCredentials.validities.map(({ until }) =>
+    Math.round((until - Date.now()) / dayMs),
+  )
   t.same(days, [5, 365, 3_650, 9, 30])
-  t.match(choice?.first.terms[1]?.what, /authority ".*" in/)
+  t.match(choice?.initialCredentials.validities[1]?.label, /authority ".*" in/)
 })
 
 t.test('a renewed authority counts with its later expiry', async (t) => {
@@ -59,8 +61,10 @@ t.test('a renewed authority counts with its later expiry', async (t) => {
     'twice.pem',
     readFileSync(old.renewed(40), 'latin1') + readFileSync(old.ca, 'latin1'),
   )
-  const choice = certificateOf({ ...old.issue(), ca }, pair)
-  const days = choice?.first.terms.map(({ until }) => Math.round((until - Date.now()) / dayMs))
+  const choice = parseCertificateOption({ ...old.issue(), ca }, pair)
+  const days = choice?.initialCredentials.validities.map(({ until }) =>
+    Math.round((until - Date.now()) / dayMs),
+  )
   t.same(days, [365, 3_650])
 })
 
@@ -84,7 +88,7 @@ t.test('a revocation list has its expiry in one of two time formats, or none', a
 
 t.test('an expired certificate is accepted, as the member may be the last one', async (t) => {
   const ended = authority.issue({ from: -9 * dayMs, until: -dayMs })
-  t.ok(certificateOf(ended, pair))
+  t.ok(parseCertificateOption(ended, pair))
 })
 
 const below = new Authority(t, 'between', authority).issue()
@@ -179,18 +183,22 @@ const wrong: readonly [string, unknown, string, RegExp][] = [
 
 for (const [what, option, key, message] of wrong) {
   t.test(`refused: ${what}`, async (t) => {
-    t.throws(() => certificateOf(option, pair), { code: 'ERR_HOTPAIR_CONFIG', key, message })
+    t.throws(() => parseCertificateOption(option, pair), {
+      code: 'ERR_HOTPAIR_CONFIG',
+      key,
+      message,
+    })
   })
 }
 
 t.test('a certificate without a secret is refused', async (t) => {
-  const open = () => certificateOf(good, { ...pair, hasSecret: false })
+  const open = () => parseCertificateOption(good, { ...pair, hasSecret: false })
   t.throws(open, { code: 'ERR_HOTPAIR_CONFIG', key: 'secret' })
 })
 
 const save = fileSaver(t)
 const read = (path: string): string => readFileSync(path, 'utf8')
-const etcdWith = (tls: object) => arbiterOf({ etcd: { endpoints: 'https://etcd', tls } }, true)
+const etcdWith = (tls: object) => parseArbiter({ etcd: { endpoints: 'https://etcd', tls } }, true)
 
 t.test('TLS gets the same PEM from every saved form, for the peer and for etcd', async (t) => {
   const [cert, key, ca] = [read(good.cert), read(good.key), read(other.ca) + read(authority.ca)]
@@ -200,8 +208,8 @@ t.test('TLS gets the same PEM from every saved form, for the peer and for etcd',
   const commentedOut = (text: string): string => `# ${read(other.ca)}${text}`
   for (const [name, form] of Object.entries({ ...savedForms, oneLine, commentedOut })) {
     const paths = { cert: save(form(cert)), key: save(form(key)), ca: save(form(ca)) }
-    const choice = certificateOf({ ...paths, crl: save(form(crl)) }, pair)
-    t.has(choice?.first.options, { ...expected, crl: [crl] }, name)
+    const choice = parseCertificateOption({ ...paths, crl: save(form(crl)) }, pair)
+    t.has(choice?.initialCredentials.options, { ...expected, crl: [crl] }, name)
     t.has(etcdWith(paths), { tls: expected }, name)
   }
 })
@@ -223,7 +231,7 @@ t.test('a file that TLS cannot use is refused, for the peer and for etcd', async
   ] as const) {
     const paths = { ...good, [name]: save(content) }
     const code = 'ERR_HOTPAIR_CONFIG'
-    t.throws(() => certificateOf(paths, pair), { code, key: `certificate.${name}` })
+    t.throws(() => parseCertificateOption(paths, pair), { code, key: `certificate.${name}` })
     t.throws(() => etcdWith(paths), { code, key: `arbiter.etcd.tls.${name}` })
   }
 })

@@ -18,6 +18,7 @@ import { epochOf, historyId, instant, millis } from '#lib/util/branded.js'
 import {
   a,
   b,
+  baseEpoch,
   decide,
   entropy,
   fenced,
@@ -31,7 +32,6 @@ import {
   presence,
   primary,
   primaryPresence,
-  reign,
   self,
   standby,
   starting,
@@ -45,7 +45,7 @@ const ofB = { member: 'b', incarnation: other } as const
 
 /** The arbiter's record of this member's epoch as a, solo or with b in sync. */
 const alone: ArbiterRecord = {
-  ...{ history, epoch: reign, primary: 'a', claim: 7n },
+  ...{ history, epoch: baseEpoch, primary: 'a', claim: 7n },
   inSync: [ofA],
 }
 const both: ArbiterRecord = { ...alone, inSync: [ofA, ofB] }
@@ -59,7 +59,7 @@ const theirs: ArbiterRecord = {
 }
 /** Member a, here the peer, went solo. */
 const outrun: ArbiterRecord = {
-  ...{ history, epoch: epochOf(reign + 2), primary: 'a', claim: 8n },
+  ...{ history, epoch: epochOf(baseEpoch + 2), primary: 'a', claim: 8n },
   inSync: [{ member: 'a', incarnation: other }],
 }
 const gone: CoreInput = { type: 'found', incarnation: other, verdict: 'process-gone' }
@@ -78,9 +78,9 @@ const lost = () => peer(followingPresence(), { condition: 'unreachable' })
 const names = (effects: readonly Effect[]) => effects.map(({ type }) => type)
 
 t.test('a grant that its member cannot use any more changes no role', async (t) => {
-  const goSolo = claimOf({ type: 'go-solo' }, reign + 2)
-  const handOver = claimOf({ type: 'hand-over' }, reign + 1)
-  const begin = claimOf({ type: 'begin', cause: 'peer-lost' }, reign + 4)
+  const goSolo = claimOf({ type: 'go-solo' }, baseEpoch + 2)
+  const handOver = claimOf({ type: 'hand-over' }, baseEpoch + 1)
+  const begin = claimOf({ type: 'begin', cause: 'peer-lost' }, baseEpoch + 4)
   const cases: readonly (readonly [State, CoreConfig])[] = [
     [fenced({ kept: both, claim: goSolo }), asA],
     [loading({ kept: both, claim: goSolo }), asB],
@@ -152,7 +152,7 @@ t.test('a member claims over an epoch from which its peer has stepped down', asy
 })
 
 t.test('after a hand-over, a member waits to hear from a peer with a later grant', async (t) => {
-  const handover = { former: epochOf(reign - 1), phase: 'sent', since: instant(1) } as const
+  const handover = { former: epochOf(baseEpoch - 1), phase: 'sent', since: instant(1) } as const
   const waiting = standby({ kept: theirs, handover })
   t.equal(decide(waiting, kept(outrun), asB).state.role, 'standby')
   t.not(decide(standby({ kept: theirs }), kept(outrun), asB).state.role, 'standby')
@@ -165,7 +165,7 @@ t.test(
     const from = standby({ kept: theirs, peer: peer(announced, { hungIn: 0 }) })
     const { state } = decide(from, kept(outrun), asB)
     t.equal(state.role, 'standby')
-    const gaveUp = heard({ ...announced, renounced: reign })
+    const gaveUp = heard({ ...announced, renounced: baseEpoch })
     t.match(decide(state, gaveUp, asB).state.claim, { purpose: { type: 'take-over' } })
     const solo = heard(primaryPresence({ epoch: outrun.epoch, inSync: undefined }))
     t.equal(decide(state, solo, asB).state.role, 'loading', 'if it is used, that is heard')
@@ -205,12 +205,12 @@ t.test('a fenced member looks again when the record is read', async (t) => {
 
 t.test('a primary that a late grant has fenced goes on when that is given up', async (t) => {
   const late: ArbiterRecord = { ...outrun, primary: 'b', inSync: [ofB] }
-  const own = { history, epoch: reign, primary: 'a', inSync: [ofA, ofB] } as const
+  const own = { history, epoch: baseEpoch, primary: 'a', inSync: [ofA, ofB] } as const
   const from = fenced({
-    ...{ record: own, epoch: reign, renounced: reign, kept: late, highest: late.epoch },
+    ...{ record: own, epoch: baseEpoch, renounced: baseEpoch, kept: late, highest: late.epoch },
     peer: peer(followingPresence({ role: 'loading' })),
   })
-  const silent = followingPresence({ role: 'loading', renounced: reign })
+  const silent = followingPresence({ role: 'loading', renounced: baseEpoch })
   t.equal(
     decide(from, heard(silent), asA).state.role,
     'fenced',
@@ -232,14 +232,14 @@ t.test('a primary that a late grant has fenced goes on when that is given up', a
 })
 
 t.test('stepping down also gives up the pending claim', async (t) => {
-  const claim = claimOf({ type: 'take-over', verdict: 'unreachable' }, reign + 3)
+  const claim = claimOf({ type: 'take-over', verdict: 'unreachable' }, baseEpoch + 3)
   const left = decide(standby({ kept: theirs, claim }), { type: 'load-failed' }, asB)
-  t.match(left.state, { role: 'loading', renounced: reign })
+  t.match(left.state, { role: 'loading', renounced: baseEpoch })
   const announced = left.effects.findLast((effect) => effect.type === 'announce')?.presence
-  t.match(announced, { renounced: reign, claimed: reign + 3 })
+  t.match(announced, { renounced: baseEpoch, claimed: baseEpoch + 3 })
   const over = decide(left.state, refused(outrun), asB)
   t.match(over.effects, [{ type: 'announce', presence: { claimed: 0 } }], 'until it is refused')
-  const back = fenced({ kept: theirs, claim, renounced: epochOf(reign + 3) })
+  const back = fenced({ kept: theirs, claim, renounced: epochOf(baseEpoch + 3) })
   const late = decide(
     { ...back, claim: { ...claim, purpose: { type: 'take-back' } } },
     granted,
@@ -249,12 +249,12 @@ t.test('stepping down also gives up the pending claim', async (t) => {
 })
 
 t.test('a member that claims its first epoch has none to step down from', async (t) => {
-  const announced = presence({ role: 'starting', claimed: epochOf(reign + 3) })
+  const announced = presence({ role: 'starting', claimed: epochOf(baseEpoch + 3) })
   t.match(decide(starting(), heard(announced), asB).state.peer?.presence, { renounced: 0 })
 })
 
 t.test('such a step-down lets nobody continue before the arbiter names it', async (t) => {
-  const claimed = { role: 'loading', renounced: epochOf(reign + 3) } as const
+  const claimed = { role: 'loading', renounced: epochOf(baseEpoch + 3) } as const
   const paired = primary({ mode: 'paired', kept: both })
   const first = decide(paired, heard(followingPresence(claimed)), asA)
   t.match(first.state, { mode: 'paired', claim: { purpose: { type: 'go-solo' } } })
@@ -267,7 +267,7 @@ t.test('such a step-down lets nobody continue before the arbiter names it', asyn
   )
   t.match(decide(again.state, granted, asA).state, { mode: 'solo' })
 
-  const dead = followingPresence({ renounced: reign, claimed: claimed.renounced })
+  const dead = followingPresence({ renounced: baseEpoch, claimed: claimed.renounced })
   const bereft = decide(paired, heard(dead), asA)
   t.match(bereft.state, { mode: 'paired', claim: { purpose: { type: 'go-solo' } } }, 'by its unit')
 
@@ -289,7 +289,7 @@ t.test(
     const unheard = after(followingPresence())
     t.match(unheard.state, { mode: 'paired' })
     t.strictSame(unheard.effects, [{ type: 'postpone-load' }])
-    const claimed = followingPresence({ role: 'loading', renounced: epochOf(reign + 3) })
+    const claimed = followingPresence({ role: 'loading', renounced: epochOf(baseEpoch + 3) })
     t.strictSame(after(claimed).effects, [{ type: 'postpone-load' }])
     t.match(after(followingPresence({ role: 'loading' })).state, { mode: 'solo' }, 'it has none')
   },
@@ -299,7 +299,7 @@ t.test('what cannot be known or claimed is left alone', async (t) => {
   const timer: CoreInput = { type: 'timer', name: 'start' }
   const going: CoreConfig = { ...asA, onLoss: 'go' }
   t.strictSame(decide(fenced({ kept: 'lost' }), timer, going).effects, [])
-  const less = { ...theirs, epoch: epochOf(reign - 2) }
+  const less = { ...theirs, epoch: epochOf(baseEpoch - 2) }
   const other = { ...theirs, inSync: theirs.inSync.slice(0, 0) }
   for (const found of [undefined, less, other, { ...theirs, history: historyId('f'.repeat(32)) }]) {
     const event: CoreInput = { type: 'kept', kept: found }
@@ -319,29 +319,29 @@ t.test('what cannot be known or claimed is left alone', async (t) => {
 t.test('an empty member reads first, and begins after the grant', async (t) => {
   const opened = decide(starting(), { type: 'opened' }, asB)
   t.strictSame(names(opened.effects), ['announce', 'set-timer', 'read-arbiter'])
-  const claim = claimOf({ type: 'begin', cause: 'first-up' }, reign + 4)
+  const claim = claimOf({ type: 'begin', cause: 'first-up' }, baseEpoch + 4)
   const begun = decide(starting({ kept: 'nothing', claim }), granted, {
     ...asA,
     incarnation: self,
   })
-  t.match(begun.state, { role: 'primary', mode: 'solo', epoch: reign + 4 })
+  t.match(begun.state, { role: 'primary', mode: 'solo', epoch: baseEpoch + 4 })
 })
 
 t.test('a grant below what was heard meanwhile is claimed again, above it', async (t) => {
-  const claim = claimOf({ type: 'go-solo' }, reign + 2)
-  const heardOf = { highest: epochOf(reign + 9) }
+  const claim = claimOf({ type: 'go-solo' }, baseEpoch + 2)
+  const heardOf = { highest: epochOf(baseEpoch + 9) }
   const state = primary({ mode: 'paired', kept: both, claim, peer: lost(), ...heardOf })
   const after = decide(state, granted, asA)
   t.match(after.state, { mode: 'paired' })
-  t.ok((after.state.claim?.record.epoch ?? 0) > reign + 9)
+  t.ok((after.state.claim?.record.epoch ?? 0) > baseEpoch + 9)
 })
 
 t.test('a history that was claimed begins, if its member still may', async (t) => {
-  const lossOf = claimOf({ type: 'begin', cause: 'peer-lost' }, reign + 4)
+  const lossOf = claimOf({ type: 'begin', cause: 'peer-lost' }, baseEpoch + 4)
   const own = { ...lossOf.record, primary: 'a' } as const
   const over = decide(fenced({ kept: both, claim: { ...lossOf, record: own } }), granted, asA)
   t.match(over.state, { role: 'primary', mode: 'solo' })
-  const forced = claimOf({ type: 'begin', cause: 'forced' }, reign + 4)
+  const forced = claimOf({ type: 'begin', cause: 'forced' }, baseEpoch + 4)
   const besidePrimary = fenced({ kept: both, claim: forced, peer: peer(primaryPresence()) })
   t.equal(
     decide(besidePrimary, granted, asA).state.role,
@@ -351,7 +351,7 @@ t.test('a history that was claimed begins, if its member still may', async (t) =
 })
 
 t.test('an empty member decides again when the record has been read', async (t) => {
-  const claim = claimOf({ type: 'begin', cause: 'first-up' }, reign + 4)
+  const claim = claimOf({ type: 'begin', cause: 'first-up' }, baseEpoch + 4)
   t.strictSame(decide(starting({ kept: theirs, claim }), kept(theirs), asB).effects, [])
   const open = decide(starting(), kept(theirs), asB)
   t.match(open.effects, [{ type: 'set-timer', name: 'start' }])

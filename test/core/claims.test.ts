@@ -19,6 +19,7 @@ import { epochOf, historyId, instant, millis } from '#lib/util/branded.js'
 import {
   a,
   b,
+  baseEpoch,
   decide,
   entropy,
   fenced,
@@ -33,7 +34,6 @@ import {
   presence,
   primary,
   primaryPresence,
-  reign,
   self,
   standby,
   starting,
@@ -46,7 +46,7 @@ const earlier = 7n
 
 /** The arbiter's record of member a's epoch, in which b is in sync; `self` is b. */
 const keptByB: ArbiterRecord = {
-  ...{ history, epoch: reign, primary: 'a', claim: earlier },
+  ...{ history, epoch: baseEpoch, primary: 'a', claim: earlier },
   inSync: [
     { member: 'a', incarnation: other },
     { member: 'b', incarnation: self },
@@ -114,7 +114,7 @@ t.test('a standby claims what it would take over by a verdict alone', (t) => {
   const claim = asked(effects)
   t.strictSame(claim?.expected, keptByB, 'from what it has read')
   t.strictSame(claim?.next.inSync, [{ member: 'b', incarnation: self }], 'for itself alone')
-  t.ok((claim?.next.epoch ?? 0) > reign && state.highest === claim?.next.epoch)
+  t.ok((claim?.next.epoch ?? 0) > baseEpoch && state.highest === claim?.next.epoch)
   t.equal(claim?.delay, 0, 'at once, for the dead claim nothing')
   t.end()
 })
@@ -142,7 +142,7 @@ t.test('what is not read yet is read first', (t) => {
 t.test('a new standby reads the record that names it before it needs it', (t) => {
   const before: ArbiterRecord = { ...keptByB, inSync: keptByB.inSync.slice(0, 1) }
   const following = loading({ phase: 'catching-up', hasState: true, kept: before })
-  const notified: CoreInput = { type: 'told-in-sync', incarnation: other, epoch: reign }
+  const notified: CoreInput = { type: 'told-in-sync', incarnation: other, epoch: baseEpoch }
   const { state, effects } = decide(following, notified, asB)
   t.equal(state.role, 'standby')
   t.strictSame(effects.at(-1), { type: 'read-arbiter' })
@@ -251,12 +251,12 @@ t.test('a stalled primary does too, and its gate opens', (t) => {
 t.test(
   'a member that hangs with a pending claim gives up both epochs, and the peer claims',
   (t) => {
-    t.equal(armedEpoch(claiming), reign)
-    const hung = primaryPresence({ renounced: reign, claimed: epochOf(103) })
+    t.equal(armedEpoch(claiming), baseEpoch)
+    const hung = primaryPresence({ renounced: baseEpoch, claimed: epochOf(103) })
     const { state, effects } = decide(inSync, heard(hung), asB)
     t.equal(state.role, 'standby', 'the record may come to name that one alone')
     t.ok(asked(effects))
-    const woken = decide(claiming, { type: 'fenced', epoch: reign }, asB)
+    const woken = decide(claiming, { type: 'fenced', epoch: baseEpoch }, asB)
     const late = decide(woken.state, granted(takeOver), asB)
     t.match(late.state, { role: 'loading', renounced: takeOver.record.epoch })
     t.end()
@@ -279,13 +279,13 @@ t.test('what was claimed of a silence that is over is withdrawn, if it never lef
 })
 
 t.test('a step-down permits a takeover while the arbiter is unreachable', (t) => {
-  const peerPresence = primaryPresence({ renounced: reign })
+  const peerPresence = primaryPresence({ renounced: baseEpoch })
   const taken = decide(standby({ kept: undefined }), heard(peerPresence), asB)
   t.match(taken.state, { role: 'primary', mode: 'solo' })
   t.equal(asked(taken.effects), undefined)
   const left = decide(
     primary({ mode: 'paired' }),
-    heard(followingPresence({ renounced: reign })),
+    heard(followingPresence({ renounced: baseEpoch })),
     asA,
   )
   t.match(left.state, { role: 'primary', mode: 'solo' })
@@ -316,7 +316,7 @@ t.test('a pairing that was given up meanwhile is not told', (t) => {
 })
 
 t.test('a member steps down from a grant that it can no longer use', (t) => {
-  const lost = loading({ hasState: true, kept: keptByB, claim: takeOver, renounced: reign })
+  const lost = loading({ hasState: true, kept: keptByB, claim: takeOver, renounced: baseEpoch })
   const { state } = decide(lost, granted(takeOver), asB)
   t.match(state, { role: 'loading', renounced: takeOver.record.epoch })
   const closing = decide(claiming, { type: 'close-asked' }, asB)
@@ -416,10 +416,10 @@ t.test('a fenced member that goes on asks like one that starts', (t) => {
 t.test('a newborn whose folder names another holder believes no emptied arbiter', (t) => {
   const { claim: _, ...record } = keptByB
   const own = { member: 'b', incarnation: newborn } as const
-  const older: ArbiterRecord = { ...keptByB, epoch: epochOf(reign - 2), inSync: [own] }
+  const older: ArbiterRecord = { ...keptByB, epoch: epochOf(baseEpoch - 2), inSync: [own] }
   const window: CoreInput = { type: 'timer', name: 'start' }
   for (const kept of ['nothing', older] as const) {
-    const born = starting({ kept, record, highest: reign })
+    const born = starting({ kept, record, highest: baseEpoch })
     for (const onLoss of ['wait', 'go'] as const) {
       const { state } = decide(born, window, { ...asB, onLoss })
       t.match(state, { phase: 'waiting', claim: undefined })

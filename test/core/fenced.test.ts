@@ -9,6 +9,7 @@ import {
   a,
   announce,
   b,
+  baseEpoch,
   configOf,
   decide,
   fenced,
@@ -22,7 +23,6 @@ import {
   peer,
   primaryPresence,
   recordOf,
-  reign,
   roleEmitted,
   self,
   standby,
@@ -35,9 +35,9 @@ const above = primaryPresence({ mode: 'solo', epoch: epochOf(102), inSync: undef
 const drawn = historyId('aaaabbbbccccdddd0000000000000009')
 
 const solo = primaryPresence({ mode: 'solo', inSync: undefined })
-const toLoad = loading({ link: undefined, hasState: true, renounced: reign })
+const toLoad = loading({ link: undefined, hasState: true, renounced: baseEpoch })
 transition('it loads as soon as there is a primary, and keeps announcing its step-down', {
-  from: fenced({ record: heardRecord(reign) }),
+  from: fenced({ record: heardRecord(baseEpoch) }),
   event: heard(solo),
   as: b,
   to: toLoad,
@@ -127,8 +127,8 @@ transition('policy wait waits on', {
 })
 
 // Both stepped down from one epoch. Only its primary holds everything and may resume.
-const pairedRecord = recordOf('a', reign, true)
-const fencedToo = followingPresence({ role: 'fenced', renounced: reign })
+const pairedRecord = recordOf('a', baseEpoch, true)
+const fencedToo = followingPresence({ role: 'fenced', renounced: baseEpoch })
 const own = fenced({ record: pairedRecord, peer: peer(fencedToo, { condition: 'unreachable' }) })
 const again = epochOf(105)
 const takenBack: PrimaryState = {
@@ -168,14 +168,14 @@ const holdsBack: Readonly<Record<string, readonly [Partial<FencedState>, Partial
   'one that stands by may still take over': [{}, { role: 'standby' }],
   'a peer that was in a higher epoch may have been primary': [{}, { epoch: epochOf(102) }],
   'a higher epoch was seen': [{ highest: epochOf(102) }, {}],
-  'the peer was primary of the epoch': [{ record: recordOf('b', reign, true) }, {}],
+  'the peer was primary of the epoch': [{ record: recordOf('b', baseEpoch, true) }, {}],
   'the record is of an older epoch': [{ record: recordOf('a', epochOf(99), true) }, {}],
-  'another incarnation was in sync': [{ record: recordOf('a', reign) }, {}],
+  'another incarnation was in sync': [{ record: recordOf('a', baseEpoch) }, {}],
   'it halted before a suspect frame': [{ isHalted: true }, {}],
 }
 for (const [why, [over, announced]] of Object.entries(holdsBack)) {
   const presence = { ...fencedToo, ...announced }
-  const highest = epochOf(Math.max(over.highest ?? reign, presence.epoch))
+  const highest = epochOf(Math.max(over.highest ?? baseEpoch, presence.epoch))
   const from = fenced({ ...own, ...over })
   transition(`it does not go on: ${why}`, {
     from,

@@ -12,6 +12,7 @@ import { epochOf, historyId, millis } from '#lib/util/branded.js'
 import {
   a,
   b,
+  baseEpoch,
   decide,
   entropy,
   fenced,
@@ -24,7 +25,6 @@ import {
   presence,
   primary,
   primaryPresence,
-  reign,
   standby,
   starting,
 } from './states.js'
@@ -32,11 +32,11 @@ import {
 const forced: CoreInput = { type: 'force-asked' }
 const asB: CoreConfig = { ...b, hasArbiter: true, headStart: millis(40) }
 const theirs: PairRecord = {
-  ...{ history, epoch: reign, primary: 'a' },
+  ...{ history, epoch: baseEpoch, primary: 'a' },
   inSync: [{ member: 'a', incarnation: other }],
 }
 const kept: ArbiterRecord = { ...theirs, claim: 9n }
-const waiting = starting({ phase: 'waiting', record: theirs, highest: reign })
+const waiting = starting({ phase: 'waiting', record: theirs, highest: baseEpoch })
 
 function roleOf(effects: readonly Effect[]): unknown {
   return effects.find(({ type }) => type === 'emit-role')
@@ -58,7 +58,7 @@ t.test('one that waits beside a record begins a history, over what it holds', as
       { over: 'state' },
     )
     t.not('history' in over.state && over.state.history, history, 'a new one')
-    t.ok('epoch' in over.state && over.state.epoch > reign)
+    t.ok('epoch' in over.state && over.state.epoch > baseEpoch)
   }
 })
 
@@ -67,7 +67,9 @@ t.test('force is refused beside a live peer that is or may become primary', asyn
     starting({ peer: peer(primaryPresence()) }),
     starting({ peer: peer(followingPresence()) }),
     fenced({ peer: peer(primaryPresence()) }),
-    fenced({ peer: peer(presence({ role: 'loading', isBlank: false, epoch: reign, history })) }),
+    fenced({
+      peer: peer(presence({ role: 'loading', isBlank: false, epoch: baseEpoch, history })),
+    }),
     starting({
       kept: 'nothing',
       claim: { purpose: { type: 'go-solo' }, record: kept, expected: kept },
@@ -85,7 +87,7 @@ t.test('force is refused beside a live peer that is or may become primary', asyn
 t.test('it is allowed beside a peer that is lost, empty or also waiting', async (t) => {
   const lost = peer(primaryPresence(), { condition: 'unreachable' })
   const blank = peer(presence({ role: 'starting', isBlank: true }))
-  const waits = peer(presence({ role: 'fenced', isBlank: false, epoch: reign, history }))
+  const waits = peer(presence({ role: 'fenced', isBlank: false, epoch: baseEpoch, history }))
   const left = peer(presence({ role: 'stopped', isBlank: false }))
   for (const seen of [undefined, lost, blank, waits, left]) {
     t.equal(decide(fenced({ peer: seen }), forced, b).state.role, 'primary')
@@ -97,7 +99,7 @@ t.test('one that needs a right which a lost record cannot give is forced too', a
   const gone = peer(primaryPresence(), { condition: 'process-gone' })
   const there = peer(followingPresence())
   const isUnheard = { ...there, condition: 'unreachable' } as const
-  const loads = peer(presence({ role: 'loading', isBlank: false, epoch: reign, history }))
+  const loads = peer(presence({ role: 'loading', isBlank: false, epoch: baseEpoch, history }))
   const asA: CoreConfig = { ...a, hasArbiter: true }
   const cases = [
     { from: standby({ peer: gone, kept: 'lost' }), config: asB, does: 'take-over' },
@@ -128,7 +130,7 @@ t.test('one that needs a right which a lost record cannot give is forced too', a
     const theirs: ArbiterRecord = {
       ...kept,
       history: historyId('f'.repeat(32)),
-      epoch: epochOf(reign + 40),
+      epoch: epochOf(baseEpoch + 40),
     }
     const beaten = decide(asked.state, { type: 'kept', kept: theirs }, config)
     t.notOk(beaten.effects.some(({ type }) => type === 'claim'))
@@ -178,7 +180,7 @@ t.test('a peer that becomes primary meanwhile ends the attempt', async (t) => {
 })
 
 t.test('with an arbiter the record is changed first, also when it was lost', async (t) => {
-  const kept: ArbiterRecord = { ...theirs, epoch: epochOf(reign + 40), claim: 9n }
+  const kept: ArbiterRecord = { ...theirs, epoch: epochOf(baseEpoch + 40), claim: 9n }
   for (const known of [kept, 'lost', 'nothing', undefined] as const) {
     for (const from of [{ ...waiting, kept: known }, fenced({ kept: known })]) {
       const asked = decide(from, forced, asB)

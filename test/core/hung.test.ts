@@ -12,6 +12,7 @@ import {
   a,
   announce,
   b,
+  baseEpoch,
   configOf,
   decide,
   fenced,
@@ -28,7 +29,6 @@ import {
   primary,
   primaryPresence,
   recordOf,
-  reign,
   roleEmitted,
   self,
   standby,
@@ -39,7 +39,7 @@ import {
 } from './states.js'
 
 const next = epochOf(104)
-const gaveUp = primaryPresence({ renounced: reign })
+const gaveUp = primaryPresence({ renounced: baseEpoch })
 const hangs = { type: 'hung', incarnation: other, frameNo: 7 } as const
 const answers = { type: 'vouched', incarnation: other } as const
 
@@ -56,7 +56,7 @@ transition('a standby asks a hung primary to step down at once', {
 })
 
 t.test('it announces the request for its own epoch', (t) => {
-  t.equal(presenceOf(hung(), b).askRenounce, reign)
+  t.equal(presenceOf(hung(), b).askRenounce, baseEpoch)
   t.equal(presenceOf(standby(), b).askRenounce, noEpoch, 'not without a finding')
   t.end()
 })
@@ -113,11 +113,15 @@ for (const [name, from] of Object.entries({
 
 t.test('by itself the finding gives nobody a right, in any role', (t) => {
   for (const from of [starting(), loading(), standby(), fenced(), stopped()]) {
-    t.equal(decide({ ...from, highest: reign }, hangs, b).state.role, from.role)
+    t.equal(decide({ ...from, highest: baseEpoch }, hangs, b).state.role, from.role)
   }
   for (const mode of ['solo', 'pairing', 'paired'] as const) {
     const { state } = decide(primary({ mode }), hangs, a)
-    t.equal(state.role === 'primary' && state.epoch, reign, `${mode} stays primary in its epoch`)
+    t.equal(
+      state.role === 'primary' && state.epoch,
+      baseEpoch,
+      `${mode} stays primary in its epoch`,
+    )
     t.equal(presenceOf(state, a).askRenounce, noEpoch, 'and asks for nothing: late is another word')
   }
   t.end()
@@ -194,7 +198,7 @@ t.test('who comes back from silence, or is another, is not found hung any more',
 const halted: FencedState = fenced({
   peer: peer(gaveUp, { hungIn: 7 }),
   link: other,
-  record: heardRecord(reign),
+  record: heardRecord(baseEpoch),
   isHalted: true,
   suspect: 7,
 })
@@ -236,7 +240,7 @@ const standDown: readonly Effect[] = [
 ]
 transition('a primary whose heartbeat thread has stepped down is fenced', {
   from: paired,
-  event: { type: 'fenced', epoch: reign },
+  event: { type: 'fenced', epoch: baseEpoch },
   as: a,
   to: fencedFrom(),
   effects: [
@@ -248,7 +252,7 @@ transition('a primary whose heartbeat thread has stepped down is fenced', {
 const goes = configOf('a', 'go')
 transition('with policy go it goes on by itself if nobody else does', {
   from: paired,
-  event: { type: 'fenced', epoch: reign },
+  event: { type: 'fenced', epoch: baseEpoch },
   as: goes,
   to: fencedFrom(),
   effects: [
@@ -269,12 +273,12 @@ ignored('so it was for a standby', standby(), { type: 'fenced', epoch: epochOf(9
 const again: LoadingState = loading({
   peer: peer(primaryPresence()),
   hasState: true,
-  renounced: reign,
+  renounced: baseEpoch,
   lost: { reason: 'asked', inARow: 1, wait: millis(0) },
 })
 transition('a standby whose heartbeat thread has stepped down loads again', {
   from: standby(),
-  event: { type: 'fenced', epoch: reign },
+  event: { type: 'fenced', epoch: baseEpoch },
   as: b,
   to: again,
   effects: [
@@ -291,18 +295,18 @@ for (const from of [starting(), loading(), fenced(), stopped()]) {
   ignored(
     `in role ${from.role} there is nothing to step down from`,
     from,
-    { type: 'fenced', epoch: reign },
+    { type: 'fenced', epoch: baseEpoch },
     b,
   )
 }
 
 t.test('the heartbeat thread is armed only if the peer could continue', (t) => {
-  t.equal(armedEpoch(paired), reign)
-  t.equal(armedEpoch(standby()), reign)
+  t.equal(armedEpoch(paired), baseEpoch)
+  t.equal(armedEpoch(standby()), baseEpoch)
   for (const from of [primary(), primary({ mode: 'pairing' }), loading(), fenced(), starting()]) {
     t.equal(armedEpoch(from), noEpoch, from.role)
   }
-  t.equal(armedEpoch(stopped({ epoch: reign })), noEpoch)
+  t.equal(armedEpoch(stopped({ epoch: baseEpoch })), noEpoch)
   t.end()
 })
 

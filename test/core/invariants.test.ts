@@ -7,13 +7,13 @@ import { epochOf, historyId, instant } from '#lib/util/branded.js'
 import {
   a,
   b,
+  baseEpoch,
   fenced,
   history,
   loading,
   other,
   primary,
   recordOf,
-  reign,
   standby,
   starting,
   stopped,
@@ -22,8 +22,11 @@ import {
 const after = epochOf(103)
 const solo = primary()
 const paired = primary({ mode: 'paired' })
-const otherHistory = { ...recordOf('a', reign), history: historyId('f'.repeat(32)) }
-const notByUs = { ...recordOf('a', reign), inSync: [{ member: 'b', incarnation: other } as const] }
+const otherHistory = { ...recordOf('a', baseEpoch), history: historyId('f'.repeat(32)) }
+const notByUs = {
+  ...recordOf('a', baseEpoch),
+  inSync: [{ member: 'b', incarnation: other } as const],
+}
 
 const offences: readonly [string, State, State][] = [
   ['the epoch is above the highest known epoch', standby(), standby({ highest: epochOf(99) })],
@@ -46,18 +49,18 @@ const offences: readonly [string, State, State][] = [
   [
     "the primary's record names another epoch, history or primary",
     solo,
-    primary({ record: recordOf('b', reign) }),
+    primary({ record: recordOf('b', baseEpoch) }),
   ],
   ["the primary's record does not name it as in sync", solo, primary({ record: notByUs })],
   [
     'the mode and the record disagree about the standby',
     solo,
-    primary({ mode: 'paired', record: recordOf('a', reign) }),
+    primary({ mode: 'paired', record: recordOf('a', baseEpoch) }),
   ],
   [
     'the mode and the record disagree about the standby',
     solo,
-    primary({ record: recordOf('a', reign, true) }),
+    primary({ record: recordOf('a', baseEpoch, true) }),
   ],
   [
     'the primary is pairing or paired without a follower',
@@ -65,10 +68,14 @@ const offences: readonly [string, State, State][] = [
     { ...primary({ mode: 'pairing' }), mirror: undefined },
   ],
   ['a switchover is running without a standby', solo, primary({ switchingSince: instant(0) })],
-  ['the highest known epoch decreased', starting({ highest: after }), starting({ highest: reign })],
+  [
+    'the highest known epoch decreased',
+    starting({ highest: after }),
+    starting({ highest: baseEpoch }),
+  ],
   ['a stopped member changed its role', stopped(), starting()],
   ['a loading member became primary', loading(), primary()],
-  ["the primary's epoch decreased", primary({ epoch: reign, highest: after }), lowered()],
+  ["the primary's epoch decreased", primary({ epoch: baseEpoch, highest: after }), lowered()],
   ['a paired primary went solo without a new epoch', paired, solo],
   ['the new epoch is not above all known epochs', fenced(), primary()],
 ]
@@ -91,7 +98,7 @@ t.test('what is allowed breaks none', (t) => {
     [loading(), standby(), b],
     [solo, paired, a],
     [paired, primary({ epoch: after, highest: after, record: recordOf('a', after) }), a],
-    [fenced(), stopped({ epoch: after, highest: reign }), a],
+    [fenced(), stopped({ epoch: after, highest: baseEpoch }), a],
     [stopped(), stopped(), a],
   ]
   for (const [from, to, config] of ways) t.equal(brokenInvariant(from, to, config), undefined)

@@ -7,6 +7,7 @@ import { epochOf, historyId, millis } from '#lib/util/branded.js'
 import {
   announce,
   b,
+  baseEpoch,
   configOf,
   fenced,
   heard,
@@ -20,7 +21,6 @@ import {
   peer,
   presence,
   primaryPresence,
-  reign,
   roleEmitted,
   standby,
   starting,
@@ -34,7 +34,7 @@ const keepLoad: Effect = { type: 'stop-acknowledging' }
 const noAsk: Effect = { type: 'clear-timer', name: 'ask' }
 const noStart: Effect = { type: 'clear-timer', name: 'start' }
 const startTimer: Effect = { type: 'set-timer', name: 'start', delay: millis(1_000) }
-const toldInSync: CoreInput = { type: 'told-in-sync', incarnation: other, epoch: reign }
+const toldInSync: CoreInput = { type: 'told-in-sync', incarnation: other, epoch: baseEpoch }
 const following = loading({ phase: 'catching-up', hasState: true })
 
 transition('it requests a transfer as soon as the link to its primary is up', {
@@ -64,7 +64,7 @@ transition('it asks for another load when the link is back, and keeps what it ho
 const installed = loading({ phase: 'catching-up', hasState: true })
 transition('with a snapshot installed it is not empty, and keeps its failure count', {
   from: loading({ failures: 3 }),
-  event: { type: 'load-installed', epoch: reign, history },
+  event: { type: 'load-installed', epoch: baseEpoch, history },
   as: b,
   to: { ...installed, failures: 3 },
   effects: [announce(installed, b)],
@@ -95,7 +95,7 @@ ignored(
 ignored(
   'a snapshot of another history in the same epoch does not count',
   loading(),
-  { type: 'load-installed', epoch: reign, history: historyId('f'.repeat(32)) },
+  { type: 'load-installed', epoch: baseEpoch, history: historyId('f'.repeat(32)) },
   b,
 )
 
@@ -197,10 +197,10 @@ const again = loading({
   highest: epochOf(103),
   record: heardRecord(epochOf(103)),
   hasState: true,
-  renounced: reign,
+  renounced: baseEpoch,
 })
 transition('a new epoch of its primary restarts the transfer', {
-  from: { ...following, renounced: reign, failures: 2 },
+  from: { ...following, renounced: baseEpoch, failures: 2 },
   event: heard(later),
   as: b,
   to: again,
@@ -213,8 +213,8 @@ const blank = starting({
   draw: 9n,
   peer: lostPeer,
   link: other,
-  record: heardRecord(reign),
-  highest: reign,
+  record: heardRecord(baseEpoch),
+  highest: baseEpoch,
 })
 transition('an empty member that loses its primary looks for another', {
   from: loading(),
@@ -274,7 +274,7 @@ transition('policy go lets it go on after the start window', {
   ],
 })
 
-const stopping = presence({ role: 'stopped', epoch: reign })
+const stopping = presence({ role: 'stopped', epoch: baseEpoch })
 const left = { ...blank, peer: peer(stopping) }
 transition('a primary that says that it stops is lost', {
   from: loading(),

@@ -11,6 +11,7 @@ import type { CoreConfig, State } from '#lib/core/state.js'
 import { step } from '#lib/core/step.js'
 import {
   b,
+  baseEpoch,
   eventOf,
   history,
   loading,
@@ -19,7 +20,6 @@ import {
   presence,
   primary,
   primaryPresence,
-  reign,
   standby,
   starting,
 } from './states.js'
@@ -36,7 +36,7 @@ function decide(state: State, input: CoreInput) {
 t.test('it reports the loss of its primary, and is empty again', (t) => {
   const { state, effects } = decide(following, gone)
   t.match(state, { role: 'starting', draw: 1n })
-  t.strictSame(effects[0], { type: 'emit-observed', verdict: 'process-gone', epoch: reign })
+  t.strictSame(effects[0], { type: 'emit-observed', verdict: 'process-gone', epoch: baseEpoch })
   t.equal(presenceOf(following, observer).isBlank, true)
   t.equal(presenceOf(following, b).isBlank, false)
   t.end()
@@ -45,7 +45,7 @@ t.test('it reports the loss of its primary, and is empty again', (t) => {
 t.test('a primary that hangs is told of, and followed on', (t) => {
   const { state, effects } = decide(following, hung)
   t.equal(state.role, 'loading')
-  t.strictSame(effects, [{ type: 'emit-observed', verdict: 'hung', epoch: reign }])
+  t.strictSame(effects, [{ type: 'emit-observed', verdict: 'hung', epoch: baseEpoch }])
   const inAnother: CoreInput = { type: 'hung', incarnation: other, frameNo: 8 }
   t.strictSame(decide(state, inAnother).effects, [], 'once, whatever comes of it')
   t.notOk(decide(state, gone).effects.some(({ type }) => type === 'emit-observed'))
@@ -59,7 +59,7 @@ t.test('a primary that hangs is told of, and followed on', (t) => {
 })
 
 t.test('a primary that has ended in order would have been taken over', (t) => {
-  const announced = presence({ role: 'stopped', epoch: reign, renounced: reign })
+  const announced = presence({ role: 'stopped', epoch: baseEpoch, renounced: baseEpoch })
   const heard: CoreInput = { type: 'heard', incarnation: other, presence: announced, answered: 1n }
   const { effects } = decide(following, heard)
   t.match(effects[0], { type: 'emit-observed', verdict: 'renounced' })
@@ -67,7 +67,7 @@ t.test('a primary that has ended in order would have been taken over', (t) => {
 })
 
 t.test('it stands in for a standby as soon as it holds a state', (t) => {
-  const installed: CoreInput = { type: 'load-installed', epoch: reign, history }
+  const installed: CoreInput = { type: 'load-installed', epoch: baseEpoch, history }
   t.match(decide(loading(), installed).state, { standsIn: 'ready' })
   const reported = { ...following, standsIn: 'told' as const }
   t.match(decide(reported, installed).state, { standsIn: 'told' }, 'a later load changes nothing')
@@ -89,7 +89,7 @@ t.test('after a stall of its own it trusts no older word', (t) => {
   t.equal(isReported(gone, observer), false)
   const arbitrated = { ...observer, hasArbiter: true }
   t.equal(isReported(gone, arbitrated), true, 'a standby would ask the arbiter')
-  const announced = presence({ role: 'stopped', epoch: reign, renounced: reign })
+  const announced = presence({ role: 'stopped', epoch: baseEpoch, renounced: baseEpoch })
   const ended: CoreInput = { type: 'heard', incarnation: other, presence: announced, answered: 1n }
   t.equal(isReported(ended, arbitrated), false, 'the word that it ended may be older')
 

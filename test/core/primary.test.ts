@@ -9,6 +9,7 @@ import { epochOf, historyId, millis } from '#lib/util/branded.js'
 import {
   a,
   announce,
+  baseEpoch,
   configOf,
   decide,
   fenced,
@@ -24,7 +25,6 @@ import {
   primary,
   primaryPresence,
   recordOf,
-  reign,
   roleEmitted,
   transition,
 } from './states.js'
@@ -111,7 +111,7 @@ transition('paired, it goes solo when the standby itself requests a transfer', {
   effects: [...goingSolo(alone()), { type: 'send-load', to: other }],
 })
 
-const resume: CoreInput = { type: 'resume-asked', incarnation: other, epoch: reign, history }
+const resume: CoreInput = { type: 'resume-asked', incarnation: other, epoch: baseEpoch, history }
 transition('paired, it goes on over a new link', {
   from: paired,
   event: resume,
@@ -119,7 +119,7 @@ transition('paired, it goes on over a new link', {
   to: paired,
   effects: [
     { type: 'resume-stream', to: other },
-    { type: 'emit-mode', mode: 'paired', epoch: reign },
+    { type: 'emit-mode', mode: 'paired', epoch: baseEpoch },
   ],
 })
 
@@ -158,10 +158,10 @@ transition('when all is covered it stores the record, announces, then sends in-s
   as: a,
   to: inSync,
   effects: [
-    { type: 'store-record', record: recordOf('a', reign, true) },
+    { type: 'store-record', record: recordOf('a', baseEpoch, true) },
     announce(inSync, a),
-    { type: 'send-in-sync', epoch: reign },
-    { type: 'emit-mode', mode: 'paired', epoch: reign },
+    { type: 'send-in-sync', epoch: baseEpoch },
+    { type: 'emit-mode', mode: 'paired', epoch: baseEpoch },
   ],
 })
 ignored('covered means nothing before pairing', primary({ mirror: other }), covered, a)
@@ -189,7 +189,7 @@ transition('paired, a verdict lets it go solo in a new epoch', {
   effects: goingSolo(alone()),
 })
 
-const renouncing = followingPresence({ role: 'loading', renounced: reign })
+const renouncing = followingPresence({ role: 'loading', renounced: baseEpoch })
 transition('so does a step-down', {
   from: paired,
   event: heard(renouncing),
@@ -234,8 +234,8 @@ transition('policy go lets it go on after the start window', {
   ],
 })
 
-function givenUp(view: ReturnType<typeof peer>, highest = reign) {
-  return fenced({ peer: view, link: other, record: recordOf('a', reign, true), highest })
+function givenUp(view: ReturnType<typeof peer>, highest = baseEpoch) {
+  return fenced({ peer: view, link: other, record: recordOf('a', baseEpoch, true), highest })
 }
 
 function givingUp(to: State, cause: RoleCause): readonly Effect[] {
@@ -271,7 +271,7 @@ transition('the link of the one in sync is down: it waits for a verdict or the l
   event: { type: 'link-down', incarnation: other },
   as: a,
   to: primary({ mode: 'paired', link: undefined }),
-  effects: [{ type: 'emit-mode', mode: 'waiting', epoch: reign }],
+  effects: [{ type: 'emit-mode', mode: 'waiting', epoch: baseEpoch }],
 })
 
 transition('a follower whose link is down starts again when it returns', {
@@ -321,7 +321,7 @@ const yielded = loading({
   highest: epochOf(104),
   epoch: epochOf(104),
   hasState: true,
-  renounced: reign,
+  renounced: baseEpoch,
 })
 transition('the peer took over from this member: it yields and loads', {
   from: primary({ link: other, mode: 'paired' }),

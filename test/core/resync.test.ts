@@ -7,12 +7,13 @@ import t from 'tap'
 import type { Effect } from '#lib/core/effect.js'
 import type { CoreInput } from '#lib/core/event.js'
 import { nextResync } from '#lib/core/resync.js'
-import type { LoadingState, LostStep, StandbyState } from '#lib/core/state.js'
+import type { LoadingState, ResyncInfo, StandbyState } from '#lib/core/state.js'
 import { epochOf, instant, millis } from '#lib/util/branded.js'
 import {
   a,
   announce,
   b,
+  baseEpoch,
   decide,
   entropy,
   followingPresence,
@@ -25,7 +26,6 @@ import {
   peer,
   primary,
   primaryPresence,
-  reign,
   roleEmitted,
   standby,
   transition,
@@ -38,12 +38,12 @@ const window = b.window
 const share = Number(BigInt.asUintN(32, entropy)) / 2 ** 32
 const waitOf = (bound: number) => millis(Math.ceil(bound * (0.5 + share / 2)))
 
-function losing(resyncs: number, lost: LostStep): void {
+function losing(resyncs: number, lost: ResyncInfo): void {
   const from = standby({ resyncs })
   const isHeldOff = lost.wait > 0
   const to = loading({
     hasState: true,
-    renounced: reign,
+    renounced: baseEpoch,
     peer: from.peer,
     lost,
     isHeldOff,
@@ -96,8 +96,8 @@ t.test('the wait is drawn anew each time, between a half and the whole of its bo
 
 // ---- while it waits ----
 
-const lost: LostStep = { reason: 'divergence', inARow: 4, wait: millis(700) }
-const waiting = loading({ hasState: true, renounced: reign, lost, isHeldOff: true })
+const lost: ResyncInfo = { reason: 'divergence', inARow: 4, wait: millis(700) }
+const waiting = loading({ hasState: true, renounced: baseEpoch, lost, isHeldOff: true })
 const ask: CoreInput = { type: 'timer', name: 'ask' }
 
 ignored('held off, a new link makes it ask no sooner', waiting, linkUp(), b)
@@ -145,7 +145,7 @@ const pairing = loading({ phase: 'catching-up', hasState: true, lost })
 const whole: StandbyState = standby({ peer: pairing.peer, resyncs: 4 })
 transition('in sync again, it counts on until the pair was whole for ten windows', {
   from: pairing,
-  event: { type: 'told-in-sync', incarnation: other, epoch: reign },
+  event: { type: 'told-in-sync', incarnation: other, epoch: baseEpoch },
   as: b,
   to: whole,
   effects: [

@@ -4,7 +4,7 @@
  */
 
 import t from 'tap'
-import type { Weight } from '#lib/api/events.js'
+import type { SplitBrainWork } from '#lib/api/events.js'
 import type { Effect } from '#lib/core/effect.js'
 import type { CoreInput } from '#lib/core/event.js'
 import { presenceOf } from '#lib/core/presence.js'
@@ -13,6 +13,7 @@ import { epochOf, historyId } from '#lib/util/branded.js'
 import {
   a,
   announce,
+  baseEpoch,
   configOf,
   decide,
   fenced,
@@ -25,7 +26,6 @@ import {
   primary,
   primaryPresence,
   recordOf,
-  reign,
   roleEmitted,
   self,
   transition,
@@ -48,13 +48,13 @@ function met(announced: Presence, over: Partial<FencedState> = {}): FencedState 
   return fenced({ peer: peer(announced), link: other, highest: theirs, met: theirs, ...over })
 }
 
-function weight(alone: number, whole = 100): Weight {
+function weight(alone: number, whole = 100): SplitBrainWork {
   return { against: theirs, alone, from: 90, whole }
 }
 
 /** The peer, which is fenced and has counted its work. */
 function counted(alone: number, over: Partial<Presence> = {}): Presence {
-  const announced = { against: reign, alone, from: 90, whole: 100 }
+  const announced = { against: baseEpoch, alone, from: 90, whole: 100 }
   return presence({
     ...rival,
     role: 'fenced',
@@ -116,7 +116,7 @@ function goesOn(
       {
         type: 'emit-split-brain',
         outcome: 'goes-on',
-        epoch: reign,
+        epoch: baseEpoch,
         own: seen.weight,
         other: view?.presence.weight,
       },
@@ -163,10 +163,10 @@ goesOn(
 const closed = presence({ role: 'stopped', epoch: theirs, renounced: theirs })
 goesOn('or is closed', more, heard(closed), { ...more, peer: peer(closed) })
 
-function yields(name: string, own: Weight, announced: Presence): void {
+function yields(name: string, own: SplitBrainWork, announced: Presence): void {
   const from = met(rival, { weight: own })
   const { met: _, ...to } = met(announced, { weight: own })
-  const reported = { epoch: reign, own, other: announced.weight } as const
+  const reported = { epoch: baseEpoch, own, other: announced.weight } as const
   transition(name, {
     from,
     event: heard(announced),
@@ -178,7 +178,7 @@ function yields(name: string, own: Weight, announced: Presence): void {
 
 yields('the member that accepted less waits for the peer to become primary', weight(2), counted(3))
 yields('with equal counts the higher epoch continues', weight(3), counted(3))
-const ahead = { against: reign, alone: 3, from: 92, whole: 100 }
+const ahead = { against: baseEpoch, alone: 3, from: 92, whole: 100 }
 yields(
   'frames that were in flight to this member count too',
   weight(4),
@@ -202,7 +202,7 @@ transition("policy 'halt': if both have accepted something, an operator decides"
     {
       type: 'emit-split-brain',
       outcome: 'halts',
-      epoch: reign,
+      epoch: baseEpoch,
       own: weight(4),
       other: counted(3).weight,
     },
@@ -225,7 +225,7 @@ const loads = loading({
   highest: epochOf(106),
   record: { ...recordOf('b', epochOf(106)) },
   hasState: true,
-  renounced: reign,
+  renounced: baseEpoch,
 })
 transition('it loads from one that went on before this member knew', {
   from: more,
@@ -233,7 +233,13 @@ transition('it loads from one that went on before this member knew', {
   as: a,
   to: loads,
   effects: [
-    { type: 'emit-split-brain', outcome: 'yields', epoch: reign, own: weight(4), other: undefined },
+    {
+      type: 'emit-split-brain',
+      outcome: 'yields',
+      epoch: baseEpoch,
+      own: weight(4),
+      other: undefined,
+    },
     { type: 'clear-timer', name: 'start' },
     announce(loads, a),
     roleEmitted(more, loads, 'reunion'),
@@ -330,12 +336,12 @@ function textOf(scene: Scene): string {
 
 /** Walks through every order, and returns how each may end. */
 function endsOf(mayDie: boolean): Map<string, string> {
-  const soloPrimary = (config: CoreConfig, epoch: typeof reign): State => {
+  const soloPrimary = (config: CoreConfig, epoch: typeof baseEpoch): State => {
     const record = { ...recordOf('a', epoch), primary: config.self }
     const inSync = [{ member: config.self, incarnation: config.incarnation }]
     return primary({ epoch, highest: epoch, record: { ...record, inSync }, peer: undefined })
   }
-  const states = [soloPrimary(configs[0], reign), soloPrimary(configs[1], theirs)] as const
+  const states = [soloPrimary(configs[0], baseEpoch), soloPrimary(configs[1], theirs)] as const
   const heartbeats = [presenceOf(states[1], configs[1]), presenceOf(states[0], configs[0])] as const
   const first: Scene = { states, heartbeats, isCounting: [false, false], dead: undefined }
   const seen = new Set([textOf(first)])

@@ -8,6 +8,7 @@ import { epochOf, millis } from '#lib/util/branded.js'
 import {
   announce,
   b,
+  baseEpoch,
   configOf,
   fenced,
   heard,
@@ -20,7 +21,6 @@ import {
   peer,
   presence,
   primaryPresence,
-  reign,
   roleEmitted,
   self,
   standby,
@@ -94,7 +94,7 @@ transition('a newer incarnation of its primary proves that one gone', {
 })
 
 for (const role of ['stopped', 'fenced'] as const) {
-  const renouncing = presence({ role, epoch: reign, renounced: reign, isBlank: false })
+  const renouncing = presence({ role, epoch: baseEpoch, renounced: baseEpoch, isBlank: false })
   const to = taken(standby({ peer: peer(renouncing) }), { isGiven: true })
   transition(`it takes over from a peer that steps down from the epoch: ${role}`, {
     from: standby(),
@@ -105,7 +105,12 @@ for (const role of ['stopped', 'fenced'] as const) {
   })
 }
 
-const renounced = presence({ role: 'fenced', epoch: reign, renounced: reign, isBlank: false })
+const renounced = presence({
+  role: 'fenced',
+  epoch: baseEpoch,
+  renounced: baseEpoch,
+  isBlank: false,
+})
 const trusting = taken(standby({ peer: peer(renounced, { answered: 4n }) }), { isGiven: true })
 transition('a fresh step-down also permits a takeover after a stall: both may have stalled', {
   from: standby(asleep),
@@ -123,7 +128,7 @@ transition('a step-down that may predate its own stall waits for the next heartb
   effects: [],
 })
 
-const earlier = presence({ role: 'stopped', epoch: reign, renounced: epochOf(99) })
+const earlier = presence({ role: 'stopped', epoch: baseEpoch, renounced: epochOf(99) })
 transition('a step-down from another epoch permits nothing', {
   from: standby(),
   event: heard(earlier),
@@ -163,7 +168,7 @@ function fencedBy(condition: 'process-gone' | 'unreachable') {
   return fenced({
     peer: peer(primaryPresence(), { condition }),
     link: other,
-    record: heardRecord(reign),
+    record: heardRecord(baseEpoch),
   })
 }
 
@@ -203,7 +208,7 @@ const behind = loading({
   highest: epochOf(103),
   record: heardRecord(epochOf(103)),
   hasState: true,
-  renounced: reign,
+  renounced: baseEpoch,
 })
 transition('it is superseded when its primary is in a higher epoch: it loads', {
   from: standby(),
@@ -223,7 +228,7 @@ const ended = presence({ role: 'stopped', epoch: epochOf(103), renounced: epochO
 const outdated = fenced({
   peer: peer(ended),
   link: other,
-  record: heardRecord(reign),
+  record: heardRecord(baseEpoch),
   highest: epochOf(103),
 })
 transition('it is also superseded by a peer that reached a higher epoch and then ended', {
@@ -244,7 +249,7 @@ function renounces(
   const lost = { reason, inARow: 1, wait: millis(0) } as const
   const from = standby(over)
   const to: LoadingState = {
-    ...loading({ hasState: true, renounced: reign, lost }),
+    ...loading({ hasState: true, renounced: baseEpoch, lost }),
     peer: event.type === 'heard' ? peer(event.presence) : from.peer,
     link: from.link,
   }
@@ -266,7 +271,7 @@ function renounces(
 
 renounces(
   'asked to step down, it does, announces it and loads',
-  heard(primaryPresence({ askRenounce: reign })),
+  heard(primaryPresence({ askRenounce: baseEpoch })),
   'asked',
 )
 renounces('a gap ends its being in sync', { type: 'out-of-step', reason: 'gap' }, 'gap')

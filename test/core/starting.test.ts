@@ -8,6 +8,7 @@ import {
   a,
   announce,
   b,
+  baseEpoch,
   configOf,
   heard,
   heardRecord,
@@ -19,7 +20,6 @@ import {
   peer,
   presence,
   primaryPresence,
-  reign,
   roleEmitted,
   self,
   starting,
@@ -99,12 +99,12 @@ transition('it asks for the load at once over a link that stands', {
 })
 
 for (const role of ['standby', 'loading', 'fenced'] as const) {
-  const announced = presence({ role, isBlank: false, epoch: reign, history })
+  const announced = presence({ role, isBlank: false, epoch: baseEpoch, history })
   transition(`it waits for a member with state: ${role}`, {
     from: starting(),
     event: heard(announced),
     as: a,
-    to: starting({ phase: 'waiting', peer: peer(announced), highest: reign }),
+    to: starting({ phase: 'waiting', peer: peer(announced), highest: baseEpoch }),
     effects: [noStartTimer],
   })
 }
@@ -114,7 +114,7 @@ transition('it neither loads nor becomes primary beside a peer whose settings di
   from: starting(),
   event: heard(mismatched),
   as: b,
-  to: starting({ phase: 'waiting', peer: peer(mismatched), highest: reign }),
+  to: starting({ phase: 'waiting', peer: peer(mismatched), highest: baseEpoch }),
   effects: [noStartTimer],
 })
 
@@ -132,7 +132,7 @@ transition('a primary that names no history is not loaded from', {
   from: starting(),
   event: heard(noHistory),
   as: b,
-  to: starting({ phase: 'waiting', peer: peer(noHistory), highest: reign }),
+  to: starting({ phase: 'waiting', peer: peer(noHistory), highest: baseEpoch }),
   effects: [noStartTimer],
 })
 
@@ -213,7 +213,7 @@ ignored(
 )
 ignored('another timer decides nothing', starting(), { type: 'timer', name: 'ask' }, a)
 
-const held = { record: heardRecord(reign), highest: reign }
+const held = { record: heardRecord(baseEpoch), highest: baseEpoch }
 const unreachable = peer(primaryPresence(), { condition: 'unreachable' })
 transition('it waits while a holder of the recorded history may live', {
   from: starting({ ...held, peer: unreachable }),

@@ -44,7 +44,7 @@ export const newborn: Incarnation = incarnationOf(21n)
 export const settings = 77n
 export const history: HistoryId = historyId('0123456789abcdef0123456789abcdef')
 /** The epoch in which member a is primary. */
-export const reign: Epoch = epochOf(101)
+export const baseEpoch: Epoch = epochOf(101)
 export const noEpoch: Epoch = epochOf(0)
 /** The randomness of every event: the low half is the next number for a draw. */
 export const entropy = 0xaaaa_bbbb_cccc_dddd_0000_0000_0000_0009n
@@ -95,13 +95,19 @@ export function presence(over: Partial<Presence> = {}): Presence {
 
 /** A primary of epoch 101 that confirms this member as in sync. */
 export function primaryPresence(over: Partial<Presence> = {}): Presence {
-  const base = { role: 'primary', mode: 'paired', isBlank: false, epoch: reign, history } as const
+  const base = {
+    role: 'primary',
+    mode: 'paired',
+    isBlank: false,
+    epoch: baseEpoch,
+    history,
+  } as const
   return presence({ ...base, inSync: self, ...over })
 }
 
 /** A peer that follows this member in epoch 101. */
 export function followingPresence(over: Partial<Presence> = {}): Presence {
-  return presence({ role: 'standby', isBlank: false, epoch: reign, history, ...over })
+  return presence({ role: 'standby', isBlank: false, epoch: baseEpoch, history, ...over })
 }
 
 export function peer(announced: Presence, over: Partial<PeerView> = {}): PeerView {
@@ -140,11 +146,11 @@ export function loading(over: Partial<LoadingState> = {}): LoadingState {
     phase: 'asking',
     peer: peer(primaryPresence({ mode: 'solo', inSync: undefined })),
     link: other,
-    record: heardRecord(reign),
-    highest: reign,
+    record: heardRecord(baseEpoch),
+    highest: baseEpoch,
     ...unasked,
     primary: other,
-    epoch: reign,
+    epoch: baseEpoch,
     history,
     hasState: false,
     renounced: noEpoch,
@@ -168,11 +174,11 @@ export function standby(over: Partial<StandbyState> = {}): StandbyState {
     role: 'standby',
     peer: peer(primaryPresence()),
     link: other,
-    record: heardRecord(reign),
-    highest: reign,
+    record: heardRecord(baseEpoch),
+    highest: baseEpoch,
     ...unasked,
     primary: other,
-    epoch: reign,
+    epoch: baseEpoch,
     history,
     resyncs: 0,
     distrustsBefore: undefined,
@@ -188,10 +194,10 @@ export function primary(over: Partial<PrimaryState> = {}): PrimaryState {
     role: 'primary',
     peer: mode === 'paired' ? peer(followingPresence()) : peer(presence({ role: 'loading' })),
     link: other,
-    record: recordOf('a', reign, mode === 'paired'),
-    highest: reign,
+    record: recordOf('a', baseEpoch, mode === 'paired'),
+    highest: baseEpoch,
     ...unasked,
-    epoch: reign,
+    epoch: baseEpoch,
     history,
     mode,
     mirror: mode === 'solo' ? undefined : other,
@@ -209,12 +215,12 @@ export function fenced(over: Partial<FencedState> = {}): FencedState {
     role: 'fenced',
     peer: undefined,
     link: undefined,
-    record: recordOf('a', reign),
-    highest: reign,
+    record: recordOf('a', baseEpoch),
+    highest: baseEpoch,
     ...unasked,
-    epoch: reign,
+    epoch: baseEpoch,
     history,
-    renounced: reign,
+    renounced: baseEpoch,
     isHalted: false,
     ...over,
   }

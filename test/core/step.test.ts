@@ -14,6 +14,7 @@ import {
   a,
   announce,
   b,
+  baseEpoch,
   eventOf,
   fenced,
   followingPresence,
@@ -28,7 +29,6 @@ import {
   presence,
   primary,
   primaryPresence,
-  reign,
   roleEmitted,
   standby,
   starting,
@@ -98,7 +98,7 @@ const noIntake: Effect = { type: 'stop-input' }
 const shut: Effect = { type: 'close-gate' }
 const end: Effect = { type: 'stop' }
 
-const ended = stopped({ ...primaryFacts(), epoch: reign, renounced: reign })
+const ended = stopped({ ...primaryFacts(), epoch: baseEpoch, renounced: baseEpoch })
 function primaryFacts() {
   const { peer: view, link, record, highest } = primary({ mode: 'paired' })
   return { peer: view, link, record, highest }
@@ -149,22 +149,22 @@ const { peer: view, link, record, highest } = standby()
 closes(
   'a closing standby steps down, so that the primary may go solo at once',
   standby(),
-  stopped({ peer: view, link, record, highest, epoch: reign, renounced: reign }),
+  stopped({ peer: view, link, record, highest, epoch: baseEpoch, renounced: baseEpoch }),
   { type: 'stop-acknowledging' },
 )
 
-const loader = loading({ hasState: true, renounced: reign })
+const loader = loading({ hasState: true, renounced: baseEpoch })
 closes(
   'a loading member keeps announcing its earlier step-down',
   loader,
-  stopped({ peer: loader.peer, link, record, highest, epoch: reign, renounced: reign }),
+  stopped({ peer: loader.peer, link, record, highest, epoch: baseEpoch, renounced: baseEpoch }),
 )
 
 const lone = fenced()
 closes(
   'so does a fenced one',
   lone,
-  stopped({ record: lone.record, highest, epoch: reign, renounced: reign }),
+  stopped({ record: lone.record, highest, epoch: baseEpoch, renounced: baseEpoch }),
 )
 
 closes(
@@ -185,19 +185,19 @@ t.test('the presence of each role describes it', (t) => {
     starting({ peer: peer(presence({ draw: 3n }), { condition: 'unreachable' }) }),
     presence({ draw: 7n }),
   )
-  announces(loading(), { ...blank, role: 'loading', epoch: reign, history })
-  announces(standby(), { ...blank, role: 'standby', isBlank: false, epoch: reign, history })
+  announces(loading(), { ...blank, role: 'loading', epoch: baseEpoch, history })
+  announces(standby(), { ...blank, role: 'standby', isBlank: false, epoch: baseEpoch, history })
   announces(primary({ mode: 'pairing' }), primaryPresence({ mode: 'solo', inSync: undefined }))
   announces(
     primary({ mode: 'paired', hasAsked: true }),
-    primaryPresence({ inSync: other, askRenounce: reign }),
+    primaryPresence({ inSync: other, askRenounce: baseEpoch }),
   )
-  announces(fenced(), followingPresence({ role: 'fenced', renounced: reign }))
-  announces(stopped({ epoch: reign, renounced: reign }), {
+  announces(fenced(), followingPresence({ role: 'fenced', renounced: baseEpoch }))
+  announces(stopped({ epoch: baseEpoch, renounced: baseEpoch }), {
     ...blank,
     role: 'stopped',
-    epoch: reign,
-    renounced: reign,
+    epoch: baseEpoch,
+    renounced: baseEpoch,
   })
   t.end()
 })
@@ -210,7 +210,7 @@ t.test('a member starts empty, and listens', (t) => {
 t.test('a presence differs when any of its fields does', (t) => {
   const { effects } = step(
     loading({ hasState: true }),
-    eventOf({ type: 'load-installed', epoch: reign, history }),
+    eventOf({ type: 'load-installed', epoch: baseEpoch, history }),
     b,
   )
   t.strictSame(effects, [], 'nothing new to say')

@@ -7,6 +7,7 @@ import {
   a,
   announce,
   b,
+  baseEpoch,
   decide,
   fenced,
   followingPresence,
@@ -18,7 +19,6 @@ import {
   peer,
   presence,
   primary,
-  reign,
   roleEmitted,
   standby,
   transition,
@@ -59,7 +59,7 @@ ignored('and not before: roles do not go to and fro', given, stuck, switches)
 ignored('by default it tries again', paired, stuck, a)
 
 const hung = peer(followingPresence(), { hungIn: 0 })
-const unpaired = peer(presence({ role: 'loading', epoch: reign, renounced: reign }))
+const unpaired = peer(presence({ role: 'loading', epoch: baseEpoch, renounced: baseEpoch }))
 const keeps: Readonly<Record<string, PrimaryState>> = {
   'it is solo': primary(),
   'the other is still pairing': primary({ mode: 'pairing' }),
@@ -81,7 +81,7 @@ for (const from of [standby(), loading(), fenced()]) {
 }
 
 t.test('what was given stays so when it goes on alone, and pairs again', (t) => {
-  const renounced = followingPresence({ role: 'loading', renounced: reign })
+  const renounced = followingPresence({ role: 'loading', renounced: baseEpoch })
   const { state } = decide(given, heard(renounced), switches)
   t.match(state, { role: 'primary', mode: 'solo', isGiven: true })
   t.end()

@@ -13,6 +13,7 @@ import {
   a,
   announce,
   b,
+  baseEpoch,
   decide,
   fenced,
   followingPresence,
@@ -27,7 +28,6 @@ import {
   presence,
   primary,
   primaryPresence,
-  reign,
   roleEmitted,
   self,
   standby,
@@ -45,7 +45,7 @@ const rolledBack: readonly Effect[] = [
   { type: 'resume-input' },
 ]
 
-function reported(outcome: SwitchoverOutcome, epoch: Epoch = reign): Effect {
+function reported(outcome: SwitchoverOutcome, epoch: Epoch = baseEpoch): Effect {
   return { type: 'emit-switchover', outcome, epoch, tookMs: 0 }
 }
 
@@ -66,7 +66,7 @@ const former: StandbyState = standby({
   epoch: given,
   highest: given,
   record: bothInSync,
-  handover: { former: reign, phase: 'sent', since },
+  handover: { former: baseEpoch, phase: 'sent', since },
 })
 
 transition('it holds its intake, for as long as the deadline lets it', {
@@ -108,7 +108,7 @@ transition('drained, it closes its gate, stores the record, hands over and is st
     { type: 'clear-timer', name: 'drain' },
     { type: 'close-gate' },
     { type: 'store-record', record: bothInSync },
-    { type: 'hand-over', former: reign, epoch: given },
+    { type: 'hand-over', former: baseEpoch, epoch: given },
     announce(former, a),
     { type: 'set-timer', name: 'handover', delay: millis(500) },
     roleEmitted(draining, former, 'switchover'),
@@ -138,7 +138,7 @@ transition('a link that breaks before the hand-over rolls it back', {
   to: { ...paired, link: undefined },
   effects: [
     ...rolledBack,
-    { type: 'emit-mode', mode: 'waiting', epoch: reign },
+    { type: 'emit-mode', mode: 'waiting', epoch: baseEpoch },
     reported('standby-lost'),
   ],
 })
@@ -147,7 +147,7 @@ for (const event of [
   gone,
   { type: 'stalled', seq: 4n },
   { type: 'ack-timeout' },
-  heard(followingPresence({ role: 'loading', renounced: reign })),
+  heard(followingPresence({ role: 'loading', renounced: baseEpoch })),
   heard(presence(), 0n, newborn),
 ] as const) {
   t.test(`a standby that is in doubt ends it before the hand-over: ${event.type}`, (t) => {
@@ -179,8 +179,8 @@ transition('it is done when the peer announces itself as primary', {
 
 for (const [what, announced] of [
   ['the offered epoch', fencedPresence(given)],
-  ['its place in the former one', fencedPresence(reign)],
-  ['its place in the former one, and ends', presence({ role: 'stopped', renounced: reign })],
+  ['its place in the former one', fencedPresence(baseEpoch)],
+  ['its place in the former one, and ends', presence({ role: 'stopped', renounced: baseEpoch })],
 ] as const) {
   t.test(`it is primary again when the peer steps down from ${what}`, (t) => {
     const { state, effects } = decide(former, heard(announced), a)
@@ -202,7 +202,7 @@ t.test('it takes over when the peer is lost, as any standby', (t) => {
 
 const asking: StandbyState = {
   ...former,
-  handover: { former: reign, phase: 'asked', since },
+  handover: { former: baseEpoch, phase: 'asked', since },
 }
 transition('silence takes nothing back: after a window it asks', {
   from: former,
@@ -213,12 +213,12 @@ transition('silence takes nothing back: after a window it asks', {
 })
 t.test('it asks for a step-down from the former epoch', (t) => {
   const [announced] = decide(former, { type: 'timer', name: 'handover' }, a).effects
-  t.match(announced, { type: 'announce', presence: { epoch: given, askRenounce: reign } })
+  t.match(announced, { type: 'announce', presence: { epoch: given, askRenounce: baseEpoch } })
   t.end()
 })
 
 function fencedPresence(renounced: Epoch) {
-  return presence({ role: 'fenced', isBlank: false, epoch: reign, history, renounced })
+  return presence({ role: 'fenced', isBlank: false, epoch: baseEpoch, history, renounced })
 }
 
 /** Member a's presence as standby in the offered epoch. */
@@ -226,7 +226,7 @@ const naming = followingPresence({ epoch: given })
 const offered: CoreInput = {
   type: 'handed-over',
   incarnation: other,
-  former: reign,
+  former: baseEpoch,
   epoch: given,
   isExact: true,
 }
@@ -273,7 +273,7 @@ const refused: readonly [string, StandbyState, CoreInput][] = [
   ['it stalled', standby({ distrustsBefore: 4n }), offered],
   ['it follows another epoch', standby(), { ...offered, former: epochOf(99) }],
   ['it has heard of a higher one', standby({ highest: epochOf(103) }), offered],
-  ['it is asked to', standby(), heard({ ...naming, askRenounce: reign })],
+  ['it is asked to', standby(), heard({ ...naming, askRenounce: baseEpoch })],
   ['it hears of it after a stall', standby({ distrustsBefore: 4n }), heard(naming)],
   [
     'the hand-over is lost with its link',
@@ -289,7 +289,7 @@ const refused: readonly [string, StandbyState, CoreInput][] = [
 for (const [why, from, event] of refused) {
   t.test(`it steps down from an offered epoch when ${why}`, (t) => {
     const { state, effects } = decide(from, event, b)
-    t.match(state, { role: 'fenced', renounced: given, epoch: reign })
+    t.match(state, { role: 'fenced', renounced: given, epoch: baseEpoch })
     t.equal(effects[0]?.type, 'stop-acknowledging')
     t.ok(effects.some(({ type }) => type === 'announce'))
     t.end()
@@ -330,15 +330,15 @@ transition('heartbeats that overtake the data link are no refusal: it waits', {
 t.test('nor are heartbeats that overtake in-sync', (t) => {
   const following = loading({ hasState: true, phase: 'catching-up' })
   const waiting = decide(following, heard(naming), b)
-  t.match(waiting.state, { role: 'loading', phase: 'catching-up', epoch: reign })
+  t.match(waiting.state, { role: 'loading', phase: 'catching-up', epoch: baseEpoch })
   const reported = decide(
     waiting.state,
-    { type: 'told-in-sync', incarnation: other, epoch: reign },
+    { type: 'told-in-sync', incarnation: other, epoch: baseEpoch },
     b,
   )
-  t.match(reported.state, { role: 'standby', epoch: reign })
+  t.match(reported.state, { role: 'standby', epoch: baseEpoch })
   t.match(decide(reported.state, offered, b).state, { role: 'primary', epoch: given })
-  for (const last of [{ askRenounce: reign }, { renounced: given }]) {
+  for (const last of [{ askRenounce: baseEpoch }, { renounced: given }]) {
     const asked = decide(waiting.state, heard({ ...naming, ...last }), b)
     t.match(asked.state, { role: 'fenced', renounced: given }, 'until its sender gives it up')
   }
@@ -348,7 +348,7 @@ t.test('nor are heartbeats that overtake in-sync', (t) => {
 t.test('a link that ends is none either: its sender may have died', (t) => {
   const waiting = standby({ peer: peer(naming), highest: given })
   const cut = decide(waiting, { type: 'link-down', incarnation: other }, b)
-  t.match(cut.state, { role: 'standby', epoch: reign })
+  t.match(cut.state, { role: 'standby', epoch: baseEpoch })
   t.match(decide(cut.state, gone, b).state, { role: 'primary', epoch: 106 })
   t.end()
 })
@@ -362,7 +362,7 @@ t.test('it takes over when the former primary steps down from the offered epoch'
 })
 
 t.test('a member that has already stepped down also steps down from an offer', (t) => {
-  const loader = loading({ hasState: true, renounced: reign })
+  const loader = loading({ hasState: true, renounced: baseEpoch })
   t.match(decide(loader, heard(naming), b).state, { role: 'fenced', renounced: given })
   t.match(decide(loader, offered, b).state, { role: 'loading', renounced: given })
   const waiting = fenced({ link: other })

@@ -6,7 +6,7 @@
 import fc from 'fast-check'
 import t from 'tap'
 import type { Role } from '#lib/api/events.js'
-import type { CoreInput, Event, OutOfStep, TimerName } from '#lib/core/event.js'
+import type { CoreInput, Event, SyncLossReason, TimerName } from '#lib/core/event.js'
 import { brokenInvariant } from '#lib/core/invariants.js'
 import type { PeerView, Presence, State } from '#lib/core/state.js'
 import { initialState, step } from '#lib/core/step.js'
@@ -21,6 +21,7 @@ import {
 import {
   type a,
   b,
+  baseEpoch,
   configOf,
   eventOf,
   fenced,
@@ -36,7 +37,6 @@ import {
   presence,
   primary,
   primaryPresence,
-  reign,
   self,
   standby,
   starting,
@@ -53,17 +53,24 @@ const incarnations = [self, other, newborn, incarnationOf(2n ** 64n - 1n)]
 const presences: readonly Presence[] = [
   ...roles.flatMap((role) => [
     presence({ role }),
-    presence({ role, isBlank: false, epoch: reign, history }),
-    presence({ role, isBlank: false, epoch: epochOf(102), history, renounced: reign }),
+    presence({ role, isBlank: false, epoch: baseEpoch, history }),
+    presence({ role, isBlank: false, epoch: epochOf(102), history, renounced: baseEpoch }),
     presence({ role, epoch: maxEpoch, history: otherHistory, renounced: maxEpoch }),
-    presence({ role, settings: 0n, inSync: self, askRenounce: reign, epoch: reign, history }),
+    presence({
+      role,
+      settings: 0n,
+      inSync: self,
+      askRenounce: baseEpoch,
+      epoch: baseEpoch,
+      history,
+    }),
     presence({ role, draw: 7n, drawEcho: 7n, isBlank: false }),
   ]),
-  followingPresence({ renounced: reign }),
+  followingPresence({ renounced: baseEpoch }),
   primaryPresence(),
 ]
 
-const outOfStep: readonly OutOfStep[] = [
+const outOfStep: readonly SyncLossReason[] = [
   'gap',
   'divergence',
   'overflow',
@@ -108,7 +115,7 @@ const inputs: readonly CoreInput[] = [
     ...epochs.flatMap((epoch): CoreInput[] => [
       { type: 'resume-asked', incarnation, epoch, history },
       { type: 'told-in-sync', incarnation, epoch },
-      { type: 'handed-over', incarnation, former: reign, epoch, isExact: true },
+      { type: 'handed-over', incarnation, former: baseEpoch, epoch, isExact: true },
       { type: 'handed-over', incarnation, former: epoch, epoch: epochOf(102), isExact: false },
     ]),
   ]),
@@ -129,15 +136,15 @@ const followers: readonly State[] = [
   starting({ phase: 'waiting', draw: 5n }),
   loading(),
   loading({ phase: 'catching-up', hasState: true, failures: 1_000 }),
-  loading({ renounced: reign, hasState: true, distrustsBefore: 3n, link: undefined }),
+  loading({ renounced: baseEpoch, hasState: true, distrustsBefore: 3n, link: undefined }),
   standby(),
   standby({ distrustsBefore: 3n, link: undefined }),
   standby({ handover: { former: noEpoch, phase: 'sent', since: instant(0) } }),
-  standby({ handover: { former: reign, phase: 'asked', since: instant(9) }, link: undefined }),
+  standby({ handover: { former: baseEpoch, phase: 'asked', since: instant(9) }, link: undefined }),
   standby({ peer: peer(primaryPresence(), { hungIn: 7 }) }),
   standby({ peer: peer(primaryPresence(), { answered: 9n }), distrustsBefore: 3n }),
   fenced(),
-  stopped({ renounced: reign }),
+  stopped({ renounced: baseEpoch }),
 ]
 
 const primaries: readonly State[] = [
@@ -212,7 +219,7 @@ t.test('any sequence of events is decided, and keeps the invariants', (t) => {
 })
 
 t.test('a member that stopped decides nothing any more', (t) => {
-  const from = stopped({ renounced: reign })
+  const from = stopped({ renounced: baseEpoch })
   for (const input of inputs) {
     const { state, effects } = step(from, eventOf(input), b)
     if (state !== from || effects.length > 0) t.fail(input.type)

@@ -6,14 +6,14 @@
 import { getEventListeners } from 'node:events'
 import { networkInterfaces } from 'node:os'
 import t from 'tap'
-import { type Hosts, PeerNames, resolveOwn } from '#lib/member/dns.js'
+import { PeerResolver, type ResolvedHosts, resolveOwn } from '#lib/member/dns.js'
 import { VirtualClock } from '#lib/sim/clock.js'
 
 t.test('a name that resolves later, or anew, is followed while the peer is absent', async (t) => {
   const clock = new VirtualClock()
   const answers: (string | undefined)[] = [undefined, undefined, '10.0.0.1', '10.0.0.1', '10.0.0.2']
   let asked = 0
-  const names = new PeerNames([{ host: 'control-b', port: 7400 }], async () => {
+  const names = new PeerResolver([{ host: 'control-b', port: 7400 }], async () => {
     const answer = answers[Math.min(asked, answers.length - 1)]
     asked += 1
     if (answer === undefined) throw new Error('no such host')
@@ -51,7 +51,7 @@ t.test('a name that resolves later, or anew, is followed while the peer is absen
 t.test('numeric addresses are asked for once', async (t) => {
   const clock = new VirtualClock()
   let asked = 0
-  const names = new PeerNames([{ host: '127.0.0.1', port: 7400 }], async (host) => {
+  const names = new PeerResolver([{ host: '127.0.0.1', port: 7400 }], async (host) => {
     asked += 1
     return host
   })
@@ -69,7 +69,7 @@ t.test('a name that is lost again is reported again, and its last address is kep
   const clock = new VirtualClock()
   let answer: string | undefined = '10.0.0.1'
   const families: number[] = []
-  const names = new PeerNames([{ host: 'control-b', port: 7400 }], async (_, family) => {
+  const names = new PeerResolver([{ host: 'control-b', port: 7400 }], async (_, family) => {
     families.push(family)
     if (answer === undefined) throw new Error('no such host')
     return answer
@@ -96,7 +96,7 @@ t.test('a name server that is down is not waited for without an end', async (t) 
   const clock = new VirtualClock()
   let answer: (host: string) => void = () => {}
   let asked = 0
-  const names = new PeerNames([{ host: 'control-b', port: 7400 }], () => {
+  const names = new PeerResolver([{ host: 'control-b', port: 7400 }], () => {
     asked += 1
     return new Promise((resolve) => {
       answer = resolve
@@ -126,24 +126,26 @@ t.test('a signal ends the wait for a name, of either member', async (t) => {
     const aborter = new AbortController()
     const { signal } = aborter
     const reason = new Error('not wanted')
-    const names = new PeerNames([{ host: 'control-b', port: 7400 }], (host) =>
+    const names = new PeerResolver([{ host: 'control-b', port: 7400 }], (host) =>
       host === silent ? new Promise(() => {}) : Promise.resolve('10.0.0.1'),
     )
-    const hosts = names.hosts(self, new VirtualClock(), signal).catch((error: unknown) => error)
+    const hosts = names
+      .resolveAll(self, new VirtualClock(), signal)
+      .catch((error: unknown) => error)
     await new Promise((turn) => setImmediate(turn))
     t.equal(getEventListeners(signal, 'abort').length, silent === 'none' ? 0 : 1)
     aborter.abort(reason)
-    const resolved: Hosts = { own: ['10.0.0.1'], other: ['10.0.0.1'] }
+    const resolved: ResolvedHosts = { self: ['10.0.0.1'], peer: ['10.0.0.1'] }
     t.same(await hosts, silent === 'none' ? resolved : reason)
   }
 })
 
 /** What becomes of a member whose name, and its peer's, mean these addresses. */
 function hostsOf(own: string, other: string, host = 'control-a') {
-  const names = new PeerNames([{ host: 'control-b', port: 7400 }], async (name) =>
+  const names = new PeerResolver([{ host: 'control-b', port: 7400 }], async (name) =>
     name === 'control-b' ? other : own,
   )
-  return names.hosts([{ host, port: 7400 }], new VirtualClock())
+  return names.resolveAll([{ host, port: 7400 }], new VirtualClock())
 }
 
 t.test('a name that means loopback is refused where the peer is elsewhere', async (t) => {
@@ -164,12 +166,12 @@ t.test('a pair on one host is never refused for it', async (t) => {
 t.test('that a name means loopback is reported when the peer is known later', async (t) => {
   const clock = new VirtualClock()
   let isKnown = false
-  const names = new PeerNames([{ host: 'control-b', port: 7400 }], async (host) => {
+  const names = new PeerResolver([{ host: 'control-b', port: 7400 }], async (host) => {
     if (host === 'control-a') return '127.0.1.1'
     if (isKnown) return '203.0.113.1'
     throw new Error('no such host')
   })
-  t.same((await names.hosts([{ host: 'control-a', port: 7400 }], clock)).other, [undefined])
+  t.same((await names.resolveAll([{ host: 'control-a', port: 7400 }], clock)).peer, [undefined])
   const reported: string[] = []
   names.watch(clock, {
     isPeerAbsent: () => true,

@@ -3,7 +3,7 @@
 import { mkdirSync, rmSync } from 'node:fs'
 import t from 'tap'
 import { PairError } from '#lib/api/errors.js'
-import { configOf } from '#lib/config/index.js'
+import { parseMemberOptions } from '#lib/config/index.js'
 import { Emitter } from '#lib/member/emitter.js'
 import { folderOf, openWitness, secret } from '../arbiter/witness/world.js'
 import {
@@ -136,7 +136,7 @@ t.test('a warning has no control characters', async (t) => {
 t.test('the settings have the locale, and a time zone even without a name', async (t) => {
   const { TZ } = process.env
   process.env['TZ'] = 'UTC0'
-  const { settings } = configOf(optionsOf('a', { a: 7400, b: 7402 }, echo([])))
+  const { settings } = parseMemberOptions(optionsOf('a', { a: 7400, b: 7402 }, echo([])))
   if (TZ === undefined) delete process.env['TZ']
   else process.env['TZ'] = TZ
   t.type(settings.timeZone, 'string')

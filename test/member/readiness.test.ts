@@ -6,6 +6,7 @@ import t from 'tap'
 import type { State } from '#lib/core/state.js'
 import { readinessOf } from '#lib/member/readiness.js'
 import {
+  baseEpoch,
   fenced,
   followingPresence,
   loading,
@@ -13,7 +14,6 @@ import {
   presence,
   primary,
   recordOf,
-  reign,
   standby,
   starting,
   stopped,
@@ -74,7 +74,7 @@ t.test('an unreachable arbiter blocks takeover and pairing', async (t) => {
 })
 
 t.test('the record lists an absent peer', async (t) => {
-  const state = starting({ peer: undefined, record: recordOf('a', reign) })
+  const state = starting({ peer: undefined, record: recordOf('a', baseEpoch) })
   t.match(readinessOf(state, 'b'), { isReady: false, because: /waits for member a, which may/ })
 })
 

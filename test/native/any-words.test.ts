@@ -11,7 +11,7 @@ import t from 'tap'
 import { isPairError } from '#lib/api/errors.js'
 import type { BeatStatistics, Histogram } from '#lib/api/status.js'
 import { decodeBoard } from '#lib/native/heartbeat.js'
-import { between, readStatistics } from '#lib/native/heartbeat-statistics.js'
+import { readStatistics, statisticsBetween } from '#lib/native/heartbeat-statistics.js'
 import { loadBinding } from '#lib/native/load.js'
 import { readPeerMarks } from '#lib/native/sent-marks.js'
 import { effort, fuzzSeconds } from '../wire/changes.js'
@@ -54,8 +54,9 @@ t.test('any board is decoded or rejected', async (t) => {
       new Uint8Array(buffer).fill(255)
       assert.deepEqual(view, before, 'the view does not alias the board')
       assert.equal(view.presence.length, presenceBytes)
-      assert.equal(view.strangerFrom === undefined, ![4, 6].includes(known.strangerFamily))
-      if (view.strangerFrom) assert.match(view.strangerFrom, /^(\[[0-9a-f:]+\]|[0-9.]+):\d+$/)
+      assert.equal(view.lastRejectedFrom === undefined, ![4, 6].includes(known.strangerFamily))
+      if (view.lastRejectedFrom)
+        assert.match(view.lastRejectedFrom, /^(\[[0-9a-f:]+\]|[0-9.]+):\d+$/)
       counts.taken += 1
     } catch (error) {
       if (!isPairError(error) || error.code !== 'ERR_HOTPAIR_NATIVE') throw error
@@ -85,7 +86,7 @@ t.test('any statistics, and their differences, have ordered quantiles', async ()
   }
   const property = fc.property(counts, counts, (former, later) => {
     const readings = [read(former), read(later)] as const
-    for (const statistics of [...readings, between(...readings)]) {
+    for (const statistics of [...readings, statisticsBetween(...readings)]) {
       for (const { count, buckets, p50Ms, p99Ms, p999Ms, maxMs } of histogramsOf(statistics)) {
         assert.ok(p50Ms <= p99Ms && p99Ms <= p999Ms && p999Ms <= maxMs)
         assert.ok(count >= 0 && buckets.every((bucket) => bucket.count > 0))
@@ -99,7 +100,7 @@ t.test('any peer marks decode to complete channels or to nothing', async () => {
   const property = fc.property(fc.bigUint64Array({ maxLength: 20 }), (words) => {
     const marks = readPeerMarks(words)
     assert.equal(marks === undefined, words.length < 2)
-    assert.equal(marks?.lanes.length ?? 0, Math.max(0, (words.length - 2) >> 1))
+    assert.equal(marks?.channels.length ?? 0, Math.max(0, (words.length - 2) >> 1))
   })
   fc.assert(property, effort)
 })

@@ -3,7 +3,12 @@
 import t from 'tap'
 import type { BeatStatistics, Histogram, PathStatistics } from '#lib/api/status.js'
 import { type Heartbeat, openHeartbeat } from '#lib/native/heartbeat.js'
-import { between, noStatistics, together, upperBoundMs } from '#lib/native/heartbeat-statistics.js'
+import {
+  addStatistics,
+  noStatistics,
+  statisticsBetween,
+  upperBoundMs,
+} from '#lib/native/heartbeat-statistics.js'
 import { loadBinding } from '#lib/native/load.js'
 import { freePort } from '../free-port.js'
 import { eventually, heartbeatOptions } from './heartbeat-options.js'
@@ -43,7 +48,7 @@ t.test('buckets are whole microseconds, then eight a doubling, up to 16.8 s', as
 t.test('a period is the difference of two readings', async (t) => {
   const before = statistics(100, 3, histogram([1, 50], [2, 49], [512, 1]))
   const after = statistics(300, 5, histogram([1, 50], [2, 247], [4, 2], [512, 1]))
-  const [link] = between(before, after).links
+  const [link] = statisticsBetween(before, after).links
   t.match(link?.udp, { sent: 200, heard: 200, lost: 2 })
   t.match(link?.roundTrip, { count: 200, p50Ms: 2, p99Ms: 2, p999Ms: 4, maxMs: 4 })
   const buckets = [
@@ -51,16 +56,16 @@ t.test('a period is the difference of two readings', async (t) => {
     { belowMs: 4, count: 2 },
   ]
   t.strictSame(link?.roundTrip.buckets, buckets)
-  t.match(between(before, after), { silence: { buckets }, lateness: { buckets } })
-  const [nothing] = between(after, after).links
+  t.match(statisticsBetween(before, after), { silence: { buckets }, lateness: { buckets } })
+  const [nothing] = statisticsBetween(after, after).links
   t.match(nothing?.roundTrip, { count: 0, p50Ms: 0, p99Ms: 0, maxMs: 0, buckets: { length: 0 } })
-  t.strictSame(between(noStatistics, after).links, after.links)
+  t.strictSame(statisticsBetween(noStatistics, after).links, after.links)
 })
 
 t.test('the statistics of two successive senders add up', async (t) => {
   const former = statistics(100, 3, histogram([1, 50], [512, 1]))
   const present = statistics(40, 1, histogram([1, 30], [4, 9]))
-  const all = together(former, present)
+  const all = addStatistics(former, present)
   const [link] = all.links
   t.match(link?.udp, { sent: 140, heard: 140, lost: 4, late: 0 })
   t.match(link?.tcp, { sent: 140 })
@@ -73,12 +78,12 @@ t.test('the statistics of two successive senders add up', async (t) => {
     { belowMs: 512, count: 1 },
   ])
   t.strictSame(
-    between(former, all).links[0]?.udp.jitter.buckets,
+    statisticsBetween(former, all).links[0]?.udp.jitter.buckets,
     present.links[0]?.udp.jitter.buckets,
   )
   const none: BeatStatistics = { ...noStatistics, isRealtime: true }
-  t.match(together(none, present).links[0]?.udp, { sent: 40 })
-  t.match(together(former, none), { isRealtime: true, links: [{ udp: { sent: 100 } }] })
+  t.match(addStatistics(none, present).links[0]?.udp, { sent: 40 })
+  t.match(addStatistics(former, none), { isRealtime: true, links: [{ udp: { sent: 100 } }] })
 })
 
 t.test('two members count what they sent and heard of each other', async (t) => {

@@ -4,7 +4,7 @@ import t from 'tap'
 import type { SentMarksFacts } from '#lib/native/binding.js'
 import { loadBinding } from '#lib/native/load.js'
 import { readPeerMarks, SentMarks } from '#lib/native/sent-marks.js'
-import { maxLanes } from '#lib/server/takeover.js'
+import { maxMarkedChannels } from '#lib/server/takeover.js'
 
 const facts: SentMarksFacts = loadBinding().facts.sentMarks
 const bytes = facts.lane + facts.laneBytes * facts.mostLanes
@@ -29,7 +29,7 @@ function open() {
 }
 
 t.test('both sides know the same bound', async (t) => {
-  t.equal(maxLanes, facts.mostLanes)
+  t.equal(maxMarkedChannels, facts.mostLanes)
 })
 
 /** Initial marks with no output in doubt. */
@@ -104,7 +104,7 @@ t.test('the peer marks are decoded, if there are any', async (t) => {
   t.same(readPeerMarks(BigUint64Array.of(7n, 1001n, 5n, 3n, 2n, 2n)), {
     incarnation: 7n,
     epoch: 1001,
-    lanes: [
+    channels: [
       { begun: 5, sent: 3 },
       { begun: 2, sent: 2 },
     ],

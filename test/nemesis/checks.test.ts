@@ -133,7 +133,7 @@ t.test('a late output is allowed if it was confirmed or in doubt', async (t) => 
   const check = afterTakeover()
   check.onArrival(arrival(1, 9, 1), false)
   check.onArrival(arrival(1, 10, 1), false)
-  check.judge()
+  check.checkLateOutputs()
   t.same(check.offences, [])
 })
 
@@ -141,14 +141,14 @@ t.test('the same member may continue in a new epoch', async (t) => {
   const check = afterTakeover()
   check.onArrival(arrival(4, 12, 12), true)
   check.onArrival(arrival(2, 12, 10), false)
-  check.judge()
+  check.checkLateOutputs()
   t.same(check.offences, [])
 })
 
 t.test('an output that the new primary does not know of is a violation', async (t) => {
   const check = afterTakeover()
   check.onArrival(arrival(1, 11, 1), false)
-  check.judge()
+  check.checkLateOutputs()
   t.same(check.offences, [
     'c 11 of epoch 1 arrived after epoch 2 began and was neither confirmed nor in doubt',
   ])
@@ -160,21 +160,21 @@ t.test('a takeover still counts if it is reported after the late output', async 
   check.onArrival(arrival(2, 2, 2), true)
   check.onArrival(arrival(1, 2, 1), false)
   check.onTakeover(2, [{ channel: 'c', number: 2 }])
-  check.judge()
+  check.checkLateOutputs()
   t.same(check.offences, [])
 })
 
 t.test('different bytes for one number are a violation, even if it was in doubt', async (t) => {
   const check = afterTakeover()
   check.onArrival(arrival(1, 10, 1, 4711), false)
-  check.judge()
+  check.checkLateOutputs()
   t.same(check.offences, ['c 10 of epoch 1 has different bytes'])
 })
 
 t.test('two senders are allowed during a partition without an arbiter', async (t) => {
   const check = afterTakeover()
   check.onArrival(arrival(1, 11, 1), false)
-  check.judge(true)
-  check.judge()
+  check.checkLateOutputs(true)
+  check.checkLateOutputs()
   t.same(check.offences, [])
 })

@@ -62,7 +62,7 @@ export class GateCheck {
    * Checks the late outputs. Call it once all takeovers so far have been reported. `isExcused`
    * discards them instead: without an arbiter, a partition can have two senders.
    */
-  judge(isExcused = false): void {
+  checkLateOutputs(isExcused = false): void {
     for (const late of isExcused ? [] : this.#late) this.#check(late)
     this.#late = []
   }

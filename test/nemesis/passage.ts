@@ -9,7 +9,7 @@ import type { RecordedEvent, Stage } from './stage.js'
 import { watchMachine } from './stall.js'
 import { type StormName, storms } from './storms.js'
 
-export interface Passage {
+export interface StormResult {
   readonly storm: StormName
   /** The primary before the fault, and after recovery. */
   readonly before: MemberId
@@ -28,30 +28,30 @@ export interface Passage {
   /** Each verdict other than `alive`: `a unreachable`. */
   readonly verdicts: readonly string[]
   /** Members that have become primary. */
-  readonly ruled: readonly MemberId[]
+  readonly promoted: readonly MemberId[]
   /** Split brain: the peer became primary before the old primary left that role. */
   readonly bothRuled: boolean
   /** Frames discarded by the member that yielded. */
   readonly orphans: number
   /** The CPUs were overloaded, so the fault may not be the only cause of what happened. */
-  readonly isFull: boolean
+  readonly isOverloaded: boolean
 }
 
 /** Requires a pair that is in sync and runs in network namespaces. */
-export async function passThrough(
+export async function runStorm(
   stage: Stage,
   storm: StormName,
   { lastsMs, signal }: { readonly lastsMs: number; readonly signal: AbortSignal },
-): Promise<Passage> {
+): Promise<StormResult> {
   const { members, network } = stage
   const before = members.primary?.member
   if (network === undefined || before === undefined) {
     throw new Error(`${storm} needs network namespaces and a primary`)
   }
-  const { words, allows, inject } = storms[storm]
+  const { description, allows, inject } = storms[storm]
   const wasOverloaded = watchMachine()
   const at = performance.now()
-  stage.log('main', `FAULT ${storm} for ${Math.round(lastsMs)} ms: ${words}`)
+  stage.log('main', `FAULT ${storm} for ${Math.round(lastsMs)} ms: ${description}`)
   const { arbiter } = stage
   // With an arbiter, no partition may cause a split brain.
   stage.isSplit = allows === 'split' && arbiter === undefined
@@ -64,16 +64,14 @@ export async function passThrough(
   const until = performance.now()
   const after = members.primary?.member ?? before
   // The report of discarded frames is written concurrently with the state transfer.
-  const yielded = stage
-    .since(at, 'reunion')
-    .find(({ happening: { outcome } }) => outcome === 'yields')
+  const yielded = stage.since(at, 'reunion').find(({ event: { outcome } }) => outcome === 'yields')
   const isReported = () => stage.since(at, 'orphaned').length > 0
-  if (yielded && yielded.happening.alone > 0) {
+  if (yielded && yielded.event.alone > 0) {
     await members.until(isReported, `the frames discarded after ${storm} are reported`, signal)
   }
   const events = changesSince(stage, at)
-  const ruled = events.roles.filter(({ role }) => role === 'primary').map(({ member }) => member)
-  stage.gates.judge(stage.isSplit)
+  const promoted = events.roles.filter(({ role }) => role === 'primary').map(({ member }) => member)
+  stage.gates.checkLateOutputs(stage.isSplit)
   stage.isSplit = false
   return {
     storm,
@@ -81,25 +79,23 @@ export async function passThrough(
     after,
     lastsMs,
     at,
-    ruled,
+    promoted,
     data: { before: data, after: dataLinkOf(stage, network) },
     tookMs: Math.round(until - at),
     silenceMs: Math.round(stage.sink.longestGap(at, until)),
     changes: events.changes.map(({ member, what }) => `${member} ${what}`),
     verdicts: events.verdicts.map(({ member, verdict }) => `${member} ${verdict}`),
     bothRuled: hadSplitBrain(before, events.roles),
-    orphans: stage
-      .since(at, 'orphaned')
-      .reduce((sum, { happening }) => sum + happening.frameCount, 0),
-    isFull: wasOverloaded(),
+    orphans: stage.since(at, 'orphaned').reduce((sum, { event }) => sum + event.frameCount, 0),
+    isOverloaded: wasOverloaded(),
   }
 }
 
 /** The replication link, as last reported by b, which is the member that connects. */
 function dataLinkOf({ events }: Stage, network: Namespaces): Wire {
-  for (const { member, happening } of events.toReversed()) {
-    if (member !== 'b' || happening.type !== 'link' || !happening.up) continue
-    return network.linkTo(happening.address) ?? 'link0'
+  for (const { member, event } of events.toReversed()) {
+    if (member !== 'b' || event.type !== 'link' || !event.up) continue
+    return network.linkTo(event.address) ?? 'link0'
   }
   return 'link0'
 }
@@ -120,14 +116,14 @@ function changesSince(stage: Stage, at: number) {
   const roles: RoleChange[] = []
   const verdicts: { readonly member: MemberId; readonly verdict: string }[] = []
   const changes: { readonly member: MemberId; readonly what: Role | Mode }[] = []
-  for (const { member, happening } of stage.events.filter((each: RecordedEvent) => each.at >= at)) {
-    if (happening.type === 'role') {
-      roles.push({ member, role: happening.role })
-      changes.push({ member, what: happening.role })
+  for (const { member, event } of stage.events.filter((each: RecordedEvent) => each.at >= at)) {
+    if (event.type === 'role') {
+      roles.push({ member, role: event.role })
+      changes.push({ member, what: event.role })
     }
-    if (happening.type === 'mode') changes.push({ member, what: happening.mode })
-    if (happening.type === 'verdict' && happening.verdict !== 'alive') {
-      verdicts.push({ member, verdict: happening.verdict })
+    if (event.type === 'mode') changes.push({ member, what: event.mode })
+    if (event.type === 'verdict' && event.verdict !== 'alive') {
+      verdicts.push({ member, verdict: event.verdict })
     }
   }
   return { roles, verdicts, changes }

@@ -14,7 +14,7 @@ import { createRandom, type Random } from '../../examples/demo/random.js'
 import type { Print } from '../../examples/demo/timeline.js'
 import { links, Namespaces, type Weather } from '../process/netns/namespaces.js'
 import type { ArbiterKind } from './arbiters.js'
-import { type Passage, passThrough } from './passage.js'
+import { runStorm, type StormResult } from './passage.js'
 import { Stage } from './stage.js'
 import { isStormName, needsArbiter, type StormName, stormNames, storms } from './storms.js'
 
@@ -215,20 +215,20 @@ class Nemesis {
     const parts = { random, members, source, onFault, onOver, signal }
     await injectFault(name, { pace: fastPace, hangAfterMs, ...parts })
     await network?.heal()
-    stage.gates.judge()
+    stage.gates.checkLateOutputs()
   }
 
   async #injectNetworkFault(name: StormName, signal: AbortSignal): Promise<void> {
     const { windowMs = defaultWindowMs } = this.#settings
     const lastsMs = Math.round(windowMs * this.#random.between(...stormWindows))
-    const passage = await passThrough(this.#stage, name, { lastsMs, signal })
+    const passage = await runStorm(this.#stage, name, { lastsMs, signal })
     this.#check(passage)
     this.#record(name, passage)
   }
 
   /** Records a violation for each effect that this network fault must not have. */
-  #check(passage: Passage): void {
-    const { storm, before, lastsMs, ruled, bothRuled, orphans, changes, verdicts } = passage
+  #check(passage: StormResult): void {
+    const { storm, before, lastsMs, promoted, bothRuled, orphans, changes, verdicts } = passage
     const { allows } = storms[storm]
     const when = `during ${storm} (${lastsMs} ms)`
     const lacksArbiter = this.#stage.arbiter === undefined
@@ -238,12 +238,12 @@ class Nemesis {
       return
     }
     // A member starved of CPU looks hung, and its peer may rightly take over.
-    if (passage.isFull) this.#unjudged++
+    if (passage.isOverloaded) this.#unjudged++
     else {
       // Verdicts are expected for an isolated standby. Only the roles matter then.
       const mayMove = allows === 'split' || allows === 'move'
       const found = allows === 'stay' ? [] : verdicts
-      if (!mayMove && ruled.some((member) => member !== before)) {
+      if (!mayMove && promoted.some((member) => member !== before)) {
         this.violations.push(`the standby took over ${when}`)
       }
       if (!mayMove) {

@@ -48,7 +48,7 @@ export interface StageSettings {
 export interface RecordedEvent {
   readonly member: MemberId
   readonly at: number
-  readonly happening: MemberEvent
+  readonly event: MemberEvent
 }
 
 /**
@@ -195,9 +195,9 @@ export class Stage {
     this.log('main', 'all records accepted')
     await this.#untilQuiet(signal)
     this.stream.finish()
-    this.gates.judge(this.isSplit)
+    this.gates.checkLateOutputs(this.isSplit)
     const primary = members.primary ?? members.a
-    await members.close(members.other(primary), signal)
+    await members.close(members.peerOf(primary), signal)
     await members.close(primary, signal)
     const { newHistory, malformed, fork } = sink.counts
     if (newHistory > 0) this.problems.push('the pair lost its state and began a new history')
@@ -217,7 +217,7 @@ export class Stage {
   /** The events of one type since a `performance.now()` timestamp. */
   since<Type extends MemberEvent['type']>(at: number, type: Type): RecordedEventOf<Type>[] {
     return this.events.filter(
-      (each): each is RecordedEventOf<Type> => each.at >= at && each.happening.type === type,
+      (each): each is RecordedEventOf<Type> => each.at >= at && each.event.type === type,
     )
   }
 
@@ -274,46 +274,46 @@ export class Stage {
     this.problems.push(`valid record ${seq} was skipped`)
   }
 
-  #onEvent(member: MemberId, happening: MemberEvent): void {
-    const kind = happening.type === 'trouble' ? `${member} ${happening.code}` : undefined
-    if (kind === undefined || this.#isShown(kind)) this.#timeline.event(member, happening)
+  #onEvent(member: MemberId, event: MemberEvent): void {
+    const kind = event.type === 'trouble' ? `${member} ${event.code}` : undefined
+    if (kind === undefined || this.#isShown(kind)) this.#timeline.event(member, event)
     const at = performance.now()
-    this.events.push({ member, at, happening })
-    if (happening.type === 'exit') this.#suspecting.delete(member)
-    if (happening.type === 'verdict') {
+    this.events.push({ member, at, event })
+    if (event.type === 'exit') this.#suspecting.delete(member)
+    if (event.type === 'verdict') {
       // `process-gone` is final: no `alive` verdict follows it.
-      const isOver = happening.verdict === 'alive' || happening.verdict === 'process-gone'
+      const isOver = event.verdict === 'alive' || event.verdict === 'process-gone'
       if (isOver) this.#suspecting.delete(member)
       else this.#suspecting.add(member)
     }
     // After a new pairing, any suspicion concerned a former process and is never retracted.
-    const isPaired = happening.type === 'mode' && happening.mode === 'paired'
-    const standsBy = happening.type === 'role' && happening.role === 'standby'
+    const isPaired = event.type === 'mode' && event.mode === 'paired'
+    const standsBy = event.type === 'role' && event.role === 'standby'
     if (isPaired || standsBy) this.#suspecting.delete(member)
-    if (['role', 'mode', 'verdict'].includes(happening.type)) this.#changedAt = at
+    if (['role', 'mode', 'verdict'].includes(event.type)) this.#changedAt = at
     if (this.events.length > maxEvents) this.events.splice(0, maxEvents / 2)
-    if (happening.type === 'skipped') this.#onSkipped(happening.seq)
+    if (event.type === 'skipped') this.#onSkipped(event.seq)
     const { fault } = this
-    if (happening.type === 'switchover' && fault) fault.tookMs = happening.tookMs
-    if (happening.type === 'switchover-refused' && fault) fault.refusals += 1
-    if (happening.type === 'takeover') {
+    if (event.type === 'switchover' && fault) fault.tookMs = event.tookMs
+    if (event.type === 'switchover-refused' && fault) fault.refusals += 1
+    if (event.type === 'takeover') {
       this.takeovers++
-      this.gates.onTakeover(happening.epoch, happening.inDoubt)
+      this.gates.onTakeover(event.epoch, event.inDoubt)
     }
-    const isFatal = happening.type === 'trouble' && fatalCodes.includes(happening.code)
+    const isFatal = event.type === 'trouble' && fatalCodes.includes(event.code)
     if (isFatal && !this.isSplit) {
-      this.problems.push(`member ${member}: ${happening.code} ${happening.message}`)
+      this.problems.push(`member ${member}: ${event.code} ${event.message}`)
     }
-    if (happening.type === 'exit' && !happening.isExpected) {
+    if (event.type === 'exit' && !event.isExpected) {
       this.failure.abort(
-        new Error(`the process of member ${member} exited unexpectedly: ${happening.how}`),
+        new Error(`the process of member ${member} exited unexpectedly: ${event.how}`),
       )
     }
   }
 }
 
 type RecordedEventOf<Type extends MemberEvent['type']> = RecordedEvent & {
-  readonly happening: Extract<MemberEvent, { type: Type }>
+  readonly event: Extract<MemberEvent, { type: Type }>
 }
 
 interface Places {

@@ -34,7 +34,7 @@ export interface StormContext {
 }
 
 export interface Storm {
-  readonly words: string
+  readonly description: string
   readonly allows: Allowance
   /** The fault requires an arbiter. */
   readonly needsArbiter?: true
@@ -47,7 +47,7 @@ const flapMs = 300
 export const storms = {
   cut: steady('nothing passes between the members', 'split', () => [links, 'both', { loss: 1 }]),
   unplug: {
-    words: 'every cable between the members is pulled',
+    description: 'every cable between the members is pulled',
     allows: 'split',
     async inject({ network, lastsMs, signal }) {
       await network.unplug(links)
@@ -118,7 +118,7 @@ export const storms = {
     { loss: 1 },
   ]),
   'arbiter-killed': {
-    words: 'the arbiter is killed and restarted',
+    description: 'the arbiter is killed and restarted',
     allows: 'calm',
     needsArbiter: true,
     async inject({ arbiter, lastsMs, signal }) {
@@ -178,12 +178,12 @@ export function needsArbiter(name: StormName): boolean {
 
 /** A fault that applies one constant impairment. */
 function steady(
-  words: string,
+  description: string,
   allows: Allowance,
   impairmentOf: (context: StormContext) => readonly [readonly Wire[], Way, Weather],
 ): Storm {
   return {
-    words,
+    description,
     allows,
     async inject(context) {
       await context.network.set(...impairmentOf(context))
@@ -195,12 +195,12 @@ function steady(
 
 /** Like `steady`, but with several impairments and an arbiter. */
 function withArbiter(
-  words: string,
+  description: string,
   allows: Allowance,
   impairmentOf: (context: StormContext) => readonly (readonly [readonly Wire[], Way, Weather])[],
 ): Storm {
   return {
-    words,
+    description,
     allows,
     needsArbiter: true,
     async inject(context) {
@@ -212,11 +212,11 @@ function withArbiter(
 }
 
 function firewall(
-  words: string,
+  description: string,
   hostsOf: (context: StormContext) => readonly ('a' | 'b')[],
 ): Storm {
   return {
-    words,
+    description,
     allows: 'split',
     async inject(context) {
       const remove = await context.network.reject(hostsOf(context))
@@ -227,9 +227,9 @@ function firewall(
 }
 
 /** A fault that takes links down and up in turn. */
-function flap(words: string, wiresOf: (context: StormContext) => readonly Wire[]): Storm {
+function flap(description: string, wiresOf: (context: StormContext) => readonly Wire[]): Storm {
   return {
-    words,
+    description,
     allows: 'resync',
     async inject(context) {
       const { network, lastsMs, signal } = context

@@ -3,7 +3,7 @@
 import { createServer } from 'node:http'
 import { type HostStatus, OperatorClient, serveOperator } from 'hotpair/operator'
 import t from 'tap'
-import { lookAtHost } from '#lib/operator/host-stats.js'
+import { measureHost } from '#lib/operator/host-stats.js'
 import { sendSlowJson } from '#lib/operator/http/streams.js'
 import { systemClock } from '#lib/runtime/clock.js'
 import { type Millis, millis } from '#lib/util/branded.js'
@@ -85,7 +85,7 @@ t.test('a slow response is kept alive, and a failure breaks the connection', asy
     new Promise<HostStatus>((resolve, reject) =>
       after(() => {
         if (forMs === 1) reject(new Error('it is gone'))
-        else resolve(lookAtHost(first, systemClock, millis(1), new AbortController().signal))
+        else resolve(measureHost(first, systemClock, millis(1), new AbortController().signal))
       }),
     )
   const server = createServer(({ url }, response) => {

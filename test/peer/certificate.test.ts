@@ -118,9 +118,9 @@ t.test('a missing certificate and a wrong key usage are refused with their cause
   const a = authority.issue()
   const bytes = { ca: readFileSync(authority.ca), minVersion: 'TLSv1.3' } as const
   const unchecked = (member: 'a' | 'b', options: SecureContextOptions) => {
-    const terms = [{ what: 'it', from: 0, until: Number.MAX_SAFE_INTEGER }]
-    const first = { options, context: createSecureContext(options), terms }
-    return certified(member, a, { first })
+    const validities = [{ label: 'it', from: 0, until: Number.MAX_SAFE_INTEGER }]
+    const first = { options, context: createSecureContext(options), validities }
+    return certified(member, a, { initialCredentials: first })
   }
   const none = await openPair(t, { a: unchecked('a', bytes), b: certified('b', a) })
   await isRefused(t, none, /member "a" presented no certificate/)

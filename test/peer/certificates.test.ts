@@ -5,7 +5,7 @@
 
 import { copyFileSync, rmSync, writeFileSync } from 'node:fs'
 import t, { type Test } from 'tap'
-import { certificateOf } from '#lib/config/certificate.js'
+import { parseCertificateOption } from '#lib/config/certificate.js'
 import { Certificates } from '#lib/peer/certificates.js'
 import { millis } from '#lib/util/branded.js'
 import { Authority, dayMs, type Paths, replace } from './authority.js'
@@ -15,13 +15,13 @@ import { waitUntil } from './party.js'
 const addresses = { self: [{ host: '127.0.0.1', port: 1 }], peer: [{ host: 'a', port: 1 }] }
 
 function setUp(t: Test, option: Paths & { readonly crl?: string }) {
-  const choice = certificateOf(option, { member: 'b', addresses, hasSecret: true })
+  const choice = parseCertificateOption(option, { member: 'b', addresses, hasSecret: true })
   if (choice === undefined) throw new Error('there is no certificate')
   const clock = new HandClock()
   clock.wallMs = Date.now()
   const faults: string[] = []
   const onFault = ({ code, message }: Error & { code: string }) => faults.push(`${code} ${message}`)
-  const certificates = new Certificates(choice, { other: 'a', clock, onFault: onFault })
+  const certificates = new Certificates(choice, { peer: 'a', clock, onFault: onFault })
   let renewals = 0
   certificates.open(() => {
     renewals += 1

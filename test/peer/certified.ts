@@ -4,7 +4,7 @@ import { connect, createServer, type Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import type { Test } from 'tap'
 import type { CertificateOption } from '#lib/api/options.js'
-import { type CertificateChoice, certificateOf } from '#lib/config/certificate.js'
+import { type CertificateConfig, parseCertificateOption } from '#lib/config/certificate.js'
 import { Certificates } from '#lib/peer/certificates.js'
 import type { PeerOptions } from '#lib/peer/peer.js'
 import { PreSharedKeys, type Secured, secureAsDialer, secureAsListener } from '#lib/peer/tls.js'
@@ -19,12 +19,12 @@ const addresses = { self: [address], peer: [address] }
 export function certified(
   member: MemberId,
   option: CertificateOption,
-  changes: Partial<CertificateChoice> = {},
+  changes: Partial<CertificateConfig> = {},
 ): Partial<PeerOptions> {
-  const choice = certificateOf(option, { member, addresses, hasSecret: true })
+  const choice = parseCertificateOption(option, { member, addresses, hasSecret: true })
   if (choice === undefined) throw new Error('there is no certificate')
-  const other = member === 'a' ? 'b' : 'a'
-  const options = { other, clock: systemClock, onFault: () => {} } as const
+  const peer = member === 'a' ? 'b' : 'a'
+  const options = { peer, clock: systemClock, onFault: () => {} } as const
   const certificates = new Certificates({ ...choice, ...changes }, options)
   return { secrets: [secret], certificates }
 }

@@ -11,7 +11,12 @@ function windows(...received: readonly (readonly number[])[]): number[] {
   const heard = [100, 100]
   const left: number[] = []
   const dead = (path: number) => void left.push(path)
-  const path = new DataPath({ clock, windowMs: 500, heard: () => [...heard], onDead: dead })
+  const path = new DataPath({
+    clock,
+    windowMs: 500,
+    heartbeatCounts: () => [...heard],
+    onDead: dead,
+  })
   path.watch(0)
   for (const counts of received) {
     counts.forEach((count, index) => {
@@ -46,7 +51,7 @@ t.test('heartbeat counters that restart with a new process do not count as silen
 t.test('without a link nothing is watched', async (t) => {
   const clock = new HandClock()
   const dead = () => t.fail('there is no link')
-  const path = new DataPath({ clock, windowMs: 500, heard: () => [0, 0], onDead: dead })
+  const path = new DataPath({ clock, windowMs: 500, heartbeatCounts: () => [0, 0], onDead: dead })
   path.watch(1)
   path.stop()
   t.same(clock.delays, [])

@@ -53,7 +53,7 @@ function setUp(
     resolver,
     random: () => 0.5,
     context: { localHello: own, preSharedKeys: undefined, certificates: undefined, clock },
-    paths: { windowMs: 500, heard: () => [...heard] },
+    paths: { windowMs: 500, heartbeatCounts: () => [...heard] },
     owner: {
       pathFailed: () => events.push('cut'),
       dialled: () => events.push('dialled'),

@@ -33,7 +33,7 @@ function requestSide(t: Test, party: Party, ask: number, end: SideRequest['end']
   }
   let isWithin = true
   at.cancel = party.link.openSide({
-    ask,
+    requestNo: ask,
     end,
     opened: (side) => {
       t.notOk(isWithin, 'never within the call')

@@ -12,7 +12,7 @@ import { fileURLToPath } from 'node:url'
 import { OperatorClient } from 'hotpair/operator'
 import t, { type Test } from 'tap'
 import { doctorText } from '#lib/cli/commands/doctor.js'
-import type { BeatSettings, Diagnosis } from '#lib/cli/commands/doctor-analysis.js'
+import type { Diagnosis, HeartbeatSettings } from '#lib/cli/commands/doctor-analysis.js'
 import { until } from '../operator/support.js'
 import { start } from './commands.js'
 import { Namespaces, whyNoNamespaces } from './netns/namespaces.js'
@@ -41,7 +41,7 @@ class Hosts {
   }
 
   /** Resolves when the pair is whole. */
-  async open(settings: Partial<BeatSettings>): Promise<void> {
+  async open(settings: Partial<HeartbeatSettings>): Promise<void> {
     const [a = '', b = ''] = both.map((member) => this.#network.members[member][0])
     const rest = { pair: 'far', members: { a, b }, arbiter: 'none', secret: token } as const
     this.#children = both.map((member) => {

@@ -31,7 +31,7 @@ async function withPair(t: Test, act: (pair: Pair) => Promise<void>): Promise<vo
     await stage.start(signal)
     await members.untilInSync(signal)
     const primary = members.primary ?? members.a
-    await act({ stage, primary, standby: members.other(primary) })
+    await act({ stage, primary, standby: members.peerOf(primary) })
     source.stop()
     await stage.finish(signal)
     t.strictSame([...stage.problems, ...stage.stream.flaws], [], 'the output is unaffected')

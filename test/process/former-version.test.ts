@@ -106,7 +106,14 @@ for (const { first, second, form, unit, isWitnessOld } of [
         '--config',
         save(JSON.stringify(ofWitness)),
       ]) as WitnessSettings
-      const parts = { clock: systemClock, files: systemFiles, folder, pairs, tell: () => {} }
+      const parts = {
+        clock: systemClock,
+        files: systemFiles,
+        folder,
+        pairs,
+        tell() {},
+        onEvent() {},
+      }
       const { Witness: OldWitness } = await importOld('arbiter/witness/witness.js')
       const witness = isWitnessOld
         ? new OldWitness({ ...parts, pairs: [{ name: 'test', secrets: [raw] }] })

@@ -9,7 +9,7 @@
 import { checksum } from '#lib/receiver/index.js'
 import { historyId } from '#lib/util/branded.js'
 import { openIntake } from '../../examples/demo/intake.js'
-import type { MemberSettings, Order, Report } from '../../examples/demo/messages.js'
+import type { Command, MemberSettings, Report } from '../../examples/demo/messages.js'
 import { SinkLink } from '../../examples/demo/sink-link.js'
 import { statistics } from '../../examples/statistics.js'
 
@@ -63,7 +63,7 @@ async function open({ member, intake, sink }: MemberSettings): Promise<void> {
   if (rules) report({ type: 'mode', at, mode: 'paired', epoch: 1 })
 }
 
-process.on('message', (order: Order) => {
+process.on('message', (order: Command) => {
   if (order.type === 'open') void open(order.settings)
   else if (order.type === 'muster') report({ type: 'ready', call: order.call, isReady: true })
   else process.disconnect()

@@ -6,9 +6,9 @@ import { Server } from 'node:http'
 import { devNull } from 'node:os'
 import { notifyRoles, serveOperator } from 'hotpair/operator'
 import t from 'tap'
-import { PeerNames } from '#lib/member/dns.js'
+import { PeerResolver } from '#lib/member/dns.js'
 import { startUnit } from '#lib/member/heartbeat.js'
-import { lookAtHost } from '#lib/operator/host-stats.js'
+import { measureHost } from '#lib/operator/host-stats.js'
 import { systemClock } from '#lib/runtime/clock.js'
 import { millis } from '#lib/util/branded.js'
 import { freePorts } from '../../examples/demo/ports.js'
@@ -51,8 +51,8 @@ t.test('a notifier that cannot be spawned reports a fault and closes', limited, 
 t.test('host names are checked without the list of interfaces', limited, async (t) => {
   const check = (peer: string) => {
     const resolve = async (host: string) => (host === 'a' ? '127.0.1.1' : peer)
-    const names = new PeerNames([{ host: 'b', port: 1 }], resolve)
-    return withoutDescriptors(() => names.hosts([{ host: 'a', port: 1 }], systemClock))
+    const names = new PeerResolver([{ host: 'b', port: 1 }], resolve)
+    return withoutDescriptors(() => names.resolveAll([{ host: 'a', port: 1 }], systemClock))
   }
   await t.resolves(check('127.0.0.1'))
   t.equal(await codeOf(check('192.0.2.1')), 'ERR_HOTPAIR_ADDRESS')
@@ -61,7 +61,7 @@ t.test('host names are checked without the list of interfaces', limited, async (
 t.test('the host is measured without /proc', limited, async (t) => {
   const { signal } = new AbortController()
   const { memory } = await withoutDescriptors(() =>
-    lookAtHost(member, systemClock, millis(1), signal),
+    measureHost(member, systemClock, millis(1), signal),
   )
   t.ok(memory.usedBytes > 0 && memory.mostBytes > 0)
 })

@@ -15,7 +15,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import t, { type Test } from 'tap'
 import { type ArbiterKind, whyNoArbiter } from '../nemesis/arbiters.js'
-import { type Passage, passThrough } from '../nemesis/passage.js'
+import { runStorm, type StormResult } from '../nemesis/passage.js'
 import { Stage } from '../nemesis/stage.js'
 import { type StormName, storms } from '../nemesis/storms.js'
 import { Namespaces, whyNoNamespaces } from './netns/namespaces.js'
@@ -73,40 +73,42 @@ async function withPair(
 }
 
 /** Nothing changes, nobody is found missing. On a full machine the standby may be late. */
-function isUnmoved(t: Test, passage: Passage): void {
-  const { changes, verdicts, isFull } = passage
-  if (isFull) isKept(t, passage)
+function isUnmoved(t: Test, passage: StormResult): void {
+  const { changes, verdicts, isOverloaded } = passage
+  if (isOverloaded) isKept(t, passage)
   else t.same({ changes, verdicts }, { changes: [], verdicts: [] }, 'nothing has changed')
 }
 
 /** The standby may lose its place and come back; the primary rules on. */
-function isKept(t: Test, { before, after, ruled, verdicts, isFull }: Passage): void {
+function isKept(t: Test, { before, after, promoted, verdicts, isOverloaded }: StormResult): void {
   t.equal(after, before, 'the same member rules')
   t.same(
-    [...new Set(ruled)].filter((member) => member !== before),
+    [...new Set(promoted)].filter((member) => member !== before),
     [],
     'the other never did',
   )
   // A member without a processor hangs, and is found so.
-  const isOfNetwork = (verdict: string) => !(isFull && verdict.endsWith(' hung'))
+  const isOfNetwork = (verdict: string) => !(isOverloaded && verdict.endsWith(' hung'))
   t.same(verdicts.filter(isOfNetwork), [], 'nobody was found missing')
-  if (isFull) t.comment('the machine was full')
+  if (isOverloaded) t.comment('the machine was full')
 }
 
 /** The standby loses its place, if any time, only until the data goes over the other. */
-function isMoved(t: Test, passage: Passage): void {
+function isMoved(t: Test, passage: StormResult): void {
   isKept(t, passage)
   t.not(passage.data.after, passage.data.before, 'the data goes over the other link')
 }
 
 /** Whatever happened meanwhile, one rules and the other one has loaded from it. */
-function isReunited(t: Test, passage: Passage): void {
+function isReunited(t: Test, passage: StormResult): void {
   const { after, changes, silenceMs, bothRuled, orphans } = passage
   const yielded = after === 'a' ? 'b' : 'a'
   t.ok(changes.includes(`${yielded} loading`), `${yielded} has loaded: ${changes.join(', ')}`)
   t.ok(changes.some((change) => change.endsWith(' primary') || change.endsWith(' solo')))
-  const ruled = bothRuled ? 'both ruled' : 'one ruled'
-  t.comment(`${silenceMs} ms of silence; ${ruled}, and ${orphans} frames were lost with a state`)
+  const primaries = bothRuled ? 'two primaries' : 'one primary'
+  t.comment(
+    `${silenceMs} ms of silence; ${primaries}, and ${orphans} frames were lost with a state`,
+  )
 }
 
 interface Case {
@@ -114,7 +116,7 @@ interface Case {
   readonly proves: string
   /** Default: `stormMs`. */
   readonly ms?: number
-  readonly look: (t: Test, passage: Passage) => void
+  readonly look: (t: Test, passage: StormResult) => void
 }
 
 /** What the members and the stream go through, one after the other. */
@@ -123,8 +125,8 @@ async function passAll(t: Test, cases: readonly Case[], world: World): Promise<v
     for (const { storm, proves, ms = stormMs, look } of cases) {
       const lastsMs = isLong ? 3 * ms : ms
       t.ok(lastsMs >= stormMs, 'the storm outlasts the detection window')
-      const passage = await passThrough(stage, storm, { lastsMs, signal })
-      await t.test(`${storms[storm].words}: ${proves}`, async (t) => {
+      const passage = await runStorm(stage, storm, { lastsMs, signal })
+      await t.test(`${storms[storm].description}: ${proves}`, async (t) => {
         look(t, passage)
         t.same(stage.gates.offences, [], 'nobody sent who might not')
         t.comment(`whole after ${passage.tookMs} ms, silent for ${passage.silenceMs} ms`)
@@ -158,24 +160,24 @@ const cuts: readonly Case[] = [
 ]
 
 /** Whoever rules afterwards, a former primary has loaded from it. */
-function isOne(t: Test, { before, after, changes, silenceMs }: Passage): void {
+function isOne(t: Test, { before, after, changes, silenceMs }: StormResult): void {
   const moved = after === before ? 'the same member rules' : 'the other one rules'
   if (after !== before) t.ok(changes.includes(`${before} loading`), 'the former one has loaded')
   t.comment(`${moved}; ${silenceMs} ms of silence; ${changes.join(', ')}`)
 }
 
 /** The primary goes on alone, and its standby comes back. */
-function isAlone(t: Test, passage: Passage): void {
-  const { before, after, ruled } = passage
+function isAlone(t: Test, passage: StormResult): void {
+  const { before, after, promoted } = passage
   t.equal(after, before, 'the same member rules')
   t.notOk(
-    ruled.some((member) => member !== before),
+    promoted.some((member) => member !== before),
     'the other never did',
   )
 }
 
 /** The standby rules, and the former primary loads from it. */
-function isTaken(t: Test, { before, after, changes }: Passage): void {
+function isTaken(t: Test, { before, after, changes }: StormResult): void {
   t.not(after, before, 'the other one rules')
   t.ok(changes.includes(`${before} loading`), changes.join(', '))
 }
@@ -233,7 +235,7 @@ async function stop(t: Test, stage: Stage, signal: AbortSignal): Promise<void> {
   for (let attempt = 1; attempt <= mostAttempts; attempt++) {
     await members.until(() => members.isPaired, 'paired', signal)
     const stopped = members.primary ?? members.a
-    const heir = members.other(stopped)
+    const heir = members.peerOf(stopped)
     const at = performance.now()
     stopped.child?.kill('SIGSTOP')
     try {
@@ -242,7 +244,7 @@ async function stop(t: Test, stage: Stage, signal: AbortSignal): Promise<void> {
       // On a full machine it had given its place up before the blow, and may not rule.
       if (heir.role !== 'primary') continue
       t.ok(performance.now() - at > windowMs * 0.9, 'not before the window is over')
-      const told = stage.since(at, 'takeover').map(({ happening }) => happening.verdict)
+      const told = stage.since(at, 'takeover').map(({ event }) => event.verdict)
       t.same(told, ['unreachable'])
       await sleep(stopMs - (performance.now() - at), undefined, { signal })
     } finally {
@@ -250,7 +252,7 @@ async function stop(t: Test, stage: Stage, signal: AbortSignal): Promise<void> {
     }
     await members.until(() => members.isPaired, 'paired again', signal)
     t.equal(members.primary, heir, 'the heir rules on')
-    stage.gates.judge()
+    stage.gates.checkLateOutputs()
     return
   }
   t.fail(`the standby was not in step at any of ${mostAttempts} blows`)
@@ -260,7 +262,7 @@ async function stop(t: Test, stage: Stage, signal: AbortSignal): Promise<void> {
 async function loadSlowly(t: Test, stage: Stage, signal: AbortSignal): Promise<void> {
   const { members, network } = stage
   const primary = members.primary ?? members.a
-  const standby = members.other(primary)
+  const standby = members.peerOf(primary)
   await network?.set(['link0', 'link1'], 'both', { kbits: 1_000, queueMs: 200 })
   await members.kill(standby, signal)
   await members.park(standby, signal)

@@ -13,7 +13,7 @@ import { checksum } from '#lib/receiver/index.js'
 import { historyId } from '#lib/util/branded.js'
 import { openIntake } from '../../examples/demo/intake.js'
 import { onLines } from '../../examples/demo/lines.js'
-import type { MemberSettings, Order, Report } from '../../examples/demo/messages.js'
+import type { Command, MemberSettings, Report } from '../../examples/demo/messages.js'
 import { SinkLink } from '../../examples/demo/sink-link.js'
 import { statistics } from '../../examples/statistics.js'
 
@@ -199,7 +199,7 @@ async function open(given: MemberSettings): Promise<void> {
   join(20)
 }
 
-process.on('message', (order: Order) => {
+process.on('message', (order: Command) => {
   if (order.type === 'open') void open(order.settings)
   else if (order.type === 'muster')
     tell({ type: 'ready', call: order.call, isReady: role !== 'starting' })

@@ -13,7 +13,7 @@ import { Journal } from '#lib/store/journal.js'
 import { type HistoryId, historyId, incarnationOf } from '#lib/util/branded.js'
 import { crc32c } from '#lib/wire/crc32c.js'
 import type { JournalEntry } from '#lib/wire/journal.js'
-import { entriesOf } from '#lib/wire/read-journal.js'
+import { readJournalEntries } from '#lib/wire/read-journal.js'
 import { MemoryDisk } from '../store/memory-disk.js'
 
 export const limits = { outboxBytes: 4_000_000, sources: 4, channels: 4, timers: 4 }
@@ -25,7 +25,7 @@ export interface MemoryJournal {
   readonly disk: MemoryDisk
   readonly journal: Journal
   /** The errors that ended the recording. */
-  readonly told: PairError[]
+  readonly errors: PairError[]
 }
 
 export function memoryJournal(
@@ -33,7 +33,7 @@ export function memoryJournal(
   { maxBytes = 1_000_000, files = 8, bounds = limits } = {},
 ): MemoryJournal {
   const disk = new MemoryDisk()
-  const told: PairError[] = []
+  const errors: PairError[] = []
   const { node, v8, icu = '', tz = '' } = process.versions
   const versions = { appVersion: '7', node, v8, icu, tz, timeZone: 'Europe/Vienna' }
   const texts = Object.entries(bounds).map(([key, value]) => [key, String(value)])
@@ -45,11 +45,11 @@ export function memoryJournal(
     maxBytes,
     files,
     head: { pair: 'line-4', member: 'a', incarnation: incarnationOf(5n), settings },
-    timeText: (wall) => new Date(wall).toISOString(),
+    formatTime: (wall) => new Date(wall).toISOString(),
     crc32c,
-    failed: (error) => told.push(error),
+    onError: (error) => errors.push(error),
   })
-  return { disk, journal, told }
+  return { disk, journal, errors }
 }
 
 export interface Journaled<State> extends MemoryJournal {
@@ -74,7 +74,7 @@ export function journaled<State>(
   const replica = new Replica(app, outbox, limits, loop, events, undefined, memory.journal)
   const feed = (...texts: readonly string[]) => {
     for (const text of texts) replica.apply(frameOf(replica.frameNo + 1, text))
-    for (const { owner, number } of replica.ledger.flush()) replica.ledger.sent(owner, number)
+    for (const { owner, number } of replica.ledger.flush()) replica.ledger.markSent(owner, number)
   }
   const written = async () => {
     await clock.run(clock.now() + 20)
@@ -99,7 +99,7 @@ export function frameOf(frameNo: number, text: string): LoggedFrame {
 
 /** Every entry that can be read of a file. */
 export function entriesIn(file: Uint8Array): readonly JournalEntry[] {
-  return [...entriesOf((at, length) => Uint8Array.from(file.subarray(at, at + length)))]
+  return [...readJournalEntries((at, length) => Uint8Array.from(file.subarray(at, at + length)))]
 }
 
 export function stepsIn(file: Uint8Array): readonly Step[] {

@@ -54,7 +54,7 @@ t.test('a journal reproduces any sequence of replica operations', async (t) => {
   )
   const play = async (operations: readonly string[]) => {
     // So small that most of them take several files.
-    const { replica, feed, journal, disk, written, told } = journaled(busy, { maxBytes: 5_000 })
+    const { replica, feed, journal, disk, written, errors } = journaled(busy, { maxBytes: 5_000 })
     replica.init(history)
     const next = () => frameOf(replica.frameNo + 1, 'left out')
     let drawn = 1n
@@ -71,7 +71,7 @@ t.test('a journal reproduces any sequence of replica operations', async (t) => {
       },
       skip: () => replica.skip(next()),
       digest: () => replica.digest(),
-      rename: () => replica.rename(another()),
+      rename: () => replica.switchHistory(another()),
       init: () => replica.init(another()),
       load: () => {
         const pending = (channel: Parameters<typeof replica.ledger.pending>[0]) => [
@@ -87,21 +87,22 @@ t.test('a journal reproduces any sequence of replica operations', async (t) => {
       else run()
       // Leave some outputs pending, or not yet flushed, when the next operation runs.
       const flushed = each === 'bb' ? [] : replica.ledger.flush()
-      if (each !== 'a') for (const { owner, number } of flushed) replica.ledger.sent(owner, number)
+      if (each !== 'a')
+        for (const { owner, number } of flushed) replica.ledger.markSent(owner, number)
       if (each === 'ccc') await written()
     }
     feed('end')
     replica.digest()
     await journal.close()
-    deepStrictEqual(told, [])
+    deepStrictEqual(errors, [])
     files += disk.files.size
     let held: unknown
     for (const file of disk.files.values()) {
       const player = played(busy, file)
-      deepStrictEqual(player.departure, undefined)
-      held = player.held
+      deepStrictEqual(player.mismatch, undefined)
+      held = player.stateAndTimers
     }
-    deepStrictEqual(held, [replica.held?.state, replica.timers.list()])
+    deepStrictEqual(held, [replica.current?.state, replica.timers.list()])
   }
   const operations = fc.array(operation, { minLength: 20, maxLength: 150, size: 'max' })
   await fc.assert(fc.asyncProperty(operations, play), { seed: 20_261_218, numRuns: runs })
@@ -118,7 +119,7 @@ t.test('the first frame with different outputs or state is reported', async (t) 
   feed('a')
   await journal.close()
   const [file = new Uint8Array(0)] = disk.files.values()
-  t.equal(played(busy, file).departure, undefined)
+  t.equal(played(busy, file).mismatch, undefined)
   /** Another version of it, from the frame `from` on. */
   const changed = (
     from: number,
@@ -131,7 +132,7 @@ t.test('the first frame with different outputs or state is reported', async (t) 
       if (frame.frameNo === from && from === 2) ctx.send(Buffer.from('more'))
     },
   })
-  const departureOf = (app: PlainApp<State>) => played(app, file).departure
+  const departureOf = (app: PlainApp<State>) => played(app, file).mismatch
   t.same(departureOf(changed(2, () => {})), { at: 2, in: 'outputs', since: 0 })
   const silently = changed(3, (state) => {
     state.fired.push('?')
@@ -155,8 +156,8 @@ t.test('a journal truncated anywhere replays the frames before the cut', async (
   const counts = new Set<number>()
   for (let length = 12; length <= file.length; length += 1) {
     const player = played(busy, file.subarray(0, length))
-    if (player.departure !== undefined) t.fail(`cut at ${length} it differs`)
-    counts.add(player.at)
+    if (player.mismatch !== undefined) t.fail(`cut at ${length} it differs`)
+    counts.add(player.position)
   }
   t.same([...counts], [0, 1, 2, 3, 4])
 })
@@ -165,7 +166,7 @@ t.test('a player resumes from the checkpoint of another', async (t) => {
   const { replica, feed, journal, disk } = journaled(busy)
   replica.init(history)
   feed('a', 'bb', 'set 1')
-  replica.rename(otherHistory)
+  replica.switchHistory(otherHistory)
   feed('a', 'bb', 'ccc', 'a')
   replica.digest()
   await journal.close()
@@ -178,8 +179,8 @@ t.test('a player resumes from the checkpoint of another', async (t) => {
   if (checkpoint !== undefined) second.resume(checkpoint)
   t.equal(second.digest(), first.digest())
   t.equal(second.advance(7), first.advance(7))
-  t.same(second.held, first.held)
-  t.equal(second.departure, undefined)
+  t.same(second.stateAndTimers, first.stateAndTimers)
+  t.equal(second.mismatch, undefined)
 })
 
 t.test('a shared state is replayed from what init() makes, and not from its middle', async (t) => {
@@ -202,16 +203,16 @@ t.test('a shared state is replayed from what init() makes, and not from its midd
     outcome: { fault: '', outputs: undefined, state: 7n },
   })
   const snapshot = new Uint8Array(0)
-  const begin = { type: 'begin', history, frameNo: 0, imageBytes: 0, snapshot } as const
+  const begin = { type: 'begin', history, frameNo: 0, snapshotBytes: 0, snapshot } as const
   const unknown = { ...begin, state: 'unknown', frameNo: 2 } as const
   const steps = [{ ...begin, state: 'init' } as const, step(1, 'xx'), unknown, step(3, 'xx')]
   const player = playerOf(app, steps)
   player.advance(1)
-  t.equal(player.held[0]?.sum, 5)
-  t.equal(player.departure, undefined, 'its digests need the secret of the pair: not compared')
+  t.equal(player.stateAndTimers[0]?.sum, 5)
+  t.equal(player.mismatch, undefined, 'its digests need the secret of the pair: not compared')
   t.equal(player.checkpoint(), undefined)
   player.advance(2)
-  t.equal(player.at, 2, 'counted')
-  t.equal(player.held[0]?.sum, 5, 'and not processed')
+  t.equal(player.position, 2, 'counted')
+  t.equal(player.stateAndTimers[0]?.sum, 5, 'and not processed')
   t.equal(player.digest(), undefined)
 })

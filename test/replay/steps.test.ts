@@ -9,7 +9,7 @@ import { type Step, stepsOf } from '#lib/replay/steps.js'
 import type { JournalEntry } from '#lib/wire/journal.js'
 import { frameOf, history, otherHistory } from './journaled.js'
 
-const begin = { type: 'begin', state: 'image', history, frameNo: 4, imageBytes: 5 } as const
+const begin = { type: 'begin', state: 'image', history, frameNo: 4, snapshotBytes: 5 } as const
 
 function part(text: string): JournalEntry {
   return { type: 'part', bytes: Buffer.from(text) }
@@ -29,7 +29,11 @@ function frame(frameNo: number, outputCount = 0): JournalEntry {
 t.test('a snapshot is assembled only from parts that add up to its size', async (t) => {
   const [step] = [...stepsOf([begin, part('im'), part('age')])]
   t.match(step, { type: 'begin', frameNo: 4, snapshot: Buffer.from('image') })
-  t.same([...stepsOf([{ ...begin, imageBytes: 2 ** 48 - 1 }, part('image')])], [], 'it never came')
+  t.same(
+    [...stepsOf([{ ...begin, snapshotBytes: 2 ** 48 - 1 }, part('image')])],
+    [],
+    'it never came',
+  )
   t.same([...stepsOf([begin, part('images')])], [], 'more than was announced')
 })
 

@@ -76,8 +76,8 @@ t.test('a new version replays the journal of the former one', async (t) => {
   }
   const player = playerOf('1')
   player.advance(Number.POSITIVE_INFINITY)
-  t.equal(player.departure, undefined, 'its outputs match, and its states are not compared')
-  t.same([...(player.held[0]?.orders.keys() ?? [])], ['a', 'b', 'c'])
+  t.equal(player.mismatch, undefined, 'its outputs match, and its states are not compared')
+  t.same([...(player.stateAndTimers[0]?.orders.keys() ?? [])], ['a', 'b', 'c'])
   t.same(
     player.lastResult.outputs.map(({ data }) => Buffer.from(data).toString()),
     ['day 3'],
@@ -105,9 +105,9 @@ t.test('a member that migrates its state records a snapshot of the result', asyn
   const [file = new Uint8Array(0)] = member.disk.files.values()
   t.match(stepsIn(file)[0], { type: 'begin', state: 'image', history, frameNo: 3 })
   const player = played(two, file)
-  t.equal(player.at, 2)
-  t.equal(player.departure, undefined)
-  t.same(player.held, [member.replica.held?.state, member.replica.timers.list()])
+  t.equal(player.position, 2)
+  t.equal(player.mismatch, undefined)
+  t.same(player.stateAndTimers, [member.replica.current?.state, member.replica.timers.list()])
 })
 
 t.test('a migrated state that cannot be transferred is not recorded', async (t) => {
@@ -118,7 +118,7 @@ t.test('a migrated state that cannot be transferred is not recorded', async (t) 
   const member = journaled(app)
   member.replica.restore(snapshot, { history, frameNo: 0 }, instant(0), undefined, '1')
   member.feed('a')
-  t.equal(member.replica.faultAt, 0)
+  t.equal(member.replica.lastFaultFrame, 0)
   await member.journal.close()
   const [file = new Uint8Array(0)] = member.disk.files.values()
   t.match(stepsIn(file)[0], { type: 'begin', state: 'unknown' })

@@ -4,14 +4,14 @@ import crypto, { randomUUID } from 'node:crypto'
 import { setTimeout as startTimer } from 'node:timers'
 import t from 'tap'
 import type { PairError } from '#lib/api/errors.js'
-import { setTrap, type TrapOptions, type TrapUser } from '#lib/runtime/determinism-guard.js'
+import { setTrap, type TrapHandle, type TrapOptions } from '#lib/runtime/determinism-guard.js'
 
 const untouched = { Date, random: Math.random, setTimeout, uuid: randomUUID }
 const originalNow = Object.getOwnPropertyDescriptor(performance, 'now')
 
 interface Caught {
   readonly errors: PairError[]
-  readonly trap: TrapUser
+  readonly trap: TrapHandle
 }
 
 function caughtBy(mode: TrapOptions['mode'] = 'report'): Caught {

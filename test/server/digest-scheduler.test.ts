@@ -10,7 +10,7 @@ import { type Epoch, epochOf, instant } from '#lib/util/branded.js'
 /** A primary whose digests take `costMs`, and the frames for which they were sent. */
 function primary(digestEvery: number, ackTimeoutMs = 500) {
   let now = 0
-  const state = { frameNo: 0, faultAt: 0, costMs: 0 }
+  const state = { frameNo: 0, lastFaultFrame: 0, costMs: 0 }
   const sent: number[] = []
   const clock = {
     now: () => instant(now),
@@ -23,8 +23,8 @@ function primary(digestEvery: number, ackTimeoutMs = 500) {
     get frameNo() {
       return state.frameNo
     },
-    get faultAt() {
-      return state.faultAt
+    get lastFaultFrame() {
+      return state.lastFaultFrame
     },
     digestMs: 0,
     digest() {
@@ -85,13 +85,13 @@ t.test('a digest of 5 ms is followed by 495 ms without one', (t) => {
 t.test('a failed frame triggers a digest as soon as the pause allows', (t) => {
   const { state, process } = primary(1_000)
   process(50)
-  state.faultAt = 51
+  state.lastFaultFrame = 51
   t.strictSame(process(1), [51])
   t.strictSame(process(10), [], 'once')
   state.costMs = 1
-  state.faultAt = 62
+  state.lastFaultFrame = 62
   t.strictSame(process(1), [62])
-  state.faultAt = 63
+  state.lastFaultFrame = 63
   t.strictSame(process(200), [161], 'after the pause of 99 ms')
   t.end()
 })

@@ -7,7 +7,7 @@ import t from 'tap'
 import type { PairError } from '#lib/api/errors.js'
 import type { App } from '#lib/api/options.js'
 import { coreInputsFromServer } from '#lib/assembly/core-inputs.js'
-import { limitsOf } from '#lib/config/index.js'
+import { parseLimits } from '#lib/config/index.js'
 import type { ServerOptions } from '#lib/ports/server.js'
 import { VersionComparison } from '#lib/server/mixed-version.js'
 import { Replica } from '#lib/server/replica/replica.js'
@@ -42,7 +42,7 @@ t.test('notices are applied while a takeover processes the backlog', (t) => {
     skipped: () => {},
     orphaned: () => {},
   }
-  const limits = limitsOf({ outboxBytes, inputBytes: 1_000 })
+  const limits = parseLimits({ outboxBytes, inputBytes: 1_000 })
   const outbox = openReferenceOutbox(outboxBytes)
   const loop = { markFrame: () => {}, announceBlock: () => () => {} }
   const replica = new Replica(app, outbox, limits, loop, events)

@@ -6,7 +6,7 @@
 import t from 'tap'
 import type { InDoubtPolicy } from '#lib/api/options.js'
 import type { PeerMarks } from '#lib/ports/heartbeat.js'
-import { marksOf } from '#lib/server/output/channel-queue.js'
+import { initialMarks } from '#lib/server/output/channel-queue.js'
 import { Delivery } from '#lib/server/output/delivery.js'
 import { Ledger } from '#lib/server/output/ledger.js'
 import { PeerDeliveryMarks, queuePending } from '#lib/server/takeover.js'
@@ -20,7 +20,7 @@ import { epochOf, historyId } from '#lib/util/branded.js'
  */
 async function takenOver(
   policies: Readonly<Record<string, InDoubtPolicy>>,
-  marks?: Pick<PeerMarks, 'epoch' | 'lanes'>,
+  marks?: Pick<PeerMarks, 'epoch' | 'channels'>,
 ) {
   const ledger = new Ledger(openReferenceOutbox(1_048_576), 4)
   const clock = new VirtualClock()
@@ -33,7 +33,7 @@ async function takenOver(
   ledger.flush()
   const [x] = ledger.channels
   if (x === undefined) throw new Error('no channel')
-  ledger.sent(x, 2)
+  ledger.markSent(x, 2)
   const delivery = new Delivery({
     pair: 'p',
     deliver: ({ channel, number, isRepeat, firstOfEpoch }) => {
@@ -48,16 +48,16 @@ async function takenOver(
     inFlight: 3,
     timeoutMs: 1_000,
     isGateOpen: () => true,
-    onSent: (channel, { number }) => ledger.sent(channel, number),
+    onSent: (channel, { number }) => ledger.markSent(channel, number),
     onFault: (error) => t.fail(error.message),
     onStuck: () => t.fail('stuck'),
   })
   const peerMarks = new PeerDeliveryMarks()
-  if (marks !== undefined) peerMarks.tell({ incarnation: 1n, ...marks })
+  if (marks !== undefined) peerMarks.set({ incarnation: 1n, ...marks })
   const lastStarted = peerMarks.apply(ledger, epochOf(5))
   const options = { inFlight: 3, acked: 8, policies, lastStarted }
   const listed = queuePending(ledger, delivery, options)
-  const own = Array.from(ledger.channels, (each) => marksOf(each, delivery.pending(each)))
+  const own = Array.from(ledger.channels, (each) => initialMarks(each, delivery.pending(each)))
   ledger.channels.beginEpoch()
   delivery.beginEpoch(historyId('1'.repeat(32)), 7)
   delivery.open()
@@ -121,7 +121,7 @@ t.test('with delivery marks, only started and unconfirmed outputs are in doubt',
     { begun: 4, sent: 3 },
     { begun: 2, sent: 0 },
   ]
-  const { inDoubt, begun, sent } = await takenOver({}, { epoch: 5, lanes })
+  const { inDoubt, begun, sent } = await takenOver({}, { epoch: 5, channels: lanes })
   t.strictSame(inDoubt, ['x 4 resend', 'y 1 resend', 'y 2 resend'])
   t.strictSame(begun, [
     'x 4 again from 4',
@@ -136,7 +136,7 @@ t.test('with delivery marks, only started and unconfirmed outputs are in doubt',
 })
 
 t.test('nothing was started in a channel that the marks omit', async (t) => {
-  const { inDoubt } = await takenOver({}, { epoch: 5, lanes: [{ begun: 2, sent: 2 }] })
+  const { inDoubt } = await takenOver({}, { epoch: 5, channels: [{ begun: 2, sent: 2 }] })
   t.strictSame(inDoubt, [])
 })
 
@@ -146,7 +146,7 @@ t.test('marks of another epoch, or beyond the known outputs, are ignored', async
     { begun: 5, sent: 5 },
   ]
   const withoutMarks = await takenOver({})
-  t.strictSame(await takenOver({}, { epoch: 4, lanes }), withoutMarks)
+  t.strictSame(await takenOver({}, { epoch: 4, channels: lanes }), withoutMarks)
   const beyond = lanes.map(() => ({ begun: 99, sent: 98 }))
-  t.strictSame(await takenOver({}, { epoch: 5, lanes: beyond }), withoutMarks)
+  t.strictSame(await takenOver({}, { epoch: 5, channels: beyond }), withoutMarks)
 })

@@ -151,15 +151,10 @@ export class SimArbiter {
   }
 }
 
-/* MERGED reference-arbiter.ts:
- * An arbiter within one process: what each real one must do, in the fewest lines.
- *
- * `ReferenceArbiter` is the third party; each member has a client of it. Records go in and out as
- * bytes, so what a client holds can never change what is kept. It is never lost and never slow:
- * whoever simulates that does it around a client.
+/**
+ * An in-process arbiter with the minimum that every real one must do. It stores records as bytes,
+ * so a client cannot change them by reference. It is never slow or unreachable.
  */
-
-/** The third party. */
 export class ReferenceArbiter {
   /** Empty: nothing was ever kept. */
   #kept: Uint8Array = new Uint8Array(0)

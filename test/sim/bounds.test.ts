@@ -4,7 +4,7 @@
  */
 
 import t from 'tap'
-import { outboxRoom } from '#lib/server/input/flow-control.js'
+import { outboxCapacity } from '#lib/server/input/flow-control.js'
 import { calm, type Plan, plainOrders } from './plan.js'
 import { Stage, windowMs } from './stage.js'
 import { channelName, type Order } from './world.js'
@@ -25,7 +25,7 @@ const burstOrders = (count: number, bytes: number) =>
 
 /** More than the outbox has room for: some of it waits beside. */
 const isOverfull = ({ pair, plan }: Stage) =>
-  (pair.primary?.server.counts.outboxBytes ?? 0) > outboxRoom(plan.outboxBytes)
+  (pair.primary?.server.counts.outboxBytes ?? 0) > outboxCapacity(plan.outboxBytes)
 
 t.test(
   'outputs of one turn that exceed the outbox are sent when the receivers recover',

@@ -135,7 +135,7 @@ t.test('a block that was announced is no hang', async (t) => {
 t.test('if the standby dies after requesting a step-down, the former primary waits', async (t) => {
   const stage = await pairedStage({ pace: 0.2 })
   stage.pair.block('a', 6 * hangAfterMs)
-  const given = () => stage.pair.member('a')?.heartbeat.view().renouncedNatively !== 0n
+  const given = () => stage.pair.member('a')?.heartbeat.view().steppedDownEpoch !== 0n
   while (!given()) await stage.clock.run(stage.clock.now() + 0.05)
   t.equal(roleOf(stage, 'b'), 'standby', 'b does not know it yet')
   stage.downUntil.set('b', Number.POSITIVE_INFINITY)
@@ -158,7 +158,7 @@ t.test('onSuspect: retry processes the frame again', async (t) => {
   await finish(stage)
   t.same(stage.problems, [])
   t.equal(stage.takeovers.length, 1, 'the new primary hangs too, with nobody to take over')
-  const held = stage.pair.primary?.server.held
+  const held = stage.pair.primary?.server.current
   t.ok(held && logOf(held.state).includes(idOf(poison)), 'it is in the history')
   t.same(stage.skippedIds(), [])
 })
@@ -173,7 +173,7 @@ t.test('onSuspect: skip leaves out that frame and no other', async (t) => {
   t.match(told, [{ member: 'b', event: { source: 'source 0', seq: poison.seq } }])
   const [a, b] = [stage.pair.member('a')?.server, stage.pair.member('b')?.server]
   t.same(a?.skipped, b?.skipped, 'the returning member knows of the skip')
-  const logs = [a, b].map((server) => server?.held && logOf(server.held.state))
+  const logs = [a, b].map((server) => server?.current && logOf(server.current.state))
   t.same(logs[0], logs[1], 'and holds the same state')
   t.notOk(logs[0]?.includes(idOf(poison)), 'without that input')
 })
@@ -185,7 +185,7 @@ t.test('onSuspect: halt stops before the frame and waits', async (t) => {
   t.equal(roleOf(stage, 'b'), 'fenced')
   t.equal(roleOf(stage, 'a'), 'fenced')
   t.same(stage.faults, ['b ERR_HOTPAIR_SUSPECT'])
-  const held = stage.pair.member('b')?.server.held
+  const held = stage.pair.member('b')?.server.current
   const log = held ? [...logOf(held.state)] : []
   t.equal(log.at(-1), idOf({ ...poison, seq: poison.seq - 1 }), 'it has stopped before the frame')
 })

@@ -90,10 +90,10 @@ t.test('the journals of both members replay identically after any faults', async
     await play.whole()
     await happen(play, play.random)
     await play.whole()
-    for (const { files, told } of journals) {
-      t.strictSame(told, [])
+    for (const { files, errors } of journals) {
+      t.strictSame(errors, [])
       for (const file of files()) {
-        const { departure, at } = played(app, file, limits)
+        const { mismatch: departure, position: at } = played(app, file, limits)
         if (departure !== undefined) t.fail(`seed ${seed}`, { departure })
         frames += at
       }
@@ -122,11 +122,15 @@ t.test('losing a split brain ends a journal segment, and the new state starts on
     if (step.type === 'rename') return []
     return [step.type === 'frame' ? step.frame.frameNo : `${step.state} behind ${step.frameNo}`]
   })
-  const { frameNo = 0 } = play.pair.member(loser)?.server.held ?? {}
+  const { frameNo = 0 } = play.pair.member(loser)?.server.current ?? {}
   t.equal(places.at(0), 'image behind 0')
   t.same(places.slice(-2), [`image behind ${frameNo - 1}`, frameNo])
   t.ok(places.length > 6, 'the lost frames are in the earlier segment')
   const player = played(app, file, limits)
-  t.equal(player.departure, undefined)
-  t.same(player.held[0], play.state(play.pair.member(loser)), 'it ends with the current state')
+  t.equal(player.mismatch, undefined)
+  t.same(
+    player.stateAndTimers[0],
+    play.state(play.pair.member(loser)),
+    'it ends with the current state',
+  )
 })

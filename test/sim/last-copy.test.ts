@@ -40,7 +40,7 @@ async function solo({ app = {}, limits = {}, ...changes } = {}) {
   return { pair, a, run, stream, faults }
 }
 
-const countOf = (member) => member.server.held.state.count
+const countOf = (member) => member.server.current.state.count
 
 t.test('close() waits for a transfer under way', async (t) => {
   const { pair, a, run, stream } = await solo({ app: large, ...slowLink })

@@ -96,10 +96,10 @@ export class Play<State> {
         b: { rate: 0.9999, wallOffsetMs: ahead.b },
       },
       linkDelay: around(0.2),
-      beatDelay: around(0.2),
-      beatLoss: 0,
-      beatDuplicates: 0,
-      mostBeatsLostInRow: 0,
+      heartbeatDelay: around(0.2),
+      heartbeatLoss: 0,
+      heartbeatDuplicates: 0,
+      maxHeartbeatsLostInRow: 0,
       pieceMs: options.pieceMs ?? 0.01,
       highWaterPieces: 10,
       ...(options.wraps && { wraps: options.wraps }),
@@ -147,6 +147,6 @@ export class Play<State> {
 
   /** The state of `member`, or of the primary. */
   state(member: SimMember<State> | undefined = this.pair.primary): State | undefined {
-    return member?.server.held?.state
+    return member?.server.current?.state
   }
 }

@@ -169,7 +169,7 @@ export class Stage {
     const { primary } = this.pair
     if (primary === undefined) return
     const logOfMember = (member: SimMember<State> | undefined) => {
-      const held = member?.server.held
+      const held = member?.server.current
       return held ? logOf(held.state) : new Uint32Array(0)
     }
     const log = logOfMember(primary)
@@ -290,10 +290,10 @@ export class Stage {
       inDoubt: plan.inDoubt,
       hangAfterMs,
       linkDelay: around(plan.linkDelayMs),
-      beatDelay: around(plan.heartbeatDelayMs),
-      beatLoss: 0,
-      beatDuplicates: 0,
-      mostBeatsLostInRow: 0,
+      heartbeatDelay: around(plan.heartbeatDelayMs),
+      heartbeatLoss: 0,
+      heartbeatDuplicates: 0,
+      maxHeartbeatsLostInRow: 0,
       drift: { a: { rate: 1, wallOffsetMs: 0 }, b: { rate: 1, wallOffsetMs: 0 } },
       pieceMs: plan.pieceMs,
       highWaterPieces: plan.highWaterPieces,

@@ -70,7 +70,7 @@ t.test('a frame and its results reach the disk within milliseconds', async (t) =
 })
 
 t.test('a full file is rotated, starting from a snapshot, and the oldest is removed', async (t) => {
-  const { replica, journal, feed, written, disk, told } = journaled(counting, {
+  const { replica, journal, feed, written, disk, errors } = journaled(counting, {
     maxBytes: 20_000,
     files: 3,
   })
@@ -82,7 +82,7 @@ t.test('a full file is rotated, starting from a snapshot, and the oldest is remo
     feed(...texts(10))
     await written()
   }
-  t.same(told, [])
+  t.same(errors, [])
   t.ok(disk.files.has(basename(packed)), 'a compressed copy is left alone')
   await disk.remove(packed)
   t.equal(disk.files.size, 3)
@@ -102,17 +102,17 @@ t.test('a full file is rotated, starting from a snapshot, and the oldest is remo
 })
 
 t.test('a full disk stops the journal with a reason, and the pair keeps running', async (t) => {
-  const { replica, journal, feed, written, disk, told } = journaled(counting)
+  const { replica, journal, feed, written, disk, errors } = journaled(counting)
   replica.init(history)
   disk.room = 5_000
   for (let round = 0; round < 20; round += 1) {
     feed(...texts(10))
     await written()
   }
-  t.match(told, [
+  t.match(errors, [
     { code: 'ERR_HOTPAIR_JOURNAL', message: /has stopped: ENOSPC.*pair keeps running/ },
   ])
-  t.equal(told.length, 1)
+  t.equal(errors.length, 1)
   t.equal(journal.status.hasEnded, true)
   const [file = new Uint8Array(0)] = disk.files.values()
   t.match(endOf(file), /ENOSPC/)
@@ -127,24 +127,28 @@ t.test('a full disk stops the journal with a reason, and the pair keeps running'
 })
 
 t.test('without room for the reason, the file stays valid', async (t) => {
-  const { replica, feed, written, disk, told } = journaled(counting)
+  const { replica, feed, written, disk, errors } = journaled(counting)
   replica.init(history)
   const [before = new Uint8Array(0)] = await written()
   disk.room = before.length
   feed('one')
   const [file = new Uint8Array(0)] = await written()
-  t.equal(told.length, 1)
+  t.equal(errors.length, 1)
   t.equal(entriesIn(file).length, entriesIn(before).length, 'all that was whole still is')
 })
 
 t.test('a slow disk stops the journal, and queued frames are written in order', async (t) => {
-  const { replica, journal, written, disk, told, feed } = journaled(counting, { maxBytes: 2 ** 30 })
+  const { replica, journal, written, disk, errors, feed } = journaled(counting, {
+    maxBytes: 2 ** 30,
+  })
   replica.init(history)
   await written()
   disk.stop()
   const large = 'x'.repeat(1_000_000)
   for (let frame = 0; frame < 100; frame += 1) feed(large)
-  t.match(told, [{ message: /the disk is slower than the frames come: 6\d{7} bytes wait for it/ }])
+  t.match(errors, [
+    { message: /the disk is slower than the frames come: 6\d{7} bytes wait for it/ },
+  ])
   t.equal(journal.status.hasEnded, true)
   disk.goOn()
   const [file = new Uint8Array(0)] = await written()
@@ -159,10 +163,10 @@ t.test('a slow disk stops the journal, and queued frames are written in order', 
 
 t.test('queued snapshots are bounded, and a stopped journal starts no new file', async (t) => {
   const big: PlainApp<Buffer> = { ...counting, init: () => Buffer.alloc(40_000_000), process() {} }
-  const { replica, written, told, disk } = journaled(big, { maxBytes: 100_000_000 })
+  const { replica, written, errors, disk } = journaled(big, { maxBytes: 100_000_000 })
   disk.stop()
   for (let begun = 0; begun < 5; begun += 1) replica.init(history)
-  t.match(told, [{ message: /slower than the frames come: 1[26]\d{7} bytes wait for it/ }])
+  t.match(errors, [{ message: /slower than the frames come: 1[26]\d{7} bytes wait for it/ }])
   disk.goOn()
   await written()
   t.equal(disk.files.size, 2, 'the third snapshot was one too many')
@@ -185,11 +189,11 @@ t.test('close does not wait forever for a stalled disk', async (t) => {
 
 t.test('a state larger than half of maxBytes stops the journal', async (t) => {
   const big: PlainApp<string> = { ...counting, init: () => 'x'.repeat(40_000), process: () => {} }
-  const { replica, written, told, feed, disk } = journaled(big, { maxBytes: 65_536 })
+  const { replica, written, errors, feed, disk } = journaled(big, { maxBytes: 65_536 })
   replica.init(history)
   feed('one')
   await written()
-  t.match(told, [{ message: /the state takes 40\d{3} bytes, more than half of .* = 65536/ }])
+  t.match(errors, [{ message: /the state takes 40\d{3} bytes, more than half of .* = 65536/ }])
   t.equal(disk.files.size, 0)
 })
 
@@ -199,7 +203,7 @@ t.test('a state that cannot be snapshotted is recorded as unknown', async (t) =>
   replica.init(history)
   feed('one')
   const [file = new Uint8Array(0)] = await written()
-  t.match(entriesIn(file)[1], { type: 'begin', state: 'unknown', imageBytes: 0 })
+  t.match(entriesIn(file)[1], { type: 'begin', state: 'unknown', snapshotBytes: 0 })
   t.same(framesIn(file), [1], 'its frames can be compared all the same')
 })
 
@@ -207,7 +211,7 @@ t.test('a new history continues in the same file', async (t) => {
   const { replica, written, feed } = journaled(counting)
   replica.init(history)
   feed('one', 'two', 'three')
-  replica.rename(otherHistory)
+  replica.switchHistory(otherHistory)
   feed('four')
   const [file = new Uint8Array(0)] = await written()
   const renames = entriesIn(file).filter(({ type }) => type === 'rename')

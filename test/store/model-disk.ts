@@ -6,7 +6,7 @@
  * (whole, cut or not at all) and names each for themselves, in any combination. `choose` decides.
  */
 
-import type { FileOut, Files } from '#lib/store/atomic-file.js'
+import type { Files, FileWriter } from '#lib/store/atomic-file.js'
 
 /** Thrown by the step at which the process ends; nothing that it does later has an effect. */
 export class Killed extends Error {}
@@ -62,7 +62,7 @@ export class ModelDisk implements Files {
     return content && Uint8Array.from(content.cached)
   }
 
-  async create(path: string): Promise<FileOut> {
+  async create(path: string): Promise<FileWriter> {
     await this.#step()
     const content = this.#names.get(path) ?? {
       cached: new Uint8Array(0),

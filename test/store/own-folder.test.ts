@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
 import { systemFiles } from '#lib/store/atomic-file.js'
-import { folderOfUser, ownFolder } from '#lib/store/own-folder.js'
+import { defaultUserFolder, ensureFolder } from '#lib/store/own-folder.js'
 
 const home = mkdtempSync(join(tmpdir(), 'hp-folder-'))
 t.teardown(() => rmSync(home, { recursive: true, force: true }))
@@ -18,16 +18,16 @@ const asRoot = { skip: process.geteuid?.() !== 0 && 'needs root' }
 
 function withMode(folder: string, mode: number): Promise<void> {
   chmodSync(folder, mode)
-  return ownFolder(folder)
+  return ensureFolder(folder)
 }
 
 t.test('only a configured folder may be group-writable', async (t) => {
   const folder = join(home, 'configured')
-  await ownFolder(folder)
+  await ensureFolder(folder)
   await t.resolves(withMode(folder, 0o2770))
   await t.rejects(withMode(folder, 0o2777))
-  await ownFolder(folderOfUser())
-  await t.rejects(withMode(folderOfUser(), 0o2770))
+  await ensureFolder(defaultUserFolder())
+  await t.rejects(withMode(defaultUserFolder(), 0o2770))
 })
 
 t.test("another user's volume must be writable through one of our groups", asRoot, async (t) => {
@@ -42,7 +42,7 @@ t.test("another user's volume must be writable through one of our groups", asRoo
 t.test('a user without a passwd entry has a default folder', asRoot, async (t) => {
   process.seteuid?.(unnamed)
   try {
-    t.equal(folderOfUser(), join(tmpdir(), `hotpair-${unnamed}`))
+    t.equal(defaultUserFolder(), join(tmpdir(), `hotpair-${unnamed}`))
   } finally {
     process.seteuid?.(0)
   }

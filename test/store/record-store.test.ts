@@ -8,7 +8,7 @@ import type { PairError } from '#lib/api/errors.js'
 import type { PairRecord } from '#lib/core/state.js'
 import { VirtualClock } from '#lib/sim/clock.js'
 import type { Files } from '#lib/store/atomic-file.js'
-import { fileOf, keptIn, RecordStore } from '#lib/store/record-store.js'
+import { decodeMemberFile, encodeMemberFile, RecordStore } from '#lib/store/record-store.js'
 import { epochOf, historyId, incarnationOf, type MemberId } from '#lib/util/branded.js'
 import { ModelDisk } from './model-disk.js'
 
@@ -30,7 +30,7 @@ function worldOf(disk = new ModelDisk(), files: Files = disk) {
       folder: '/kept',
       pair: 'line-4',
       member: 'a',
-      failed: (error) => faults.push(error),
+      onError: (error) => faults.push(error),
     })
   return { disk, clock, faults, open }
 }
@@ -150,7 +150,7 @@ t.test('a member removed during a write is still stored for the caller that wait
       onDisk = disk.durable(store.path)
     })
     await settle()
-    t.strictSame(keptIn('line-4', 'a', onDisk ?? new Uint8Array(0)), {
+    t.strictSame(decodeMemberFile('line-4', 'a', onDisk ?? new Uint8Array(0)), {
       reserved: 1_001,
       record: recordOf(1, a1, b1),
     })
@@ -227,22 +227,25 @@ t.test('close waits at most a second, and the file cannot be reopened meanwhile'
 t.test('an invalid file is refused and left unchanged', async (t) => {
   const { open, disk } = worldOf()
   const { path } = await open()
-  const good = fileOf('line-4', 'a', { reserved: epochOf(9), record: recordOf(1, a1) })
+  const good = encodeMemberFile('line-4', 'a', { reserved: epochOf(9), record: recordOf(1, a1) })
   const cases: readonly (readonly [RegExp, Uint8Array])[] = [
     [/truncated or damaged/, good.subarray(0, -1)],
     [/not written by a hotpair member/, Buffer.from('{"epoch": 7}')],
     [
       /belongs to pair "line-5"/,
-      fileOf('line-5', 'a', { reserved: epochOf(9), record: undefined }),
+      encodeMemberFile('line-5', 'a', { reserved: epochOf(9), record: undefined }),
     ],
-    [/belongs to member b/, fileOf('line-4', 'b', { reserved: epochOf(9), record: undefined })],
+    [
+      /belongs to member b/,
+      encodeMemberFile('line-4', 'b', { reserved: epochOf(9), record: undefined }),
+    ],
   ]
   for (const [message, bytes] of cases) {
     disk.put(path, bytes)
     await t.rejects(open(), { code: 'ERR_HOTPAIR_FOLDER', message })
     t.strictSame(Buffer.from((await disk.read(path)) ?? []), Buffer.from(bytes))
   }
-  t.strictSame(keptIn('line-4', 'a', good), { reserved: 9, record: recordOf(1, a1) })
+  t.strictSame(decodeMemberFile('line-4', 'a', good), { reserved: 9, record: recordOf(1, a1) })
 })
 
 t.test('after it is closed nothing is written', async (t) => {

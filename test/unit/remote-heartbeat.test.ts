@@ -23,8 +23,8 @@ const blankView: HeartbeatView = {
   ...{ presence: new Uint8Array(), peerCounters: new Uint8Array() },
   ...{ stallCount: 0, stallSeq: 0n, gateLapses: 0, sameMember: 0, refused: 0 },
   ...{ badMac: 0, malformed: 0, replayed: 0, otherPair: 0, roundTripMs: 0, linksUp: 0 },
-  ...{ peerLoopStallMs: 0, isPeerBusy: false, peerInFrame: 0, renouncedNatively: 0n },
-  ...{ unproved: 0, peerKey: 0, strangerFrom: undefined },
+  ...{ peerLoopStallMs: 0, isPeerBusy: false, peerInFrame: 0, steppedDownEpoch: 0n },
+  ...{ unauthenticatedConnections: 0, peerKey: 0, lastRejectedFrom: undefined },
 }
 
 function linkOf(sent: number): LinkStatistics {
@@ -52,7 +52,7 @@ class Place implements Heartbeat {
   constructor(unitPid: number, start: HeartbeatStart) {
     this.unitPid = unitPid
     this.start = start
-    this.seen = { ...blankView, ownSeq: start.firstSeq, peerIncarnation: start.known }
+    this.seen = { ...blankView, ownSeq: start.firstSeq, peerIncarnation: start.knownPeer }
   }
 
   /** Its unit is alive but sends no heartbeats. */
@@ -112,7 +112,7 @@ function stage() {
     all.push(made)
     return made
   }
-  const first = place(100, { firstSeq: 0n, known: 0n })
+  const first = place(100, { firstSeq: 0n, knownPeer: 0n })
   const heartbeat = new RemoteHeartbeat(
     {
       clock,
@@ -145,7 +145,7 @@ function stage() {
   const last = () => all.at(-1) ?? first
   const lose = () => {
     last().isDead = true
-    heartbeat.rung()
+    heartbeat.onNotified()
   }
   return { clock: time, heartbeat, first, all, last, moves, held, lose }
 }
@@ -194,13 +194,13 @@ t.test('a step-down by the unit is reported once, and the epoch is not rearmed',
   const { heartbeat, first, last, lose } = stage()
   heartbeat.arm(1001n)
   first.renounced = 1001n
-  first.seen = { ...first.seen, renouncedNatively: 1001n }
+  first.seen = { ...first.seen, steppedDownEpoch: 1001n }
   lose()
   t.same(
     last().calls.filter((call) => call.startsWith('arm')),
     [],
   )
-  t.equal(heartbeat.view().renouncedNatively, 1001n, 'it does not seem to be taken back')
+  t.equal(heartbeat.view().steppedDownEpoch, 1001n, 'it does not seem to be taken back')
   t.equal(heartbeat.disarm(), 1001n)
   t.equal(heartbeat.disarm(), 0n)
 })
@@ -325,7 +325,7 @@ t.test('a new place knows the peer before hearing it', async (t) => {
   const { heartbeat, first, last, lose } = stage()
   first.seen = { ...first.seen, ...peerOf, verdict: 'hung' }
   lose()
-  t.equal(last().start.known, 9n, 'its silence counts')
+  t.equal(last().start.knownPeer, 9n, 'its silence counts')
   t.match(heartbeat.view(), { ...peerOf, verdict: 'hung' })
   last().seen = { ...last().seen, verdict: 'process-gone' }
   t.match(heartbeat.view(), { ...peerOf, verdict: 'process-gone' }, 'its death is detected')
@@ -336,9 +336,9 @@ t.test('a new place knows the peer before hearing it', async (t) => {
 t.test('a verdict of the previous place is kept', async (t) => {
   const { heartbeat, first, last, lose } = stage()
   first.seen = { ...first.seen, ...peerOf, verdict: 'process-gone' }
-  first.told = { incarnation: 9n, epoch: 1001, lanes: [{ begun: 4, sent: 3 }] }
+  first.told = { incarnation: 9n, epoch: 1001, channels: [{ begun: 4, sent: 3 }] }
   lose()
-  t.equal(last().start.known, 0n, 'a lost peer is not monitored')
+  t.equal(last().start.knownPeer, 0n, 'a lost peer is not monitored')
   t.match(heartbeat.view(), { ...peerOf, verdict: 'process-gone' })
   t.equal(heartbeat.peerMarks()?.epoch, 1001)
 })

@@ -10,7 +10,7 @@ import { Unit } from '#lib/unit/unit.js'
 import { epochOf, millis } from '#lib/util/branded.js'
 import { encodePresence } from '#lib/wire/presence.js'
 
-const marks: PeerMarks = { incarnation: 7n, epoch: 1001, lanes: [{ begun: 4, sent: 3 }] }
+const marks: PeerMarks = { incarnation: 7n, epoch: 1001, channels: [{ begun: 4, sent: 3 }] }
 
 const presence = (epoch: number) =>
   encodePresence({
@@ -26,7 +26,7 @@ function stage(told: PeerMarks | undefined) {
     ...{ suspicion: 'alive', verdict: 'none', verdictAtMs: 0, peerIncarnation: 7n },
     ...{ answeredSeq: 1n, ownSeq: 1n, heardAtMs: 1, presence: presence(1001) },
     ...{ stallCount: 0, gateLapses: 0, sameMember: 0, refused: 0, roundTripMs: 0, linksUp: 1 },
-    ...{ peerLoopStallMs: 0, isPeerBusy: false, peerInFrame: 0, renouncedNatively: 0n },
+    ...{ peerLoopStallMs: 0, isPeerBusy: false, peerInFrame: 0, steppedDownEpoch: 0n },
   } as HeartbeatState
   const heartbeat = { view: () => view, peerMarks: () => told } as unknown as HeartbeatPort
   const unit = new Unit(heartbeat, {
@@ -35,12 +35,12 @@ function stage(told: PeerMarks | undefined) {
     post: (input: CoreInput) => trail.push(input.type),
     emit: () => {},
     peerHeard: () => {},
-    lastWords: ({ incarnation }) => trail.push(`marks of ${incarnation}`),
+    peerMarks: ({ incarnation }) => trail.push(`marks of ${incarnation}`),
   })
   const look = (news: Partial<HeartbeatState>) => {
     view = { ...view, ...news }
     trail.length = 0
-    unit.look()
+    unit.poll()
     return [...trail]
   }
   look({})

@@ -19,7 +19,7 @@ import {
 } from '#lib/wire/journal.js'
 import { frameKinds } from '#lib/wire/message.js'
 import { PacketWriter } from '#lib/wire/packet.js'
-import { entriesOf, refusalOf } from '#lib/wire/read-journal.js'
+import { checkJournalStart, readJournalEntries } from '#lib/wire/read-journal.js'
 
 const settings = { seed: 20_261_218, numRuns: 500 }
 const plainObject = { noNullPrototype: true } as const
@@ -59,7 +59,7 @@ const entry: fc.Arbitrary<JournalEntry> = fc.oneof(
       state: fc.constantFrom(...segmentCauses),
       history,
       frameNo: u48,
-      imageBytes: u48,
+      snapshotBytes: u48,
     },
     plainObject,
   ),
@@ -113,7 +113,7 @@ function fileOf(...blocks: readonly Uint8Array[]): Buffer {
 /** The entries of a file, and where the last whole block ends. */
 function read(file: Uint8Array): { entries: JournalEntry[]; end: number } {
   const entries: JournalEntry[] = []
-  const found = entriesOf((at, length) => Uint8Array.from(file.subarray(at, at + length)))
+  const found = readJournalEntries((at, length) => Uint8Array.from(file.subarray(at, at + length)))
   for (let next = found.next(); ; next = found.next()) {
     if (next.done) return { entries, end: next.value }
     entries.push(next.value)
@@ -152,7 +152,7 @@ t.test('every entry lies in the file as readers of this version know it', async 
       '1d000000010100700105000000000000000000000000000000010001006b010076',
     ],
     [
-      { type: 'begin', state: 'unknown', history: someHistory, frameNo: 2, imageBytes: 1 },
+      { type: 'begin', state: 'unknown', history: someHistory, frameNo: 2, snapshotBytes: 1 },
       '1e00000002020123456789abcdef0123456789abcdef020000000000010000000000',
     ],
     [{ type: 'part', bytes: Buffer.of(9) }, '020000000309'],
@@ -226,7 +226,7 @@ t.test('a block with something that is not understood is none', async (t) => {
     begunAt: 0,
     settings: {},
   }
-  const begin = { type: 'begin', state: 'init', frameNo: 0, imageBytes: 0 } as const
+  const begin = { type: 'begin', state: 'init', frameNo: 0, snapshotBytes: 0 } as const
   const frame = { type: 'frame', frameNo: 1, stamp: 0, kind: 'input', source: '', seq: 0 } as const
   const outcome = { isSkipped: false, outputCount: 0, fault: '', data: new Uint8Array(0) }
   const someHistory = historyId('1'.padStart(32, '0'))
@@ -261,18 +261,18 @@ t.test('whatever the bytes, reading does not throw', async () => {
     fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
       read(fileOf(blockOf(bytes)))
       read(fileOf(bytes))
-      refusalOf(bytes)
+      checkJournalStart(bytes)
     }),
     settings,
   )
 })
 
 t.test('what is no journal, or one of another version, is refused in words', async (t) => {
-  t.equal(refusalOf(journalStart), undefined)
-  t.match(refusalOf(Buffer.from('hotpair\n    ')), /not a hotpair journal/)
-  t.match(refusalOf(new Uint8Array(0)), /not a hotpair journal/)
+  t.equal(checkJournalStart(journalStart), undefined)
+  t.match(checkJournalStart(Buffer.from('hotpair\n    ')), /not a hotpair journal/)
+  t.match(checkJournalStart(new Uint8Array(0)), /not a hotpair journal/)
   const newer = Buffer.from(journalStart)
   newer[8] = 2
-  t.equal(refusalOf(newer), 'it has format version 2, but only version 1 is supported')
-  t.match(refusalOf(journalStart.subarray(0, 9)), /version 0/, 'cut in the middle of it')
+  t.equal(checkJournalStart(newer), 'it has format version 2, but only version 1 is supported')
+  t.match(checkJournalStart(journalStart.subarray(0, 9)), /version 0/, 'cut in the middle of it')
 })

@@ -77,7 +77,7 @@ const message: fc.Arbitrary<Message> = fc.oneof(
       epoch,
       history,
       frameNo: u48,
-      imageBytes: u48,
+      snapshotBytes: u48,
       ask: u48,
     },
     plainObject,
@@ -241,7 +241,7 @@ t.test('a made-up count of notices costs nothing', (t) => {
 })
 
 t.test('what no member can mean is refused', (t) => {
-  const load = { type: 'begin-load', frameNo: 1, imageBytes: 1, ask: 1 } as const
+  const load = { type: 'begin-load', frameNo: 1, snapshotBytes: 1, ask: 1 } as const
   const one = historyId('1'.padStart(32, '0'))
   const begun = bodyOf({ ...load, epoch: epochOf(1), history: one })
   begun.fill(0, 7, 23)

@@ -11,10 +11,10 @@ import { serialize } from 'node:v8'
 import fc from 'fast-check'
 import t from 'tap'
 import { isPairError } from '#lib/api/errors.js'
-import { readRange, readSwap, readToken } from '#lib/arbiter/etcd/messages.js'
+import { parseRange, parseSwap, parseToken } from '#lib/arbiter/etcd/messages.js'
 import { checksum, decodeEnvelope, encodeEnvelope } from '#lib/receiver/index.js'
 import { deserializeState } from '#lib/server/replica/snapshot.js'
-import { fileOf, keptIn } from '#lib/store/record-store.js'
+import { decodeMemberFile, encodeMemberFile } from '#lib/store/record-store.js'
 import { epochOf, historyId, incarnationOf } from '#lib/util/branded.js'
 import { crc32c } from '#lib/wire/crc32c.js'
 import {
@@ -29,11 +29,11 @@ import { blockHeader, type JournalEntry, journalStart, writeEntry } from '#lib/w
 import { type Message, writeMessage } from '#lib/wire/message.js'
 import { PacketDecoder, PacketWriter, packetHeaderBytes } from '#lib/wire/packet.js'
 import { decodePresence, encodePresence } from '#lib/wire/presence.js'
-import { entriesOf } from '#lib/wire/read-journal.js'
+import { readJournalEntries } from '#lib/wire/read-journal.js'
 import { readMessage } from '#lib/wire/read-message.js'
 import { decodeRecord, encodeRecord } from '#lib/wire/record.js'
-import { decodeKept, encodeKept } from '#lib/wire/record-file.js'
-import { decodeAnswer, decodeQuestion, encodeWitness } from '#lib/wire/witness.js'
+import { decodeRecordFile, encodeRecordFile } from '#lib/wire/record-file.js'
+import { decodeWitnessRequest, decodeWitnessResponse, encodeWitness } from '#lib/wire/witness.js'
 import { change, changed, effort, fuzzSeconds } from './changes.js'
 
 const history = historyId('0123456789abcdef0123456789abcdef')
@@ -101,7 +101,7 @@ function journalBody(...entries: readonly JournalEntry[]): Uint8Array {
 /** The entries of a journal that has this block, whose checksum is right. */
 function entriesIn(body: Uint8Array): readonly JournalEntry[] {
   const file = Buffer.concat([journalStart, blockHeader(body, crc32c(body)), body])
-  return [...entriesOf((at, length) => file.subarray(at, at + length))]
+  return [...readJournalEntries((at, length) => file.subarray(at, at + length))]
 }
 
 /** What each question makes of one answer, whatever its status; nothing where it is no JSON. */
@@ -113,7 +113,7 @@ function answersOfEtcd(bytes: Uint8Array): unknown {
     // As the gateway's client hands it on.
   }
   return [200, 401].flatMap((status) =>
-    [readRange, readSwap, readToken].map((read) => read(status, body)),
+    [parseRange, parseSwap, parseToken].map((read) => read(status, body)),
   )
 }
 
@@ -138,7 +138,7 @@ const cases: readonly Case[] = [
     good: bodiesOf(
       { type: 'frame', epoch, frameNo: 8, stamp: 9.5, ...origin },
       { type: 'progress', epoch, progressNo: 1, done: 2, sent: [notice, notice] },
-      { type: 'begin-load', epoch, history, frameNo: 1, imageBytes: 100, ask: 1 },
+      { type: 'begin-load', epoch, history, frameNo: 1, snapshotBytes: 100, ask: 1 },
       { type: 'forward', source: 'gauge', seq: 7, data },
       { type: 'refuse-load', ask: 3, reason: 'not now' },
       {
@@ -158,7 +158,7 @@ const cases: readonly Case[] = [
       bodyOf(encodeWitness({ type: 'swap', number: 1, expected: recordBytes, next: data })),
       bodyOf(encodeWitness({ type: 'record', number: 1, record: recordBytes })),
     ],
-    decode: (bytes) => decodeQuestion(bytes) ?? decodeAnswer(bytes),
+    decode: (bytes) => decodeWitnessRequest(bytes) ?? decodeWitnessResponse(bytes),
   },
   {
     name: 'etcd',
@@ -171,20 +171,25 @@ const cases: readonly Case[] = [
   },
   {
     name: 'kept by a witness',
-    good: [encodeKept('witness', 'line-4', recordBytes)],
-    decode: (bytes) => decodeKept('witness', 'line-4', bytes),
+    good: [encodeRecordFile('witness', 'line-4', recordBytes)],
+    decode: (bytes) => decodeRecordFile('witness', 'line-4', bytes),
   },
   {
     name: 'kept by a member',
-    good: [fileOf('line-4', 'a', { reserved: epochOf(1_007), record: decodeRecord(recordBytes) })],
-    decode: (bytes) => keptIn('line-4', 'a', bytes),
+    good: [
+      encodeMemberFile('line-4', 'a', {
+        reserved: epochOf(1_007),
+        record: decodeRecord(recordBytes),
+      }),
+    ],
+    decode: (bytes) => decodeMemberFile('line-4', 'a', bytes),
   },
   {
     name: 'journal',
     good: [
       journalBody(
         { type: 'head', ...hello, begunAt: 7 },
-        { type: 'begin', state: 'image', history, frameNo: 3, imageBytes: data.length },
+        { type: 'begin', state: 'image', history, frameNo: 3, snapshotBytes: data.length },
         { type: 'part', bytes: data },
         { type: 'rename', history, channels: [{ name: 'alarm', number: 3 }] },
       ),

@@ -60,7 +60,7 @@ function decode(chunks: readonly Uint8Array[], decoder = new PacketDecoder(limit
   let fault: string | undefined
   for (const chunk of chunks)
     fault = decoder.push(chunk, (body) => bodies.push(Uint8Array.from(body)))
-  return { bodies, fault, held: decoder.heldBytes }
+  return { bodies, fault, held: decoder.bufferedBytes }
 }
 
 function stream(...bodies: readonly (readonly number[])[]): Uint8Array {
@@ -191,7 +191,7 @@ t.test('a length alone costs no memory', async (t) => {
     decoder.push(Uint8Array.of(0, 0, 0, 0x40, 1), () => t.fail()),
     undefined,
   )
-  t.equal(decoder.heldBytes, 5)
+  t.equal(decoder.bufferedBytes, 5)
 })
 
 t.test('the writer hands over each packet once and never touches it again', async (t) => {
@@ -251,7 +251,7 @@ t.test('a body cut anywhere is never complete, and reading it never throws', asy
       const reader = new BodyReader().of(body.subarray(0, cut % body.length))
       reader.u8()
       for (const one of fields) get(reader, one)
-      t.notOk(reader.isSound)
+      t.notOk(reader.isValid)
       t.notOk(reader.isComplete)
     }),
   )
@@ -260,7 +260,7 @@ t.test('a body cut anywhere is never complete, and reading it never throws', asy
 t.test('a body longer than its fields is sound and not complete', async (t) => {
   const reader = new BodyReader().of(Uint8Array.of(1, 2, 3))
   t.equal(reader.u8(), 1)
-  t.ok(reader.isSound)
+  t.ok(reader.isValid)
   t.notOk(reader.isComplete)
   t.strictSame(reader.rest(), Uint8Array.of(2, 3))
   t.ok(reader.isComplete)
@@ -272,10 +272,10 @@ t.test(
     const over = new BodyReader().of(Uint8Array.of(3, 0, 0, 0, 1, 2, 3))
     t.strictSame(over.bytes(2), new Uint8Array())
     t.equal(over.u8(), 0)
-    t.notOk(over.isSound)
+    t.notOk(over.isValid)
     const text = new BodyReader().of(Uint8Array.of(2, 0, 0xc3, 0x28, 7))
     t.equal(text.string(10), '')
-    t.notOk(text.isSound)
+    t.notOk(text.isValid)
     t.equal(text.u32(), 0)
     t.equal(text.of(Uint8Array.of(5)).u8(), 5, 'until it is pointed at another body')
   },

@@ -6,7 +6,7 @@ import { deepStrictEqual } from 'node:assert/strict'
 import fc from 'fast-check'
 import t from 'tap'
 import { crc32c } from '#lib/wire/crc32c.js'
-import { decodeKept, encodeKept } from '#lib/wire/record-file.js'
+import { decodeRecordFile, encodeRecordFile } from '#lib/wire/record-file.js'
 
 const settings = { seed: 20_261_123, numRuns: 500 }
 const by = fc.constantFrom('witness' as const, 'member' as const)
@@ -22,7 +22,7 @@ t.test('what was kept is read again', async () => {
   fc.assert(
     fc.property(by, pair, fc.uint8Array({ maxLength: 300 }), (who, name, content) => {
       deepStrictEqual(
-        Uint8Array.from(decodeKept(who, name, encodeKept(who, name, content)) as never),
+        Uint8Array.from(decodeRecordFile(who, name, encodeRecordFile(who, name, content)) as never),
         content,
       )
     }),
@@ -33,40 +33,43 @@ t.test('what was kept is read again', async () => {
 t.test('whatever the bytes, reading does not throw', async () => {
   fc.assert(
     fc.property(by, fc.uint8Array({ maxLength: 300 }), (who, bytes) => {
-      decodeKept(who, 'line-4', bytes)
+      decodeRecordFile(who, 'line-4', bytes)
     }),
     settings,
   )
 })
 
 t.test('a torn, foreign, newer or empty file is refused in words', async (t) => {
-  const file = encodeKept('witness', 'line-4', Buffer.alloc(60, 7))
+  const file = encodeRecordFile('witness', 'line-4', Buffer.alloc(60, 7))
   for (let length = 0; length < file.length; length++) {
-    const read = decodeKept('witness', 'line-4', file.subarray(0, length))
+    const read = decodeRecordFile('witness', 'line-4', file.subarray(0, length))
     if (typeof read !== 'string') t.fail(`${length} bytes were taken`)
   }
   for (let bit = 0; bit < file.length * 8; bit++) {
     const broken = Buffer.from(file)
     broken[bit >> 3] = (broken[bit >> 3] ?? 0) ^ (1 << (bit & 7))
-    if (typeof decodeKept('witness', 'line-4', broken) !== 'string')
+    if (typeof decodeRecordFile('witness', 'line-4', broken) !== 'string')
       t.fail(`bit ${bit} was not noticed`)
   }
-  t.match(decodeKept('witness', 'line-4', new Uint8Array(0)), /not written by a hotpair witness/)
-  t.match(decodeKept('member', 'line-4', file), /not written by a hotpair member/)
-  t.match(decodeKept('witness', 'line-4', file.subarray(0, 40)), /truncated or damaged/)
-  t.match(decodeKept('witness', 'line-5', file), /belongs to pair "line-4"/)
+  t.match(
+    decodeRecordFile('witness', 'line-4', new Uint8Array(0)),
+    /not written by a hotpair witness/,
+  )
+  t.match(decodeRecordFile('member', 'line-4', file), /not written by a hotpair member/)
+  t.match(decodeRecordFile('witness', 'line-4', file.subarray(0, 40)), /truncated or damaged/)
+  t.match(decodeRecordFile('witness', 'line-5', file), /belongs to pair "line-4"/)
   const newer = Buffer.from(file)
   newer[8] = 2
   t.match(
-    decodeKept('witness', 'line-4', sealed(newer)),
+    decodeRecordFile('witness', 'line-4', sealed(newer)),
     /format version 2, but only version 1 is supported/,
   )
   t.equal(
     (
-      decodeKept(
+      decodeRecordFile(
         'witness',
         'line-4',
-        encodeKept('witness', 'line-4', new Uint8Array(0)),
+        encodeRecordFile('witness', 'line-4', new Uint8Array(0)),
       ) as Uint8Array
     ).length,
     0,

@@ -8,12 +8,12 @@ import fc from 'fast-check'
 import t from 'tap'
 import { encodeRecord, maxHolders } from '#lib/wire/record.js'
 import {
-  decodeAnswer,
-  decodeQuestion,
+  decodeWitnessRequest,
+  decodeWitnessResponse,
   encodeWitness,
-  type WitnessAnswer,
-  type WitnessQuestion,
-  witnessPacketBytes,
+  maxWitnessPacketBytes,
+  type WitnessRequest,
+  type WitnessResponse,
 } from '#lib/wire/witness.js'
 import { recordOf, records } from '../arbiter/records.js'
 
@@ -27,7 +27,7 @@ const reason = {
 }
 const plain = { noNullPrototype: true } as const
 
-const questions: fc.Arbitrary<WitnessQuestion> = fc.oneof(
+const questions: fc.Arbitrary<WitnessRequest> = fc.oneof(
   fc.record(
     {
       type: fc.constant('ask' as const),
@@ -40,7 +40,7 @@ const questions: fc.Arbitrary<WitnessQuestion> = fc.oneof(
   fc.record({ type: fc.constant('read' as const), number }, plain),
   fc.record({ type: fc.constant('swap' as const), number, expected: record, next: record }, plain),
 )
-const answers: fc.Arbitrary<WitnessAnswer> = fc.oneof(
+const answers: fc.Arbitrary<WitnessResponse> = fc.oneof(
   fc.constant({ type: 'welcome' } as const),
   fc.record({ type: fc.constant('refuse' as const), ...reason }, plain),
   fc.record({ type: fc.constant('record' as const), number, record }, plain),
@@ -48,7 +48,7 @@ const answers: fc.Arbitrary<WitnessAnswer> = fc.oneof(
   fc.record({ type: fc.constant('failed' as const), number, ...reason }, plain),
 )
 
-const bodyOf = (message: WitnessQuestion | WitnessAnswer) => encodeWitness(message).subarray(4)
+const bodyOf = (message: WitnessRequest | WitnessResponse) => encodeWitness(message).subarray(4)
 // Views of a packet compare as what they hold.
 const held = (message: object | undefined) =>
   message &&
@@ -62,15 +62,15 @@ const held = (message: object | undefined) =>
 t.test('messages round-trip, and decode only in their own direction', async () => {
   fc.assert(
     fc.property(questions, (said) => {
-      deepStrictEqual(held(decodeQuestion(bodyOf(said))), held(said))
-      strictEqual(decodeAnswer(bodyOf(said)), undefined)
+      deepStrictEqual(held(decodeWitnessRequest(bodyOf(said))), held(said))
+      strictEqual(decodeWitnessResponse(bodyOf(said)), undefined)
     }),
     settings,
   )
   fc.assert(
     fc.property(answers, (said) => {
-      deepStrictEqual(held(decodeAnswer(bodyOf(said))), held(said))
-      strictEqual(decodeQuestion(bodyOf(said)), undefined)
+      deepStrictEqual(held(decodeWitnessResponse(bodyOf(said))), held(said))
+      strictEqual(decodeWitnessRequest(bodyOf(said)), undefined)
     }),
     settings,
   )
@@ -81,12 +81,12 @@ t.test('cut short, or with a byte too many, it is nothing', async () => {
     fc.property(fc.oneof(questions, answers), (said) => {
       const body = bodyOf(said)
       for (let length = 0; length < body.length; length++) {
-        strictEqual(decodeQuestion(body.subarray(0, length)), undefined)
-        strictEqual(decodeAnswer(body.subarray(0, length)), undefined)
+        strictEqual(decodeWitnessRequest(body.subarray(0, length)), undefined)
+        strictEqual(decodeWitnessResponse(body.subarray(0, length)), undefined)
       }
       const longer = Buffer.concat([body, Buffer.from([0])])
-      strictEqual(decodeQuestion(longer), undefined)
-      strictEqual(decodeAnswer(longer), undefined)
+      strictEqual(decodeWitnessRequest(longer), undefined)
+      strictEqual(decodeWitnessResponse(longer), undefined)
     }),
     { ...settings, numRuns: 100 },
   )
@@ -96,8 +96,8 @@ t.test('whatever the bytes, reading does not throw', async () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 300 }), fc.integer({ min: 0, max: 9 }), (body, type) => {
       body[0] = type
-      decodeQuestion(body)
-      decodeAnswer(body)
+      decodeWitnessRequest(body)
+      decodeWitnessResponse(body)
     }),
     settings,
   )
@@ -109,11 +109,11 @@ t.test('the largest messages fit into a packet, and a long sentence is cut', asy
   })
   const bytes = encodeRecord({ ...recordOf({}), inSync })
   const swap = encodeWitness({ type: 'swap', number: 1, expected: bytes, next: bytes })
-  t.ok(swap.length < witnessPacketBytes)
+  t.ok(swap.length < maxWitnessPacketBytes)
   encodeWitness({ type: 'ask', protocol: 1, pair: '\u{1f600}'.repeat(64), member: 'b' })
   const message = `x${'\u{1f600}'.repeat(400)}`
   const body = bodyOf({ type: 'failed', number: 1, code: 'ERR_HOTPAIR_ARBITER_RECORD', message })
-  const read = decodeAnswer(body)
+  const read = decodeWitnessResponse(body)
   t.match(read, { type: 'failed' })
   t.ok(read?.type === 'failed' && message.startsWith(read.message) && read.message.length > 200)
 })
@@ -121,9 +121,11 @@ t.test('the largest messages fit into a packet, and a long sentence is cut', asy
 t.test('a code that no witness has is none', async (t) => {
   const refuse = bodyOf({ type: 'refuse', code: 'ERR_HOTPAIR_PEER_PAIR', message: '' })
   const forge = (code: string) =>
-    decodeAnswer(Buffer.from(Buffer.from(refuse).toString('latin1').replace('PEER_PAIR', code)))
+    decodeWitnessResponse(
+      Buffer.from(Buffer.from(refuse).toString('latin1').replace('PEER_PAIR', code)),
+    )
   t.ok(forge('PEER_PAIR'))
   t.notOk(forge('PEER_PAIX'))
   const closed = Buffer.from(bodyOf({ type: 'refuse', code: 'ERR_HOTPAIR_CLOSED', message: '' }))
-  t.notOk(decodeAnswer(closed), 'one of another part')
+  t.notOk(decodeWitnessResponse(closed), 'one of another part')
 })

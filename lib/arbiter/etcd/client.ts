@@ -25,10 +25,10 @@ import { Watchers } from '../watchers.js'
 import { Gateway, type GatewayOptions, NoResponseError } from './gateway.js'
 import {
   type EtcdResult,
+  parseRange,
+  parseSwap,
+  parseToken,
   rangeRequest,
-  readRange,
-  readSwap,
-  readToken,
   swapRequest,
 } from './messages.js'
 
@@ -85,7 +85,7 @@ export class EtcdClient implements ArbiterPort {
 
   async read(signal?: AbortSignal): Promise<ArbiterRecord | undefined> {
     const body = rangeRequest(this.#key)
-    const request = { path: '/v3/kv/range', body, parse: readRange, isIdempotent: true, signal }
+    const request = { path: '/v3/kv/range', body, parse: parseRange, isIdempotent: true, signal }
     return this.#decode(await this.#request(request))
   }
 
@@ -95,7 +95,7 @@ export class EtcdClient implements ArbiterPort {
     signal?: AbortSignal,
   ): Promise<SwapOutcome> {
     const body = swapRequest(this.#key, expected && encodeRecord(expected), encodeRecord(next))
-    const request = { path: '/v3/kv/txn', body, parse: readSwap, isIdempotent: false, signal }
+    const request = { path: '/v3/kv/txn', body, parse: parseSwap, isIdempotent: false, signal }
     const result = await this.#request(request)
     this.#poll()
     if (result.kind === 'swapped') return { isSwapped: true }
@@ -110,7 +110,7 @@ export class EtcdClient implements ArbiterPort {
     const noRecord = Uint8Array.of(0)
     const body = swapRequest(this.#key, noRecord, noRecord)
     const path = '/v3/kv/txn'
-    return this.#request({ path, body, parse: readSwap, isIdempotent: true, signal: undefined })
+    return this.#request({ path, body, parse: parseSwap, isIdempotent: true, signal: undefined })
   }
 
   watch(listener: (notice: ArbiterNotice) => void): () => void {
@@ -198,7 +198,7 @@ export class EtcdClient implements ArbiterPort {
     const request = { endpoint, path, body: { name: user, password }, token: undefined, signal }
     try {
       const { status, body } = await this.#gateway.post(request)
-      const token = readToken(status, body)
+      const token = parseToken(status, body)
       if (typeof token !== 'object') this.#token = token
       else if (token.kind === 'failed') throw new Error(token.reason)
       else return token

@@ -52,13 +52,13 @@ export function swapRequest(
 }
 
 /** Parses the response to `rangeRequest`. */
-export function readRange(status: number, body: unknown): EtcdResult {
+export function parseRange(status: number, body: unknown): EtcdResult {
   if (status !== 200) return parseError(status, body)
   return parseKeyValues(body)
 }
 
 /** Parses the response to `swapRequest`. */
-export function readSwap(status: number, body: unknown): EtcdResult {
+export function parseSwap(status: number, body: unknown): EtcdResult {
   if (status !== 200) return parseError(status, body)
   if (fieldOf(body, 'succeeded') === true) return { kind: 'swapped' }
   const responses = fieldOf(body, 'responses')
@@ -70,7 +70,7 @@ export function readSwap(status: number, body: unknown): EtcdResult {
  * Parses the response to an authentication request. Returns the token, the failure, or undefined if
  * authentication is disabled, in which case etcd neither needs nor accepts a token.
  */
-export function readToken(status: number, body: unknown): string | undefined | EtcdResult {
+export function parseToken(status: number, body: unknown): string | undefined | EtcdResult {
   const token = fieldOf(body, 'token')
   if (status === 200 && typeof token === 'string') return token
   if (isAuthDisabled(body)) return undefined

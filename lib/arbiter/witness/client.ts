@@ -10,12 +10,12 @@
 import type { PairError } from '../../api/errors.js'
 import { type DataAddress, formatAddress, Resolver } from '../../peer/address.js'
 import { Backoff } from '../../peer/backoff.js'
-import { type PacketReceiver, PacketSocket } from '../../peer/channel.js'
+import { type PacketReceiver, PacketSocket } from '../../peer/packet-socket.js'
 import type { ArbiterNotice, ArbiterPort, ArbiterRecord, SwapOutcome } from '../../ports/arbiter.js'
 import type { ClockPort, Timer } from '../../ports/clock.js'
 import { type MemberId, type Millis, millis } from '../../util/branded.js'
 import { decodeRecord, encodeRecord } from '../../wire/record.js'
-import { decodeAnswer } from '../../wire/witness.js'
+import { decodeWitnessResponse } from '../../wire/witness.js'
 import { closedError, invalidRecordError, unreachableError } from '../failures.js'
 import { Watchers } from '../watchers.js'
 import { Dial } from './dial.js'
@@ -187,7 +187,7 @@ export class WitnessClient implements ArbiterPort, PacketReceiver {
   }
 
   body(body: Uint8Array): void {
-    const response = decodeAnswer(body)
+    const response = decodeWitnessResponse(body)
     if (response === undefined) return this.#disconnect('it sent an invalid packet')
     if (response.type === 'record' && response.number === 0) return this.#publish(response.record)
     const request = this.#requests.complete(response)

@@ -7,13 +7,13 @@
 import { connect, type Socket } from 'node:net'
 import type { PairError } from '../../api/errors.js'
 import type { DataAddress, Resolver } from '../../peer/address.js'
-import { type PacketReceiver, PacketSocket } from '../../peer/channel.js'
+import { type PacketReceiver, PacketSocket } from '../../peer/packet-socket.js'
 import type { ClockPort, Timer } from '../../ports/clock.js'
 import { type MemberId, type Millis, millis } from '../../util/branded.js'
 import {
-  decodeAnswer,
+  decodeWitnessResponse,
   encodeWitness,
-  witnessPacketBytes,
+  maxWitnessPacketBytes,
   witnessProtocol,
 } from '../../wire/witness.js'
 import { refusedError, unreachableError } from '../failures.js'
@@ -106,13 +106,13 @@ export class Dial implements PacketReceiver {
 
   #sendHandshake(socket: Socket): void {
     const { clock, pair, member } = this.#options
-    this.#channel = new PacketSocket(socket, witnessPacketBytes, clock, this)
+    this.#channel = new PacketSocket(socket, maxWitnessPacketBytes, clock, this)
     const ask = { type: 'ask', protocol: witnessProtocol, pair, member } as const
     this.#channel.write(encodeWitness(ask))
   }
 
   body(body: Uint8Array): void {
-    const response = decodeAnswer(body)
+    const response = decodeWitnessResponse(body)
     if (response?.type === 'refuse')
       this.#refuse(response.message, 'check its configuration and version')
     else if (response?.type === 'welcome') this.#settle(this.#channel)

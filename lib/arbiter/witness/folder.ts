@@ -13,10 +13,10 @@ import { chmod, link, rename, rm } from 'node:fs/promises'
 import { connect, createServer, type Server } from 'node:net'
 import { join } from 'node:path'
 import { NativeError, reasonOf } from '../../api/errors.js'
-import { ownFolder } from '../../store/own-folder.js'
+import { ensureFolder } from '../../store/own-folder.js'
 
 /** The lock on a witness's folder. */
-export interface HeldFolder {
+export interface FolderLock {
   release(): Promise<void>
 }
 
@@ -29,9 +29,9 @@ const maxPathBytes = 107 - '/lock.1234567.old'.length
  * @throws NativeError `ERR_HOTPAIR_ADDRESS_IN_USE` if another witness holds the lock, or
  * `ERR_HOTPAIR_ADDRESS` if the folder cannot be used.
  */
-export async function holdFolder(folder: string): Promise<HeldFolder> {
+export async function lockFolder(folder: string): Promise<FolderLock> {
   try {
-    await ownFolder(folder)
+    await ensureFolder(folder)
     if (Buffer.byteLength(folder) > maxPathBytes)
       throw new Error(`its path is longer than ${maxPathBytes} bytes; choose a shorter one`)
   } catch (cause) {

@@ -13,7 +13,7 @@ import { PairError, reasonOf } from '../../api/errors.js'
 import { AtomicFile, type Files, SaveError } from '../../store/atomic-file.js'
 import { recordFileName } from '../../store/file-name.js'
 import { areSameBytes, decodeRecord } from '../../wire/record.js'
-import { decodeKept, encodeKept } from '../../wire/record-file.js'
+import { decodeRecordFile, encodeRecordFile } from '../../wire/record-file.js'
 
 const noRecord = new Uint8Array(0)
 
@@ -87,7 +87,7 @@ export class RecordKeeper {
       throw new PairError('ERR_HOTPAIR_ARBITER_UNREACHABLE', message, { cause })
     })
     if (file === undefined) return noRecord
-    const record = decodeKept('witness', this.#pair, file)
+    const record = decodeRecordFile('witness', this.#pair, file)
     const isRecord = typeof record !== 'string' && decodeRecord(record) !== undefined
     if (isRecord) return record
     const reason = typeof record === 'string' ? record : 'its record is of another version'
@@ -101,7 +101,8 @@ export class RecordKeeper {
    */
   async #assertUnmodified(current: Uint8Array): Promise<void> {
     const file = await this.#file.peek().catch(() => undefined)
-    if (file === undefined || areSameBytes(file, encodeKept('witness', this.#pair, current))) return
+    if (file === undefined || areSameBytes(file, encodeRecordFile('witness', this.#pair, current)))
+      return
     this.#cached = undefined
     const message = `the record was not changed: somebody else has written ${this.#file.path}`
     throw new PairError('ERR_HOTPAIR_ARBITER_UNREACHABLE', message)
@@ -110,7 +111,7 @@ export class RecordKeeper {
   async #save(next: Uint8Array): Promise<void> {
     const record = Uint8Array.from(next)
     try {
-      await this.#file.save(encodeKept('witness', this.#pair, record))
+      await this.#file.save(encodeRecordFile('witness', this.#pair, record))
       this.#isUnwritable = false
     } catch (cause) {
       if (!this.#isUnwritable) this.onUnwritable(reasonOf(cause))

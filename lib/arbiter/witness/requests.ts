@@ -6,19 +6,19 @@
  */
 
 import { PairError } from '../../api/errors.js'
-import type { PacketSocket } from '../../peer/channel.js'
+import type { PacketSocket } from '../../peer/packet-socket.js'
 import type { ClockPort } from '../../ports/clock.js'
 import type { Millis } from '../../util/branded.js'
 import {
   encodeWitness,
-  type Reason,
-  type WitnessAnswer,
-  type WitnessQuestion,
+  type WitnessFailure,
+  type WitnessRequest,
+  type WitnessResponse,
 } from '../../wire/witness.js'
 import { closedError, unknownOutcomeError, unreachableError } from '../failures.js'
 
-export type RecordRequest = Exclude<WitnessQuestion, { readonly type: 'ask' }>
-type Success = Extract<WitnessAnswer, { readonly type: 'record' | 'swapped' }>
+export type RecordRequest = Exclude<WitnessRequest, { readonly type: 'ask' }>
+type Success = Extract<WitnessResponse, { readonly type: 'record' | 'swapped' }>
 
 interface Pending {
   readonly request: RecordRequest
@@ -83,7 +83,7 @@ export class PendingRequests {
    * Settles the request that `response` belongs to. Returns undefined for a response that matches
    * no request ever made. `next` is the new record of a swap that its caller has not aborted.
    */
-  complete(response: WitnessAnswer): { readonly next: Uint8Array | undefined } | undefined {
+  complete(response: WitnessResponse): { readonly next: Uint8Array | undefined } | undefined {
     if (response.type === 'welcome' || response.type === 'refuse') return undefined
     const { type, number } = response
     if (number === 0 || number > this.#lastNumber) return undefined
@@ -126,7 +126,7 @@ export class PendingRequests {
 }
 
 /** Converts a failure that the witness reported, always about its storage, and adds the remedy. */
-export function witnessError(name: string, { code, message }: Reason): PairError {
+export function witnessError(name: string, { code, message }: WitnessFailure): PairError {
   const remedy =
     code === 'ERR_HOTPAIR_ARBITER_RECORD'
       ? 'restore the file, or delete it while both members are stopped'

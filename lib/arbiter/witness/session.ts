@@ -9,17 +9,17 @@
 
 import type { Socket } from 'node:net'
 import { asPairError } from '../../api/errors.js'
-import { type PacketReceiver, PacketSocket } from '../../peer/channel.js'
+import { type PacketReceiver, PacketSocket } from '../../peer/packet-socket.js'
 import type { ClockPort, Timer } from '../../ports/clock.js'
 import { millis } from '../../util/branded.js'
 import { decodeRecord } from '../../wire/record.js'
 import {
-  decodeQuestion,
+  decodeWitnessRequest,
   encodeWitness,
-  type Reason,
-  type WitnessAnswer,
-  type WitnessQuestion,
-  witnessPacketBytes,
+  maxWitnessPacketBytes,
+  type WitnessFailure,
+  type WitnessRequest,
+  type WitnessResponse,
   witnessProtocol,
 } from '../../wire/witness.js'
 import type { RecordKeeper } from './record-keeper.js'
@@ -44,7 +44,7 @@ export interface SessionHost {
   /** The session has completed its handshake. */
   admitted(session: Session, pair: string): void
   /** The session has ended. `reason` is set if the client was refused. */
-  ended(session: Session, reason: Reason | undefined): void
+  ended(session: Session, reason: WitnessFailure | undefined): void
 }
 
 export class Session implements PacketReceiver {
@@ -98,11 +98,11 @@ export class Session implements PacketReceiver {
   }
 
   #openChannel(socket: Socket): void {
-    this.#channel = new PacketSocket(socket, witnessPacketBytes, this.#host.clock, this)
+    this.#channel = new PacketSocket(socket, maxWitnessPacketBytes, this.#host.clock, this)
   }
 
   body(body: Uint8Array): void {
-    const request = decodeQuestion(body)
+    const request = decodeWitnessRequest(body)
     if (request === undefined) this.#protocolError()
     else if (request.type === 'ask') this.#handshake(request)
     else if (this.#keeper === undefined) this.#protocolError()
@@ -119,7 +119,7 @@ export class Session implements PacketReceiver {
     this.#end(undefined)
   }
 
-  #handshake({ protocol, pair, member }: WitnessQuestion & { readonly type: 'ask' }): void {
+  #handshake({ protocol, pair, member }: WitnessRequest & { readonly type: 'ask' }): void {
     if (this.#keeper !== undefined) return this.#protocolError()
     if (protocol !== witnessProtocol) {
       const message = `the witness speaks version ${witnessProtocol}, the member ${protocol}`
@@ -148,9 +148,9 @@ export class Session implements PacketReceiver {
         ? keeper.read()
         : keeper.swap(Uint8Array.from(request.expected), Uint8Array.from(request.next))
     const pendingResponse = result.then(
-      (record): WitnessAnswer =>
+      (record): WitnessResponse =>
         record === undefined ? { type: 'swapped', number } : { type: 'record', number, record },
-      (error: unknown): WitnessAnswer => {
+      (error: unknown): WitnessResponse => {
         const { code, message } = asPairError(error, 'ERR_HOTPAIR_ARBITER_UNKNOWN')
         return { type: 'failed', number, code, message }
       },
@@ -161,7 +161,7 @@ export class Session implements PacketReceiver {
     })
   }
 
-  #send(response: WitnessAnswer): void {
+  #send(response: WitnessResponse): void {
     const channel = this.#channel
     if (this.#isClosed || channel === undefined) return
     channel.write(encodeWitness(response))
@@ -173,14 +173,14 @@ export class Session implements PacketReceiver {
     this.#end({ code: 'ERR_HOTPAIR_PEER_PROTOCOL', message })
   }
 
-  #refuse(reason: Reason): void {
+  #refuse(reason: WitnessFailure): void {
     this.#send({ type: 'refuse', ...reason })
     this.#channel?.finish()
     this.#channel = undefined
     this.#end(reason, true)
   }
 
-  #end(reason: Reason | undefined, isFlushing = false): void {
+  #end(reason: WitnessFailure | undefined, isFlushing = false): void {
     if (this.#isClosed) return
     this.#isClosed = true
     this.#handshakeTimer.clear()

@@ -9,10 +9,15 @@
 import { hkdfSync, randomBytes } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { connect, createSecureContext, TLSSocket } from 'node:tls'
-import { alone, type SecureOutcome, settleSecure, wrongSecretAlerts } from '../../peer/tls.js'
+import {
+  awaitTlsHandshake,
+  pskOnlyOptions,
+  type TlsOutcome,
+  wrongSecretAlerts,
+} from '../../peer/tls.js'
 import { pairDigest } from '../../store/file-name.js'
 
-const secureContext = createSecureContext(alone)
+const secureContext = createSecureContext(pskOnlyOptions)
 
 /** The HKDF label. It differs from the data link's, so that the two keys are independent. */
 const label = 'hotpair witness 1'
@@ -59,7 +64,7 @@ export class PairKeys {
 export function secureAsWitness(
   raw: Socket,
   keys: PairKeys,
-  done: (outcome: SecureOutcome, pair: string) => void,
+  done: (outcome: TlsOutcome, pair: string) => void,
 ): void {
   let pair = ''
   let hasUnknownSecret = false
@@ -74,7 +79,7 @@ export function secureAsWitness(
     },
   }
   const isWrongSecret = (code: string): boolean => hasUnknownSecret && code.startsWith('ERR_SSL_')
-  settleSecure(new TLSSocket(raw, options), 'secure', isWrongSecret, (outcome) =>
+  awaitTlsHandshake(new TLSSocket(raw, options), 'secure', isWrongSecret, (outcome) =>
     done(outcome, pair),
   )
 }
@@ -83,7 +88,7 @@ export function secureAsWitness(
 export function secureAsMember(
   raw: Socket,
   { identity, key }: PreSharedKey,
-  done: (outcome: SecureOutcome) => void,
+  done: (outcome: TlsOutcome) => void,
 ): void {
   const socket = connect({
     socket: raw,
@@ -92,7 +97,7 @@ export function secureAsMember(
     // Called only if the server presents a certificate, never in a PSK handshake.
     checkServerIdentity: () => new Error('the server sent a certificate, not the pre-shared key'),
   })
-  settleSecure(socket, 'secureConnect', (code) => wrongSecretAlerts.test(code), done)
+  awaitTlsHandshake(socket, 'secureConnect', (code) => wrongSecretAlerts.test(code), done)
 }
 
 /** Compares two identities up to the end of the pair's digest: a space and 16 hex digits. */

@@ -13,7 +13,7 @@ import { type DataAddress, formatAddress } from '../../peer/address.js'
 import type { ClockPort } from '../../ports/clock.js'
 import type { Files } from '../../store/atomic-file.js'
 import { type ArbiterRecord, decodeRecord } from '../../wire/record.js'
-import type { Reason } from '../../wire/witness.js'
+import type { WitnessFailure } from '../../wire/witness.js'
 import { Admission } from './admission.js'
 import { RecordKeeper } from './record-keeper.js'
 import { Session, type SessionHost } from './session.js'
@@ -37,7 +37,7 @@ interface WitnessOptions {
   /** Holds the record files. It must exist and be locked by this process. */
   readonly folder: string
   readonly pairs: readonly WitnessPair[]
-  readonly tell: (event: WitnessEvent) => void
+  readonly onEvent: (event: WitnessEvent) => void
 }
 
 /** Printed as JSON log lines, so the keys and `type` values are public. */
@@ -50,10 +50,10 @@ export type WitnessEvent =
       readonly address: string
       readonly isConnected: boolean
     }
-  | ({ readonly type: 'refused'; readonly address: string } & Reason)
+  | ({ readonly type: 'refused'; readonly address: string } & WitnessFailure)
   | { readonly type: 'unwritable'; readonly pair: string; readonly message: string }
   /** The pair's file could not be loaded at startup. Its requests fail until that is fixed. */
-  | ({ readonly type: 'unreadable'; readonly pair: string } & Reason)
+  | ({ readonly type: 'unreadable'; readonly pair: string } & WitnessFailure)
 
 interface ServedPair {
   readonly keeper: RecordKeeper
@@ -77,7 +77,7 @@ export class Witness implements SessionHost {
   constructor(options: WitnessOptions) {
     const { clock, files, folder, pairs } = options
     this.clock = clock
-    this.#emit = options.tell
+    this.#emit = options.onEvent
     this.#admission = new Admission(clock)
     const keys = new PairKeys()
     for (const { name, secrets } of pairs) {
@@ -107,7 +107,7 @@ export class Witness implements SessionHost {
   /** Loads every pair's file, then listens. Call `close` if it rejects. */
   async open(addresses: readonly DataAddress[]): Promise<void> {
     for (const [pair, { keeper }] of this.#pairs) {
-      await keeper.read().catch(({ code, message }: Reason) => {
+      await keeper.read().catch(({ code, message }: WitnessFailure) => {
         this.#emit({ type: 'unreadable', pair, code, message })
       })
     }
@@ -137,7 +137,7 @@ export class Witness implements SessionHost {
     this.#emitMember(session, pair, true)
   }
 
-  ended(session: Session, reason: Reason | undefined): void {
+  ended(session: Session, reason: WitnessFailure | undefined): void {
     this.#handshaking.delete(session)
     const pair = this.#pairOf.get(session)
     if (pair !== undefined) {

@@ -5,7 +5,7 @@
  * Worse measurements never yield tighter settings, and `openMember` accepts every recommendation.
  */
 
-import { numbersTable } from '../../config/index.js'
+import { numberBounds } from '../../config/index.js'
 import type { HostStatus, PathStatus } from '../../operator/host-stats.js'
 import type { UnreachableStatus } from '../../operator/status.js'
 import { duration, percent, size } from '../../operator/text/format.js'
@@ -16,7 +16,7 @@ export type MeasuredHost = HostStatus & { readonly aheadMs: number }
 export type Hosts = Readonly<Record<MemberId, MeasuredHost | UnreachableStatus>>
 type Link = HostStatus['links'][number]
 
-export interface BeatSettings {
+export interface HeartbeatSettings {
   readonly heartbeatMs: number
   readonly windowMs: number
   readonly hangAfterMs: number
@@ -28,9 +28,9 @@ export interface Diagnosis {
   /** Whether `wrong` is empty. */
   readonly isWell: boolean
   /** The current settings. */
-  readonly present: BeatSettings
+  readonly present: HeartbeatSettings
   /** The shortest safe settings; undefined if there are none, or if a host was not measured. */
-  readonly advice: BeatSettings | undefined
+  readonly advice: HeartbeatSettings | undefined
   /** The measurement that prevents shorter settings, if any. */
   readonly limitedBy: string | undefined
   /** Faults: settings that are too tight, dead links and unreachable hosts. */
@@ -96,7 +96,7 @@ export function isMeasured(host: MeasuredHost | UnreachableStatus): host is Meas
   return 'links' in host
 }
 
-export function diagnose(pair: string, current: BeatSettings, hosts: Hosts): Diagnosis {
+export function diagnose(pair: string, current: HeartbeatSettings, hosts: Hosts): Diagnosis {
   const measured = [hosts.a, hosts.b].filter(isMeasured)
   const observed: Observations = {
     delay: largest(measured.flatMap((host) => delaysOf(host, current.heartbeatMs))),
@@ -137,7 +137,7 @@ export function diagnose(pair: string, current: BeatSettings, hosts: Hosts): Dia
 }
 
 /** The shortest safe settings, if there are any. */
-export function recommend(worst: WorstCase): BeatSettings | undefined {
+export function recommend(worst: WorstCase): HeartbeatSettings | undefined {
   const floorMs = worst.isRealtime && worst.isLong ? 0 : minUncertainWindowMs
   const heartbeatMs = candidateHeartbeatsMs.find(
     (each) => Math.max(floorMs, minWindowMs(each, worst)) <= heartbeatsPerWindow * each,
@@ -146,7 +146,7 @@ export function recommend(worst: WorstCase): BeatSettings | undefined {
   const windowMs = heartbeatsPerWindow * heartbeatMs
   const roundedHangMs = 100 * Math.ceil(minHangMs(worst) / 100)
   const hangAfterMs = Math.max(minRecommendedHangMs, windowMs, roundedHangMs)
-  const [, , maxHangMs] = numbersTable.hangAfterMs
+  const [, , maxHangMs] = numberBounds.hangAfterMs
   return hangAfterMs > maxHangMs ? undefined : { heartbeatMs, windowMs, hangAfterMs }
 }
 
@@ -174,7 +174,7 @@ export function minHangMs({ stallMs }: WorstCase): number {
 function limitingFactor(
   { delay, loss, stall }: Observations,
   worst: WorstCase,
-  shortest: BeatSettings | undefined,
+  shortest: HeartbeatSettings | undefined,
 ): string | undefined {
   const { windowMs = Infinity, hangAfterMs = Infinity } = shortest ?? {}
   const certain = { ...worst, isRealtime: true, isLong: true }
@@ -190,7 +190,7 @@ function limitingFactor(
   return hangWithoutStallMs < hangAfterMs ? stall.text : undefined
 }
 
-function settingFaults(current: BeatSettings, worst: WorstCase): readonly string[] {
+function settingFaults(current: HeartbeatSettings, worst: WorstCase): readonly string[] {
   const { heartbeatMs, windowMs, hangAfterMs } = current
   const [window, hang] = [minWindowMs(heartbeatMs, worst), minHangMs(worst)]
   const faults: string[] = []

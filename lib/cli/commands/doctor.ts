@@ -18,9 +18,9 @@ import {
   reportUnreachable,
 } from '../query.js'
 import {
-  type BeatSettings,
   type Diagnosis,
   diagnose,
+  type HeartbeatSettings,
   isMeasured,
   type MeasuredHost,
 } from './doctor-analysis.js'
@@ -89,7 +89,7 @@ async function measure(
 }
 
 /** Either member's values will do, because members with different ones refuse to pair. */
-function currentSettings({ members: { a, b } }: PairStatus): BeatSettings {
+function currentSettings({ members: { a, b } }: PairStatus): HeartbeatSettings {
   const { heartbeatMs, windowMs, hangAfterMs } = [a, b].find(isSeen)?.settings ?? {}
   return {
     heartbeatMs: Number(heartbeatMs),
@@ -116,7 +116,7 @@ export function doctorText(diagnosis: Diagnosis): string {
   ].join('\n')
 }
 
-function settingsText({ heartbeatMs, windowMs, hangAfterMs }: BeatSettings): string {
+function settingsText({ heartbeatMs, windowMs, hangAfterMs }: HeartbeatSettings): string {
   return `heartbeatMs ${heartbeatMs}, windowMs ${windowMs}, hangAfterMs ${hangAfterMs}`
 }
 

@@ -4,8 +4,8 @@ import { randomBytes } from 'node:crypto'
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { ConfigError, reasonOf } from '../../api/errors.js'
-import { type Address, addressesOf, isLoopback } from '../../config/addresses.js'
-import { text } from '../../config/check.js'
+import { type Address, isLoopback, parseMembers } from '../../config/addresses.js'
+import { checkString } from '../../config/check.js'
 import { type MemberId, peerOf } from '../../util/branded.js'
 import { commonFlags, parseFlags, parseOrExit } from '../args.js'
 import { formatAddress, print, printError, printJson } from '../output.js'
@@ -94,12 +94,12 @@ function parseOptions(args: readonly string[]) {
   if (positionals.length === 2 || others.length > 0) {
     throw new ConfigError('members', 'expected the addresses of both members, or none')
   }
-  const { self, peer } = addressesOf({ a, b }, 'a')
+  const { self, peer } = parseMembers({ a, b }, 'a')
   const [[first], [second]] = [self, peer]
   if (first === undefined || second === undefined) throw new ConfigError('members', 'no address')
   const members = { a: first, b: second }
   const newPair: NewPair = {
-    pair: text('PAIR', name, 1, 64),
+    pair: checkString('PAIR', name, 1, 64),
     members,
     folder: resolve(values.folder),
   }

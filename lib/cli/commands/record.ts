@@ -2,8 +2,8 @@
 
 import { ConfigError, isPairError, reasonOf } from '../../api/errors.js'
 import { openArbiter } from '../../arbiter/open.js'
-import { type ArbiterChoice, arbiterOf } from '../../config/arbiter.js'
-import { refuseUnknown, text } from '../../config/check.js'
+import { type ArbiterConfig, parseArbiter } from '../../config/arbiter.js'
+import { checkString, rejectUnknownKeys } from '../../config/check.js'
 import { systemClock } from '../../runtime/clock.js'
 import { commonFlags, parseFlags, parseOrExit } from '../args.js'
 import {
@@ -38,7 +38,7 @@ const shortFileKeys: ReadonlySet<string> = new Set(['pair', 'arbiter', ...secret
 interface RecordSettings {
   readonly pair: string
   readonly secrets: readonly string[]
-  readonly arbiter: ArbiterChoice
+  readonly arbiter: ArbiterConfig
 }
 
 export async function recordCommand(args: readonly string[]): Promise<void> {
@@ -72,8 +72,8 @@ function recordSettings(args: readonly string[]): RecordSettings | 'help' {
 }
 
 function checkShortFile(given: SettingsObject, warn: Warn): RecordSettings {
-  refuseUnknown(given, shortFileKeys, '')
+  rejectUnknownKeys(given, shortFileKeys, '')
   const secrets = readSecrets('', given, warn)
-  const arbiter = arbiterOf(given['arbiter'], secrets.length > 0)
-  return { pair: text('pair', given['pair'], 1, 64), secrets, arbiter }
+  const arbiter = parseArbiter(given['arbiter'], secrets.length > 0)
+  return { pair: checkString('pair', given['pair'], 1, 64), secrets, arbiter }
 }

@@ -10,12 +10,12 @@ import { replayJournals } from '../../replay/replay.js'
 import type {
   ComparedJournals,
   ReplayReport,
-  ShownBytes,
-  ShownDifference,
-  ShownFrame,
-  ShownJournal,
-  ShownOutcome,
-  ShownOutput,
+  ReportedBytes,
+  ReportedDifference,
+  ReportedFrame,
+  ReportedJournal,
+  ReportedOutcome,
+  ReportedOutput,
 } from '../../replay/report.js'
 import { millis } from '../../util/branded.js'
 import { printable } from '../../util/printable.js'
@@ -108,7 +108,7 @@ export function replayText(report: ReplayReport): string {
     .join('\n\n')
 }
 
-function journalLines(journal: ShownJournal): readonly string[] {
+function journalLines(journal: ReportedJournal): readonly string[] {
   const { path, pair, member, appVersion, begunAt, frames, end, tornBytes } = journal
   const version = appVersion === '' ? '' : `, version ${appVersion}`
   const torn = tornBytes === 0 ? '' : `, ends with ${count(tornBytes)} bytes of a partial entry`
@@ -140,7 +140,7 @@ function comparedLines({ common, partings, difference }: ComparedJournals): read
   ]
 }
 
-function differenceLines(difference: ShownDifference): readonly string[] {
+function differenceLines(difference: ReportedDifference): readonly string[] {
   const { from, to, frame, runs, state } = difference
   if (runs.length === 0) {
     const range = `frames ${count(from + 1)} to ${count(to)} of the journal`
@@ -165,7 +165,7 @@ function differenceLines(difference: ShownDifference): readonly string[] {
 }
 
 /** The runs agree with each other, but not with what the member recorded. */
-function journalMismatchLines(difference: ShownDifference): readonly string[] {
+function journalMismatchLines(difference: ReportedDifference): readonly string[] {
   const { departure, frame, runs, recorded } = difference
   const frameNo = count(frame.frameNo)
   const explanation = [
@@ -189,7 +189,7 @@ function journalMismatchLines(difference: ShownDifference): readonly string[] {
   ]
 }
 
-function causeLines({ calls, earlierCalls, isByLoad }: ShownDifference): readonly string[] {
+function causeLines({ calls, earlierCalls, isByLoad }: ReportedDifference): readonly string[] {
   if (calls.length > 0) return calls
   if (isByLoad) {
     return [
@@ -201,27 +201,27 @@ function causeLines({ calls, earlierCalls, isByLoad }: ShownDifference): readonl
   return ['At that point process() used no clock, random numbers or timers.', ...earlier]
 }
 
-function inputLine({ kind, source, seq, time, data }: ShownFrame): string {
+function inputLine({ kind, source, seq, time, data }: ReportedFrame): string {
   const timer = `timer ${JSON.stringify(source)}`
   const input =
     source === '' ? 'input without a source' : `input ${seq} of ${JSON.stringify(source)}`
   return `  ${kind === 'timer' ? timer : input}, ${time}, ${bytesText(data)}`
 }
 
-function outcomeLines(label: string, { fault, outputs }: ShownOutcome): readonly string[] {
+function outcomeLines(label: string, { fault, outputs }: ReportedOutcome): readonly string[] {
   if (fault !== undefined) return [`  ${label}: ${fault}`]
   if (outputs === undefined) return [`  ${label}: outputs unknown`]
   if (outputs.length === 0) return [`  ${label}: no output`]
   return outputs.map((output) => `  ${label}: ${outputText(output)}`)
 }
 
-function outputText({ channel, number, digest, ...shown }: ShownOutput): string {
+function outputText({ channel, number, digest, ...shown }: ReportedOutput): string {
   const hasData = shown.text !== undefined || shown.hex !== undefined
   const data = hasData ? bytesText(shown) : `${count(shown.bytes)} bytes with CRC-32C ${digest}`
   return `output ${count(number)} of ${JSON.stringify(channel)}, ${data}`
 }
 
-function bytesText({ bytes, text, hex }: ShownBytes): string {
+function bytesText({ bytes, text, hex }: ReportedBytes): string {
   const size = `${count(bytes)} bytes`
   if (bytes === 0) return size
   const shown = text === undefined ? Buffer.from(hex ?? '', 'hex') : Buffer.from(text)

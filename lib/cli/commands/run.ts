@@ -6,10 +6,10 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ConfigError, type PairError, reasonOf } from '../../api/errors.js'
 import type { Member } from '../../api/member.js'
-import { appModule } from '../../config/app-module.js'
+import { loadAppModule } from '../../config/app-module.js'
 import { openMember } from '../../member/member.js'
 import { EventLog } from '../../operator/event-log.js'
-import { type Operator, serveWith } from '../../operator/http/server.js'
+import { type Operator, serveWithEventLog } from '../../operator/http/server.js'
 import { type Notifier, notifyRoles } from '../../operator/notify/index.js'
 import { describeCause, eventText } from '../../operator/text/events.js'
 import { printableBlock } from '../../util/printable.js'
@@ -68,7 +68,7 @@ export async function runCommand(args: readonly string[]): Promise<void> {
   const options = parseOrExit(() => parseOptions(args), usage)
   if (options === 'help') return console.log(usage)
   try {
-    const { app, appVersion, exports } = await appModule(options.path)
+    const { app, appVersion, exports } = await loadAppModule(options.path)
     const feed = checkFeed(exports['feed'], options.path)
     const version = appVersion === undefined ? {} : { appVersion }
     const member = await openMember({ ...options.settings.options, ...version, app })
@@ -122,7 +122,7 @@ class MemberProcess {
     })
     try {
       if (settings.operatorConfig) {
-        this.#operator = await serveWith(this.#member, settings.operatorConfig, events)
+        this.#operator = await serveWithEventLog(this.#member, settings.operatorConfig, events)
         // `url` has the bound port, which matters if port 0 was configured.
         const url = `${connectableUrl(this.#operator.url)}/`
         this.#log({ type: 'status-page', url }, `status page: ${url}`)

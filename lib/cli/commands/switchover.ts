@@ -3,9 +3,9 @@
 import { createInterface } from 'node:readline'
 import { ConfigError, isPairError } from '../../api/errors.js'
 import type { Role } from '../../api/events.js'
-import { oneOf, text } from '../../config/check.js'
+import { checkOneOf, checkString } from '../../config/check.js'
 import type { OperatorClient } from '../../operator/client.js'
-import { keepsHistory, needsNoWord, refuseBeside } from '../../operator/http/force.js'
+import { checkForceAllowed, isAlreadyPrimary, keepsHistory } from '../../operator/http/force.js'
 import { isSeen, type MemberStatus, type PairStatus } from '../../operator/status.js'
 import { count, counted } from '../../operator/text/format.js'
 import { type MemberId, peerOf } from '../../util/branded.js'
@@ -84,7 +84,7 @@ export async function switchoverCommand(args: readonly string[]): Promise<void> 
     // With an explicit target, two concurrent requests cause one switchover rather than two.
     const to = options.to ?? standbyOf(pair)
     const timeoutMs = deadlineMs + requestMarginMs
-    if (forced !== undefined && !isAlreadyPrimary(pair, forced)) {
+    if (forced !== undefined && !isForceRedundant(pair, forced)) {
       // The dry run lets the member refuse, with its own reason, before the operator is prompted.
       await client.switchover({ to: forced, force: true, isDryRun: true }, timeoutMs)
       checkPeerInactive(pair, forced)
@@ -119,8 +119,8 @@ function parseOptions(args: readonly string[]) {
   if (values.help) return 'help'
   const { reason, json: isJson, force: isForced, yes: isConfirmed, 'dry-run': isDryRun } = values
   const deadlineMs = integerFlag('--deadline', values.deadline, deadlineBounds)
-  if (reason !== undefined) text('--reason', reason, 0, 500)
-  const to = values.to === undefined ? undefined : oneOf('--to', values.to, ['a', 'b'])
+  if (reason !== undefined) checkString('--reason', reason, 0, 500)
+  const to = values.to === undefined ? undefined : checkOneOf('--to', values.to, ['a', 'b'])
   if (isForced && to === undefined) throw new ConfigError('--to', '--force requires --to MEMBER')
   if (isConfirmed && !isForced) throw new ConfigError('--yes', '--yes requires --force')
   const hasTerminal = process.stdin.isTTY === true && process.stderr.isTTY === true
@@ -150,9 +150,9 @@ async function explainFailure(error: unknown, clients: readonly OperatorClient[]
 }
 
 /** Whether forcing `to` would change nothing, so that no confirmation is needed. */
-function isAlreadyPrimary({ members }: PairStatus, to: MemberId): boolean {
+function isForceRedundant({ members }: PairStatus, to: MemberId): boolean {
   const target = members[to]
-  return isSeen(target) && needsNoWord(target)
+  return isSeen(target) && isAlreadyPrimary(target)
 }
 
 /**
@@ -161,7 +161,7 @@ function isAlreadyPrimary({ members }: PairStatus, to: MemberId): boolean {
  */
 function checkPeerInactive(pair: PairStatus, to: MemberId): void {
   const peer = pair.members[peerOf(to)]
-  if (isSeen(peer) && !isAlreadyPrimary(pair, to)) refuseBeside(peer, roleOf(pair, to))
+  if (isSeen(peer) && !isForceRedundant(pair, to)) checkForceAllowed(peer, roleOf(pair, to))
 }
 
 function roleOf({ members }: PairStatus, id: MemberId): Role | undefined {

@@ -11,8 +11,8 @@
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ConfigError, isPairError, reasonOf } from '../../api/errors.js'
-import { oneOf, refuseUnknown, text, within } from '../../config/check.js'
-import { socketPath } from '../../config/unit.js'
+import { checkNumber, checkOneOf, checkString, rejectUnknownKeys } from '../../config/check.js'
+import { checkSocketPath } from '../../config/unit.js'
 import {
   openUnit,
   type ServiceManager,
@@ -227,7 +227,8 @@ export function unitSettings(args: readonly string[]): UnitSettings | 'help' {
   const flags = parseFlags({ args: [...args], options }).values
   if (flags.help) return 'help'
   const file = flags.config === undefined ? checkFile({}) : readSettings(flags.config, checkFile)
-  const socket = flags.socket === undefined ? file.socket : socketPath('--socket', flags.socket)
+  const socket =
+    flags.socket === undefined ? file.socket : checkSocketPath('--socket', flags.socket)
   if (socket === undefined) {
     const remedy = 'pass --socket, or --config with "socket" or with "pair" and "member"'
     throw new ConfigError('socket', `missing socket: ${remedy}`)
@@ -242,17 +243,17 @@ export function unitSettings(args: readonly string[]): UnitSettings | 'help' {
 }
 
 function parseWhole(key: string, given: string, max: number): number {
-  return within(key, /^\d+$/.test(given) ? Number(given) : given, 0, max, true)
+  return checkNumber(key, /^\d+$/.test(given) ? Number(given) : given, 0, max, true)
 }
 
 function checkFile(given: SettingsObject) {
-  refuseUnknown(given, fileKeys, '')
+  rejectUnknownKeys(given, fileKeys, '')
   const { once, lingerMs, quiet } = given
   return {
     socket: configuredSocket(given),
     once: flag('once', once),
     lingerMs:
-      lingerMs === undefined ? undefined : within('lingerMs', lingerMs, 0, maxLingerMs, true),
+      lingerMs === undefined ? undefined : checkNumber('lingerMs', lingerMs, 0, maxLingerMs, true),
     quiet: flag('quiet', quiet),
   }
 }
@@ -262,8 +263,8 @@ function configuredSocket({ socket, pair, member }: SettingsObject): string | un
   const isNamed = pair !== undefined || member !== undefined
   if (socket !== undefined) {
     if (isNamed) throw new ConfigError('socket', 'set either socket, or pair and member, not both')
-    return socketPath('socket', socket)
+    return checkSocketPath('socket', socket)
   }
   if (!isNamed) return undefined
-  return unitSocketPath(text('pair', pair, 1, 64), oneOf('member', member, ['a', 'b']))
+  return unitSocketPath(checkString('pair', pair, 1, 64), checkOneOf('member', member, ['a', 'b']))
 }

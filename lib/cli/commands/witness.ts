@@ -7,10 +7,10 @@
 
 import { isAbsolute } from 'node:path'
 import { ConfigError, reasonOf } from '../../api/errors.js'
-import { holdFolder } from '../../arbiter/witness/folder.js'
+import { lockFolder } from '../../arbiter/witness/folder.js'
 import { Witness, type WitnessPair } from '../../arbiter/witness/witness.js'
-import { type Address, addressOf, isLoopback } from '../../config/addresses.js'
-import { refuseUnknown, text, wrong, wrongKind } from '../../config/check.js'
+import { type Address, isLoopback, parseHostPort } from '../../config/addresses.js'
+import { checkString, invalidType, invalidValue, rejectUnknownKeys } from '../../config/check.js'
 import { systemClock } from '../../runtime/clock.js'
 import { systemFiles } from '../../store/atomic-file.js'
 import { commonFlags, flag, parseFlags, parseOrExit } from '../args.js'
@@ -65,8 +65,14 @@ export async function witnessCommand(args: readonly string[]): Promise<void> {
     if (!quiet) printJson(event)
   }
   ignoreOutputErrors()
-  const witness = new Witness({ clock: systemClock, files: systemFiles, folder, pairs, tell: log })
-  const lock = await holdFolder(folder).catch(exitWithError)
+  const witness = new Witness({
+    clock: systemClock,
+    files: systemFiles,
+    folder,
+    pairs,
+    onEvent: log,
+  })
+  const lock = await lockFolder(folder).catch(exitWithError)
   await witness.open(listen).catch(exitWithError)
   const stop = async (): Promise<void> => {
     await witness.close()
@@ -97,10 +103,10 @@ export function witnessSettings(args: readonly string[]): WitnessSettings | 'hel
 }
 
 function checkFile(given: SettingsObject, warn: Warn): WitnessSettings {
-  refuseUnknown(given, fileKeys, '')
+  rejectUnknownKeys(given, fileKeys, '')
   const listen = checkListen(given['listen'])
-  const folder = text('folder', given['folder'], 1, 4_096)
-  if (!isAbsolute(folder)) throw wrong('folder', 'must be an absolute path', folder)
+  const folder = checkString('folder', given['folder'], 1, 4_096)
+  if (!isAbsolute(folder)) throw invalidValue('folder', 'must be an absolute path', folder)
   const exposed = listen.find(({ host }) => !isLoopback(host))
   const pairs = checkPairs(given['pairs'], exposed, warn)
   return { listen, folder, pairs, quiet: flag('quiet', given['quiet']) }
@@ -109,17 +115,17 @@ function checkFile(given: SettingsObject, warn: Warn): WitnessSettings {
 function checkListen(given: unknown): readonly Address[] {
   const list: readonly unknown[] = Array.isArray(given) ? given : [given]
   if (list.length < 1 || list.length > maxAddresses)
-    throw wrong('listen', `must have 1 to ${maxAddresses} addresses`, list.length)
-  return list.map((each) => addressOf('listen', each))
+    throw invalidValue('listen', `must have 1 to ${maxAddresses} addresses`, list.length)
+  return list.map((each) => parseHostPort('listen', each))
 }
 
 /** `exposed` is a listen address that is not loopback. With one, every pair needs a secret. */
 function checkPairs(given: unknown, exposed: Address | undefined, warn: Warn): WitnessPair[] {
   if (typeof given !== 'object' || given === null || Array.isArray(given))
-    throw wrongKind('pairs', 'must be an object such as { "line-4": { "secretFile": … } }', given)
+    throw invalidType('pairs', 'must be an object such as { "line-4": { "secretFile": … } }', given)
   const entries = Object.entries(given)
   if (entries.length < 1 || entries.length > maxPairs)
-    throw wrong('pairs', `must name 1 to ${maxPairs} pairs`, entries.length)
+    throw invalidValue('pairs', `must name 1 to ${maxPairs} pairs`, entries.length)
   const pairs = entries.map((entry) => checkPair(entry, exposed, warn))
   const unsecured = pairs.find(({ secrets }) => secrets.length === 0)
   const secured = pairs.find(({ secrets }) => secrets.length > 0)
@@ -133,10 +139,14 @@ function checkPair(
   exposed: Address | undefined,
   warn: Warn,
 ): WitnessPair {
-  const key = `pairs.${text('a name in pairs', name, 1, 64)}`
+  const key = `pairs.${checkString('a name in pairs', name, 1, 64)}`
   if (typeof given !== 'object' || given === null || Array.isArray(given))
-    throw wrongKind(key, 'must be an object such as { "secretFile": "/etc/line-4/secret" }', given)
-  refuseUnknown(given, pairKeys, `${key}.`)
+    throw invalidType(
+      key,
+      'must be an object such as { "secretFile": "/etc/line-4/secret" }',
+      given,
+    )
+  rejectUnknownKeys(given, pairKeys, `${key}.`)
   const secrets = readSecrets(`${key}.`, given, warn)
   if (secrets.length > 0 || exposed === undefined) return { name, secrets }
   const cause = `the witness listens on ${exposed.host}, which is not loopback`

@@ -7,9 +7,9 @@ import { epochOf, type Incarnation } from '../../util/branded.js'
 import {
   applyRead,
   applyRefusal,
+  arbiterRecord,
   isOutranked,
   isSuperseded,
-  keptRecord,
   mayClaim,
   startsEpoch,
 } from '../claims.js'
@@ -171,7 +171,7 @@ function reconsiderAsStandby(
  */
 function isGrantUnused(state: StandbyState, config: CoreConfig): boolean {
   const { peer, primary } = state
-  const kept = keptRecord(state)
+  const kept = arbiterRecord(state)
   if (kept === undefined || peer?.incarnation !== primary || peer.condition !== 'alive')
     return false
   const { epoch, inSync, claimed } = peer.presence
@@ -191,7 +191,7 @@ function reconsiderAsPrimary(
   const isStandbyAlive = peer?.incarnation === mirror && peer.condition === 'alive'
   const isLost = !isStandbyAlive || hasSteppedDown(peer.presence, state.epoch)
   if (isLost) return onStandbyLost(state, event, config)
-  const isRecorded = keptRecord(state)?.inSync.some(({ incarnation }) => incarnation === mirror)
+  const isRecorded = arbiterRecord(state)?.inSync.some(({ incarnation }) => incarnation === mirror)
   return isRecorded || !mayClaim(state, config)
     ? stay(state)
     : claimPair(state, mirror, event, config)

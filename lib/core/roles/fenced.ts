@@ -6,7 +6,7 @@
  * resumes if its standby has stepped down too.
  */
 
-import { claim, keptRecord, mayClaim, readIfUnknown } from '../claims.js'
+import { arbiterRecord, claim, mayClaim, readIfUnknown } from '../claims.js'
 import type { Transition } from '../effect.js'
 import type { Event, RoleEvent } from '../event.js'
 import type { CoreConfig, FencedState, PairRecord, Presence, State } from '../state.js'
@@ -164,7 +164,7 @@ function beginOnLoss(state: FencedState, event: Event, config: CoreConfig): Tran
   const record = recordOf(newHistory(event), nextOwnEpoch(state, config), config)
   if (!config.hasArbiter) return beginFromState(state, record, config)
   if (state.kept === undefined) return readIfUnknown(state)
-  if (!mayBegin(state, keptRecord(state), config)) return stay(state)
+  if (!mayBegin(state, arbiterRecord(state), config)) return stay(state)
   return claim(state, { type: 'begin', cause: 'peer-lost' }, record, event)
 }
 

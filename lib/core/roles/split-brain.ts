@@ -8,7 +8,7 @@
  * The winner continues in an epoch above both, and the loser loads from it.
  */
 
-import type { ReunionOutcome, Weight } from '../../api/events.js'
+import type { ReunionOutcome, SplitBrainWork } from '../../api/events.js'
 import type { Epoch } from '../../util/branded.js'
 import type { Effect, Transition } from '../effect.js'
 import type { CoreConfig, FencedState, PeerView, PrimaryState, State } from '../state.js'
@@ -49,7 +49,7 @@ export function isInSplitBrain(state: FencedState): state is SplitBrainState {
 
 export function onWorkCounted(
   state: SplitBrainState,
-  { alone, from, whole }: Omit<Weight, 'against'>,
+  { alone, from, whole }: Omit<SplitBrainWork, 'against'>,
   config: CoreConfig,
 ): Transition<State> {
   return compare({ ...state, weight: { against: state.met, alone, from, whole } }, config)
@@ -89,7 +89,7 @@ function compare(state: SplitBrainState, config: CoreConfig): Transition<State> 
  * The frames that `one` has and `other` lacks. Frames in flight at the partition are common to both
  * as far as both had them when they went solo.
  */
-function workOf(one: Weight, other: Weight): number {
+function workOf(one: SplitBrainWork, other: SplitBrainWork): number {
   return one.alone + Math.max(0, one.from - other.from)
 }
 

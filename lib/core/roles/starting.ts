@@ -9,7 +9,7 @@
  */
 
 import { epochOf, nextEpoch } from '../../util/branded.js'
-import { claim, keptRecord, readIfUnknown } from '../claims.js'
+import { arbiterRecord, claim, readIfUnknown } from '../claims.js'
 import type { Effect, Transition } from '../effect.js'
 import type { Event, RoleEvent } from '../event.js'
 import { isFromObserver } from '../presence.js'
@@ -163,7 +163,7 @@ function tryBeginHistory(
   }
   if (state.claim !== undefined) return stay(state)
   if (state.kept === undefined) return go(state, startTimer(config))
-  if (!mayBegin(state, keptRecord(state), config) || isArbiterBehindFolder(state, config))
+  if (!mayBegin(state, arbiterRecord(state), config) || isArbiterBehindFolder(state, config))
     return wait(state)
   return claim(state, { type: 'begin', cause }, newHistoryRecord(state, event, config), event)
 }
@@ -174,7 +174,7 @@ function tryBeginHistory(
  */
 function isArbiterBehindFolder(state: StartingState, config: CoreConfig): boolean {
   const { record } = state
-  if (record === undefined || record.epoch <= (keptRecord(state)?.epoch ?? 0)) return false
+  if (record === undefined || record.epoch <= (arbiterRecord(state)?.epoch ?? 0)) return false
   return !mayBegin(state, record, config)
 }
 

@@ -35,7 +35,10 @@ interface ForceRequest extends SwitchoverRequest {
 }
 
 /** Whether forcing would change nothing. A primary whose arbiter lost the record may be stuck. */
-export function needsNoWord({ role, arbiter }: Pick<MemberStatus, 'role' | 'arbiter'>): boolean {
+export function isAlreadyPrimary({
+  role,
+  arbiter,
+}: Pick<MemberStatus, 'role' | 'arbiter'>): boolean {
   return role === 'primary' && arbiter?.isRecordLost !== true
 }
 
@@ -49,7 +52,7 @@ export function keepsHistory(role: Role | undefined): boolean {
  *
  * @throws PairError `ERR_HOTPAIR_FORCE` if that peer is, follows or may become a primary.
  */
-export function refuseBeside(
+export function checkForceAllowed(
   { member, role }: Pick<MemberStatus, 'member' | 'role'>,
   forcedRole?: Role,
 ): void {
@@ -74,7 +77,7 @@ export async function forceSelf(
   await member.force({ isDryRun: true })
   const peer = await fetchPeerStatus(parts, peerOf(to))
   const { role, counts } = member.status()
-  if (typeof peer !== 'string') refuseBeside(peer, role)
+  if (typeof peer !== 'string') checkForceAllowed(peer, role)
   const state = role === 'starting' ? 'empty state' : `a state of ${counts.whole} frames`
   const [planned, done] = keepsHistory(role)
     ? ['rewrite the record and keep its history', 'rewritten the record']
@@ -109,13 +112,13 @@ export async function forcePeer(
 ): Promise<SwitchoverAnswer> {
   const { member, eventLog, peerClient, clock } = parts
   const { to, reason, isDryRun } = request
-  if (member.status().role === 'primary') refuseBeside(member.status())
+  if (member.status().role === 'primary') checkForceAllowed(member.status())
   const peer = await fetchPeerStatus(parts, to)
   if (peerClient === undefined || typeof peer === 'string') {
     const message = `member ${to} cannot be reached from member ${peerOf(to)}: ${peer}`
     throw new OperatorError('ERR_HOTPAIR_OPERATOR', message)
   }
-  if (!needsNoWord(peer)) refuseBeside(member.status(), peer.role)
+  if (!isAlreadyPrimary(peer)) checkForceAllowed(member.status(), peer.role)
   // The peer sees only this member's address, so the real client is recorded here.
   if (isDryRun !== true) eventLog.recordAction({ at: clock.wall(), what: 'force', to, by, reason })
   return peerClient.switchover(request, timeoutMs)

@@ -12,7 +12,7 @@ import type { ClockPort } from '../../ports/clock.js'
 import { millis } from '../../util/branded.js'
 import type { SwitchoverRequest } from '../client.js'
 import type { EventLog } from '../event-log.js'
-import { lookAtHost, maxMeasurementMs } from '../host-stats.js'
+import { maxMeasurementMs, measureHost } from '../host-stats.js'
 import { Metrics } from '../metrics.js'
 import {
   type MemberStatus,
@@ -181,7 +181,7 @@ export class Router {
     await sendSlowJson(response, clock, (signal) =>
       query.get('of') === 'peer'
         ? peer.host(millis(ms), signal)
-        : lookAtHost(member, clock, millis(ms), signal),
+        : measureHost(member, clock, millis(ms), signal),
     )
   }
 

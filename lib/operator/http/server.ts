@@ -49,14 +49,14 @@ export async function serveOperator<State>(
   options: OperatorOptions = {},
 ): Promise<Operator> {
   const settings = operatorSettings(options)
-  return serveWith(member, settings, new EventLog(member, member.status().member))
+  return serveWithEventLog(member, settings, new EventLog(member, member.status().member))
 }
 
 /**
  * Like `serveOperator`, with the caller's event log, so that its listeners also receive operator
  * actions. Closing the server closes the log.
  */
-export async function serveWith(
+export async function serveWithEventLog(
   member: ServedMember,
   settings: OperatorSettings,
   eventLog: EventLog,

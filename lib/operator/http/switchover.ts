@@ -7,7 +7,7 @@ import { PairError, reasonOf } from '../../api/errors.js'
 import { type Instant, peerOf } from '../../util/branded.js'
 import type { SwitchoverAnswer, SwitchoverRequest } from '../client.js'
 import { counted } from '../text/format.js'
-import { forcePeer, forceSelf, needsNoWord, type SwitchoverParts } from './force.js'
+import { forcePeer, forceSelf, isAlreadyPrimary, type SwitchoverParts } from './force.js'
 import { noPeerAddress } from './peer-proxy.js'
 
 /** The default of `member.switchover()`. */
@@ -37,7 +37,7 @@ export class SwitchoverHandler {
     const status = member.status()
     const { member: self, readiness, counts, epoch, arbiter } = status
     const isPrimary = member.role === 'primary'
-    if (request.to === self && (request.force === true ? needsNoWord(status) : isPrimary)) {
+    if (request.to === self && (request.force === true ? isAlreadyPrimary(status) : isPrimary)) {
       const says = `member ${self} is already primary in epoch ${epoch}`
       return { from: peerOf(self), to: self, isDone: false, epoch, tookMs: undefined, says }
     }

@@ -14,8 +14,8 @@ import { fileURLToPath } from 'node:url'
 import { PairError, reasonOf } from '../../api/errors.js'
 import type { RoleEvent } from '../../api/events.js'
 import type { Member } from '../../api/member.js'
-import { refuseUnknown, text, within, wrong } from '../../config/check.js'
-import { environmentForOthers } from '../../config/environment.js'
+import { checkNumber, checkString, invalidValue, rejectUnknownKeys } from '../../config/check.js'
+import { childEnvironment } from '../../config/environment.js'
 import type { RoleChange } from './change.js'
 import { lockPathOf } from './lock.js'
 import type { FromRunner, HookSettings, ToRunner } from './runner.js'
@@ -59,28 +59,31 @@ const maxCommandLength = 100
  * @throws ConfigError for invalid options, or if the program is not executable.
  */
 export function notifyRoles<State>(member: Member<State>, options: NotifyOptions): Notifier {
-  return new RoleNotifier(member, ordersOf(options))
+  return new RoleNotifier(member, hookSettingsOf(options))
 }
 
 /** Validates the options and fills in the defaults. Throws ConfigError. */
-export function ordersOf(options: NotifyOptions): HookSettings {
+export function hookSettingsOf(options: NotifyOptions): HookSettings {
   if (typeof options !== 'object' || options === null) {
-    throw wrong('options', 'must be an object', options)
+    throw invalidValue('options', 'must be an object', options)
   }
-  refuseUnknown(options, optionNames, '')
+  rejectUnknownKeys(options, optionNames, '')
   const { command, deadlineMs = defaultDeadlineMs } = options
   if (!Array.isArray(command) || command.length < 1 || command.length > maxCommandLength) {
-    throw wrong('command', `must be a list of 1 to ${maxCommandLength} strings`, command)
+    throw invalidValue('command', `must be a list of 1 to ${maxCommandLength} strings`, command)
   }
-  const argv = command.map((arg, index) => text(`command[${index}]`, arg, 0, 10_000))
+  const argv = command.map((arg, index) => checkString(`command[${index}]`, arg, 0, 10_000))
   const [program = ''] = argv
-  if (!isAbsolute(program)) throw wrong('command[0]', 'must be an absolute path', program)
+  if (!isAbsolute(program)) throw invalidValue('command[0]', 'must be an absolute path', program)
   try {
     accessSync(program, constants.X_OK)
   } catch {
-    throw wrong('command[0]', 'must be a program that this user may run', program)
+    throw invalidValue('command[0]', 'must be a program that this user may run', program)
   }
-  return { command: argv, deadlineMs: within('deadlineMs', deadlineMs, 1, maxDeadlineMs, false) }
+  return {
+    command: argv,
+    deadlineMs: checkNumber('deadlineMs', deadlineMs, 1, maxDeadlineMs, false),
+  }
 }
 
 class RoleNotifier implements Notifier {
@@ -181,7 +184,7 @@ function forkRunner(settings: HookSettings, lockPath: string): ChildProcess {
     detached: true,
     stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
     cwd: '/',
-    env: environmentForOthers(),
+    env: childEnvironment(),
     execArgv: [],
   })
   runner.unref()

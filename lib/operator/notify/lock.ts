@@ -12,7 +12,7 @@ import { createHash } from 'node:crypto'
 import { rename } from 'node:fs'
 import { createConnection, createServer, type Server, type Socket } from 'node:net'
 import { dirname, join } from 'node:path'
-import { folderOfUser, ownFolder } from '../../store/own-folder.js'
+import { defaultUserFolder, ensureFolder } from '../../store/own-folder.js'
 import type { MemberId } from '../../util/branded.js'
 import type { RoleChange } from './change.js'
 
@@ -20,13 +20,13 @@ import type { RoleChange } from './change.js'
 export function lockPathOf(pair: string, member: MemberId, command: readonly string[]): string {
   const key = JSON.stringify([pair, member, command])
   const digest = createHash('sha256').update(key).digest('hex').slice(0, 16)
-  return join(folderOfUser(), `${digest}.turn`)
+  return join(defaultUserFolder(), `${digest}.turn`)
 }
 
 /** Resolves when no older runner holds the lock, with the change that it left pending, if any. */
 export async function waitForLock(path: string): Promise<RoleChange | undefined> {
   try {
-    await ownFolder(dirname(path))
+    await ensureFolder(dirname(path))
   } catch {
     return undefined
   }
@@ -72,7 +72,7 @@ export class HookLock {
 
   async #listen(path: string): Promise<void> {
     try {
-      await ownFolder(dirname(path))
+      await ensureFolder(dirname(path))
     } catch {
       return
     }

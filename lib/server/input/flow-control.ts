@@ -115,6 +115,6 @@ export class FlowControl {
  * roles get the same. With less, a burst that the primary can store would make the standby
  * resynchronize, and the state transfer would bring the same burst again.
  */
-export function outboxRoom(outboxBytes: number): number {
+export function outboxCapacity(outboxBytes: number): number {
   return 2 * outboxBytes
 }

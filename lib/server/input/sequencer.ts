@@ -57,7 +57,7 @@ export class Sequencer<State> {
   /** Returns the next frame, numbered `frameNo`, or undefined if there is no work. */
   next(frameNo: number): LoggedFrame | undefined {
     const frame = this.#nextTimer(frameNo) ?? this.#nextInput(frameNo)
-    return frame && this.#soloLog.keep(frame)
+    return frame && this.#soloLog.addFrame(frame)
   }
 
   /**
@@ -115,7 +115,7 @@ export class Sequencer<State> {
       const { source, seq, data } = input
       if (source !== undefined && !this.#admit(input, source, frameNo - 1)) continue
       const stamp = this.#stamp()
-      if (source !== undefined) this.#replica.sources.take(source, seq, frameNo, data)
+      if (source !== undefined) this.#replica.sources.record(source, seq, frameNo, data)
       this.#queue.awaitCommit(input, frameNo)
       return { frameNo, stamp, kind: 'input', source: source ?? '', seq, data }
     }

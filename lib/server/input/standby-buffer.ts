@@ -16,7 +16,7 @@ import { Deque } from '../../util/deque.js'
 import { type Input, type InputResolver, queueFullError } from './queue.js'
 
 /** Counted for each buffered copy. It exceeds the overhead in the primary's `InputQueue`. */
-export const heldOverheadBytes = 192
+export const bufferedInputOverheadBytes = 192
 
 interface BufferedInput extends Input {
   readonly source: string
@@ -48,7 +48,7 @@ export class StandbyBuffer {
     const index = lowerBound(queue, input.seq)
     const found = queue.at(index)
     const original = found?.seq === input.seq ? found : undefined
-    const size = heldOverheadBytes + (original ? 0 : input.data.length)
+    const size = bufferedInputOverheadBytes + (original ? 0 : input.data.length)
     if (this.#bytes + size > this.#maxBytes) {
       return input.answer.reject(queueFullError(this.#maxBytes))
     }
@@ -99,7 +99,7 @@ export class StandbyBuffer {
         if (bytes >= maxBytes) return inputs
         if (input.since > cutoff) continue
         input.since = now
-        bytes += input.data.length + heldOverheadBytes
+        bytes += input.data.length + bufferedInputOverheadBytes
         inputs.push(input)
       }
     }
@@ -122,7 +122,7 @@ export class StandbyBuffer {
 
   #shift(source: string, queue: Deque<BufferedInput>): BufferedInput | undefined {
     const input = queue.shift()
-    if (input) this.#bytes -= input.data.length + input.answer.count * heldOverheadBytes
+    if (input) this.#bytes -= input.data.length + input.answer.count * bufferedInputOverheadBytes
     if (queue.length === 0) this.#bySource.delete(source)
     return input
   }
@@ -169,7 +169,7 @@ function lowerBound(queue: Deque<BufferedInput>, seq: number): number {
 }
 
 /** The error for a forwarded input that the primary refused. `expected` is 0 if it saw no gap. */
-export function refusal(code: string, expected: number): InputError {
+export function forwardRefusedError(code: string, expected: number): InputError {
   const knownCode = isErrorCode(code) ? code : 'ERR_HOTPAIR_INPUT'
   if (expected === 0) return new InputError(knownCode, 'the primary refused the input')
   const text =

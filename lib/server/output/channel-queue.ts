@@ -7,7 +7,7 @@ import { markAsUntransferable } from 'node:worker_threads'
 import { PairError, reasonOf } from '../../api/errors.js'
 import type { Output } from '../../api/options.js'
 import type { Timer } from '../../ports/clock.js'
-import type { LaneMarks } from '../../ports/heartbeat.js'
+import type { ChannelMarks } from '../../ports/heartbeat.js'
 import { elapsed, type Instant } from '../../util/branded.js'
 import { Deque } from '../../util/deque.js'
 import type { Channel, OutputItem, PendingOutput } from './channels.js'
@@ -64,7 +64,11 @@ export function createChannelQueue(channel: Channel): ChannelQueue {
 }
 
 /** Runs for every output, so it copies field by field: a spread is ten times slower. */
-export function waitingItem(owner: Channel, output: PendingOutput, isRepeat: boolean): OutputItem {
+export function createOutputItem(
+  owner: Channel,
+  output: PendingOutput,
+  isRepeat: boolean,
+): OutputItem {
   const { number, frameNo, digest, data } = output
   return {
     owner,
@@ -81,7 +85,7 @@ export function waitingItem(owner: Channel, output: PendingOutput, isRepeat: boo
 }
 
 /** Drops the item's reference to its data. Its number, size and digest remain. */
-export function letGo(item: OutputItem): void {
+export function releaseData(item: OutputItem): void {
   item.data = noData
 }
 
@@ -113,7 +117,7 @@ export function outputOf(
  * in doubt count as started: they remain in doubt for the next primary, even if this one never
  * sends them.
  */
-export function marksOf({ sent }: Channel, items: readonly OutputItem[]): LaneMarks {
+export function initialMarks({ sent }: Channel, items: readonly OutputItem[]): ChannelMarks {
   const lastInDoubt = items.findLast(({ isRepeat }) => isRepeat)
   return { begun: lastInDoubt?.number ?? sent, sent }
 }

@@ -108,7 +108,7 @@ export class Delivery {
   }
 
   /** Queries the receiver about the first `count` outputs of `channel` before sending any. */
-  askFor(channel: Channel, count: number): void {
+  queryBeforeSending(channel: Channel, count: number): void {
     this.#queueOf(channel).queryCount = count
   }
 
@@ -119,7 +119,7 @@ export class Delivery {
   }
 
   /** The standby has acknowledged the notices of `channel` up to `number`. */
-  notice(channel: Channel, number: number): void {
+  acknowledgeNotice(channel: Channel, number: number): void {
     const queue = this.#queueOf(channel)
     if (number <= queue.ackedNotice) return
     queue.ackedNotice = number
@@ -127,7 +127,7 @@ export class Delivery {
   }
 
   /** Counts all notices so far as acknowledged, because a new follower's snapshot covers them. */
-  noticeAll(): void {
+  acknowledgeAllNotices(): void {
     for (const queue of this.#queues.values()) queue.ackedNotice = queue.channel.sent
   }
 
@@ -144,13 +144,13 @@ export class Delivery {
   }
 
   /** Aborts running deliveries and starts no more, because the gate has closed. */
-  shut(): void {
+  close(): void {
     this.#intervals.close()
   }
 
   /** Drops all queues when the member stops being primary. Late results are ignored. */
   clear(): void {
-    this.shut()
+    this.close()
     for (const queue of this.#queues.values()) {
       queue.isClosed = true
       queue.retry?.clear()

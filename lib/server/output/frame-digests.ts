@@ -4,7 +4,7 @@
  */
 
 import { Deque } from '../../util/deque.js'
-import { type FrameWords, maxDigestFrames } from '../../wire/mixed-version.js'
+import { type FrameDigest, maxDigestFrames } from '../../wire/mixed-version.js'
 import type { OutputItem } from './channels.js'
 
 /** An odd multiplier derived from the golden ratio, which spreads a word over the upper bits. */
@@ -40,12 +40,12 @@ export class FrameDigests {
   }
 
   /** Records that an output of frame `frameNo` has been sent on `channel`. */
-  answered(channel: string, frameNo: number): void {
+  markSent(channel: string, frameNo: number): void {
     this.#lastSentFrame.set(channel, frameNo)
   }
 
   /** The channels that have sent an output of `frameNo` or later. Forgets all other channels. */
-  answeredFrom(frameNo: number): ReadonlySet<string> {
+  channelsSentFrom(frameNo: number): ReadonlySet<string> {
     for (const [channel, last] of this.#lastSentFrame) {
       if (last < frameNo) this.#lastSentFrame.delete(channel)
     }
@@ -53,8 +53,8 @@ export class FrameDigests {
   }
 
   /** Removes and returns the digests of frames up to `frameNo`. */
-  take(frameNo: number): readonly FrameWords[] {
-    const taken: FrameWords[] = []
+  take(frameNo: number): readonly FrameDigest[] {
+    const taken: FrameDigest[] = []
     for (let next = this.#frames.first; next && next.frameNo <= frameNo; ) {
       taken.push(next)
       this.#frames.shift()

@@ -11,7 +11,7 @@ import type { JournalPort } from '../../ports/journal.js'
 import type { OutboxPort } from '../../ports/outbox.js'
 import type { HistoryId } from '../../util/branded.js'
 import type { SentNotice } from '../../wire/message.js'
-import { letGo, waitingItem } from './channel-queue.js'
+import { createOutputItem, releaseData } from './channel-queue.js'
 import {
   type Channel,
   type ChannelEntry,
@@ -49,7 +49,7 @@ const none: readonly OutputItem[] = []
 export class Ledger {
   readonly channels: Channels
   /** Set only while the members run different application versions. */
-  words: FrameDigests | undefined
+  frameDigests: FrameDigests | undefined
   readonly #outbox: OutboxPort
   readonly #journal: JournalPort | undefined
   readonly #waiting = new WaitingOutputs()
@@ -108,7 +108,7 @@ export class Ledger {
       const { data } = output
       channel.waiting += 1
       const number = channel.produced + channel.waiting
-      this.#waiting.push(waitingItem(channel, { number, frameNo, digest: 0, data }, false))
+      this.#waiting.push(createOutputItem(channel, { number, frameNo, digest: 0, data }, false))
       this.#addedBytes += data.length
     }
     return true
@@ -146,7 +146,7 @@ export class Ledger {
 
   /** Flushes on a follower, where only the outbox keeps the data. Returns false if it is full. */
   store(): boolean {
-    for (const item of this.flush()) letGo(item)
+    for (const item of this.flush()) releaseData(item)
     return !this.isFull
   }
 
@@ -159,9 +159,9 @@ export class Ledger {
    * Marks the outputs of `channel` up to `number` as sent. The outbox is updated lazily, which only
    * delays freeing some memory.
    */
-  sent(channel: Channel, number: number): void {
-    const last = this.words && channel.pending.at(number - channel.sent - 1)
-    if (last) this.words?.answered(channel.name, last.frameNo)
+  markSent(channel: Channel, number: number): void {
+    const last = this.frameDigests && channel.pending.at(number - channel.sent - 1)
+    if (last) this.frameDigests?.markSent(channel.name, last.frameNo)
     this.channels.markSent(channel, number)
     this.#unsynced.add(channel)
   }
@@ -191,7 +191,7 @@ export class Ledger {
   /** In a mixed-version pair: the peer has sent its equivalent of the outputs up to `number`. */
   suppress(channel: Channel, number: number): void {
     this.#suppressedCount += number - channel.sent
-    this.sent(channel, number)
+    this.markSent(channel, number)
   }
 
   /** The unsent outputs of `channel`, in order, with their data copied from the outbox. */
@@ -259,7 +259,7 @@ export class Ledger {
       this.channels.produce(owner, item)
     }
     this.#journal?.outputs(batch)
-    this.words?.add(batch)
+    this.frameDigests?.add(batch)
   }
 
   #rejectNotices(notices: readonly SentNotice[]): false {

@@ -118,7 +118,7 @@ export class DedupTable {
 
   /** Emits a fault if a duplicate of the source's first or last input has different data. */
   checkDuplicate(source: string, seq: number, data: Uint8Array): void {
-    this.seal()
+    this.computeChecksums()
     const entry = this.#entries.get(source)
     const last = entry ?? this.archive.get(source)
     const first = seq === entry?.firstSeq ? entry.firstChecksum : 0
@@ -129,7 +129,7 @@ export class DedupTable {
   }
 
   /** Computes the deferred checksums: one per source and batch instead of one per input. */
-  seal(): void {
+  computeChecksums(): void {
     for (let entry = this.#pendingChecksums.pop(); entry; entry = this.#pendingChecksums.pop()) {
       entry.checksum = checksumOf(entry.data)
       entry.data = undefined
@@ -137,7 +137,7 @@ export class DedupTable {
   }
 
   /** Records an input as frame `frameNo`. `data` must not change before `computeChecksums`. */
-  take(source: string, seq: number, frameNo: number, data?: Uint8Array): void {
+  record(source: string, seq: number, frameNo: number, data?: Uint8Array): void {
     const entry = this.#entries.get(source)
     if (entry === undefined) {
       if (this.#entries.size >= this.#maxSources) this.#evict(this.#sentinel.newer)
@@ -160,7 +160,7 @@ export class DedupTable {
    * Notes that these buffered frames, given in order, will not be processed here. Their inputs
    * still count as accepted, because the primary has them.
    */
-  giveUp(frames: Iterable<LoggedFrame>): void {
+  markDiscarded(frames: Iterable<LoggedFrame>): void {
     for (const { kind, source, seq } of frames) {
       if (kind !== 'timer' && !this.#discarded.has(source)) this.#discarded.set(source, seq)
     }
@@ -170,9 +170,9 @@ export class DedupTable {
    * Un-accepts the discarded inputs, because this member continues from its own state at frame
    * `last`. Their senders must retry, or they will be refused with a gap.
    */
-  takeBack(last: number): void {
+  rollBackDiscarded(last: number): void {
     if (this.#discarded.size === 0) return
-    this.seal()
+    this.computeChecksums()
     for (const [source, seq] of this.#discarded) {
       const entry = this.#entries.get(source)
       if (entry && entry.seq >= seq)
@@ -186,7 +186,7 @@ export class DedupTable {
 
   /** For a snapshot, ordered by last frame. */
   list(): SourceEntry[] {
-    this.seal()
+    this.computeChecksums()
     const list: SourceEntry[] = []
     for (let entry = this.#sentinel.newer; entry !== this.#sentinel; entry = entry.newer) {
       const { source, seq, frameNo, checksum, firstSeq, firstChecksum } = entry
@@ -217,7 +217,7 @@ export class DedupTable {
   #evict(entry: Entry): void {
     this.#entries.delete(entry.source)
     unlink(entry)
-    if (entry.data) this.seal()
+    if (entry.data) this.computeChecksums()
     this.archive.set(entry.source, entry)
   }
 

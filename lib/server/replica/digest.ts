@@ -68,7 +68,7 @@ const maxObjects = 2 ** 24
 const maxListedLength = 32
 const withoutElements = { maxArrayLength: 0, depth: 0, customInspect: false, breakLength: 1e9 }
 
-export type Bag = Readonly<Record<PropertyKey, unknown>>
+export type AnyObject = Readonly<Record<PropertyKey, unknown>>
 
 /** The digest of everything reachable from `value`. Throws `ERR_HOTPAIR_NO_MEMORY`. */
 export function digestOf(value: unknown): bigint {
@@ -101,8 +101,8 @@ function requireRoom(count: number): void {
 class DigestWalk {
   readonly #hash = new Hash64()
   /** Each object's index in `#objects`. This map accounts for half of the traversal's cost. */
-  readonly #indexes = new Map<Bag, number>()
-  readonly #objects: Bag[] = []
+  readonly #indexes = new Map<AnyObject, number>()
+  readonly #objects: AnyObject[] = []
   #visited = 0
   readonly #safety: CloneSafetyCheck | undefined
   /** Named properties of arrays: a transfer carries them, but they are not part of the digest. */
@@ -147,7 +147,7 @@ class DigestWalk {
         hash.word(tag.bigint)
         return hash.text(value.toString(16))
       case 'object':
-        return isBag(value) ? this.#reference(value) : hash.word(tag.null)
+        return isObject(value) ? this.#reference(value) : hash.word(tag.null)
       default:
         // Functions and symbols, which cannot be in a snapshot.
         return hash.word(tag.other)
@@ -168,7 +168,7 @@ class DigestWalk {
     }
   }
 
-  #reference(object: Bag): void {
+  #reference(object: AnyObject): void {
     let number = this.#indexes.get(object)
     if (number === undefined) {
       number = this.#objects.length
@@ -180,7 +180,7 @@ class DigestWalk {
     this.#hash.word(number)
   }
 
-  #object(object: Bag): void {
+  #object(object: AnyObject): void {
     const prototype = Object.getPrototypeOf(object)
     this.#safety?.recordLock(object)
     if (prototype === Object.prototype) return this.#properties(tag.plain, object)
@@ -192,7 +192,7 @@ class DigestWalk {
     return this.#otherObject(object, prototype)
   }
 
-  #otherObject(object: Bag, prototype: object | null): void {
+  #otherObject(object: AnyObject, prototype: object | null): void {
     const hash = this.#hash
     if (types.isDate(object)) {
       hash.word(tag.date)
@@ -219,7 +219,7 @@ class DigestWalk {
   }
 
   /** Hashes own enumerable properties in order. */
-  #properties(kind: number, object: Bag): void {
+  #properties(kind: number, object: AnyObject): void {
     const hash = this.#hash
     const keys = Object.keys(object)
     const hasSameKeys = areSameKeys(keys, this.#previousKeys)
@@ -307,7 +307,7 @@ class DigestWalk {
   #view(view: ArrayBufferView): void {
     const hash = this.#hash
     hash.word(tag.view)
-    hash.text(kindOf(view))
+    hash.text(viewTypeOf(view))
     const isFloat = view instanceof Float64Array || view instanceof Float32Array
     if (!isFloat || !hasNaN(view)) {
       return this.#bytes(view.buffer, view.byteOffset, view.byteLength)
@@ -346,13 +346,13 @@ export class CloneSafetyCheck implements Repairs {
   }
 
   /** Returns the first problem so far. Callers skip this realm's plain objects and arrays. */
-  check(object: Bag, checksOverlap = true): string | undefined {
+  check(object: AnyObject, checksOverlap = true): string | undefined {
     this.#problem ??= this.#findProblem(object, checksOverlap)
     return this.#problem
   }
 
   /** Records a non-extensible object. This allocates, so the caller must watch the heap. */
-  recordLock(object: Bag): void {
+  recordLock(object: AnyObject): void {
     if (Object.isExtensible(object)) return
     const { frozen, sealed, closed } = this.locked
     // Freezing or sealing a typed array can throw.
@@ -361,7 +361,7 @@ export class CloneSafetyCheck implements Repairs {
     else sealed.push(object)
   }
 
-  #findProblem(object: Bag, checksOverlap: boolean): string | undefined {
+  #findProblem(object: AnyObject, checksOverlap: boolean): string | undefined {
     const prototype: object | null = Object.getPrototypeOf(object)
     if (!this.#isBuiltIn(prototype)) {
       return `an instance of the class ${nameOf(prototype)}, which would become a plain object`
@@ -468,11 +468,11 @@ function hasNaN(view: Float32Array | Float64Array): boolean {
 }
 
 /** The view's type name, which a snapshot preserves. */
-export function kindOf(view: ArrayBufferView): string {
+export function viewTypeOf(view: ArrayBufferView): string {
   if (Buffer.isBuffer(view)) return 'Buffer'
   return types.isTypedArray(view) ? view[Symbol.toStringTag] : 'DataView'
 }
 
-export function isBag(value: unknown): value is Bag {
+export function isObject(value: unknown): value is AnyObject {
   return typeof value === 'object' && value !== null
 }

@@ -30,7 +30,7 @@ import {
 } from './snapshot.js'
 import {
   createStateStore,
-  type Pages,
+  type ReceivedPages,
   type RestoredSnapshot,
   type StateStore,
 } from './state-store.js'
@@ -119,12 +119,12 @@ export class Replica<State> {
   }
 
   /** The last frame of this history in which `process` failed, or 0. */
-  get faultAt(): number {
+  get lastFaultFrame(): number {
     return this.#lastFaultFrame
   }
 
   /** The application's state, or undefined while the member is empty. */
-  get held(): { readonly state: State } | undefined {
+  get current(): { readonly state: State } | undefined {
     return this.#application.current
   }
 
@@ -141,7 +141,7 @@ export class Replica<State> {
   init(history: HistoryId): void {
     const init = () => this.#stateStore.init()
     // Clearing a large existing state can take long.
-    const state = this.held === undefined ? init() : this.blocking(init)
+    const state = this.current === undefined ? init() : this.runBlocking(init)
     this.#application.begin(history, state)
     this.#frameNo = 0
     this.#formerFrames = 0
@@ -158,18 +158,18 @@ export class Replica<State> {
   }
 
   /** Starts `history` from the current state. Pending outputs become its first outputs. */
-  rename(history: HistoryId): void {
+  switchHistory(history: HistoryId): void {
     this.#application.setHistory(history)
     this.#formerFrames += this.#frameNo
     this.#frameNo = 0
     this.#skipped = []
     this.#lastFaultFrame = 0
     this.sources.reset(this.sources.list().map((entry) => ({ ...entry, frameNo: 0 })))
-    this.renumber(history)
+    this.renumberOutputs(history)
   }
 
   /** Numbers the outputs from 1 in a new `series`, starting with the pending ones. */
-  renumber(series: HistoryId): void {
+  renumberOutputs(series: HistoryId): void {
     const pending = [...this.#pendingOutputs((channel) => this.ledger.pending(channel))]
     this.ledger.reset([], series)
     for (const entry of pending) this.ledger.add(Math.min(entry.frameNo, this.#frameNo), [entry])
@@ -177,7 +177,7 @@ export class Replica<State> {
   }
 
   /** Continues from the peer's output numbers in a mixed-version switchover. None is pending. */
-  goOnBehind(entries: readonly ChannelEntry[], series: HistoryId): void {
+  adoptOutputNumbers(entries: readonly ChannelEntry[], series: HistoryId): void {
     this.ledger.reset(entries, series)
     this.#journal?.rename(this.history, this.ledger.channels.numbers())
   }
@@ -194,8 +194,8 @@ export class Replica<State> {
 
   /** Computes the digest of the state and the timers, and writes it to the journal. */
   digest(): bigint {
-    const digest = this.blocking(() =>
-      this.#stateStore.digest(this.held?.state, this.timers.list()),
+    const digest = this.runBlocking(() =>
+      this.#stateStore.digest(this.current?.state, this.timers.list()),
     )
     this.#journal?.digest(this.#frameNo, digest)
     return digest
@@ -233,7 +233,7 @@ export class Replica<State> {
 
   /** Serializes the replica as of the last frame. */
   snapshot(epoch: Epoch, listUnsent: ListUnsent, maxVersion?: SnapshotVersion): Uint8Array {
-    return this.blocking(() => {
+    return this.runBlocking(() => {
       const meta = {
         history: this.history,
         epoch,
@@ -249,7 +249,7 @@ export class Replica<State> {
         series: this.ledger.channels.series,
         timers: this.timers.list(),
       }
-      return this.#stateStore.snapshot(meta, this.held?.state, maxVersion)
+      return this.#stateStore.snapshot(meta, this.current?.state, maxVersion)
     })
   }
 
@@ -262,7 +262,7 @@ export class Replica<State> {
     snapshot: Uint8Array,
     expected: { history: HistoryId; frameNo: number },
     now: Instant,
-    pages?: Pages,
+    pages?: ReceivedPages,
     fromVersion?: string,
   ): void {
     const check = ({ history, frameNo }: SnapshotMeta) => {
@@ -270,16 +270,16 @@ export class Replica<State> {
       throw snapshotRejected('its history or frame is not the announced one')
     }
     const store = this.#stateStore
-    const restored = this.blocking(() => store.restore(snapshot, check, pages, fromVersion))
+    const restored = this.runBlocking(() => store.restore(snapshot, check, pages, fromVersion))
     this.#application.begin(restored.meta.history, restored.state)
     const journal = this.#journal
     const unmigrated = fromVersion === undefined ? snapshot : undefined
-    if (journal) this.blocking(() => this.#beginRestoredSegment(journal, restored, unmigrated))
+    if (journal) this.runBlocking(() => this.#beginRestoredSegment(journal, restored, unmigrated))
     this.#restoreMeta(restored.meta, now)
   }
 
   /** Runs long synchronous work as an announced block, so that it is not mistaken for a hang. */
-  blocking<Result>(run: () => Result): Result {
+  runBlocking<Result>(run: () => Result): Result {
     const end = this.#loop.announceBlock(maxBlockMs)
     try {
       return run()

@@ -13,7 +13,7 @@ import { frameNo, type HistoryId, historyId } from '../../util/branded.js'
 import type { ChannelEntry } from '../output/channels.js'
 import type { Repairs } from './clone-repairs.js'
 import type { SourceEntry } from './dedup.js'
-import { isBag } from './digest.js'
+import { isObject } from './digest.js'
 import type { EpochStart } from './epoch-history.js'
 import { requireHeap } from './heap-guard.js'
 import type { TimerEntry, TimerTable } from './timers.js'
@@ -217,7 +217,7 @@ function asHistoryId(value: unknown, field: string): HistoryId {
 }
 
 function asObject(value: unknown, field: string): Readonly<Record<string, unknown>> {
-  if (!isBag(value)) throw snapshotRejected(`invalid ${field}: expected an object`)
+  if (!isObject(value)) throw snapshotRejected(`invalid ${field}: expected an object`)
   return value
 }
 

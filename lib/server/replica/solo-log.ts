@@ -51,12 +51,12 @@ export class SoloLog {
   }
 
   /** Inputs numbered since this member went solo, including those dropped from the log. */
-  get inputs(): number {
+  get inputCount(): number {
     return this.#inputCount
   }
 
   /** The number of frames since `init()` when this member went solo. */
-  get from(): number {
+  get startFrames(): number {
     return this.#startFrames
   }
 
@@ -64,7 +64,7 @@ export class SoloLog {
    * How many frames since `init()` were accepted. Later ones were numbered, but this member lost
    * the primary role before it committed them.
    */
-  get acceptedTo(): number {
+  get acceptedFrames(): number {
     return this.#acceptedFrames
   }
 
@@ -84,22 +84,22 @@ export class SoloLog {
    * Logs the frames that a standby had not acknowledged when replication to it stopped. `items`
    * lists all outputs that await delivery, including those of other frames.
    */
-  adopt(frames: Iterable<LoggedFrame>, items: () => readonly OutputItem[]): void {
+  addUnacknowledged(frames: Iterable<LoggedFrame>, items: () => readonly OutputItem[]): void {
     if (!this.#isReplicated) return
     this.#isReplicated = false
-    for (const frame of frames) this.keep(frame)
-    this.note(items())
+    for (const frame of frames) this.addFrame(frame)
+    this.addOutputs(items())
     this.#inputCount = 0
     this.#isReplicated = true
   }
 
   /** This member is no longer primary, and has accepted the frames up to `frameNo`. */
-  end(frameNo: number): void {
+  endEpoch(frameNo: number): void {
     this.#acceptedFrames = this.#formerFrames + frameNo
   }
 
   /** Empties the log and stops logging, because the peer has all frames and will get later ones. */
-  cover(): void {
+  markReplicated(): void {
     this.#isReplicated = true
     this.#acceptedFrames = Number.POSITIVE_INFINITY
     this.#frames.clear()
@@ -108,7 +108,7 @@ export class SoloLog {
   }
 
   /** Logs a newly numbered frame and returns the copy, or returns `frame` if logging is off. */
-  keep(frame: LoggedFrame): LoggedFrame {
+  addFrame(frame: LoggedFrame): LoggedFrame {
     if (this.#isReplicated) return frame
     const { frameNo, stamp, kind, source, seq } = frame
     const copy = { frameNo, stamp, kind, source, seq, data: this.#arena.copy(frame.data) }
@@ -119,7 +119,7 @@ export class SoloLog {
   }
 
   /** Attaches outputs to their logged frames. Returns `items`. */
-  note(items: readonly OutputItem[]): readonly OutputItem[] {
+  addOutputs(items: readonly OutputItem[]): readonly OutputItem[] {
     // Outputs with frame number 0 were carried over from the previous history.
     for (const item of this.#isReplicated ? [] : items) if (item.frameNo > 0) this.#addOutput(item)
     return items
@@ -169,16 +169,16 @@ export function replaceState<State>(
   soloLog: SoloLog,
   restore: () => void,
 ): Orphans | undefined {
-  const isEmpty = replica.held === undefined
+  const isEmpty = replica.current === undefined
   const former = replica.epochHistory
   const history = isEmpty ? undefined : replica.history
   const sent = new Map(
     Array.from(replica.ledger.channels, ({ name, sent }) => [name, sent] as const),
   )
   restore()
-  const accepted = Math.min(former.frames, soloLog.acceptedTo)
+  const accepted = Math.min(former.frames, soloLog.acceptedFrames)
   const logged = soloLog.list()
-  soloLog.cover()
+  soloLog.markReplicated()
   const common = commonFrames(former, replica.epochHistory)
   const epoch = former.epochs.at(-1)?.epoch
   if (history === undefined || epoch === undefined || common >= accepted) return undefined

@@ -9,7 +9,7 @@
 import { types } from 'node:util'
 import { deserialize, serialize } from 'node:v8'
 import { reasonOf } from '../../api/errors.js'
-import { type Bag, CloneSafetyCheck, isBag, namedKeysOf } from './digest.js'
+import { type AnyObject, CloneSafetyCheck, isObject, namedKeysOf } from './digest.js'
 
 const markEvery = 256
 /** Typed arrays that are checked for overlap; each takes about 200 bytes of heap. */
@@ -20,7 +20,7 @@ const maxPathLength = 120
 const errorKeys: readonly PropertyKey[] = ['stack', 'message', 'cause']
 
 interface Level {
-  readonly object: Bag
+  readonly object: AnyObject
   readonly children: IterableIterator<readonly [key: unknown, value: unknown]>
   /** The key of the child being visited. */
   key: unknown
@@ -75,7 +75,7 @@ export class StateScan {
   #visit(value: unknown): void {
     this.bytes += sizeOf(value)
     if (typeof value === 'function' || typeof value === 'symbol') this.#refuse(`a ${typeof value}`)
-    if (!isBag(value) || this.#isVisited(value)) return
+    if (!isObject(value) || this.#isVisited(value)) return
     if (types.isProxy(value)) return this.#refuse('a Proxy')
     const children = this.#childrenOf(value)
     if (children === undefined) return
@@ -89,14 +89,14 @@ export class StateScan {
     if (cloneError(chain)) this.#refuse(`values nested too deeply, ${this.#path.length} levels`)
   }
 
-  #isVisited(object: Bag): boolean {
+  #isVisited(object: AnyObject): boolean {
     for (let at = this.#marked; at < this.#path.length; at += 1) {
       if (this.#path[at]?.object === object) return true
     }
     return this.#seen.has(object)
   }
 
-  #childrenOf(object: Bag): Level['children'] | undefined {
+  #childrenOf(object: AnyObject): Level['children'] | undefined {
     const prototype = Object.getPrototypeOf(object)
     // These two have the prototypes of plain objects, but cannot be serialized.
     if (types.isArgumentsObject(object)) this.#refuse('an arguments object')
@@ -121,7 +121,7 @@ export class StateScan {
     return undefined
   }
 
-  #binary(object: Bag & { readonly byteLength: number }): undefined {
+  #binary(object: AnyObject & { readonly byteLength: number }): undefined {
     this.bytes += object.byteLength
     this.#views += 1
     const checksOverlap = this.#views <= maxViews

@@ -10,7 +10,7 @@
 import { serialize } from 'node:v8'
 import { PairError, reasonOf } from '../../api/errors.js'
 import type { App, PlainApp, SharedApp } from '../../api/options.js'
-import type { RegionArrival, RegionPort } from '../../ports/region.js'
+import type { IncomingTransfer, RegionPort } from '../../ports/region.js'
 import { isThenable } from '../../util/thenable.js'
 import { type Repairs, repair, withoutCauses } from './clone-repairs.js'
 import { digestAndCheck, digestOf } from './digest.js'
@@ -30,7 +30,7 @@ import type { TimerTable } from './timers.js'
 const markCount = 2n ** 48n - 1n
 
 /** The pages received for a region, staged until they are installed. */
-export type Pages = Pick<RegionArrival, 'arrived' | 'install'>
+export type ReceivedPages = Pick<IncomingTransfer, 'arrived' | 'install'>
 
 /** The memory of a shared state. */
 export type StateMemory = Pick<RegionPort, 'buffer' | 'digest' | 'mark'>
@@ -66,7 +66,7 @@ export interface StateStore<State> {
   restore(
     snapshot: Uint8Array,
     check: (meta: SnapshotMeta) => void,
-    pages: Pages | undefined,
+    pages: ReceivedPages | undefined,
     fromVersion?: string,
   ): RestoredSnapshot<State>
 }
@@ -137,7 +137,7 @@ class PlainStateStore<State> implements StateStore<State> {
   restore(
     snapshot: Uint8Array,
     check: (meta: SnapshotMeta) => void,
-    _pages: Pages | undefined,
+    _pages: ReceivedPages | undefined,
     fromVersion?: string,
   ): RestoredSnapshot<State> {
     const [packed, state] = partsOf(snapshot)
@@ -220,7 +220,7 @@ class SharedStateStore<State> implements StateStore<State> {
   restore(
     snapshot: Uint8Array,
     check: (meta: SnapshotMeta) => void,
-    pages: Pages | undefined,
+    pages: ReceivedPages | undefined,
   ): RestoredSnapshot<State> {
     const [packed, digest] = partsOf(snapshot)
     if (!(packed instanceof Uint8Array) || typeof digest !== 'bigint') throw formatError()

@@ -9,7 +9,7 @@
  */
 
 import { PairError } from '../../api/errors.js'
-import type { OutOfStep } from '../../core/event.js'
+import type { SyncLossReason } from '../../core/event.js'
 import type { PeerLink } from '../../ports/peer.js'
 import { Arena } from '../../util/arena.js'
 import type { Epoch, HistoryId } from '../../util/branded.js'
@@ -21,7 +21,7 @@ import {
   type SentNotice,
   writeMessage,
 } from '../../wire/message.js'
-import type { SaidMessage } from '../../wire/mixed-version.js'
+import type { MixedProgressMessage } from '../../wire/mixed-version.js'
 import { PacketWriter } from '../../wire/packet.js'
 import { FrameLog, type LoggedFrame } from '../replica/frame-log.js'
 import {
@@ -43,17 +43,17 @@ export interface InboundHandlers {
   /** These frames of the backlog will never be processed. */
   framesDiscarded(frames: Iterable<LoggedFrame>): void
   /** `digest` is the primary's state digest after this frame, if it sent one. */
-  process(frame: LoggedFrame, digest: bigint | undefined): OutOfStep | undefined
+  process(frame: LoggedFrame, digest: bigint | undefined): SyncLossReason | undefined
   /** Stores and checks the outputs of the frames just processed. */
-  flushOutputs(): OutOfStep | undefined
+  flushOutputs(): SyncLossReason | undefined
   /** Called once all frames of the report are processed. */
-  applyReport(report: OutputReport): OutOfStep | undefined
+  applyReport(report: OutputReport): SyncLossReason | undefined
   /** Installs a complete snapshot. Throws if it cannot be used. */
   install(snapshot: Uint8Array, header: SnapshotHeader): void
   /** The snapshot is installed, and the stream follows its epoch. */
   installed(header: SnapshotHeader): void
   transferFailed(error: PairError): void
-  lostSync(reason: OutOfStep): void
+  lostSync(reason: SyncLossReason): void
   /** Whether the current turn has used up its time. */
   isTurnOver(): boolean
   /** Calls `turn()` as soon as the current code returns or, with `afterIo`, after pending I/O. */
@@ -65,7 +65,7 @@ export interface OutputReport {
   readonly processed: number
   readonly notices: readonly SentNotice[]
   /** Replaces the notices if the primary runs a different version. */
-  readonly said: SaidMessage | undefined
+  readonly said: MixedProgressMessage | undefined
 }
 
 interface InboundLimits {
@@ -448,14 +448,14 @@ export class ExpectedDigests {
 class ReportQueue {
   readonly #queue = new Deque<OutputReport>()
   /** Belongs to the next progress message. */
-  #said: SaidMessage | undefined
+  #said: MixedProgressMessage | undefined
 
   get length(): number {
     return this.#queue.length
   }
 
   /** Of several `said` messages in a row, all but the first only add channels. */
-  addSaid(said: SaidMessage): void {
+  addSaid(said: MixedProgressMessage): void {
     const { channels = [], ...first } = this.#said ?? {}
     this.#said = { ...said, ...first, channels: [...channels, ...said.channels] }
   }
@@ -472,7 +472,7 @@ class ReportQueue {
   }
 
   /** Removes and applies the reports up to `frameNo`, stopping at the first that fails. */
-  applyUpTo(frameNo: number, apply: InboundHandlers['applyReport']): OutOfStep | undefined {
+  applyUpTo(frameNo: number, apply: InboundHandlers['applyReport']): SyncLossReason | undefined {
     while (this.#queue.first !== undefined && this.#queue.first.processed <= frameNo) {
       const report = this.#queue.shift()
       const reason = report && apply(report)

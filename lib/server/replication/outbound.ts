@@ -19,7 +19,7 @@ import {
   writeFrame,
   writeMessage,
 } from '../../wire/message.js'
-import type { SaidMessage } from '../../wire/mixed-version.js'
+import type { MixedProgressMessage } from '../../wire/mixed-version.js'
 import { PacketWriter } from '../../wire/packet.js'
 import { FrameLog, type LoggedFrame } from '../replica/frame-log.js'
 
@@ -49,7 +49,7 @@ export interface StreamStart {
 
 interface OutboundHandlers {
   /** What must precede a progress message if the follower runs a different version. */
-  saidMessages(processed: number): readonly SaidMessage[]
+  saidMessages(processed: number): readonly MixedProgressMessage[]
   nearlyCaughtUp(): void
   /** Everything that existed at `beginPairing` is acknowledged. */
   caughtUp(): void
@@ -189,7 +189,7 @@ export class OutboundStream {
       // Frames pushed since the snapshot was taken follow it.
       frameNo: this.#nextToWrite - 1,
       history,
-      imageBytes: snapshotBytes,
+      snapshotBytes: snapshotBytes,
     })
     this.pump()
   }

@@ -8,7 +8,7 @@ import { asPairError, PairError } from '../../api/errors.js'
 import type { RegionProgress } from '../../api/status.js'
 import type { ChunkReader, SnapshotPort } from '../../ports/outbox.js'
 import type { PeerLink } from '../../ports/peer.js'
-import type { RegionArrival, RegionBasis, RegionPort, SideStream } from '../../ports/region.js'
+import type { IncomingTransfer, RegionBasis, RegionPort, SideStream } from '../../ports/region.js'
 import type { Epoch, HistoryId } from '../../util/branded.js'
 import type { BeginLoadMessage, Message } from '../../wire/message.js'
 import type { Replica } from '../replica/replica.js'
@@ -104,7 +104,7 @@ export class SnapshotStaging {
 
   /** Throws if the snapshot cannot be staged. */
   #beginSnapshot(message: BeginLoadMessage): undefined {
-    const { ask: requestNo, epoch, history, frameNo, imageBytes: snapshotBytes } = message
+    const { ask: requestNo, epoch, history, frameNo, snapshotBytes } = message
     if (requestNo !== this.#awaitedRequestNo) return
     this.#discard()
     if (snapshotBytes > this.#maxBytes) {
@@ -135,7 +135,7 @@ export class PageReceiver<State> {
   readonly #onFailed: (error: PairError) => void
   #requestNo: number | undefined
   #cancelSide: () => void = () => {}
-  #arrival: RegionArrival | undefined
+  #arrival: IncomingTransfer | undefined
   /** Failed transfers since the last successful one. */
   #failures = 0
 
@@ -153,7 +153,7 @@ export class PageReceiver<State> {
     this.cancel()
     this.#requestNo = requestNo
     this.#cancelSide = link.openSide({
-      ask: requestNo,
+      requestNo: requestNo,
       end: 'receiver',
       opened: (side) => this.#receive(requestNo, side),
       failed: (reason) => this.#fail(new PairError('ERR_HOTPAIR_LOAD', reason)),
@@ -161,7 +161,7 @@ export class PageReceiver<State> {
   }
 
   /** The pages that were received for this request. */
-  arrivalFor(requestNo: number): RegionArrival | undefined {
+  arrivalFor(requestNo: number): IncomingTransfer | undefined {
     return requestNo === this.#requestNo ? this.#arrival : undefined
   }
 
@@ -202,7 +202,7 @@ export class PageReceiver<State> {
    */
   #basis(): RegionBasis {
     const mark = this.#region.marked
-    const hasState = this.#replica.held !== undefined
+    const hasState = this.#replica.current !== undefined
     if (hasState && mark !== undefined && this.#failures === 0) return { type: 'changed', mark }
     // Every fourth attempt fetches everything, in case the local pages cause the failures.
     if (this.#failures % 4 === 3) return { type: 'nothing' }

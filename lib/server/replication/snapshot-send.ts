@@ -7,7 +7,7 @@
 import type { RegionProgress } from '../../api/status.js'
 import type { ClockPort } from '../../ports/clock.js'
 import type { PeerLink } from '../../ports/peer.js'
-import type { RegionPort, RegionSending, SideStream } from '../../ports/region.js'
+import type { OutgoingTransfer, RegionPort, SideStream } from '../../ports/region.js'
 import type { OutboundStream } from './outbound.js'
 
 /** A page copy that keeps up with the writes converges in fewer rounds than this. */
@@ -47,7 +47,7 @@ export class PageSender {
   readonly #region: RegionPort
   readonly #handlers: PageSenderHandlers
   #cancelSide: () => void
-  #sending: RegionSending | undefined
+  #sending: OutgoingTransfer | undefined
   #isCaptured = false
 
   /** Opens the side connection at once. */
@@ -56,7 +56,7 @@ export class PageSender {
     this.#handlers = handlers
     this.requestNo = requestNo
     this.#cancelSide = link.openSide({
-      ask: requestNo,
+      requestNo: requestNo,
       end: 'sender',
       opened: (side) => this.#send(side),
       failed: (reason) => handlers.failed(reason),

@@ -4,10 +4,10 @@
 
 import t from 'tap'
 import {
+  parseRange,
+  parseSwap,
+  parseToken,
   rangeRequest,
-  readRange,
-  readSwap,
-  readToken,
   swapRequest,
 } from '#lib/arbiter/etcd/messages.js'
 
@@ -28,29 +28,29 @@ t.test('a swap compares the whole value, or checks that the key is absent', asyn
 })
 
 t.test('successful responses', async (t) => {
-  t.same(readRange(200, { header }), { kind: 'found', value: undefined })
-  t.same(readRange(200, { header, kvs: [], count: '0' }), { kind: 'found', value: undefined })
+  t.same(parseRange(200, { header }), { kind: 'found', value: undefined })
+  t.same(parseRange(200, { header, kvs: [], count: '0' }), { kind: 'found', value: undefined })
   const kvs = [{ key: 'aw==', value: 'b2xk' }]
-  t.same(readRange(200, { header, kvs }), { kind: 'found', value: bytes('old') })
-  t.same(readRange(200, { header, kvs: [{ key: 'aw==' }] }), { kind: 'found', value: bytes('') })
-  t.same(readSwap(200, { header, succeeded: true, responses: [] }), { kind: 'swapped' })
+  t.same(parseRange(200, { header, kvs }), { kind: 'found', value: bytes('old') })
+  t.same(parseRange(200, { header, kvs: [{ key: 'aw==' }] }), { kind: 'found', value: bytes('') })
+  t.same(parseSwap(200, { header, succeeded: true, responses: [] }), { kind: 'swapped' })
   const found = { kind: 'found', value: bytes('old') }
-  t.same(readSwap(200, { header, responses: [{ response_range: { header, kvs } }] }), found)
-  t.same(readSwap(200, { header, responses: [{ responseRange: { header, kvs } }] }), found)
+  t.same(parseSwap(200, { header, responses: [{ response_range: { header, kvs } }] }), found)
+  t.same(parseSwap(200, { header, responses: [{ responseRange: { header, kvs } }] }), found)
 })
 
 t.test('a response that is not from etcd is a failure', async (t) => {
   for (const body of [undefined, null, 'ok', {}, [], { kvs: [{ value: 'b2xk' }] }]) {
-    t.match(readRange(200, body), { kind: 'failed', reason: /not an etcd server/ })
-    t.match(readSwap(200, body), { kind: 'failed', reason: /not an etcd server/ })
+    t.match(parseRange(200, body), { kind: 'failed', reason: /not an etcd server/ })
+    t.match(parseSwap(200, body), { kind: 'failed', reason: /not an etcd server/ })
   }
-  t.match(readRange(200, { header, kvs: [{ value: 7 }] }), { kind: 'failed' })
-  t.match(readRange(502, undefined), { kind: 'failed', reason: 'HTTP status 502' })
+  t.match(parseRange(200, { header, kvs: [{ value: 7 }] }), { kind: 'failed' })
+  t.match(parseRange(502, undefined), { kind: 'failed', reason: 'HTTP status 502' })
 })
 
 t.test('a refusal, which changed nothing, is distinguished from a failure', async (t) => {
   const parseError = (code: number, message: string, status = 503) =>
-    readSwap(status, { error: message, code, message })
+    parseSwap(status, { error: message, code, message })
   t.match(parseError(14, 'etcdserver: request timed out'), { kind: 'failed', reason: /timed out/ })
   t.match(parseError(4, 'context deadline exceeded', 504), { kind: 'failed' })
   t.match(parseError(8, 'etcdserver: mvcc: database space exceeded', 429), { kind: 'failed' })
@@ -63,19 +63,19 @@ t.test('a refusal, which changed nothing, is distinguished from a failure', asyn
   t.match(parseError(3, 'etcdserver: revision of auth store is old', 400), {
     kind: 'unauthenticated',
   })
-  t.match(readSwap(404, '404 page not found'), { kind: 'refused', reason: /older than 3.4/ })
+  t.match(parseSwap(404, '404 page not found'), { kind: 'refused', reason: /older than 3.4/ })
 })
 
 t.test('authentication responses', async (t) => {
-  t.equal(readToken(200, { header, token: 'abc.7' }), 'abc.7')
+  t.equal(parseToken(200, { header, token: 'abc.7' }), 'abc.7')
   const wrong = {
     code: 3,
     message: 'etcdserver: authentication failed, invalid user ID or password',
   }
-  t.match(readToken(400, wrong), { kind: 'refused', reason: /invalid user ID or password/ })
+  t.match(parseToken(400, wrong), { kind: 'refused', reason: /invalid user ID or password/ })
   const off = { code: 9, message: 'etcdserver: authentication is not enabled' }
-  t.equal(readToken(412, off), undefined, 'none is needed')
-  t.match(readToken(412, { ...off, message: 'etcdserver: no' }), { kind: 'refused' })
-  t.match(readToken(401, { code: 16, message: 'no' }), { kind: 'refused' })
-  t.match(readToken(503, { code: 14, message: 'later' }), { kind: 'failed' })
+  t.equal(parseToken(412, off), undefined, 'none is needed')
+  t.match(parseToken(412, { ...off, message: 'etcdserver: no' }), { kind: 'refused' })
+  t.match(parseToken(401, { code: 16, message: 'no' }), { kind: 'refused' })
+  t.match(parseToken(503, { code: 14, message: 'later' }), { kind: 'failed' })
 })

@@ -7,7 +7,7 @@ import t from 'tap'
 import { RecordKeeper } from '#lib/arbiter/witness/record-keeper.js'
 import { recordFileName } from '#lib/store/file-name.js'
 import { encodeRecord } from '#lib/wire/record.js'
-import { encodeKept } from '#lib/wire/record-file.js'
+import { encodeRecordFile } from '#lib/wire/record-file.js'
 import { ModelDisk } from '../../store/model-disk.js'
 import { recordOf } from '../records.js'
 
@@ -126,11 +126,11 @@ t.test('what another witness has written is not overwritten', async (t) => {
 
 t.test('an invalid file is reported and not overwritten', async (t) => {
   const bytes = encodeRecord(recordOf({}))
-  const file = encodeKept('witness', 'line-4', bytes)
+  const file = encodeRecordFile('witness', 'line-4', bytes)
   const path = `/kept/${recordFileName('line-4')}`
   const files = new Map([
     ['torn', file.subarray(0, file.length >> 1)],
-    ['of another pair', encodeKept('witness', 'line-5', bytes)],
+    ['of another pair', encodeRecordFile('witness', 'line-5', bytes)],
     ['empty', none],
     ['foreign', Buffer.from('{ "epoch": 1 }')],
   ])

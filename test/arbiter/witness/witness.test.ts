@@ -12,7 +12,7 @@ import { Session } from '#lib/arbiter/witness/session.js'
 import { deriveKey, secureAsMember } from '#lib/arbiter/witness/tls.js'
 import { systemClock } from '#lib/runtime/clock.js'
 import { encodeRecord } from '#lib/wire/record.js'
-import { decodeAnswer, encodeWitness, type WitnessQuestion } from '#lib/wire/witness.js'
+import { decodeWitnessResponse, encodeWitness, type WitnessRequest } from '#lib/wire/witness.js'
 import { ModelDisk } from '../../store/model-disk.js'
 import { arbiterContract } from '../contract.js'
 import { recordOf } from '../records.js'
@@ -96,7 +96,10 @@ t.test('the key of one pair does not open another', async (t) => {
   })
   socket.write(encodeWitness({ type: 'ask', protocol: 1, pair: 'line-5', member: 'a' }))
   const [bytes] = await once(socket, 'data')
-  t.match(decodeAnswer(bytes.subarray(4)), { type: 'refuse', code: 'ERR_HOTPAIR_PEER_PAIR' })
+  t.match(decodeWitnessResponse(bytes.subarray(4)), {
+    type: 'refuse',
+    code: 'ERR_HOTPAIR_PEER_PAIR',
+  })
   await once(socket, 'close')
   await emitted(witness, /ERR_HOTPAIR_PEER_PAIR/)
 })
@@ -113,7 +116,7 @@ async function send(t: Test, port: number, ...bytes: Uint8Array[]): Promise<Buff
 }
 
 const ask = encodeWitness({ type: 'ask', protocol: 1, pair: 'line-4', member: 'a' })
-const read: WitnessQuestion = { type: 'read', number: 1 }
+const read: WitnessRequest = { type: 'read', number: 1 }
 
 t.test('a protocol violation closes the connection and changes nothing', async (t) => {
   const witness = await openWitness(t, [{ name: 'line-4', secrets: [] }])
@@ -135,7 +138,7 @@ t.test('a protocol violation closes the connection and changes nothing', async (
   t.ok(answers.length < 17 * 13, 'more questions at once than are taken')
   const old = encodeWitness({ type: 'ask', protocol: 9, pair: 'line-4', member: 'a' })
   const refusal = await send(t, port, old)
-  t.match(decodeAnswer(refusal.subarray(4)), { code: 'ERR_HOTPAIR_PEER_VERSION' })
+  t.match(decodeWitnessResponse(refusal.subarray(4)), { code: 'ERR_HOTPAIR_PEER_VERSION' })
   t.equal(await clientOf(t, port, 'line-4').read(), undefined)
 })
 

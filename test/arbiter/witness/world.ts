@@ -37,7 +37,7 @@ export async function openWitness(
   const folder = given.folder ?? folderOf(t)
   const events: WitnessEvent[] = []
   const parts = { clock: systemClock, files: systemFiles, folder, pairs }
-  const witness = new Witness({ ...parts, tell: (event) => events.push(event) })
+  const witness = new Witness({ ...parts, onEvent: (event) => events.push(event) })
   t.teardown(() => witness.close())
   await witness.open([{ host: '127.0.0.1', port: given.port ?? 0 }])
   const port = witness.addresses[0]?.port ?? 0

@@ -11,7 +11,7 @@ import {
   recommend,
   type WorstCase,
 } from '#lib/cli/commands/doctor-analysis.js'
-import { configOf } from '#lib/config/index.js'
+import { parseMemberOptions } from '#lib/config/index.js'
 
 const idle: WorstCase = {
   delayMs: 0.4,
@@ -41,9 +41,9 @@ t.test('every recommendation is valid and safe', async () => {
       if (advice === undefined)
         return worst.delayMs > 1_000 || worst.lossShare > 0.5 || worst.stallMs > 100_000
       const { heartbeatMs, windowMs, hangAfterMs } = advice
-      const config = configOf({ ...rest, heartbeatMs })
+      const config = parseMemberOptions({ ...rest, heartbeatMs })
       return (
-        configOf({ ...rest, ...advice }).hangAfterMs === hangAfterMs &&
+        parseMemberOptions({ ...rest, ...advice }).hangAfterMs === hangAfterMs &&
         config.windowMs === windowMs &&
         windowMs >= minWindowMs(heartbeatMs, worst) &&
         hangAfterMs >= minHangMs(worst)

@@ -9,7 +9,7 @@ import t from 'tap'
 import type { RunResult } from '../../../examples/demo/judge.js'
 import { flights, loadRecords } from '../../../examples/demo/records.js'
 import { run } from '../../../examples/demo/run.js'
-import { type ServedStage, unhurried } from '../../../examples/demo/serving.js'
+import { type ServedPair, slowPace } from '../../../examples/demo/serving.js'
 import {
   openBrowser,
   openPage,
@@ -24,25 +24,25 @@ process.env['NODE_OPTIONS'] = ''
 const skip = whyNoBrowser()
 t.setTimeout(300_000)
 
-interface Show extends ServedStage {
+interface Show extends ServedPair {
   /** Ends the stream and has it judged. */
   readonly end: () => Promise<RunResult>
 }
 
 async function openShow(log: string[], signal: AbortSignal): Promise<Show> {
   const enough = new AbortController()
-  let onOpen: (stage: ServedStage) => void = () => {}
-  const opened = new Promise<ServedStage>((resolve) => {
+  let onOpen: (stage: ServedPair) => void = () => {}
+  const opened = new Promise<ServedPair>((resolve) => {
     onOpen = resolve
   })
-  const until = async (stage: ServedStage) => {
+  const until = async (stage: ServedPair) => {
     onOpen(stage)
     while (!enough.signal.aborted) await sleep(20, undefined, { signal })
   }
   // Beside a browser on two processors a member may stand still for a second: that is no death.
   const times = { heartbeatMs: 100, windowMs: 5_000, hangAfterMs: 10_000 }
   const stream = { records: loadRecords(flights()), expected: undefined, rate: 1_000, seed: 1 }
-  const settings = { ...stream, ...times, faults: [], pace: unhurried, serving: { until } }
+  const settings = { ...stream, ...times, faults: [], pace: slowPace, serving: { until } }
   const running = run(settings, (line) => log.push(line), signal)
   const stage = await Promise.race([opened, running.then(() => undefined)])
   if (stage === undefined) throw new Error(`no pair was opened: ${log.join('\n')}`)
@@ -150,7 +150,7 @@ t.test('a pair on the page', { skip }, async (t) => {
     await t.test(name, async (t) => {
       await paired()
       const victim = members.primary ?? members.a
-      const successor = members.other(victim)
+      const successor = members.peerOf(victim)
       const page = await openPage(t, browser, pages[isHome ? victim.member : successor.member])
       await waitForRole(page, victim.member, 'primary')
       await waitForText(page, '#answer', `Yes, member ${successor.member} would take over`)

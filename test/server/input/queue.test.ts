@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import { InputQueue } from '#lib/server/input/queue.js'
-import { refusal } from '#lib/server/input/standby-buffer.js'
+import { forwardRefusedError } from '#lib/server/input/standby-buffer.js'
 import { TestInput } from './test-input.js'
 
 t.test('inputs are answered in order when their frames commit', (t) => {
@@ -49,7 +49,7 @@ t.test('a rejection waits for the preceding frames, in case the primary was repl
     new TestInput('s', 3),
     new TestInput('s', 4, 99),
   ]
-  let gap: Error | undefined = refusal('ERR_HOTPAIR_INPUT_GAP', 2)
+  let gap: Error | undefined = forwardRefusedError('ERR_HOTPAIR_INPUT_GAP', 2)
   queue.awaitCommit(taken, 5)
   queue.awaitRejection(early, 5, () => gap)
   queue.awaitRejection(another, 5, () => gap)

@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import type { Input } from '#lib/server/input/queue.js'
-import { refusal, StandbyBuffer } from '#lib/server/input/standby-buffer.js'
+import { forwardRefusedError, StandbyBuffer } from '#lib/server/input/standby-buffer.js'
 import { instant } from '#lib/util/branded.js'
 import { TestInput } from './test-input.js'
 
@@ -95,7 +95,7 @@ t.test('a gap is rejected when the primary reports it, unless it was filled mean
   ]
   const buffer = bufferOf(first, third, fourth)
   buffer.resolve('s', 1, 9, 101)
-  const missing = refusal('ERR_HOTPAIR_INPUT_GAP', 2)
+  const missing = forwardRefusedError('ERR_HOTPAIR_INPUT_GAP', 2)
   buffer.reject('s', 3, missing)
   t.match(third.answers, [{ code: 'ERR_HOTPAIR_INPUT_GAP', expectedSeq: 2 }])
   buffer.add(new TestInput('s', 2), 's', now)

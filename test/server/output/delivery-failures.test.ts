@@ -2,7 +2,7 @@
 
 import { MessageChannel } from 'node:worker_threads'
 import t from 'tap'
-import { waitingItem } from '#lib/server/output/channel-queue.js'
+import { createOutputItem } from '#lib/server/output/channel-queue.js'
 import { millis } from '#lib/util/branded.js'
 import { Bench } from './delivery-fixture.js'
 
@@ -139,7 +139,9 @@ t.test('a receiver that gives its output to another thread leaves the bytes here
   for (const number of [1, 2, 3]) {
     bench.channels.produce(channel, { frameNo: 1, digest: 0 })
     const data = new Uint8Array(buffer, number - 1, 1)
-    bench.delivery.enqueue(waitingItem(channel, { number, frameNo: 1, digest: 0, data }, false))
+    bench.delivery.enqueue(
+      createOutputItem(channel, { number, frameNo: 1, digest: 0, data }, false),
+    )
   }
   const given: number[][] = []
   bench.deliver = ({ data }) => {
@@ -248,7 +250,7 @@ t.test('a receiver that hangs never has more than inFlight deliveries that go on
   await bench.clock.run(60_000)
   t.ok(calls > 2_000, `${calls} attempts`)
   t.equal(maxOpen, 64)
-  bench.delivery.shut()
+  bench.delivery.close()
   t.equal(open, 0)
 })
 
@@ -267,7 +269,7 @@ t.test('where all have settled, the signal stays silent until the gate shuts', a
   }
   t.equal(new Set(signals).size, 20, 'one for each interval')
   t.notOk(signals.some(({ aborted }) => aborted))
-  bench.delivery.shut()
+  bench.delivery.close()
   t.ok(signals.at(-1)?.aborted)
 })
 

@@ -2,7 +2,7 @@
 
 import type { PairError } from '#lib/api/errors.js'
 import type { App, Output } from '#lib/api/options.js'
-import { waitingItem } from '#lib/server/output/channel-queue.js'
+import { createOutputItem } from '#lib/server/output/channel-queue.js'
 import { Channels } from '#lib/server/output/channels.js'
 import { Delivery } from '#lib/server/output/delivery.js'
 import { VirtualClock } from '#lib/sim/clock.js'
@@ -70,7 +70,7 @@ export class Bench {
       this.channels.produce(channel, { frameNo, digest })
       const { produced: number } = channel
       const output = { number, frameNo, digest, data: Uint8Array.of(frameNo) }
-      this.delivery.enqueue(waitingItem(channel, output, isRepeat))
+      this.delivery.enqueue(createOutputItem(channel, output, isRepeat))
     }
   }
 

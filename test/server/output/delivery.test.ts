@@ -79,11 +79,11 @@ t.test('with a standby, nothing is begun more than inFlight past the last notice
   bench.calls[1]?.resolve()
   await bench.clock.run(1)
   t.strictSame(bench.begun, ['x 1', 'x 2'], 'sent is not noticed')
-  bench.delivery.notice(channel, 1)
+  bench.delivery.acknowledgeNotice(channel, 1)
   t.strictSame(bench.begun, ['x 1', 'x 2', 'x 3'])
-  bench.delivery.notice(channel, 1)
+  bench.delivery.acknowledgeNotice(channel, 1)
   t.strictSame(bench.begun.length, 3, 'a notice that is known changes nothing')
-  bench.delivery.noticeAll()
+  bench.delivery.acknowledgeAllNotices()
   bench.delivery.isBoundByNotices = true
   bench.delivery.release(6)
   t.strictSame(bench.begun, ['x 1', 'x 2', 'x 3', 'x 4'], 'a snapshot covers all notices')
@@ -117,7 +117,7 @@ t.test('closing the gate aborts running deliveries without a fault', async (t) =
   bench.delivery.open()
   bench.delivery.release(1)
   const first = bench.calls[0]
-  bench.delivery.shut()
+  bench.delivery.close()
   t.equal(first?.signal.aborted, true)
   t.match(first?.signal.reason, { code: 'ERR_HOTPAIR_DEMOTED' })
   first?.reject(first.signal.reason)

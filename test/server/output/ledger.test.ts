@@ -57,7 +57,7 @@ t.test('what this member has sent is pending no more', (t) => {
   ledger.add(1, [output('a'), output('b')])
   const first = ledger.flush()[0]
   if (first === undefined) throw new Error('nothing was kept')
-  ledger.sent(first.owner, 1)
+  ledger.markSent(first.owner, 1)
   t.strictSame(pendingOf(ledger), [[2, 1, 'b']])
   t.equal(first.owner.sent, 1)
   t.end()
@@ -155,7 +155,7 @@ t.test('what a full outbox does not take waits, and is taken when there is room'
   t.equal(ledger.isFull, true)
   t.ok(ledger.bytes >= 12_000, 'what waits for room counts')
   t.match([...ledger.waiting], [{ frameNo: 2 }], 'a snapshot can carry it')
-  ledger.sent(first.owner, 2)
+  ledger.markSent(first.owner, 2)
   t.match(ledger.flush(), [{ number: 3 }])
   t.equal(ledger.isFull, false)
   t.end()
@@ -185,7 +185,7 @@ t.test(
       for (const { owner, number } of kept.splice(0, 64)) {
         if (number !== (numbers[owner.index] ?? 0) + 1) t.fail(`${number} is out of order`)
         numbers[owner.index] = number
-        ledger.sent(owner, number)
+        ledger.markSent(owner, number)
       }
     }
     t.equal(ledger.isFull, false)

@@ -9,7 +9,7 @@ function inDoubt(): Bench {
   bench.produce('x', 1, 5, true)
   const channel = bench.channels.open('x')
   if (channel === undefined) throw new Error('no channel')
-  bench.delivery.askFor(channel, 3)
+  bench.delivery.queryBeforeSending(channel, 3)
   return bench
 }
 

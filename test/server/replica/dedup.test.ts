@@ -13,9 +13,9 @@ t.test('sources are forgotten only far beyond the limit, and never silently', as
   const names = Array.from({ length: 40_000 }, (_, at) => `client-${at}`)
   const known = (from, seq) =>
     names.filter((name) => from.classify(name, seq).type === 'known').length
-  for (const name of names.slice(0, 30_000)) sources.take(name, 5, 1)
+  for (const name of names.slice(0, 30_000)) sources.record(name, 5, 1)
   t.strictSame([known(sources, 5), known(sources, 6), faults], [30_000, 0, []])
-  for (const name of names.slice(30_000)) sources.take(name, 5, 1)
+  for (const name of names.slice(30_000)) sources.record(name, 5, 1)
   t.strictSame(faults, ['ERR_HOTPAIR_SOURCES_FORGOTTEN'])
   const copy = table(2)
   copy.sources.reset(sources.list())
@@ -25,28 +25,28 @@ t.test('sources are forgotten only far beyond the limit, and never silently', as
 
 t.test('an archived source cannot skip a number, which would then be dropped', async (t) => {
   const { sources } = table(1)
-  sources.take('a', 5, 1)
-  sources.take('b', 1, 2)
+  sources.record('a', 5, 1)
+  sources.record('b', 1, 2)
   t.strictSame(sources.classify('a', 7), { type: 'gap', expected: 6 })
   t.strictSame(sources.classify('a', 6), { type: 'next' })
 })
 
 t.test('an archived input that was never processed can be sent again', async (t) => {
   const { sources } = table(1)
-  sources.take('a', 1, 1)
-  sources.take('b', 1, 2)
-  sources.giveUp([{ kind: 'input', source: 'a', seq: 1 }])
-  sources.takeBack(0)
+  sources.record('a', 1, 1)
+  sources.record('b', 1, 2)
+  sources.markDiscarded([{ kind: 'input', source: 'a', seq: 1 }])
+  sources.rollBackDiscarded(0)
   t.equal(sources.classify('a', 1).type, 'next')
 })
 
 t.test('other data under the first or last number is a fault; a true retry is none', async (t) => {
   const { sources, faults } = table(1)
-  for (const seq of [1, 2, 3]) sources.take('till', seq, seq, Uint8Array.of(seq))
+  for (const seq of [1, 2, 3]) sources.record('till', seq, seq, Uint8Array.of(seq))
   for (const seq of [1, 2, 3]) sources.checkDuplicate('till', seq, Uint8Array.of(seq))
   t.strictSame(faults, [])
   for (const seq of [1, 3]) sources.checkDuplicate('till', seq, Uint8Array.of(9))
-  sources.take('evicts the till', 1, 4)
+  sources.record('evicts the till', 1, 4)
   sources.checkDuplicate('till', 3, Uint8Array.of(9))
   t.strictSame(faults, Array(3).fill('ERR_HOTPAIR_SEQ_REUSED'))
 })

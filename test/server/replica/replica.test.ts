@@ -55,7 +55,7 @@ function sendAll(replica: Replica<unknown>): Record<string, number[]> {
         const list = sent[channel.name] ?? []
         sent[channel.name] = list
         list.push(Buffer.from(data).readUInt32LE())
-        replica.ledger.sent(channel, number)
+        replica.ledger.markSent(channel, number)
       }
     }
   }
@@ -69,7 +69,7 @@ t.test('a new history takes along what the outbox had no room for', (t) => {
     replica.ledger.flush()
   }
   t.ok(replica.ledger.isFull, 'some outputs wait for room')
-  replica.rename(second)
+  replica.switchHistory(second)
   t.equal(replica.history, second)
   t.equal(replica.frameNo, 0)
   t.equal(replica.timers.size, 1, 'timers go on')
@@ -85,7 +85,7 @@ t.test('a frame that is skipped keeps its number and changes nothing', (t) => {
   const replica = replicaOf(1)
   replica.apply({ ...frame(1), kind: 'skip' })
   t.equal(replica.frameNo, 1)
-  t.strictSame(replica.held, { state: { sent: 0 } })
+  t.strictSame(replica.current, { state: { sent: 0 } })
   t.strictSame(sendAll(replica), {})
   t.end()
 })
@@ -95,10 +95,10 @@ t.test('a frame of a timer reaches the program once', (t) => {
   replica.apply(frame(1))
   const timer = { frameNo: 2, stamp: 1_005, kind: 'timer', source: 't', data: new Uint8Array(0) }
   replica.apply({ ...timer, kind: 'timer', seq: 1 })
-  t.strictSame(replica.held, { state: { sent: 2 } })
+  t.strictSame(replica.current, { state: { sent: 2 } })
   replica.apply({ ...timer, kind: 'timer', frameNo: 3, seq: 1 })
   t.equal(replica.frameNo, 3)
-  t.strictSame(replica.held, { state: { sent: 2 } }, 'it had been set again by its own frame')
+  t.strictSame(replica.current, { state: { sent: 2 } }, 'it had been set again by its own frame')
   t.end()
 })
 
@@ -149,11 +149,11 @@ t.test('a skipped frame keeps its number and is listed in snapshots', (t) => {
     { history: first, frameNo: 4 },
     instant(0),
   )
-  t.same(other.held?.state, [1, 3])
+  t.same(other.current?.state, [1, 3])
   t.same(other.skipped, skipped, 'a snapshot carries the list')
   t.equal(reported.length, 2, 'without reporting it again')
   t.same(blocks, ['begins', 'ends', 'begins', 'ends'], 'a snapshot is an announced block')
-  other.rename(second)
+  other.switchHistory(second)
   t.same(other.skipped, [], 'another history counts anew')
   t.end()
 })

@@ -7,7 +7,11 @@ import t from 'tap'
 import type { App } from '#lib/api/options.js'
 import type { RegionPort } from '#lib/ports/region.js'
 import type { SnapshotMeta } from '#lib/server/replica/snapshot.js'
-import { createStateStore, type Pages, sealSnapshot } from '#lib/server/replica/state-store.js'
+import {
+  createStateStore,
+  type ReceivedPages,
+  sealSnapshot,
+} from '#lib/server/replica/state-store.js'
 import { type StateOf, sharedState } from '#lib/state/shared-state.js'
 import { historyId } from '#lib/util/branded.js'
 
@@ -170,7 +174,7 @@ t.test('the snapshot of a shared state has its digest, and its pages come separa
   t.ok(snapshot.length < 1_000, 'no page is in it')
   const other = shared()
   let installed = 0
-  const pages = (arrived: bigint | undefined): Pages => ({
+  const pages = (arrived: bigint | undefined): ReceivedPages => ({
     arrived,
     install: () => {
       installed += 1

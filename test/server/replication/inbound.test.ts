@@ -106,7 +106,7 @@ class Bench {
       epoch: primaryEpoch,
       history,
       frameNo,
-      imageBytes: snapshotBytes,
+      snapshotBytes: snapshotBytes,
       ask: requestNo,
     }
     if (!this.stream.onMessage(header)) throw new Error('begin-load was refused')
@@ -216,7 +216,7 @@ t.test('an unusable snapshot fails the transfer and is not installed', (t) => {
     (bench) => bench.sendSnapshot(1, 5, Uint8Array.of(0, 1)),
     (bench) => {
       const header = { epoch: primaryEpoch, history, frameNo: 5 }
-      bench.stream.onMessage({ type: 'begin-load', ...header, imageBytes: 3, ask: 1 })
+      bench.stream.onMessage({ type: 'begin-load', ...header, snapshotBytes: 3, ask: 1 })
       bench.stream.onMessage({ type: 'chunk', bytes: new Uint8Array(20) })
     },
   ]

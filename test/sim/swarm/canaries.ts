@@ -9,7 +9,7 @@ import { createHash } from 'node:crypto'
 import { serialize } from 'node:v8'
 import type { step } from '#lib/core/step.js'
 import type { ServerPort } from '#lib/ports/server.js'
-import { refusal } from '#lib/server/input/standby-buffer.js'
+import { forwardRefusedError } from '#lib/server/input/standby-buffer.js'
 import type { SimPacket } from '#lib/sim/detector.js'
 import type { SimMember } from '#lib/sim/member.js'
 import { nextEpoch, peerOf } from '#lib/util/branded.js'
@@ -150,9 +150,9 @@ export const canaries: Readonly<Record<string, () => Wraps>> = {
   'output-before-acknowledgement': () =>
     server(({ replicator: feeding }) => ({
       replicator: over(feeding, {
-        hold: () => {
-          feeding.hold()
-          feeding.release()
+        beginPairing: () => {
+          feeding.beginPairing()
+          feeding.cancelPairing()
         },
       }),
     })),
@@ -161,7 +161,7 @@ export const canaries: Readonly<Record<string, () => Wraps>> = {
   'takeover-without-drain': () =>
     server((port, { server: { standby: following } }) => ({
       takeOver: (...asked) => {
-        following.dropLoad()
+        following.abandonTransfer()
         port.takeOver(...asked)
       },
     })),
@@ -200,9 +200,9 @@ export const canaries: Readonly<Record<string, () => Wraps>> = {
   'hand-over-into-solo': () =>
     server(({ replicator: feeding, switchover: handing }) => ({
       switchover: over(handing, {
-        succeed: (...asked) => {
-          handing.succeed(...asked)
-          feeding.release()
+        acceptHandOver: (...asked) => {
+          handing.acceptHandOver(...asked)
+          feeding.cancelPairing()
         },
       }),
     })),
@@ -210,12 +210,12 @@ export const canaries: Readonly<Record<string, () => Wraps>> = {
   /** Who follows takes for a gap what it has not been given: the primary may have accepted it. */
   'gap-found-by-who-follows': () =>
     server((_, { server: { standby: following } }) => {
-      const take = following.take.bind(following)
+      const take = following.receive.bind(following)
       const last = new Map<string, number>()
-      following.take = (input, source) => {
+      following.receive = (input, source) => {
         const expected = (last.get(source) ?? input.seq) + 1
         if (input.seq > expected)
-          return input.answer.reject(refusal('ERR_HOTPAIR_INPUT_GAP', expected))
+          return input.answer.reject(forwardRefusedError('ERR_HOTPAIR_INPUT_GAP', expected))
         last.set(source, input.seq)
         take(input, source)
       }

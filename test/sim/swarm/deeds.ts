@@ -294,7 +294,7 @@ export class Deeds {
     const known = this.#known.get(id)
     const isKept = known !== undefined && this.#now > known.at + saves * this.#trial.settings.diskMs
     const isNamed = known?.incarnation === primary.incarnation
-    return isKept && isNamed && pair.member(id)?.server.held === undefined
+    return isKept && isNamed && pair.member(id)?.server.current === undefined
   }
 
   #breakDisk({ from, forMs }: Extract<Harm, { do: 'disk-down' }>): void {
@@ -328,13 +328,8 @@ export class Deeds {
 
   /** The longest silence that cannot fill a window, even with lost heartbeats around it. */
   get #harmlessCutMs(): number {
-    const {
-      windowMs,
-      heartbeatMs,
-      heartbeatDelayMs,
-      maxHeartbeatsLostInRow: mostBeatsLostInRow,
-    } = this.#trial.settings
-    return windowMs - (2 + mostBeatsLostInRow) * heartbeatMs - 1.5 * heartbeatDelayMs
+    const { windowMs, heartbeatMs, heartbeatDelayMs, maxHeartbeatsLostInRow } = this.#trial.settings
+    return windowMs - (2 + maxHeartbeatsLostInRow) * heartbeatMs - 1.5 * heartbeatDelayMs
   }
 
   /** Whether `id` may be removed: its peer is in sync, or it holds no state that counts. */

@@ -305,8 +305,8 @@ export class Trial {
 
   #checkEnd(): void {
     const { primary } = this.pair
-    const primaryState = primary?.server.held?.state
-    const standbyState = primary && this.pair.member(peerOf(primary.id))?.server.held?.state
+    const primaryState = primary?.server.current?.state
+    const standbyState = primary && this.pair.member(peerOf(primary.id))?.server.current?.state
     if (primaryState === undefined || standbyState === undefined) {
       this.findings.report('S5', 'a paired member has no state')
       return
@@ -335,7 +335,7 @@ export class Trial {
   /** Whoever starts blank where nobody is left that holds anything begins anew, and by right. */
   #onPrimary(member: SimMember<State>, { from, history, epoch }: RoleChange): void {
     this.#inputCheck.becamePrimary(epoch)
-    const isLeft = this.pair.members.some((one) => one !== member && one.server.held)
+    const isLeft = this.pair.members.some((one) => one !== member && one.server.current)
     if (from === 'starting' && !isLeft && this.outputs.hasBegun) {
       this.outputs.allowed += 1
       this.#inputCheck.historyEnds()
@@ -358,7 +358,7 @@ export class Trial {
   }
 
   #lineOf(member: SimMember<State> | undefined): Line | undefined {
-    const state = member?.server.held?.state
+    const state = member?.server.current?.state
     if (member === undefined || state === undefined || !('history' in member.state))
       return undefined
     const history = String(member.state.history)
@@ -373,8 +373,8 @@ export class Trial {
 
   #compare(what: string): void {
     const { primary } = this.pair
-    const primaryState = primary?.server.held?.state
-    const standbyState = primary && this.pair.member(peerOf(primary.id))?.server.held?.state
+    const primaryState = primary?.server.current?.state
+    const standbyState = primary && this.pair.member(peerOf(primary.id))?.server.current?.state
     if (primaryState && standbyState) this.#states.inStep(primaryState, standbyState, what)
   }
 
@@ -388,7 +388,7 @@ export class Trial {
       counts: {
         virtualMs: this.clock.now(),
         // Each accepted input is a frame; timers come on top.
-        frames: Math.max(primary?.server.held?.frameNo ?? 0, this.#inputCheck.accepted.size),
+        frames: Math.max(primary?.server.current?.frameNo ?? 0, this.#inputCheck.accepted.size),
         faults: this.#deeds.faults,
         takeovers: this.takeovers.length,
         outputs: this.outputs.count,
@@ -460,10 +460,10 @@ export class Trial {
       inDoubt: {},
       digestEvery: framesADigest,
       linkDelay: () => millis(link()),
-      beatDelay: () => millis(heartbeatDelay()),
-      beatLoss: settings.heartbeatLoss,
-      beatDuplicates: settings.heartbeatDuplicates,
-      mostBeatsLostInRow: settings.maxHeartbeatsLostInRow,
+      heartbeatDelay: () => millis(heartbeatDelay()),
+      heartbeatLoss: settings.heartbeatLoss,
+      heartbeatDuplicates: settings.heartbeatDuplicates,
+      maxHeartbeatsLostInRow: settings.maxHeartbeatsLostInRow,
       drift: {
         a: { rate: rateA, wallOffsetMs: wallA },
         b: { rate: rateB, wallOffsetMs: wallB },

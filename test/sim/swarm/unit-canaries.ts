@@ -4,7 +4,7 @@
  */
 
 import type { Heartbeat } from '#lib/native/heartbeat.js'
-import type { HeartbeatHosts, HeartbeatStart } from '#lib/unit/remote-heartbeat.js'
+import type { HeartbeatPlaces, HeartbeatStart } from '#lib/unit/remote-heartbeat.js'
 import { over } from './over.js'
 import type { Wraps } from './trial.js'
 
@@ -28,7 +28,7 @@ function changed(place: Heartbeat, change: (place: Heartbeat) => Partial<Heartbe
 }
 
 /** Each place says as it is left that its gate is open, whether it has lapsed or not. */
-function stillOpen(own: HeartbeatHosts): HeartbeatHosts {
+function stillOpen(own: HeartbeatPlaces): HeartbeatPlaces {
   let isMoving = false
   const watched = (open: () => Heartbeat) => {
     isMoving = true
@@ -58,14 +58,14 @@ export const unitCanaries: Readonly<Record<string, () => Wraps>> = {
   'numbers-begin-anew': () =>
     places(
       () => ({}),
-      ({ known }) => ({ firstSeq: 0n, known }),
+      ({ knownPeer: known }) => ({ firstSeq: 0n, knownPeer: known }),
     ),
 
   /** After a move, the heartbeat thread does not know which peer to monitor. */
   'peer-forgotten-by-a-move': () =>
     places(
       () => ({}),
-      ({ firstSeq }) => ({ firstSeq, known: 0n }),
+      ({ firstSeq }) => ({ firstSeq, knownPeer: 0n }),
     ),
 
   /** The delivery marks are lost when the heartbeat moves. */
@@ -92,7 +92,7 @@ export const unitCanaries: Readonly<Record<string, () => Wraps>> = {
         takeOver: (...asked) => {
           const marks = heartbeat.peerMarks()
           const { epoch } = server.standby
-          if (marks && epoch !== undefined) server.takeover.lastWords.tell({ ...marks, epoch })
+          if (marks && epoch !== undefined) server.takeover.peerMarks.set({ ...marks, epoch })
           port.takeOver(...asked)
         },
       }),
@@ -116,7 +116,7 @@ export const unitCanaries: Readonly<Record<string, () => Wraps>> = {
       },
       view: () => {
         const view = place.view()
-        return place.isLost() ? { ...view, renouncedNatively: 0n, heardAtMs: 0 } : view
+        return place.isLost() ? { ...view, steppedDownEpoch: 0n, heardAtMs: 0 } : view
       },
     })),
 
