@@ -110,7 +110,7 @@ t.test('an authority, a revocation list and a future start date are reported too
   t.match(faults.pop(), /the certificate in .* is not valid before 20/)
   clock.wallMs += 7 * dayMs
   await poll()
-  t.match(faults.pop(), /the list in .*\.crl expires at/)
+  t.match(faults.pop(), /the revocation list in .*\.crl expires at/)
   clock.wallMs += 3_640 * dayMs
   await poll()
   t.match(faults.pop(), /expired at/)

@@ -65,10 +65,10 @@ for (const [role, dead] of [
     running[dead].child.kill('SIGKILL')
     await seen(left, waits)
     const force = ['switchover', urls[left], '--to', left, '--force']
-    t.match(await hotpair(t, [...force, '--dry-run']), { code: 0, out: /go on with its history/ })
+    t.match(await hotpair(t, [...force, '--dry-run']), { code: 0, out: /keep its history/ })
     t.match(await hotpair(t, [...force, '--yes']), {
       code: 0,
-      out: /has written the record anew/,
+      out: /has rewritten the record/,
       err: /Make sure that it is down/,
     })
     run(dead)
@@ -81,15 +81,15 @@ t.test('nobody dies: the standby is started anew, and the primary forced', async
   const status = await hotpair(t, ['status', urls.a])
   t.match(status, { code: 1, out: /AT RISK[\s\S]*the arbiter has lost its record/ })
   const force = ['switchover', urls.a, urls.b, '--to', 'a', '--force']
-  t.match(await hotpair(t, [...force, '--yes']), { code: 1, err: /Start the standby anew/ })
+  t.match(await hotpair(t, [...force, '--yes']), { code: 1, err: /restart the standby/ })
   running.b.child.kill('SIGTERM')
   await soon(running.b.ended, 'it has ended')
   run('b')
   await seen('b', ({ role }) => role === 'loading')
   await seen('a', waits)
   const asking = startAtTerminal(t, force)
-  await eventually(() => asking.out.includes('write the record anew: '), 'it asks first')
+  await eventually(() => asking.out.includes('rewrite the record: '), 'it asks first')
   asking.child.stdin.write('a\n')
-  t.match(await soon(asking.ended, 'it has ended'), { code: 0, out: /has written the record/ })
+  t.match(await soon(asking.ended, 'it has ended'), { code: 0, out: /has rewritten the record/ })
   t.match(await seen('b', isReady), { role: 'standby', history })
 })

@@ -84,7 +84,7 @@ t.test('a frame that throws triggers a comparison at once', async (t) => {
   await feed(play, 1, 'throws')
   await feed(play, 5)
   const [fault] = play.faults.filter((text) => text.includes('DIVERGED'))
-  t.match(fault, /after frame 51, they were equal after 0;/)
+  t.match(fault, /after frame 51 but were equal after 0;/)
 })
 
 t.test('with digestEvery 0 nothing is compared', async (t) => {

@@ -175,7 +175,7 @@ async function confirmForce(
   shown: PairStatus,
   to: MemberId,
 ): Promise<void> {
-  const action = keepsHistory(roleOf(shown, to)) ? 'write the record anew' : 'begin a new history'
+  const action = keepsHistory(roleOf(shown, to)) ? 'rewrite the record' : 'begin a new history'
   const typed = await prompt(`Type ${to} to have member ${to} ${action}: `)
   if (typed !== to) throw new Error(`cancelled: the confirmation was not ${to}`)
   const { pair } = await queryPair(clients)

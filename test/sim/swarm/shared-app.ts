@@ -77,6 +77,7 @@ export function breakSide(
 /** Whether this failure is the expected result of such a break. */
 export function isSideBroken({ code, message }: PairError): boolean {
   return (
-    code === 'ERR_HOTPAIR_LOAD' && /^the (load of the shared state broke|side conn)/.test(message)
+    code === 'ERR_HOTPAIR_LOAD' &&
+    /^the (transfer of the shared state failed|side conn)/.test(message)
   )
 }
