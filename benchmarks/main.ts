@@ -1,10 +1,10 @@
 /**
- * The benchmarks: what the pair can do, measured beside peers and floors in the same run.
- * `npm run bench -- NAME`, `npm run bench -- --help`.
+ * Runs the benchmarks, each with its comparisons and floors in the same run: `npm run bench --
+ * NAME`, `npm run bench -- --help`.
  *
- * Exit code 0 when everything that was asked for was measured, whatever the figures; 1 when a
- * benchmark broke off; 2 when the arguments were wrong; 130 when interrupted. A figure that misses
- * its aim is shown as such and fails nothing: time on a shared machine is no test.
+ * Exits with 0 if everything was measured, 1 if a benchmark failed, 2 for invalid arguments and 130
+ * if interrupted. A missed target is shown but is not a failure, because timing on a shared machine
+ * is unreliable.
  */
 
 import { benchmarks } from './catalogue.js'

@@ -4,7 +4,7 @@
 
 import { freePorts } from '../examples/demo/ports.js'
 
-/** What this process was given; what another one takes meanwhile is its bad luck. */
+/** The ports handed out so far. Another process may still take one before it is bound. */
 const given: number[] = []
 
 export async function freePort(): Promise<number> {

@@ -1,10 +1,9 @@
 /**
- * `false-alarms`: takeovers that nobody asked for, on a machine without mercy.
+ * `false-alarms`: counts false takeovers on an overloaded machine.
  *
- * Window 30 ms; both processors burn; the event loop of each member is blocked for 200 ms about
- * once a second, and filled with garbage as often. Nothing is harmed, so every verdict and every
- * takeover is a false one. The pair that most would write by hand stands beside it for a while,
- * under the same load.
+ * The window is 30 ms and both CPUs are busy. About once a second, each member's event loop is
+ * blocked for 200 ms, and as often it allocates garbage. No fault is injected, so every verdict and
+ * takeover is false. A typical hand-rolled pair runs under the same load for comparison.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'

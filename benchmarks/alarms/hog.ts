@@ -1,6 +1,4 @@
-/**
- * A process that keeps one processor busy until it is ended: the neighbour that nobody asked for.
- */
+/** Keeps one CPU busy until it is killed. */
 
 import { serve } from '../support/serve.js'
 

@@ -1,10 +1,9 @@
 /**
- * `beats`: how evenly beats leave while the event loop is blocked, and what one costs.
+ * `beats`: heartbeat jitter while the event loop is blocked, and the CPU cost of a heartbeat.
  *
- * Evenness is read off the kernel's stamps of the datagrams that a member sends to a peer that is
- * not there: each value is how far the time between two of them is from the interval. Cost is the
- * processor time of the beat thread of a pair, by its accounts in /proc, beside that of a bare C++
- * program which exchanges the same packets over the same two paths.
+ * Jitter comes from kernel timestamps of the datagrams sent to an absent peer: each value is the
+ * deviation of one gap from the interval. Cost is the CPU time of the heartbeat thread in /proc,
+ * compared with a bare C++ program that exchanges the same packets over the same two paths.
  */
 
 import { readdirSync, readFileSync } from 'node:fs'
@@ -18,13 +17,13 @@ import { Program } from '../support/program.js'
 import { median, summarize } from '../support/statistics.js'
 
 const memberProgram = new URL('../data/member.js', import.meta.url)
-/** The name of the beat thread, as the kernel shows it. */
+/** The kernel's name for the heartbeat thread. */
 const threadName = /^hotpair/
 
 const intervalMs = 10
 const blockMs = 200
 const usualBeats = 500
-/** The start of a member, when its role changes and its beats say so at once. */
+/** The startup period, in which role changes send extra heartbeats. */
 const startMs = 1_000
 
 const busyMicros = 1_000
@@ -71,7 +70,7 @@ async function evenness(bare: Program, count: number, signal: AbortSignal): Prom
     args: [JSON.stringify(options)],
   })
   try {
-    await child.ask('rules')
+    await child.ask('untilPrimary')
     await sleep(startMs)
     const listen = () => bare.run(['listen', b, count], { processor: far })
     signal.throwIfAborted()
@@ -103,7 +102,7 @@ function deviations(stamps: readonly number[]): number[] {
   })
 }
 
-/** Microseconds of processor time a beat, sent and received: the pair and the bare program. */
+/** CPU microseconds per heartbeat sent and received, for the pair and for the bare program. */
 async function costs(bare: Program, count: number, signal: AbortSignal): Promise<Part> {
   const ours: number[] = []
   const theirs: number[] = []
@@ -161,7 +160,7 @@ async function pairCost(count: number): Promise<number> {
   }
 }
 
-/** Processor time of the beat thread of process `pid`, in nanoseconds. */
+/** CPU time of the heartbeat thread of process `pid`, in nanoseconds. */
 function threadNanos(pid: number): number {
   for (const task of readdirSync(`/proc/${pid}/task`)) {
     const folder = `/proc/${pid}/task/${task}`

@@ -1,9 +1,8 @@
 /**
- * `commit`: how long one input takes until both members hold it, one after the other.
+ * `commit`: the time until both members hold an input, with one input in flight.
  *
- * Beside it plain TCP between two Node.js processes on the same processors, which is the least that
- * any program can do that asks another one. Blocks of one and the other take turns, so that
- * whatever the machine does meanwhile strikes both.
+ * The floor is a plain TCP round trip between two Node.js processes on the same CPUs. Blocks of
+ * both alternate, so that other activity on the machine affects them equally.
  */
 
 import { type Benchmark, countOf, type Findings, type Scale } from '../support/findings.js'
@@ -13,7 +12,7 @@ import type { Block } from './work.js'
 
 const bytes = 256
 const blockCount = 500
-/** Before anything counts: enough for the compiler to have seen every function often. */
+/** Warm-up, long enough for the JIT compiler to optimize every function. */
 const warmBlocks = 10
 const usualCount = 20_000
 

@@ -50,7 +50,7 @@ const send = (data: Uint8Array) => member.receive(data)
 
 serve({
   block,
-  rules: () => member.until('primary'),
+  untilPrimary: () => member.until('primary'),
   paired: () => member.until('paired'),
   ping: ({ count, bytes }: Block) => pingPong(send, count, bytes),
   async stream(block: Block) {

@@ -14,7 +14,7 @@ const memberProgram = new URL('./member.js', import.meta.url)
 const serverProgram = new URL('./plain-server.js', import.meta.url)
 const clientProgram = new URL('./plain-client.js', import.meta.url)
 
-/** A machine that is busy for a moment must not end a pair whose speed alone is asked for. */
+/** Long timeouts, so that a brief stall does not break up a pair whose speed is being measured. */
 const patient = { windowMs: 2_000, startWindowMs: 2_000, hangAfterMs: 10_000 }
 
 /** Runs of blocks end here: whatever happens, every process of them is ended. */
@@ -31,7 +31,7 @@ export class Subjects {
       return this.#start(memberProgram, processor, [JSON.stringify({ ...common, member })])
     }
     const primary = await start('a', near)
-    await primary.ask('rules')
+    await primary.ask('untilPrimary')
     const standby = await start('b', far)
     await standby.ask('paired')
     await primary.ask('paired')

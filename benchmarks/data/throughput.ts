@@ -1,10 +1,10 @@
 /**
- * `throughput`: replicated frames a second under the output rule, one output a frame.
+ * `throughput`: replicated frames per second, with one output per frame.
  *
- * Each frame is numbered, sent to the standby, acknowledged, processed on both, kept in both
- * outboxes, delivered to a sink in the process, and noticed. Beside it a plain program that does
- * only the first part: length-prefixed messages with a promise each, resolved by an answer with
- * their number; and raw TCP, which is the floor.
+ * Each frame is numbered, replicated, acknowledged and processed on both members. Its output is
+ * kept in both outboxes, delivered to a sink in the process and reported as sent. The comparisons
+ * are a plain program that only exchanges length-prefixed messages with a promise each, and raw TCP
+ * as the floor.
  */
 
 import { type Benchmark, countOf, type Findings, type Scale } from '../support/findings.js'

@@ -1,11 +1,10 @@
 /**
- * `ipc`: what server and unit pay for being two processes.
+ * `ipc`: the cost of running the server and the unit as separate processes.
  *
- * Joining is the call that connects, says hello, makes the shared memory and hands it over, until
- * the unit has taken it: once in a server's life. A round trip is a message and its answer over
- * the socket, and a word of shared memory and its answer, with readers that sleep or that look all
- * the time. Nothing that is asked often goes over the socket: gate, vouch and marks are words that
- * both look at.
+ * Joining happens once per server: it connects, performs the handshake, and passes the shared
+ * memory to the unit. Round trips are measured over the socket and over shared memory, with
+ * sleeping and with spinning readers. Frequent reads never use the socket: the gate, event loop
+ * liveness and the marks are in shared memory.
  */
 
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -28,7 +27,7 @@ import { summarize } from '../support/statistics.js'
 const unitProgram = new URL('./unit.js', import.meta.url)
 const usualTrips = 20_000
 const usualJoins = 200
-/** Before anything counts: caches, branch predictors, the clock of the processor. */
+/** Warm-up for caches, branch predictors and the CPU frequency. */
 const warmTrips = 500
 
 /** What the C++ program can do, in words. */
@@ -82,7 +81,7 @@ async function joins(count: number, signal: AbortSignal): Promise<Row> {
       signal.throwIfAborted()
       await unit.ask('free')
       const began = performance.now()
-      const beats = openHeartbeat(
+      const heartbeat = openHeartbeat(
         {
           pair: 1n,
           self: 0,
@@ -108,7 +107,7 @@ async function joins(count: number, signal: AbortSignal): Promise<Row> {
         () => {},
       )
       took.push((performance.now() - began) * 1_000)
-      beats.close()
+      heartbeat.close()
     }
     return { subject: 'hotpair', case: 'attach to a unit', unit: 'µs', ...summarize(took) }
   } finally {

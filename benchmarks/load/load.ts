@@ -1,10 +1,10 @@
 /**
- * `load`: how fast a region of shared memory comes to the other member while its program writes it,
- * and how long that program is held for it.
+ * `load`: the speed of a shared region's state transfer while the application writes to it, and how
+ * long the application is paused.
  *
- * Each round has all cases and, in turn with each, the floor: as many bytes over loopback TCP in C,
- * nothing else. A load begins with the first of the two calls and ends when the receiver has it in
- * place. The program writes one word of so many pages each second, all over the region.
+ * Each round alternates every case with the floor, a C program that sends as many bytes over
+ * loopback TCP. A transfer lasts from the first of the two calls until the receiver has installed
+ * the region. Each second, the application writes one word in a given share of the pages.
  */
 
 import {
@@ -67,7 +67,7 @@ async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
       floors.fresh.push(await floor('fresh'))
       floors.copied.push(await floor('copy'))
     }
-    // Of one that nobody writes both hold the same.
+    // Without concurrent writes, both regions must end up equal.
     await pair.load({ type: 'nothing' })
     await pair.compare()
   } finally {
@@ -97,7 +97,7 @@ function aimsOf(name: string, loads: readonly Measured[]): Aim[] {
   ]
 }
 
-// What plain state of as many bytes would take, by the rate of a smaller one.
+// Extrapolates the time for plain state of this size from a smaller one.
 function plainTimes(mib: number): { readonly times: number[]; readonly megabytes: number } {
   const state = plainState()
   const { bytes } = clone(state)

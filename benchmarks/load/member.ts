@@ -1,6 +1,6 @@
 /**
- * One end of the loads that `load` and `reload` measure: a region with its loads and nothing of the
- * pair around it. The parent says what is to happen; times are CLOCK_MONOTONIC in ns.
+ * One end of the state transfers that `load` and `reload` measure: a shared region without the rest
+ * of a member, controlled by the parent. Times are CLOCK_MONOTONIC in ns.
  */
 
 import { openRegion } from '#lib/native/region.js'
@@ -11,7 +11,7 @@ import { dial, listen } from './side.js'
 const key = new Uint8Array(16).fill(7)
 const pageBytes = 4096
 
-/** What the sender of a load saw. */
+/** The sender's measurements of a state transfer. */
 export interface Sent {
   readonly beganAt: bigint
   /** The longest call of `finish`, as the program feels it. */

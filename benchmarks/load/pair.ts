@@ -1,6 +1,4 @@
-/**
- * Two processes with a region each, and one load at a time from one to the other.
- */
+/** Two processes with a shared region each, and one state transfer at a time between them. */
 
 import type { RegionBasis } from '#lib/ports/region.js'
 import { Child } from '../support/child.js'
@@ -9,7 +7,7 @@ import type { Received, Sent } from './member.js'
 
 const program = new URL('./member.js', import.meta.url)
 
-/** One load. */
+/** The measurements of one state transfer. */
 export interface Loaded {
   /** From the first of the two calls to the region that is in place. */
   readonly ms: number

@@ -1,6 +1,6 @@
 /**
- * What a load of plain JavaScript state costs: a structured clone, written and read on the event
- * loop, which stands still for all of it.
+ * The cost of transferring plain JavaScript state: a structured clone, which blocks the event loop
+ * while it is written and read.
  */
 
 import { deserialize, serialize } from 'node:v8'
@@ -24,7 +24,7 @@ export function plainState(): unknown {
 
 export function clone(state: unknown): Cloned {
   const began = performance.now()
-  const image = serialize(state)
-  deserialize(image)
-  return { ms: performance.now() - began, bytes: image.length }
+  const snapshot = serialize(state)
+  deserialize(snapshot)
+  return { ms: performance.now() - began, bytes: snapshot.length }
 }

@@ -1,9 +1,9 @@
 /**
- * `reload`: what a standby costs that comes back with most of the state, beside a load of all.
+ * `reload`: the cost of resyncing a standby that has most of the state, against a full transfer.
  *
- * Cut off: both know what they changed since they were equal. Started again: it holds the state of
- * then, and knows no digest of it; so it reads all of that once. 1 % of the pages have changed at
- * the primary meanwhile, spread evenly.
+ * After a partition, both members know which pages they changed. After a restart, the standby has
+ * its old state but no digests, so it reads all of it once. In both cases 1% of the primary's pages
+ * have changed, spread evenly.
  */
 
 import { type Benchmark, countOf, type Findings, type Scale } from '../support/findings.js'
@@ -19,7 +19,7 @@ const changedEach = 100
 const names = { full: 'full transfer', cutOff: 'reconnected', startedAgain: 'restarted' } as const
 type Kind = keyof typeof names
 type Round = Readonly<Record<Kind, Loaded>>
-/** Percent of a full load, of time and of bytes. */
+/** Time and bytes as a percentage of a full state transfer. */
 const most = { cutOff: 5, startedAgain: 50 } as const
 
 async function measure(pair: RegionPair, mark: number): Promise<Round> {

@@ -1,6 +1,4 @@
-/**
- * The connection of a measured load: plain TCP, handed to the native thread as a descriptor.
- */
+/** The connection of a measured state transfer: plain TCP, passed to the native thread. */
 
 import { once } from 'node:events'
 import { connect, createServer, type Socket } from 'node:net'

@@ -1,8 +1,8 @@
 /**
- * The parent's end of a benchmark's process: started pinned, asked by name, ended by its own id.
+ * The parent's side of a benchmark process: starts it pinned, sends requests and kills it by pid.
  *
- * Nothing outlives the run: whatever way the parent ends that can be noticed, its children are
- * killed; and a child whose parent is gone ends by itself.
+ * The parent kills its children on every exit that it can handle, and a child exits by itself when
+ * its parent is gone.
  */
 
 import { type ChildProcess, fork } from 'node:child_process'

@@ -1,8 +1,8 @@
 /**
- * What a benchmark hands over: rows of figures, what was aimed at, who was left out and why.
+ * The types of a benchmark's results: figures, targets, and skipped comparisons with the reason.
  *
- * Types only. A ratio is always of two subjects of the same run; a figure without its peer beside
- * it says more about the machine than about the program.
+ * A ratio always compares two subjects of the same run, because an absolute figure says more about
+ * the machine than about the program.
  */
 
 import type { Summary } from './statistics.js'

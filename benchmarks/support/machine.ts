@@ -1,8 +1,6 @@
 /**
- * The machine that figures were measured on, and its processors.
- *
- * A figure without its machine means nothing; the load when it began tells whether anybody else
- * was measured with it.
+ * Describes the machine and pins processes to its CPUs. The load average at the start shows whether
+ * other work may have affected the figures.
  */
 
 import { spawnSync } from 'node:child_process'

@@ -1,8 +1,8 @@
 /**
- * The child's end of a benchmark's process: it answers orders of its parent, and dies with it.
+ * The child's side of a benchmark process: answers the parent's requests, and exits with it.
  *
- * An order has a name and an argument; its answer is whatever the handler returns or resolves
- * with. Floats travel as they are, because both ends speak structured clone.
+ * A request has a name and an argument, and the reply is its handler's result. Both are sent as
+ * structured clones, so floats are exact.
  */
 
 /** An order on its way to the child. */

@@ -1,9 +1,9 @@
 /**
- * `switchover`: the silence at the receiver when the members change places as planned, back and
- * forth, at 5,000 inputs a second with an output each.
+ * `switchover`: the gap in outputs during a switchover, at 5,000 inputs per second with one output
+ * each.
  *
- * A value is the longest time between two outputs from the call until the other member's outputs
- * flow; about a millisecond of it is the source's own, which sends every millisecond.
+ * Each value is the longest gap between the call and the new primary's outputs. About a millisecond
+ * of it comes from the source, which sends once per millisecond.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -14,7 +14,7 @@ import { HotpairPair } from '../takeover/hotpair-pair.js'
 import { World } from '../takeover/world.js'
 
 const usualCount = 1_000
-/** Until the outputs of the other member have flowed for a while. */
+/** Time for the new primary's outputs to flow. */
 const settleMs = 6
 const limitMs = 5_000
 /** Switchovers that may end as they began, on a machine too busy to drain in time. */
@@ -64,7 +64,7 @@ async function measure(
     took.push(world.newest.at - began)
     await sleep(settleMs)
     silences.push(world.takeLongestSilence())
-    await pair.untilRuledBy(standby)
+    await pair.untilSolePrimary(standby)
   }
   const silence = summarize(silences)
   const rowOf = (subject: string, values: readonly number[]) => {

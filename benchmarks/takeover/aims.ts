@@ -1,6 +1,4 @@
-/**
- * What a takeover may take, beside its floors, and whether it did.
- */
+/** The targets for takeover time, relative to its floors, and whether they were met. */
 
 import type { Aim } from '../support/findings.js'
 import { type Summary, summarize } from '../support/statistics.js'

@@ -1,7 +1,6 @@
 /**
- * The bare chain with units as a contender: two processes that only beat, and their units.
- *
- * Who is killed is started again and joins its unit, which has lived on.
+ * The bare chain with units as a contender: two processes that only send heartbeats, and their
+ * units. A killed process is restarted and attaches to its surviving unit.
  */
 
 import { Child } from '../support/child.js'
@@ -60,14 +59,14 @@ export class BareUnitPair {
     for (const side of this.#sides) pin(side.child.pid, side === this.primary ? near : far)
   }
 
-  /** The other one has taken over: the dead one is started again as its standby. */
+  /** Waits for the takeover, then restarts the dead process as the standby. */
   async changed(): Promise<void> {
     const dead = this.primary
     await dead.child.end()
-    const heir = this.#sides.find((side) => side !== dead)
-    if (heir === undefined) throw new Error('there is no standby')
-    await this.#until(() => heir.report.isPrimary)
-    Object.assign(dead, await this.#start(dead.name, heir.report.epoch, false))
+    const successor = this.#sides.find((side) => side !== dead)
+    if (successor === undefined) throw new Error('there is no standby')
+    await this.#until(() => successor.report.isPrimary)
+    Object.assign(dead, await this.#start(dead.name, successor.report.epoch, false))
     await this.#untilPaired()
   }
 

@@ -1,8 +1,8 @@
 /**
- * The bare chain of a takeover with units as processes: the same four processes and the same way of
- * the news (kernel, unit, beat, unit, event loop), and behind it one write to the sink.
+ * The floor for a takeover with unit processes: the same four processes and the same notification
+ * path (kernel, unit, heartbeat, unit, event loop), followed by one write to the sink.
  *
- * No rules, no replication, no inputs: what is above it in `takeover` is what hotpair itself takes.
+ * It has no role state machine, replication or inputs, so any time above it is hotpair's own.
  */
 
 import { randomBytes } from 'node:crypto'
@@ -20,7 +20,7 @@ export interface BareUnitOrder {
   readonly worldPort: number
   readonly self: MemberId
   readonly members: Readonly<Record<MemberId, string>>
-  /** Of the reign that this one begins with, or its twin: it writes the one after that. */
+  /** The primary's epoch at the start. A standby takes over with the next one. */
   readonly epoch: number
   readonly isPrimary: boolean
   readonly heartbeatMs: number
@@ -31,26 +31,26 @@ export interface BareUnitOrder {
 
 export interface BareUnitReport {
   readonly isPrimary: boolean
-  /** The other one is heard. */
+  /** Whether the peer's heartbeats arrive. */
   readonly isPaired: boolean
   readonly epoch: number
   readonly unitPid: number
 }
 
 const host = '127.0.0.1'
-let beats: (HeartbeatPort & { readonly unitPid: number }) | undefined
+let heartbeat: (HeartbeatPort & { readonly unitPid: number }) | undefined
 let world: Socket
 let epoch = 0
 let isPrimary = false
 let isPaired = false
 
 function report(): void {
-  const unitPid = beats?.unitPid ?? 0
+  const unitPid = heartbeat?.unitPid ?? 0
   tell({ isPrimary, isPaired, epoch, unitPid } satisfies BareUnitReport)
 }
 
 function announce(): void {
-  beats?.announce(
+  heartbeat?.announce(
     encodePresence({
       role: isPrimary ? 'primary' : 'standby',
       mode: isPrimary ? 'paired' : undefined,
@@ -70,8 +70,8 @@ function announce(): void {
   )
 }
 
-function look(): void {
-  const view = beats?.view()
+function checkPeer(): void {
+  const view = heartbeat?.view()
   if (view === undefined) return
   const isGone = view.verdict === 'process-gone'
   if (isGone && !isPrimary && isPaired) {
@@ -110,12 +110,12 @@ async function open(order: BareUnitOrder): Promise<void> {
   const stuck = (error: unknown) => {
     throw error
   }
-  const owner = { ring: look, moved: () => {}, stuck }
-  beats = await openMemberHeartbeat(config, incarnation, { self: [host], peer: [host] }, owner)
+  const owner = { ring: checkPeer, moved: () => {}, stuck }
+  heartbeat = await openMemberHeartbeat(config, incarnation, { self: [host], peer: [host] }, owner)
   ;({ epoch, isPrimary } = order)
   announce()
   report()
-  look()
+  checkPeer()
 }
 
 serve({ open })

@@ -1,7 +1,7 @@
 /**
  * The hand-rolled pair as a contender, and the bare chain, which is the same without its work.
  *
- * Who has lost the rule is killed and started again as standby: it cannot come back otherwise.
+ * A former primary cannot rejoin, so it is killed and restarted as the standby.
  */
 
 import { Child } from '../support/child.js'

@@ -1,12 +1,10 @@
 /**
- * A hot-standby pair as most engineers write it first: the standby connects to the primary, which
- * sends it a beat by `setInterval`; when the connection closes, or nothing has come for a window,
- * the standby begins to send.
+ * A typical hand-rolled hot-standby pair. The primary sends heartbeats by `setInterval`, and the
+ * standby takes over when the connection closes or is silent for a window.
  *
- * Both are given every input and count. There is no replication, no acknowledgement, no epoch to
- * stop a primary that was only stopped: this is what takes over, and nothing more. With `isBare` it
- * has no beats and is given no inputs: the bare chain of processes that every takeover needs, from
- * the end of a connection to the first byte at the sink.
+ * Both count every input. There is no replication, acknowledgement or fencing. With `isBare` there
+ * are no heartbeats or inputs either, which leaves the bare chain that every takeover needs: from a
+ * closed connection to the first byte at the sink.
  */
 
 import { connect, createServer, type Socket } from 'node:net'
@@ -51,7 +49,7 @@ function dial(port: number): Promise<Socket> {
   })
 }
 
-function rule({ port, heartbeatMs, isBare }: HandRolledOrder): void {
+function becomePrimary({ port, heartbeatMs, isBare }: HandRolledOrder): void {
   isPrimary = true
   createServer({ noDelay: true }, (socket) => {
     standby = socket
@@ -82,7 +80,7 @@ async function follow(order: HandRolledOrder, primaryPort: number): Promise<void
     epoch += 1
     takeovers += 1
     world.write(pack(1, () => [epoch, 0]))
-    rule(order)
+    becomePrimary(order)
     report()
   }
   onPackets(primary, (first) => {
@@ -104,7 +102,7 @@ async function open(order: HandRolledOrder): Promise<void> {
     if (kind === inputKind && isPrimary) world.write(pack(1, () => [epoch, number]))
   })
   world.write(pack(1, () => [0, process.pid]))
-  if (order.primaryPort === undefined) rule(order)
+  if (order.primaryPort === undefined) becomePrimary(order)
   else await follow(order, order.primaryPort)
 }
 

@@ -1,6 +1,6 @@
 /**
- * What a process can be told to do to itself: block its event loop, give its collector work, and
- * hold memory that the kernel has to take down when it dies.
+ * Faults that a process injects into itself: blocking its event loop, allocating garbage, and
+ * holding memory that the kernel must free when it dies.
  */
 
 /** Blocks the event loop; answers when it began, on the monotonic clock. */

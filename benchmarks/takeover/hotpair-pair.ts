@@ -1,7 +1,4 @@
-/**
- * The pair of the library as a contender: two member processes, either of which can be harmed and
- * comes back.
- */
+/** hotpair as a contender: two member processes, either of which can fail and be restarted. */
 
 import { Child } from '../support/child.js'
 import { pin, twoProcessors } from '../support/machine.js'
@@ -71,7 +68,7 @@ export class HotpairPair {
     try {
       for (const name of ['a', 'b'] as const) {
         pair.#sides.push(await pair.#start(name))
-        if (name === 'a') await pair.#until(() => pair.#ruling.length > 0, 'a member is primary')
+        if (name === 'a') await pair.#until(() => pair.#primaries.length > 0, 'a member is primary')
       }
       await pair.untilPaired()
     } catch (error) {
@@ -86,7 +83,7 @@ export class HotpairPair {
   }
 
   get primary(): Side {
-    const [primary] = this.#ruling
+    const [primary] = this.#primaries
     if (primary === undefined) throw new Error('there is no primary')
     return primary
   }
@@ -98,7 +95,7 @@ export class HotpairPair {
   }
 
   get isPaired(): boolean {
-    const [primary, second] = this.#ruling
+    const [primary, second] = this.#primaries
     if (primary?.report.mode !== 'paired' || second !== undefined) return false
     return this.#sides.some((side) => side.report.role === 'standby')
   }
@@ -107,9 +104,9 @@ export class HotpairPair {
     await this.#until(() => this.isPaired, 'the members are paired')
   }
 
-  /** Resolves when `side` rules and the other one knows that it does not. */
-  async untilRuledBy(side: Side): Promise<void> {
-    const isSo = () => this.#ruling.length === 1 && this.#ruling[0]?.name === side.name
+  /** Resolves when `side` is the only member that reports being primary. */
+  async untilSolePrimary(side: Side): Promise<void> {
+    const isSo = () => this.#primaries.length === 1 && this.#primaries[0]?.name === side.name
     await this.#until(isSo, `member ${side.name} is a solo primary`)
   }
 
@@ -147,14 +144,14 @@ export class HotpairPair {
     return this.#sides.reduce((sum, { report }) => sum + report.takeovers, this.#takeoversOfEnded)
   }
 
-  /** Has the members change places; when that was asked for. Resolves when the other rules. */
+  /** Performs a switchover, and resolves with the time at which it was requested. */
   async switchover(): Promise<number> {
     const at = monotonicMs()
     await this.primary.child.ask('switchover')
     return at
   }
 
-  get #ruling(): Side[] {
+  get #primaries(): Side[] {
     return this.#sides.filter(({ report }) => report.role === 'primary')
   }
 

@@ -1,9 +1,9 @@
 /**
- * keepalived (VRRP version 3) as a peer: two of them in two network namespaces made for the run.
+ * keepalived (VRRP version 3) for comparison: two instances in temporary network namespaces.
  *
- * It moves an address and replicates nothing, so what is measured ends where the other one says by
- * its FIFO that it has the address: the first output of an application would come after that. It
- * is set up as well as it can be: beats of 10 ms, real-time priority.
+ * It moves an address and replicates nothing, so the measurement ends when the backup reports on
+ * its FIFO that it has the address. An application's first output would come later. It runs with
+ * its fastest settings: advertisements every 10 ms and real-time priority.
  */
 
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
@@ -25,7 +25,7 @@ interface Found {
 const subject = 'keepalived, real-time priority'
 /** Longest wait for a change; at these settings one takes some 30 ms. */
 const patienceMs = 5_000
-/** From the word of the one that comes back to the next kill: ten of its beats. */
+/** The wait between a restarted instance's report and the next kill: ten advertisements. */
 const settleMs = 100
 
 /** Measures `count` kills, or says why it cannot. */
@@ -76,17 +76,17 @@ class Stage {
     this.#lay()
     for (const [index, space] of this.#spaces.entries()) this.#sides.push(this.#side(space, index))
     for (const side of this.#sides) this.#start(side)
-    await this.#until(() => this.#ruling !== undefined, 'a member is primary')
+    await this.#until(() => this.#master !== undefined, 'a member is primary')
     const took: number[] = []
     while (took.length < count) {
       signal.throwIfAborted()
       await sleep(settleMs)
-      const victim = this.#ruling
+      const victim = this.#master
       const other = this.#sides.find((side) => side !== victim)
       if (victim === undefined || other === undefined) throw new Error('there is no primary')
       const began = monotonicMs()
       this.#kill(victim)
-      await this.#until(() => isRuling(other), 'the peer is primary')
+      await this.#until(() => isMaster(other), 'the peer is primary')
       took.push(this.#changedAt - began)
       this.#start(victim)
       await this.#until(() => victim.state === 'BACKUP', 'the killed member has restarted')
@@ -109,9 +109,9 @@ class Stage {
     rmSync(this.#folder, { recursive: true, force: true })
   }
 
-  get #ruling(): Side | undefined {
-    const ruling = this.#sides.filter(isRuling)
-    return ruling.length === 1 ? ruling[0] : undefined
+  get #master(): Side | undefined {
+    const masters = this.#sides.filter(isMaster)
+    return masters.length === 1 ? masters[0] : undefined
   }
 
   #lay(): void {
@@ -184,7 +184,7 @@ class Stage {
   }
 }
 
-function isRuling({ state }: Side): boolean {
+function isMaster({ state }: Side): boolean {
   return !['BACKUP', 'FAULT', 'STOP', 'DELETED'].includes(state)
 }
 

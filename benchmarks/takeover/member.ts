@@ -1,7 +1,4 @@
-/**
- * A member of the pair that is harmed: a process that does nothing but what it is told, and sends
- * one output an input.
- */
+/** A member process for the takeover benchmark. It sends one output per input. */
 
 import { connect, type Socket } from 'node:net'
 import { type Member, type MemberOptions, type Output, openMember } from 'hotpair'
@@ -91,7 +88,7 @@ async function open({ worldPort, ballastMiB, options }: OpenOrder): Promise<void
 
 const inputBytes = 256
 
-// A refusal means that the other member has it, or that this one is closing: no figure hangs on it.
+// A refusal means that the peer has the input or this member is closing. No figure depends on it.
 function take(opened: Member<object>, seq: number): void {
   const data = Buffer.alloc(inputBytes)
   data.writeUIntLE(seq, 0, 6)

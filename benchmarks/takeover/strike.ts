@@ -1,9 +1,6 @@
 /**
- * One fault and what follows from it, for each contender: strike, wait for the first output of a
- * new epoch, put the pair together again.
- *
- * Everything is on the monotonic clock of this process, or of a child on the same machine, which is
- * the same clock.
+ * One measurement for any contender: inject a fault, wait for the first output of a new epoch, and
+ * restore the pair. All processes share one monotonic clock.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -38,7 +35,7 @@ async function newEpoch(world: World, former: number, what: string): Promise<num
   return world.newest.at
 }
 
-// The member whose reign it is: `a` has the odd epochs.
+// The primary of that epoch: `a` has the odd ones.
 function ownerOf(epoch: number): 'a' | 'b' {
   return epoch % 2 === 1 ? 'a' : 'b'
 }
@@ -74,7 +71,7 @@ export async function strikeHotpair(world: World, pair: HotpairPair, fault: Faul
   if (hung !== undefined) began = await hung
   await closed
   if (fault === 'kill' || fault === 'close') await pair.restart(primary)
-  await pair.untilRuledBy(standby)
+  await pair.untilSolePrimary(standby)
   return { takeoverMs: at - began, endMs }
 }
 

@@ -1,11 +1,10 @@
 /**
- * `takeover`: from a fault of the primary to the first output of the new epoch at the sink, at
- * 5,000 inputs a second with an output each.
+ * `takeover`: the time from a fault of the primary to the first output of the new epoch at the
+ * sink, at 5,000 inputs per second with one output each.
  *
- * The victim has one processor to itself, all else shares the other: two machines would not share
- * one. Contenders take turns in blocks. A kill is seen beside the moment at which the kernel has
- * closed the dead process's connection (the floor: nobody can know sooner) and beside the bare
- * chain, the same processes without any work in them.
+ * The primary has a CPU to itself, as it would on its own machine. Contenders alternate in blocks.
+ * A kill is compared with the moment the kernel closes the dead process's connection, and with the
+ * bare chain: the same processes doing no work.
  */
 
 import type { Row, Scale, Skipped } from '../support/findings.js'
@@ -30,13 +29,13 @@ interface Part extends Measured {
 
 interface Outcome {
   readonly blows: readonly Blow[]
-  /** Blows after which nobody took over. */
+  /** Faults that caused no takeover. */
   readonly failures: number
-  /** Takeovers that no blow asked for. */
+  /** Takeovers without an injected fault. */
   readonly unasked: number
 }
 
-/** Blows in one block after which nobody took over, before the part is given up. */
+/** How many faults in one block may cause no takeover before the part is abandoned. */
 const mostFailures = 2
 
 function hotpair(fault: Fault, settings: Settings, usual: number): Part {

@@ -1,11 +1,9 @@
 /**
- * The outside world of the pairs that are measured: the source of their inputs and the sink of
- * their outputs, in the process that harms them, so that a fault and its end are read off one
- * clock.
+ * The source and the sink of the measured pairs. They run in the process that injects the faults,
+ * so that a fault and the recovery are timed on one clock.
  *
- * Every member of the pair under test keeps one connection to it. Both are given every input; what
- * arrives is confirmed at once. The connection is a witness too: its end, when a process is killed,
- * is the earliest that anybody can know of it.
+ * Each member keeps one connection. Both get every input, and outputs are confirmed at once. When a
+ * process is killed, the end of its connection is also timed, as a floor.
  */
 
 import { createServer, type Server, type Socket } from 'node:net'

@@ -1,8 +1,9 @@
 /**
- * The settings that `hotpair doctor` names do what it says: on a link with a delay of 5 ms, give or
- * take 3, that loses one packet of a hundred, a pair runs with them and nobody is ever missed.
+ * The settings that `hotpair doctor` recommends cause no false alarm on a link with a delay of 5 ±
+ * 3 ms and 1% packet loss.
  *
- * CI_LONG=1: measured for ten minutes, after which shorter settings are named, and run for as long.
+ * With CI_LONG=1, the doctor measures for ten minutes, which gives shorter settings, and the pair
+ * runs as long.
  */
 
 import { type ChildProcess, spawn } from 'node:child_process'
@@ -20,14 +21,14 @@ import type { Surroundings } from './programs/served.js'
 
 process.env['NODE_OPTIONS'] = ''
 const isLong = process.env['CI_LONG'] === '1'
-const [lookSeconds, runSeconds] = isLong ? [600, 600] : [8, 12]
-t.setTimeout((lookSeconds + runSeconds + 120) * 1_000)
+const [measureSeconds, runSeconds] = isLong ? [600, 600] : [8, 12]
+t.setTimeout((measureSeconds + runSeconds + 120) * 1_000)
 
 const program = fileURLToPath(new URL('./programs/served.js', import.meta.url))
 const token = 'sixteen letters at least'
 const both = ['a', 'b'] as const
 
-/** A pair on hosts of its own, between which there is one link, and its operators out here. */
+/** A pair on its own hosts with one link between them, and an operator client for each member. */
 class Hosts {
   readonly #network: Namespaces
   readonly clients: Readonly<Record<'a' | 'b', OperatorClient>>
@@ -40,7 +41,7 @@ class Hosts {
     this.clients = { a: clientOf('a'), b: clientOf('b') }
   }
 
-  /** Resolves when the pair is whole. */
+  /** Resolves when both members are ready. */
   async open(settings: Partial<HeartbeatSettings>): Promise<void> {
     const [a = '', b = ''] = both.map((member) => this.#network.members[member][0])
     const rest = { pair: 'far', members: { a, b }, arbiter: 'none', secret: token } as const
@@ -69,7 +70,7 @@ class Hosts {
     await Promise.all(ends)
   }
 
-  /** What `hotpair doctor` says of the pair after so long. */
+  /** Runs `hotpair doctor` for `seconds` and returns its diagnosis. */
   async examine(t: Test, seconds: number): Promise<Diagnosis> {
     const urls = both.map((member) => this.clients[member].url.host)
     const args = ['doctor', ...urls, '--seconds', `${seconds}`, '--json']
@@ -82,7 +83,7 @@ class Hosts {
 
 const skip = whyNoNamespaces() ?? false
 
-t.test(`nobody is missed for ${runSeconds} s`, { skip }, async (t) => {
+t.test(`no false alarm for ${runSeconds} s`, { skip }, async (t) => {
   const network = await Namespaces.open(1)
   t.teardown(async () => {
     await network.killAll()
@@ -91,10 +92,10 @@ t.test(`nobody is missed for ${runSeconds} s`, { skip }, async (t) => {
   await network.set(['link0'], 'both', { delayMs: 2, jitterMs: 6, loss: 0.01 })
   const hosts = new Hosts(network)
   await hosts.open({})
-  const first = await hosts.examine(t, lookSeconds)
+  const first = await hosts.examine(t, measureSeconds)
   await hosts.close()
   const { present, advice } = first
-  if (advice === undefined) throw new Error('no settings are named')
+  if (advice === undefined) throw new Error('the doctor recommends no settings')
   t.comment(doctorText(first))
   t.ok(advice.windowMs < present.windowMs, 'the advice is shorter than the configured window')
 

@@ -1,8 +1,8 @@
 /**
- * Members that hang, crawl or are poisoned: real processes, docs/FAILURE-MODEL.md.
+ * Member processes that hang, run slowly or get a poison input (docs/FAILURE-MODEL.md).
  *
- * After each fault the stream behind the receiver's helper must be that of one uninterrupted
- * process. The verdict shows how a fault was detected; the simulator checks how soon.
+ * After each fault, the deduplicated stream must equal that of one uninterrupted process. The
+ * verdict shows how a fault was detected; the simulator checks how soon.
  */
 
 import t, { type Test } from 'tap'
@@ -10,33 +10,33 @@ import { Outside, type Party } from './outside.js'
 import { poison } from './programs/messages.js'
 
 t.setTimeout(240_000)
-// Most of the time they wait for a window, a hang or a load.
+// The tests mostly wait for timeouts and state transfers.
 t.jobs = 3
 
-/** Any process of a busy machine may stand still for a second: neither silence nor a hang. */
+/** Long enough that a one-second stall on a busy machine is not taken for a failure. */
 const windowMs = 2_500
 const times = { windowMs, startWindowMs: windowMs }
 /** The default of `hangAfterMs` at this window. */
 const hangAfterMs = windowMs
 
-/** Feeds an input every few milliseconds until `holds`; the longest time without an output. */
+/** Feeds inputs every 10 ms until `holds`. Returns the longest gap between outputs. */
 async function silenceUntil(outside: Outside, holds: () => boolean): Promise<number> {
   const since = Date.now()
   const begin = outside.arrivals.length
   const feeding = setInterval(() => outside.feed(3), 10)
-  await outside.until(holds, 'the other goes on').finally(() => clearInterval(feeding))
+  await outside.until(holds, 'the peer continues').finally(() => clearInterval(feeding))
   await outside.untilAll()
   const moments = [since, ...outside.arrivals.slice(begin).map(({ at }) => at)]
   return Math.max(...moments.map((at, index) => at - (moments[index - 1] ?? at)))
 }
 
-function isPerfect(t: Test, outside: Outside): void {
+function assertStreamIntact(t: Test, outside: Outside): void {
   t.same(outside.handedOn, outside.expected, 'the stream is that of one uninterrupted process')
   t.same(outside.offences, [], 'no number was given twice')
 }
 
-/** What they tell from now on. */
-function foundBy(...parties: readonly Party[]): () => readonly unknown[] {
+/** Returns a function that lists the events these members report from now on. */
+function watchEvents(...parties: readonly Party[]): () => readonly unknown[] {
   const before = parties.map(({ told }) => told.length)
   return () => parties.flatMap(({ told }, index) => told.slice(before[index]))
 }
@@ -45,7 +45,7 @@ function epochOf({ told }: Party): number {
   return Math.max(...told.map((event) => ('epoch' in event ? event.epoch : 0)))
 }
 
-t.test('a primary hangs: it is made to renounce, and the other takes over', async (t) => {
+t.test('a primary hangs: it is made to step down, and the standby takes over', async (t) => {
   const outside = await Outside.open(t, times)
   const { primary, standby } = await outside.startPair()
   await outside.feedThrough(50)
@@ -60,7 +60,7 @@ t.test('a primary hangs: it is made to renounce, and the other takes over', asyn
   const woken = outside.arrivals.slice(heard).filter(({ pid }) => pid === primary.pid)
   t.same(woken, [], 'nothing came from the one that hung')
   await outside.feedThrough(50)
-  isPerfect(t, outside)
+  assertStreamIntact(t, outside)
 })
 
 t.test('a standby hangs: the primary goes on alone, and pairs with it again', async (t) => {
@@ -72,59 +72,59 @@ t.test('a standby hangs: the primary goes on alone, and pairs with it again', as
   t.same(standby.all('takeover'), [], 'it never took over')
   await outside.untilPaired(primary, standby)
   await outside.feedThrough(50)
-  isPerfect(t, outside)
+  assertStreamIntact(t, outside)
 })
 
 t.test('a short block is no reason to act', async (t) => {
   const outside = await Outside.open(t, times)
   const { primary, standby } = await outside.startPair()
   await outside.feedThrough(50)
-  const found = foundBy(primary, standby)
+  const found = watchEvents(primary, standby)
   for (const party of [primary, standby]) {
     party.send({ type: 'block', milliseconds: hangAfterMs / 2 })
     await outside.feedThrough(50)
   }
-  t.same(found(), [], 'nobody has found anything')
-  isPerfect(t, outside)
+  t.same(found(), [], 'no event was reported')
+  assertStreamIntact(t, outside)
 })
 
 t.test('a program that takes 5 ms a frame is slow, and does not hang', async (t) => {
   const outside = await Outside.open(t, times)
   const { primary, standby } = await outside.startPair()
   await outside.feedThrough(50)
-  const found = foundBy(primary, standby)
+  const found = watchEvents(primary, standby)
   for (const party of [primary, standby]) party.send({ type: 'slow', milliseconds: 5 })
   // In all longer than `hangAfterMs`.
   await outside.feedThrough(600)
-  t.same(found(), [], 'nobody has found anything')
-  isPerfect(t, outside)
+  t.same(found(), [], 'no event was reported')
+  assertStreamIntact(t, outside)
 })
 
-t.test('a slow standby is let go before it holds too much, and comes back', async (t) => {
+t.test('a slow standby is dropped at the lag limit, and resyncs', async (t) => {
   const outside = await Outside.open(t, { ...times, limits: { lagFrames: 1_024 } })
   const { primary, standby } = await outside.startPair()
   await outside.feedThrough(50)
   standby.send({ type: 'slow', milliseconds: 5 })
   outside.feed(3_000)
   await outside.until(() => primary.mode === 'solo', 'the primary goes on alone')
-  const bothTell = () => [primary, standby].every((party) => party.last('resync') !== undefined)
-  await outside.until(bothTell, 'both tell of the resync')
+  const bothReport = () => [primary, standby].every((party) => party.last('resync') !== undefined)
+  await outside.until(bothReport, 'both report the resync')
   t.match(standby.last('resync'), { member: 'b', reason: 'lag' })
   t.match(primary.last('resync'), { member: 'b', reason: 'lag' })
   await outside.untilAll()
   standby.send({ type: 'slow', milliseconds: 0 })
   await outside.untilPaired(primary, standby)
   await outside.feedThrough(50)
-  isPerfect(t, outside)
+  assertStreamIntact(t, outside)
 })
 
-t.test('a poisoned frame is left out and listed, and the pair is whole again', async (t) => {
+t.test('a poisoned frame is skipped and reported, and the pair recovers', async (t) => {
   const outside = await Outside.open(t, { ...times, onSuspect: 'skip' })
   const { primary, standby } = await outside.startPair()
   await outside.feedThrough(50)
   outside.feed(1, poison)
   outside.feed(50)
-  await outside.until(() => standby.role === 'primary', 'the standby rules')
+  await outside.until(() => standby.role === 'primary', 'the standby takes over')
   await outside.untilAll()
   t.match(standby.last('takeover'), { verdict: 'hung', suspect: 51 })
   primary.child.kill('SIGKILL')
@@ -135,13 +135,13 @@ t.test('a poisoned frame is left out and listed, and the pair is whole again', a
   outside.feed(50)
   await outside.until(() => again.role === 'primary', 'the one that came back takes over in turn')
   await outside.untilAll()
-  t.equal(again.last('takeover')?.suspect, undefined, 'what was left out is suspect no more')
-  isPerfect(t, outside)
+  t.equal(again.last('takeover')?.suspect, undefined, 'the skipped frame is no longer suspect')
+  assertStreamIntact(t, outside)
 })
 
-// TLS hands a second write of one turn to the system after that turn: what the primary tries in the
-// same turn has to be held by the standby all the same.
-t.test('a poisoned frame amid a burst over TLS is left out', async (t) => {
+// TLS defers the second write of an event loop turn to the next turn. The standby must still hold
+// every frame that the primary starts to process in the first.
+t.test('a poisoned frame in a burst over TLS is skipped', async (t) => {
   const outside = await Outside.open(t, {
     ...times,
     onSuspect: 'skip',
@@ -152,13 +152,13 @@ t.test('a poisoned frame amid a burst over TLS is left out', async (t) => {
   outside.feed(1_000)
   outside.feed(1, poison)
   outside.feed(50)
-  await outside.until(() => standby.role === 'primary', 'the standby rules')
+  await outside.until(() => standby.role === 'primary', 'the standby takes over')
   await outside.untilAll()
   t.match(standby.last('takeover'), { verdict: 'hung', suspect: 1_051 })
-  isPerfect(t, outside)
+  assertStreamIntact(t, outside)
 })
 
-t.test('a poisoned frame halts the other member, if that is the policy', async (t) => {
+t.test('a poisoned frame halts the standby, if that is the policy', async (t) => {
   const outside = await Outside.open(t, { ...times, onSuspect: 'halt' })
   const { standby } = await outside.startPair()
   await outside.feedThrough(50)
@@ -167,7 +167,7 @@ t.test('a poisoned frame halts the other member, if that is the policy', async (
   t.match(standby.last('role'), { cause: 'suspect', verdict: 'hung' })
   await outside.until(() => standby.last('fault') !== undefined, 'and says why')
   t.match(standby.last('fault'), { code: 'ERR_HOTPAIR_SUSPECT', message: /frame 51/ })
-  isPerfect(t, outside)
+  assertStreamIntact(t, outside)
 })
 
 t.test('a planned switchover, there and back: nothing is in doubt or repeated', async (t) => {
@@ -181,14 +181,17 @@ t.test('a planned switchover, there and back: nothing is in doubt or repeated', 
     outside.feed(50)
     await outside.untilPaired(standby, primary)
     await outside.untilAll()
-    // Its word comes by another way than that of the member which rules now.
+    // Its event may arrive after those of the new primary.
     const former = primary
-    await outside.until(() => former.last('switchover') !== undefined, 'the former one says so')
+    await outside.until(
+      () => former.last('switchover') !== undefined,
+      'the former primary reports it',
+    )
     t.match(former.last('switchover'), { outcome: 'done' })
-    t.ok(epochOf(standby) > epoch, 'in a higher reign')
+    t.ok(epochOf(standby) > epoch, 'in a higher epoch')
     ;[primary, standby] = [standby, primary]
   }
   const others = outside.arrivals.filter(({ verdict }) => verdict.type !== 'new')
   t.same(others, [], 'every output arrived once')
-  isPerfect(t, outside)
+  assertStreamIntact(t, outside)
 })

@@ -31,7 +31,7 @@ const isGlibc = 'header' in report && 'glibcVersionRuntime' in Object(report.hea
 const isKeptFor = process.platform === 'linux' && process.arch === 'x64' && isGlibc
 const skip = isKeptFor ? false : 'the former version is kept for linux-x64 with glibc alone'
 
-/** The program of a member, where it finds the former version. */
+/** Unpacks a former version and returns a member program that imports it. */
 function installFormer(t, version, commit): string {
   const archive = `hotpair-${version}.tgz`
   const folder = mkdtempSync(join(tmpdir(), 'hotpair-former-'))
@@ -56,13 +56,13 @@ for (const [version, commit] of Object.entries(releases)) {
 }
 
 async function assertPairs(t, former, secret) {
-  // Who stands still for a second on a busy machine must not lose its role.
+  // A one-second stall on a busy machine must not change a role.
   const times = { windowMs: 2_500, startWindowMs: 2_500 }
   for (const runs of [{ a: former }, { b: former }]) {
     const { a: ofA, b: ofB }: { a?: string; b?: string } = runs
     const outside = await Outside.open(t, { ...times, secret })
     const first = outside.start('a', ofA)
-    await outside.until(() => first.role === 'primary', 'a rules')
+    await outside.until(() => first.role === 'primary', 'a is primary')
     outside.feed(200)
     const second = outside.start('b', ofB)
     await outside.untilPaired(first, second)

@@ -1,6 +1,6 @@
 /**
- * The journals of a real pair through a killed primary, a takeover and a reload: each of them is
- * replayed equal, and all of them say the same.
+ * Journals of a real pair across a killed primary, a takeover and a resync: each replays without
+ * divergence, and they agree with each other.
  */
 
 import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs'
@@ -15,18 +15,18 @@ const app = fileURLToPath(new URL('./programs/sums.js', import.meta.url))
 
 t.setTimeout(300_000)
 
-t.test('through a takeover and a reload the journals replay equal', async (t) => {
+t.test('journals replay identically across a takeover and a resync', async (t) => {
   const folder = join(mkdtempSync(join(tmpdir(), 'hp-journal-')), 'journals')
   t.teardown(() => rmSync(join(folder, '..'), { recursive: true }))
-  // Who stands still for a second on a busy machine must not load again: that is one journal more.
+  // A one-second stall on a busy machine must not cause a resync, which would add a journal.
   const times = { windowMs: 2_500, startWindowMs: 2_500 }
   const outside = await Outside.open(t, { journal: { folder }, digestEvery: 50, ...times })
   const { primary, standby } = await outside.startPair()
   await outside.feedThrough(500)
-  // In the middle of its work: its journal ends without a word.
+  // Killed while busy, so its journal ends abruptly.
   outside.feed(200)
   primary.child.kill('SIGKILL')
-  await outside.until(() => standby.role === 'primary', 'the other takes over')
+  await outside.until(() => standby.role === 'primary', 'the standby takes over')
   await outside.untilAll()
   const again = outside.start('a')
   await outside.untilPaired(standby, again)

@@ -1,9 +1,9 @@
 /**
- * What is left behind when everything is killed: no process, no memory; of files only the sockets
- * of the units, which the next start takes the place of.
+ * Killing every process of a pair leaves no process and no memory behind. The only files left are
+ * the units' sockets, which the next start replaces.
  *
- * Memory is followed by the number of each memory file that the processes of the pair had open or
- * mapped: none of them may be anybody's afterwards. What else runs on this machine does not matter.
+ * Memory is tracked by the inodes of the memory files that the pair had open or mapped, so other
+ * processes on the machine do not matter.
  */
 
 import { spawn } from 'node:child_process'
@@ -12,7 +12,7 @@ import { readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
-import { isWhole, openWithUnits, UnitFolder, until } from './unit-folder.js'
+import { assertStreamIntact, openWithUnits, UnitFolder, until } from './unit-folder.js'
 
 if (process.platform !== 'linux') {
   t.comment('skipped: what a process has is read from /proc')
@@ -32,7 +32,7 @@ function entries(folder: string): string[] {
   }
 }
 
-/** The numbers of the memory files that process `pid` has open or mapped. */
+/** The inodes of the memory files that process `pid` has open or mapped. */
 function memoryFilesOf(pid: string): Set<string> {
   const found = new Set<string>()
   for (const fd of entries(`/proc/${pid}/fd`)) {
@@ -58,8 +58,8 @@ function textOf(path: string): string {
   }
 }
 
-/** Which of the memory files `inodes` any process has still. */
-function stillHad(inodes: ReadonlySet<string>): string[] {
+/** Those of `inodes` that some process still holds. */
+function stillHeld(inodes: ReadonlySet<string>): string[] {
   const pids = readdirSync('/proc').filter((name) => /^\d+$/.test(name))
   const had = new Set(pids.flatMap((pid) => [...memoryFilesOf(pid)]))
   return [...inodes].filter((inode) => had.has(inode))
@@ -71,7 +71,7 @@ function isAlive(pid: number): boolean {
   } catch {
     return false
   }
-  // Killed, and not collected by its parent yet: it has nothing any more.
+  // A zombie process holds no resources.
   return !/^\d+ \(.*\) Z/.test(textOf(`/proc/${pid}/stat`))
 }
 
@@ -85,13 +85,13 @@ t.test('everything is killed at once; the next start finds nothing in its way', 
     t.equal(new Set(pids).size, 4, `round ${round}: two servers and two units`)
     const memory = new Set(pids.flatMap((pid) => [...memoryFilesOf(String(pid))]))
     t.ok(memory.size >= 2, 'each unit shares memory with its server')
-    const ours = new Set(stillHad(memory))
+    const ours = new Set(stillHeld(memory))
     t.same(ours, memory, 'which is seen where it is')
 
     for (const pid of pids) process.kill(pid, 'SIGKILL')
     await Promise.all([primary.ended, standby.ended])
     await until(() => !pids.some(isAlive), 'all of them have ended')
-    t.same(stillHad(memory), [], 'their memory is gone with them')
+    t.same(stillHeld(memory), [], 'their memory is gone with them')
     const shared = entries('/dev/shm').filter((name) => !sharedBefore.has(name))
     t.same(
       shared.filter((name) => /hotpair/i.test(name)),
@@ -99,7 +99,7 @@ t.test('everything is killed at once; the next start finds nothing in its way', 
       'nothing has a name in /dev/shm',
     )
     t.same(folder.units, [], 'no unit is left')
-    t.equal(folder.sockets.length, 2, 'their sockets lie there: who was killed removes none')
+    t.equal(folder.sockets.length, 2, 'killed units leave their sockets')
     t.same(
       entries(join(folder.path, 'hotpair')).filter((name) => !name.endsWith('.sock')),
       [],
@@ -116,28 +116,28 @@ t.test('everything is killed at once; the next start finds nothing in its way', 
     await party.ended
   }
   await until(() => folder.units.length === 0, 'the units have ended')
-  t.same(folder.sockets, [], 'who ends in order leaves no socket')
-  isWhole(t, outside)
+  t.same(folder.sockets, [], 'a clean exit leaves no socket')
+  assertStreamIntact(t, outside)
 })
 
 t.test('a unit whose server was killed ends when its time is over', async (t) => {
   const folder = new UnitFolder()
   t.teardown(() => folder.end())
   const unitSocket = join(folder.path, 'hotpair', 'unit-a.sock')
-  // The server must have come in this time too, on a machine that starts it slowly.
+  // Must cover the server's start on a slow machine.
   const args = [program, 'unit', '--socket', unitSocket, '--linger', '10000']
   const unit = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] })
   const ended = once(unit, 'exit')
   await once(unit.stdout, 'data')
   const { outside } = await openWithUnits(t, { unitSocket })
   const server = outside.start('a')
-  await outside.until(() => server.role === 'primary', 'it rules')
+  await outside.until(() => server.role === 'primary', 'it is primary')
   const memory = new Set([unit.pid, server.pid].flatMap((pid) => [...memoryFilesOf(String(pid))]))
   t.equal(memory.size, 1)
   server.child.kill('SIGKILL')
   t.same(await ended, [0, null])
   t.same(folder.sockets, [])
-  t.same(stillHad(memory), [])
+  t.same(stillHeld(memory), [])
 })
 
 t.test(
@@ -149,12 +149,12 @@ t.test(
     const unit = folder.unitOf('a')
     const memory = memoryFilesOf(String(unit))
     primary.child.kill('SIGKILL')
-    await outside.until(() => standby.role === 'primary', 'the other one rules')
-    t.same(stillHad(memory), [...memory], 'the unit tells what had been sent')
+    await outside.until(() => standby.role === 'primary', 'the standby takes over')
+    t.same(stillHeld(memory), [...memory], 'the unit still reports what was sent')
     const again = outside.start('a')
     await outside.untilPaired(standby, again)
     t.equal(folder.unitOf('a'), unit)
-    t.same(stillHad(memory), [], 'the next server has words of its own')
-    isWhole(t, outside)
+    t.same(stillHeld(memory), [], 'the next server has its own shared memory')
+    assertStreamIntact(t, outside)
   },
 )

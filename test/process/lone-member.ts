@@ -1,9 +1,9 @@
 /**
- * A member process without a pair, for tests of the demo's outside world.
+ * A member process without replication, for tests of the demo's source, sink and evaluation.
  *
- * Member a processes and delivers by itself and says that it is paired; member b says that it
- * stands by, accepts nothing and never answers. So the source, the sink and the judge are tried
- * with a member that works, with one that is stuck, and with a fault that nobody survives.
+ * Member a processes and delivers by itself and claims to be paired. Member b claims to be the
+ * standby, but accepts nothing and never replies. This gives the tests a working member, a stuck
+ * one, and a fault that the pair does not survive.
  */
 
 import { checksum } from '#lib/receiver/index.js'
@@ -22,7 +22,7 @@ function forbidden(): never {
 }
 
 // Processes at once and delivers in order, under one history and one epoch.
-function rule(sink: SinkLink): (data: Uint8Array, id: { seq: number }) => Promise<void> {
+function runPrimary(sink: SinkLink): (data: Uint8Array, id: { seq: number }) => Promise<void> {
   const state = statistics.init()
   const signal = new AbortController().signal
   const history = historyId('0123456789abcdef'.repeat(2))
@@ -32,9 +32,9 @@ function rule(sink: SinkLink): (data: Uint8Array, id: { seq: number }) => Promis
     if (seq !== state.records + 1) return
     const send = (bytes: Uint8Array) => {
       number++
-      const reign = { pair: 'demo', history, epoch: 1, firstOfEpoch: 1, isRepeat: false }
+      const origin = { pair: 'demo', history, epoch: 1, firstOfEpoch: 1, isRepeat: false }
       const identity = { channel: 'outlier', number, frameNo: seq, digest: checksum(bytes) }
-      const output = { ...reign, ...identity, data: bytes }
+      const output = { ...origin, ...identity, data: bytes }
       last = last.then(() => sink.deliver(output, signal))
     }
     const call = { frameNo: seq, now: 0 }
@@ -51,16 +51,16 @@ function rule(sink: SinkLink): (data: Uint8Array, id: { seq: number }) => Promis
 }
 
 async function open({ member, intake, sink }: MemberSettings): Promise<void> {
-  const rules = member === 'a'
+  const isPrimary = member === 'a'
   const stuck = () => new Promise<void>(() => {})
-  const receive = rules ? rule(new SinkLink(sink)) : stuck
+  const receive = isPrimary ? runPrimary(new SinkLink(sink)) : stuck
   await openIntake(intake, receive, (error) => {
     throw error
   })
   const at = Date.now()
-  const role = rules ? 'primary' : 'standby'
-  report({ type: 'role', at, role, epoch: rules ? 1 : 0, cause: 'test', verdict: undefined })
-  if (rules) report({ type: 'mode', at, mode: 'paired', epoch: 1 })
+  const role = isPrimary ? 'primary' : 'standby'
+  report({ type: 'role', at, role, epoch: isPrimary ? 1 : 0, cause: 'test', verdict: undefined })
+  if (isPrimary) report({ type: 'mode', at, mode: 'paired', epoch: 1 })
 }
 
 process.on('message', (order: Command) => {

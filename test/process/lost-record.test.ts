@@ -1,6 +1,6 @@
 /**
- * A witness has lost its record for good, and the operator has nothing but the commands: each way
- * out of docs/OPERATING.md, with members that are processes and die.
+ * A witness has lost its record for good. Tests each recovery in docs/OPERATING.md, using only
+ * commands against member processes.
  */
 
 import { writeFileSync } from 'node:fs'
@@ -21,7 +21,7 @@ const pairs = [{ name: 'test', secrets: [secret] }]
 const isReady = ({ readiness }: MemberStatus) => readiness.isReady
 const waits = ({ readiness }: MemberStatus) => readiness.because.endsWith('waits to be forced')
 
-/** A whole pair in which a rules, and whose witness has come back with an empty folder. */
+/** A pair in sync with a as primary, whose witness has restarted with an empty folder. */
 async function openBereft(t: Test) {
   const folder = folderOf(t)
   const witness = await openWitness(t, pairs)
@@ -40,10 +40,10 @@ async function openBereft(t: Test) {
     writeFileSync(file, JSON.stringify(settings), { mode: 0o600 })
     return start(t, ['run', module, '--config', file])
   }
-  const seen = (member: MemberId, fits: (sight: MemberStatus) => boolean) => {
+  const seen = (member: MemberId, fits: (current: MemberStatus) => boolean) => {
     const client = new OperatorClient(new URL(`http://${urls[member]}`), undefined)
-    const look = () => client.memberStatus().catch(() => undefined)
-    return until(look, (sight) => sight !== undefined && fits(sight))
+    const poll = () => client.memberStatus().catch(() => undefined)
+    return until(poll, (current) => current !== undefined && fits(current))
   }
   const a = run('a')
   const before = await seen('a', ({ role }) => role === 'primary')
@@ -59,7 +59,7 @@ for (const [role, dead] of [
   ['primary', 'a'],
   ['standby', 'b'],
 ] as const) {
-  t.test(`the ${role} dies: the other one is forced, and keeps its history`, async (t) => {
+  t.test(`the ${role} dies: its peer is forced, and keeps its history`, async (t) => {
     const { running, urls, run, seen, history } = await openBereft(t)
     const left = peerOf(dead)
     running[dead].child.kill('SIGKILL')
@@ -76,7 +76,7 @@ for (const [role, dead] of [
   })
 }
 
-t.test('nobody dies: the standby is started anew, and the primary forced', async (t) => {
+t.test('no member dies: the standby is restarted, and the primary forced', async (t) => {
   const { running, urls, run, seen, history } = await openBereft(t)
   const status = await hotpair(t, ['status', urls.a])
   t.match(status, { code: 1, out: /AT RISK[\s\S]*the arbiter has lost its record/ })

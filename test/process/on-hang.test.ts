@@ -1,13 +1,13 @@
 /**
- * `onHang: 'kill'` with real processes: a hung server is killed by its unit when the other member
- * rules, and is started again by whoever keeps it (here, the test); one that may be the last holder
- * of the state never is.
+ * `onHang: 'kill'` with real processes. The unit kills a hung server once its peer is primary, and
+ * the supervisor (here, the test) restarts it. A server that may hold the last copy of the state is
+ * never killed.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import t, { type Test } from 'tap'
 import type { Outside, Party } from './outside.js'
-import { isWhole, openWithUnits, windowMs } from './unit-folder.js'
+import { assertStreamIntact, openWithUnits, windowMs } from './unit-folder.js'
 
 if (process.platform !== 'linux') {
   t.comment('skipped: units are found by /proc')
@@ -15,7 +15,7 @@ if (process.platform !== 'linux') {
 }
 
 t.setTimeout(240_000)
-// Most of the time they wait for a window, a hang or a load.
+// The tests mostly wait for timeouts and state transfers.
 t.jobs = 3
 
 /** Longer than any of these tests takes. */
@@ -25,11 +25,16 @@ const hangAfterMs = windowMs
 
 const open = (t: Test) => openWithUnits(t, { onHang: 'kill', hangAfterMs })
 
-/** The hung one was killed; a new one of the same member joins the unit that has outlived it. */
-async function startAgain(t: Test, outside: Outside, hung: Party, heir: Party): Promise<Party> {
+/** Restarts a server that was killed for hanging. The new one attaches to the surviving unit. */
+async function startAgain(
+  t: Test,
+  outside: Outside,
+  hung: Party,
+  successor: Party,
+): Promise<Party> {
   t.equal(await hung.ended, 'SIGKILL', 'its unit kills it')
   const again = outside.start(hung.member)
-  await outside.untilPaired(heir, again)
+  await outside.untilPaired(successor, again)
   t.match(again.all('unit'), [{ place: 'process', reason: /hung, and its unit has killed it/ }])
   await outside.feedThrough(50)
   return again
@@ -44,15 +49,15 @@ t.test('a hung primary is taken over, killed, and pairs again when it is started
     if (how === 'block') primary.send({ type: 'block', milliseconds: forEver })
     else primary.child.kill('SIGSTOP')
     outside.feed(50)
-    const heir = standby
-    await outside.until(() => heir.role === 'primary', 'the other one rules')
-    t.ok(heir.all('verdict').some(({ verdict }) => verdict === 'hung'))
-    const again = await startAgain(t, outside, primary, heir)
-    t.equal(heir.all('verdict').at(-1)?.verdict, 'process-gone', 'its unit tells of the death')
+    const successor = standby
+    await outside.until(() => successor.role === 'primary', 'the standby takes over')
+    t.ok(successor.all('verdict').some(({ verdict }) => verdict === 'hung'))
+    const again = await startAgain(t, outside, primary, successor)
+    t.equal(successor.all('verdict').at(-1)?.verdict, 'process-gone', 'its unit reports the exit')
     t.equal(folder.unitOf(again.member), unit, 'its unit is the same')
-    ;[primary, standby] = [heir, again]
+    ;[primary, standby] = [successor, again]
   }
-  isWhole(t, outside)
+  assertStreamIntact(t, outside)
 })
 
 t.test('a process that is stopped amid a frame: no frame is suspect', async (t) => {
@@ -60,21 +65,21 @@ t.test('a process that is stopped amid a frame: no frame is suspect', async (t) 
   let { primary, standby } = await outside.startPair()
   for (let round = 0; round < 3; round += 1) {
     await outside.feedThrough(50)
-    // Nearly all the time it is inside one.
+    // The primary then spends nearly all its time inside a frame.
     primary.send({ type: 'slow', milliseconds: 20 })
     outside.feed(20)
     await sleep(100)
     primary.child.kill('SIGSTOP')
-    const [stopped, heir] = [primary, standby]
-    await outside.until(() => heir.role === 'primary', 'the other one rules')
-    t.match(heir.last('takeover'), { verdict: 'hung', suspect: undefined })
+    const [stopped, successor] = [primary, standby]
+    await outside.until(() => successor.role === 'primary', 'the standby takes over')
+    t.match(successor.last('takeover'), { verdict: 'hung', suspect: undefined })
     stopped.child.kill('SIGCONT')
     stopped.send({ type: 'slow', milliseconds: 0 })
-    await outside.untilPaired(heir, stopped)
-    ;[primary, standby] = [heir, stopped]
+    await outside.untilPaired(successor, stopped)
+    ;[primary, standby] = [successor, stopped]
   }
   await outside.feedThrough(50)
-  isWhole(t, outside)
+  assertStreamIntact(t, outside)
 })
 
 t.test('a hung standby is killed when its primary has gone on alone', async (t) => {
@@ -88,10 +93,10 @@ t.test('a hung standby is killed when its primary has gone on alone', async (t) 
     primary.all('mode').some(({ mode }) => mode === 'solo'),
     'it had gone on alone',
   )
-  isWhole(t, outside)
+  assertStreamIntact(t, outside)
 })
 
-t.test('alone a hung server is never killed: it goes on where it stood', async (t) => {
+t.test('a hung server without a standby is never killed, and resumes', async (t) => {
   const { outside } = await open(t)
   const { primary, standby } = await outside.startPair()
   await outside.feedThrough(50)
@@ -101,17 +106,17 @@ t.test('alone a hung server is never killed: it goes on where it stood', async (
   await outside.feedThrough(50)
   t.ok(primary.isAlive)
   t.equal(primary.role, 'primary')
-  // Nor is one that hangs while the other is there but holds nothing yet.
+  // Nor is it killed while its peer is running but has no state yet.
   primary.send({ type: 'block', milliseconds: 2 * hangAfterMs })
   const again = outside.start('b')
   await outside.untilPaired(primary, again)
   await outside.feedThrough(50)
   t.ok(primary.isAlive)
-  isWhole(t, outside)
+  assertStreamIntact(t, outside)
 })
 
-t.test('one that hangs and comes back before the other rules is left alone', async (t) => {
-  // The other half is left to a machine that lets it stand still for a second more.
+t.test('a server that recovers before a takeover is not killed', async (t) => {
+  // Blocking for half of this leaves a margin for stalls on a busy machine.
   const hangAfterMs = 2 * windowMs
   const { outside } = await openWithUnits(t, { onHang: 'kill', hangAfterMs })
   const { primary, standby } = await outside.startPair()
@@ -121,5 +126,5 @@ t.test('one that hangs and comes back before the other rules is left alone', asy
   t.ok(primary.isAlive)
   t.equal(primary.mode, 'paired')
   t.equal(standby.role, 'standby')
-  isWhole(t, outside)
+  assertStreamIntact(t, outside)
 })

@@ -1,10 +1,9 @@
 /**
- * The outside world of a pair of processes: it starts and harms them, feeds both the same inputs,
- * and confirms their outputs by number as a receiver does.
+ * The environment of a pair of member processes: starts them, feeds both the same inputs, and
+ * confirms their outputs by number as a receiver does.
  *
- * It knows nothing of who rules. Everything that it heard is kept in order, so that a test can ask
- * afterwards what happened, and a failed wait can say what was heard last. Inputs that nobody has
- * accepted are given again to a process that is started later.
+ * It keeps every event in order, for assertions and for the message of a failed wait. Inputs that
+ * no member has accepted are offered again to a process that starts later.
  */
 
 import { type ChildProcess, fork } from 'node:child_process'
@@ -30,7 +29,7 @@ export const windowMs = 500
 
 type EventOf<Name extends Told['type']> = Extract<Told, { type: Name }>
 
-/** One output as it arrived, and what the receiver's helper made of it. */
+/** One output as it arrived, with the receiver's verdict on it. */
 export interface Arrival {
   readonly at: number
   /** When the member called `deliver`. */
@@ -40,14 +39,14 @@ export interface Arrival {
   readonly verdict: Verdict
 }
 
-/** One process. */
+/** One member process. */
 export class Party {
   readonly member: 'a' | 'b'
   readonly child: ChildProcess
   readonly told: Told[] = []
   readonly ended: Promise<string>
   readonly errors: string[] = []
-  /** As they were asked for last. */
+  /** The reply to the last `delays` request. */
   delays: Delays | undefined
   isClosed = false
 
@@ -72,7 +71,7 @@ export class Party {
     return this.last('role')?.role ?? 'starting'
   }
 
-  /** As the mode was told last; a member that does not rule has none. */
+  /** The last reported mode. Only a primary has one. */
   get mode(): string | undefined {
     return this.role === 'primary' ? this.last('mode')?.mode : undefined
   }
@@ -99,7 +98,7 @@ export class Outside {
   /** Inputs that nobody has accepted yet, by source and seq. */
   readonly #given = new Map<string, { readonly source: string; readonly seq: number }>()
   readonly #lastSeq = new Map<string, number>()
-  /** What one uninterrupted process would have said. */
+  /** The outputs that one uninterrupted process would have sent. */
   readonly expected: string[] = []
   #sum = { seen: 0, total: 0 }
   #wake: () => void = () => {}
@@ -117,7 +116,7 @@ export class Outside {
     this.ports = [a, a + 1, b, b + 1]
   }
 
-  /** `env`: of the members, beside that of this process. */
+  /** `env` is added to the members' environment. */
   static async open(
     t: Test,
     changes: Readonly<Record<string, unknown>> = {},
@@ -148,10 +147,10 @@ export class Outside {
     return party
   }
 
-  /** Both, the first of them ruling. */
+  /** Starts both members, with a as primary. */
   async startPair(): Promise<{ primary: Party; standby: Party }> {
     const primary = this.start('a')
-    await this.until(() => primary.role === 'primary', 'member a rules')
+    await this.until(() => primary.role === 'primary', 'member a is primary')
     const standby = this.start('b')
     await this.untilPaired(primary, standby)
     return { primary, standby }
@@ -160,13 +159,13 @@ export class Outside {
   async untilPaired(primary: Party, standby: Party): Promise<void> {
     await this.until(
       () => primary.mode === 'paired' && standby.role === 'standby',
-      `${primary.member} rules and ${standby.member} stands by`,
+      `${primary.member} is primary and ${standby.member} is its standby`,
     )
   }
 
   /**
-   * Gives `count` inputs to every living process. Poison is expected to be left out: nothing is
-   * expected to come of it.
+   * Offers `count` inputs to every running process. A poison input is expected to be skipped, and
+   * so to produce no output.
    */
   feed(count: number, source = 'source'): void {
     for (let more = 0; more < count; more += 1) {
@@ -189,21 +188,21 @@ export class Outside {
     await this.until(() => this.handedOn.length >= this.expected.length, 'all outputs arrive')
   }
 
-  /** What the helper let through, in order. */
+  /** The outputs that the receiver passed on, in order. */
   get handedOn(): string[] {
     return this.arrivals
       .filter(({ verdict }) => verdict.type === 'new')
       .map(({ output }) => Buffer.from(output.data).toString())
   }
 
-  /** What must never be seen: a gap is harmless (it is sent again), these are not. */
+  /** Receiver verdicts that must never occur. A gap is harmless, because the output is resent. */
   get offences(): string[] {
     return this.arrivals
       .filter(({ verdict }) => verdict.type === 'fork')
       .map(({ output, verdict }) => `${verdict.type} ${output.channel} ${output.number}`)
   }
 
-  /** All inputs are given anew to the state that begins with the next history. */
+  /** Starts over for a new history, whose state is empty. */
   forgetState(): void {
     this.#given.clear()
     this.#lastSeq.clear()

@@ -1,13 +1,13 @@
 /**
- * Real cuts between real hosts: a member in a network namespace each, two links between them, and
- * a world that reaches both by wires of its own. What each case proves stands in its name.
+ * Network faults between real hosts: one network namespace per member, two links between them, and
+ * a separate wire from each to the source and the sink.
  *
- * `arbiter: 'none'`: while no link is whole both members may rule (docs/FAILURE-MODEL.md). Then one
- * yields and tells what only it had, and because this source keeps what it has sent and offers it
- * to both, the stream behind the receiver's helper is that of one uninterrupted process all the
- * same. In everything short of that nobody but the primary may rule.
+ * With `arbiter: 'none'`, a full partition may cause a split brain (docs/FAILURE-MODEL.md). One
+ * primary then yields and reports its orphans. The source offers its inputs to both members, so the
+ * deduplicated stream still equals that of one uninterrupted process. No lesser fault may promote
+ * the standby.
  *
- * CI_LONG=1: every storm blows three times as long, and a member is stopped for 60 s, not for 10.
+ * With CI_LONG=1, each storm lasts three times as long, and a member is stopped for 60 s, not 10 s.
  */
 
 import { type ChildProcess, spawn } from 'node:child_process'
@@ -20,17 +20,16 @@ import { Stage } from '../nemesis/stage.js'
 import { type StormName, storms } from '../nemesis/storms.js'
 import { Namespaces, whyNoNamespaces } from './netns/namespaces.js'
 
-// Members are processes of their own: what the test runner loads into its children is not theirs.
+// Members must not inherit the modules that the test runner preloads.
 process.env['NODE_OPTIONS'] = ''
 const isLong = process.env['CI_LONG'] === '1'
 const why = whyNoNamespaces()
 const stopMs = isLong ? 60_000 : 10_000
-/** How often a member is stopped until the pair was whole at that moment. */
-const mostAttempts = 4
+/** How often to retry stopping the primary if the standby was out of sync at that moment. */
+const maxAttempts = 4
 /**
- * Nothing shorter is a silence. Members, and the program that is the wires, may stand still for a
- * second on a busy machine, from one flap to the next, which makes 1.6 s: what is tried here is the
- * network.
+ * On a busy machine, a member or the wires program may stall for a second between two flaps, which
+ * makes 1.6 s of silence. The window is longer, so that only network faults count.
  */
 const windowMs = 2_000
 /** A storm shorter than the window could not cause a verdict, even if it dropped every packet. */
@@ -44,7 +43,7 @@ interface World {
   readonly arbiter?: 'none' | ArbiterKind
 }
 
-/** A pair on hosts of its own, whole, with a stream, which is judged at the end. */
+/** Runs `body` against a pair in sync on its own hosts, then checks the output stream. */
 async function withPair(
   t: Test,
   { seed, arbiter = 'none' }: World,
@@ -62,8 +61,8 @@ async function withPair(
     stage.source.stop()
     await stage.finish(signal)
     t.same(stage.stream.flaws, [], 'the stream is that of one uninterrupted process')
-    t.same(stage.gates.offences, [], 'no output came from a member that might not send it')
-    t.same(stage.problems, [], 'nothing was told that must not be')
+    t.same(stage.gates.offences, [], 'no output passed a closed gate')
+    t.same(stage.problems, [], 'no problem was reported')
     t.ok(stage.stream.count > 0, `${stage.stream.count} outputs`)
   } finally {
     if (!t.passing()) t.comment(lines.join('\n'))
@@ -72,38 +71,41 @@ async function withPair(
   }
 }
 
-/** Nothing changes, nobody is found missing. On a full machine the standby may be late. */
-function isUnmoved(t: Test, passage: StormResult): void {
-  const { changes, verdicts, isOverloaded } = passage
-  if (isOverloaded) isKept(t, passage)
+/** No role or mode changed and there was no verdict. Under overload the standby may lag. */
+function assertUnchanged(t: Test, result: StormResult): void {
+  const { changes, verdicts, isOverloaded } = result
+  if (isOverloaded) assertPrimaryKept(t, result)
   else t.same({ changes, verdicts }, { changes: [], verdicts: [] }, 'nothing has changed')
 }
 
-/** The standby may lose its place and come back; the primary rules on. */
-function isKept(t: Test, { before, after, promoted, verdicts, isOverloaded }: StormResult): void {
-  t.equal(after, before, 'the same member rules')
+/** The primary kept its role. The standby may have lost sync and rejoined. */
+function assertPrimaryKept(
+  t: Test,
+  { before, after, promoted, verdicts, isOverloaded }: StormResult,
+): void {
+  t.equal(after, before, 'the primary is unchanged')
   t.same(
     [...new Set(promoted)].filter((member) => member !== before),
     [],
-    'the other never did',
+    'the standby was never promoted',
   )
-  // A member without a processor hangs, and is found so.
+  // A member starved of CPU rightly gets the verdict `hung`.
   const isOfNetwork = (verdict: string) => !(isOverloaded && verdict.endsWith(' hung'))
-  t.same(verdicts.filter(isOfNetwork), [], 'nobody was found missing')
-  if (isOverloaded) t.comment('the machine was full')
+  t.same(verdicts.filter(isOfNetwork), [], 'no failure was detected')
+  if (isOverloaded) t.comment('the machine was overloaded')
 }
 
-/** The standby loses its place, if any time, only until the data goes over the other. */
-function isMoved(t: Test, passage: StormResult): void {
-  isKept(t, passage)
-  t.not(passage.data.after, passage.data.before, 'the data goes over the other link')
+/** The primary kept its role, and the data connection moved to the second link. */
+function assertDataMoved(t: Test, result: StormResult): void {
+  assertPrimaryKept(t, result)
+  t.not(result.data.after, result.data.before, 'the data goes over the other link')
 }
 
-/** Whatever happened meanwhile, one rules and the other one has loaded from it. */
-function isReunited(t: Test, passage: StormResult): void {
-  const { after, changes, silenceMs, bothRuled, orphans } = passage
+/** One member is primary afterwards, and its peer has resynced from it. */
+function assertRecovered(t: Test, result: StormResult): void {
+  const { after, changes, silenceMs, bothRuled, orphans } = result
   const yielded = after === 'a' ? 'b' : 'a'
-  t.ok(changes.includes(`${yielded} loading`), `${yielded} has loaded: ${changes.join(', ')}`)
+  t.ok(changes.includes(`${yielded} loading`), `${yielded} has resynced: ${changes.join(', ')}`)
   t.ok(changes.some((change) => change.endsWith(' primary') || change.endsWith(' solo')))
   const primaries = bothRuled ? 'two primaries' : 'one primary'
   t.comment(
@@ -116,150 +118,157 @@ interface Case {
   readonly proves: string
   /** Default: `stormMs`. */
   readonly ms?: number
-  readonly look: (t: Test, passage: StormResult) => void
+  readonly check: (t: Test, result: StormResult) => void
 }
 
-/** What the members and the stream go through, one after the other. */
-async function passAll(t: Test, cases: readonly Case[], world: World): Promise<void> {
+/** Runs the storms one after another against the same pair. */
+async function runCases(t: Test, cases: readonly Case[], world: World): Promise<void> {
   await withPair(t, world, async (stage, signal) => {
-    for (const { storm, proves, ms = stormMs, look } of cases) {
+    for (const { storm, proves, ms = stormMs, check } of cases) {
       const lastsMs = isLong ? 3 * ms : ms
       t.ok(lastsMs >= stormMs, 'the storm outlasts the detection window')
-      const passage = await runStorm(stage, storm, { lastsMs, signal })
+      const result = await runStorm(stage, storm, { lastsMs, signal })
       await t.test(`${storms[storm].description}: ${proves}`, async (t) => {
-        look(t, passage)
-        t.same(stage.gates.offences, [], 'nobody sent who might not')
-        t.comment(`whole after ${passage.tookMs} ms, silent for ${passage.silenceMs} ms`)
+        check(t, result)
+        t.same(stage.gates.offences, [], 'no output passed a closed gate')
+        t.comment(`in sync after ${result.tookMs} ms, silent for ${result.silenceMs} ms`)
       })
     }
   })
 }
 
-const weather: readonly Case[] = [
-  { storm: 'cut-link', proves: 'nothing happens', look: isUnmoved },
-  { storm: 'double', proves: 'nothing counts twice', look: isUnmoved },
-  { storm: 'reorder', proves: 'order is not needed', look: isUnmoved },
-  { storm: 'loss', proves: 'a beat is enough', look: isKept },
-  { storm: 'delay', proves: 'late is not silent', look: isKept },
-  { storm: 'flap', proves: 'no silence lasts a window', look: isKept },
-  { storm: 'cut-data-link', proves: 'the data is moved', ms: 6_000, look: isMoved },
-  { storm: 'black-hole', proves: 'beats alone are no takeover', look: isKept },
+const commonFaults: readonly Case[] = [
+  { storm: 'cut-link', proves: 'nothing happens', check: assertUnchanged },
+  { storm: 'double', proves: 'nothing counts twice', check: assertUnchanged },
+  { storm: 'reorder', proves: 'order is not needed', check: assertUnchanged },
+  { storm: 'loss', proves: 'one heartbeat per window is enough', check: assertPrimaryKept },
+  { storm: 'delay', proves: 'a delay is not a failure', check: assertPrimaryKept },
+  { storm: 'flap', proves: 'no silence lasts a window', check: assertPrimaryKept },
+  { storm: 'cut-data-link', proves: 'the data is moved', ms: 6_000, check: assertDataMoved },
+  {
+    storm: 'black-hole',
+    proves: 'heartbeats without data prevent a takeover',
+    check: assertPrimaryKept,
+  },
 ]
 
 const cuts: readonly Case[] = [
   {
     storm: 'cut',
-    proves: 'both may rule, and one yields',
-    look: isReunited,
+    proves: 'a split brain is resolved',
+    check: assertRecovered,
   },
-  { storm: 'unplug', proves: 'both may rule, one yields', look: isReunited },
-  { storm: 'deaf-standby', proves: 'it rules, and they meet again', look: isReunited },
-  { storm: 'deaf-primary', proves: 'it goes on, and they meet again', look: isReunited },
-  { storm: 'cut-world-standby', proves: 'nothing changes', look: isUnmoved },
-  { storm: 'cut-world-primary', proves: 'it rules on and waits', look: isUnmoved },
+  { storm: 'unplug', proves: 'a split brain is resolved', check: assertRecovered },
+  { storm: 'deaf-standby', proves: 'it takes over, and the pair recovers', check: assertRecovered },
+  { storm: 'deaf-primary', proves: 'it continues, and the pair recovers', check: assertRecovered },
+  { storm: 'cut-world-standby', proves: 'nothing changes', check: assertUnchanged },
+  { storm: 'cut-world-primary', proves: 'it stays primary and waits', check: assertUnchanged },
 ]
 
-/** Whoever rules afterwards, a former primary has loaded from it. */
-function isOne(t: Test, { before, after, changes, silenceMs }: StormResult): void {
-  const moved = after === before ? 'the same member rules' : 'the other one rules'
-  if (after !== before) t.ok(changes.includes(`${before} loading`), 'the former one has loaded')
+/** Either member may be primary afterwards. A former primary must have resynced. */
+function assertOnePrimary(t: Test, { before, after, changes, silenceMs }: StormResult): void {
+  const moved = after === before ? 'the primary is unchanged' : 'the standby took over'
+  if (after !== before)
+    t.ok(changes.includes(`${before} loading`), 'the former primary has resynced')
   t.comment(`${moved}; ${silenceMs} ms of silence; ${changes.join(', ')}`)
 }
 
-/** The primary goes on alone, and its standby comes back. */
-function isAlone(t: Test, passage: StormResult): void {
-  const { before, after, promoted } = passage
-  t.equal(after, before, 'the same member rules')
+/** The primary continued without its standby. */
+function assertPrimaryContinued(t: Test, result: StormResult): void {
+  const { before, after, promoted } = result
+  t.equal(after, before, 'the primary is unchanged')
   t.notOk(
     promoted.some((member) => member !== before),
-    'the other never did',
+    'the standby was never promoted',
   )
 }
 
-/** The standby rules, and the former primary loads from it. */
-function isTaken(t: Test, { before, after, changes }: StormResult): void {
-  t.not(after, before, 'the other one rules')
+/** The standby took over, and the former primary resynced from it. */
+function assertTakeover(t: Test, { before, after, changes }: StormResult): void {
+  t.not(after, before, 'the standby took over')
   t.ok(changes.includes(`${before} loading`), changes.join(', '))
 }
 
-/** With an arbiter: no cut makes two senders, and its own loss is nobody's. */
+/** With an arbiter, no partition causes a split brain, and losing only the arbiter is harmless. */
 const arbitrated: readonly Case[] = [
-  { storm: 'arbiter-killed', proves: 'nothing happens', look: isUnmoved },
-  { storm: 'arbiter-slow', proves: 'nothing happens', look: isUnmoved },
-  { storm: 'arbiter-cut-standby', proves: 'nothing happens', look: isUnmoved },
-  { storm: 'arbiter-cut-primary', proves: 'nothing happens', look: isUnmoved },
-  { storm: 'cut', proves: 'one of them rules', look: isOne },
-  { storm: 'deaf-standby', proves: 'one of them rules', look: isOne },
-  { storm: 'deaf-primary', proves: 'one of them rules', look: isOne },
-  { storm: 'alone-standby', proves: 'the primary goes on', look: isAlone },
-  { storm: 'alone-primary', proves: 'the standby rules', ms: 5_500, look: isTaken },
-  { storm: 'cut-slowly', proves: 'one of them rules', ms: 5_500, look: isOne },
-  { storm: 'cut-all', proves: 'nobody rules beside another', look: isOne },
+  { storm: 'arbiter-killed', proves: 'nothing happens', check: assertUnchanged },
+  { storm: 'arbiter-slow', proves: 'nothing happens', check: assertUnchanged },
+  { storm: 'arbiter-cut-standby', proves: 'nothing happens', check: assertUnchanged },
+  { storm: 'arbiter-cut-primary', proves: 'nothing happens', check: assertUnchanged },
+  { storm: 'cut', proves: 'one member is primary', check: assertOnePrimary },
+  { storm: 'deaf-standby', proves: 'one member is primary', check: assertOnePrimary },
+  { storm: 'deaf-primary', proves: 'one member is primary', check: assertOnePrimary },
+  { storm: 'alone-standby', proves: 'the primary goes on', check: assertPrimaryContinued },
+  { storm: 'alone-primary', proves: 'the standby takes over', ms: 5_500, check: assertTakeover },
+  { storm: 'cut-slowly', proves: 'one member is primary', ms: 5_500, check: assertOnePrimary },
+  { storm: 'cut-all', proves: 'there is no split brain', check: assertOnePrimary },
 ]
 
 const skip = why ?? false
 
-t.test('what a network does every day changes nobody', { skip, buffered: true }, async (t) => {
-  await passAll(t, weather, { seed: 1 })
+t.test('common network faults cause no takeover', { skip, buffered: true }, async (t) => {
+  await runCases(t, commonFaults, { seed: 1 })
 })
 
-t.test('cuts between the members, and from the world', { skip, buffered: true }, async (t) => {
-  await passAll(t, cuts, { seed: 2 })
+t.test('partitions between members and from clients', { skip, buffered: true }, async (t) => {
+  await runCases(t, cuts, { seed: 2 })
 })
 
-t.test('a stopped primary, a narrow link, a full machine', { skip, buffered: true }, async (t) => {
+t.test('a stopped primary, a slow link, a busy machine', { skip, buffered: true }, async (t) => {
   await withPair(t, { seed: 3 }, async (stage, signal) => {
     const stopped = `a primary is stopped for ${stopMs / 1000} s`
-    await t.test(`${stopped}: the other one rules after a window, and stays`, async (t) =>
+    await t.test(`${stopped}: the standby takes over and stays primary`, async (t) =>
       stop(t, stage, signal),
     )
-    await t.test('a standby loads over 1 Mbit/s: no load keeps the beats back', async (t) =>
-      loadSlowly(t, stage, signal),
+    await t.test('a state transfer over 1 Mbit/s does not block heartbeats', async (t) =>
+      transferSlowly(t, stage, signal),
     )
-    await t.test('four processes take processors and memory: late is not lost', async (t) =>
-      crowd(t, stage, signal),
+    await t.test('four processes that hog CPU and memory cause no takeover', async (t) =>
+      overload(t, stage, signal),
     )
   })
 })
 
 for (const arbiter of ['witness', 'etcd'] as const) {
   const whyNot = skip || whyNoArbiter(arbiter) || false
-  t.test(`by ${arbiter}: no cut makes two senders`, { skip: whyNot, buffered: true }, (t) =>
-    passAll(t, arbitrated, { seed: arbiter === 'etcd' ? 5 : 4, arbiter }),
+  t.test(
+    `by ${arbiter}: no partition causes a split brain`,
+    { skip: whyNot, buffered: true },
+    (t) => runCases(t, arbitrated, { seed: arbiter === 'etcd' ? 5 : 4, arbiter }),
   )
 }
 
-/** The other takes over after a window; whoever wakes up late hears the higher reign and loads. */
+/** The standby takes over after one window. The resumed primary sees the new epoch and resyncs. */
 async function stop(t: Test, stage: Stage, signal: AbortSignal): Promise<void> {
   const { members } = stage
-  for (let attempt = 1; attempt <= mostAttempts; attempt++) {
+  for (let attempt = 1; attempt <= maxAttempts; attempt++) {
     await members.until(() => members.isPaired, 'paired', signal)
     const stopped = members.primary ?? members.a
-    const heir = members.peerOf(stopped)
+    const successor = members.peerOf(stopped)
     const at = performance.now()
     stopped.child?.kill('SIGSTOP')
     try {
-      const isDecided = () => ['primary', 'loading', 'fenced'].includes(heir.role)
-      await members.until(isDecided, 'the other rules', signal)
-      // On a full machine it had given its place up before the blow, and may not rule.
-      if (heir.role !== 'primary') continue
+      const isDecided = () => ['primary', 'loading', 'fenced'].includes(successor.role)
+      await members.until(isDecided, 'the standby changes role', signal)
+      // On a busy machine the standby may have lost sync before the stop, and cannot take over.
+      if (successor.role !== 'primary') continue
       t.ok(performance.now() - at > windowMs * 0.9, 'not before the window is over')
-      const told = stage.since(at, 'takeover').map(({ event }) => event.verdict)
-      t.same(told, ['unreachable'])
+      const verdicts = stage.since(at, 'takeover').map(({ event }) => event.verdict)
+      t.same(verdicts, ['unreachable'])
       await sleep(stopMs - (performance.now() - at), undefined, { signal })
     } finally {
       stopped.child?.kill('SIGCONT')
     }
     await members.until(() => members.isPaired, 'paired again', signal)
-    t.equal(members.primary, heir, 'the heir rules on')
+    t.equal(members.primary, successor, 'there is no failback')
     stage.gates.checkLateOutputs()
     return
   }
-  t.fail(`the standby was not in step at any of ${mostAttempts} blows`)
+  t.fail(`the standby was out of sync in all ${maxAttempts} attempts`)
 }
 
-/** The load, and the stream behind it, pass through the same narrow link as the beats. */
-async function loadSlowly(t: Test, stage: Stage, signal: AbortSignal): Promise<void> {
+/** The state transfer and the replication stream share a slow link with the heartbeats. */
+async function transferSlowly(t: Test, stage: Stage, signal: AbortSignal): Promise<void> {
   const { members, network } = stage
   const primary = members.primary ?? members.a
   const standby = members.peerOf(primary)
@@ -268,12 +277,12 @@ async function loadSlowly(t: Test, stage: Stage, signal: AbortSignal): Promise<v
   await members.park(standby, signal)
   members.open(standby)
   await members.until(() => members.isPaired, 'paired over a narrow link', signal)
-  t.equal(members.primary, primary, 'the primary rules on')
+  t.equal(members.primary, primary, 'the primary is unchanged')
   await network?.heal()
 }
 
-/** Who waits for a processor, or for memory, is late, and no one is lost for that. */
-async function crowd(t: Test, stage: Stage, signal: AbortSignal): Promise<void> {
+/** Competition for CPU and memory delays the members, but must not cause a takeover. */
+async function overload(t: Test, stage: Stage, signal: AbortSignal): Promise<void> {
   const { members } = stage
   const { primary } = members
   const hog = fileURLToPath(new URL('programs/hog.js', import.meta.url))
@@ -287,6 +296,6 @@ async function crowd(t: Test, stage: Stage, signal: AbortSignal): Promise<void> 
     for (const each of hogs) each.kill('SIGKILL')
   }
   await members.until(() => members.isPaired, 'paired', signal)
-  t.equal(members.primary, primary, 'the primary rules on')
-  t.same(stage.since(at, 'takeover'), [], 'nobody has taken over')
+  t.equal(members.primary, primary, 'the primary is unchanged')
+  t.same(stage.since(at, 'takeover'), [], 'there was no takeover')
 }

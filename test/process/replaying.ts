@@ -1,6 +1,5 @@
 /**
- * What tests of `hotpair replay` share: a folder of their own with journals and applications, and
- * the command, called as an engineer calls it.
+ * Support for tests of `hotpair replay`: a folder of journals and applications, and the command.
  */
 
 import { spawnSync } from 'node:child_process'
@@ -21,7 +20,7 @@ export const tills: string = pathToFileURL(
 export const home: string = mkdtempSync(join(tmpdir(), 'hp-replay-'))
 t.teardown(() => rmSync(home, { recursive: true }))
 
-/** Its exit code, and all that it said. */
+/** Runs the command and returns its exit code and output. */
 export function hotpair(...args: string[]): { code: number | null; out: string; err: string } {
   const options = { encoding: 'utf8', timeout: 60_000, cwd: home } as const
   const { status, stdout, stderr } = spawnSync(

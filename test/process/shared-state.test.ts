@@ -1,6 +1,6 @@
 /**
- * The complete program of docs/SHARED-STATE.md, as two processes: killed while it is loaded and
- * when it is paired, what goes on is the same state, to the number.
+ * Runs the program of docs/SHARED-STATE.md as two processes. The state survives exactly when one is
+ * killed while paired or during a state transfer.
  */
 
 import { type ChildProcess, spawn } from 'node:child_process'
@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url'
 import t, { type Test } from 'tap'
 import { freePorts } from '../../examples/demo/ports.js'
 
-// A guard for the whole file, for whoever runs it without tap's own.
+// A timeout for the whole file, in case it is run directly.
 t.setTimeout(240_000)
 
 const program = fileURLToPath(new URL('../../examples/shared-state.js', import.meta.url))
@@ -17,7 +17,7 @@ const program = fileURLToPath(new URL('../../examples/shared-state.js', import.m
 interface Running {
   readonly name: string
   readonly child: ChildProcess
-  /** Everything it said, both streams. */
+  /** Its stdout and stderr so far. */
   text: string
 }
 
@@ -51,7 +51,7 @@ async function until(isSo: () => boolean, what: string): Promise<void> {
   }
 }
 
-/** As it was told last: on a busy machine roles may change before anybody is killed. */
+/** The last reported role. On a busy machine, roles can change before the kill. */
 function roleOf({ text }: Running): string | undefined {
   return Array.from(text.matchAll(/ is (\w+) \(/g), ([, role]) => role).at(-1)
 }
@@ -60,23 +60,23 @@ const isStandby = ({ text }: Running) => text.includes('is standby')
 const isLoading = ({ text }: Running) => text.includes('is loading')
 
 /**
- * How often one is killed until the other was in step at that moment: the program has the default
- * window, and one that stood still for longer has lost its place and rightly does not rule.
+ * The program uses the default detection window, so on a busy machine the standby may be out of
+ * sync at the kill and rightly not take over. The test then starts again.
  */
-const mostAttempts = 4
+const maxAttempts = 4
 
-t.test('killed when it is paired, the other goes on from the same bytes', async (t) => {
-  for (let attempt = 1; attempt <= mostAttempts; attempt += 1) if (await goesOn(t)) return
-  t.fail(`the standby was not in step at any of ${mostAttempts} blows`)
+t.test('a paired primary is killed: the standby continues from the same bytes', async (t) => {
+  for (let attempt = 1; attempt <= maxAttempts; attempt += 1) if (await goesOn(t)) return
+  t.fail(`the standby was out of sync in all ${maxAttempts} attempts`)
 })
 
-/** Whether the other one could go on. */
+/** Kills the primary once. Returns false if the standby could not take over. */
 async function goesOn(t: Test): Promise<boolean> {
   const port = await freePorts(4, [])
   const a = start(t, 'a', port)
-  await until(() => outputsOf(a).length > 10, 'a rules')
+  await until(() => outputsOf(a).length > 10, 'a is primary')
   const b = start(t, 'b', port)
-  await until(() => isStandby(b), 'b has loaded')
+  await until(() => isStandby(b), 'b is standby')
   const outputs = () => [...outputsOf(a), ...outputsOf(b)]
   const { length } = outputs()
   await until(() => outputs().length > length + 5, 'they go on')
@@ -84,7 +84,7 @@ async function goesOn(t: Test): Promise<boolean> {
   const before = outputsOf(standby).length
   primary.child.kill('SIGKILL')
   const isFenced = () => roleOf(standby) === 'fenced'
-  await until(() => outputsOf(standby).length > before + 10 || isFenced(), 'the other goes on')
+  await until(() => outputsOf(standby).length > before + 10 || isFenced(), 'the standby continues')
   standby.child.kill('SIGKILL')
   if (isFenced()) return false
   const numbers = outputs().map(({ number }) => number)
@@ -96,21 +96,21 @@ async function goesOn(t: Test): Promise<boolean> {
   return true
 }
 
-t.test('a mirror that is killed while it loads costs nothing, and loads anew', async (t) => {
+t.test('a standby killed during a state transfer does no harm, and rejoins', async (t) => {
   const port = await freePorts(4, [])
   const a = start(t, 'a', port)
-  await until(() => outputsOf(a).length > 10, 'a rules')
+  await until(() => outputsOf(a).length > 10, 'a is primary')
   for (let round = 0; round < 3; round += 1) {
     const b = start(t, 'b', port)
-    await until(() => isLoading(b), 'b loads')
-    // Some way into its load: 64 MiB take tens of milliseconds.
+    await until(() => isLoading(b), 'b is loading')
+    // Partway into the state transfer: 64 MiB take tens of milliseconds.
     await new Promise((resolve) => setTimeout(resolve, 10 * round))
     b.child.kill('SIGKILL')
     const { length } = outputsOf(a)
     await until(() => outputsOf(a).length > length + 3, 'a goes on')
   }
   const b = start(t, 'b', port)
-  await until(() => isStandby(b), 'b has loaded')
+  await until(() => isStandby(b), 'b is standby')
   a.child.kill('SIGKILL')
   await until(() => outputsOf(b).length > 5, 'b goes on')
   t.ok(
@@ -121,24 +121,21 @@ t.test('a mirror that is killed while it loads costs nothing, and loads anew', a
   t.equal(new Set(numbers).size, Math.max(...numbers), 'every number was there')
 })
 
-t.test(
-  'a primary that is killed while it is loaded takes the state along, and says so',
-  async (t) => {
-    const port = await freePorts(4, [])
-    const a = start(t, 'a', port)
-    await until(() => outputsOf(a).length > 10, 'a rules')
-    const b = start(t, 'b', port)
-    await until(() => isLoading(b), 'b loads')
-    a.child.kill('SIGKILL')
-    // An empty member waits for its peer, so the supervisor has to restart that one.
-    await once(a.child, 'exit')
-    const restarted = start(t, 'a', port)
-    const all = () => [...outputsOf(b), ...outputsOf(restarted)]
-    await until(() => all().length > 3, 'one member is primary')
-    // In sync it goes on; else a new history begins at 1: never from half a state.
-    t.ok(
-      all().every(({ isRight }) => isRight),
-      'every sum is right',
-    )
-  },
-)
+t.test('a primary killed during a state transfer leaves no partial state', async (t) => {
+  const port = await freePorts(4, [])
+  const a = start(t, 'a', port)
+  await until(() => outputsOf(a).length > 10, 'a is primary')
+  const b = start(t, 'b', port)
+  await until(() => isLoading(b), 'b is loading')
+  a.child.kill('SIGKILL')
+  // An empty member waits for its peer, so the supervisor has to restart that one.
+  await once(a.child, 'exit')
+  const restarted = start(t, 'a', port)
+  const all = () => [...outputsOf(b), ...outputsOf(restarted)]
+  await until(() => all().length > 3, 'one member is primary')
+  // If b was in sync it continues. Otherwise a new history begins at 1, never from partial state.
+  t.ok(
+    all().every(({ isRight }) => isRight),
+    'every sum is right',
+  )
+})

@@ -1,11 +1,10 @@
 /**
- * A member process with the smallest pair that can be told from one server by nobody outside:
- * replicate, acknowledge, release, notice; a dead connection is a dead peer, and that is all.
+ * A member process of a minimal pair: it replicates, acknowledges, releases outputs and reports
+ * them as sent. A closed connection counts as a dead peer.
  *
- * The demo's faults, source, sink and judge are tried with it without the library, so that a demo
- * that fails says which of the two is wrong. It has no detector, no epochs on disk, no bounds and
- * no defence against a cut link: never mistake it for a pair. With `SMALL_PAIR_FLAW` it breaks one
- * rule, so that the judge can be seen to find what it is there to find.
+ * It tests the demo's faults, source, sink and evaluation without the library, so that a failing
+ * demo shows which of the two is wrong. It has no failure detector, stored epochs, limits or
+ * partition handling. `SMALL_PAIR_FLAW` adds one bug, which the evaluation must find.
  */
 
 import { connect, createServer, type Socket } from 'node:net'
@@ -35,7 +34,7 @@ let firstOfEpoch = 1
 let produced = 0
 let sent = 0
 let outbox: Queued[] = []
-// The connection to the other member while it is paired, and the last frame it acknowledged.
+// The connection to the peer while paired, and the last frame it acknowledged.
 let link: Socket | undefined
 let acknowledged = 0
 let waiting: { readonly seq: number; resolve(): void }[] = []
@@ -89,9 +88,9 @@ async function deliverAll(): Promise<void> {
   for (let next = outbox[0]; next && JSON.parse(next.data).record <= held(); next = outbox[0]) {
     const { number, data } = next
     const bytes = Buffer.from(flaw === 'other-bytes' && number === 700 ? `${data} ` : data)
-    const reign = { pair: 'demo', history, epoch, firstOfEpoch, isRepeat: false }
+    const origin = { pair: 'demo', history, epoch, firstOfEpoch, isRepeat: false }
     const identity = { channel: 'outlier', number, frameNo: 0, digest: checksum(bytes) }
-    await sink.deliver({ ...reign, ...identity, data: bytes }, never)
+    await sink.deliver({ ...origin, ...identity, data: bytes }, never)
     outbox.shift()
     sent = number
     link?.write(`sent ${number}\n`)
@@ -99,7 +98,7 @@ async function deliverAll(): Promise<void> {
   isDelivering = false
 }
 
-function rule(cause: string): void {
+function becomePrimary(cause: string): void {
   const at = Date.now()
   const isTakeover = role === 'standby'
   epoch += settings.member === (epoch % 2 === 0 ? 'a' : 'b') ? 1 : 2
@@ -125,8 +124,8 @@ function admit(socket: Socket): void {
     return
   }
   const fields = [...state.fields]
-  const image = { state: { ...state, fields }, epoch, produced, sent, outbox, firstOfEpoch }
-  socket.write(`load ${JSON.stringify(image)}\n`)
+  const snapshot = { state: { ...state, fields }, epoch, produced, sent, outbox, firstOfEpoch }
+  socket.write(`load ${JSON.stringify(snapshot)}\n`)
   acknowledged = state.records
   link = socket
   socket.on('error', () => {})
@@ -146,9 +145,9 @@ function admit(socket: Socket): void {
 function follow(line: string, socket: Socket): void {
   const [word = '', first = ''] = line.split(' ', 2)
   if (word === 'load') {
-    const image = JSON.parse(line.slice(5))
-    state = { ...image.state, fields: new Map(image.state.fields) }
-    ;({ epoch, produced, sent, outbox, firstOfEpoch } = image)
+    const snapshot = JSON.parse(line.slice(5))
+    state = { ...snapshot.state, fields: new Map(snapshot.state.fields) }
+    ;({ epoch, produced, sent, outbox, firstOfEpoch } = snapshot)
     change('standby', 'paired')
     void sink.open()
   } else if (word === 'frame') {
@@ -175,8 +174,8 @@ function join(attempts: number): void {
   onLines(socket, (line) => follow(line, socket))
   socket.on('error', () => {})
   socket.on('close', () => {
-    if (role === 'standby') rule('takeover')
-    else if (member === 'a' && attempts === 0) rule('first-up')
+    if (role === 'standby') becomePrimary('takeover')
+    else if (member === 'a' && attempts === 0) becomePrimary('first-up')
     else setTimeout(() => join(Math.max(0, attempts - 1)), 10)
   })
 }

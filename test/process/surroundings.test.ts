@@ -1,9 +1,8 @@
 /**
- * What follows the role of a member, as the files in examples/ have it: keepalived, which takes an
- * address to the primary, and HAProxy, which takes clients there.
+ * Routing clients to the primary with the keepalived and HAProxy configurations in examples/.
  *
- * Two hosts with a member each and a third one with the clients and HAProxy, on one Ethernet with
- * the addresses of the examples, so that these are run as they are.
+ * Two hosts run a member each, and a third runs the clients and HAProxy. They share an Ethernet
+ * with the addresses of the examples, so the configurations run unchanged.
  */
 
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
@@ -19,18 +18,18 @@ import type { Surroundings } from './programs/served.js'
 process.env['NODE_OPTIONS'] = ''
 t.setTimeout(300_000)
 
-/** Between two questions of a client. */
-const lookMs = 20
-/** A guard: a change takes some two seconds, a start on a full machine ten. */
-const patienceMs = 30_000
+/** The interval between a client's requests. */
+const pollMs = 20
+/** A role change takes about two seconds, and a start on a busy machine about ten. */
+const timeoutMs = 30_000
 
 const example = (path: string) =>
   fileURLToPath(new URL(`../../../examples/${path}`, import.meta.url))
 const program = fileURLToPath(new URL('./programs/served.js', import.meta.url))
 const addresses = { a: '10.0.0.11/24', b: '10.0.0.12/24', c: '10.0.0.13/24' }
-const doorPort = 7000
+const appPort = 7000
 
-/** In CI everything is installed: what is missing there is a failure. */
+/** Never skips in CI, where a missing tool is a failure. */
 function skipWithout(...tools: readonly string[]): string | false {
   if (process.env['CI'] !== undefined) return false
   const missing = tools.find((tool) => spawnSync('which', [tool]).status !== 0)
@@ -39,12 +38,12 @@ function skipWithout(...tools: readonly string[]): string | false {
 
 type MemberName = 'a' | 'b'
 
-/** One run of a pair with what surrounds it; everything is ended with the test. */
+/** The hosts and processes of one test, removed at its teardown. */
 class Scene {
   readonly #t: Test
   readonly #network: Namespaces
   readonly #children: ChildProcess[] = []
-  readonly #said: string[] = []
+  readonly #log: string[] = []
   readonly folder = mkdtempSync(join(tmpdir(), 'hp-around-'))
 
   private constructor(t: Test, network: Namespaces) {
@@ -64,11 +63,11 @@ class Scene {
       options: {
         ...{ pair: 'line-4', member, members: this.#network.members, arbiter: 'none' },
         secret: 'sixteen letters at least',
-        // One that waits for a processor must look neither dead nor hung.
+        // A member starved of CPU must not be taken for dead or hung.
         ...{ windowMs: 1_500, hangAfterMs: 3_000 },
       },
       operator: { listen: '0.0.0.0:7480', token: 'sixteen letters at least' },
-      door: { host: '0.0.0.0', port: doorPort },
+      door: { host: '0.0.0.0', port: appPort },
     }
     return this.start(member, [process.execPath, program, JSON.stringify(surroundings)])
   }
@@ -77,39 +76,39 @@ class Scene {
     const [ip = '', ...words] = this.#network.launch[host]
     const child = spawn(ip, [...words, ...command], { stdio: ['ignore', 'pipe', 'pipe'] })
     for (const stream of [child.stdout, child.stderr]) {
-      stream.setEncoding('utf8').on('data', (text: string) => this.#said.push(`${host}: ${text}`))
+      stream.setEncoding('utf8').on('data', (text: string) => this.#log.push(`${host}: ${text}`))
     }
     this.#children.push(child)
     return child
   }
 
-  /** Asks from c, again and again, until the answer fits; resolves with how long it took. */
+  /** Polls `url` from host c until it returns `answer`. Resolves with the elapsed milliseconds. */
   until(url: string, answer: string): Promise<number> {
     const curl = ['curl', '--silent', '--max-time', '1', url]
-    return this.untilSaid('c', curl, (text) => text.trim() === answer, `${url}: ${answer}`)
+    return this.untilOutput('c', curl, (text) => text.trim() === answer, `${url}: ${answer}`)
   }
 
-  /** Runs a command again and again until what it says fits. */
-  async untilSaid(
+  /** Repeats a command until its output matches. */
+  async untilOutput(
     host: MemberName | 'c',
     command: readonly string[],
-    fits: (text: string) => boolean,
+    matches: (text: string) => boolean,
     what: string,
   ): Promise<number> {
     const began = Date.now()
     for (;;) {
-      const heard = await this.say(host, command)
+      const output = await this.run(host, command)
       const ms = Date.now() - began
-      if (fits(heard)) return ms
-      await sleep(lookMs)
-      if (ms < patienceMs) continue
-      this.#t.comment(this.#said.slice(-100).join(''))
-      throw new Error(`not within ${ms} ms: ${what}; but '${heard}'`)
+      if (matches(output)) return ms
+      await sleep(pollMs)
+      if (ms < timeoutMs) continue
+      this.#t.comment(this.#log.slice(-100).join(''))
+      throw new Error(`not within ${ms} ms: ${what}; but '${output}'`)
     }
   }
 
-  /** What a command says that ends by itself. */
-  say(host: MemberName | 'c', command: readonly string[]): Promise<string> {
+  /** Runs a command to completion and returns its standard output. */
+  run(host: MemberName | 'c', command: readonly string[]): Promise<string> {
     const child = this.start(host, command)
     let text = ''
     child.stdout?.on('data', (piece: string) => {
@@ -131,17 +130,17 @@ function ended(child: ChildProcess): Promise<void> {
   return new Promise((resolve) => child.once('exit', () => resolve()))
 }
 
-/** Where a member says its role to whoever asks. */
+/** The health check that succeeds on a standby. */
 const standby = { a: 'http://10.0.0.11:7480/standby', b: 'http://10.0.0.12:7480/standby' }
 
-/** Through a death and a switchover clients that ask at `url` come to whoever rules. */
+/** Checks that clients of `url` reach the primary after a crash and after a switchover. */
 async function followsThePrimary(t: Test, scene: Scene, url: string): Promise<void> {
   const first = scene.startMember('a')
   await scene.until(url, 'a')
   const second = scene.startMember('b')
   await scene.until(standby.b, 'standby')
   first.kill('SIGKILL')
-  t.comment(`${await scene.until(url, 'b')} ms after a death`)
+  t.comment(`${await scene.until(url, 'b')} ms after a crash`)
   scene.startMember('a')
   await scene.until(standby.a, 'standby')
   second.kill('SIGUSR2')
@@ -150,7 +149,7 @@ async function followsThePrimary(t: Test, scene: Scene, url: string): Promise<vo
 }
 
 t.test(
-  'keepalived takes an address to the primary',
+  'keepalived moves an address to the primary',
   { skip: skipWithout('keepalived', 'curl') },
   async (t) => {
     const scene = await Scene.open(t)
@@ -167,21 +166,21 @@ t.test(
       scene.start(host, ['keepalived', '--vrrp', '--dont-fork', '--log-console', ...files])
     }
     await followsThePrimary(t, scene, 'http://10.0.0.10:7000')
-    t.match(await scene.say('a', ['ip', 'address']), /10\.0\.0\.10\/24/)
-    // The former holder says first that it leaves, and takes the address away behind that.
+    t.match(await scene.run('a', ['ip', 'address']), /10\.0\.0\.10\/24/)
+    // keepalived announces that it gives up the address before it removes it.
     const isWithout = (text: string) => !text.includes('10.0.0.10/24')
-    await scene.untilSaid('b', ['ip', 'address'], isWithout, 'only one has it')
+    await scene.untilOutput('b', ['ip', 'address'], isWithout, 'only one has it')
   },
 )
 
 t.test(
-  'HAProxy takes clients to the primary',
+  'HAProxy routes clients to the primary',
   { skip: skipWithout('haproxy', 'curl') },
   async (t) => {
     const scene = await Scene.open(t)
     scene.start('c', ['haproxy', '-db', '-f', example('haproxy/haproxy.cfg')])
     await followsThePrimary(t, scene, 'http://10.0.0.13:7000')
-    t.pass('through a death and a switchover')
+    t.pass('through a crash and a switchover')
   },
 )
 
@@ -194,6 +193,8 @@ t.test(
     scene.start('a', [process.execPath, backend])
     scene.start('c', ['haproxy', '-db', '-f', example('haproxy/haproxy.cfg')])
     const curl = ['curl', '--silent', '--max-time', '10', 'http://10.0.0.13:7000']
-    await t.resolves(scene.untilSaid('c', curl, (text) => text === 'still connected', 'an answer'))
+    await t.resolves(
+      scene.untilOutput('c', curl, (text) => text === 'still connected', 'an answer'),
+    )
   },
 )

@@ -1,8 +1,8 @@
 /**
- * The unit as a service of systemd: what it says to the service manager, whose socket a program in
- * Python plays (Node.js has no datagrams of Unix sockets), and that the unit files are sound.
+ * The unit as a systemd service: its notifications, and the validity of the unit files. A Python
+ * program stands in for the service manager, because Node.js has no Unix datagram sockets.
  *
- * Both other programs may be missing: then their part is skipped, and says so.
+ * Tests that need python3 or systemd-analyze are skipped if it is missing.
  */
 
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
@@ -29,7 +29,7 @@ const hasSystemd = isThere('systemd-analyze')
 const noPython = hasPython ? false : 'python3 is not installed'
 const noSystemd = hasSystemd ? false : 'systemd-analyze is not installed'
 
-/** Says each datagram as one line of JSON, the first when it can hear. */
+/** Prints a line when it is listening, then each datagram as a line of JSON. */
 const ear = `
 import json, socket, sys
 name = sys.argv[1]
@@ -73,26 +73,22 @@ function startUnit(t: Test, socket: string, env: NodeJS.ProcessEnv): ChildProces
   return child
 }
 
-t.test(
-  'it says that it listens, that it lives, and that it ends',
-  { skip: noPython },
-  async (t) => {
-    const home = folder(t)
-    for (const name of [join(home, 'notify'), `@hotpair-test-${process.pid}`]) {
-      const hear = await listen(t, name)
-      const env = { NOTIFY_SOCKET: name, WATCHDOG_USEC: '200000' }
-      const unit = startUnit(t, join(home, 'unit.sock'), env)
-      t.same(await hear(/./), ['READY=1\nSTATUS=waits for its server'], 'first that it is ready')
-      t.same(await hear(/./), ['WATCHDOG=1'])
-      t.same(await hear(/./), ['WATCHDOG=1'])
-      unit.kill('SIGTERM')
-      t.same(await once(unit, 'exit'), [0, null])
-      t.same((await hear(/STOPPING/)).at(-1), 'STOPPING=1')
-    }
-  },
-)
+t.test('the unit reports readiness, watchdog pings and shutdown', { skip: noPython }, async (t) => {
+  const home = folder(t)
+  for (const name of [join(home, 'notify'), `@hotpair-test-${process.pid}`]) {
+    const hear = await listen(t, name)
+    const env = { NOTIFY_SOCKET: name, WATCHDOG_USEC: '200000' }
+    const unit = startUnit(t, join(home, 'unit.sock'), env)
+    t.same(await hear(/./), ['READY=1\nSTATUS=waits for its server'], 'first that it is ready')
+    t.same(await hear(/./), ['WATCHDOG=1'])
+    t.same(await hear(/./), ['WATCHDOG=1'])
+    unit.kill('SIGTERM')
+    t.same(await once(unit, 'exit'), [0, null])
+    t.same((await hear(/STOPPING/)).at(-1), 'STOPPING=1')
+  }
+})
 
-t.test('it says whom it beats for, and who is dead', { skip: noPython }, async (t) => {
+t.test('the unit reports its server and when that dies', { skip: noPython }, async (t) => {
   const home = folder(t)
   const hear = await listen(t, join(home, 'notify'))
   const unitSocket = join(home, 'unit.sock')
@@ -105,7 +101,7 @@ t.test('it says whom it beats for, and who is dead', { skip: noPython }, async (
   t.match((await hear(/is dead/)).at(-1), `process ${server.pid}`)
 })
 
-t.test('a watchdog that makes no sense is refused', async (t) => {
+t.test('an invalid watchdog interval is refused', async (t) => {
   const env = { ...process.env, NOTIFY_SOCKET: '@hotpair-nobody', WATCHDOG_USEC: 'soon' }
   const args = [program, 'unit', '--socket', join(folder(t), 'unit.sock')]
   const { status, stderr } = spawnSync(process.execPath, args, { env, encoding: 'utf8' })
@@ -115,7 +111,7 @@ t.test('a watchdog that makes no sense is refused', async (t) => {
 
 const noProc = process.platform === 'linux' ? false : 'there is no /proc'
 
-t.test('a unit that a service has started does not speak for it', { skip: noProc }, async (t) => {
+t.test('a unit spawned by a service does not notify on its behalf', { skip: noProc }, async (t) => {
   const unitSocket = join(folder(t), 'unit.sock')
   const variables = { NOTIFY_SOCKET: '@hotpair-nobody', WATCHDOG_USEC: '1000', WATCHDOG_PID: '1' }
   Object.assign(process.env, variables)
@@ -124,7 +120,7 @@ t.test('a unit that a service has started does not speak for it', { skip: noProc
   })
   const outside = await Outside.open(t, { unit: 'process', unitSocket })
   const server = outside.start('a')
-  await outside.until(() => server.role === 'primary', 'it rules')
+  await outside.until(() => server.role === 'primary', 'it is primary')
   const unit = readdirSync('/proc').find((pid) => isUnit(pid, unitSocket))
   const environment = readFileSync(`/proc/${unit}/environ`, 'utf8')
   t.match(readFileSync(`/proc/${server.pid}/environ`, 'utf8'), /NOTIFY_SOCKET=@hotpair-nobody/)
@@ -141,7 +137,7 @@ function isUnit(pid: string, socket: string): boolean {
   }
 }
 
-t.test('the unit files are sound', { skip: noSystemd }, async (t) => {
+t.test('the unit files are valid', { skip: noSystemd }, async (t) => {
   const home = folder(t)
   cpSync(join(root, 'examples/systemd'), home, { recursive: true })
   const names = readdirSync(home).filter((name) => name.endsWith('.service'))

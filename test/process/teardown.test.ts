@@ -1,9 +1,9 @@
 /**
- * A process with a pair in it ends when it is told to, at every stage of the pair's life.
+ * A process that contains a pair can be ended at every stage of the pair's life.
  *
- * Stages times endings, each in a child process: it ends in time, with the code or signal that
- * belongs to the ending, and says nothing on standard error but what belongs there. A native thread
- * that outlives its environment would show here as a hang, an abort or a wrong code.
+ * Each combination of stage and ending runs in a child process, which must exit in time, with the
+ * expected code or signal and standard error. A native thread that outlives its environment would
+ * show as a hang, an abort or a wrong code.
  */
 
 import { execFile, spawn } from 'node:child_process'
@@ -11,9 +11,9 @@ import { fileURLToPath } from 'node:url'
 import t from 'tap'
 import { freePorts } from '../../examples/demo/ports.js'
 
-// A guard for the whole file, for whoever runs it without tap's own.
+// A timeout for the whole file, in case it is run directly.
 t.setTimeout(300_000)
-// A child waits most of its time for windows to pass: several do it at once.
+// The children mostly wait for timeouts, so several run at once.
 t.jobs = 4
 
 const program = fileURLToPath(new URL('./programs/ending.js', import.meta.url))

@@ -1,7 +1,7 @@
 /**
- * Crowds of strangers at the ports of a pair that works: a thousand connections at once, floods of
- * datagrams, and connections that say one byte at a time. The roles stay, every output comes, and
- * what a member needs for it is bounded: stated below, measured from outside.
+ * Unauthenticated clients at the ports of a working pair: a thousand connections at once, floods of
+ * datagrams, and connections that send one byte at a time. Roles must not change, every output must
+ * arrive, and each member's resource use must stay within the bounds below.
  */
 
 import { createSocket } from 'node:dgram'
@@ -25,18 +25,18 @@ const mostMoreDescriptors = 64
 // Eight that wait have some 50 KB each by TLS; the rest is garbage that is not collected yet.
 const mostMoreMiB = 64
 
-// The strangers run on the processors of the pair: what a crowded machine alone would make of the
-// usual times is no matter of this test (false-alarms.test.ts).
-const patience = { windowMs: 2_000, hangAfterMs: 5_000 }
+// The clients share the pair's CPUs. Long timeouts keep the effects of a busy machine, which
+// false-alarms.test.ts covers, out of this test.
+const timeouts = { windowMs: 2_000, hangAfterMs: 5_000 }
 
-/** What a process has at this moment. */
+/** A process's current resource use. */
 function held({ pid }: Party): { descriptors: number; mebibytes: number } {
   const descriptors = readdirSync(`/proc/${pid}/fd`).length
   const resident = /^VmRSS:\s+(\d+) kB/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))
   return { descriptors, mebibytes: Number(resident?.[1]) / 1024 }
 }
 
-/** Looks all the time until it is ended; then says by how much it had more than at first. */
+/** Samples resource use until stopped, then reports the largest growth. */
 function watch(party: Party): () => { descriptors: number; mebibytes: number } {
   const before = held(party)
   const most = { ...before }
@@ -54,10 +54,10 @@ function watch(party: Party): () => { descriptors: number; mebibytes: number } {
   }
 }
 
-function stranger(t: Test, port: number): Socket {
+function connectClient(t: Test, port: number): Socket {
   const socket = connect(port, host)
-  // While a member stands still its kernel may forget a connection that this end holds for open,
-  // and who says nothing would never learn it.
+  // While a member stalls, its kernel may drop a connection that this end considers open. A silent
+  // client would never notice.
   socket.setKeepAlive(true, 1_000)
   t.teardown(() => socket.destroy())
   socket.on('error', () => {})
@@ -70,7 +70,7 @@ async function withstands(
   t: Test,
   attack: (ports: readonly number[]) => Promise<void>,
 ): Promise<readonly Party[]> {
-  const outside = await Outside.open(t, { secret: 'sixteen letters and more', ...patience })
+  const outside = await Outside.open(t, { secret: 'sixteen letters and more', ...timeouts })
   const { primary, standby } = await outside.startPair()
   await outside.feedThrough(50)
   const parties = [primary, standby]
@@ -90,12 +90,12 @@ async function withstands(
     t.ok(mebibytes <= mostMoreMiB, `${who} had ${mebibytes.toFixed(1)} MiB more`)
   }
   t.same(roles(), rolesBefore, 'no role has changed')
-  t.same(verdicts(), [], 'and nobody was thought gone or hung')
+  t.same(verdicts(), [], 'and no failure was detected')
   t.same(outside.handedOn, outside.expected, 'every output came, in order and as it should be')
   t.same(outside.offences, [])
   await outside.until(
     () => parties.every((party) => party.all('refused').length > 0),
-    'both tell of it',
+    'both report it',
   )
   for (const party of parties) {
     const told = party.all('refused')
@@ -108,7 +108,7 @@ async function withstands(
 
 t.test('a thousand connections at once', async (t) => {
   await withstands(t, async (ports) => {
-    const crowd = ports.flatMap((port) => Array.from({ length: 250 }, () => stranger(t, port)))
+    const crowd = ports.flatMap((port) => Array.from({ length: 250 }, () => connectClient(t, port)))
     // As much as TLS would take for the beginning of something.
     for (const [index, socket] of crowd.entries()) {
       if (index % 2 === 0) socket.write(Buffer.from([0x16, 0x03, 0x01, 0x02, 0x00, 0x01]))
@@ -116,7 +116,7 @@ t.test('a thousand connections at once', async (t) => {
     await Promise.all(
       crowd.map((socket) => socket.closed || new Promise((done) => socket.once('close', done))),
     )
-    t.pass('and every one of them is turned out')
+    t.pass('and every one of them is disconnected')
   })
 })
 
@@ -129,7 +129,7 @@ t.test('a flood of datagrams', async (t) => {
       const sent = control.flatMap((port) =>
         Array.from({ length: 600 }, (_, index) => {
           const packet = Buffer.alloc(sizes[index % sizes.length] ?? 0, index)
-          // The magic and the version of a beat, so that it is looked at longer.
+          // A heartbeat's magic number and version, so that it passes the first checks.
           if (index % 2 === 0) Buffer.from('HPB1\u0001').copy(packet)
           return new Promise((done) => socket.send(packet, port, host, done))
         }),
@@ -140,7 +140,7 @@ t.test('a flood of datagrams', async (t) => {
   })
 })
 
-t.test('connections that say one byte at a time', async (t) => {
+t.test('connections that send one byte at a time', async (t) => {
   await withstands(t, async (ports) => {
     const end = Date.now() + (isLong ? 30_000 : 3_000)
     const hello = Buffer.from([0x16, 0x03, 0x01, 0x02, 0x00, ...Buffer.alloc(500)])
@@ -149,7 +149,7 @@ t.test('connections that say one byte at a time', async (t) => {
       ports.flatMap((port) =>
         Array.from({ length: 20 }, async () => {
           while (Date.now() < end) {
-            const socket = stranger(t, port)
+            const socket = connectClient(t, port)
             for (const byte of hello) {
               if (socket.destroyed) break
               socket.write(Buffer.from([byte]))
@@ -160,6 +160,6 @@ t.test('connections that say one byte at a time', async (t) => {
         }),
       ),
     )
-    t.ok(closed >= 80, `${closed} of them were turned out in time`)
+    t.ok(closed >= 80, `${closed} of them were disconnected in time`)
   })
 })

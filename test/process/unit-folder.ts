@@ -1,7 +1,6 @@
 /**
- * The units of a test: their sockets lie in a folder of its own, and they are found by the path of
- * their socket, which stands in their arguments. Linux only, because only there /proc tells that
- * without another program.
+ * Finds a test's unit processes by the socket path in their arguments. The sockets are in a private
+ * folder. Linux only, because it reads /proc.
  */
 
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
@@ -47,7 +46,7 @@ export class UnitFolder {
   #socketOf(pid: string): string | undefined {
     try {
       const words = readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0')
-      // Who was killed and is not collected yet has no arguments any more.
+      // A zombie process has no arguments.
       return words.find((word) => word.startsWith(this.path) && word.endsWith('.sock'))
     } catch {
       return undefined
@@ -55,7 +54,7 @@ export class UnitFolder {
   }
 }
 
-/** Waits, with a deadline as a guard, for what nobody tells. */
+/** Polls, with a deadline, for a condition that no event reports. */
 export async function until(holds: () => boolean, what: string): Promise<void> {
   const end = Date.now() + deadlineMs
   while (!holds()) {
@@ -65,12 +64,12 @@ export async function until(holds: () => boolean, what: string): Promise<void> {
 }
 
 /**
- * Any process of a busy machine may stand still for a second. That must be no silence here: who is
- * dead is found by the refusal of its ports, or by its unit, and neither waits for a window.
+ * Long enough that a one-second stall on a busy machine is not taken for a failure. Exits are
+ * detected by refused ports or by the unit, and neither waits for the window.
  */
 export const windowMs = 1_500
 
-/** The outside world of a pair whose units are processes of their own. */
+/** The environment of a pair whose units are separate processes. */
 export async function openWithUnits(
   t: Test,
   changes: Readonly<Record<string, unknown>> = {},
@@ -83,7 +82,7 @@ export async function openWithUnits(
   return { outside, folder }
 }
 
-export function isWhole(t: Test, outside: Outside): void {
+export function assertStreamIntact(t: Test, outside: Outside): void {
   t.same(outside.handedOn, outside.expected, 'the stream is that of one uninterrupted process')
   t.same(outside.offences, [], 'no number was given twice')
 }

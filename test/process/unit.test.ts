@@ -1,13 +1,12 @@
 /**
- * The unit as a process of its own, with real processes: whichever of them dies, nothing is lost,
- * nothing is said twice, and nothing is left behind. And a server that lives, but whose connection
- * to its unit breaks.
+ * The unit as a separate process. Whether the server dies, the unit dies or their connection
+ * breaks, no output is lost or repeated and nothing is left behind.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'
 import type { Party } from './outside.js'
-import { isWhole, openWithUnits as open, until, windowMs } from './unit-folder.js'
+import { assertStreamIntact, openWithUnits as open, until, windowMs } from './unit-folder.js'
 
 if (process.platform !== 'linux') {
   t.comment('skipped: units are found by /proc')
@@ -15,15 +14,15 @@ if (process.platform !== 'linux') {
 }
 
 t.setTimeout(240_000)
-// Most of the time they wait for a window, a hang or a load.
+// The tests mostly wait for timeouts and state transfers.
 t.jobs = 3
 
-/** Asked of all that it has told: it may be at a new unit before anybody has looked. */
+/** Searches all events, because the server may already have moved on to a new unit. */
 function hasMoved(party: Party, to: 'embedded' | 'process'): boolean {
   return party.all('unit').some(({ place }) => place === to)
 }
 
-t.test('a server dies amid its work, its unit tells of it and takes the next one in', async (t) => {
+t.test('a busy server dies: its unit reports the exit and serves the next one', async (t) => {
   const { outside, folder } = await open(t)
   let { primary, standby } = await outside.startPair()
   for (let round = 1; round <= 4; round += 1) {
@@ -35,18 +34,22 @@ t.test('a server dies amid its work, its unit tells of it and takes the next one
     await sleep(round)
     primary.child.kill('SIGKILL')
     outside.feed(30)
-    const heir = standby
-    await outside.until(() => heir.role === 'primary', 'the other one rules')
-    const verdict = heir.last('verdict')
+    const successor = standby
+    await outside.until(() => successor.role === 'primary', 'the standby takes over')
+    const verdict = successor.last('verdict')
     t.equal(verdict?.verdict, 'process-gone')
-    t.equal(heir.last('takeover')?.verdict, 'renounced', 'the unit has renounced for the dead')
+    t.equal(
+      successor.last('takeover')?.verdict,
+      'renounced',
+      'the unit stepped down for its server',
+    )
     await outside.untilAll()
     const again = outside.start(member)
-    await outside.untilPaired(heir, again)
+    await outside.untilPaired(successor, again)
     t.equal(folder.unitOf(member), unit, 'the unit has outlived its server and serves the next')
-    ;[primary, standby] = [heir, again]
+    ;[primary, standby] = [successor, again]
   }
-  isWhole(t, outside)
+  assertStreamIntact(t, outside)
 })
 
 t.test('a unit dies and no role changes; a new one is started', async (t) => {
@@ -60,9 +63,9 @@ t.test('a unit dies and no role changes; a new one is started', async (t) => {
     outside.feed(50)
     process.kill(unit, 'SIGKILL')
     outside.feed(50)
-    await outside.until(() => hasMoved(party, 'embedded'), 'the server beats itself')
+    await outside.until(() => hasMoved(party, 'embedded'), 'the server embeds its unit')
     await outside.feedThrough(50)
-    await outside.until(() => hasMoved(party, 'process'), 'a new unit beats')
+    await outside.until(() => hasMoved(party, 'process'), 'a new unit is running')
     await outside.feedThrough(50)
     t.not(folder.unitOf(party.member), unit, 'it is another process')
     t.same(
@@ -71,10 +74,10 @@ t.test('a unit dies and no role changes; a new one is started', async (t) => {
       `no role has changed while the unit of ${party.member} was exchanged`,
     )
   }
-  isWhole(t, outside)
+  assertStreamIntact(t, outside)
 })
 
-t.test('a unit that stands still is ended, and its member stands by the other', async (t) => {
+t.test('a stalled unit is killed, and its member becomes the standby', async (t) => {
   const { outside, folder } = await open(t)
   const { primary, standby } = await outside.startPair()
   await outside.feedThrough(50)
@@ -82,13 +85,13 @@ t.test('a unit that stands still is ended, and its member stands by the other', 
   if (unit === undefined) throw new Error('the primary has no unit')
   process.kill(unit, 'SIGSTOP')
   outside.feed(50)
-  await outside.until(() => standby.role === 'primary', 'the other one rules')
+  await outside.until(() => standby.role === 'primary', 'the standby takes over')
   await outside.untilPaired(standby, primary)
   t.match(primary.all('fault'), [{ code: 'ERR_HOTPAIR_UNIT' }])
   await outside.feedThrough(50)
-  await outside.until(() => hasMoved(primary, 'process'), 'a new unit beats')
+  await outside.until(() => hasMoved(primary, 'process'), 'a new unit is running')
   t.not(folder.unitOf(primary.member), unit)
-  isWhole(t, outside)
+  assertStreamIntact(t, outside)
 })
 
 t.test('server and unit die together, as with their machine', async (t) => {
@@ -99,27 +102,27 @@ t.test('server and unit die together, as with their machine', async (t) => {
   outside.feed(50)
   process.kill(primary.pid, 'SIGKILL')
   if (unit !== undefined) process.kill(unit, 'SIGKILL')
-  await outside.until(() => standby.role === 'primary', 'the other one rules')
+  await outside.until(() => standby.role === 'primary', 'the standby takes over')
   await outside.feedThrough(50)
   // The socket that the killed unit has left is no obstacle.
   const again = outside.start('a')
   await outside.untilPaired(standby, again)
   t.not(folder.unitOf('a'), unit)
-  isWhole(t, outside)
+  assertStreamIntact(t, outside)
 })
 
-t.test('a server that hangs is taken over, and loads when it is back', async (t) => {
+t.test('a server that hangs is taken over, and resyncs when it recovers', async (t) => {
   const { outside } = await open(t)
   const { primary, standby } = await outside.startPair()
   await outside.feedThrough(50)
-  // A server hangs after a window, and must be found so before it is back.
+  // The block must outlast the detection of the hang, which takes one window.
   primary.send({ type: 'block', milliseconds: 3 * windowMs })
   outside.feed(50)
-  await outside.until(() => standby.role === 'primary', 'the other one rules')
+  await outside.until(() => standby.role === 'primary', 'the standby takes over')
   t.ok(standby.all('verdict').some(({ verdict }) => verdict === 'hung'))
   await outside.untilPaired(standby, primary)
   await outside.feedThrough(50)
-  isWhole(t, outside)
+  assertStreamIntact(t, outside)
 })
 
 t.test('members that close in order leave nothing', async (t) => {
@@ -134,7 +137,7 @@ t.test('members that close in order leave nothing', async (t) => {
   await end(primary)
   await until(() => folder.units.length === 0, 'no unit is left')
   t.same(folder.sockets, [], 'no socket is left')
-  isWhole(t, outside)
+  assertStreamIntact(t, outside)
 })
 
 t.test('a second server of one member is refused, and the first goes on', async (t) => {
@@ -147,10 +150,10 @@ t.test('a second server of one member is refused, and the first goes on', async 
   t.equal(primary.mode, 'paired')
   t.equal(standby.role, 'standby')
   t.equal(folder.units.length, 2)
-  isWhole(t, outside)
+  assertStreamIntact(t, outside)
 })
 
-t.test('a live server whose connection to its unit breaks beats by itself', async (t) => {
+t.test('a server that loses the connection to its unit sends its own heartbeats', async (t) => {
   const { outside, folder } = await open(t)
   const { primary, standby } = await outside.startPair()
   await outside.feedThrough(50)
@@ -160,19 +163,19 @@ t.test('a live server whose connection to its unit breaks beats by itself', asyn
     outside.feed(50)
     party.send({ type: 'break-unit' })
     outside.feed(50)
-    await outside.until(() => hasMoved(party, 'embedded'), 'the server beats itself')
+    await outside.until(() => hasMoved(party, 'embedded'), 'the server embeds its unit')
     await outside.feedThrough(50)
-    await outside.until(() => hasMoved(party, 'process'), 'a unit beats again')
+    await outside.until(() => hasMoved(party, 'process'), 'a new unit is running')
     await outside.feedThrough(50)
-    // It ends beside the new one, in its own time.
-    await until(() => !folder.units.some(({ pid }) => pid === unit), 'nobody needs the former one')
+    // The former unit exits some time after the new one has started.
+    await until(() => !folder.units.some(({ pid }) => pid === unit), 'the former unit exits')
     t.same(
       [primary, standby].map((each) => each.all('role').length),
       roles,
       `no role has changed while ${party.member} had no unit`,
     )
     const other = party === primary ? standby : primary
-    t.same(other.all('verdict'), [], 'nobody was found dead')
+    t.same(other.all('verdict'), [], 'no failure was detected')
   }
-  isWhole(t, outside)
+  assertStreamIntact(t, outside)
 })

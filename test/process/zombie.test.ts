@@ -1,17 +1,17 @@
 /**
- * A returning zombie sends nothing: a primary is stopped until the other has taken over, and woken.
+ * A former primary sends nothing new when it resumes after being stopped through a takeover.
  *
- * The hardest timing that the options allow for beats of 10 ms: a window of 30 ms, so that hardly
- * anything lies between the last output of the old reign and the first of the new one. What is
- * checked of each output that comes from the woken process under its old reign:
+ * Heartbeats of 10 ms and a window of 30 ms are the tightest timing allowed, so the last output of
+ * the old epoch is close to the first of the new one. Each output that the resumed process sends in
+ * its old epoch must:
  *
- * - it was begun before the process was stopped: nothing is begun after it was woken, but for the
- *   one whose gate had been asked when the signal came and whose `deliver` had not been entered;
- * - it is one that the takeover has listed as in doubt;
- * - it has the same bytes as the one that the other member gave under its number, and the
- *   receiver's helper hands it on to nobody: it is known, or stale.
+ * - have begun before the stop, except for one that had passed the gate but not entered `deliver`;
+ * - be listed as in doubt by the takeover;
+ * - have the same bytes as the new primary's output of that number, and be dropped by the receiver
+ *   as known or stale.
  *
- * And of the whole: the stream is that of one uninterrupted process. `ZOMBIE_ROUNDS` is how often.
+ * The whole stream must equal that of one uninterrupted process. `ZOMBIE_ROUNDS` sets the number of
+ * rounds.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -25,7 +25,7 @@ const random = createRandom(Number(ZOMBIE_SEED))
 
 t.setTimeout(60_000 + rounds * 1_000)
 
-/** Long enough for the gate to have closed for good, short enough to meet the takeover itself. */
+/** The range covers resuming during the takeover and after the gate has closed for good. */
 const asleepMs = [0, 60] as const
 
 interface Counts {
@@ -34,22 +34,22 @@ interface Counts {
   begunAwake: number
 }
 
-// Waits until the pair is whole; the one that rules comes first. Whoever stands still for 30 ms is
-// dead here, at any time and without our doing, so nobody can know beforehand which one it is.
-async function untilWhole(
+// Waits until the pair is in sync, and returns the primary first. Any stall of 30 ms counts as a
+// failure here, so the roles can change at any time.
+async function untilInSync(
   outside: Outside,
   pair: readonly [Party, Party],
 ): Promise<[Party, Party]> {
   const [a, b] = pair
-  const rules = (one: Party, other: Party) => one.mode === 'paired' && other.role === 'standby'
-  await outside.until(() => rules(a, b) || rules(b, a), 'one rules and the other stands by')
-  return rules(a, b) ? [a, b] : [b, a]
+  const leads = (one: Party, other: Party) => one.mode === 'paired' && other.role === 'standby'
+  await outside.until(() => leads(a, b) || leads(b, a), 'the pair is in sync')
+  return leads(a, b) ? [a, b] : [b, a]
 }
 
-// One round: stops the primary amid its work, wakes it when the other rules, and pairs them again.
-// Undefined: on this machine the other's beat thread stood still as well, for longer than its gate.
-// Then it rightly rules not (docs/PROTOCOL.md#8), and there is no zombie: the first one goes on.
-async function haunt(
+// One round: stops the busy primary, resumes it after the takeover, and returns its late outputs.
+// Returns undefined if the standby's heartbeat thread also stalled for longer than its gate. The
+// standby then must not take over (docs/PROTOCOL.md), and the primary continues.
+async function stopAndResume(
   outside: Outside,
   zombie: Party,
   other: Party,
@@ -61,20 +61,20 @@ async function haunt(
   zombie.child.kill('SIGSTOP')
   outside.feed(20)
   const hasTakenOver = () => other.all('takeover').length > takeovers
-  await outside.until(() => hasTakenOver() || other.role === 'fenced', 'the other has taken over')
+  await outside.until(() => hasTakenOver() || other.role === 'fenced', 'the standby takes over')
   await sleep(random.between(...asleepMs))
   const since = outside.arrivals.length
   const wokenAt = Date.now()
   zombie.child.kill('SIGCONT')
   outside.feed(20)
   if (!hasTakenOver()) {
-    await untilWhole(outside, [zombie, other])
+    await untilInSync(outside, [zombie, other])
     return undefined
   }
-  await untilWhole(outside, [zombie, other])
+  await untilInSync(outside, [zombie, other])
   await outside.untilAll()
-  const words = outside.arrivals.slice(since)
-  return words
+  const outputs = outside.arrivals.slice(since)
+  return outputs
     .filter(({ pid, output }) => pid === zombie.pid && output.epoch <= epoch)
     .map((arrival) => ({
       ...arrival,
@@ -83,33 +83,33 @@ async function haunt(
     }))
 }
 
-t.test(`${rounds} times, at beats of 10 ms and a window of 30 ms`, async (t) => {
+t.test(`${rounds} times, with heartbeats of 10 ms and a window of 30 ms`, async (t) => {
   const outside = await Outside.open(t, { heartbeatMs: 10, windowMs: 30 })
   const { primary, standby } = await outside.startPair()
   await outside.feedThrough(50)
   const counts: Counts = { fenced: 0, late: 0, begunAwake: 0 }
   for (let round = 1; round <= rounds; round++) {
-    const [zombie, other] = await untilWhole(outside, [primary, standby])
-    const words = await haunt(outside, zombie, other)
-    if (words === undefined) {
+    const [zombie, other] = await untilInSync(outside, [primary, standby])
+    const outputs = await stopAndResume(outside, zombie, other)
+    if (outputs === undefined) {
       counts.fenced += 1
       round -= 1
       if (counts.fenced > rounds / 4) throw new Error('this machine is too busy for 30 ms')
       continue
     }
     const doubted = new Set(other.last('takeover')?.inDoubt.map(({ number }) => number))
-    const awake = words.filter(({ begunAt }) => begunAt >= 0)
-    const unlisted = words.filter(({ output }) => !doubted.has(output.number))
-    const fresh = words.filter(
+    const awake = outputs.filter(({ begunAt }) => begunAt >= 0)
+    const unlisted = outputs.filter(({ output }) => !doubted.has(output.number))
+    const fresh = outputs.filter(
       ({ verdict, output: { number, data } }) =>
         !['known', 'stale'].includes(verdict.type) ||
         Buffer.from(data).toString() !== outside.expected[number - 1],
     )
-    counts.late += words.length
+    counts.late += outputs.length
     counts.begunAwake += awake.length
     if (awake.length > 1) t.fail(`round ${round}: ${awake.length} outputs begun when woken`)
     if (unlisted.length > 0) t.fail(`round ${round}: not listed as in doubt`, { unlisted })
-    if (fresh.length > 0) t.fail(`round ${round}: other than the stream`, { fresh })
+    if (fresh.length > 0) t.fail(`round ${round}: differs from the stream`, { fresh })
   }
   t.comment(`${rounds} rounds: ${JSON.stringify(counts)}`)
   t.ok(counts.begunAwake <= rounds / 20, `${counts.begunAwake} begun when woken`)

@@ -1,9 +1,9 @@
 /**
- * Calls that have one place: clocks, timers and chance, the console, casts, and what native/
- * avoids.
+ * Restricts where certain constructs may appear: clocks, timers, randomness, the console, casts,
+ * and some C++ features.
  *
- * Time as an argument is what makes the rules testable and the simulator honest; one stray
- * `Date.now()` breaks both unseen. In C++ the list keeps ownership, errors, threads and memory
+ * The core is testable and the simulator deterministic only because time is an argument; one stray
+ * `Date.now()` silently breaks both. In C++, the list keeps ownership, errors, threads and memory
  * order where a reader expects them.
  */
 import { isNative, isScript, matches, type Offence, type Rule, type Source } from './source.js'
@@ -58,7 +58,7 @@ export const pureCore: Rule = {
   check: (sources) =>
     scriptsIn(sources, /^lib\/core\//).flatMap((source) =>
       matches(source, 'code', impure, (found) => {
-        return `${found} in the rules; return an effect and let the runtime do it`
+        return `${found} in the core; return an effect and let the runtime do it`
       }),
     ),
 }

@@ -14,7 +14,7 @@ import { assertNever } from '#lib/core/transition.js'
 import { nextEpoch } from '#lib/util/branded.js'
 
 /** All roles named: nothing is left over. */
-export function mayRule(state: State): boolean {
+export function mayBePrimary(state: State): boolean {
   switch (state.role) {
     case 'primary':
     case 'standby':
@@ -30,7 +30,7 @@ export function mayRule(state: State): boolean {
 }
 
 /** A role forgotten: it is left over, and named by the compiler. */
-export function mayRuleForgotten(state: State): boolean {
+export function mayBePrimaryIncomplete(state: State): boolean {
   switch (state.role) {
     case 'primary':
     case 'standby':

@@ -2,8 +2,8 @@
  * Hosts on one machine: members a and b in a network namespace each, and the world.
  *
  *        link0, link1
- *      a ============ b        each line a wire of its own: what happens on it, and on which way,
- *       \            /         is told by `set` and `unplug`
+ *      a ============ b        each line is a separate wire, whose faults in each direction
+ *       \            /         are controlled by `set` and `unplug`
  *   worldA\        /worldB
  *          (world)             this process: source, sink
  *
@@ -24,7 +24,7 @@ export type { Weather } from './wires.js'
 /** In the order in which the program knows them. */
 const wireNames = ['link0', 'link1', 'worldA', 'worldB', 'arbiterA', 'arbiterB'] as const
 export type Wire = (typeof wireNames)[number]
-/** `there` is from a to b, and from a member to the world or the arbiter. */
+/** `there` is the direction from a to b, and from a member to the world or the arbiter. */
 export type Way = 'there' | 'back' | 'both'
 
 export const links: readonly Wire[] = ['link0', 'link1']
@@ -39,7 +39,7 @@ const port = 7400
 
 /** Why there can be no namespaces here, or undefined. */
 export function whyNoNamespaces(): string | undefined {
-  if (process.platform !== 'linux') return 'network namespaces are a thing of Linux'
+  if (process.platform !== 'linux') return 'network namespaces need Linux'
   if (process.getuid?.() !== 0) return 'network namespaces need root'
   if (!existsSync('/dev/net/tun')) return 'there is no /dev/net/tun'
   for (const [tool, flag] of [
@@ -75,7 +75,7 @@ export class Namespaces {
     open.add(this)
   }
 
-  /** `seed` is that of the dice on the wires; `hasArbiter`: with the host c. */
+  /** `seed` drives the random faults on the wires. `hasArbiter` adds the host c. */
   static async open(seed: number, hasArbiter = false): Promise<Namespaces> {
     await removeOfTheDead()
     for (let slot = 0; slot < slots; slot++) {
@@ -122,7 +122,7 @@ export class Namespaces {
     return last === 13 || last === 14 ? 'link1' : undefined
   }
 
-  /** The command before the command of a process that is to live there. */
+  /** The command prefix that runs a process on each host. */
   get launch(): Readonly<Record<'a' | 'b' | 'c', readonly string[]>> {
     const into = (name: string) => ['ip', 'netns', 'exec', name]
     return { a: into(this.#names.a), b: into(this.#names.b), c: into(this.#names.c) }
@@ -176,7 +176,7 @@ export class Namespaces {
     return () => nft('delete table inet storm')
   }
 
-  /** Every wire is whole again. */
+  /** Removes all faults from the wires. */
   async heal(): Promise<void> {
     await this.set(this.#hasArbiter ? wireNames : wireNames.slice(0, 4), 'both', {})
     await Promise.all(links.map((wire) => this.#setDevice(wire, 'up')))
@@ -288,8 +288,7 @@ function nameOf(slot: number, member: 'a' | 'b' | 'c'): string {
   return `hotpair-${process.pid}-${slot}-${member}`
 }
 
-// What a run has left that could not clean up: its namespaces, and the processes in them, which a
-// signal may have stopped for ever.
+// Removes what a killed run left behind: its namespaces, and their possibly stopped processes.
 async function removeOfTheDead(): Promise<void> {
   const list = await ip('netns', 'list')
   for (const [name, pid] of list.matchAll(/^hotpair-(\d+)-\d+-[abc]/gm)) {

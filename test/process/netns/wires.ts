@@ -1,8 +1,8 @@
 /**
- * The program `wires` as a test sees it: built when it is needed, told what happens on each wire.
+ * Builds and controls the program `wires`, which injects network faults.
  *
- * A wire has two ends, each a network device of its own that may be moved to another host. What is
- * set replaces what was set before on that way, and holds when `set` resolves.
+ * Each end of a wire is a network device that can be moved to another host. `set` replaces the
+ * faults of one direction, and they apply when it resolves.
  */
 
 import { type ChildProcessByStdio, execFile, spawn } from 'node:child_process'
@@ -26,7 +26,7 @@ export interface Weather {
   readonly kbits?: number
   /** How long a packet may wait for those before it; then it is lost. */
   readonly queueMs?: number
-  /** Larger packets vanish without a word, as behind a router that answers nothing. */
+  /** Larger packets are dropped silently, as in a path MTU black hole. */
   readonly bytes?: number
 }
 

@@ -1,9 +1,9 @@
 /**
- * One member alone in a process, in one of the ways that a process must survive or end by itself.
+ * A process with one member, for cases that it must survive or after which it must exit by itself.
  *
  *     node alone.js CASE PORT
  *
- * It says what happened on standard output, a word a line, and never calls `process.exit`.
+ * It prints one line per step and never calls `process.exit`.
  */
 
 import { createServer } from 'node:net'

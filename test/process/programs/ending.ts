@@ -1,9 +1,8 @@
 /**
- * A pair in one process that is brought to a stage of its life and then ended, in one of many ways.
+ * Brings a pair in one process to a given stage, then ends the process in a given way.
  *
- * Both members live in this thread or, where the ending is that of a worker, in a worker thread. At
- * the stage it says 'ready' and both roles on standard output. It cleans nothing up: that is what
- * is tried.
+ * Both members run in this thread, or in a worker thread if the ending is a worker's. At the stage,
+ * it prints 'ready' and both roles. It cleans nothing up, because that is what is tested.
  *
  *     node ending.js STAGE ENDING PORT
  */
@@ -17,7 +16,7 @@ interface Ballast {
   readonly texts: string[]
 }
 
-// 32 MiB in strings: some hundred chunks, so that a load is under way for many turns.
+// 32 MiB of strings make hundreds of chunks, so the state transfer spans many event loop turns.
 function ballast(): Ballast {
   const count = stage === 'load' ? 32 : 0
   return { texts: Array.from({ length: count }, (_, index) => `${index}`.padEnd(1_048_576)) }
@@ -57,7 +56,7 @@ function ready(...members: Member<Ballast>[]): void {
   }
 }
 
-/** Loading and linked: the load is asked for, and comes in the next turns. */
+/** Loading and connected: the state transfer has been requested and follows in the next turns. */
 function whenLoading(member: Member<Ballast>, then: () => void): void {
   let isLinked = false
   let isDone = false

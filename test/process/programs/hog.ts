@@ -1,6 +1,6 @@
 /**
- * Takes one processor for itself, for tests of a busy machine; with the argument `memory` it also
- * takes and gives back memory all the time, page by page. Ends when its parent is gone.
+ * Keeps one CPU busy, for tests of a busy machine. With the argument `memory`, it also allocates,
+ * touches and frees memory continuously. Exits with its parent.
  */
 
 /** What is taken at once: some 16,000 pages that the kernel has to find and clear. */

@@ -1,8 +1,8 @@
 /**
- * One member as a process of its own, told by its parent what to take in, and telling it all.
+ * A member process that gets its inputs from its parent and reports all events to it.
  *
- * An output goes to the parent and counts as sent when the parent has confirmed it, so the test is
- * the receiver. The options come as JSON in the first argument. It ends when its parent is gone.
+ * An output counts as sent when the parent has confirmed it, so the test is the receiver. Options
+ * come as JSON in the first argument. It exits with its parent.
  */
 
 import { readdirSync, readFileSync, readlinkSync, writeSync } from 'node:fs'
@@ -19,7 +19,7 @@ import { type Order, poison, type Report, type Sum, step } from './messages.js'
 
 const parent = process.ppid
 const confirmations = new Map<number, () => void>()
-/** The delays are told since they were asked for first. */
+/** Delays are measured from the first request on. */
 const loop = monitorEventLoopDelay()
 let asked: BeatStatistics | undefined
 let attempts = 0
@@ -33,7 +33,7 @@ const app: App<Sum> = {
   init: () => ({ seen: 0, total: 0 }),
   process(state, { source = '', seq = 0 }, ctx) {
     if (frameMs > 0) standStill(frameMs)
-    // A loop that is stuck does not hear that its parent is gone, so it looks.
+    // A stuck event loop misses the parent's exit, so the loop polls for it.
     while (source === poison && process.ppid === parent) standStill(100)
     const said = step(state, source, seq)
     if (said !== undefined) ctx.send(Buffer.from(said))
@@ -77,7 +77,7 @@ async function run(options: Omit<MemberOptions<Sum>, 'app'>): Promise<void> {
         frameMs = order.milliseconds
         return
       case 'switchover':
-        // How it ended is told by its event.
+        // The `switchover` event reports the outcome.
         return void member.switchover().catch(() => {})
       case 'delays':
         loop.enable()
@@ -102,8 +102,8 @@ async function run(options: Omit<MemberOptions<Sum>, 'app'>): Promise<void> {
 }
 
 /**
- * Writes rubbish on every Unix socket of this process above that of the parent (3): the connection
- * to the unit, and the pipe by which a unit that was started here could say why it ends.
+ * Writes garbage to every Unix socket above the parent's (3): the connection to the unit, and the
+ * pipe on which a unit spawned here reports why it exits.
  */
 function breakUnit(): void {
   const isUnix = new Set(

@@ -1,8 +1,6 @@
 /**
- * What a test and a member process say to each other over the channel that Node gives to children.
- *
- * Both sides import it, so that a new message is a compile error wherever it is not handled. Types
- * and one function of the application, which the test runs too: its oracle.
+ * The IPC messages between a test and a member process, and the application's logic, which the test
+ * also runs to compute the expected outputs.
  */
 
 import type { BeatStatistics, Output, PairEvent } from 'hotpair'
@@ -12,24 +10,24 @@ export type Order =
   | { readonly type: 'input'; readonly source: string; readonly seq: number }
   /** The test's receiver has confirmed this attempt. */
   | { readonly type: 'confirmed'; readonly attempt: number }
-  /** The event loop stands still for so long, unannounced. */
+  /** Blocks the event loop without warning. */
   | { readonly type: 'block'; readonly milliseconds: number }
   /** The event loop makes garbage for so long, and nothing else. */
   | { readonly type: 'litter'; readonly milliseconds: number }
   /** Every frame takes so long from now on. */
   | { readonly type: 'slow'; readonly milliseconds: number }
   | { readonly type: 'switchover' }
-  /** Asks how its threads have fared since this was asked first. */
+  /** Requests the thread delays measured since the first such request. */
   | { readonly type: 'delays' }
-  /** Says to its unit what no server says. */
+  /** Sends garbage to the unit. */
   | { readonly type: 'break-unit' }
   | { readonly type: 'close' }
 
-/** What the host, or its own work, has kept waiting. */
+/** Delays caused by the host or by the member's own work. */
 export interface Delays {
-  /** How late the beat thread woke. */
+  /** How late the heartbeat thread woke. */
   readonly beats: BeatStatistics['lateness']
-  /** The longest time for which the event loop did not come round. */
+  /** The longest event loop stall. */
   readonly loopMs: number
 }
 
@@ -53,7 +51,7 @@ export type Report =
   | ({ readonly type: 'delays' } & Delays)
   | { readonly type: 'closed' }
 
-/** An event whose error, which does not travel, is its code and its message. */
+/** An event with its error reduced to code and message, for IPC. */
 export type Told =
   | Exclude<PairEvent, { type: 'fault' }>
   | { readonly type: 'fault'; readonly code: string; readonly message: string }

@@ -1,9 +1,9 @@
 /**
- * A member in its surroundings, as a process of its own: the operator's side is served, a program
- * is run at changes of its role, and whoever asks at its door is told its name.
+ * A member process with the operator API, a notify hook, and an HTTP server that replies with the
+ * member's name.
  *
- * What it needs comes as JSON in the first argument. It prints each change of its role as a line,
- * hands over when it is told so by SIGUSR2, and closes at SIGTERM.
+ * Options come as JSON in the first argument. It prints each role change as a line, switches over
+ * on SIGUSR2, and closes on SIGTERM.
  */
 
 import { createServer } from 'node:http'
@@ -19,7 +19,7 @@ export interface Surroundings {
   readonly options: Omit<MemberOptions<number>, 'app'>
   readonly operator?: OperatorOptions
   readonly notify?: NotifyOptions
-  /** `host:port` of what stands for the application's own server. */
+  /** The address of the application's own HTTP server. */
   readonly door?: { readonly host: string; readonly port: number }
 }
 

@@ -1,7 +1,7 @@
 /**
- * One small program in several versions, for `hotpair replay`: a till that adds up what it is told.
+ * Versions of a small application for `hotpair replay`: a till that adds up sales.
  *
- * The first is as it should be. Each of the others has one fault that members of a pair would show.
+ * The first is deterministic. Each of the others has one bug that would show in a pair.
  */
 
 import type { PlainApp } from 'hotpair'
@@ -48,7 +48,7 @@ export function seenIn(seen: Set<string>): Changes['names'] {
   return (_state, article) => seen.add(article)
 }
 
-/** Empty in a member that has just loaded. */
+/** Empty in a member that has just restored a snapshot. */
 export const order: PlainApp<Till> = till({ names: seenIn(new Set()) })
 
 /** Does not come back from the first frame whose time ends so. */
