@@ -34,7 +34,7 @@ export const errorCodes = {
   ERR_HOTPAIR_QUEUE_FULL: 'the input queue is full and the input was rejected; retry later',
   ERR_HOTPAIR_DEMOTED:
     'the member lost its role, and the input may have been accepted; resend it with the same ID',
-  ERR_HOTPAIR_ABORTED: 'a signal ended the wait',
+  ERR_HOTPAIR_ABORTED: 'another caller cancelled this switchover',
   ERR_HOTPAIR_PROCESS_THREW:
     "`process` threw; both members drop the frame's outputs and keep its state changes",
   ERR_HOTPAIR_PROCESS_ASYNC:

@@ -7,13 +7,13 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ConfigError, reasonOf } from '../api/errors.js'
+import { withoutCredentials } from '../config/check.js'
 import { OperatorClient, OperatorError } from '../operator/client.js'
 import {
   checkTokenCharacters,
   defaultListen,
   operatorSettings,
   operatorUrl,
-  withoutCredentials,
 } from '../operator/options.js'
 import {
   isSeen,

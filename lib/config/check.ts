@@ -108,5 +108,11 @@ export function describeValue(value: unknown): string {
 }
 
 function maskSecrets(key: string, value: unknown): unknown {
-  return secretKeys.has(key) ? '…' : value
+  if (secretKeys.has(key)) return '…'
+  return typeof value === 'string' && /:.*@/s.test(value) ? withoutCredentials(value) : value
+}
+
+/** Hides the credentials in a URL, for a message that may be logged. */
+export function withoutCredentials(url: string): string {
+  return url.replace(/^(\w+:\/\/)?.*@/s, '$1…@')
 }

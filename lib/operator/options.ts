@@ -2,7 +2,13 @@
 
 import { ConfigError } from '../api/errors.js'
 import { isPortAsHost } from '../config/addresses.js'
-import { checkSecretString, checkString, invalidValue, rejectUnknownKeys } from '../config/check.js'
+import {
+  checkSecretString,
+  checkString,
+  invalidValue,
+  rejectUnknownKeys,
+  withoutCredentials,
+} from '../config/check.js'
 import type { Logger } from './log.js'
 
 export interface OperatorOptions {
@@ -77,11 +83,6 @@ export function operatorUrl(input: string): URL | undefined {
   const url = URL.canParse(input) ? new URL(input) : undefined
   if (url === undefined || !['http:', 'https:'].includes(url.protocol)) return undefined
   return url.href === `${url.origin}/` && !isPortAsHost(url.hostname) ? url : undefined
-}
-
-/** Hides the credentials in a URL, for a message that may be logged. */
-export function withoutCredentials(url: string): string {
-  return url.replace(/[^/]*@/, '…@')
 }
 
 function isLogger(logger: Partial<Logger> | null): boolean {

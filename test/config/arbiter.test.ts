@@ -88,3 +88,11 @@ t.test('a secret is needed for a witness elsewhere, and is never shown', async (
     t.notMatch((error as ConfigError).message, /hunter2/)
   }
 })
+
+t.test('a password in a rejected address is not shown', async (t) => {
+  const hidden = { message: /^(?!.*hunter).*…@host/s }
+  for (const address of ['https://u:hunter2@host', 'https://u:hunter/2@host', 'u:hunter@2@host']) {
+    t.throws(() => parseArbiter({ etcd: { endpoints: address } }, true), hidden)
+    t.throws(() => parseArbiter({ witness: { address } }, true), hidden)
+  }
+})

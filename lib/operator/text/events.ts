@@ -75,10 +75,11 @@ const descriptions: Descriptions = {
   role: ({ from, role, epoch, cause, verdict }) =>
     `changed from ${from} to ${role} in epoch ${epoch}: ${describeCause(cause, verdict)}`,
   mode: ({ mode, epoch }) => `${lookUp(modes, mode)} in epoch ${epoch}`,
-  verdict: ({ verdict, silenceMs }) =>
-    verdict === 'alive'
-      ? 'the peer is alive'
-      : `the peer ${lookUp(verdicts, verdict)}, detected after ${duration(silenceMs)}`,
+  verdict: ({ verdict, silenceMs }) => {
+    if (verdict === 'alive') return 'the peer is alive'
+    const when = verdict === 'process-gone' ? 'within' : 'after'
+    return `the peer ${lookUp(verdicts, verdict)}, detected ${when} ${duration(silenceMs)}`
+  },
   takeover: describeTakeover,
   observed: ({ verdict, epoch }) =>
     `would have taken over from epoch ${epoch} now: the peer ${lookUp(verdicts, verdict)}`,
@@ -143,13 +144,21 @@ export function describeCause(cause: unknown, verdict: unknown): string {
     : lookUp(causes, cause)
 }
 
-/** Leads with the whole outage. `tookMs` alone starts only when the failure is confirmed. */
+/**
+ * Leads with the whole outage; `tookMs` alone starts only when the failure is confirmed. The moment
+ * of an exit is unknown, so its detection counts from the last heartbeat and is an upper bound.
+ */
 function describeTakeover(event: TakeoverEvent): string {
   const { verdict, epoch, frameNo, tookMs, inDoubt, phases } = event
   const detectionMs = phases.detectMs + phases.confirmMs
+  const [bound, detection] =
+    verdict === 'process-gone'
+      ? ['at most ', 'from its last heartbeat to the decision']
+      : ['', 'to detect and confirm']
   return (
-    `took over in ${duration(detectionMs + tookMs)} after the peer ${lookUp(verdicts, verdict)} ` +
-    `(${duration(detectionMs)} to detect and confirm, ${duration(tookMs)} to resume); ` +
+    `took over in ${bound}${duration(detectionMs + tookMs)} ` +
+    `after the peer ${lookUp(verdicts, verdict)} ` +
+    `(${duration(detectionMs)} ${detection}, ${duration(tookMs)} to resume); ` +
     `epoch ${epoch} follows frame ${frameNo}, ${counted(inDoubt.length, 'output')} in doubt`
   )
 }

@@ -159,7 +159,7 @@ t.test('a pair on the page', { skip }, async (t) => {
       victim.child?.kill('SIGKILL')
       const seenAt = await seen
       t.comment(`seen ${seenAt - at} ms after the death of the primary`)
-      await waitForText(page, '#list', /took over in .* to detect and confirm/)
+      await waitForText(page, '#list', /took over in at most .* from its last heartbeat/)
       await waitForText(page, '#list .phases', 'reconcile')
       await waitForText(page, '#answer', 'No, the service would stop')
       const lost = `Member ${victim.member}, which served this page, has not responded since`

@@ -35,6 +35,15 @@ t.test('the time of a takeover includes detection and confirmation', async (t) =
   )
 })
 
+t.test('the time after an exit is an upper bound, counted from the last heartbeat', async (t) => {
+  const phases = { detectMs: 63, confirmMs: 0 }
+  const fields = { verdict: 'process-gone', epoch: 8, frameNo: 5, tookMs: 1, inDoubt: [], phases }
+  t.match(
+    describeEvent(entryOf('takeover', fields)),
+    /^took over in at most 64 ms after the peer exited \(63 ms from its last heartbeat/,
+  )
+})
+
 const error = { message: 'no receiver', code: 'ERR_HOTPAIR_DELIVER' }
 const by = '10.0.0.7'
 const descriptions: readonly (readonly [Entry['type'], object, string])[] = [
