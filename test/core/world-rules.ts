@@ -53,7 +53,7 @@ export function promote(
   world: World,
   side: Side,
   epoch: number,
-  release: Side['release-outputs'] = 'all',
+  release: Side['release'] = 'all',
 ): void {
   side.primaryEpoch = epoch
   side.release = release

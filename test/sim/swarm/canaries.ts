@@ -159,7 +159,7 @@ export const canaries: Readonly<Record<string, () => Wraps>> = {
 
   /** A takeover forgets what was held and not yet processed. */
   'takeover-without-drain': () =>
-    server((port, { server: { standby: following } }) => ({
+    server((port, { server: { standby } }) => ({
       takeOver: (...asked) => {
         following.abandonTransfer()
         port.takeOver(...asked)
@@ -209,7 +209,7 @@ export const canaries: Readonly<Record<string, () => Wraps>> = {
 
   /** Who follows takes for a gap what it has not been given: the primary may have accepted it. */
   'gap-found-by-who-follows': () =>
-    server((_, { server: { standby: following } }) => {
+    server((_, { server: { standby } }) => {
       const take = following.receive.bind(following)
       const last = new Map<string, number>()
       following.receive = (input, source) => {
@@ -247,9 +247,9 @@ export const canaries: Readonly<Record<string, () => Wraps>> = {
 
   /** Inputs that a standby held back are forgotten when it takes over. */
   'hold-back-forgotten': () =>
-    server((port, { server: { standby: following } }) => ({
+    server((port, { server: { standby } }) => ({
       takeOver: (...asked) => {
-        following.drainHeld()
+        standby.takeBufferedInputs()
         port.takeOver(...asked)
       },
     })),
