@@ -266,9 +266,9 @@ export class Replicator<State> implements ReplicatorPort {
   /** Starts replicating all frames after `start.frameNo`. They queue until it is given a link. */
   #openStream(to: Incarnation, start: StreamStart): OutboundStream {
     const { ledger } = this.#replica
-    const stream = { epoch: start.epoch, inFlight: this.#options.inFlight }
     const outbound = new OutboundStream(to, start, this.#maxPacketBytes, {
-      saidMessages: (processed) => saidMessages(ledger, stream, processed),
+      // Hoisting this copy saves CPU time but raises commit latency; see docs/BENCHMARKS.md.
+      saidMessages: (processed) => saidMessages(ledger, { ...this.#options, ...start }, processed),
       nearlyCaughtUp: () => {
         this.#resetAttempts()
         // An observer is never paired, so nothing waits for it.
