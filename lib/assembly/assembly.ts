@@ -52,9 +52,9 @@ interface AssemblyOwner extends Pick<RuntimePorts, 'emit' | 'trace' | 'entropy'>
 }
 
 /** Replacements for single parts, with which tests inject one known bug at a time. */
-export interface AssemblyWraps {
+export interface AssemblyWraps<State> {
   readonly step?: (original: typeof step) => typeof step
-  readonly server?: (server: ServerPort) => ServerPort
+  readonly server?: (server: Server<State>) => ServerPort
   readonly store?: (store: StorePort) => StorePort
   readonly isGateOpen?: (isGateOpen: () => boolean) => () => boolean
 }
@@ -62,7 +62,7 @@ export interface AssemblyWraps {
 export interface AssemblyOptions<State> {
   readonly core: CoreSettings
   readonly server: Omit<ServerOptions<State>, 'isGateOpen' | 'loop'>
-  readonly wraps?: AssemblyWraps | undefined
+  readonly wraps?: AssemblyWraps<State> | undefined
 }
 
 /** Create it, attach the parts that open asynchronously, then call `begin`. */
@@ -177,7 +177,7 @@ export class Assembly<State> implements LoopPort {
     return this.#blocks.announce(maxMs)
   }
 
-  #ports(wraps: AssemblyWraps): RuntimePorts {
+  #ports(wraps: AssemblyWraps<State>): RuntimePorts {
     const { emit, trace, entropy, fault, ended } = this.#owner
     const store: StorePort = {
       save: (record) => this.store?.save(record),

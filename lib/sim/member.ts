@@ -43,7 +43,7 @@ const restartMs = millis(100)
 const defaultDigestEvery = 50
 
 export type SimOptions<App> = GenericSimOptions<App, SimMember<App>>
-export type SimWraps<App> = GenericSimWraps<SimMember<App>>
+export type SimWraps<App> = GenericSimWraps<App, SimMember<App>>
 
 /** The part of `SimPair` that a member uses; an interface to avoid an import cycle. */
 export interface SimWorld<App> {

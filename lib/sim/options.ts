@@ -14,6 +14,7 @@ import type { PeerLink } from '../ports/peer.js'
 import type { RegionPort } from '../ports/region.js'
 import type { UntimedEvent } from '../ports/runtime.js'
 import type { ServerOptions, ServerPort, TakeoverReport } from '../ports/server.js'
+import type { Server } from '../server/server.js'
 import type { MemberId, Millis } from '../util/branded.js'
 import type { Drift, VirtualClock } from './clock.js'
 import type { SimPacket } from './detector.js'
@@ -66,7 +67,7 @@ export interface GenericSimOptions<State, Member> {
   readonly disks?: Readonly<Record<MemberId, SimDisk>>
   /** Returns the arbiter connection of `id`. Default: no arbiter. */
   readonly arbiter?: (id: MemberId) => ArbiterPort
-  readonly wraps?: GenericSimWraps<Member>
+  readonly wraps?: GenericSimWraps<State, Member>
   readonly onFault?: (member: Member, error: PairError) => void
   readonly onOrphaned?: (member: Member, orphans: Orphans) => void
   readonly onTakeover?: (member: Member, report: TakeoverReport) => void
@@ -83,9 +84,11 @@ export interface GenericSimOptions<State, Member> {
  * Test replacements for production parts. A wrapper receives the part and returns its substitute,
  * so a test can inject one bug at a time without hooks in production code.
  */
-export interface GenericSimWraps<Member> extends Omit<AssemblyWraps, 'server'>, PlacementWraps {
-  /** The server, as the runtime calls it. */
-  readonly server?: (server: ServerPort, member: Member) => ServerPort
+export interface GenericSimWraps<State, Member>
+  extends Omit<AssemblyWraps<State>, 'server'>,
+    PlacementWraps {
+  /** Called while `member` is constructed, so `member.server` is not set yet. */
+  readonly server?: (server: Server<State>, member: Member) => ServerPort
   /** The end of the data link that the server of `member` uses. */
   readonly link?: (link: PeerLink, member: MemberId) => PeerLink
   /** The heartbeat thread, as the server sees it. */

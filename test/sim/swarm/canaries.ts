@@ -10,8 +10,8 @@ import { serialize } from 'node:v8'
 import type { step } from '#lib/core/step.js'
 import type { ServerPort } from '#lib/ports/server.js'
 import { forwardRefusedError } from '#lib/server/input/standby-buffer.js'
+import type { Server } from '#lib/server/server.js'
 import type { SimPacket } from '#lib/sim/detector.js'
-import type { SimMember } from '#lib/sim/member.js'
 import { nextEpoch, peerOf } from '#lib/util/branded.js'
 import type { State } from './app.js'
 import { arbiterCanaries } from './arbiter-canaries.js'
@@ -36,10 +36,8 @@ function overrideCore(
   }
 }
 
-function server(
-  change: (server: ServerPort, member: SimMember<State>) => Partial<ServerPort>,
-): Wraps {
-  return { server: (port, member) => over(port, change(port, member)) }
+function server(change: (server: Server<State>) => Partial<ServerPort>): Wraps {
+  return { server: (port) => over(port, change(port)) }
 }
 
 function both(first: Found, second: Found): Found {
@@ -159,9 +157,9 @@ export const canaries: Readonly<Record<string, () => Wraps>> = {
 
   /** A takeover forgets what was held and not yet processed. */
   'takeover-without-drain': () =>
-    server((port, { server: { standby } }) => ({
+    server((port) => ({
       takeOver: (...asked) => {
-        following.abandonTransfer()
+        port.standby.abandonTransfer()
         port.takeOver(...asked)
       },
     })),
@@ -209,10 +207,10 @@ export const canaries: Readonly<Record<string, () => Wraps>> = {
 
   /** Who follows takes for a gap what it has not been given: the primary may have accepted it. */
   'gap-found-by-who-follows': () =>
-    server((_, { server: { standby } }) => {
-      const take = following.receive.bind(following)
+    server(({ standby }) => {
+      const take = standby.receive.bind(standby)
       const last = new Map<string, number>()
-      following.receive = (input, source) => {
+      standby.receive = (input, source) => {
         const expected = (last.get(source) ?? input.seq) + 1
         if (input.seq > expected)
           return input.answer.reject(forwardRefusedError('ERR_HOTPAIR_INPUT_GAP', expected))
@@ -247,9 +245,9 @@ export const canaries: Readonly<Record<string, () => Wraps>> = {
 
   /** Inputs that a standby held back are forgotten when it takes over. */
   'hold-back-forgotten': () =>
-    server((port, { server: { standby } }) => ({
+    server((port) => ({
       takeOver: (...asked) => {
-        standby.takeBufferedInputs()
+        port.standby.takeBufferedInputs()
         port.takeOver(...asked)
       },
     })),

@@ -87,12 +87,12 @@ export const unitCanaries: Readonly<Record<string, () => Wraps>> = {
 
   /** Delivery marks of an old epoch are accepted. */
   'marks-of-another-epoch': () => ({
-    server: (port, { server, heartbeat }) =>
+    server: (port, { heartbeat }) =>
       over(port, {
         takeOver: (...asked) => {
           const marks = heartbeat.peerMarks()
-          const { epoch } = server.standby
-          if (marks && epoch !== undefined) server.takeover.peerMarks.set({ ...marks, epoch })
+          const { epoch } = port.standby
+          if (marks && epoch !== undefined) port.takeover.peerMarks.set({ ...marks, epoch })
           port.takeOver(...asked)
         },
       }),
