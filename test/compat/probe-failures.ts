@@ -1,5 +1,5 @@
 /** Probes of the events and reports that appear only when something fails. */
-import { readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { sharedState } from 'hotpair'
@@ -41,10 +41,21 @@ export async function hungPrimary(t) {
   for (const line of jsonLines(primary.out)) recordShape(`hotpair run ${line.type}`, line)
 }
 
+/**
+ * Sends SIGSTOP and waits until it has taken effect. On a busy machine the heartbeat thread keeps
+ * running until the main thread is scheduled, and a member that hears it waits for that primary.
+ */
+async function suspend(child) {
+  child.kill('SIGSTOP')
+  const tasks = `/proc/${child.pid}/task`
+  const isStopped = (task) => /\) T /.test(readFileSync(`${tasks}/${task}/stat`, 'utf8'))
+  await eventually(() => readdirSync(tasks).every(isStopped), 'every thread has stopped')
+}
+
 export async function splitBrain(t) {
   const options = { pair: 'split', members: await freeMembers() }
   const winner = await runPrimary(t, options)
-  winner.child.kill('SIGSTOP')
+  await suspend(winner.child)
   const loser = await openRecorded(t, { ...options, member: 'b', app: echo })
   await soon(loser.until('primary'), 'both are primary')
   await loser.receive(Buffer.from('x'), { source: 's', seq: 1 })
