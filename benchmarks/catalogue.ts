@@ -10,13 +10,19 @@ import { ipc } from './ipc/ipc.js'
 import { load } from './load/load.js'
 import { reload } from './load/reload.js'
 import { outbox } from './outbox/outbox.js'
+import { latency } from './pauses/latency.js'
+import { rejoin } from './pauses/rejoin.js'
 import type { Benchmark } from './support/findings.js'
 import { switchover } from './switchover/switchover.js'
+import { backlog } from './takeover/backlog.js'
 import { takeover } from './takeover/takeover.js'
 
 export const benchmarks: readonly Benchmark[] = [
   takeover,
+  backlog,
   switchover,
+  latency,
+  rejoin,
   commit,
   throughput,
   outbox,

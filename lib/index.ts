@@ -65,6 +65,7 @@ export type {
   BeatStatistics,
   Compared,
   Histogram,
+  KeeperStatus,
   LinkStatistics,
   MixedStatus,
   PathStatistics,

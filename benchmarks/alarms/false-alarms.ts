@@ -94,7 +94,7 @@ async function harassHandRolled(
   const until = performance.now() + seconds * 1000
   let takeovers = 0
   while (performance.now() < until) {
-    const pair = await HandRolledPair.open(port, { ...settings, isBare: false })
+    const pair = await HandRolledPair.open(port, settings)
     const over = new AbortController()
     try {
       const children = pair.sides.map(({ child }) => child)

@@ -1,74 +1,58 @@
 /**
  * `commit`: the time until both members hold an input, with one input in flight.
  *
- * The floor is a plain TCP round trip between two Node.js processes on the same CPUs. Blocks of
- * both alternate, so that other activity on the machine affects them equally.
+ * The floor is a bare round trip between two Node.js processes on the same CPUs. Blocks of all
+ * subjects alternate, so that other activity on the machine affects them equally.
  */
 
-import { type Benchmark, countOf, type Findings, type Scale } from '../support/findings.js'
+import { atMost, type Benchmark, countOf, type Findings, type Scale } from '../support/findings.js'
+import { secret } from '../support/orders.js'
 import { median, summarize } from '../support/statistics.js'
-import { Subjects } from './subjects.js'
-import type { Block } from './work.js'
+import { pairedRatio, type Subjects, withSubjects } from './subjects.js'
 
 const bytes = 256
 const blockCount = 500
 /** Warm-up, long enough for the JIT compiler to optimize every function. */
-const warmBlocks = 10
+const warmBlocks = 20
 const usualCount = 20_000
 
-const subjects = ['hotpair', 'hotpair, TLS 1.3', 'plain TCP'] as const
-type Subject = (typeof subjects)[number]
-const labelled = 'receive() to resolved, 256 B'
-
-async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
-  const open = new Subjects()
-  try {
-    return await measure(scale, open, signal)
-  } finally {
-    await open.end()
-  }
-}
-
 async function measure(scale: Scale, open: Subjects, signal: AbortSignal): Promise<Findings> {
-  const isSilent = true
-  const pair = await open.pair({ isSilent })
-  const secret = 'a secret for a benchmark only'
-  const sealed = await open.pair({ isSilent, secret })
-  const plain = await open.plain()
-  const asks: Record<Subject, (block: Block) => Promise<Float64Array>> = {
-    hotpair: (block) => pair.ask('ping', block),
-    'hotpair, TLS 1.3': (block) => sealed.ask('ping', block),
-    'plain TCP': (block) => plain.ask('pingEchoes', block),
-  }
-  const count = countOf(scale, usualCount, 400)
-  const blocks = Math.max(1, Math.ceil(count / blockCount))
-  const took: Record<Subject, number[][]> = { hotpair: [], 'hotpair, TLS 1.3': [], 'plain TCP': [] }
-  for (let block = -warmBlocks; block < blocks; block++) {
-    for (const subject of subjects) {
+  const starts = [
+    ['TLS', 'hotpair', await open.pair({ isSilent: true, secret })],
+    ['TLS', 'bare round trip', await open.plain({ isTls: true })],
+    ['TCP', 'hotpair', await open.pair({ isSilent: true })],
+    ['TCP', 'bare round trip', await open.plain({ isTls: false })],
+  ] as const
+  const parts = starts.map(([name, subject, child]) => {
+    return { name, subject, child, blocks: [] as number[][] }
+  })
+  const total = countOf(scale, usualCount, 400)
+  const count = Math.min(blockCount, total)
+  for (let block = -warmBlocks; block < total / count; block++) {
+    for (const { child, blocks } of parts) {
       signal.throwIfAborted()
-      const size = Math.min(blockCount, count)
-      const values = await asks[subject]({ count: size, bytes, depth: 1 })
-      if (block >= 0) took[subject].push([...values])
+      const values = await child.ask<Float64Array>('ping', { count, bytes, depth: 1 })
+      if (block >= 0) blocks.push([...values])
     }
   }
-  const ratioTo = (subject: Subject) => {
-    const floors = took['plain TCP'].map(median)
-    return median(took[subject].map((values, block) => median(values) / (floors[block] ?? 1)))
-  }
-  const ratio = ratioTo('hotpair')
-  const what = 'commit / plain TCP, p50 of paired blocks'
+  const [tls = [], bareTls = [], tcp = [], bareTcp = []] = parts.map(({ blocks }) =>
+    blocks.map(median),
+  )
   return {
-    rows: subjects.map((subject) => {
-      return { subject, case: labelled, unit: 'µs', ...summarize(took[subject].flat()) }
+    rows: parts.map(({ name, subject, blocks }) => {
+      return { subject, case: `256 B, ${name}`, unit: 'µs', ...summarize(blocks.flat()) }
     }),
-    aims: [{ what, figure: ratio, aim: '≤ 1.5', isMet: ratio <= 1.5 }],
+    aims: [
+      atMost('TLS: commit / bare round trip, p50', pairedRatio(tls, bareTls), 1.3),
+      atMost('TCP: commit / bare round trip, p50', pairedRatio(tcp, bareTcp), 1.5),
+    ],
     skipped: [],
-    notes: [`With a secret the ratio is ${ratioTo('hotpair, TLS 1.3').toFixed(2)}.`],
+    notes: [],
   }
 }
 
 export const commit: Benchmark = {
   name: 'commit',
   what: 'latency of one input until both members have it',
-  run,
+  run: (scale, signal) => withSubjects((open) => measure(scale, open, signal)),
 }

@@ -7,11 +7,12 @@
  */
 
 import { type MemberOptions, openMember } from 'hotpair'
+import { createOrders, defaultEntries, type Orders, updateOrder } from '../support/orders.js'
 import { serve } from '../support/serve.js'
 import { block } from '../takeover/harm.js'
 import { type Block, pingPong, pipeline } from './work.js'
 
-interface Told extends Omit<MemberOptions<object>, 'app'> {
+interface Told extends Omit<MemberOptions<Orders>, 'app'> {
   readonly isSilent: boolean
 }
 
@@ -19,11 +20,12 @@ const { isSilent, ...options }: Told = JSON.parse(process.argv[2] ?? '')
 let delivered = 0
 let onDelivered: () => void = () => {}
 
-const member = await openMember<object>({
+const member = await openMember<Orders>({
   ...options,
   app: {
-    init: () => ({}),
-    process(_state, frame, ctx) {
+    init: () => createOrders(defaultEntries),
+    process(orders, frame, ctx) {
+      updateOrder(orders, frame.frameNo)
       if (!isSilent) ctx.send(frame.data)
     },
     deliver() {

@@ -5,26 +5,18 @@
  *   answer    a promise for each message, resolved by the answer with its id: what a program does
  *             that has to know that its message has arrived; all messages of a run of code leave
  *             together
- *   simple    the same as most would write it: a write for each message
  */
 
-import { connect, type Socket } from 'node:net'
+import type { Socket } from 'node:net'
 import { serve } from '../support/serve.js'
 import { message } from './messages.js'
+import { dial, type Endpoint } from './transport.js'
 import { type Block, pipeline, type Send } from './work.js'
-
-function dial(port: number): Promise<Socket> {
-  return new Promise((resolve, reject) => {
-    const socket = connect({ port, host: '127.0.0.1', noDelay: true }, () => resolve(socket))
-    socket.once('error', reject)
-  })
-}
 
 let echoes: Socket | undefined
 let gathered: Send | undefined
-let single: Send | undefined
 
-function sender(socket: Socket, isGathering: boolean): Send {
+function sender(socket: Socket): Send {
   const waiting = new Map<number, () => void>()
   let lastId = 0
   let rest: Buffer = Buffer.alloc(0)
@@ -43,7 +35,7 @@ function sender(socket: Socket, isGathering: boolean): Send {
       lastId = (lastId + 1) % 2 ** 32
       waiting.set(lastId, resolve)
       // All messages of one run of code leave in one system call.
-      if (isGathering && socket.writableCorked === 0) {
+      if (socket.writableCorked === 0) {
         socket.cork()
         process.nextTick(() => socket.uncork())
       }
@@ -78,48 +70,18 @@ function pingEchoes(socket: Socket, { count, bytes }: Block): Promise<Float64Arr
   })
 }
 
-function streamEchoes(socket: Socket, { count, bytes, depth }: Block): Promise<number> {
-  const data = Buffer.alloc(bytes, 'p')
-  return new Promise((resolve) => {
-    const began = performance.now()
-    let written = 0
-    let back = 0
-    const fill = () => {
-      socket.cork()
-      while (written < count && written * bytes - back < depth * bytes) {
-        socket.write(data)
-        written++
-      }
-      socket.uncork()
-    }
-    const onData = (chunk: Buffer) => {
-      back += chunk.length
-      if (back < count * bytes) return fill()
-      socket.off('data', onData)
-      resolve((count / (performance.now() - began)) * 1000)
-    }
-    socket.on('data', onData)
-    fill()
-  })
-}
-
 function required<Thing>(thing: Thing | undefined): Thing {
   if (thing === undefined) throw new Error('not connected')
   return thing
 }
 
 serve({
-  echo: async (port: number) => {
-    echoes = await dial(port)
+  echo: async (endpoint: Endpoint) => {
+    echoes = await dial(endpoint)
   },
-  answer: async (port: number) => {
-    gathered = sender(await dial(port), true)
+  answer: async (endpoint: Endpoint) => {
+    gathered = sender(await dial(endpoint))
   },
-  simple: async (port: number) => {
-    single = sender(await dial(port), false)
-  },
-  pingEchoes: (block: Block) => pingEchoes(required(echoes), block),
-  streamEchoes: (block: Block) => streamEchoes(required(echoes), block),
+  ping: (block: Block) => pingEchoes(required(echoes), block),
   stream: (block: Block) => pipeline(required(gathered), block.count, block),
-  streamSingly: (block: Block) => pipeline(required(single), block.count, block),
 })

@@ -1,21 +1,14 @@
 /**
- * The far end of the plain programs: it answers over TCP, and that is all.
+ * The far end of the plain programs: it answers over TCP or TLS, and that is all.
  *
  *   echo      sends back every byte as it comes: the floor
  *   answer    takes messages `u32 length, u32 id, bytes` and answers each with its id
  */
 
-import { createServer, type Socket } from 'node:net'
+import type { Socket } from 'node:net'
 import { serve } from '../support/serve.js'
 import { Messages } from './messages.js'
-
-function listen(port: number, use: (socket: Socket) => void): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const server = createServer({ noDelay: true }, use)
-    server.once('error', reject)
-    server.listen(port, '127.0.0.1', resolve)
-  })
-}
+import { type Endpoint, listen } from './transport.js'
 
 function echo(socket: Socket): void {
   socket.on('error', () => {})
@@ -39,7 +32,6 @@ function answer(socket: Socket): void {
 }
 
 serve({
-  echo: (port: number) => listen(port, echo),
-  answer: (port: number) => listen(port, answer),
-  simple: (port: number) => listen(port, answer),
+  echo: (endpoint: Endpoint) => listen(endpoint, echo),
+  answer: (endpoint: Endpoint) => listen(endpoint, answer),
 })

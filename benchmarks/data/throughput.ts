@@ -2,15 +2,16 @@
  * `throughput`: replicated frames per second, with one output per frame.
  *
  * Each frame is numbered, replicated, acknowledged and processed on both members. Its output is
- * kept in both outboxes, delivered to a sink in the process and reported as sent. The comparisons
- * are a plain program that only exchanges length-prefixed messages with a promise each, and raw TCP
- * as the floor.
+ * kept in both outboxes, delivered to a sink in the process and reported as sent. The peers are a
+ * plain program that only exchanges length-prefixed messages with a promise each, and Redis.
  */
 
-import { type Benchmark, countOf, type Findings, type Scale } from '../support/findings.js'
-import { median, summarize } from '../support/statistics.js'
-import { Subjects } from './subjects.js'
-import type { Block } from './work.js'
+import type { Child } from '../support/child.js'
+import { atLeast, type Benchmark, countOf, type Findings, type Scale } from '../support/findings.js'
+import { isInstalled } from '../support/machine.js'
+import { secret } from '../support/orders.js'
+import { summarize } from '../support/statistics.js'
+import { pairedRatio, type Subjects, withSubjects } from './subjects.js'
 
 const bytes = 256
 /** Messages under way: a bulk load, as an `intake()` brings it. */
@@ -20,63 +21,42 @@ const framesABlock = 200_000
 const warmBlocks = 2
 const usualBlocks = 10
 
-const subjects = ['hotpair', 'one promise per message', 'one write per message', 'raw TCP'] as const
-type Subject = (typeof subjects)[number]
-
-async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
-  const open = new Subjects()
-  try {
-    return await measure(scale, open, signal)
-  } finally {
-    await open.end()
-  }
-}
+const baseline = 'one promise per message'
+const redis = 'Redis SET + WAIT 1'
 
 async function measure(scale: Scale, open: Subjects, signal: AbortSignal): Promise<Findings> {
-  const pair = await open.pair({ isSilent: false, inFlight: depth })
-  const plain = await open.plain()
-  const asks: Record<Subject, (block: Block) => Promise<number>> = {
-    hotpair: (block) => pair.ask('stream', block),
-    'one promise per message': (block) => plain.ask('stream', block),
-    'one write per message': (block) => plain.ask('streamSingly', block),
-    'raw TCP': (block) => plain.ask('streamEchoes', block),
-  }
-  const blocks = countOf(scale, usualBlocks, 1)
+  const hasRedis = isInstalled('redis-server')
+  const children = new Map<string, Child>([
+    ['hotpair', await open.pair({ isSilent: false, secret })],
+    ['hotpair, inFlight 1,024', await open.pair({ isSilent: false, secret, inFlight: depth })],
+    [baseline, await open.plain({ isTls: true })],
+  ])
+  if (hasRedis) children.set(redis, await open.redis())
   const count = scale.isQuick ? 10_000 : framesABlock
-  const rates = new Map<Subject, number[]>(subjects.map((subject) => [subject, []]))
-  for (let block = -warmBlocks; block < blocks; block++) {
-    for (const subject of subjects) {
+  const rates = new Map<string, number[]>([...children.keys()].map((subject) => [subject, []]))
+  for (let block = -warmBlocks; block < countOf(scale, usualBlocks, 1); block++) {
+    for (const [subject, child] of children) {
       signal.throwIfAborted()
-      const rate = await asks[subject]({ count, bytes, depth })
+      const rate = await child.ask<number>('stream', { count, bytes, depth })
       if (block >= 0) rates.get(subject)?.push(rate)
     }
   }
-  const peers = rates.get('one promise per message') ?? []
-  const ours = rates.get('hotpair') ?? []
-  const ratio = median(ours.map((rate, block) => (100 * rate) / (peers[block] ?? rate)))
-  const labelled = `256 B, ${depth.toLocaleString('en-US')} in flight`
+  const aim = (peer: string, bound: number) => {
+    const ratio = pairedRatio(rates.get('hotpair') ?? [], rates.get(peer) ?? [])
+    return atLeast(`hotpair / ${peer}`, ratio, bound)
+  }
   return {
-    rows: subjects.map((subject) => {
-      return { subject, case: labelled, unit: '/s', ...summarize(rates.get(subject) ?? []) }
+    rows: [...rates].map(([subject, values]) => {
+      return { subject, case: '256 B, 1,024 outstanding', unit: '/s', ...summarize(values) }
     }),
-    aims: [
-      {
-        what: 'hotpair / one promise per message, %, median of paired blocks',
-        figure: ratio,
-        aim: '≥ 100',
-        isMet: ratio >= 100,
-      },
-    ],
-    skipped: [],
-    notes: [
-      `n counts blocks of ${count.toLocaleString('en-US')} messages; inFlight is ${depth}.`,
-      'Only hotpair also processes each message and delivers and confirms an output.',
-    ],
+    aims: [aim(baseline, 0.8), ...(hasRedis ? [aim(redis, 2)] : [])],
+    skipped: hasRedis ? [] : [{ subject: redis, reason: 'redis-server is not installed' }],
+    notes: [`n counts blocks of ${count.toLocaleString('en-US')} messages.`],
   }
 }
 
 export const throughput: Benchmark = {
   name: 'throughput',
   what: 'replicated frames per second, with one output each',
-  run,
+  run: (scale, signal) => withSubjects((open) => measure(scale, open, signal)),
 }

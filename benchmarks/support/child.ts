@@ -20,6 +20,8 @@ export interface ChildOptions {
   readonly args?: readonly string[]
   /** Options of Node.js itself. */
   readonly nodeArgs?: readonly string[]
+  /** Gives it a process group of its own and discards its stderr, so that it can crash. */
+  readonly isIsolated?: boolean | undefined
   readonly onTold?: (value: never) => void
 }
 
@@ -39,11 +41,12 @@ export class Child {
   #isEnded = false
 
   private constructor(program: URL, options: ChildOptions) {
-    const { processor, args = [], nodeArgs = [], onTold } = options
+    const { processor, args = [], nodeArgs = [], isIsolated = false, onTold } = options
     const isPinned = processor !== undefined && canPin
     const child = fork(program, args, {
       serialization: 'advanced',
-      stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
+      stdio: ['ignore', 'inherit', isIsolated ? 'ignore' : 'inherit', 'ipc'],
+      detached: isIsolated,
       ...(isPinned
         ? { execPath: 'taskset', execArgv: ['-c', `${processor}`, process.execPath, ...nodeArgs] }
         : { execArgv: [...nodeArgs] }),

@@ -7,7 +7,7 @@
 
 import type { Summary } from './statistics.js'
 
-export type Unit = 'ms' | 'µs' | 'ns' | '/s' | 'count'
+export type Unit = 'ms' | 'µs' | 'ns' | '/s' | 'MiB' | 'count'
 
 /** One subject in one case. */
 export interface Row extends Summary {
@@ -16,6 +16,8 @@ export interface Row extends Summary {
   /** What happened: the fault, the size, the settings. */
   readonly case: string
   readonly unit: Unit
+  /** Only where the tail is the subject of the benchmark. */
+  readonly p999?: number
 }
 
 /** One figure beside what it should be. */
@@ -25,6 +27,14 @@ export interface Aim {
   /** In words, with unit and bound. */
   readonly aim: string
   readonly isMet: boolean
+}
+
+export function atMost(what: string, figure: number, bound: number): Aim {
+  return { what, figure, aim: `≤ ${bound}`, isMet: figure <= bound }
+}
+
+export function atLeast(what: string, figure: number, bound: number): Aim {
+  return { what, figure, aim: `≥ ${bound}`, isMet: figure >= bound }
 }
 
 /** A peer that took no part. */

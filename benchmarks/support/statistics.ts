@@ -19,7 +19,7 @@ export interface Summary {
 }
 
 /** The value below or at which `part` (0 to 1) of them lie; `sorted` is not empty. */
-function percentile(sorted: Float64Array, part: number): number {
+export function percentile(sorted: Float64Array, part: number): number {
   const rank = Math.min(sorted.length - 1, Math.max(0, Math.ceil(part * sorted.length) - 1))
   return sorted[rank] ?? Number.NaN
 }

@@ -35,17 +35,20 @@ export function figure(value: number): string {
   })
 }
 
-const headOf = (unit: Unit) => [
+const headOf = (unit: Unit, hasP999: boolean) => [
   'case',
   `subject (${unit})`,
   'n',
   unit === '/s' ? 'median' : 'p50',
-  ...(unit === '/s' ? ['min', 'max'] : ['p99', 'max']),
+  ...(unit === '/s' ? ['min'] : hasP999 ? ['p99', 'p99.9'] : ['p99']),
+  'max',
 ]
 
 function lineOf({ unit, ...row }: Row): string[] {
   const tail = unit === '/s' ? row.min : (row.p99 ?? Number.NaN)
-  const figures = [row.p50, tail, row.max].map(figure)
+  const figures = [row.p50, tail, ...(row.p999 === undefined ? [] : [row.p999]), row.max].map(
+    figure,
+  )
   return [row.case, row.subject, figure(row.n), ...figures]
 }
 
@@ -53,7 +56,8 @@ function lineOf({ unit, ...row }: Row): string[] {
 export function findingsText({ rows, aims, skipped, notes }: Findings): string {
   const units = [...new Set(rows.map(({ unit }) => unit))]
   const parts = units.map((unit) => {
-    return table(headOf(unit), rows.filter((row) => row.unit === unit).map(lineOf))
+    const own = rows.filter((row) => row.unit === unit)
+    return table(headOf(unit, own[0]?.p999 !== undefined), own.map(lineOf))
   })
   if (aims.length > 0) {
     const lines = aims.map(({ what, figure: value, aim, isMet }) => {

@@ -9,11 +9,11 @@ import { randomBytes } from 'node:crypto'
 import { connect, type Socket } from 'node:net'
 import { parseMemberOptions } from '#lib/config/index.js'
 import { openMemberHeartbeat } from '#lib/member/heartbeat.js'
+import { Keeper } from '#lib/member/keeper.js'
 import type { HeartbeatPort } from '#lib/ports/heartbeat.js'
 import { epochOf, incarnationOf, type MemberId } from '#lib/util/branded.js'
 import { encodePresence } from '#lib/wire/presence.js'
 import { serve, tell } from '../support/serve.js'
-import { holdBallast } from './harm.js'
 import { pack } from './wire.js'
 
 export interface BareUnitOrder {
@@ -25,8 +25,6 @@ export interface BareUnitOrder {
   readonly isPrimary: boolean
   readonly heartbeatMs: number
   readonly windowMs: number
-  /** Memory that this process holds besides, touched. */
-  readonly ballastMiB: number
 }
 
 export interface BareUnitReport {
@@ -95,7 +93,7 @@ function dial(port: number): Promise<Socket> {
 }
 
 async function open(order: BareUnitOrder): Promise<void> {
-  holdBallast(order.ballastMiB)
+  Keeper.acquire()
   world = await dial(order.worldPort)
   world.on('error', () => {})
   world.write(pack(1, () => [0, process.pid]))

@@ -1,5 +1,5 @@
 /**
- * The hand-rolled pair as a contender, and the bare chain, which is the same without its work.
+ * The hand-rolled pair as a contender.
  *
  * A former primary cannot rejoin, so it is killed and restarted as the standby.
  */
@@ -21,7 +21,6 @@ interface Side {
 interface Settings {
   readonly heartbeatMs: number
   readonly windowMs: number
-  readonly isBare: boolean
   readonly ballastMiB?: number
 }
 

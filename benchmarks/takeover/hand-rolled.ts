@@ -2,9 +2,7 @@
  * A typical hand-rolled hot-standby pair. The primary sends heartbeats by `setInterval`, and the
  * standby takes over when the connection closes or is silent for a window.
  *
- * Both count every input. There is no replication, acknowledgement or fencing. With `isBare` there
- * are no heartbeats or inputs either, which leaves the bare chain that every takeover needs: from a
- * closed connection to the first byte at the sink.
+ * Both read every input. There is no state, replication, acknowledgement, fencing or TLS.
  */
 
 import { connect, createServer, type Socket } from 'node:net'
@@ -20,7 +18,6 @@ export interface HandRolledOrder {
   readonly primaryPort: number | undefined
   readonly heartbeatMs: number
   readonly windowMs: number
-  readonly isBare: boolean
   /** Memory that this process holds besides, touched. */
   readonly ballastMiB: number
 }
@@ -49,7 +46,7 @@ function dial(port: number): Promise<Socket> {
   })
 }
 
-function becomePrimary({ port, heartbeatMs, isBare }: HandRolledOrder): void {
+function becomePrimary({ port, heartbeatMs }: HandRolledOrder): void {
   isPrimary = true
   createServer({ noDelay: true }, (socket) => {
     standby = socket
@@ -62,18 +59,16 @@ function becomePrimary({ port, heartbeatMs, isBare }: HandRolledOrder): void {
     isPaired = true
     report()
   }).listen(port, '127.0.0.1', report)
-  if (!isBare) setInterval(() => standby?.write(pack(1, () => [epoch, 0])), heartbeatMs)
+  setInterval(() => standby?.write(pack(1, () => [epoch, 0])), heartbeatMs)
 }
 
 async function follow(order: HandRolledOrder, primaryPort: number): Promise<void> {
-  const { heartbeatMs, windowMs, isBare } = order
+  const { heartbeatMs, windowMs } = order
   const primary = await dial(primaryPort)
   let heardAt = performance.now()
-  const check = isBare
-    ? undefined
-    : setInterval(() => {
-        if (performance.now() - heardAt > windowMs) takeOver()
-      }, heartbeatMs)
+  const check = setInterval(() => {
+    if (performance.now() - heardAt > windowMs) takeOver()
+  }, heartbeatMs)
   const takeOver = () => {
     if (isPrimary) return
     clearInterval(check)

@@ -10,6 +10,16 @@ export function block(milliseconds: number): number {
   return Number(began) / 1e6
 }
 
+/** Throws an uncaught exception at `atMs` on the monotonic clock. */
+export function throwAt(atMs: number): void {
+  const remainingMs = () => atMs - Number(process.hrtime.bigint()) / 1e6
+  const crash = () => {
+    while (remainingMs() > 0);
+    throw new Error('a planned crash')
+  }
+  setTimeout(crash, remainingMs() - 2)
+}
+
 const garbage: unknown[] = []
 
 /** Makes some 100 MB of objects that live for a while, so that the collector has much to do. */

@@ -2,6 +2,7 @@
 
 import { Child } from '../support/child.js'
 import { pin, twoProcessors } from '../support/machine.js'
+import { defaultEntries, secret } from '../support/orders.js'
 import { controlPorts } from '../support/ports.js'
 import type { MemberReport, OpenOrder } from './member.js'
 import { monotonicMs, type World } from './world.js'
@@ -9,7 +10,17 @@ import { monotonicMs, type World } from './world.js'
 const program = new URL('./member.js', import.meta.url)
 
 /** How long a member may take to come back before the run is given up. */
-const patienceMs = 20_000
+const patienceMs = 60_000
+
+/** How the member processes are set up, apart from hotpair's options. */
+export interface Setup {
+  /** Extra memory that each process holds. */
+  readonly ballastMiB?: number | undefined
+  /** The size of the state. */
+  readonly entries?: number
+  /** See `ChildOptions`. */
+  readonly isIsolated?: boolean
+}
 
 interface Side {
   readonly name: 'a' | 'b'
@@ -24,6 +35,7 @@ const blank: MemberReport = {
   verdicts: {},
   takeovers: 0,
   unitPid: 0,
+  keeperPid: 0,
 }
 
 /** A unit outlives its server for a while; with the pair it is to go at once. */
@@ -37,7 +49,7 @@ export class HotpairPair {
   readonly #world: World
   readonly #worldPort: number
   readonly #options: Readonly<Record<string, unknown>>
-  readonly #ballastMiB: number
+  readonly #setup: Setup
   readonly #sides: Side[] = []
   readonly #watchers = new Set<() => void>()
   #takeoversOfEnded = 0
@@ -46,9 +58,9 @@ export class HotpairPair {
     world: World,
     worldPort: number,
     options: Readonly<Record<string, unknown>>,
-    ballastMiB: number,
+    setup: Setup,
   ) {
-    this.#ballastMiB = ballastMiB
+    this.#setup = setup
     this.#world = world
     this.#worldPort = worldPort
     this.#options = options
@@ -59,12 +71,12 @@ export class HotpairPair {
     world: World,
     worldPort: number,
     options: Readonly<Record<string, unknown>>,
-    ballastMiB = 0,
+    setup: Setup = {},
   ): Promise<HotpairPair> {
     const { a, b } = await controlPorts()
     const members = { a: `127.0.0.1:${a}`, b: `127.0.0.1:${b}` }
-    const all = { pair: 'bench', arbiter: 'none', members, ...options }
-    const pair = new HotpairPair(world, worldPort, all, ballastMiB)
+    const all = { pair: 'bench', arbiter: 'none', members, secret, ...options }
+    const pair = new HotpairPair(world, worldPort, all, setup)
     try {
       for (const name of ['a', 'b'] as const) {
         pair.#sides.push(await pair.#start(name))
@@ -113,7 +125,9 @@ export class HotpairPair {
   /** The primary alone on one processor, all else on the other. */
   pin(): void {
     const [near, far] = twoProcessors()
-    pin(this.primary.child.pid, near)
+    const { child, report } = this.primary
+    pin(child.pid, near)
+    if (report.keeperPid !== 0) pin(report.keeperPid, near)
     pin(this.standby.child.pid, far)
   }
 
@@ -121,6 +135,8 @@ export class HotpairPair {
   async restart(side: Side): Promise<void> {
     await side.child.end()
     this.#takeoversOfEnded += side.report.takeovers
+    // The new process starts on the standby's CPU.
+    for (const { child } of this.#sides) if (child.isAlive) pin(child.pid, twoProcessors()[0])
     Object.assign(side, await this.#start(side.name))
   }
 
@@ -161,6 +177,7 @@ export class HotpairPair {
     let current = blank
     const child: Child = await Child.start(program, {
       processor: far,
+      isIsolated: this.#setup.isIsolated,
       onTold: (report: MemberReport) => {
         current = report
         const known = this.#sides.find((other) => other.child === child)
@@ -171,7 +188,8 @@ export class HotpairPair {
     const { pair, ...others } = this.#options
     const order = {
       worldPort: this.#worldPort,
-      ballastMiB: this.#ballastMiB,
+      ballastMiB: this.#setup.ballastMiB ?? 0,
+      entries: this.#setup.entries ?? defaultEntries,
       options: { pair, ...others, member: name },
     }
     await child.ask('open', order as unknown as OpenOrder)

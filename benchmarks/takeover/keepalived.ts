@@ -15,6 +15,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Row, Skipped } from '../support/findings.js'
 import { isInstalled } from '../support/machine.js'
 import { summarize } from '../support/statistics.js'
+import { subjects } from './aims.js'
 import { monotonicMs } from './world.js'
 
 interface Found {
@@ -22,7 +23,7 @@ interface Found {
   readonly skipped: readonly Skipped[]
 }
 
-const subject = 'keepalived, real-time priority'
+const subject = subjects.keepalived
 /** Longest wait for a change; at these settings one takes some 30 ms. */
 const patienceMs = 5_000
 /** The wait between a restarted instance's report and the next kill: ten advertisements. */
@@ -41,7 +42,7 @@ export async function keepalived(count: number, signal: AbortSignal): Promise<Fo
   const stage = new Stage()
   try {
     const took = await stage.run(count, signal)
-    const row = { subject, case: 'kill -9, VRRP 10 ms: address moved', unit: 'ms' } as const
+    const row = { subject, case: 'kill -9', unit: 'ms' } as const
     return { rows: [{ ...row, ...summarize(took) }], skipped: [] }
   } catch (error) {
     signal.throwIfAborted()

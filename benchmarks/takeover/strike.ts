@@ -8,14 +8,12 @@ import type { Child } from '../support/child.js'
 import type { HotpairPair } from './hotpair-pair.js'
 import { monotonicMs, type World } from './world.js'
 
-export type Fault = 'kill' | 'stop' | 'hang' | 'close'
+export type Fault = 'kill' | 'group' | 'abort' | 'throw' | 'stop' | 'hang' | 'close'
 
 /** What one fault took, in milliseconds from its beginning. */
 export interface Blow {
   /** Until the first output of the new epoch. */
   readonly takeoverMs: number
-  /** Until the connection of the victim ended; only where the fault ends it. */
-  readonly endMs: number | undefined
 }
 
 /** Longest wait for an output of the new epoch. */
@@ -30,7 +28,7 @@ function pause(): Promise<void> {
   return sleep(leastPauseMs + Math.random() * pauseSpreadMs)
 }
 
-async function newEpoch(world: World, former: number, what: string): Promise<number> {
+export async function newEpoch(world: World, former: number, what: string): Promise<number> {
   await world.until(() => world.newest.epoch > former, `an output after ${what}`, limitMs)
   return world.newest.at
 }
@@ -42,7 +40,7 @@ function ownerOf(epoch: number): 'a' | 'b' {
 
 // The pair is paired, pinned, heard at the sink, and has not changed by itself meanwhile: on a busy
 // machine a short window may have passed without any fault of ours.
-async function settle(world: World, pair: HotpairPair): Promise<void> {
+export async function settle(world: World, pair: HotpairPair): Promise<void> {
   do {
     await pair.untilPaired()
     pair.pin()
@@ -59,20 +57,24 @@ export async function strikeHotpair(world: World, pair: HotpairPair, fault: Faul
   let hung: Promise<number> | undefined
   let closed: Promise<unknown> | undefined
   if (fault === 'kill') child.signal('SIGKILL')
-  else if (fault === 'stop') child.signal('SIGSTOP')
+  else if (fault === 'group') process.kill(-child.pid, 'SIGKILL')
+  else if (fault === 'abort') child.signal('SIGABRT')
+  else if (fault === 'throw') {
+    began += leastPauseMs
+    await child.ask('throwAt', began)
+  } else if (fault === 'stop') child.signal('SIGSTOP')
   else if (fault === 'hang') hung = child.ask<number>('block', hangMs)
   else closed = child.ask('close')
   const at = await newEpoch(world, former, fault).catch((error) => {
     if (fault === 'stop') child.signal('SIGCONT')
     throw error
   })
-  const endMs = fault === 'kill' ? (world.endOf(child.pid) ?? Number.NaN) - began : undefined
   if (fault === 'stop') child.signal('SIGCONT')
   if (hung !== undefined) began = await hung
   await closed
-  if (fault === 'kill' || fault === 'close') await pair.restart(primary)
+  if (fault !== 'stop' && fault !== 'hang') await pair.restart(primary)
   await pair.untilSolePrimary(standby)
-  return { takeoverMs: at - began, endMs }
+  return { takeoverMs: at - began }
 }
 
 /** What is not hotpair: it is killed or stopped, and put together again. */
@@ -95,8 +97,6 @@ export async function strikeContender(
   const began = monotonicMs()
   child.signal(fault === 'kill' ? 'SIGKILL' : 'SIGSTOP')
   const at = await newEpoch(world, former, fault)
-  const end = world.endOf(child.pid)
-  const endMs = fault === 'kill' && end !== undefined ? end - began : undefined
   await pair.changed()
-  return { takeoverMs: at - began, endMs }
+  return { takeoverMs: at - began }
 }

@@ -3,15 +3,13 @@
  * sink, at 5,000 inputs per second with one output each.
  *
  * The primary has a CPU to itself, as it would on its own machine. Contenders alternate in blocks.
- * A kill is compared with the moment the kernel closes the dead process's connection, and with the
- * bare chain: the same processes doing no work.
  */
 
-import type { Row, Scale, Skipped } from '../support/findings.js'
+import type { Scale, Skipped } from '../support/findings.js'
 import { type Benchmark, countOf, type Findings } from '../support/findings.js'
 import { pin, twoProcessors, unpin } from '../support/machine.js'
 import { summarize } from '../support/statistics.js'
-import { aimsOf, ends, type Measured, summaryOf, withBareUnits, withUnit } from './aims.js'
+import { aimsOf, subjects } from './aims.js'
 import { BareUnitPair } from './bare-unit-pair.js'
 import { HandRolledPair } from './hand-rolled-pair.js'
 import { HotpairPair } from './hotpair-pair.js'
@@ -19,7 +17,9 @@ import { keepalived } from './keepalived.js'
 import { type Blow, type Fault, strikeContender, strikeHotpair } from './strike.js'
 import { World } from './world.js'
 
-interface Part extends Measured {
+interface Part {
+  readonly subject: string
+  readonly case: string
   /** Faults at full scale. */
   readonly usual: number
   /** Whether a quick run has it: short windows pass by themselves on a busy machine. */
@@ -38,16 +38,17 @@ interface Outcome {
 /** How many faults in one block may cause no takeover before the part is abandoned. */
 const mostFailures = 2
 
-function hotpair(fault: Fault, settings: Settings, usual: number): Part {
+function hotpair(fault: Fault, settings: Settings, usual: number, subject = 'hotpair'): Part {
   return {
-    subject: settings.unit === 'process' ? withUnit : 'hotpair',
+    subject,
     case: caseOf(fault, settings),
     usual,
     isQuick: fault === 'kill' && settings.ballastMiB === undefined,
     async run(world, port, count, signal) {
       world.feed(true)
       const { ballastMiB, ...options } = settings
-      const pair = await HotpairPair.open(world, port, options, ballastMiB)
+      const isIsolated = fault === 'group' || fault === 'abort' || fault === 'throw'
+      const pair = await HotpairPair.open(world, port, options, { ballastMiB, isIsolated })
       const blows: Blow[] = []
       let failures = 0
       try {
@@ -74,25 +75,37 @@ interface Settings {
   readonly heartbeatMs: number
   readonly windowMs: number
   readonly unit?: 'process'
+  readonly keeper?: false
+  readonly warmup?: false
   /** Memory that each process holds besides. */
   readonly ballastMiB?: number
 }
 
+const faultNames: Readonly<Record<Fault, string>> = {
+  kill: 'kill -9',
+  group: 'kill -9 of the process group',
+  abort: 'SIGABRT',
+  throw: 'uncaught exception',
+  stop: 'SIGSTOP',
+  hang: 'hung loop',
+  close: 'close()',
+}
+
 function caseOf(fault: Fault, { heartbeatMs, windowMs, ballastMiB }: Settings): string {
-  const names = { kill: 'kill -9', stop: 'SIGSTOP', hang: 'hung loop', close: 'close()' }
-  const size = ballastMiB === undefined ? '' : `, ${ballastMiB} MiB`
-  return `${names[fault]}${size}, ${heartbeatMs}/${windowMs} ms`
+  const size = ballastMiB === undefined ? '' : `, ${ballastMiB.toLocaleString('en-US')} MiB`
+  const timing = windowMs === defaults.windowMs ? '' : `, ${heartbeatMs}/${windowMs} ms`
+  return `${faultNames[fault]}${size}${timing}`
 }
 
 function handRolled(fault: 'kill' | 'stop', settings: Settings, usual: number): Part {
   return {
-    subject: 'hand-written pair',
+    subject: subjects.handRolled,
     case: caseOf(fault, settings),
     usual,
-    isQuick: fault === 'kill',
+    isQuick: fault === 'kill' && settings.ballastMiB === undefined,
     async run(world, port, count, signal) {
       world.feed(true)
-      const pair = await HandRolledPair.open(port, { ...settings, isBare: false })
+      const pair = await HandRolledPair.open(port, settings)
       try {
         return await repeat(count, signal, () => strikeContender(world, pair, fault))
       } finally {
@@ -102,28 +115,10 @@ function handRolled(fault: 'kill' | 'stop', settings: Settings, usual: number): 
   }
 }
 
-function bareChain(settings: Settings, usual: number): Part {
+/** The floor with unit processes: the same chain of processes doing no work. */
+function bareUnits(settings: Settings, usual: number): Part {
   return {
-    subject: 'minimal pair',
-    case: caseOf('kill', settings),
-    usual,
-    isQuick: settings.ballastMiB === undefined,
-    async run(world, port, count, signal) {
-      world.feed(false)
-      const pair = await HandRolledPair.open(port, { ...settings, isBare: true })
-      try {
-        return await repeat(count, signal, () => strikeContender(world, pair, 'kill'))
-      } finally {
-        await pair.end()
-      }
-    },
-  }
-}
-
-/** The same with units, by which the news comes before the connection ends. */
-function bareUnits(settings: Settings & { readonly ballastMiB: number }, usual: number): Part {
-  return {
-    subject: withBareUnits,
+    subject: subjects.bareChain,
     case: caseOf('kill', settings),
     usual,
     isQuick: false,
@@ -152,25 +147,28 @@ async function repeat(
   return { blows, failures: 0, unasked: 0 }
 }
 
-const usual: Settings = { heartbeatMs: 100, windowMs: 500 }
+const defaults: Settings = { heartbeatMs: 100, windowMs: 500 }
+const large: Settings = { ...defaults, ballastMiB: 1_000 }
 const short: Settings = { heartbeatMs: 10, windowMs: 30 }
 const shortest: Settings = { heartbeatMs: 1, windowMs: 5 }
 
 const parts: readonly Part[] = [
-  hotpair('kill', usual, 200),
-  bareChain(usual, 200),
-  handRolled('kill', usual, 50),
-  ...[50, 200, 1_000].flatMap((ballastMiB) => {
-    const settings = { ...usual, ballastMiB }
-    const count = ballastMiB > 200 ? 10 : 30
-    const own = hotpair('kill', { ...settings, unit: 'process' }, count)
-    return [own, bareUnits(settings, count), bareChain(settings, count)]
-  }),
+  hotpair('kill', defaults, 200),
+  hotpair('kill', { ...defaults, keeper: false }, 20, 'hotpair, no keeper'),
+  hotpair('kill', { ...defaults, warmup: false }, 20, 'hotpair, no warm-up'),
+  hotpair('kill', { ...defaults, unit: 'process' }, 40, subjects.withUnit),
+  bareUnits(defaults, 40),
+  handRolled('kill', defaults, 60),
+  hotpair('kill', large, 20),
+  handRolled('kill', large, 10),
+  hotpair('group', large, 6),
+  hotpair('abort', large, 6),
+  hotpair('throw', large, 6),
   hotpair('stop', short, 200),
   handRolled('stop', short, 50),
   hotpair('stop', shortest, 200),
-  hotpair('hang', usual, 20),
-  hotpair('close', usual, 30),
+  hotpair('hang', defaults, 10),
+  hotpair('close', defaults, 20),
 ]
 /** A part is run in this many blocks, which take turns with those of the other parts. */
 const blocks = 2
@@ -207,19 +205,17 @@ async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
     unpin(process.pid)
   }
   const other = await keepalived(countOf(scale, 30, 2), signal)
-  const measured = parts.filter((part) => blows.has(part))
-  const figures = new Map(measured.map((part) => [part, summaryOf(blows.get(part) ?? [])]))
-  const rows = measured.flatMap((part) => rowsOf(part, blows.get(part) ?? []))
-  return {
-    rows: [...rows, ...other.rows],
-    aims: aimsOf(figures, blows),
-    skipped: [...skipped, ...other.skipped],
-    notes: [
-      ...notes,
-      ...(isPinned ? [] : ['taskset is not installed, so no process was pinned.']),
-      'The baseline is the time until the sink sees the connection of the killed process close.',
-    ],
-  }
+  const own = [...blows].map(([{ subject, case: name }, all]) => {
+    return {
+      subject,
+      case: name,
+      unit: 'ms',
+      ...summarize(all.map((each) => each.takeoverMs)),
+    } as const
+  })
+  const rows = [...own, ...other.rows]
+  if (!isPinned) notes.push('taskset is not installed, so no process was pinned.')
+  return { rows, aims: aimsOf(rows), skipped: [...skipped, ...other.skipped], notes }
 }
 
 function oddities(part: Part, { failures, unasked }: Outcome): string {
@@ -229,14 +225,6 @@ function oddities(part: Part, { failures, unasked }: Outcome): string {
 
 function nameOf(part: Part): string {
   return `${part.subject}, ${part.case}`
-}
-
-function rowsOf(part: Part, blows: readonly Blow[]): Row[] {
-  const { subject, case: what } = part
-  const own: Row = { subject, case: what, unit: 'ms', ...summaryOf(blows) }
-  const closed = ends(blows)
-  if (!subject.startsWith('hotpair') || closed.length === 0) return [own]
-  return [own, { subject: 'baseline: socket closed', case: what, unit: 'ms', ...summarize(closed) }]
 }
 
 export const takeover: Benchmark = {

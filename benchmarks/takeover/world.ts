@@ -2,20 +2,17 @@
  * The source and the sink of the measured pairs. They run in the process that injects the faults,
  * so that a fault and the recovery are timed on one clock.
  *
- * Each member keeps one connection. Both get every input, and outputs are confirmed at once. When a
- * process is killed, the end of its connection is also timed, as a floor.
+ * Each member keeps one connection. Both get every input, and outputs are confirmed at once.
  */
 
 import { createServer, type Server, type Socket } from 'node:net'
 import { confirmedKind, inputKind, onPackets, pack } from './wire.js'
 
-/** Inputs a second: at least the 5,000 at which a takeover is to be measured. */
-const rate = 5_000
-/** Five inputs at a time; the platform has no finer timer. */
+/** Inputs are sent in bursts, because Node.js has no finer timer. */
 const tickMs = 1
 
-/** Inputs given whose outputs have not arrived, at most: a second's, for no fault takes longer. */
-const mostUnanswered = rate
+/** At most this many inputs wait for their outputs. */
+const mostUnanswered = 5_000
 
 /** Milliseconds on the monotonic clock, exact to the nanosecond. */
 export function monotonicMs(): number {
@@ -28,9 +25,14 @@ interface Arrival {
 }
 
 export class World {
+  /** While false, the sink reads outputs but does not confirm them. */
+  isConfirming = true
+  readonly #rate: number
+  /** When each unanswered input was sent, by its number modulo the length. */
+  readonly #sentAt = new Float64Array(2 * mostUnanswered)
+  #latencies: number[] | undefined
   readonly #server: Server
   readonly #sockets = new Map<number, Socket>()
-  readonly #ends = new Map<number, number>()
   readonly #watchers = new Set<() => void>()
   #ticks: NodeJS.Timeout | undefined
   #isFeeding = false
@@ -43,7 +45,9 @@ export class World {
   #lastAt = 0
   #longestMs = 0
 
-  constructor() {
+  /** `rate` is in inputs per second. */
+  constructor(rate = 5_000) {
+    this.#rate = rate
     this.#server = createServer({ noDelay: true }, (socket) => this.#admit(socket))
   }
 
@@ -83,12 +87,8 @@ export class World {
     this.#newest = { epoch: 0, at: 0 }
     this.#given = 0
     this.#answered = 0
+    this.isConfirming = true
     this.feed(this.#isFeeding)
-  }
-
-  /** Since when the connection of process `pid` has been over; undefined while it stands. */
-  endOf(pid: number): number | undefined {
-    return this.#ends.get(pid)
   }
 
   /** The longest time between two outputs since this was asked last. */
@@ -96,6 +96,15 @@ export class World {
     const longest = this.#longestMs
     this.#longestMs = 0
     return longest
+  }
+
+  /** The time from each input to its output while `during` runs, in milliseconds. */
+  async recordLatencies(during: () => Promise<unknown>): Promise<number[]> {
+    const latencies: number[] = []
+    this.#latencies = latencies
+    await during()
+    this.#latencies = undefined
+    return latencies
   }
 
   /** Resolves when `isSo` holds: it is looked at whenever something arrives or ends. */
@@ -122,7 +131,7 @@ export class World {
     let number = 0
     let at = 0
     const confirm = () => {
-      if (number === confirmed) return
+      if (number === confirmed || !this.isConfirming) return
       confirmed = number
       socket.write(pack(1, () => [confirmedKind, number]))
     }
@@ -140,7 +149,6 @@ export class World {
       process.nextTick(confirm)
     })
     const ended = () => {
-      if (!this.#ends.has(pid)) this.#ends.set(pid, monotonicMs())
       this.#sockets.delete(pid)
       this.#look()
     }
@@ -152,6 +160,7 @@ export class World {
   #arrived(epoch: number, number: number, at: number): void {
     if (epoch < this.#newest.epoch) return
     this.#answered = Math.max(this.#answered, number)
+    this.#latencies?.push(at - (this.#sentAt[number % this.#sentAt.length] ?? at))
     if (this.#lastAt > 0) this.#longestMs = Math.max(this.#longestMs, at - this.#lastAt)
     this.#lastAt = at
     if (epoch === this.#newest.epoch) return
@@ -176,7 +185,7 @@ export class World {
     if (this.#sockets.size === 0) return this.#anchor()
     const elapsed = monotonicMs() - this.#startedAt
     const most = this.#answered + mostUnanswered
-    const due = Math.min(most, this.#givenAtStart + Math.floor((elapsed * rate) / 1000))
+    const due = Math.min(most, this.#givenAtStart + Math.floor((elapsed * this.#rate) / 1000))
     // Who could not keep up is not given all that it missed at once.
     if (due === most) this.#anchor()
     const first = this.#given + 1
@@ -184,6 +193,9 @@ export class World {
     if (count <= 0) return
     this.#given = due
     const bytes = pack(count, (index) => [inputKind, first + index])
+    const now = monotonicMs()
+    for (let number = first; number <= due; number++)
+      this.#sentAt[number % this.#sentAt.length] = now
     for (const socket of this.#sockets.values()) socket.write(bytes)
   }
 }

@@ -9,6 +9,7 @@ import type { Problem } from './problems.js'
 import type {
   BeatStatistics,
   CertificateStatus,
+  KeeperStatus,
   MixedStatus,
   Readiness,
   ServerCounts,
@@ -207,6 +208,7 @@ export interface Status {
   readonly roundTripMs: number
   /** The process that sends the heartbeats: this one (`embedded`) or a separate unit. */
   readonly unit: { readonly place: 'embedded' | 'process'; readonly pid: number }
+  readonly keeper: KeeperStatus
   readonly counts: ServerCounts
   /** The newest 1,000 frames of this history that takeovers skipped (`onSuspect: 'skip'`). */
   readonly skipped: readonly SkippedFrame[]

@@ -174,6 +174,16 @@ export interface MemberOptions<State> {
    *   copy of the state. Needs `unit: 'process'`.
    */
   readonly onHang?: 'fence' | 'kill'
+  /**
+   * Runs a sleeping task that shares this process's memory, so that Linux closes the sockets at
+   * once when the process dies (docs/OPERATING.md). Default `true`.
+   */
+  readonly keeper?: boolean
+  /**
+   * Keeps the takeover code compiled by running it on a simulated pair (docs/API.md#warm-up).
+   * Default `true`.
+   */
+  readonly warmup?: boolean
   /** Buffer and table sizes. */
   readonly limits?: Partial<Limits>
   /** Cancels opening, or closes the member if it aborts later. */

@@ -145,3 +145,13 @@ export interface BeatStatistics {
   /** One entry per link, in the order of the addresses in `members`. */
   readonly links: readonly LinkStatistics[]
 }
+
+/** The task that lets Linux close this process's sockets at once when it dies. */
+export interface KeeperStatus {
+  /** `unavailable`: the peer learns of a crash only after the process's memory is freed. */
+  readonly state: 'running' | 'off' | 'unavailable'
+  /** Set while it is running. */
+  readonly pid: number | undefined
+  /** Why it is unavailable. */
+  readonly reason: string | undefined
+}

@@ -116,3 +116,8 @@ function maskSecrets(key: string, value: unknown): unknown {
 export function withoutCredentials(url: string): string {
   return url.replace(/^(\w+:\/\/)?.*@/s, '$1…@')
 }
+
+export function checkBoolean(key: string, value: unknown): boolean {
+  if (typeof value === 'boolean') return value
+  throw invalidValue(key, 'must be true or false', value)
+}

@@ -11,7 +11,14 @@ import type { MemberId } from '../util/branded.js'
 import { type Addresses, parseMembers } from './addresses.js'
 import { type ArbiterConfig, arbiterIdentity, parseArbiter } from './arbiter.js'
 import { type CertificateConfig, parseCertificateOption } from './certificate.js'
-import { checkNumber, checkOneOf, checkString, invalidValue, rejectUnknownKeys } from './check.js'
+import {
+  checkBoolean,
+  checkNumber,
+  checkOneOf,
+  checkString,
+  invalidValue,
+  rejectUnknownKeys,
+} from './check.js'
 import { resolveFolder } from './files.js'
 import { type JournalConfig, parseJournal } from './journal.js'
 import { type Policies, parsePolicies, policyKeys } from './policies.js'
@@ -46,6 +53,7 @@ export interface Config<State> extends Policies, UnitConfig {
   readonly digestEvery: number
   readonly stateCheckMs: number
   readonly closeTimeoutMs: number
+  readonly warmup: boolean
   readonly limits: Limits
   readonly signal: AbortSignal | undefined
   /** What the handshake compares with the peer. */
@@ -116,6 +124,7 @@ const optionKeys: ReadonlySet<string> = new Set([
   'journal',
   'limits',
   'trap',
+  'warmup',
   'signal',
   ...Object.keys(numberBounds),
 ])
@@ -127,7 +136,7 @@ export function parseMemberOptions<State>(options: MemberOptions<State>): Config
     throw invalidValue('options', 'must be an object', options)
   }
   rejectUnknownKeys(options, optionKeys, '')
-  const { appVersion = '', folder, trap = 'off' } = options
+  const { appVersion = '', folder, trap = 'off', warmup = true } = options
   const pair = checkString('pair', options.pair, 1, 64)
   const member = checkOneOf('member', options.member, ['a', 'b'])
   const addresses = parseMembers(options.members, member)
@@ -160,6 +169,7 @@ export function parseMemberOptions<State>(options: MemberOptions<State>): Config
     stateCheckMs: parseNumber(options, 'stateCheckMs'),
     closeTimeoutMs: parseNumber(options, 'closeTimeoutMs'),
     trap: checkOneOf('trap', trap, ['off', 'report', 'throw']),
+    warmup: checkBoolean('warmup', warmup),
     limits,
     signal: checkSignal(options.signal),
   } as const

@@ -2,7 +2,7 @@
 
 import { ConfigError } from '../api/errors.js'
 import type { InDoubtPolicy, MemberOptions } from '../api/options.js'
-import { checkOneOf, invalidValue } from './check.js'
+import { checkBoolean, checkOneOf, invalidValue } from './check.js'
 
 export interface Policies {
   readonly observe: boolean
@@ -28,9 +28,8 @@ export const policyKeys = [
 export function parsePolicies<State>(options: MemberOptions<State>): Policies {
   const { observe = false, onLoss = 'wait', onSuspect = 'retry' } = options
   const { onStuckDeliver = 'retry', reunion = 'more-work' } = options
-  if (typeof observe !== 'boolean') throw invalidValue('observe', 'must be true or false', observe)
   return {
-    observe,
+    observe: checkBoolean('observe', observe),
     onLoss: checkOneOf('onLoss', onLoss, ['wait', 'go']),
     onSuspect: checkOneOf('onSuspect', onSuspect, ['retry', 'skip', 'halt']),
     onStuckDeliver: checkOneOf('onStuckDeliver', onStuckDeliver, ['retry', 'switch']),

@@ -1,32 +1,34 @@
-/** Validates the options that say where the unit runs: in this process, or in its own. */
+/** Validates the options for the helper processes: the unit and the address-space keeper. */
 
 import { isAbsolute } from 'node:path'
 import { ConfigError } from '../api/errors.js'
 import type { MemberOptions } from '../api/options.js'
-import { checkOneOf, checkString, describeValue, invalidValue } from './check.js'
+import { checkBoolean, checkOneOf, checkString, describeValue, invalidValue } from './check.js'
 
 export interface UnitConfig {
   readonly unit: 'embedded' | 'process'
   /** Undefined selects the default path for the pair and member. */
   readonly unitSocket: string | undefined
   readonly onHang: 'fence' | 'kill'
+  readonly keeper: boolean
 }
 
-export const unitKeys = ['unit', 'unitSocket', 'onHang'] as const
+export const unitKeys = ['unit', 'unitSocket', 'onHang', 'keeper'] as const
 
 /** Linux has 108 bytes for the path of a Unix socket, including the terminating zero. */
 const maxSocketPathBytes = 107
 
 /** Throws ConfigError. */
 export function parseUnit<State>(options: MemberOptions<State>): UnitConfig {
-  const { unit = 'embedded', unitSocket, onHang = 'fence' } = options
+  const { unit = 'embedded', unitSocket, onHang = 'fence', keeper = true } = options
+  checkBoolean('keeper', keeper)
   checkOneOf('unit', unit, ['embedded', 'process'])
   checkOneOf('onHang', onHang, ['fence', 'kill'])
   // An embedded unit would kill itself too, and could not report the death to the peer.
   if (onHang === 'kill' && unit !== 'process') throw needsProcess('onHang', onHang)
-  if (unitSocket === undefined) return { unit, unitSocket, onHang }
+  if (unitSocket === undefined) return { unit, unitSocket, onHang, keeper }
   if (unit !== 'process') throw needsProcess('unitSocket', unitSocket)
-  return { unit, unitSocket: checkSocketPath('unitSocket', unitSocket), onHang }
+  return { unit, unitSocket: checkSocketPath('unitSocket', unitSocket), onHang, keeper }
 }
 
 /** Validates the path of a unit's socket. Throws ConfigError. */

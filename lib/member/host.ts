@@ -44,6 +44,7 @@ import { DetectionTimes } from './detection-times.js'
 import { PeerResolver, type ResolvedHosts, systemResolve } from './dns.js'
 import { Health } from './health.js'
 import { forwardMarks, openMemberHeartbeat } from './heartbeat.js'
+import { Keeper } from './keeper.js'
 import { OrphanReporter } from './orphans.js'
 import { RejectionReporter } from './rejections.js'
 import { Secrets } from './secrets.js'
@@ -72,6 +73,7 @@ export class Host<State> {
   /** Undefined until `open()` has started it. */
   #heartbeat: Heartbeat | RemoteHeartbeat | undefined
   #guard: TrapHandle | undefined
+  #keeper: Keeper | undefined
 
   // Monitors and background work.
   readonly health: Health<State>
@@ -129,6 +131,10 @@ export class Host<State> {
     return pid === 0 ? { place: 'embedded', pid: process.pid } : { place: 'process', pid }
   }
 
+  get keeper(): Status['keeper'] {
+    return this.#keeper?.status ?? { state: 'off', pid: undefined, reason: undefined }
+  }
+
   beatStatistics(since?: BeatStatistics): BeatStatistics {
     return this.#heartbeat?.statistics(since) ?? noStatistics
   }
@@ -138,6 +144,7 @@ export class Host<State> {
     const { addresses, signal } = this.#config
     try {
       this.#installGuard()
+      if (this.#config.keeper) this.#keeper = Keeper.acquire()
       const hosts = await this.#resolver.resolveAll(addresses.self, systemClock, signal)
       this.#heartbeat = await this.#openHeartbeat(hosts)
       this.#assembly.attachHeartbeat(this.#heartbeat)
@@ -269,7 +276,7 @@ export class Host<State> {
     }
     this.#assembly.begin()
     this.arbitration.start()
-    this.#warmup.start()
+    if (this.#config.warmup) this.#warmup.start()
     this.rejections.start()
     this.health.start()
     this.#resolver.watch(systemClock, {
@@ -316,6 +323,8 @@ export class Host<State> {
     this.health.close()
     this.server.close()
     this.#guard?.close()
+    this.#keeper?.release()
+    this.#keeper = undefined
     await this.#peer.close()
     this.server.releaseRegion()
     this.#assembly.unit?.close()

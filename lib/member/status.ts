@@ -53,6 +53,7 @@ export function statusOf<State>(
     isLinked,
     roundTripMs: heartbeat?.roundTripMs ?? 0,
     unit: host.unit,
+    keeper: host.keeper,
     counts: server.counts,
     skipped: server.skipped,
     mixed: server.mixed,

@@ -18,7 +18,7 @@
  */
 
 /** The required `Binding.abi`. Raise it, here and in C++, with every incompatible change. */
-export const bindingAbi = 10
+export const bindingAbi = 11
 
 /**
  * The addon's exports. Methods of the handles that it returns throw a TypeError if `this` is not
@@ -59,6 +59,8 @@ export interface Binding {
    * `ERR_HOTPAIR_NATIVE`.
    */
   openRegion(options: RegionOptions, notify: () => void): RegionHandle
+  /** Starts an address-space keeper. Throws `ERR_HOTPAIR_NATIVE` or `ERR_HOTPAIR_NO_MEMORY`. */
+  openKeeper(): KeeperHandle
   /** Two connected stream sockets, both owned by the caller. Throws `ERR_HOTPAIR_NATIVE`. */
   socketPair(): number[]
   /** Reserves `limitBytes`: `facts.outbox.blockBytes` to 2^43. Throws `ERR_HOTPAIR_NO_MEMORY`. */
@@ -67,6 +69,14 @@ export interface Binding {
   openChunkWriter(snapshot: Uint8Array, chunkBytes: number): ChunkWriterHandle
   /** Allocates the staging buffer. Throws `ERR_HOTPAIR_NO_MEMORY`. */
   openChunkReader(snapshotBytes: number): ChunkReaderHandle
+}
+
+/** See native/vigil/keeper.hpp. */
+export interface KeeperHandle {
+  /** 0 once the keeper was killed or closed. */
+  readonly pid: number
+  /** Ends and reaps the keeper. Idempotent. */
+  close(): void
 }
 
 /** Constants that C++ defines: sizes, limits, byte offsets and status codes. */

@@ -80,6 +80,8 @@ export interface MemberStatus {
   readonly counts: Status['counts']
   readonly queues: readonly QueueStatus[]
   readonly unit: Status['unit']
+  /** Absent for a 0.1.0 member. */
+  readonly keeper?: Status['keeper']
   readonly arbiter: Status['arbiter']
   readonly record: Status['record']
   readonly secrets: Status['secrets']
@@ -177,6 +179,7 @@ export function memberStatusOf(
     stateLost: status.stateLost,
     queues: queuesOf(status),
     unit: status.unit,
+    keeper: status.keeper,
     arbiter: status.arbiter,
     record: status.record,
     secrets: status.secrets,

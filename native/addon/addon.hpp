@@ -12,7 +12,7 @@
 namespace hotpair::addon {
 
 // The contract of lib/native/binding.ts (`bindingAbi`) that this addon carries out.
-inline constexpr int kAbi = 10;
+inline constexpr int kAbi = 11;
 
 class HeartbeatThread;
 class RegionObject;
@@ -28,6 +28,7 @@ struct AddonData {
   Napi::FunctionReference heartbeat_class;
   Napi::FunctionReference unit_class;
   Napi::FunctionReference region_class;
+  Napi::FunctionReference keeper_class;
   // What is called when a unit has something new to report.
   Napi::FunctionReference unit_ring;
   // The first of the open regions, which are linked; null without one.
@@ -45,6 +46,7 @@ void register_facts(Napi::Env env, Napi::Object exports, Napi::Object facts);
 void register_outbox(Napi::Env env, Napi::Object exports, Napi::Object facts);
 void register_heartbeat(Napi::Env env, Napi::Object exports, Napi::Object facts);
 void register_unit(Napi::Env env, Napi::Object exports);
+void register_keeper(Napi::Env env, Napi::Object exports);
 void register_region(Napi::Env env, Napi::Object exports, Napi::Object facts);
 void register_snapshot(Napi::Env env, Napi::Object exports, Napi::Object facts);
 

@@ -1,0 +1,55 @@
+/** A Redis primary with one replica, in memory only, started from the system's `redis-server`. */
+
+import { type ChildProcess, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { onePort } from '../support/ports.js'
+
+const startTimeoutMs = 20_000
+
+export class Redis {
+  readonly #folder = mkdtempSync(join(tmpdir(), 'hotpair-bench-'))
+  readonly #servers: ChildProcess[] = []
+  readonly #kill = () => {
+    for (const server of this.#servers) server.kill('SIGKILL')
+  }
+
+  /** Resolves with the primary's port once the replica is in sync. */
+  async start(): Promise<number> {
+    process.once('exit', this.#kill)
+    const port = await onePort()
+    await this.#serve(port, ['--repl-diskless-sync-delay', '0'], /Ready to accept/)
+    await this.#serve(await onePort(), ['--replicaof', '127.0.0.1', `${port}`], /with success/)
+    return port
+  }
+
+  async end(): Promise<void> {
+    const running = this.#servers.filter(
+      ({ exitCode, signalCode }) => (exitCode ?? signalCode) === null,
+    )
+    process.off('exit', this.#kill)
+    this.#kill()
+    await Promise.all(running.map((server) => once(server, 'exit')))
+    rmSync(this.#folder, { recursive: true, force: true })
+  }
+
+  #serve(port: number, args: readonly string[], ready: RegExp): Promise<void> {
+    const common = ['--bind', '127.0.0.1', '--port', `${port}`, '--save', '', '--dir', this.#folder]
+    const server = spawn('redis-server', [...common, ...args], {
+      stdio: ['ignore', 'pipe', 'inherit'],
+    })
+    this.#servers.push(server)
+    let log = ''
+    return new Promise((resolve, reject) => {
+      const fail = () => reject(new Error(`redis-server did not start: ${log}`))
+      setTimeout(fail, startTimeoutMs).unref()
+      server.once('error', reject).once('exit', fail)
+      server.stdout.setEncoding('utf8').on('data', (text: string) => {
+        log += text
+        if (ready.test(log)) resolve()
+      })
+    })
+  }
+}

@@ -1,0 +1,78 @@
+/**
+ * `latency`: the time from an input to its output at 1,000 inputs per second, timed by the sender.
+ * The tail shows pauses of hotpair's background work, such as state comparison.
+ */
+
+import { setTimeout as sleep } from 'node:timers/promises'
+import { atMost, type Benchmark, type Findings, type Row, type Scale } from '../support/findings.js'
+import { percentile, summarize } from '../support/statistics.js'
+import { subjects } from '../takeover/aims.js'
+import { HandRolledPair } from '../takeover/hand-rolled-pair.js'
+import { withPair, withWorld } from '../takeover/stage.js'
+import type { World } from '../takeover/world.js'
+
+const rate = 1_000
+/** Long enough to include the periodic warm-up. */
+const blockSeconds = 30
+/** Left out of each block, because the JIT compiler is still busy. */
+const settleSeconds = 4
+
+type Observe = (world: World) => Promise<number[]>
+
+interface Part {
+  readonly case: string
+  readonly subject: string
+  run(observe: Observe): Promise<number[]>
+}
+
+function hotpair(subject: string, entries: number, options: Record<string, unknown> = {}): Part {
+  return {
+    case: `${entries.toLocaleString('en-US')} entries`,
+    subject,
+    run: (observe) => withPair({ rate, entries, options }, (_, world) => observe(world)),
+  }
+}
+
+const large = hotpair('hotpair', 100_000)
+const tiny = hotpair('hotpair', 10)
+const parts: readonly Part[] = [
+  large,
+  tiny,
+  hotpair('hotpair, no warm-up', 10, { warmup: false }),
+  {
+    case: 'no replication',
+    subject: subjects.handRolled,
+    run: (observe) =>
+      withWorld(rate, async (world, port) => {
+        const pair = await HandRolledPair.open(port, { heartbeatMs: 100, windowMs: 500 })
+        pair.pin()
+        return observe(world).finally(() => pair.end())
+      }),
+  },
+]
+
+async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
+  const wait = (seconds: number) => sleep(1_000 * seconds, undefined, { signal })
+  const observe: Observe = async (world) => {
+    await wait(scale.isQuick ? 0.2 : settleSeconds)
+    return world.recordLatencies(() => wait(scale.seconds ?? (scale.isQuick ? 1 : blockSeconds)))
+  }
+  const samples = new Map<Part, number[]>(parts.map((part) => [part, []]))
+  for (let round = 0; round < (scale.n ?? (scale.isQuick ? 1 : 2)); round++) {
+    for (const [part, known] of samples) samples.set(part, known.concat(await part.run(observe)))
+  }
+  const p999Of = (part: Part) =>
+    percentile(Float64Array.from(samples.get(part) ?? []).sort(), 0.999)
+  const rows = [...samples].map(([part, values]): Row => {
+    const { subject, case: name } = part
+    return { subject, case: name, unit: 'ms', ...summarize(values), p999: p999Of(part) }
+  })
+  const aim = atMost('100,000 entries / 10 entries, p99.9', p999Of(large) / p999Of(tiny), 1.5)
+  return { rows, aims: [aim], skipped: [], notes: [] }
+}
+
+export const latency: Benchmark = {
+  name: 'latency',
+  what: 'time from an input to its output at a fixed rate, by the size of the state',
+  run,
+}

@@ -1,0 +1,72 @@
+/**
+ * `rejoin`: the longest gap between the primary's outputs while a restarted standby joins, at 1,000
+ * inputs per second. The floor is one `v8.serialize` of the same state in the same process.
+ */
+
+import { setTimeout as sleep } from 'node:timers/promises'
+import { atMost, type Benchmark, countOf, type Findings, type Scale } from '../support/findings.js'
+import { entriesFor } from '../support/orders.js'
+import { median, summarize } from '../support/statistics.js'
+import { withPair } from '../takeover/stage.js'
+import { monotonicMs } from '../takeover/world.js'
+
+const restMs = 500
+
+interface Joins {
+  readonly megabytes: number
+  readonly gapMs: number[]
+  readonly serializeMs: number[]
+  readonly joinMs: number[]
+  /** `hung` verdicts, and takeovers, on either member. */
+  falseAlarms: number
+}
+
+function measure(megabytes: number, count: number, signal: AbortSignal): Promise<Joins> {
+  return withPair({ rate: 1_000, entries: entriesFor(megabytes) }, async (pair, world) => {
+    const joins: Joins = { megabytes, gapMs: [], serializeMs: [], joinMs: [], falseAlarms: 0 }
+    const alarms = () => (pair.verdicts.get('hung') ?? 0) + pair.takeovers
+    while (joins.gapMs.length < count) {
+      const { primary, standby } = pair
+      joins.falseAlarms += standby.report.verdicts['hung'] ?? 0
+      await standby.child.end()
+      await sleep(restMs, undefined, { signal })
+      joins.serializeMs.push((await primary.child.ask<{ tookMs: number }>('serialize')).tookMs)
+      await sleep(restMs, undefined, { signal })
+      world.takeLongestSilence()
+      const began = monotonicMs()
+      await pair.restart(standby)
+      await pair.untilPaired()
+      joins.joinMs.push(monotonicMs() - began)
+      await sleep(restMs, undefined, { signal })
+      joins.gapMs.push(world.takeLongestSilence())
+    }
+    joins.falseAlarms += alarms()
+    return joins
+  })
+}
+
+async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
+  const medium = await measure(scale.isQuick ? 1 : 37, countOf(scale, 7, 1), signal)
+  const large = await measure(scale.isQuick ? 2 : 200, scale.isQuick ? 1 : 2, signal)
+  const rows = [medium, large].flatMap(({ megabytes, gapMs, serializeMs, joinMs }) =>
+    Object.entries({
+      'hotpair: longest output gap': gapMs,
+      'one v8.serialize': serializeMs,
+      'hotpair: restart to paired': joinMs,
+    }).map(([subject, values]) => {
+      return { case: `${megabytes} MB`, subject, unit: 'ms', ...summarize(values) } as const
+    }),
+  )
+  const ratio = median(medium.gapMs) / median(medium.serializeMs)
+  const aims = [
+    atMost(`${medium.megabytes} MB: output gap / v8.serialize, p50`, ratio, 1.2),
+    atMost(`${large.megabytes} MB: false hung verdicts and takeovers`, large.falseAlarms, 0),
+  ]
+  return { rows, aims, skipped: [], notes: [] }
+}
+
+export const rejoin: Benchmark = {
+  name: 'rejoin',
+  what: "the primary's pause while a standby receives a large plain state",
+  run,
+}
