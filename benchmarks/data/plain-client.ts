@@ -8,11 +8,13 @@
  */
 
 import type { Socket } from 'node:net'
+import { createOrders, defaultEntries, updateOrder } from '../support/orders.js'
 import { serve } from '../support/serve.js'
 import { message } from './messages.js'
 import { dial, type Endpoint } from './transport.js'
 import { type Block, pipeline, type Send } from './work.js'
 
+const orders = createOrders(defaultEntries)
 let echoes: Socket | undefined
 let gathered: Send | undefined
 
@@ -34,6 +36,7 @@ function sender(socket: Socket): Send {
     new Promise<void>((resolve) => {
       lastId = (lastId + 1) % 2 ** 32
       waiting.set(lastId, resolve)
+      updateOrder(orders, lastId)
       // All messages of one run of code leave in one system call.
       if (socket.writableCorked === 0) {
         socket.cork()

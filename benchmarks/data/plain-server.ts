@@ -6,9 +6,12 @@
  */
 
 import type { Socket } from 'node:net'
+import { createOrders, defaultEntries, updateOrder } from '../support/orders.js'
 import { serve } from '../support/serve.js'
 import { Messages } from './messages.js'
 import { type Endpoint, listen } from './transport.js'
+
+const orders = createOrders(defaultEntries)
 
 function echo(socket: Socket): void {
   socket.on('error', () => {})
@@ -23,6 +26,7 @@ function answer(socket: Socket): void {
   socket.on('data', (chunk) => {
     socket.cork()
     messages.push(chunk, (id) => {
+      updateOrder(orders, id)
       const reply = Buffer.allocUnsafe(4)
       reply.writeUInt32LE(id)
       socket.write(reply)

@@ -23,12 +23,20 @@ const hangMs = 1_200
 /** Outputs flow, and the moment of the fault has nothing to do with that of the last one. */
 const leastPauseMs = 15
 const pauseSpreadMs = 30
+/** A new process compiles and warms up for this long, which a long-running standby does not. */
+const startupMs = 500
 
-function pause(): Promise<void> {
-  return sleep(leastPauseMs + Math.random() * pauseSpreadMs)
+const seen = new Set<number>()
+
+/** Waits before a fault. */
+function pause({ pid }: Child): Promise<void> {
+  const isNew = !seen.has(pid)
+  seen.add(pid)
+  return sleep((isNew ? startupMs : leastPauseMs) + Math.random() * pauseSpreadMs)
 }
 
 export async function newEpoch(world: World, former: number, what: string): Promise<number> {
+  world.sendNext()
   await world.until(() => world.newest.epoch > former, `an output after ${what}`, limitMs)
   return world.newest.at
 }
@@ -44,7 +52,7 @@ export async function settle(world: World, pair: HotpairPair): Promise<void> {
   do {
     await pair.untilPaired()
     pair.pin()
-    await pause()
+    await pause(pair.standby.child)
   } while (!pair.isPaired || ownerOf(world.newest.epoch) !== pair.primary.name)
 }
 
@@ -91,7 +99,7 @@ export async function strikeContender(
   fault: 'kill' | 'stop',
 ): Promise<Blow> {
   pair.pin()
-  await pause()
+  await pause(pair.primary.child)
   const former = world.newest.epoch
   const { child } = pair.primary
   const began = monotonicMs()

@@ -2,7 +2,7 @@
  * `takeover`: the time from a fault of the primary to the first output of the new epoch at the
  * sink, at 5,000 inputs per second with one output each.
  *
- * The primary has a CPU to itself, as it would on its own machine. Contenders alternate in blocks.
+ * The standby has a CPU to itself, as it would on its own machine. Contenders alternate in blocks.
  */
 
 import type { Scale, Skipped } from '../support/findings.js'
@@ -176,8 +176,7 @@ const blocks = 2
 async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
   const world = new World()
   const port = await world.listen()
-  const [, far] = twoProcessors()
-  const isPinned = pin(process.pid, far)
+  const isPinned = pin(process.pid, twoProcessors()[0])
   const blows = new Map<Part, Blow[]>()
   const notes: string[] = []
   const skipped: Skipped[] = []

@@ -77,6 +77,11 @@ export class World {
     this.#ticks = setInterval(() => this.#tick(), tickMs)
   }
 
+  /** Sends the next input ahead of its burst, so that a new primary has one to answer. */
+  sendNext(): void {
+    if (this.#isFeeding) this.#sendUpTo(this.#given + 1)
+  }
+
   /** The highest epoch of which an output has arrived, and when its first one did. */
   get newest(): Arrival {
     return this.#newest
@@ -188,6 +193,10 @@ export class World {
     const due = Math.min(most, this.#givenAtStart + Math.floor((elapsed * this.#rate) / 1000))
     // Who could not keep up is not given all that it missed at once.
     if (due === most) this.#anchor()
+    this.#sendUpTo(due)
+  }
+
+  #sendUpTo(due: number): void {
     const first = this.#given + 1
     const count = due - this.#given
     if (count <= 0) return

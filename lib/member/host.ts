@@ -6,7 +6,7 @@
  * the monitors that report on them. It makes no role decision.
  */
 
-import { randomBytes } from 'node:crypto'
+import { randomBytes, randomFillSync } from 'node:crypto'
 import { asPairError, PairError } from '../api/errors.js'
 import type { Status } from '../api/member.js'
 import type { BeatStatistics } from '../api/status.js'
@@ -57,6 +57,9 @@ type UserRequest = Extract<
   { type: 'switchover-asked' | 'switchover-cancelled' | 'force-asked' | 'force-cancelled' }
 >
 
+/** A slice of a digest takes about 0.15 ms. A state of a few hundred objects needs only one. */
+const digestSliceWork = 4_096
+
 /** Construct it, await `open()`, and end it with `close()`. */
 export class Host<State> {
   readonly incarnation: Incarnation = incarnationOf(randomBytes(8).readBigUInt64LE() | 1n)
@@ -82,7 +85,7 @@ export class Host<State> {
   readonly secrets: Secrets
   readonly stateLoss: StateLoss = new StateLoss()
   readonly #detection = new DetectionTimes(systemClock)
-  readonly #warmup = new Warmup(systemClock, () => this.state.role !== 'primary')
+  readonly #warmup: Warmup
 
   #isClosing = false
   /** This member closed as primary and relies on its standby to keep the state. */
@@ -103,6 +106,8 @@ export class Host<State> {
       this.beatStatistics().links.map(({ udp, tcp }) => udp.heard + tcp.heard)
 
     this.health = new Health(config, this)
+    const isWarmupWanted = () => this.state.role !== 'primary'
+    this.#warmup = new Warmup(systemClock, isWarmupWanted, config.unit === 'process')
     this.#resolver = new PeerResolver(config.addresses.peer, systemResolve)
     // The region is the likeliest to fail, so it comes first and leaves nothing behind.
     const region = createRegion(config)
@@ -214,6 +219,7 @@ export class Host<State> {
           outbox: openOutbox(outboxCapacity(config.limits.outboxBytes)),
           snapshot: nativeSnapshot,
           clock: systemClock,
+          digestSliceWork,
           // Only a separate unit outlives this process and can send the delivery marks.
           marks: config.unit === 'process' ? forwardMarks(() => this.#heartbeat) : undefined,
         },
@@ -411,7 +417,12 @@ function createPeer<State>(
   })
 }
 
+/** Every input of the core takes 128 bits, and a call into OpenSSL would slow a takeover down. */
+const entropyPool = new BigUint64Array(512)
+let entropyLeft = 0
+
 function random128(): bigint {
-  const bytes = randomBytes(16)
-  return (bytes.readBigUInt64LE(0) << 64n) | bytes.readBigUInt64LE(8)
+  if (entropyLeft === 0) entropyLeft = randomFillSync(entropyPool).length
+  entropyLeft -= 2
+  return ((entropyPool[entropyLeft] ?? 0n) << 64n) | (entropyPool[entropyLeft + 1] ?? 0n)
 }

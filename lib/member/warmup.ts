@@ -3,13 +3,21 @@
  * code is already compiled when a real takeover needs it.
  *
  * V8 compiles a function at its first call and discards the code after some garbage collections
- * without a call. A takeover runs once, so compiling would be a third of the time from a failure to
- * the first output (docs/BENCHMARKS.md). The simulation runs the production core, runtime and
+ * without a call. A takeover runs once, so compiling would be more than half of the time from a failure
+ * to the first output (docs/BENCHMARKS.md). The simulation runs the production core, runtime and
  * server with a simulated network, clock and application, and shares no state with the real member.
  */
 
+import { closeSync } from 'node:fs'
+import { Socket } from 'node:net'
+import { loadBinding } from '../native/load.js'
+import { openOutbox } from '../native/outbox.js'
+import { PacketSocket } from '../peer/packet-socket.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
+import type { OutboxPort } from '../ports/outbox.js'
+import { systemClock } from '../runtime/clock.js'
 import { VirtualClock } from '../sim/clock.js'
+import type { SimUnitOptions } from '../sim/host.js'
 import type { SimOptions } from '../sim/member.js'
 import { SimPair } from '../sim/pair.js'
 import { referenceSnapshot } from '../sim/snapshot.js'
@@ -25,10 +33,20 @@ const stepMs = 0.5
 const timeoutMs = 2_000
 const framesPerPhase = 8
 const MiB = 1_048_576
+const simulatedUnit: SimUnitOptions = {
+  deathMs: 0.05,
+  ipcMs: 0.05,
+  joinMs: 0,
+  startMs: 0.5,
+  portsMs: 0,
+  lingerMs: timeoutMs,
+  killsHung: false,
+}
 
 export class Warmup {
   readonly #clock: ClockPort
   readonly #isWanted: () => boolean
+  readonly #hasUnit: boolean
   #timer: Timer | undefined
   #running: Promise<void> = Promise.resolve()
   #isClosed = false
@@ -36,8 +54,9 @@ export class Warmup {
   count = 0
 
   /** `isWanted` is checked before every run but the first: a primary does not need the warm-up. */
-  constructor(clock: ClockPort, isWanted: () => boolean) {
+  constructor(clock: ClockPort, isWanted: () => boolean, hasUnit = false) {
     this.#clock = clock
+    this.#hasUnit = hasUnit
     this.#isWanted = isWanted
   }
 
@@ -62,8 +81,29 @@ export class Warmup {
   }
 
   async #runOnce(): Promise<void> {
-    const simulation = new Simulation(this.#clock, () => this.#isClosed)
-    if (await simulation.run()) this.count += 1
+    const simulation = new Simulation(this.#clock, () => this.#isClosed, this.#hasUnit)
+    // Without memory for its outboxes a run fails, which only makes a takeover slower.
+    if (await simulation.run().catch(() => false)) this.count += 1
+    simulation.close()
+    if (!this.#isClosed) await loseConnections().catch(() => {})
+  }
+}
+
+/**
+ * Node.js reports the end of the data link just before the takeover starts. This runs that code
+ * too, for both ways in which a dead peer's connection ends: with and without unread data.
+ */
+async function loseConnections(): Promise<void> {
+  for (const unreadBytes of [0, 1]) {
+    const [near = -1, far = -1] = loadBinding().socketPair()
+    const socket = new Socket({ fd: near })
+    const ignore = () => {}
+    const receiver = { body: ignore, fault: ignore, drained: ignore, ended: ignore }
+    const connection = new PacketSocket(socket, 1, systemClock, receiver)
+    connection.deferTeardown()
+    connection.write(new Uint8Array(unreadBytes))
+    closeSync(far)
+    await new Promise((resolve) => socket.once('close', resolve))
   }
 }
 
@@ -73,14 +113,27 @@ class Simulation {
   readonly #isCancelled: () => boolean
   readonly #virtualClock = new VirtualClock()
   readonly #pair: SimPair<{ frames: number }>
+  readonly #outboxes: OutboxPort[] = []
   #sliceStart: Instant
   #seq = 0
 
-  constructor(clock: ClockPort, isCancelled: () => boolean) {
+  constructor(clock: ClockPort, isCancelled: () => boolean, hasUnit: boolean) {
     this.#clock = clock
     this.#isCancelled = isCancelled
     this.#sliceStart = clock.now()
-    this.#pair = new SimPair(simulationOptions(this.#virtualClock))
+    this.#pair = new SimPair({
+      ...simulationOptions(this.#virtualClock),
+      units: hasUnit ? { a: simulatedUnit, b: simulatedUnit } : {},
+      openOutbox: (limitBytes) => {
+        const outbox = openOutbox(limitBytes)
+        this.#outboxes.push(outbox)
+        return outbox
+      },
+    })
+  }
+
+  close(): void {
+    for (const outbox of this.#outboxes) outbox.close()
   }
 
   /** Resolves with false if the run was cancelled or timed out. */

@@ -44,6 +44,8 @@ export class Link implements PeerLink, PacketReceiver {
   readonly #limits: LinkLimits
   readonly #owner: LinkOwner
   #isDown = false
+  /** The connection has ended, and all its input is read. */
+  #hasEnded = false
   #needsDrain = false
   #hasOverflowed = false
   #readOut: Promise<void> | undefined
@@ -64,14 +66,20 @@ export class Link implements PeerLink, PacketReceiver {
     this.#owner = context.owner
     this.since = this.#clock.now()
     connection.receiver = this
+    connection.deferTeardown()
   }
 
   get bufferedBytes(): number {
     return this.#isDown ? 0 : this.#connection.bufferedBytes
   }
 
+  get isInsidePacket(): boolean {
+    return this.#connection.isInsidePacket
+  }
+
   write(bytes: Uint8Array): boolean {
-    if (this.#isDown || this.#hasOverflowed || this.#readOut !== undefined) return true
+    if (this.#isDown || this.#hasEnded || this.#hasOverflowed || this.#readOut !== undefined)
+      return true
     this.#connection.write(bytes)
     const buffered = this.#connection.bufferedBytes
     if (buffered > this.#limits.writeLimitBytes) this.#overflow(buffered)
@@ -83,7 +91,7 @@ export class Link implements PeerLink, PacketReceiver {
 
   readOut(limitMs: number): Promise<void> {
     this.#readOut ??= new Promise((resolve) => {
-      if (this.#isDown) {
+      if (this.#isDown || this.#hasEnded) {
         resolve()
         return
       }
@@ -132,8 +140,11 @@ export class Link implements PeerLink, PacketReceiver {
     this.#owner.drained(this)
   }
 
+  /** If the peer has died, its verdict is due at about the same time, and the takeover goes first. */
   ended(reason: string): void {
-    this.#goDown(reason)
+    this.#hasEnded = true
+    this.#readOutDone?.()
+    this.#connection.whenQuiet(() => this.#goDown(reason))
   }
 
   #fail(reason: string, isPeersFault: boolean): void {
@@ -150,7 +161,7 @@ export class Link implements PeerLink, PacketReceiver {
   }
 
   #drop(reason: string): void {
-    if (this.#isDown) return
+    if (this.#isDown || this.#hasEnded) return
     this.#connection.destroy()
     this.#goDown(reason)
   }

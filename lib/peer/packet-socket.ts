@@ -8,6 +8,7 @@
  */
 
 import type { Socket } from 'node:net'
+import { getSystemErrorName } from 'node:util'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { millis } from '../util/branded.js'
 import { PacketDecoder, type PacketFault } from '../wire/packet.js'
@@ -29,6 +30,9 @@ export interface PacketReceiver {
 // network both take one round trip.
 const lingerMs = millis(250)
 
+// Destroying a socket runs about 1.5 ms of rarely used code in Node.js. A takeover is over by then.
+const teardownDelayMs = millis(10)
+
 export class PacketSocket {
   readonly remote: DataAddress
   receiver: PacketReceiver
@@ -39,6 +43,7 @@ export class PacketSocket {
   #chunkCount = 0
   #closeReason = 'the connection was closed'
   #isClosed = false
+  #isFinishing = false
   readonly #onBody = (body: Uint8Array): void => this.receiver.body(body)
   readonly #onData = (chunk: Buffer): void => this.#read(chunk)
   readonly #onDrain = (): void => void (this.#isClosed || this.receiver.drained())
@@ -70,6 +75,11 @@ export class PacketSocket {
 
   get bufferedBytes(): number {
     return this.#socket.writableLength
+  }
+
+  /** Whether a part of the next packet has arrived. */
+  get isInsidePacket(): boolean {
+    return this.#decoder.bufferedBytes > 0
   }
 
   /** Whether `drained` will be called. */
@@ -108,10 +118,33 @@ export class PacketSocket {
     return socket
   }
 
+  /**
+   * From now on, the end of the connection is reported first, and the socket is destroyed a little
+   * later, whether by this class or by Node.js after a read error.
+   */
+  deferTeardown(): void {
+    const socket = this.#socket
+    const destroy = socket.destroy.bind(socket)
+    let isScheduled = false
+    // Otherwise Node.js would answer the end of the input by closing the output.
+    socket.allowHalfOpen = true
+    socket.destroy = (error) => {
+      if (this.#isFinishing) return destroy(error)
+      if (!isScheduled) this.whenQuiet(() => this.#clock.setTimer(teardownDelayMs, () => destroy()))
+      isScheduled = true
+      if (error) this.#recordError(error)
+      this.#end(this.#closeReason)
+      return socket
+    }
+    // The first system error builds a table of all their names.
+    getSystemErrorName(-1)
+  }
+
   /** Closes gracefully: flushes for up to `lingerMs`, discards input and stops all callbacks. */
   finish(): void {
     if (this.#isClosed) return
     this.#stopDelivery()
+    this.#isFinishing = true
     // Keep reading: closing with unread data would make the kernel drop data not yet sent.
     this.#socket.resume()
     this.#socket.end()

@@ -7,6 +7,7 @@
 
 import type { HistoryId } from '../util/branded.js'
 import type { FrameOutcome, JournalFrame, JournalOutput, SegmentCause } from '../wire/journal.js'
+import type { DigestSlice } from '../wire/message.js'
 
 /** An output with its number, digest and channel. */
 export interface NumberedOutput extends JournalOutput {
@@ -36,6 +37,6 @@ export interface JournalPort {
   frame(frame: JournalFrame, outcome: FrameOutcome): void
   /** Records outputs in the order in which they were produced. */
   outputs(outputs: readonly NumberedOutput[]): void
-  /** Records the digest of the state and timers after `frameNo`, the last recorded frame. */
-  digest(frameNo: number, digest: bigint): void
+  /** Records a digest of the state and timers after `frameNo`, the last recorded frame. */
+  digest(frameNo: number, digest: bigint, slice?: DigestSlice): void
 }

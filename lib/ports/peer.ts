@@ -45,6 +45,8 @@ export interface PeerLink {
   write(bytes: Uint8Array): boolean
   /** Bytes written but not yet passed to the operating system. */
   readonly bufferedBytes: number
+  /** Whether a part of the next packet has arrived, so that more data is about to follow. */
+  readonly isInsidePacket?: boolean
   /**
    * For a takeover: stops writing, passes the packets that have already arrived to `packet`, and
    * closes the link. Resolves when the connection ends, a full event loop turn brings no data, or

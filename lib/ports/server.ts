@@ -49,6 +49,8 @@ export interface ServerOptions<State> {
   readonly ackTimeoutMs: number
   /** Frames between state digests; 0 disables them. */
   readonly digestEvery: number
+  /** Values per slice of a large state's digest. Without it, every digest is computed whole. */
+  readonly digestSliceWork?: number | undefined
   /** Computes a state digest. Default: the canonical walk (docs/PROTOCOL.md#16). */
   readonly digestOf?: ((value: unknown) => bigint) | undefined
   readonly clock: ClockPort

@@ -10,7 +10,7 @@
 import type { HistoryId } from '../util/branded.js'
 import type { JournalFrame } from '../wire/journal.js'
 import type { JournalFile } from './journal-file.js'
-import { areSameOutputs, type FrameStep } from './steps.js'
+import { areSameOutputs, type FrameStep, type Outcome } from './steps.js'
 
 export interface Comparison {
   /** The number of shared frames examined. */
@@ -106,5 +106,17 @@ function differenceIn(one: FrameStep, other: FrameStep): RecordedDifference['in'
   const isSameStatus = one.isSkipped === other.isSkipped && first.fault === second.fault
   if (!isSameStatus || !areSameOutputs(first.outputs, second.outputs)) return 'outputs'
   const areKnown = first.state !== undefined && second.state !== undefined
-  return areKnown && first.state !== second.state ? 'state' : undefined
+  const isDifferent = areKnown && first.state !== second.state
+  return isDifferent || haveDifferentSlices(first, second) ? 'state' : undefined
+}
+
+/** A member that missed a slice skips the rest of that pass, so the lists may not correspond. */
+function haveDifferentSlices(
+  { slices: ones = [] }: Outcome,
+  { slices: others = [] }: Outcome,
+): boolean {
+  const at = ones.findIndex(({ slice, digest }, index) => {
+    return slice?.index !== others[index]?.slice?.index || digest !== others[index]?.digest
+  })
+  return at >= 0 && ones[at]?.slice?.index === others[at]?.slice?.index
 }

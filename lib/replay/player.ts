@@ -100,6 +100,8 @@ export class Player<State> {
   /** False in a segment that has no initial state. Its frames are counted but not processed. */
   #hasState = false
   #lastEqualAt = 0
+  /** The position of the first slice of the digest in progress. */
+  #passStartedAt = 0
 
   constructor({ app, limits, steps, markFrame, fromVersion }: PlayerOptions<State>) {
     const events = {
@@ -210,9 +212,7 @@ export class Player<State> {
     this.#hashResult(frame.frameNo)
     if (this.mismatch !== undefined) return
     if (!this.#matchesRecorded(outcome)) this.#recordMismatch('outputs')
-    else if (outcome.state !== undefined && this.#isPlain && !isMigrated) {
-      this.#compareState(outcome.state)
-    }
+    else if (this.#isPlain && !isMigrated) this.#compareState(outcome)
   }
 
   /** Marks all outputs as sent, because a replay delivers nothing. */
@@ -236,8 +236,15 @@ export class Player<State> {
     return code === fault && areSameOutputs(outputs, this.lastResult.outputs)
   }
 
-  #compareState(recorded: bigint): void {
-    if (this.#replica.digest() === recorded) this.#lastEqualAt = this.position
+  #compareState({ state, slices = [] }: Outcome): void {
+    for (const { slice, digest } of slices) {
+      const own = slice && this.#replica.digestSlice(slice)
+      if (own !== undefined && own.digest !== digest) return this.#recordMismatch('state')
+      if (slice?.index === 0) this.#passStartedAt = this.position
+      if (own?.isLast) this.#lastEqualAt = this.#passStartedAt
+    }
+    if (state === undefined) return
+    if (this.#replica.digest() === state) this.#lastEqualAt = this.position
     else this.#recordMismatch('state')
   }
 

@@ -16,6 +16,7 @@ import type {
   JournalOutput,
   SegmentCause,
 } from '../wire/journal.js'
+import type { StateDigest } from '../wire/message.js'
 
 /** An output of the member that wrote the journal. */
 export interface RecordedOutput {
@@ -34,6 +35,8 @@ export interface Outcome {
   readonly outputs: readonly RecordedOutput[] | undefined
   /** The state digest after the frame, if one was taken. */
   readonly state: bigint | undefined
+  /** The slices of a large state's digest that were computed after the frame, if any. */
+  readonly slices?: readonly StateDigest[]
 }
 
 export interface BeginStep {
@@ -91,6 +94,7 @@ interface PendingFrame {
   readonly entry: FrameEntry
   readonly outputs: RecordedOutput[]
   state: bigint | undefined
+  slices: StateDigest[] | undefined
 }
 
 const noSteps: readonly Step[] = []
@@ -122,11 +126,9 @@ class StepBuilder {
       case 'outputs':
         for (const output of entry.outputs) this.#addOutput(output)
         return noSteps
-      case 'digest': {
-        const newest = this.#pending.at(-1)
-        if (newest?.entry.frameNo === entry.frameNo) newest.state = entry.digest
+      case 'digest':
+        this.#addDigest(entry)
         return noSteps
-      }
       case 'head':
       case 'end':
         return noSteps
@@ -164,8 +166,22 @@ class StepBuilder {
     const ready = incomplete < 0 ? this.#pending.length : incomplete
     const steps = ready === 0 ? noSteps : this.#pending.splice(0, ready).map(stepOf)
     if (this.#history === undefined) return steps
-    this.#pending.push({ history: this.#history, entry, outputs: [], state: undefined })
+    this.#pending.push({
+      history: this.#history,
+      entry,
+      outputs: [],
+      state: undefined,
+      slices: undefined,
+    })
     return steps
+  }
+
+  #addDigest(entry: StateDigest): void {
+    const newest = this.#pending.at(-1)
+    if (newest?.entry.frameNo !== entry.frameNo) return
+    if (entry.slice === undefined) newest.state = entry.digest
+    else if (newest.slices === undefined) newest.slices = [entry]
+    else newest.slices.push(entry)
   }
 
   /** Pending frames are consecutive. Ignores outputs of frames from before the segment. */
@@ -179,7 +195,7 @@ class StepBuilder {
 }
 
 /** Avoids object spread: this runs for every frame, and a spread costs as much as `process`. */
-function stepOf({ history, entry, outputs, state }: PendingFrame): FrameStep {
+function stepOf({ history, entry, outputs, state, slices }: PendingFrame): FrameStep {
   const { isSkipped, fault, outputCount } = entry
   const known = outputs.length === outputCount ? outputs : undefined
   return {
@@ -187,6 +203,6 @@ function stepOf({ history, entry, outputs, state }: PendingFrame): FrameStep {
     history,
     frame: entry,
     isSkipped,
-    outcome: { fault, outputs: known, state },
+    outcome: slices ? { fault, outputs: known, state, slices } : { fault, outputs: known, state },
   }
 }

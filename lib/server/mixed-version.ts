@@ -55,6 +55,11 @@ export class VersionComparison {
     return differing.length === 0 ? undefined : Object.fromEntries(differing)
   }
 
+  /** The protocol version of the most recent link. */
+  get peerProtocol(): number {
+    return this.#peer?.protocol ?? 1
+  }
+
   get isPeerObserver(): boolean {
     return this.#peer !== undefined && isObserver(this.#peer)
   }
@@ -120,8 +125,8 @@ function channelProgress(
     if (!firstWaiting.has(owner.name)) firstWaiting.set(owner.name, frameNo)
   }
   return Array.from(channels, ({ name, pending }) => {
-    const firstUnsent = pending.first?.frameNo ?? firstWaiting.get(name) ?? processed + 1
-    const lastStarted = pending.at(inFlight - 1)?.frameNo ?? anyFrame
+    const firstUnsent = pending.frameAt(0) ?? firstWaiting.get(name) ?? processed + 1
+    const lastStarted = pending.frameAt(inFlight - 1) ?? anyFrame
     return { name, before: Math.min(firstUnsent, processed + 1), begun: lastStarted }
   })
 }
@@ -197,8 +202,7 @@ export class MixedOutputTracker {
     this.#channels = new Map(channels.map((channel) => [channel.name, channel]))
     for (const channel of this.#ledger.channels) {
       const end = this.#channels.get(channel.name)?.before ?? before
-      let count = 0
-      while ((channel.pending.at(count)?.frameNo ?? end) < end) count += 1
+      const count = channel.pending.countUpTo(end - 1)
       if (count > 0) this.#ledger.suppress(channel, channel.sent + count)
     }
   }

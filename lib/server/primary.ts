@@ -8,36 +8,26 @@
  * outputs may leave (docs/PROTOCOL.md#5).
  */
 
-import { reasonOf } from '../api/errors.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import type { ServerOptions } from '../ports/server.js'
-import { type Epoch, elapsed, type Instant, instant, type Millis, millis } from '../util/branded.js'
+import { type Epoch, elapsed, type Instant, type Millis, millis } from '../util/branded.js'
 import type { AcknowledgeMessage, SentNotice } from '../wire/message.js'
 import type { ServerContext } from './context.js'
 import { FlowControl, turnMs } from './input/flow-control.js'
 import { type Input, InputQueue } from './input/queue.js'
 import { Sequencer } from './input/sequencer.js'
-import { initialMarks, releaseData } from './output/channel-queue.js'
+import { releaseData } from './output/channel-queue.js'
 import type { Channel, OutputItem } from './output/channels.js'
 import { Delivery } from './output/delivery.js'
 import type { LoggedFrame } from './replica/frame-log.js'
 import type { Replica } from './replica/replica.js'
 import type { SoloLog } from './replica/solo-log.js'
+import { DigestScheduler } from './replication/digest-scheduler.js'
 import type { OutboundStream } from './replication/outbound.js'
 import { TransferThrottle } from './replication/snapshot-send.js'
 
 /** The transfer throttle opens with time and with the bytes sent; neither has an event here. */
 const throttlePollMs = millis(5)
-
-/** The longest acceptable digest: half of a visible stall, a fifth of the default `hangAfterMs`. */
-const maxDigestMs = 100
-/** The pause after a digest as a multiple of its duration, so digests take 1 % of the time. */
-const digestPauseFactor = 99
-/** Estimated serialized bytes that a slow host digests in a millisecond. */
-const digestBytesPerMs = 40_000
-/** The pause after a slow or failed digest. It doubles each time, up to the maximum. */
-const minDigestRetryMs = 10_000
-const maxDigestRetryMs = 3_600_000
 
 export class Primary<State> {
   readonly queue: InputQueue
@@ -81,7 +71,7 @@ export class Primary<State> {
       marks: options.marks,
       deliver: (output, deliveryContext) => app.deliver(output, deliveryContext),
       wasReceived: (...args) => (app.wasReceived ? app.wasReceived(...args) : false),
-      reload: (item) => replica.ledger.reload(item),
+      read: (channel, first) => replica.ledger.read(channel, first),
       onSent: (channel, item) => this.#onSent(channel, item),
       onFault: (error, channel, frameNo) => events.fault(error, frameNo, channel),
       onStuck: (hasDelivered) => events.deliveryStuck(hasDelivered),
@@ -130,9 +120,7 @@ export class Primary<State> {
     this.delivery.beginEpoch(ledger.channels.series, epoch)
     this.#options.marks?.beginEpoch(
       epoch,
-      Array.from(ledger.channels, (channel) =>
-        initialMarks(channel, this.delivery.pending(channel)),
-      ),
+      Array.from(ledger.channels, (channel) => this.delivery.initialMarks(channel)),
     )
     this.schedule()
   }
@@ -158,19 +146,24 @@ export class Primary<State> {
   }
 
   /** Sends every further frame to `outbound`, which replaces any previous stream. */
-  replicateTo(outbound: OutboundStream): void {
+  replicateTo(outbound: OutboundStream, acceptsSlices: boolean): void {
     this.#outbound?.close()
     this.#outbound = outbound
     this.#acked = outbound.acked
-    this.digests.begin(outbound.acked)
+    this.digests.begin(outbound.acked, acceptsSlices)
     this.#notices = []
   }
 
   /** Stops replicating. Unacknowledged frames move to the solo log: the peer may lack them. */
   dropStream(): void {
-    const { channels } = this.#replica.ledger
-    const pending = () => [...channels].flatMap((channel) => this.delivery.pending(channel))
-    if (this.#outbound) this.#soloLog.addUnacknowledged(this.#outbound.unacknowledged, pending)
+    const { ledger } = this.#replica
+    const outputsOf = (channel: Channel) => {
+      const first = channel.sent + channel.pending.countUpTo(this.#acked) + 1
+      return first > channel.produced ? [] : [...ledger.pending(channel, first)]
+    }
+    const outputs = () => [...ledger.channels].flatMap(outputsOf)
+    if (this.#outbound) this.#soloLog.addUnacknowledged(this.#outbound.unacknowledged, outputs)
+    this.digests.cancelPass()
     this.#outbound?.close()
     this.#outbound = undefined
     this.#notices = []
@@ -209,6 +202,8 @@ export class Primary<State> {
     this.#isScheduled = false
     if (this.#epoch === undefined) return
     const isGateOpen = this.#options.isGateOpen()
+    // Notices leave with the first frames, so that their acknowledgement travels meanwhile.
+    this.#reportProgress()
     if (isGateOpen) this.#runBatches()
     this.#reportProgress()
     this.#outbound?.pump()
@@ -221,7 +216,7 @@ export class Primary<State> {
     this.#sequencer.setWakeUp(() => this.schedule())
     if (!isGateOpen || !this.#sequencer.hasWork) return
     // Work is left. If throttled, the acknowledgement or delivery that makes room schedules a turn.
-    if (!this.#isThrottled()) return this.schedule(true)
+    if (!this.#isThrottled() && this.delivery.room > 0) return this.schedule(true)
     if (!this.throttle.isActive) return
     this.#throttlePoll ??= this.#options.clock.setTimer(throttlePollMs, () => {
       this.#throttlePoll = undefined
@@ -234,7 +229,7 @@ export class Primary<State> {
     const { clock } = this.#options
     // All frames of a turn share this timestamp.
     const now = clock.now()
-    let remaining = this.#flowControl.maxPerTurn
+    let remaining = this.#flowControl.framesForTurn(this.delivery.room)
     this.#sequencer.beginTurn(remaining, now)
     // Deliveries may have made room for outputs that did not fit into the outbox before.
     this.flushOutputs()
@@ -270,7 +265,7 @@ export class Primary<State> {
   #processBatch(frames: readonly LoggedFrame[]): void {
     const { ledger } = this.#replica
     const startedAt = this.#options.clock.now()
-    const bytesBefore = ledger.addedBytes
+    const { addedBytes, addedCount } = ledger
     for (const frame of frames) {
       this.#replica.apply(frame)
       this.digests.afterFrame(this.#outbound, startedAt)
@@ -278,7 +273,12 @@ export class Primary<State> {
     }
     this.flushOutputs()
     const duration = elapsed(startedAt, this.#options.clock.now())
-    this.#flowControl.recordBatch(frames.length, ledger.addedBytes - bytesBefore, duration)
+    this.#flowControl.recordBatch(
+      frames.length,
+      ledger.addedBytes - addedBytes,
+      duration,
+      ledger.addedCount - addedCount,
+    )
   }
 
   /** Stores new outputs in the outbox and queues them for delivery. */
@@ -291,7 +291,8 @@ export class Primary<State> {
   #reportProgress(): void {
     const notices = this.#notices
     this.#notices = []
-    this.#outbound?.progress(this.#replica.frameNo, notices, this.#options.clock.now())
+    const hasOutputs = !this.isSolo && this.delivery.count('pending') > 0
+    this.#outbound?.progress(this.#replica.frameNo, notices, this.#options.clock.now(), hasOutputs)
   }
 
   /** Commits what the follower has acknowledged. Returns false for a protocol violation. */
@@ -306,7 +307,7 @@ export class Primary<State> {
       if (result.hasAdvanced) {
         this.#acked = outbound.acked
         this.commit()
-        if (this.#sequencer.hasWork) this.schedule()
+        if (this.#sequencer.hasWork || outbound.isProgressDue) this.schedule()
       }
       outbound.reportCatchUp()
     }
@@ -434,91 +435,5 @@ class DrainTracker {
     if (this.#queue.hasUncommitted || this.#delivery.count('pending') > 0) return false
     const { isGateOpen, isSolo, isOutboxFull, areNoticesAcked, areFramesAcked } = this.#getState()
     return isGateOpen && !isSolo && !isOutboxFull && areNoticesAcked && areFramesAcked
-  }
-}
-
-type DigestSource = Pick<
-  Replica<unknown>,
-  'frameNo' | 'lastFaultFrame' | 'digest' | 'digestMs' | 'markEqual'
->
-
-/**
- * Decides when to send the follower a state digest (docs/PROTOCOL.md#16): every `digestEvery`
- * frames, and after `process` has thrown, since that may have left a change half done.
- *
- * A digest blocks the event loop of both members and delays acknowledgements, so one that is
- * expected to be too slow is not started. One slow digest may be due to a pause of the host or a
- * briefly large state, so it is retried at growing intervals if the state seems small enough.
- */
-export class DigestScheduler {
-  /** The estimated size of the state, once it has been measured. */
-  stateBytes: number = Number.POSITIVE_INFINITY
-  readonly #replica: DigestSource
-  readonly #clock: ClockPort
-  readonly #digestEvery: number
-  readonly #maxMs: number
-  #comparedAt = 0
-  #pausedUntil: Instant = instant(0)
-  #retryMs = minDigestRetryMs
-  #error: string | undefined
-
-  constructor(
-    replica: DigestSource,
-    options: Pick<ServerOptions<unknown>, 'clock' | 'digestEvery' | 'ackTimeoutMs'>,
-  ) {
-    this.#replica = replica
-    this.#clock = options.clock
-    this.#digestEvery = options.digestEvery
-    this.#maxMs = Math.min(maxDigestMs, options.ackTimeoutMs / 4)
-  }
-
-  /** The last frame for which the follower was sent a digest or a snapshot. */
-  get comparedAt(): number {
-    return this.#comparedAt
-  }
-
-  /** Why states are not being compared although `digestEvery` asks for it. */
-  get failure(): string | undefined {
-    const { digestMs } = this.#replica
-    if (this.#digestEvery === 0 || digestMs <= this.#maxMs) return this.#error
-    return `a digest takes ${Math.ceil(digestMs)} ms, above the limit of ${this.#maxMs} ms`
-  }
-
-  /** A new stream starts after `frameNo`, where both states are equal. */
-  begin(frameNo: number): void {
-    if (this.#retryMs > minDigestRetryMs) this.#pausedUntil = instant(0)
-    this.#comparedAt = frameNo
-  }
-
-  /**
-   * Sends the digest of the frame just processed, if one is due. The pause is checked against the
-   * start of the batch, which saves a clock read per frame.
-   */
-  afterFrame(
-    outbound: Pick<OutboundStream, 'digest' | 'epoch'> | undefined,
-    batchStartedAt: Instant,
-  ): void {
-    const { frameNo, lastFaultFrame, digestMs } = this.#replica
-    if (outbound === undefined || this.#digestEvery === 0) return
-    if (frameNo - this.#comparedAt < this.#digestEvery && lastFaultFrame <= this.#comparedAt) return
-    if (batchStartedAt < this.#pausedUntil) return
-    const expectedMs = Math.min(digestMs / 2, this.stateBytes / digestBytesPerMs)
-    if (expectedMs > this.#maxMs) return
-    const startedAt = this.#clock.now()
-    try {
-      outbound.digest(frameNo, this.#replica.digest())
-      // Safe before the comparison: a follower whose digest differs does not set the same mark.
-      this.#replica.markEqual(outbound.epoch)
-      this.#comparedAt = frameNo
-      this.#error = undefined
-    } catch (error) {
-      this.#error = reasonOf(error)
-    }
-    const endedAt = this.#clock.now()
-    this.#replica.digestMs = elapsed(startedAt, endedAt)
-    const hasFailed = this.failure !== undefined
-    const pauseMs = hasFailed ? this.#retryMs : digestPauseFactor * (endedAt - startedAt)
-    this.#pausedUntil = instant(endedAt + pauseMs)
-    this.#retryMs = hasFailed ? Math.min(maxDigestRetryMs, 2 * this.#retryMs) : minDigestRetryMs
   }
 }

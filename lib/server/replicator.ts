@@ -86,6 +86,7 @@ export class Replicator<State> implements ReplicatorPort {
     this.#resumeFrom = undefined
     this.stopSendingPages()
     this.#primary.outbound?.detach()
+    this.#primary.digests.cancelPass()
     this.#resetAttempts()
   }
 
@@ -206,7 +207,7 @@ export class Replicator<State> implements ReplicatorPort {
       const snapshot = this.#attempts.measure(frameNo, () =>
         this.#replica.snapshot(epoch, (channel) => ledger.pending(channel), maxVersion),
       )
-      // The digest accounts for about half of that time.
+      // For a version 1 peer, the digest accounts for about half of that time.
       this.#replica.digestMs = this.#attempts.snapshotMs / 2
       return snapshot
     } catch (error) {
@@ -223,6 +224,7 @@ export class Replicator<State> implements ReplicatorPort {
     try {
       const chunks = this.#options.snapshot.cut(snapshot, chunkBytes)
       outbound.begin(link, { history, snapshotBytes: snapshot.length }, chunks)
+      if (this.#replica.hasOmittedDigest) this.#primary.digests.verifyTransfer(outbound)
     } catch (error) {
       this.#primary.dropStream()
       this.#failTransfer(outbound.requestNo, asPairError(error, 'ERR_HOTPAIR_LOAD'))
@@ -266,9 +268,9 @@ export class Replicator<State> implements ReplicatorPort {
   /** Starts replicating all frames after `start.frameNo`. They queue until it is given a link. */
   #openStream(to: Incarnation, start: StreamStart): OutboundStream {
     const { ledger } = this.#replica
+    const settings = { epoch: start.epoch, inFlight: this.#options.inFlight }
     const outbound = new OutboundStream(to, start, this.#maxPacketBytes, {
-      // Hoisting this copy saves CPU time but raises commit latency; see docs/BENCHMARKS.md.
-      saidMessages: (processed) => saidMessages(ledger, { ...this.#options, ...start }, processed),
+      saidMessages: (processed) => saidMessages(ledger, settings, processed),
       nearlyCaughtUp: () => {
         this.#resetAttempts()
         // An observer is never paired, so nothing waits for it.
@@ -279,7 +281,7 @@ export class Replicator<State> implements ReplicatorPort {
     const isMixed = this.#versions.differences !== undefined
     ledger.frameDigests = isMixed ? new FrameDigests(start.frameNo) : undefined
     this.#primary.delivery.acknowledgeAllNotices()
-    this.#primary.replicateTo(outbound)
+    this.#primary.replicateTo(outbound, this.#versions.peerProtocol >= 2)
     return outbound
   }
 

@@ -65,7 +65,7 @@ export class Server<State> implements ServerPort {
 
   constructor(options: ServerOptions<State>, events: ServerEvents) {
     const { app, limits, outbox, loop, journal } = options
-    const stateStore = createStateStore(app, options.region, options.digestOf)
+    const stateStore = createStateStore(app, options.region, options)
     const replica = new Replica(app, outbox, limits, loop, events, stateStore, journal)
     const soloLog = new SoloLog(limits.orphanBytes)
     const versions = new VersionComparison(options.settings ?? {})

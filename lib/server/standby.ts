@@ -22,7 +22,7 @@ import {
   instant,
 } from '../util/branded.js'
 import { packetLimit } from '../wire/limits.js'
-import type { Message } from '../wire/message.js'
+import type { Message, StateDigest } from '../wire/message.js'
 import type { ServerContext } from './context.js'
 import { turnMs } from './input/flow-control.js'
 import type { Input } from './input/queue.js'
@@ -251,16 +251,14 @@ export class Standby<State> implements StandbyPort {
         this.#inputs.resolve(source, seq, frameNo, epoch)
       },
       framesDiscarded: (frames) => this.#replica.sources.markDiscarded(frames),
-      process: (frame, digest) => {
+      process: (frame) => {
         this.#replica.apply(this.divergence.toLocalFrame(frame))
         // The application may have closed the member from `process`.
         if (this.#isClosed) return undefined
         const { ledger } = this.#replica
-        if (ledger.isBatchLarge && !ledger.store()) return 'overflow'
-        const { epoch } = this.#inbound
-        if (digest === undefined || epoch === undefined) return undefined
-        return this.divergence.checkState(frame.frameNo, digest, epoch)
+        return ledger.isBatchLarge && !ledger.store() ? 'overflow' : undefined
       },
+      compare: (expected, epoch) => this.divergence.checkState(expected, epoch),
       flushOutputs: () =>
         this.#replica.ledger.store() ? this.divergence.checkOutputs() : 'overflow',
       applyReport: (report) => this.divergence.applyReport(report),
@@ -279,8 +277,9 @@ export class Standby<State> implements StandbyPort {
           this.#inbound.turn()
           this.#replica.sources.computeChecksums()
         }
-        if (afterIo) clock.nextTurn(turn)
-        else clock.defer(turn)
+        if (afterIo) return clock.nextTurn(turn)
+        // TLS delivers a large write in pieces. One acknowledgement is enough for all of them.
+        clock.defer(() => (this.#link?.isInsidePacket ? clock.nextTurn(turn) : turn()))
       },
       isTurnOver: () => this.#turnBudget.isSpent(),
     }
@@ -354,6 +353,7 @@ class DivergenceCheck<State> {
   readonly #versions: VersionComparison
   readonly #events: ServerEvents
   #equalAt = 0
+  #passStartedAt = 0
   #mixedOutputs: MixedOutputTracker | undefined
 
   constructor({ replica, options, versions, events }: ServerContext<State>) {
@@ -392,20 +392,20 @@ class DivergenceCheck<State> {
     this.#replica.markEqual(epoch)
   }
 
-  /** Compares the state with the primary's digest for `frameNo`, the last frame processed. */
-  checkState(frameNo: number, expected: bigint, epoch: Epoch): SyncLossReason | undefined {
+  /** Compares the state with the primary's digest for the last frame processed. */
+  checkState({ frameNo, digest, slice }: StateDigest, epoch: Epoch): SyncLossReason | undefined {
     if (this.#mixedOutputs !== undefined) return undefined
-    const startedAt = this.#clock.now()
-    let actual: bigint
+    let own: { readonly digest: bigint; readonly isLast: boolean } | undefined
     try {
-      actual = this.#replica.digest()
+      own = slice ? this.#replica.digestSlice(slice) : { digest: this.#wholeDigest(), isLast: true }
     } catch (error) {
       this.failure = reasonOf(error)
-      return undefined
     }
-    this.#replica.digestMs = elapsed(startedAt, this.#clock.now())
-    if (actual === expected) {
-      this.markEqual(epoch)
+    if (slice?.index === 0) this.#passStartedAt = frameNo
+    if (own === undefined) return undefined
+    if (own.digest === digest) {
+      if (slice === undefined) this.markEqual(epoch)
+      else if (own.isLast) this.#onPassEqual()
       return undefined
     }
     const text =
@@ -413,6 +413,18 @@ class DivergenceCheck<State> {
       `but were equal after ${this.#equalAt}; ${divergenceAdvice}`
     this.#events.fault(new PairError('ERR_HOTPAIR_DIVERGED', text), frameNo)
     return 'state'
+  }
+
+  #wholeDigest(): bigint {
+    const startedAt = this.#clock.now()
+    const digest = this.#replica.digest()
+    this.#replica.digestMs = elapsed(startedAt, this.#clock.now())
+    return digest
+  }
+
+  #onPassEqual(): void {
+    this.failure = undefined
+    this.#equalAt = this.#passStartedAt
   }
 
   /** Marks outputs as sent by the primary. All frames of the report must be processed. */

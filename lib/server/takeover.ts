@@ -140,7 +140,7 @@ export class Takeover<State> {
       const channel = channels.at(index)
       if (channel === undefined) return 0
       const lastFrame = Math.min(acked, mixedOutputs.lastStartedFrame(channel.name))
-      return [...channel.pending].filter(({ frameNo }) => frameNo <= lastFrame).length
+      return channel.pending.countUpTo(lastFrame)
     }
   }
 
@@ -200,20 +200,14 @@ export function queuePending(
     const { name } = channel
     const policy = Object.hasOwn(policies, name) ? (policies[name] ?? 'resend') : 'resend'
     const started = lastStarted(channel.index) ?? Number.POSITIVE_INFINITY
-    const lastInDoubt = Math.min(channel.sent + inFlight, started)
-    let inDoubtCount = 0
-    for (const item of [...channel.pending]) {
-      const isInDoubt = item.number <= lastInDoubt && item.frameNo <= acked
-      if (isInDoubt) {
-        inDoubt.push({ channel: name, number: item.number, policy })
-        inDoubtCount += 1
-      }
-      item.isRepeat = isInDoubt
-      item.state = 'waiting'
-      if (isInDoubt && policy === 'drop') ledger.markSent(channel, item.number)
-      else delivery.enqueue(item)
+    const { sent, pending } = channel
+    const count = Math.max(0, Math.min(inFlight, started - sent, pending.countUpTo(acked)))
+    for (let number = sent + 1; number <= sent + count; number += 1) {
+      inDoubt.push({ channel: name, number, policy })
     }
-    if (policy === 'ask' && inDoubtCount > 0) delivery.queryBeforeSending(channel, inDoubtCount)
+    if (policy === 'drop' && count > 0) ledger.markSent(channel, sent + count)
+    delivery.inherit(channel, policy === 'drop' ? 0 : count)
+    if (policy === 'ask' && count > 0) delivery.queryBeforeSending(channel, count)
   }
   return inDoubt
 }
@@ -222,8 +216,7 @@ export function queuePending(
 function countInDoubt(ledger: Ledger, inFlight: number, acked: number): Map<string, number> {
   return new Map(
     Array.from(ledger.channels, ({ name, pending }) => {
-      const released = [...pending].slice(0, inFlight).filter(({ frameNo }) => frameNo <= acked)
-      return [name, released.length]
+      return [name, Math.min(inFlight, pending.countUpTo(acked))]
     }),
   )
 }

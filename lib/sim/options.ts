@@ -9,7 +9,7 @@ import type { AssemblyWraps } from '../assembly/assembly.js'
 import type { ArbiterPort } from '../ports/arbiter.js'
 import type { HeartbeatPort } from '../ports/heartbeat.js'
 import type { JournalPort } from '../ports/journal.js'
-import type { SnapshotPort } from '../ports/outbox.js'
+import type { OutboxPort, SnapshotPort } from '../ports/outbox.js'
 import type { PeerLink } from '../ports/peer.js'
 import type { RegionPort } from '../ports/region.js'
 import type { UntimedEvent } from '../ports/runtime.js'
@@ -44,6 +44,10 @@ export interface GenericSimOptions<State, Member> {
   readonly onLoss: 'wait' | 'go'
   /** Frames between state digests. Default: 50. */
   readonly digestEvery?: number
+  /** Default: the reference outbox, which needs no addon. */
+  readonly openOutbox?: (limitBytes: number) => OutboxPort
+  /** Values per slice of a state digest. Default: digests are computed whole. */
+  readonly digestSliceWork?: number | undefined
   readonly onSuspect: 'retry' | 'skip' | 'halt'
   readonly onStuckDeliver: 'retry' | 'switch'
   readonly reunion: 'more-work' | 'halt'

@@ -23,6 +23,7 @@ import {
   writeEntry,
   writeJournalFrame,
 } from '../wire/journal.js'
+import type { DigestSlice } from '../wire/message.js'
 import { PacketWriter, slabBytes } from '../wire/packet.js'
 import { fileStem } from './file-name.js'
 import { type JournalDisk, JournalFiles, journalSuffix } from './journal-files.js'
@@ -139,8 +140,8 @@ export class Journal implements JournalPort {
     this.#write({ type: 'outputs', outputs })
   }
 
-  digest(frameNo: number, digest: bigint): void {
-    this.#write({ type: 'digest', frameNo, digest })
+  digest(frameNo: number, digest: bigint, slice?: DigestSlice): void {
+    this.#write({ type: 'digest', frameNo, digest, ...(slice && { slice }) })
   }
 
   /** Resolves when the last entry is written, or after the disk timeout. */

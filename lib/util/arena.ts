@@ -16,6 +16,8 @@ const alignment = 8
 
 export class Arena {
   #slab = new Uint8Array(0)
+  /** Cached, because reading `buffer` calls into the engine's C++ code. */
+  #buffer = this.#slab.buffer
   #offset = 0
 
   copy(data: Uint8Array): Uint8Array {
@@ -24,11 +26,12 @@ export class Arena {
     if (length > maxSlabCopyBytes || length === 0) return new Uint8Array(data)
     if (this.#offset + length > this.#slab.length) {
       this.#slab = new Uint8Array(slabBytes)
+      this.#buffer = this.#slab.buffer
       this.#offset = 0
     }
     const offset = this.#offset
     this.#offset = offset + Math.ceil(length / alignment) * alignment
     this.#slab.set(data, offset)
-    return new Uint8Array(this.#slab.buffer, offset, length)
+    return new Uint8Array(this.#buffer, offset, length)
   }
 }

@@ -6,8 +6,6 @@
  * `isComplete` once. `of` reuses the reader for the next body without allocating.
  */
 
-import { viewOf } from './view.js'
-
 const empty = new Uint8Array(0)
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
@@ -76,7 +74,7 @@ export class BodyReader {
   /** `count` bytes as a view of the body. */
   raw(count: number): Uint8Array {
     const at = this.#advance(count)
-    return this.#isBroken ? empty : viewOf(this.#body, at, at + count)
+    return this.#isBroken ? empty : this.#body.subarray(at, at + count)
   }
 
   /** A u32 length, at most `limit`, and that many bytes as a view of the body. */

@@ -12,7 +12,13 @@
 
 import type { HistoryId, Incarnation, MemberId } from '../util/branded.js'
 import { historyToBytes, members } from './fields.js'
-import { type FrameKind, frameKinds, type SentNotice } from './message.js'
+import {
+  type FrameKind,
+  frameKinds,
+  type SentNotice,
+  type StateDigest,
+  writeDigest,
+} from './message.js'
 import type { PacketWriter } from './packet.js'
 
 /** Increment this when an older reader would misread the format. */
@@ -92,8 +98,7 @@ export type JournalEntry =
   /** Names a channel before its first output in a segment. */
   | { readonly type: 'channel'; readonly index: number; readonly name: string }
   | { readonly type: 'outputs'; readonly outputs: readonly JournalOutput[] }
-  /** The digest of the state and timers after that frame. */
-  | { readonly type: 'digest'; readonly frameNo: number; readonly digest: bigint }
+  | ({ readonly type: 'digest' } & StateDigest)
   /** Why recording stopped. The reason is empty if the member was closed. */
   | { readonly type: 'end'; readonly reason: string }
 
@@ -111,10 +116,11 @@ export const entryType = {
   outputs: 7,
   digest: 8,
   end: 9,
+  digestSlice: 10,
 } as const
 
 export function writeEntry(writer: PacketWriter, entry: JournalEntry): void {
-  writer.begin(entryType[entry.type])
+  writer.begin(entryType['slice' in entry ? 'digestSlice' : entry.type])
   switch (entry.type) {
     case 'head':
       writeHead(writer, entry)
@@ -142,7 +148,7 @@ export function writeEntry(writer: PacketWriter, entry: JournalEntry): void {
         writer.u48(frameNo).u16(channel).u48(number).u32(bytes).u32(digest)
       break
     case 'digest':
-      writer.u48(entry.frameNo).u64(entry.digest)
+      writeDigest(writer, entry)
       break
     case 'end':
       writer.string(entry.reason)

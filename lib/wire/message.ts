@@ -34,6 +34,7 @@ export const messageType = {
   said: 32,
   numbers: 33,
   problems: 34,
+  digestSlice: 35,
 } as const
 
 /** The maximum length of an error code or reason, in UTF-8 bytes. */
@@ -108,6 +109,21 @@ export interface ChunkMessage {
   readonly bytes: Uint8Array
 }
 
+/** One step of a pass over a large state. Protocol version 2. */
+export interface DigestSlice {
+  /** Consecutive from 0 in each pass. */
+  readonly index: number
+  /** About how many values the step hashes. */
+  readonly work: number
+}
+
+/** The digest of the state after `frameNo` or, with `slice`, of a pass up to that slice. */
+export interface StateDigest {
+  readonly frameNo: number
+  readonly digest: bigint
+  readonly slice?: DigestSlice
+}
+
 export type Message =
   | FrameMessage
   | AcknowledgeMessage
@@ -140,13 +156,8 @@ export type Message =
   /** Frames from `frameNo` + 1 follow, and `progressNo` restarts. */
   | { readonly type: 'resume'; readonly epoch: Epoch; readonly frameNo: number }
   | { readonly type: 'refuse-resume' }
-  /** The state digest after `frameNo`. Sent before the follower may process that frame. */
-  | {
-      readonly type: 'digest'
-      readonly epoch: Epoch
-      readonly frameNo: number
-      readonly digest: bigint
-    }
+  /** A whole digest is sent before the follower may process its frame, a slice before the next. */
+  | ({ readonly type: 'digest'; readonly epoch: Epoch } & StateDigest)
   /** An input that only the follower received. */
   | {
       readonly type: 'forward'
@@ -226,8 +237,8 @@ export function writeMessage(writer: PacketWriter, message: Message): void {
       writer.begin(messageType.refuseResume).end()
       return
     case 'digest':
-      writer.begin(messageType.digest).u48(message.epoch).u48(message.frameNo)
-      writer.u64(message.digest).end()
+      writer.begin(message.slice ? messageType.digestSlice : messageType.digest).u48(message.epoch)
+      writeDigest(writer, message).end()
       return
     case 'forward':
       writer.begin(messageType.forward).string(message.source).u48(message.seq)
@@ -261,6 +272,14 @@ export function writeFrame(
   writer.begin(messageType.frame).u48(epoch).u48(frame.frameNo).f64(frame.stamp)
   writer.u8(frameKinds.indexOf(frame.kind))
   writer.string(frame.source).u48(frame.seq).raw(frame.data).end()
+}
+
+export function writeDigest(
+  writer: PacketWriter,
+  { frameNo, digest, slice }: StateDigest,
+): PacketWriter {
+  writer.u48(frameNo).u64(digest)
+  return slice ? writer.u32(slice.index).u32(slice.work) : writer
 }
 
 function writeProgress(writer: PacketWriter, message: ProgressMessage): void {

@@ -11,8 +11,6 @@
  * Invalid input is reported as a value. Only misuse by the caller throws.
  */
 
-import { viewOf } from './view.js'
-
 /** The length prefix. */
 export const packetHeaderBytes = 4
 
@@ -61,13 +59,17 @@ export class PacketDecoder {
    */
   push(chunk: Uint8Array, onBody: (body: Uint8Array) => void): PacketFault | undefined {
     let at = this.#staged === 0 ? 0 : this.#finishStaged(chunk, onBody)
+    // Read once: `buffer` is slow, and so is `subarray`.
+    const { buffer, byteOffset } = chunk
     while (this.#fault === undefined && !this.#isStopped && at < chunk.length) {
       const left = chunk.length - at
       if (left < packetHeaderBytes) return this.#stage(chunk, at, chunk.length)
       const end = at + packetHeaderBytes + lengthAt(chunk, at)
       if (!this.#checkLength(end - at - packetHeaderBytes)) break
       if (end > chunk.length) return this.#stage(chunk, at, chunk.length)
-      onBody(viewOf(chunk, at + packetHeaderBytes, end))
+      onBody(
+        new Uint8Array(buffer, byteOffset + at + packetHeaderBytes, end - at - packetHeaderBytes),
+      )
       at = end
     }
     return this.#fault

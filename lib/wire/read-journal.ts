@@ -20,6 +20,7 @@ import {
 import { maxSourceNameBytes } from './limits.js'
 import { frameKinds } from './message.js'
 import { PacketDecoder } from './packet.js'
+import { readDigest } from './read-message.js'
 
 /** Strings are limited only by their u16 length. */
 const maxTextBytes = 0xffff
@@ -98,7 +99,8 @@ function readFields(type: number, reader: BodyReader): JournalEntry | undefined 
     case entryType.outputs:
       return readOutputs(reader)
     case entryType.digest:
-      return { type: 'digest', frameNo: reader.u48(), digest: reader.u64() }
+    case entryType.digestSlice:
+      return { type: 'digest', ...readDigest(reader, type === entryType.digestSlice) }
     case entryType.end:
       return { type: 'end', reason: reader.string(maxTextBytes) }
     default:

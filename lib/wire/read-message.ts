@@ -15,6 +15,7 @@ import {
   maxReasonBytes,
   messageType,
   type SentNotice,
+  type StateDigest,
 } from './message.js'
 import { readMixedProgress, readNumbers } from './mixed-version.js'
 
@@ -62,11 +63,11 @@ function readFields(type: number, reader: BodyReader): Message | undefined {
     case messageType.refuseResume:
       return { type: 'refuse-resume' }
     case messageType.digest:
+    case messageType.digestSlice:
       return {
         type: 'digest',
         epoch: epochOf(reader.u48()),
-        frameNo: reader.u48(),
-        digest: reader.u64(),
+        ...readDigest(reader, type === messageType.digestSlice),
       }
     case messageType.forward:
       return {
@@ -94,6 +95,11 @@ function readFields(type: number, reader: BodyReader): Message | undefined {
     default:
       return undefined
   }
+}
+
+export function readDigest(reader: BodyReader, isSlice: boolean): StateDigest {
+  const whole = { frameNo: reader.u48(), digest: reader.u64() }
+  return isSlice ? { ...whole, slice: { index: reader.u32(), work: reader.u32() } } : whole
 }
 
 function readProblems(reader: BodyReader): Message {

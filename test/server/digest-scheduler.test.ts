@@ -4,7 +4,7 @@
  */
 
 import t from 'tap'
-import { DigestScheduler } from '#lib/server/primary.js'
+import { DigestScheduler } from '#lib/server/replication/digest-scheduler.js'
 import { type Epoch, epochOf, instant } from '#lib/util/branded.js'
 
 /** A primary whose digests take `costMs`, and the frames for which they were sent. */
@@ -40,7 +40,7 @@ function primary(digestEvery: number, ackTimeoutMs = 500) {
   const marked: number[] = []
   const outbound = {
     epoch: epochOf(7),
-    digest(frameNo: number, digest: bigint) {
+    digest({ frameNo, digest }: { frameNo: number; digest: bigint }) {
       if (digest !== BigInt(frameNo)) throw new Error('the digest of another frame')
       sent.push(frameNo)
     },

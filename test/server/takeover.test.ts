@@ -6,7 +6,6 @@
 import t from 'tap'
 import type { InDoubtPolicy } from '#lib/api/options.js'
 import type { PeerMarks } from '#lib/ports/heartbeat.js'
-import { initialMarks } from '#lib/server/output/channel-queue.js'
 import { Delivery } from '#lib/server/output/delivery.js'
 import { Ledger } from '#lib/server/output/ledger.js'
 import { PeerDeliveryMarks, queuePending } from '#lib/server/takeover.js'
@@ -48,6 +47,7 @@ async function takenOver(
     inFlight: 3,
     timeoutMs: 1_000,
     isGateOpen: () => true,
+    read: (channel, first) => ledger.read(channel, first),
     onSent: (channel, { number }) => ledger.markSent(channel, number),
     onFault: (error) => t.fail(error.message),
     onStuck: () => t.fail('stuck'),
@@ -57,7 +57,7 @@ async function takenOver(
   const lastStarted = peerMarks.apply(ledger, epochOf(5))
   const options = { inFlight: 3, acked: 8, policies, lastStarted }
   const listed = queuePending(ledger, delivery, options)
-  const own = Array.from(ledger.channels, (each) => initialMarks(each, delivery.pending(each)))
+  const own = Array.from(ledger.channels, (each) => delivery.initialMarks(each))
   ledger.channels.beginEpoch()
   delivery.beginEpoch(historyId('1'.repeat(32)), 7)
   delivery.open()

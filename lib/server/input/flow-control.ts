@@ -39,6 +39,7 @@ export class FlowControl {
   readonly #ledger: Ledger
   #maxPerTurn = initialFrames
   #maxPerBatch = initialFrames
+  #outputsPerFrame = 1
   /** When `isLoopStarved` was first read in the current iteration of the event loop. */
   #iterationStartedAt: Instant | undefined
 
@@ -47,8 +48,9 @@ export class FlowControl {
     this.#ledger = ledger
   }
 
-  get maxPerTurn(): number {
-    return this.#maxPerTurn
+  /** The most frames for a turn that should produce no more than `room` outputs. */
+  framesForTurn(room: number): number {
+    return Math.min(this.#maxPerTurn, Math.max(0, Math.ceil(room / this.#outputsPerFrame)))
   }
 
   /** A batch is numbered as a whole and processed in the same turn, however long that takes. */
@@ -76,8 +78,9 @@ export class FlowControl {
    * Adapts the limits to the last batch, so that a batch takes at most `turnMs` and the outputs of
    * a turn fill at most a quarter of the outbox.
    */
-  recordBatch(frameCount: number, outputBytes: number, duration: Millis): void {
+  recordBatch(frameCount: number, outputBytes: number, duration: Millis, outputCount = 0): void {
     if (frameCount === 0) return
+    this.#outputsPerFrame = Math.max(1, outputCount) / frameCount
     const byTime = Math.floor((turnMs * frameCount) / Math.max(0.001, duration))
     this.#maxPerBatch = Math.min(maxFramesPerBatch, Math.max(1, byTime))
     const bytesPerFrame = Math.max(1, outputBytes / frameCount)

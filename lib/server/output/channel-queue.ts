@@ -3,11 +3,9 @@
  * output starts and what its result means.
  */
 
-import { markAsUntransferable } from 'node:worker_threads'
 import { PairError, reasonOf } from '../../api/errors.js'
 import type { Output } from '../../api/options.js'
 import type { Timer } from '../../ports/clock.js'
-import type { ChannelMarks } from '../../ports/heartbeat.js'
 import { elapsed, type Instant } from '../../util/branded.js'
 import { Deque } from '../../util/deque.js'
 import type { Channel, OutputItem, PendingOutput } from './channels.js'
@@ -19,7 +17,12 @@ const faultRepeatMs = 60_000
 
 export interface ChannelQueue {
   readonly channel: Channel
+  /** The first of the channel's unsent outputs. The others are read from the outbox in time. */
   readonly items: Deque<OutputItem>
+  /** Outputs up to this number may have been sent by the former primary. */
+  lastInDoubt: number
+  /** How many outputs may be unsent before inputs wait; see `Delivery.room`. */
+  backlogLimit: number
   /** How many items at the front have been started at least once. */
   begun: number
   /** The last output number whose notice the standby has acknowledged. */
@@ -49,6 +52,8 @@ export function createChannelQueue(channel: Channel): ChannelQueue {
   return {
     channel,
     items: new Deque(),
+    lastInDoubt: 0,
+    backlogLimit: Number.POSITIVE_INFINITY,
     begun: 0,
     ackedNotice: channel.sent,
     failures: 0,
@@ -64,11 +69,7 @@ export function createChannelQueue(channel: Channel): ChannelQueue {
 }
 
 /** Runs for every output, so it copies field by field: a spread is ten times slower. */
-export function createOutputItem(
-  owner: Channel,
-  output: PendingOutput,
-  isRepeat: boolean,
-): OutputItem {
+export function createOutputItem(owner: Channel, output: PendingOutput): OutputItem {
   const { number, frameNo, digest, data } = output
   return {
     owner,
@@ -78,7 +79,7 @@ export function createOutputItem(
     digest,
     frameNo,
     data,
-    isRepeat,
+    isRepeat: false,
     state: 'waiting',
     startInterval: 0,
   }
@@ -95,9 +96,6 @@ export function outputOf(
   item: OutputItem,
   epochContext: EpochContext,
 ): Output {
-  // Transferring the buffer to another thread would empty it for a retry, and for the other outputs
-  // that share it.
-  markAsUntransferable(item.data.buffer)
   return {
     pair: epochContext.pair,
     history: epochContext.history,
@@ -110,16 +108,6 @@ export function outputOf(
     frameNo: item.frameNo,
     isRepeat: item.isRepeat,
   }
-}
-
-/**
- * A channel's delivery marks at the start of an epoch, given its pending `items`. Outputs inherited
- * in doubt count as started: they remain in doubt for the next primary, even if this one never
- * sends them.
- */
-export function initialMarks({ sent }: Channel, items: readonly OutputItem[]): ChannelMarks {
-  const lastInDoubt = items.findLast(({ isRepeat }) => isRepeat)
-  return { begun: lastInDoubt?.number ?? sent, sent }
 }
 
 /** Removes and returns the first item if it has been sent. */

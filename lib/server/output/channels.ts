@@ -9,8 +9,8 @@
 import type { ChannelNumber } from '../../ports/journal.js'
 import type { OutboxRecord } from '../../ports/outbox.js'
 import { type HistoryId, historyId } from '../../util/branded.js'
-import { Deque } from '../../util/deque.js'
 import type { SentNotice } from '../../wire/message.js'
+import { PendingIndex } from './pending-index.js'
 
 /** An output that has not been confirmed as sent. */
 export interface PendingOutput {
@@ -22,13 +22,14 @@ export interface PendingOutput {
 
 /**
  * An output from numbering to notice. One object serves as outbox record, delivery queue item and
- * notice, because allocating three would cost as much as the delivery itself.
+ * notice, because allocating three would cost as much as the delivery itself. A standby's outputs,
+ * and those deep in a backlog, get a new object when their turn comes.
  */
 export interface OutputItem extends OutboxRecord, SentNotice, PendingOutput {
   readonly owner: Channel
   /** Set when the output enters the outbox. */
   digest: number
-  /** Empty while only the outbox has the data, and after the output is sent. */
+  /** Empty after the output is sent. */
   data: Uint8Array
   isRepeat: boolean
   state: 'waiting' | 'running' | 'failed' | 'sent'
@@ -47,8 +48,8 @@ export interface Channel {
   firstOfEpoch: number
   /** How many outputs are numbered after `produced` but not yet in the outbox. */
   waiting: number
-  /** The outputs in (sent, produced]. On a standby, their data is only in the outbox. */
-  readonly pending: Deque<OutputItem>
+  /** The outputs in (sent, produced]. */
+  readonly pending: PendingIndex
 }
 
 /** Serialized in snapshots. */
@@ -105,17 +106,16 @@ export class Channels {
   }
 
   /** Records that `output` has entered the outbox. */
-  produce(channel: Channel, output: OutputItem): void {
+  produce(channel: Channel, { frameNo, digest }: Pick<OutputItem, 'frameNo' | 'digest'>): void {
     channel.produced += 1
-    if (channel.produced > channel.sent) channel.pending.push(output)
+    if (channel.produced > channel.sent) channel.pending.push(frameNo, digest)
   }
 
   /** Marks the outputs up to `number` as sent, including any that are not yet produced here. */
   markSent(channel: Channel, number: number): void {
-    while (channel.sent < number) {
-      channel.sent += 1
-      channel.pending.shift()
-    }
+    if (number <= channel.sent) return
+    channel.pending.drop(number - channel.sent)
+    channel.sent = number
   }
 
   /** A new epoch sends from the first output that is not known to be sent. */
@@ -151,7 +151,7 @@ export class Channels {
 
   #add({ name, produced, sent, firstOfEpoch }: ChannelEntry): Channel {
     const index = this.#list.length
-    const pending = new Deque<OutputItem>()
+    const pending = new PendingIndex()
     const channel = { index, name, produced, sent, firstOfEpoch, waiting: 0, pending }
     this.#list.push(channel)
     this.#byName.set(name, channel)

@@ -13,10 +13,11 @@
  */
 
 import { setMaxListeners } from 'node:events'
+import { markAsUntransferable } from 'node:worker_threads'
 import { PairError } from '../../api/errors.js'
 import type { App, Output } from '../../api/options.js'
 import type { ClockPort, Timer } from '../../ports/clock.js'
-import type { MarksPort } from '../../ports/heartbeat.js'
+import type { ChannelMarks, MarksPort } from '../../ports/heartbeat.js'
 import { type HistoryId, millis } from '../../util/branded.js'
 import { isThenable } from '../../util/thenable.js'
 import {
@@ -38,6 +39,11 @@ const maxRetryMs = 1_000
 
 const intervalsPerTimeout = 4
 
+/** A channel's backlog may grow to this many outputs while it waits only for the standby. */
+const minBacklogLimit = 512
+/** Outputs of a channel that are kept as objects, in addition to those in flight. */
+const maxQueuedItems = 2 * minBacklogLimit
+
 export interface DeliveryOptions {
   readonly pair: string
   readonly deliver: App<never>['deliver']
@@ -51,8 +57,8 @@ export interface DeliveryOptions {
   /** Checked immediately before each `deliver`. */
   readonly isGateOpen: () => boolean
   readonly marks?: MarksPort | undefined
-  /** Fills in the data of an output that is stored only in the outbox. */
-  readonly reload: (item: OutputItem) => void
+  /** Reads one or more unsent outputs from the outbox, starting with the number `first`. */
+  readonly read: (channel: Channel, first: number) => readonly OutputItem[]
   /** `item` and all earlier outputs are sent. The callback must update `channel.sent`. */
   readonly onSent: (channel: Channel, item: OutputItem) => void
   readonly onFault: (error: PairError, channel: string, frameNo: number) => void
@@ -79,6 +85,8 @@ export class Delivery {
   readonly #queues = new Map<number, ChannelQueue>()
   #epochContext: EpochContext | undefined
   #releasedFrame = 0
+  /** The buffer of the last output, which the next one probably shares. */
+  #pinnedBuffer: ArrayBufferLike | undefined
   /** Has a current interval exactly while delivery is open. */
   readonly #intervals: TimeoutIntervals
 
@@ -93,8 +101,24 @@ export class Delivery {
   count(of: 'pending' | 'begun'): number {
     let sum = 0
     for (const queue of this.#queues.values())
-      sum += of === 'begun' ? queue.begun : queue.items.length
+      sum += of === 'begun' ? queue.begun : queue.channel.pending.length
     return sum
+  }
+
+  /**
+   * How many more outputs may be produced before the standby's next acknowledgement.
+   *
+   * A channel sends at most `inFlight` outputs per round trip to the standby. If its receiver is
+   * faster than that, producing more would only build a backlog, so inputs wait instead. A slow or
+   * absent receiver does not limit this; its outputs fill the outbox.
+   */
+  get room(): number {
+    let room = Number.POSITIVE_INFINITY
+    if (!this.isBoundByNotices) return room
+    for (const { channel, ackedNotice, backlogLimit } of this.#queues.values()) {
+      if (channel.sent > ackedNotice) room = Math.min(room, backlogLimit - channel.pending.length)
+    }
+    return room
   }
 
   /** Sets the history and epoch that outputs carry from now on. */
@@ -102,9 +126,26 @@ export class Delivery {
     this.#epochContext = { pair: this.#options.pair, history, epoch }
   }
 
-  /** Appends the next output of its channel. */
+  /** Takes an output that has just entered the outbox. */
   enqueue(item: OutputItem): void {
-    this.#queueOf(item.owner).items.push(item)
+    const { items, channel } = this.#queueOf(item.owner)
+    const isNext = item.number === channel.sent + items.length + 1
+    if (isNext && items.length < this.#options.inFlight + maxQueuedItems) items.push(item)
+  }
+
+  /** Delivers what the outbox holds for `channel`. The first `inDoubt` outputs are repeats. */
+  inherit(channel: Channel, inDoubt: number): void {
+    this.#queueOf(channel).lastInDoubt = channel.sent + inDoubt
+  }
+
+  /**
+   * The delivery marks of `channel` at the start of an epoch. Outputs inherited in doubt count as
+   * started: they remain in doubt for the next primary, even if this one never sends them.
+   */
+  initialMarks({ index, sent }: Channel): ChannelMarks {
+    const { lastInDoubt = 0, items = [] } = this.#queues.get(index) ?? {}
+    const lastRetried = [...items].findLast(({ isRepeat }) => isRepeat)?.number ?? 0
+    return { begun: Math.max(sent, lastInDoubt, lastRetried), sent }
   }
 
   /** Queries the receiver about the first `count` outputs of `channel` before sending any. */
@@ -122,6 +163,13 @@ export class Delivery {
   acknowledgeNotice(channel: Channel, number: number): void {
     const queue = this.#queueOf(channel)
     if (number <= queue.ackedNotice) return
+    const { inFlight } = this.#options
+    const hasWaitedForAck = queue.begun === 0 && channel.sent >= queue.ackedNotice + inFlight
+    // A larger backlog shrinks by a part of each round trip, so that inputs keep flowing.
+    const limit = Math.min(queue.backlogLimit, channel.pending.length) - inFlight / 8
+    queue.backlogLimit = hasWaitedForAck
+      ? Math.max(minBacklogLimit, 2 * inFlight, limit)
+      : Number.POSITIVE_INFINITY
     queue.ackedNotice = number
     this.#pump(queue)
   }
@@ -129,11 +177,6 @@ export class Delivery {
   /** Counts all notices so far as acknowledged, because a new follower's snapshot covers them. */
   acknowledgeAllNotices(): void {
     for (const queue of this.#queues.values()) queue.ackedNotice = queue.channel.sent
-  }
-
-  /** The unsent outputs of `channel`, in order. */
-  pending(channel: Channel): readonly OutputItem[] {
-    return [...(this.#queues.get(channel.index)?.items ?? [])]
   }
 
   /** Starts or resumes delivery when the gate opens. */
@@ -180,15 +223,13 @@ export class Delivery {
   #beginAll(queue: ChannelQueue): void {
     const { inFlight } = this.#options
     if (queue.queryCount > 0) return this.#queryReceiver(queue)
-    while (
-      queue.begun < queue.items.length &&
-      queue.retry === undefined &&
-      this.#intervals.current
-    ) {
-      const item = queue.items.at(queue.begun)
-      if (item === undefined || item.frameNo > this.#releasedFrame) return
-      const base = this.isBoundByNotices ? queue.ackedNotice : queue.channel.sent
-      if (item.number > base + inFlight) return
+    const { channel } = queue
+    while (queue.retry === undefined && !queue.isClosed && this.#intervals.current) {
+      const frameNo = channel.pending.frameAt(queue.begun)
+      if (frameNo === undefined || frameNo > this.#releasedFrame) return
+      const base = this.isBoundByNotices ? queue.ackedNotice : channel.sent
+      if (channel.sent + queue.begun >= base + inFlight) return
+      const item = this.#itemAt(queue, queue.begun)
       queue.begun += 1
       if (this.#begin(queue, item)) continue
       queue.begun -= 1
@@ -196,14 +237,29 @@ export class Delivery {
     }
   }
 
+  /** The unsent output at `index`, which must exist. */
+  #itemAt({ items, channel, lastInDoubt }: ChannelQueue, index: number): OutputItem {
+    for (;;) {
+      const item = items.at(index)
+      if (item !== undefined) return item
+      const more = this.#options.read(channel, channel.sent + items.length + 1)
+      if (more.length === 0)
+        throw new PairError('ERR_HOTPAIR_INVARIANT', 'the outbox lacks an output')
+      for (const each of more) {
+        each.isRepeat = each.number <= lastInDoubt
+        items.push(each)
+      }
+    }
+  }
+
   /** No output of the channel starts until the receiver has answered or the query has timed out. */
   #queryReceiver(queue: ChannelQueue): void {
     const { wasReceived, clock, askTimeoutMs, isGateOpen } = this.#options
     const epochContext = this.#epochContext
-    const items = [...queue.items].slice(0, queue.queryCount)
-    const isReleased = items.every(({ frameNo }) => frameNo <= this.#releasedFrame)
+    const isReleased = queue.channel.pending.countUpTo(this.#releasedFrame) >= queue.queryCount
     if (queue.query || epochContext === undefined || !isReleased) return
     if (this.#intervals.current === undefined || !isGateOpen()) return
+    const items = Array.from({ length: queue.queryCount }, (_, at) => this.#itemAt(queue, at))
     const outputs = items.map((item) => this.#outputOf(queue, item, epochContext))
     const options = { wasReceived, clock, timeoutMs: askTimeoutMs }
     queue.query = new ReceiverQuery(outputs, options, (result) =>
@@ -252,7 +308,11 @@ export class Delivery {
   }
 
   #outputOf(queue: ChannelQueue, item: OutputItem, epochContext: EpochContext): Output {
-    if (item.data.length < item.bytes) this.#options.reload(item)
+    // Transferring the buffer to another thread would empty it for a retry, and for the other
+    // outputs that share it.
+    const { buffer } = item.data
+    if (buffer !== this.#pinnedBuffer) markAsUntransferable(buffer)
+    this.#pinnedBuffer = buffer
     return outputOf(queue, item, epochContext)
   }
 
@@ -366,6 +426,8 @@ class TimeoutIntervals {
   /** The intervals since `open` that have not expired, with `current` last. */
   #recent: Interval[] = []
   #timer: Timer | undefined
+  /** Created ahead of time, because the first one takes a noticeable part of a takeover. */
+  #spare: AbortController | undefined = createAbortController()
 
   /** `onExpired` is called whenever `firstUnexpired` grows, before deliveries are aborted. */
   constructor(clock: ClockPort, timeoutMs: number, onExpired: () => void) {
@@ -399,9 +461,8 @@ class TimeoutIntervals {
   }
 
   #begin(): void {
-    const abort = new AbortController()
-    // Many deliveries share the signal, so many listeners do not indicate a leak.
-    setMaxListeners(0, abort.signal)
+    const abort = this.#spare ?? createAbortController()
+    this.#spare = undefined
     const context = Object.freeze({ signal: abort.signal })
     this.current = { number: this.number, abort, context, running: 0 }
     this.#recent.push(this.current)
@@ -421,4 +482,11 @@ class TimeoutIntervals {
       if (expired && expired.running > 0) expired.abort.abort(this.reason)
     })
   }
+}
+
+function createAbortController(): AbortController {
+  const abort = new AbortController()
+  // Many deliveries share the signal, so many listeners do not indicate a leak.
+  setMaxListeners(0, abort.signal)
+  return abort
 }

@@ -11,14 +11,8 @@ import type { JournalPort } from '../../ports/journal.js'
 import type { OutboxPort } from '../../ports/outbox.js'
 import type { HistoryId } from '../../util/branded.js'
 import type { SentNotice } from '../../wire/message.js'
-import { createOutputItem, releaseData } from './channel-queue.js'
-import {
-  type Channel,
-  type ChannelEntry,
-  Channels,
-  type OutputItem,
-  type PendingOutput,
-} from './channels.js'
+import { createOutputItem } from './channel-queue.js'
+import { type Channel, type ChannelEntry, Channels, type OutputItem } from './channels.js'
 import type { FrameDigests } from './frame-digests.js'
 
 /** The size of a batch for the outbox, large enough to make calls into native code rare. */
@@ -26,7 +20,7 @@ const batchBytes = 1_048_576
 /** Bytes per read when listing the outbox. */
 const readBytes = 1_048_576
 /** Bytes read ahead for delivery. A backlog stays in the outbox until its turn. */
-const reloadBytes = 16_384
+const readAheadBytes = 4_096
 /** Maximum size of an outbox entry beyond its data (native/outbox/entry_queue.hpp). */
 const maxOverheadBytes = 31
 
@@ -60,6 +54,7 @@ export class Ledger {
   /** Channels whose `sent` has not yet been passed to the outbox. */
   readonly #unsynced = new Set<Channel>()
   #addedBytes = 0
+  #addedCount = 0
   #suppressedCount = 0
   #divergence: Divergence | undefined
 
@@ -77,6 +72,10 @@ export class Ledger {
   /** The total size of all outputs ever added. */
   get addedBytes(): number {
     return this.#addedBytes
+  }
+
+  get addedCount(): number {
+    return this.#addedCount
   }
 
   /** How many outputs were ever produced here and then suppressed because the peer sent them. */
@@ -108,8 +107,9 @@ export class Ledger {
       const { data } = output
       channel.waiting += 1
       const number = channel.produced + channel.waiting
-      this.#waiting.push(createOutputItem(channel, { number, frameNo, digest: 0, data }, false))
+      this.#waiting.push(createOutputItem(channel, { number, frameNo, digest: 0, data }))
       this.#addedBytes += data.length
+      this.#addedCount += 1
     }
     return true
   }
@@ -146,7 +146,7 @@ export class Ledger {
 
   /** Flushes on a follower, where only the outbox keeps the data. Returns false if it is full. */
   store(): boolean {
-    for (const item of this.flush()) releaseData(item)
+    this.flush()
     return !this.isFull
   }
 
@@ -160,8 +160,8 @@ export class Ledger {
    * delays freeing some memory.
    */
   markSent(channel: Channel, number: number): void {
-    const last = this.frameDigests && channel.pending.at(number - channel.sent - 1)
-    if (last) this.frameDigests?.markSent(channel.name, last.frameNo)
+    const last = this.frameDigests && channel.pending.frameAt(number - channel.sent - 1)
+    if (last !== undefined) this.frameDigests?.markSent(channel.name, last)
     this.channels.markSent(channel, number)
     this.#unsynced.add(channel)
   }
@@ -194,30 +194,25 @@ export class Ledger {
     this.markSent(channel, number)
   }
 
-  /** The unsent outputs of `channel`, in order, with their data copied from the outbox. */
-  *pending(channel: Channel): Generator<PendingOutput> {
-    this.#syncSent()
-    let number = channel.sent
-    let index = 0
-    for (;;) {
-      const records = this.#outbox.pending(channel.index, number + 1, readBytes)
-      if (records.length === 0) return
-      for (const record of records) {
-        const { frameNo, digest } = channel.pending.at(index) ?? { frameNo: 0, digest: 0 }
-        number = record.number
-        index += 1
-        yield { number, frameNo, digest, data: record.data }
-      }
+  /** The unsent outputs of `channel` from the number `first` on, copied from the outbox. */
+  *pending(channel: Channel, first: number = channel.sent + 1): Generator<OutputItem> {
+    for (let number = first; ; ) {
+      const items = this.read(channel, number, readBytes)
+      if (items.length === 0) return
+      number += items.length
+      yield* items
     }
   }
 
-  /** Copies the data of `item`, and of the next few pending outputs, back from the outbox. */
-  reload({ owner, number }: OutputItem): void {
+  /** The next few of those outputs: as many as fit `maxBytes`, and at least one if there is any. */
+  read(channel: Channel, first: number, maxBytes: number = readAheadBytes): readonly OutputItem[] {
     this.#syncSent()
-    for (const record of this.#outbox.pending(owner.index, number, reloadBytes)) {
-      const item = owner.pending.at(record.number - owner.sent - 1)
-      if (item) item.data = record.data
-    }
+    const { pending, sent } = channel
+    return this.#outbox.pending(channel.index, first, maxBytes).map(({ number, data }) => {
+      const index = number - sent - 1
+      const frameNo = pending.frameAt(index) ?? 0
+      return createOutputItem(channel, { number, frameNo, digest: pending.digestAt(index), data })
+    })
   }
 
   /** Replaces the channels and empties the outbox. The caller adds the pending outputs again. */
@@ -283,8 +278,8 @@ export class Ledger {
   /** The frame that produced an unsent output. */
   #frameOf(channel: Channel, number: number): number | undefined {
     if (number <= channel.sent) return undefined
-    const pending = channel.pending.at(number - channel.sent - 1)
-    if (pending) return pending.frameNo
+    const pending = channel.pending.frameAt(number - channel.sent - 1)
+    if (pending !== undefined) return pending
     for (const { owner, number: waiting, frameNo } of this.#waiting) {
       if (owner === channel && waiting === number) return frameNo
     }

@@ -1,5 +1,6 @@
 /**
- * The 64-bit state digest, and the check that a state survives a snapshot. Both use one traversal.
+ * The 64-bit digest of a whole state at one frame. `sliced-digest.ts` is its counterpart for large
+ * states.
  *
  * Hashing the serialized bytes would not work, because equal values can serialize differently: a
  * number as an integer or a double, a string with one or two bytes per character. Instead, objects
@@ -9,10 +10,11 @@
  * docs/DETERMINISM.md lists the exceptions, and docs/PROTOCOL.md#16 is the specification.
  */
 
-import { inspect, types } from 'node:util'
+import { types } from 'node:util'
 import { PairError } from '../../api/errors.js'
 import { Hash64 } from '../../util/hash64.js'
-import type { LockedObjects, Repairs } from './clone-repairs.js'
+import { type AnyObject, CloneSafetyCheck, isObject, namedKeysOf } from './clone-check.js'
+import type { Repairs } from './clone-repairs.js'
 import { requireHeap } from './heap-guard.js'
 
 /** Type tags. Their values enter the digest, so never change one; only append. */
@@ -43,7 +45,7 @@ const tag = {
 } as const
 
 /** After this many consecutive holes, an array is traversed by its keys instead of by index. */
-const maxHoleRun = 1_024
+export const maxHoleRun = 1_024
 
 const errorNames = [
   'EvalError',
@@ -63,12 +65,6 @@ const purpose = 'the state digest'
 const checkHeapEvery = 16_384
 /** V8's limit on the size of a Map. */
 const maxObjects = 2 ** 24
-
-/** `namedKeysOf` lists the keys of arrays up to this length directly. */
-const maxListedLength = 32
-const withoutElements = { maxArrayLength: 0, depth: 0, customInspect: false, breakLength: 1e9 }
-
-export type AnyObject = Readonly<Record<PropertyKey, unknown>>
 
 /** The digest of everything reachable from `value`. Throws `ERR_HOTPAIR_NO_MEMORY`. */
 export function digestOf(value: unknown): bigint {
@@ -132,40 +128,8 @@ class DigestWalk {
   }
 
   #value(value: unknown): void {
-    const hash = this.#hash
-    switch (typeof value) {
-      case 'number':
-        return this.#number(value)
-      case 'string':
-        hash.word(tag.text)
-        return hash.text(value)
-      case 'boolean':
-        return hash.word(value ? tag.true : tag.false)
-      case 'undefined':
-        return hash.word(tag.undefined)
-      case 'bigint':
-        hash.word(tag.bigint)
-        return hash.text(value.toString(16))
-      case 'object':
-        return isObject(value) ? this.#reference(value) : hash.word(tag.null)
-      default:
-        // Functions and symbols, which cannot be in a snapshot.
-        return hash.word(tag.other)
-    }
-  }
-
-  #number(value: number): void {
-    const hash = this.#hash
-    if ((value | 0) === value && (value !== 0 || 1 / value > 0)) {
-      hash.word(tag.whole)
-      hash.word(value)
-    } else if (Number.isNaN(value)) {
-      // The bit pattern of a NaN depends on the engine.
-      hash.word(tag.notANumber)
-    } else {
-      hash.word(tag.double)
-      hash.double(value)
-    }
+    if (isObject(value)) this.#reference(value)
+    else hashPrimitive(this.#hash, value)
   }
 
   #reference(object: AnyObject): void {
@@ -196,13 +160,13 @@ class DigestWalk {
     const hash = this.#hash
     if (types.isDate(object)) {
       hash.word(tag.date)
-      return this.#number(object.getTime())
+      return hashNumber(hash, object.getTime())
     }
     if (types.isRegExp(object)) {
       hash.word(tag.pattern)
       hash.text(object.source)
       hash.text(object.flags)
-      return this.#number(object.lastIndex)
+      return hashNumber(hash, object.lastIndex)
     }
     if (types.isAnyArrayBuffer(object)) {
       hash.word(tag.buffer)
@@ -313,7 +277,7 @@ class DigestWalk {
       return this.#bytes(view.buffer, view.byteOffset, view.byteLength)
     }
     hash.word(tag.list)
-    for (const value of view) this.#number(value)
+    for (const value of view) hashNumber(hash, value)
   }
 
   #bytes(buffer: ArrayBufferLike, from: number, length: number): void {
@@ -322,143 +286,44 @@ class DigestWalk {
   }
 }
 
-/**
- * Finds values that a structured clone accepts but changes, and collects the repairable ones.
- *
- * A class instance becomes a plain object, two views of one buffer get separate buffers, and a
- * RegExp loses its `lastIndex`. A standby restored from such a state would diverge much later, with
- * no visible cause, so the first such value is reported before the snapshot is sent.
- */
-export class CloneSafetyCheck implements Repairs {
-  readonly dictionaries: object[] = []
-  readonly causes: [object, unknown][] = []
-  readonly locked: LockedObjects = { frozen: [], sealed: [], closed: [] }
-
-  /** Caches `isBuiltInPrototype`. */
-  readonly #builtInCache = new Map<object | null, boolean>()
-  readonly #ranges = new Map<ArrayBufferLike, [from: number, to: number][]>()
-  #problem: string | undefined
-
-  /** The first problem found. Completes "the state holds …". Read it after the last `check`. */
-  get problem(): string | undefined {
-    this.#problem ??= this.#findOverlap()
-    return this.#problem
-  }
-
-  /** Returns the first problem so far. Callers skip this realm's plain objects and arrays. */
-  check(object: AnyObject, checksOverlap = true): string | undefined {
-    this.#problem ??= this.#findProblem(object, checksOverlap)
-    return this.#problem
-  }
-
-  /** Records a non-extensible object. This allocates, so the caller must watch the heap. */
-  recordLock(object: AnyObject): void {
-    if (Object.isExtensible(object)) return
-    const { frozen, sealed, closed } = this.locked
-    // Freezing or sealing a typed array can throw.
-    if (ArrayBuffer.isView(object) || !Object.isSealed(object)) closed.push(object)
-    else if (Object.isFrozen(object)) frozen.push(object)
-    else sealed.push(object)
-  }
-
-  #findProblem(object: AnyObject, checksOverlap: boolean): string | undefined {
-    const prototype: object | null = Object.getPrototypeOf(object)
-    if (!this.#isBuiltIn(prototype)) {
-      return `an instance of the class ${nameOf(prototype)}, which would become a plain object`
-    }
-    if (prototype === null) this.dictionaries.push(object)
-    if (!checksOverlap) return undefined
-    if (ArrayBuffer.isView(object)) {
-      return this.#recordRange(object.buffer, object.byteOffset, object.byteLength)
-    }
-    if (types.isAnyArrayBuffer(object)) return this.#recordRange(object, 0, object.byteLength)
-    if (
-      Object.hasOwn(object, 'cause') &&
-      types.isNativeError(object) &&
-      Object.isExtensible(object)
-    ) {
-      this.causes.push([object, object.cause])
-    }
-    if (types.isRegExp(object) && object.lastIndex !== 0) {
-      return `the RegExp ${String(object)} with a lastIndex of ${object.lastIndex}, which a snapshot resets to 0`
-    }
-    // Objects with a null prototype, and literals from another realm, count as plain.
-    if (prototype === null || Object.getPrototypeOf(prototype) === null) return undefined
-    if (Array.isArray(object) || types.isBoxedPrimitive(object)) return undefined
-    const [name] = Object.keys(object)
-    if (name === undefined) return undefined
-    return `an instance of ${nameOf(prototype)} with the property ${JSON.stringify(name)}, which a snapshot omits`
-  }
-
-  #recordRange(buffer: ArrayBufferLike, from: number, length: number): undefined {
-    if (length === 0) return
-    const ranges = this.#ranges.get(buffer)
-    if (ranges === undefined) this.#ranges.set(buffer, [[from, from + length]])
-    else ranges.push([from, from + length])
-  }
-
-  /**
-   * Finds views that share bytes, which they would not after a restore. Ranges are sorted once at
-   * the end, because one slab may hold thousands of small views.
-   */
-  #findOverlap(): string | undefined {
-    for (const ranges of this.#ranges.values()) {
-      let last = 0
-      for (const [from, to] of ranges.sort(([a], [b]) => a - b)) {
-        if (from < last) {
-          return 'two views of the same bytes of one ArrayBuffer, which a snapshot would separate'
-        }
-        last = to
-      }
-    }
-    return undefined
-  }
-
-  #isBuiltIn(prototype: object | null): boolean {
-    const known = this.#builtInCache.get(prototype)
-    if (known !== undefined) return known
-    const isBuiltIn = isBuiltInPrototype(prototype)
-    this.#builtInCache.set(prototype, isBuiltIn)
-    return isBuiltIn
+/** Hashes anything but an object. */
+export function hashPrimitive(hash: Hash64, value: unknown): void {
+  switch (typeof value) {
+    case 'number':
+      return hashNumber(hash, value)
+    case 'string':
+      hash.word(tag.text)
+      return hash.text(value)
+    case 'boolean':
+      return hash.word(value ? tag.true : tag.false)
+    case 'undefined':
+      return hash.word(tag.undefined)
+    case 'bigint':
+      hash.word(tag.bigint)
+      return hash.text(value.toString(16))
+    default:
+      // Functions and symbols cannot be in a snapshot.
+      return hash.word(value === null ? tag.null : tag.other)
   }
 }
 
-function isBuiltInPrototype(prototype: object | null): boolean {
-  if (prototype === null || prototype === Buffer.prototype) return true
-  const ctor = prototype.constructor
-  if (typeof ctor !== 'function' || ctor.prototype !== prototype) {
-    // This includes the prototype of another realm's literals.
-    return Object.getPrototypeOf(prototype) === null
+function hashNumber(hash: Hash64, value: number): void {
+  if ((value | 0) === value && (value !== 0 || 1 / value > 0)) {
+    hash.word(tag.whole)
+    hash.word(value)
+  } else if (Number.isNaN(value)) {
+    // The bit pattern of a NaN depends on the engine.
+    hash.word(tag.notANumber)
+  } else {
+    hash.word(tag.double)
+    hash.double(value)
   }
-  return /\{\s*\[native code\]\s*\}$/.test(Function.prototype.toString.call(ctor))
-}
-
-function nameOf(prototype: object | null): string {
-  const name: unknown = prototype?.constructor?.name
-  return typeof name === 'string' && name !== '' ? name : '(anonymous)'
 }
 
 function areSameKeys(keys: readonly string[], others: readonly string[]): boolean {
   if (keys.length !== others.length) return false
   for (let at = 0; at < keys.length; at += 1) if (keys[at] !== others[at]) return false
   return true
-}
-
-/**
- * The string keys of an array or typed array that are not indexes. Listing keys costs time and heap
- * per element, so a long array is first checked with `inspect`, which can skip the elements.
- */
-export function namedKeysOf(list: ArrayLike<unknown>): readonly string[] {
-  const { length } = list
-  if (length > maxListedLength && inspect(list, withoutElements).endsWith(' items ]')) return []
-  const keys = Object.keys(list)
-  // Indexes come first.
-  return keys.slice(keys.findLastIndex((key) => isIndex(key, length)) + 1)
-}
-
-function isIndex(key: string, length: number): boolean {
-  const index = Number(key) >>> 0
-  return index < length && String(index) === key
 }
 
 /** A plain loop, because `some` is ten times slower. */
@@ -471,8 +336,4 @@ function hasNaN(view: Float32Array | Float64Array): boolean {
 export function viewTypeOf(view: ArrayBufferView): string {
   if (Buffer.isBuffer(view)) return 'Buffer'
   return types.isTypedArray(view) ? view[Symbol.toStringTag] : 'DataView'
-}
-
-export function isObject(value: unknown): value is AnyObject {
-  return typeof value === 'object' && value !== null
 }

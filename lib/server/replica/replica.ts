@@ -15,6 +15,7 @@ import type { LoopPort, ServerEvents } from '../../ports/server.js'
 import { Arena } from '../../util/arena.js'
 import { type Epoch, epochOf, frameNo, type HistoryId, type Instant } from '../../util/branded.js'
 import type { SegmentCause } from '../../wire/journal.js'
+import type { DigestSlice } from '../../wire/message.js'
 import type { Channel, ChannelEntry } from '../output/channels.js'
 import { Ledger, type ProducedOutput } from '../output/ledger.js'
 import { Application, type FrameResult } from './application.js'
@@ -22,6 +23,7 @@ import { DedupTable } from './dedup.js'
 import { type EpochHistory, type EpochStart, withEpoch } from './epoch-history.js'
 import type { LoggedFrame } from './frame-log.js'
 import { PairClock } from './pair-clock.js'
+import { SlicedDigest } from './sliced-digest.js'
 import {
   type PendingEntry,
   type SnapshotMeta,
@@ -80,6 +82,8 @@ export class Replica<State> {
   #formerFrames = 0
   #epochs: readonly EpochStart[] = []
   #lastFaultFrame = 0
+  /** The sliced digest in progress, and the index of its next slice. */
+  #pass: { readonly walk: SlicedDigest; nextIndex: number } | undefined
 
   constructor(
     app: App<State>,
@@ -137,12 +141,18 @@ export class Replica<State> {
     return this.#application.history
   }
 
+  /** Whether the last snapshot lacks a digest. */
+  get hasOmittedDigest(): boolean {
+    return this.#stateStore.hasOmittedDigest
+  }
+
   /** Starts `history` with a new state from the application's `init()`. */
   init(history: HistoryId): void {
     const init = () => this.#stateStore.init()
     // Clearing a large existing state can take long.
     const state = this.current === undefined ? init() : this.runBlocking(init)
     this.#application.begin(history, state)
+    this.#pass = undefined
     this.#frameNo = 0
     this.#formerFrames = 0
     this.#epochs = []
@@ -199,6 +209,29 @@ export class Replica<State> {
     )
     this.#journal?.digest(this.#frameNo, digest)
     return digest
+  }
+
+  /**
+   * Computes one slice of a pass over the state and the timers, and writes it to the journal. Index
+   * 0 starts a pass. Returns undefined if the previous slice was not computed here.
+   */
+  digestSlice(slice: DigestSlice): { digest: bigint; isLast: boolean } | undefined {
+    if (slice.index === 0) {
+      this.#pass = {
+        walk: new SlicedDigest([this.current?.state, this.timers.list()]),
+        nextIndex: 0,
+      }
+    }
+    const pass = this.#pass
+    this.#pass = undefined
+    if (pass?.nextIndex !== slice.index) return undefined
+    const digest = this.runBlocking(() => pass.walk.advance(slice.work))
+    const isLast = pass.walk.isComplete
+    pass.nextIndex += 1
+    if (!isLast) this.#pass = pass
+    // A state that fits into one slice gets a whole digest instead.
+    if (!isLast || slice.index > 0) this.#journal?.digest(this.#frameNo, digest, slice)
+    return { digest, isLast }
   }
 
   /** Processes the next frame. Its outputs wait in the ledger until that is flushed. */
@@ -272,6 +305,7 @@ export class Replica<State> {
     const store = this.#stateStore
     const restored = this.runBlocking(() => store.restore(snapshot, check, pages, fromVersion))
     this.#application.begin(restored.meta.history, restored.state)
+    this.#pass = undefined
     const journal = this.#journal
     const unmigrated = fromVersion === undefined ? snapshot : undefined
     if (journal) this.runBlocking(() => this.#beginRestoredSegment(journal, restored, unmigrated))

@@ -82,7 +82,7 @@ export class SoloLog {
 
   /**
    * Logs the frames that a standby had not acknowledged when replication to it stopped. `items`
-   * lists all outputs that await delivery, including those of other frames.
+   * lists their outputs.
    */
   addUnacknowledged(frames: Iterable<LoggedFrame>, items: () => readonly OutputItem[]): void {
     if (!this.#isReplicated) return

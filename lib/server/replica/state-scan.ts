@@ -9,7 +9,7 @@
 import { types } from 'node:util'
 import { deserialize, serialize } from 'node:v8'
 import { reasonOf } from '../../api/errors.js'
-import { type AnyObject, CloneSafetyCheck, isObject, namedKeysOf } from './digest.js'
+import { type AnyObject, CloneSafetyCheck, isObject, namedKeysOf } from './clone-check.js'
 
 const markEvery = 256
 /** Typed arrays that are checked for overlap; each takes about 200 bytes of heap. */

@@ -12,6 +12,7 @@ import { PairError, reasonOf } from '../../api/errors.js'
 import type { App, PlainApp, SharedApp } from '../../api/options.js'
 import type { IncomingTransfer, RegionPort } from '../../ports/region.js'
 import { isThenable } from '../../util/thenable.js'
+import { CloneWalk } from './clone-check.js'
 import { type Repairs, repair, withoutCauses } from './clone-repairs.js'
 import { digestAndCheck, digestOf } from './digest.js'
 import { ifHeapAllows } from './heap-guard.js'
@@ -29,6 +30,9 @@ import type { TimerTable } from './timers.js'
 /** A mark is a nonzero 48-bit number. If two marks collide, the full digest exposes it. */
 const markCount = 2n ** 48n - 1n
 
+/** A digest takes as long as serializing, so only a state that needs a few milliseconds gets one. */
+const maxSnapshotSlices = 8
+
 /** The pages received for a region, staged until they are installed. */
 export type ReceivedPages = Pick<IncomingTransfer, 'arrived' | 'install'>
 
@@ -44,6 +48,8 @@ export interface RestoredSnapshot<State> {
 export interface StateStore<State> {
   /** Whether a snapshot contains the state itself. */
   readonly isInSnapshot: boolean
+  /** Whether the last snapshot lacks a digest, so that its receiver cannot verify it. */
+  readonly hasOmittedDigest: boolean
   /** Creates the initial state. Throws `ERR_HOTPAIR_STATE` if the application's `init()` fails. */
   init(): State
   digest(state: State | undefined, timers: TimerTable): bigint
@@ -71,25 +77,35 @@ export interface StateStore<State> {
   ): RestoredSnapshot<State>
 }
 
-/** `plainDigest` replaces the function by which plain states are compared. */
+interface PlainOptions {
+  /** Replaces the function by which states are compared. */
+  readonly digestOf?: typeof digestOf | undefined
+  /** If set, the snapshot of a state of more than `maxSnapshotSlices` such slices has no digest. */
+  readonly digestSliceWork?: number | undefined
+}
+
 export function createStateStore<State>(
   app: App<State>,
   region: StateMemory | undefined,
-  plainDigest?: typeof digestOf,
+  options: PlainOptions = {},
 ): StateStore<State> {
-  if (app.state === undefined) return new PlainStateStore(app, plainDigest)
+  if (app.state === undefined) return new PlainStateStore(app, options)
   if (region !== undefined) return new SharedStateStore(app, region)
   throw new PairError('ERR_HOTPAIR_INVARIANT', 'a shared state has no region')
 }
 
 class PlainStateStore<State> implements StateStore<State> {
   readonly isInSnapshot = true
+  hasOmittedDigest = false
   readonly #app: PlainApp<State>
   readonly #digestOf: typeof digestOf
+  readonly #maxDigestedValues: number
 
-  constructor(app: PlainApp<State>, plainDigest: typeof digestOf = digestOf) {
+  constructor(app: PlainApp<State>, options: PlainOptions) {
     this.#app = app
-    this.#digestOf = plainDigest
+    this.#digestOf = options.digestOf ?? digestOf
+    this.#maxDigestedValues =
+      maxSnapshotSlices * (options.digestSliceWork ?? Number.POSITIVE_INFINITY)
   }
 
   init(): State {
@@ -109,10 +125,16 @@ class PlainStateStore<State> implements StateStore<State> {
     state: State | undefined,
     maxVersion: SnapshotVersion = 6,
   ): Uint8Array {
-    const walk = () => digestAndCheck([state, meta.timers])
+    const root = [state, meta.timers]
     // Without a digest, the checksums of the chunks still protect the transfer.
-    const walked = maxVersion === 5 ? walk() : ifHeapAllows(walk)
-    const { problem, repairs: found } = walked ?? scanState(state)
+    const {
+      problem,
+      digest,
+      repairs: found,
+    } = maxVersion === 5
+      ? digestAndCheck(root)
+      : (ifHeapAllows(() => checkState(root, this.#maxDigestedValues)) ?? scanState(state))
+    this.hasOmittedDigest = digest === undefined
     if (problem !== undefined) {
       const text = `cannot send a snapshot: the state holds ${problem}; store plain data instead`
       throw new PairError('ERR_HOTPAIR_STATE', text)
@@ -122,7 +144,7 @@ class PlainStateStore<State> implements StateStore<State> {
       causes: maxVersion === 5 ? [] : found.causes,
       locked: found.locked,
     }
-    const packed = packMeta({ ...meta, digest: walked?.digest, repairs }, maxVersion)
+    const packed = packMeta({ ...meta, digest, repairs }, maxVersion)
     try {
       return withoutCauses(repairs, () => serialize([packed, state]))
     } catch (error) {
@@ -175,6 +197,7 @@ class PlainStateStore<State> implements StateStore<State> {
 
 class SharedStateStore<State> implements StateStore<State> {
   readonly isInSnapshot = false
+  readonly hasOmittedDigest = false
   readonly #app: SharedApp<State>
   readonly #region: StateMemory
   readonly #state: State
@@ -250,11 +273,32 @@ function callInit<Value>(init: () => Value): Value {
 function transferProblem(state: unknown): string | undefined {
   return isThenable(state)
     ? 'a promise'
-    : (ifHeapAllows(() => digestAndCheck(state)) ?? scanState(state)).problem
+    : (ifHeapAllows(() => checkState(state, 0)) ?? scanState(state)).problem
 }
 
-/** The clone-safety check without a digest: slower than `digestAndCheck`, but needs little memory. */
-function scanState(state: unknown): { problem: string | undefined; repairs: Repairs } {
+interface CheckResult {
+  readonly problem: string | undefined
+  readonly repairs: Repairs
+  readonly digest?: bigint
+}
+
+/** The clone-safety check, with a digest if `root` has at most `maxDigestedValues` values. */
+function checkState(root: unknown, maxDigestedValues: number): CheckResult {
+  const walk = new CloneWalk()
+  try {
+    walk.visit(root)
+  } catch (error) {
+    // The digest's traversal needs no stack.
+    if (error instanceof RangeError) return digestAndCheck(root)
+    throw error
+  }
+  const { values, safety } = walk
+  if (values <= maxDigestedValues) return digestAndCheck(root)
+  return { problem: safety.problem, repairs: safety }
+}
+
+/** A slower clone-safety check that needs little memory, because it ignores locked objects. */
+function scanState(state: unknown): CheckResult {
   const scan = new StateScan(state)
   scan.advance(Number.POSITIVE_INFINITY)
   return { problem: scan.refused, repairs: scan.safety }

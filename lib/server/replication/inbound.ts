@@ -19,6 +19,7 @@ import {
   type Message,
   type ProgressMessage,
   type SentNotice,
+  type StateDigest,
   writeMessage,
 } from '../../wire/message.js'
 import type { MixedProgressMessage } from '../../wire/mixed-version.js'
@@ -42,8 +43,9 @@ export interface InboundHandlers {
   frameReceived(frame: LoggedFrame, epoch: Epoch): void
   /** These frames of the backlog will never be processed. */
   framesDiscarded(frames: Iterable<LoggedFrame>): void
-  /** `digest` is the primary's state digest after this frame, if it sent one. */
-  process(frame: LoggedFrame, digest: bigint | undefined): SyncLossReason | undefined
+  process(frame: LoggedFrame): SyncLossReason | undefined
+  /** `expected` is a state digest that the primary computed after the last frame processed. */
+  compare(expected: StateDigest, epoch: Epoch): SyncLossReason | undefined
   /** Stores and checks the outputs of the frames just processed. */
   flushOutputs(): SyncLossReason | undefined
   /** Called once all frames of the report are processed. */
@@ -190,7 +192,8 @@ export class InboundStream {
         if (message.epoch === this.#epoch) this.#reports.addSaid(message)
         return true
       case 'digest':
-        if (message.epoch === this.#epoch) this.#digests.add(message.frameNo, message.digest)
+        if (message.epoch === this.#epoch) this.#digests.add(message)
+        this.#schedule(false)
         return true
       default:
         return false
@@ -284,24 +287,31 @@ export class InboundStream {
    * is limited in time. Returns false if the stream has ended or lost sync.
    */
   #process(maxFrames: number): boolean {
-    for (let count = 0; count < maxFrames && this.#epoch !== undefined; count += 1) {
+    let reason = this.#compareDigests()
+    for (let count = 0; count < maxFrames && !reason && this.#epoch !== undefined; count += 1) {
       const frame = this.#backlog.first
       if (frame === undefined || frame.frameNo > this.#primaryProcessed) break
       if (count > 0 && maxFrames === maxFramesPerTurn && this.#handlers.isTurnOver()) break
       this.#backlog.shift()
-      const reason = this.#handlers.process(frame, this.#digests.take(frame.frameNo))
-      if (reason && this.#epoch !== undefined) {
-        this.#handlers.lostSync(reason)
-        return false
-      }
+      reason = this.#handlers.process(frame) ?? this.#compareDigests()
     }
     // The application may have closed the member from `process`.
     if (this.#epoch === undefined) return false
     const { applyReport } = this.#handlers
-    const reason =
+    reason ??=
       this.#handlers.flushOutputs() ?? this.#reports.applyUpTo(this.#lastProcessed, applyReport)
     if (reason) this.#handlers.lostSync(reason)
     return reason === undefined
+  }
+
+  /** Compares the state with the primary's digests for the last frame processed. */
+  #compareDigests(): SyncLossReason | undefined {
+    for (;;) {
+      const expected = this.#digests.take(this.#lastProcessed)
+      if (expected === undefined || this.#epoch === undefined) return undefined
+      const reason = this.#handlers.compare(expected, this.#epoch)
+      if (reason) return reason
+    }
   }
 
   /** Processes the whole backlog at once. Returns false unless it ends, in sync, at `frameNo`. */
@@ -418,23 +428,24 @@ class AckState {
 
 /**
  * The primary's state digests for frames that are not processed here yet. A digest above the limit
- * or out of order is dropped, which only loses one comparison.
+ * or out of order is dropped, which only loses one comparison or pass.
  */
 export class ExpectedDigests {
-  readonly #queue = new Deque<{ readonly frameNo: number; readonly digest: bigint }>()
+  readonly #queue = new Deque<StateDigest>()
 
-  add(frameNo: number, digest: bigint): void {
+  add(digest: StateDigest): void {
     const { last, length } = this.#queue
-    if (length >= maxExpectedDigests || (last !== undefined && last.frameNo >= frameNo)) return
-    this.#queue.push({ frameNo, digest })
+    if (length >= maxExpectedDigests || (last !== undefined && last.frameNo > digest.frameNo))
+      return
+    this.#queue.push(digest)
   }
 
-  /** Removes the digests up to `frameNo`, and returns the one for that frame if there is one. */
-  take(frameNo: number): bigint | undefined {
+  /** Removes the digests before `frameNo`, and the next one for that frame, which it returns. */
+  take(frameNo: number): StateDigest | undefined {
     for (let { first } = this.#queue; first !== undefined; { first } = this.#queue) {
       if (first.frameNo > frameNo) return undefined
       this.#queue.shift()
-      if (first.frameNo === frameNo) return first.digest
+      if (first.frameNo === frameNo) return first
     }
     return undefined
   }

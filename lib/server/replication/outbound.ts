@@ -16,6 +16,7 @@ import { Deque } from '../../util/deque.js'
 import {
   type AcknowledgeMessage,
   type SentNotice,
+  type StateDigest,
   writeFrame,
   writeMessage,
 } from '../../wire/message.js'
@@ -35,6 +36,14 @@ const maxPairingLagMs = 100
 const maxNoticesPerMessage = 4_096
 /** What an unacknowledged notice counts for, in memory and on the wire together. */
 const noticeBytes = 32
+
+/**
+ * While up to this much is unacknowledged, a progress message waits for the notices that will follow
+ * that acknowledgement, which saves both members a read and a write. A follower withholds
+ * acknowledgements only beyond these amounts, even at the lowest limits.
+ */
+const maxQuietFrames = 256
+const maxQuietBytes = 32_768
 
 /** Shared, to save an allocation per acknowledgement. Never modified. */
 const noNotices = new Map<number, number>()
@@ -93,9 +102,10 @@ export class OutboundStream {
   #progressNo = 0
   #ackedProgressNo = 0
   #isProgressDue = false
+  #expectsNotices = false
   readonly #notices = new NoticeQueue()
   /** A newer digest replaces one that is not written yet. */
-  #pendingDigest: { readonly frameNo: number; readonly digest: bigint } | undefined
+  #pendingDigest: StateDigest | undefined
 
   #isNearlyCaughtUp = false
   /** During pairing: what the follower must acknowledge to be caught up. */
@@ -121,6 +131,15 @@ export class OutboundStream {
   /** The last frame that the follower has acknowledged. */
   get acked(): number {
     return this.#acked
+  }
+
+  /** Whether `pump` has a progress message to write, even with nothing else to send. */
+  get isProgressDue(): boolean {
+    if (!this.#isProgressDue) return false
+    const { length, bytes } = this.#unacked
+    const canWait =
+      this.#expectsNotices && length > 0 && length <= maxQuietFrames && bytes <= maxQuietBytes
+    return !canWait || this.#notices.hasUnsent || !this.#isNearlyCaughtUp
   }
 
   /** The unacknowledged frames, in order. */
@@ -164,6 +183,11 @@ export class OutboundStream {
   /** Whether written data has yet to be passed to the operating system. */
   get hasBufferedWrites(): boolean {
     return (this.#link?.bufferedBytes ?? 0) > 0
+  }
+
+  /** Whether a slice of a digest would be written promptly, without replacing the previous one. */
+  get isReadyForSlice(): boolean {
+    return this.#isWritable && this.#isNearlyCaughtUp && this.#pendingDigest === undefined
   }
 
   // The link
@@ -232,8 +256,12 @@ export class OutboundStream {
     this.#lastPushed = frame.frameNo
   }
 
-  /** Queues the last frame processed and the new `notices`. Takes ownership of that array. */
-  progress(processed: number, notices: SentNotice[], now: Instant): void {
+  /**
+   * Queues the last frame processed and the new `notices`. Takes ownership of that array. With
+   * `expectsNotices`, there are outputs that await delivery.
+   */
+  progress(processed: number, notices: SentNotice[], now: Instant, expectsNotices = false): void {
+    this.#expectsNotices = expectsNotices
     if (processed === this.#processed && notices.length === 0) return
     // Unacknowledged notices stall delivery even without new frames, so they can time out too.
     if (notices.length > 0) this.#waitingSince ??= now
@@ -242,9 +270,9 @@ export class OutboundStream {
     this.#isProgressDue = true
   }
 
-  /** Queues the state digest after `frameNo`. It is written before that frame's progress. */
-  digest(frameNo: number, digest: bigint): void {
-    this.#pendingDigest = { frameNo, digest }
+  /** Queues a digest of the last frame processed. It is written before any further progress. */
+  digest(digest: StateDigest): void {
+    this.#pendingDigest = digest
   }
 
   onWritable(): void {
@@ -264,7 +292,9 @@ export class OutboundStream {
       if (this.#writer.byteLength >= writeBytes) this.#flush()
     }
     if (this.#isWritable && this.#snapshot === undefined) this.#writeDigest()
-    while (this.#isWritable && this.#isProgressDue && this.#nextToWrite > this.#processed) {
+    const mayReport =
+      this.#nextToWrite > this.#processed && (this.#writer.byteLength > 0 || this.isProgressDue)
+    while (mayReport && this.#isWritable && this.#isProgressDue) {
       this.#writeProgress()
     }
     this.#flush()

@@ -28,7 +28,8 @@ t.test('a notice may arrive before its output is produced here', (t) => {
   channels.produce(channel, { frameNo: 3, digest: 13 })
   t.equal(channel.pending.length, 0, 'sent before it was produced')
   channels.produce(channel, { frameNo: 4, digest: 14 })
-  t.strictSame([...channel.pending], [{ frameNo: 4, digest: 14 }])
+  const { pending } = channel
+  t.strictSame([pending.length, pending.frameAt(0), pending.digestAt(0)], [1, 4, 14])
   channels.markSent(channel, 2)
   t.equal(channel.sent, 3, 'never back')
   channels.beginEpoch()

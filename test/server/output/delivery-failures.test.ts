@@ -139,9 +139,7 @@ t.test('a receiver that gives its output to another thread leaves the bytes here
   for (const number of [1, 2, 3]) {
     bench.channels.produce(channel, { frameNo: 1, digest: 0 })
     const data = new Uint8Array(buffer, number - 1, 1)
-    bench.delivery.enqueue(
-      createOutputItem(channel, { number, frameNo: 1, digest: 0, data }, false),
-    )
+    bench.delivery.enqueue(createOutputItem(channel, { number, frameNo: 1, digest: 0, data }))
   }
   const given: number[][] = []
   bench.deliver = ({ data }) => {

@@ -3,7 +3,7 @@
 import type { PairError } from '#lib/api/errors.js'
 import type { App, Output } from '#lib/api/options.js'
 import { createOutputItem } from '#lib/server/output/channel-queue.js'
-import { Channels } from '#lib/server/output/channels.js'
+import { type Channel, Channels } from '#lib/server/output/channels.js'
 import { Delivery } from '#lib/server/output/delivery.js'
 import { VirtualClock } from '#lib/sim/clock.js'
 import { historyId } from '#lib/util/branded.js'
@@ -27,6 +27,8 @@ export class Bench {
   readonly faults: PairError[] = []
   readonly stuck: boolean[] = []
   isGateOpen = true
+  /** How often outputs were read back from the outbox. */
+  reads = 0
   /** Replaces the receiver. */
   deliver: App<never>['deliver'] | undefined
   /** The receiver's answer to a query. By default it has received nothing. */
@@ -43,8 +45,12 @@ export class Bench {
       wasReceived: (output) => this.wasReceived(output),
       askTimeoutMs: 500,
       isGateOpen: () => this.isGateOpen,
-      reload: () => {
-        throw new Error('every output of this bench has its data')
+      read: (channel, first) => {
+        this.reads += 1
+        return Array.from({ length: Math.min(3, channel.produced - first + 1) }, (_, at) => {
+          const frameNo = channel.pending.frameAt(first + at - channel.sent - 1) ?? 0
+          return itemOf(channel, first + at, frameNo)
+        })
       },
       onSent: (channel, { number }) => {
         this.sent.push(`${channel.name} ${number}`)
@@ -61,20 +67,24 @@ export class Bench {
       this.calls.push({ output, signal, at: this.clock.now(), resolve, reject })
     })
 
-  /** Frames `from` to `to` produce one output each on `name`. */
-  produce(name: string, from: number, to: number, isRepeat = false): void {
+  /** Frames `from` to `to` produce one output each on `name`, here or on the former primary. */
+  produce(name: string, from: number, to: number, isInDoubt = false): void {
     const channel = this.channels.open(name)
     if (channel === undefined) throw new Error('no channel')
     for (let frameNo = from; frameNo <= to; frameNo += 1) {
-      const digest = 1_000 + frameNo
-      this.channels.produce(channel, { frameNo, digest })
-      const { produced: number } = channel
-      const output = { number, frameNo, digest, data: Uint8Array.of(frameNo) }
-      this.delivery.enqueue(createOutputItem(channel, output, isRepeat))
+      const item = itemOf(channel, channel.produced + 1, frameNo)
+      this.channels.produce(channel, item)
+      if (!isInDoubt) this.delivery.enqueue(item)
     }
+    if (isInDoubt) this.delivery.inherit(channel, channel.pending.length)
   }
 
   get begun(): string[] {
     return this.calls.map(({ output }) => `${output.channel} ${output.number}`)
   }
+}
+
+function itemOf(channel: Channel, number: number, frameNo: number) {
+  const data = Uint8Array.of(frameNo)
+  return createOutputItem(channel, { number, frameNo, digest: 1_000 + frameNo, data })
 }

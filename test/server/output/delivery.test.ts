@@ -132,23 +132,80 @@ t.test('closing the gate aborts running deliveries without a fault', async (t) =
   t.match(bench.calls[2], { output: { number: 2, isRepeat: false } })
 })
 
-t.test('pending outputs can be listed for a snapshot', (t) => {
+t.test('outputs inherited in doubt count as started, and are repeats', (t) => {
   const bench = new Bench()
   bench.produce('x', 1, 3, true)
   const channel = bench.channels.open('x')
   const none = bench.channels.open('none')
   if (channel === undefined || none === undefined) throw new Error('no channel')
-  t.strictSame(
-    bench.delivery.pending(channel).map(({ number, frameNo }) => [number, frameNo]),
-    [
-      [1, 1],
-      [2, 2],
-      [3, 3],
-    ],
-  )
-  t.strictSame(bench.delivery.pending(none), [])
+  t.strictSame(bench.delivery.initialMarks(channel), { begun: 3, sent: 0 })
+  t.strictSame(bench.delivery.initialMarks(none), { begun: 0, sent: 0 })
   bench.delivery.open()
   bench.delivery.release(3)
   t.equal(bench.calls[0]?.output.isRepeat, true, 'in doubt: marked from the first')
   t.end()
 })
+
+t.test('a backlog is read from the outbox only when its turn comes', async (t) => {
+  const bench = new Bench(4)
+  bench.produce('x', 1, 100_000, true)
+  bench.delivery.open()
+  bench.delivery.release(100_000)
+  t.strictSame(bench.begun, ['x 1', 'x 2', 'x 3', 'x 4'])
+  t.equal(bench.reads, 2)
+  t.equal(bench.delivery.count('pending'), 100_000)
+})
+
+t.test('outputs keep their order when some are queued and others read back', async (t) => {
+  const bench = new Bench(4)
+  const delivered: number[][] = []
+  bench.deliver = ({ number, frameNo, digest }) => void delivered.push([number, frameNo, digest])
+  bench.delivery.open()
+  bench.produce('x', 1, 5_000)
+  bench.delivery.release(4_000)
+  bench.produce('x', 5_001, 6_000)
+  bench.delivery.release(6_000)
+  t.ok(bench.reads > 0, 'a long queue is left in the outbox')
+  const { reads } = bench
+  bench.produce('x', 6_001, 6_010)
+  bench.delivery.release(6_010)
+  t.equal(bench.reads, reads, 'a short one is not')
+  t.equal(delivered.length, 6_010)
+  t.ok(
+    delivered.every(
+      ([no, frameNo, digest], at) => no === at + 1 && frameNo === no && digest === 1_000 + no,
+    ),
+  )
+})
+
+t.test(
+  'inputs wait for a channel that is held up by the standby, not by its receiver',
+  async (t) => {
+    const roomAfterRoundTrips = (count: number, deliver: Bench['deliver']) => {
+      const bench = new Bench(64)
+      bench.deliver = deliver
+      bench.delivery.isBoundByNotices = true
+      bench.delivery.open()
+      bench.produce('x', 1, 10_000)
+      bench.delivery.release(10_000)
+      const [channel] = bench.channels
+      if (channel === undefined) throw new Error('no channel')
+      for (let trip = 0; trip < count; trip += 1)
+        bench.delivery.acknowledgeNotice(channel, channel.sent)
+      return bench.delivery.room
+    }
+    t.equal(
+      roomAfterRoundTrips(1, () => {}),
+      56,
+      'a little less than the 64 that have left',
+    )
+    t.equal(
+      roomAfterRoundTrips(2, () => {}),
+      56,
+      'unused room does not add up',
+    )
+    const stalls: Bench['deliver'] = ({ number }) =>
+      number > 70 ? new Promise(() => {}) : undefined
+    t.equal(roomAfterRoundTrips(2, stalls), Number.POSITIVE_INFINITY)
+  },
+)

@@ -65,6 +65,8 @@ export interface Outcome {
 const lingerMs = 10_000
 /** Often enough that each seed compares some states in mid-run, at even and at odd frames. */
 const framesADigest = 101
+/** By seed. Small slices make the simulated states count as large. */
+const digestSliceWorks = [undefined, 4, undefined, 32]
 
 /** Faults that were put in on purpose, or are what must come of them. */
 function expectedFaults(settings: Settings): ReadonlySet<string> {
@@ -459,6 +461,7 @@ export class Trial {
       reunion: 'more-work',
       inDoubt: {},
       digestEvery: framesADigest,
+      digestSliceWork: digestSliceWorks[settings.seed % digestSliceWorks.length],
       linkDelay: () => millis(link()),
       heartbeatDelay: () => millis(heartbeatDelay()),
       heartbeatLoss: settings.heartbeatLoss,

@@ -1,0 +1,288 @@
+/**
+ * The digest of a large state, computed in slices between which frames are processed
+ * (docs/PROTOCOL.md#16). The result describes no single frame. It is equal on two members that
+ * compute slices of the same size after the same frames, unless their states differ.
+ *
+ * The walk is depth-first and does not number objects, so its memory does not grow with the state.
+ * It skips only the objects on its path, large ones that it has finished, and a sample of those
+ * visited in the current slice. A small shared object may be hashed again, at a bounded cost.
+ */
+
+import { types } from 'node:util'
+import { Hash64 } from '../../util/hash64.js'
+import { type AnyObject, isObject } from './clone-check.js'
+import { digestOf, hashPrimitive, maxHoleRun } from './digest.js'
+import { requireHeap } from './heap-guard.js'
+
+/** Work is counted in values. These amounts of text and binary data take as long as one value. */
+const charactersPerValue = 16
+const bytesPerValue = 64
+const floatsPerValue = 4
+/** The work for which long strings and binary data are hashed without a check of the budget. */
+const chunkValues = 64
+const maxShortText = chunkValues * charactersPerValue
+
+/** The work between two samples of the path. */
+const sampleEvery = 256
+/** An object that takes this much work is remembered for the rest of the walk. */
+const largeWork = 1_024
+const checkHeapEveryLevels = 4_096
+
+/** Hashed before an object's contents. The values are part of the protocol. */
+const kinds = {
+  properties: 32,
+  elements: 33,
+  map: 34,
+  set: 35,
+  bytes: 36,
+  floats: 37,
+  text: 38,
+  leaf: 39,
+} as const
+const visitedTag = 40
+const holeTag = 41
+type Kind = (typeof kinds)[keyof typeof kinds]
+
+const noText: AnyObject = {}
+
+/** A container on the path, and how far it is hashed. */
+class Level {
+  object: AnyObject
+  readonly kind: Kind
+  /** The walk's total work when this level began. */
+  readonly startedAt: number
+  position = 0
+  /** The size at the start, so that a growing container cannot keep the walk from ending. */
+  end = 0
+  keys: readonly string[] | undefined
+  entries: Iterator<readonly [unknown, unknown]> | undefined
+  text = ''
+  holes = 0
+  /** The key under which the next level was found, or that level's object if `isAtKey`. */
+  key: unknown
+  isAtKey = false
+
+  constructor(object: AnyObject, kind: Kind, startedAt: number) {
+    this.object = object
+    this.kind = kind
+    this.startedAt = startedAt
+  }
+}
+
+export class SlicedDigest {
+  readonly #hash = new Hash64()
+  readonly #path: Level[] = []
+  readonly #finished = new WeakSet<object>()
+  readonly #sampled = new Set<object>()
+  /** How many levels of the path are in `#sampled`. */
+  #sampledDepth = 0
+  #work = 0
+
+  constructor(root: unknown) {
+    this.#visit(root)
+  }
+
+  get isComplete(): boolean {
+    return this.#path.length === 0
+  }
+
+  /** Hashes about `work` more values. Returns the digest of all values so far. */
+  advance(work: number): bigint {
+    const path = this.#path
+    this.#followReplacements()
+    // Resuming costs time for each level, so a slice makes at least as much progress.
+    const end = this.#work + work + path.length
+    let sampleAt = 0
+    for (let level = path.at(-1); level && this.#work < end; level = path.at(-1)) {
+      if (this.#work >= sampleAt) {
+        for (const { object } of path.slice(this.#sampledDepth)) this.#sampled.add(object)
+        this.#sampledDepth = path.length
+        sampleAt = this.#work + sampleEvery
+      }
+      if (level.position < level.end || (level.isAtKey && level.kind === kinds.map)) {
+        this.#step(level)
+        continue
+      }
+      path.pop()
+      this.#sampledDepth = Math.min(this.#sampledDepth, path.length)
+      if (this.#work - level.startedAt >= largeWork) this.#finished.add(level.object)
+    }
+    this.#sampled.clear()
+    this.#sampledDepth = 0
+    return this.#hash.digest()
+  }
+
+  /**
+   * Frames may have removed or replaced containers on the path. Those that left the state are no
+   * longer replicated and must not be read, so the walk continues in their replacements.
+   */
+  #followReplacements(): void {
+    const path = this.#path
+    for (let depth = 1; depth < path.length; depth += 1) {
+      const [parent, level] = [path[depth - 1], path[depth]]
+      if (parent === undefined || level === undefined || level.kind === kinds.text) return
+      const current = childOf(parent)
+      if (current === level.object) continue
+      if (!isObject(current) || kindOf(current) !== level.kind) {
+        path.length = depth
+        return
+      }
+      level.object = current
+      if (!isCollection(current)) continue
+      level.entries = current.entries()
+      for (let left = Math.min(level.position, current.size); left > 0; left -= 1) {
+        level.entries.next()
+      }
+    }
+  }
+
+  #step(level: Level): void {
+    const { object, keys, position } = level
+    if (keys !== undefined) {
+      const key = keys[position] ?? ''
+      level.position += 1
+      level.key = key
+      this.#hash.text(key)
+      return this.#visit(object[key])
+    }
+    if (level.entries !== undefined) return this.#stepEntry(level, level.entries)
+    if (level.kind === kinds.elements) return this.#stepElement(level)
+    this.#stepChunk(level)
+  }
+
+  #stepElement(level: Level): void {
+    const { object: list, position } = level
+    const value = list[position]
+    level.position += 1
+    level.key = position
+    level.holes = value === undefined && !Object.hasOwn(list, position) ? level.holes + 1 : 0
+    if (level.holes === 0) return this.#visit(value)
+    this.#work += 1
+    this.#hash.word(holeTag)
+    if (level.holes < maxHoleRun) return
+    // A sparse array may be 2^32 long.
+    level.keys = Object.keys(list)
+    level.position = 0
+    level.end = level.keys.length
+  }
+
+  /** A step visits one key. A map's value is visited with it, unless the key has contents. */
+  #stepEntry(level: Level, entries: NonNullable<Level['entries']>): void {
+    const depth = this.#path.length
+    if (level.isAtKey && level.kind === kinds.map) {
+      level.isAtKey = false
+      return this.#visit(childOf(level))
+    }
+    const { done, value: entry } = entries.next()
+    level.position = done ? level.end : level.position + 1
+    if (done) return
+    level.key = entry[0]
+    this.#visit(entry[0])
+    level.isAtKey = this.#path.length > depth
+    if (!level.isAtKey && level.kind === kinds.map) this.#visit(entry[1])
+  }
+
+  #stepChunk(level: Level): void {
+    const { object, position, kind } = level
+    const perValue =
+      kind === kinds.text
+        ? charactersPerValue
+        : kind === kinds.bytes
+          ? bytesPerValue
+          : floatsPerValue
+    const end = Math.min(level.end, position + chunkValues * perValue)
+    level.position = end
+    this.#work += Math.ceil((end - position) / perValue)
+    if (kind === kinds.text) this.#hash.text(level.text.slice(position, end))
+    else if (kind === kinds.bytes) this.#hash.bytes(bytesOf(object).subarray(position, end))
+    else for (let at = position; at < end; at += 1) hashPrimitive(this.#hash, object[at])
+  }
+
+  #visit(value: unknown): void {
+    this.#work += 1
+    if (isObject(value)) return this.#enter(value)
+    if (typeof value !== 'string') return hashPrimitive(this.#hash, value)
+    if (value.length > maxShortText) {
+      this.#push(noText, kinds.text, value.length).text = value
+      return
+    }
+    this.#work += Math.floor(value.length / charactersPerValue)
+    hashPrimitive(this.#hash, value)
+  }
+
+  #enter(object: AnyObject): void {
+    if (this.#isVisited(object)) return this.#hash.word(visitedTag)
+    const kind = kindOf(object)
+    if (kind === kinds.properties) {
+      const keys = Object.keys(object)
+      this.#push(object, kind, keys.length).keys = keys
+    } else if (kind === kinds.leaf) this.#hashLeaf(object)
+    else if (kind === kinds.bytes) this.#push(object, kind, bytesOf(object).length)
+    else if (isCollection(object)) this.#push(object, kind, object.size).entries = object.entries()
+    else this.#push(object, kind, Number(object['length']))
+  }
+
+  #isVisited(object: AnyObject): boolean {
+    const path = this.#path
+    for (let depth = this.#sampledDepth; depth < path.length; depth += 1) {
+      if (path[depth]?.object === object) return true
+    }
+    return this.#sampled.has(object) || this.#finished.has(object)
+  }
+
+  #push(object: AnyObject, kind: Kind, size: number): Level {
+    const level = new Level(object, kind, this.#work)
+    level.end = size
+    this.#hash.word(kind)
+    this.#hash.word(size | 0)
+    if (this.#path.push(level) % checkHeapEveryLevels === 0) requireHeap(0, 'the state digest')
+    return level
+  }
+
+  /** An error's cause is left out, because it may lead to any amount of data. */
+  #hashLeaf(object: AnyObject): void {
+    this.#hash.word(kinds.leaf)
+    if (types.isDate(object)) return hashPrimitive(this.#hash, object.getTime())
+    if (types.isNativeError(object)) return this.#visit(String(object.message))
+    this.#work += chunkValues
+    hashPrimitive(this.#hash, digestOf(object))
+  }
+}
+
+/** What `level` holds now at the place where the next level was found. */
+function childOf({ object, kind, key, isAtKey }: Level): unknown {
+  if (kind !== kinds.map && kind !== kinds.set) return object[String(key)]
+  if (isAtKey) return isCollection(object) && object.has(key) ? key : undefined
+  return types.isMap(object) ? object.get(key) : undefined
+}
+
+function kindOf(object: AnyObject): Kind {
+  if (Array.isArray(object)) return kinds.elements
+  if (Object.getPrototypeOf(object) === Object.prototype) return kinds.properties
+  if (types.isMap(object)) return kinds.map
+  if (types.isSet(object)) return kinds.set
+  // Floats are hashed by value, because the bits of a NaN depend on the engine.
+  if (types.isFloat64Array(object) || types.isFloat32Array(object)) return kinds.floats
+  if (ArrayBuffer.isView(object) || types.isAnyArrayBuffer(object)) return kinds.bytes
+  const isLeaf =
+    types.isDate(object) ||
+    types.isRegExp(object) ||
+    types.isNativeError(object) ||
+    types.isBoxedPrimitive(object)
+  return isLeaf ? kinds.leaf : kinds.properties
+}
+
+function isCollection(
+  object: unknown,
+): object is ReadonlyMap<unknown, unknown> | ReadonlySet<unknown> {
+  return types.isMap(object) || types.isSet(object)
+}
+
+/** Creating a view of a detached buffer would throw, so empty data gets a new array. */
+function bytesOf(object: unknown): Uint8Array {
+  if (ArrayBuffer.isView(object) && object.byteLength > 0) {
+    return new Uint8Array(object.buffer, object.byteOffset, object.byteLength)
+  }
+  const hasBytes = types.isAnyArrayBuffer(object) && object.byteLength > 0
+  return hasBytes ? new Uint8Array(object) : new Uint8Array(0)
+}
