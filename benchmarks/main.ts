@@ -7,9 +7,12 @@
  * is unreliable.
  */
 
+import { writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import { benchmarks } from './catalogue.js'
 import { writeDocument } from './document.js'
 import { type Options, parseOptions, usage } from './options.js'
+import { barChart } from './support/chart.js'
 import type { Findings } from './support/findings.js'
 import { machine } from './support/machine.js'
 import { findingsText } from './support/table.js'
@@ -46,6 +49,9 @@ async function runAll(options: Options, signal: AbortSignal): Promise<number> {
       return [name, `${words}\n\n${findingsText(findings)}`] as const
     })
     writeDocument(options.write, new Map(parts))
+    const kills = found['takeover']?.rows.filter((row) => /^kill -9(,|$)/.test(row.case))
+    const chart = kills && barChart('From kill -9 to the first output, median', kills)
+    if (chart) writeFileSync(join(dirname(options.write), 'takeover.svg'), chart)
   }
   const isQuick = options.isQuick
   if (options.isJson)

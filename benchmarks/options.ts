@@ -18,7 +18,7 @@ export const usage = `Usage: npm run bench -- NAME... [options]
   --seconds S    duration of a timed benchmark
   --json         print the results as one JSON object on the last line
   --quick        only check that each benchmark runs; the figures are not meaningful
-  --write FILE   replace the benchmark tables in FILE with the results of this run
+  --write FILE   replace the tables in FILE, and the chart beside it, with the results of this run
   --help         show this help
 
 NAME is all, or any of:`

@@ -46,7 +46,7 @@ const assignments = [
   ['integration', 'process/', 'compat/', 'examples/', 'agree/commands', 'peer/read-out'],
   ['integration', 'native/hang', 'native/teardown', 'native/region-', 'native/snapshot-'],
   ['integration', 'member/rotation', 'member/rejections', 'member/lifecycle', 'member/folder'],
-  ['integration', 'member/problems'],
+  ['integration', 'member/problems', 'member/large-state', 'native/keeper'],
   // Long simulations.
   ['integration', 'sim/scenarios-arbiter', 'sim/repeatable', 'sim/handover', 'sim/mixed'],
 ]

@@ -1,63 +1,77 @@
 /**
- * The fastest way to make replicated writes to Redis from Node.js: several connections, each of
- * which pipelines a prepared batch of `SET` commands followed by one `WAIT 1`. There is no client
- * library, no promise per write and no TLS.
+ * Replicated writes to Redis under the same load as the other subjects: a promise per write, which
+ * resolves when a replica has it. The writes of one run of code leave together, followed by one
+ * `WAIT 1`. That command blocks its connection, so batches take turns on several. There is no client
+ * library and no TLS.
  */
 
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import { defaultEntries } from '../support/orders.js'
 import { serve } from '../support/serve.js'
-import type { Block } from './work.js'
+import { type Block, pipeline } from './work.js'
 
-const connections = 16
-const sockets: Socket[] = []
+const connectionCount = 16
+const maxBatch = 100
+const wait = '*3\r\n$4\r\nWAIT\r\n$1\r\n1\r\n$1\r\n0\r\n'
 
-function command(...words: string[]): string {
-  return `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`
+class Connection {
+  readonly socket: Socket
+  /** For each batch that is sent and not confirmed, the resolvers of its writes. */
+  readonly #batches: (() => void)[][] = []
+  #received = ''
+
+  constructor(port: number) {
+    this.socket = connect({ port, host: '127.0.0.1', noDelay: true }).setEncoding('latin1')
+    this.socket.on('data', (text: string) => this.#read(text))
+  }
+
+  send(commands: string, resolvers: (() => void)[]): void {
+    this.#batches.push(resolvers)
+    this.socket.write(commands + wait, 'latin1')
+  }
+
+  #read(text: string): void {
+    this.#received += text
+    for (let batch = this.#batches[0]; batch; batch = this.#batches[0]) {
+      const reply = `${'+OK\r\n'.repeat(batch.length)}:1\r\n`
+      if (this.#received.length < reply.length) return
+      if (!this.#received.startsWith(reply)) throw new Error(`Redis replied ${this.#received}`)
+      this.#received = this.#received.slice(reply.length)
+      for (const resolve of this.#batches.shift() ?? []) resolve()
+    }
+  }
 }
 
-function sendBatches(socket: Socket, batch: Buffer, reply: string, count: number): Promise<void> {
-  return new Promise((resolve, reject) => {
-    let received = ''
-    let done = 0
-    const onData = (text: string) => {
-      received += text
-      if (received.length < reply.length) return
-      if (received !== reply) return reject(new Error(`Redis replied ${received.slice(-80)}`))
-      received = ''
-      done++
-      if (done < count) return void socket.write(batch)
-      socket.off('data', onData)
-      resolve()
-    }
-    socket.on('data', onData).write(batch)
+const connections: Connection[] = []
+let commands = ''
+let resolvers: (() => void)[] = []
+let writes = 0
+let batches = 0
+
+function flush(): void {
+  if (resolvers.length > 0) connections[batches++ % connectionCount]?.send(commands, resolvers)
+  commands = ''
+  resolvers = []
+}
+
+function set({ buffer, byteOffset, length }: Uint8Array): Promise<void> {
+  const key = `order:${writes++ % defaultEntries}`
+  const value = Buffer.from(buffer, byteOffset, length).toString('latin1')
+  commands += `*3\r\n$3\r\nSET\r\n$${key.length}\r\n${key}\r\n$${length}\r\n${value}\r\n`
+  return new Promise((resolve) => {
+    if (resolvers.push(resolve) === maxBatch) flush()
+    else if (resolvers.length === 1) process.nextTick(flush)
   })
 }
 
 serve({
   async connect(port: number) {
-    while (sockets.length < connections) {
-      const socket = connect({ port, host: '127.0.0.1', noDelay: true }).setEncoding('latin1')
-      sockets.push(socket)
-      await once(socket, 'connect')
+    while (connections.length < connectionCount) {
+      const connection = new Connection(port)
+      connections.push(connection)
+      await once(connection.socket, 'connect')
     }
   },
-  /** Resolves with the writes per second. */
-  async stream({ count, bytes, depth }: Block) {
-    const size = Math.ceil(depth / connections)
-    const rounds = Math.ceil(count / size / connections)
-    const value = 'p'.repeat(bytes)
-    const reply = `${'+OK\r\n'.repeat(size)}:1\r\n`
-    const batchOf = (first: number) => {
-      const keys = Array.from({ length: size }, (_, at) => `order:${(first + at) % defaultEntries}`)
-      const writes = keys.map((key) => command('SET', key, value))
-      return Buffer.from(writes.join('') + command('WAIT', '1', '0'))
-    }
-    const began = performance.now()
-    await Promise.all(
-      sockets.map((each, at) => sendBatches(each, batchOf(at * size), reply, rounds)),
-    )
-    return (rounds * size * connections * 1_000) / (performance.now() - began)
-  },
+  stream: (block: Block) => pipeline(set, block.count, block),
 })

@@ -123,7 +123,7 @@ export interface MemberOptions<State> {
    */
   readonly inFlight?: number
   /**
-   * Frames between comparisons of the members' state digests, which use at most 1 % of the event
+   * Frames between comparisons of the members' state digests, which use at most 5 % of the event
    * loop's time. Default 1,000, up to 1,000,000,000; 0 disables them.
    */
   readonly digestEvery?: number
@@ -157,8 +157,8 @@ export interface MemberOptions<State> {
    * Where the heartbeat sender and failure detector run. Default `'embedded'`.
    *
    * - `'embedded'`: on a thread of this process.
-   * - `'process'`: in a separate process, which detects this one's death at once and knows exactly
-   *   which outputs are in doubt.
+   * - `'process'`: in a separate process, which detects this one's death even during a core dump,
+   *   and knows exactly which outputs are in doubt.
    */
   readonly unit?: 'embedded' | 'process'
   /**

@@ -162,8 +162,9 @@ t.test('the handles have the members of the contract and require their arguments
   const heartbeat = binding.openHeartbeat(await heartbeatOptions(), () => {})
   const region = binding.openRegion(regionOptions, () => {})
   const unit = binding.openUnit(socketPath(), noManager, () => {})
+  const keeper = binding.openKeeper()
   t.teardown(() => {
-    for (const handle of [outbox, writer, reader, heartbeat, unit, region]) handle.close()
+    for (const handle of [outbox, writer, reader, heartbeat, unit, region, keeper]) handle.close()
   })
   const handles: [string, object, Record<string, unknown[]>][] = [
     [
@@ -191,6 +192,7 @@ t.test('the handles have the members of the contract and require their arguments
       },
     ],
     ['UnitHandle', unit, {}],
+    ['KeeperHandle', keeper, {}],
     [
       'RegionHandle',
       region,
@@ -233,6 +235,7 @@ t.test('the open functions require their arguments', async (t) => {
     monotonicNanos: [],
     openRegion: [regionOptions, () => {}],
     socketPair: [],
+    openKeeper: [],
     openUnit: [socketPath(), noManager, () => {}],
   }
   for (const { name, parameters } of membersOf('Binding')) {

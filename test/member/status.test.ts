@@ -72,3 +72,15 @@ t.test('a takeover reports the duration of its phases', async (t) => {
   t.ok(Math.abs(sum - tookMs) < 0.01, `${tookMs} ms in all, ${sum} in parts`)
   for (const [phase, ms] of Object.entries(phases)) t.ok(ms >= 0, `${phase}: ${ms} ms`)
 })
+
+t.test('status shows the keeper, which can be turned off', async (t) => {
+  const ports = await portsOfPair()
+  const a = await open(t, optionsOf('a', ports, echo([])))
+  const b = await open(t, optionsOf('b', ports, echo([]), { keeper: false, warmup: false }))
+  t.match(a.status().keeper, { state: 'running', pid: Number })
+  t.strictSame(b.status().keeper, { state: 'off', pid: undefined, reason: undefined })
+  for (const key of ['keeper', 'warmup']) {
+    const options = optionsOf('a', ports, echo([]), { [key]: 'no' })
+    await t.rejects(open(t, options), { code: 'ERR_HOTPAIR_CONFIG', message: /true or false/ })
+  }
+})

@@ -134,7 +134,8 @@ t.test(
       // However long the machine holds them up: a link that has lasted would begin the waits anew.
       now: () => instant(0),
       setTimer: (delay, fire) => {
-        if (delay < 250) waits.push(delay)
+        // Other timers, such as the teardown of a socket, have whole tens of milliseconds.
+        if (delay < 250 && delay % 10 !== 0) waits.push(delay)
         return systemClock.setTimer(delay, fire)
       },
     }

@@ -11,7 +11,7 @@ import type { PlainApp } from '#lib/api/options.js'
 import { type Comparison, compareJournals } from '#lib/replay/compare-journals.js'
 import { JournalFile } from '#lib/replay/journal-file.js'
 import { epochOf, instant } from '#lib/util/branded.js'
-import { history, type Journaled, journaled, otherHistory } from './journaled.js'
+import { history, type Journaled, journaled, otherHistory, played } from './journaled.js'
 
 type State = string[]
 
@@ -126,4 +126,23 @@ t.test('histories that only one of them has are passed over', async (t) => {
   transfer(third, fourth)
   feed([third, fourth], 'a', 'b')
   t.equal((await compared(t, third, fourth)).common, 2)
+})
+
+t.test('the slices of a large state are compared between journals and in a replay', async (t) => {
+  const record = (app: PlainApp<State>) => {
+    const member = journaled(app)
+    member.replica.init(history)
+    member.feed(...Array.from({ length: 30 }, (_, at) => `input ${at}`))
+    for (let index = 0; index < 6; index += 1) {
+      member.replica.digestSlice({ index, work: 5 })
+      member.feed('more')
+    }
+    return member
+  }
+  const [file = new Uint8Array()] = await record(keeping()).written()
+  t.equal(played(keeping(), file).mismatch, undefined)
+  t.match(played(keeping('input 20'), file).mismatch, { in: 'state', at: 33, since: 0 })
+  t.equal((await compared(t, record(keeping()), record(keeping()))).difference, undefined)
+  const { difference } = await compared(t, record(keeping()), record(keeping('input 20')))
+  t.match(difference, { in: 'state', frames: [{ frame: { frameNo: 33 } }] })
 })

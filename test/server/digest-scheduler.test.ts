@@ -4,8 +4,12 @@
  */
 
 import t from 'tap'
+import type { ClockPort } from '#lib/ports/clock.js'
+import type { RegionPort } from '#lib/ports/region.js'
 import { DigestScheduler } from '#lib/server/replication/digest-scheduler.js'
+import { VirtualClock } from '#lib/sim/clock.js'
 import { type Epoch, epochOf, instant } from '#lib/util/branded.js'
+import type { StateDigest } from '#lib/wire/message.js'
 
 /** A primary whose digests take `costMs`, and the frames for which they were sent. */
 function primary(digestEvery: number, ackTimeoutMs = 500) {
@@ -27,6 +31,7 @@ function primary(digestEvery: number, ackTimeoutMs = 500) {
       return state.lastFaultFrame
     },
     digestMs: 0,
+    digestSlice: () => undefined,
     digest() {
       now += state.costMs
       return BigInt(state.frameNo)
@@ -40,6 +45,8 @@ function primary(digestEvery: number, ackTimeoutMs = 500) {
   const marked: number[] = []
   const outbound = {
     epoch: epochOf(7),
+    isReadyForSlice: true,
+    pump() {},
     digest({ frameNo, digest }: { frameNo: number; digest: bigint }) {
       if (digest !== BigInt(frameNo)) throw new Error('the digest of another frame')
       sent.push(frameNo)
@@ -121,4 +128,85 @@ t.test('a short ackTimeoutMs lowers the limit', (t) => {
   state.costMs = 11
   t.strictSame(process(5_000), [10], 'the limit is a quarter of it, 10 ms')
   t.end()
+})
+
+/** A primary whose state takes `slices` slices of `costMs`, in virtual time. */
+function sliced(slices: number, options: { isShared?: boolean; acceptsSlices?: boolean } = {}) {
+  const virtual = new VirtualClock()
+  let spentMs = 0
+  const clock = {
+    now: () => instant(virtual.now() + spentMs),
+    setTimer: virtual.setTimer.bind(virtual),
+  } as ClockPort
+  const sent: string[] = []
+  const replica = {
+    frameNo: 0,
+    lastFaultFrame: 0,
+    digestMs: 0,
+    costMs: 0.25,
+    markEqual() {},
+    digest() {
+      spentMs += this.costMs
+      return 0n
+    },
+    digestSlice({ index }: { index: number }) {
+      return { digest: this.digest(), isLast: index === slices - 1 }
+    },
+  }
+  const outbound = {
+    epoch: epochOf(7),
+    isReadyForSlice: true,
+    pump() {},
+    digest: ({ slice }: StateDigest) => void sent.push(String(slice?.index ?? 'whole')),
+  }
+  const region = options.isShared ? ({} as RegionPort) : undefined
+  const settings = { clock, digestEvery: 1, digestSliceWork: 10, ackTimeoutMs: 500, region }
+  const scheduler = new DigestScheduler(replica, settings)
+  scheduler.begin(0, options.acceptsSlices ?? true)
+  /** Processes a frame, waits `ms` and returns what was sent. */
+  const frame = async (ms: number) => {
+    replica.frameNo += 1
+    scheduler.afterFrame(outbound, clock.now())
+    await virtual.run(virtual.now() + ms)
+    return sent.splice(0).join()
+  }
+  return { scheduler, replica, outbound, frame }
+}
+
+t.test('a large state is digested in spaced slices, and a small one whole', async (t) => {
+  const { scheduler, frame } = sliced(4)
+  t.equal(await frame(5), '0,1', 'each is followed by 19 times its duration')
+  t.equal(scheduler.comparedAt, 0)
+  t.equal(await frame(100), '2,3')
+  t.equal(scheduler.comparedAt, 1, 'the frame at which the pass began')
+  t.equal(await sliced(1).frame(100), 'whole')
+  t.equal(await sliced(4, { acceptsSlices: false }).frame(100), 'whole')
+})
+
+t.test('a pass waits for the link, and restarts on a new one', async (t) => {
+  const { scheduler, outbound, frame } = sliced(3)
+  outbound.isReadyForSlice = false
+  t.equal(await frame(100), '0')
+  scheduler.cancelPass()
+  outbound.isReadyForSlice = true
+  t.equal(await frame(100), '0,1,2')
+})
+
+t.test('a slice that blocks for long is not sent, and is reported until a pass ends', async (t) => {
+  const { scheduler, replica, frame } = sliced(2)
+  replica.costMs = 150
+  t.equal(await frame(9_000), '')
+  t.match(scheduler.failure, '150 ms')
+  replica.costMs = 0
+  t.equal(await frame(2_000), '', 'not retried yet')
+  t.equal(await frame(100), '0,1')
+  t.equal(scheduler.failure, undefined)
+})
+
+t.test('a shared state is digested in slices once whole digests are slow', async (t) => {
+  const { scheduler, replica, frame } = sliced(2, { isShared: true })
+  replica.costMs = 6
+  for (let count = 0; count < 3; count += 1) t.equal(await frame(1_000), 'whole')
+  t.equal(await frame(1_000), '0,1')
+  t.equal(scheduler.failure, undefined)
 })

@@ -95,6 +95,34 @@ t.test('with digestEvery 0 nothing is compared', async (t) => {
   t.ok(play.pair.isPaired)
 })
 
+t.test('a state of many slices is compared while frames change it', async (t) => {
+  const play = new Play<State>({ seed: 5, digestEvery: 10, digestSliceWork: 8, app: appOf })
+  await play.whole()
+  await feed(play, 200)
+  t.strictSame(play.faults, [])
+  for (const { server } of play.pair.members) t.ok(server.counts.comparedAt > 150)
+  await feed(play, 1, 'wild')
+  await feed(play, 60)
+  const [, found, equal] = play.faults[0]?.match(/DIVERGED.*frame (\d+).*after (\d+);/) ?? []
+  t.ok(Number(equal) <= 200 && Number(found) > 200, `frame 201 lies in ${equal} to ${found}`)
+  await play.whole()
+  t.equal(play.faults.length, 1)
+})
+
+t.test('a snapshot without a digest is verified by a pass, without further frames', async (t) => {
+  const play = new Play<State>({ seed: 5, digestEvery: 1_000, digestSliceWork: 4, app: appOf })
+  await play.whole()
+  await feed(play, 60)
+  const id = play.pair.primary?.id === 'a' ? 'b' : 'a'
+  play.pair.kill(id)
+  play.pair.start(id)
+  const restored = () => play.pair.member(id)?.server.current?.state
+  while (restored() === undefined) await play.run(0.1)
+  restored()?.seen.set(49, { at: 0 })
+  await play.run(500)
+  t.match(play.faults, [/ERR_HOTPAIR_DIVERGED/])
+})
+
 // ---- the digest of a snapshot ----
 
 function replicaOf(app: App<State>): Replica<State> {

@@ -35,6 +35,7 @@ export interface PlayOptions<State> {
   /** How far the wall clock of each member is ahead, in milliseconds. */
   readonly ahead?: Readonly<Record<MemberId, number>>
   readonly digestEvery?: number
+  readonly digestSliceWork?: number
   readonly inFlight?: number
   readonly onLoss?: 'wait' | 'go'
   readonly onSuspect?: 'retry' | 'skip' | 'halt'
@@ -76,6 +77,7 @@ export class Play<State> {
       random: this.random,
       app,
       digestEvery,
+      digestSliceWork: options.digestSliceWork,
       limits: { ...limits, orphanBytes },
       snapshot: referenceSnapshot,
       heartbeatMs: 20,

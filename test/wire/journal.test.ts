@@ -170,6 +170,10 @@ t.test('every entry lies in the file as readers of this version know it', async 
       '1b000000070100000003000000000001000700000000000800000009000000',
     ],
     [{ type: 'digest', frameNo: 3, digest: 10n }, '0f000000080300000000000a00000000000000'],
+    [
+      { type: 'digest', frameNo: 3, digest: 10n, slice: { index: 1, work: 2 } },
+      '170000000a0300000000000a000000000000000100000002000000',
+    ],
     [{ type: 'end', reason: 'r' }, '0400000009010072'],
   ]
   for (const [entry, bytes] of entries) {

@@ -94,8 +94,9 @@ const message: fc.Arbitrary<Message> = fc.oneof(
       epoch,
       frameNo: u48,
       digest: fc.bigInt({ min: 0n, max: 2n ** 64n - 1n }),
+      slice: fc.record({ index: fc.nat(), work: fc.nat() }, plainObject),
     },
-    plainObject,
+    { ...plainObject, requiredKeys: ['type', 'epoch', 'frameNo', 'digest'] },
   ),
   fc.record({ type: only('forward'), source: name, seq: u48, data }, plainObject),
   fc.record(
@@ -152,10 +153,10 @@ function bodyOf(written: Message): Uint8Array {
 const settings = { seed: 20_261_122, numRuns: 1_000 }
 
 t.test('what was written is read', (t) => {
-  const seen = new Set<string>()
+  const seen = new Set<unknown>()
   fc.assert(
     fc.property(message, (written) => {
-      seen.add(written.type)
+      seen.add(bodyOf(written)[0])
       const read = readMessage(bodyOf(written))
       deepStrictEqual(plain(read), plain(written))
     }),

@@ -143,7 +143,7 @@ export class SlicedDigest {
       level.position += 1
       level.key = key
       this.#hash.text(key)
-      return this.#visit(object[key])
+      return this.#visit(ownValue(object, key))
     }
     if (level.entries !== undefined) return this.#stepEntry(level, level.entries)
     if (level.kind === kinds.elements) return this.#stepElement(level)
@@ -251,9 +251,14 @@ export class SlicedDigest {
 
 /** What `level` holds now at the place where the next level was found. */
 function childOf({ object, kind, key, isAtKey }: Level): unknown {
-  if (kind !== kinds.map && kind !== kinds.set) return object[String(key)]
+  if (kind !== kinds.map && kind !== kinds.set) return ownValue(object, String(key))
   if (isAtKey) return isCollection(object) && object.has(key) ? key : undefined
   return types.isMap(object) ? object.get(key) : undefined
+}
+
+/** A listed key may have been deleted since, and must not be looked up in the prototype. */
+function ownValue(object: AnyObject, key: string): unknown {
+  return Object.hasOwn(object, key) ? object[key] : undefined
 }
 
 function kindOf(object: AnyObject): Kind {

@@ -16,7 +16,16 @@ t.test('a slow application gets smaller batches, a fast one at most 128 frames',
   t.equal(flow.maxPerBatch, turnMs / 2, '2 ms a frame')
   flow.recordBatch(5, 0, millis(5 * 1_000))
   t.equal(flow.maxPerBatch, 1)
-  t.equal(flow.maxPerTurn, 512, 'the limit per turn depends only on the outputs')
+  t.equal(
+    flow.framesForTurn(Number.POSITIVE_INFINITY),
+    512,
+    'the limit per turn depends only on the outputs',
+  )
+  flow.recordBatch(10, 0, millis(1), 40)
+  t.strictSame(
+    [-3, 0, 1, 64].map((room) => flow.framesForTurn(room)),
+    [0, 0, 1, 16],
+  )
   t.end()
 })
 

@@ -2,6 +2,7 @@
 
 import { serialize } from 'node:v8'
 import t, { type Test } from 'tap'
+import { CloneWalk } from '#lib/server/replica/clone-check.js'
 import { digestAndCheck, digestOf } from '#lib/server/replica/digest.js'
 import { deserializeState } from '#lib/server/replica/snapshot.js'
 import { Hash64 } from '#lib/util/hash64.js'
@@ -261,6 +262,32 @@ t.test('the digest is fixed for ever: another engine has the same', (t) => {
 class Account {
   balance = 0
 }
+
+function checked(value: unknown) {
+  const walk = new CloneWalk()
+  walk.visit(value)
+  return walk.safety
+}
+
+t.test('the check without a digest reaches every object, in bounded time', async (t) => {
+  const hidden = (value: unknown) => [
+    new Map([[value, 0]]),
+    new Map([[0, value]]),
+    new Set([value]),
+    Object.assign(new Array(100).fill(0), { named: value }),
+    Object.assign([], { 4000000000: value }),
+    Object.assign(Object.create(null), { value }),
+    new Error('', { cause: value }),
+  ]
+  for (const state of hidden(new Account())) t.match(checked(state).problem, /class Account/)
+  const frozen = Object.freeze({})
+  for (const state of hidden(frozen)) t.equal(checked(state).locked.frozen[0], frozen)
+  let doubled: unknown[] = [new Uint8Array(1)]
+  for (let level = 0; level < 100; level += 1) doubled = [doubled, doubled]
+  doubled.push(doubled)
+  t.equal(checked(doubled).problem, undefined, '2^100 paths to one view, and a cycle')
+})
+
 class Registry extends Map {}
 
 const bytes = new ArrayBuffer(8)
@@ -281,6 +308,7 @@ const unsafeValues: readonly [string, unknown, RegExp][] = [
 for (const [name, value, why] of unsafeValues) {
   t.test(`${name} would be changed by a snapshot, and is reported`, (t) => {
     t.match(digestAndCheck(value).problem, why)
+    t.match(checked(value).problem, why, 'also without a digest')
     t.end()
   })
 }
@@ -295,6 +323,7 @@ t.test('similar but safe values are not reported', (t: Test) => {
     'a'.match(/a/g) ?? [],
   )
   t.equal(digestAndCheck(fine).problem, undefined)
+  t.equal(checked(fine).problem, undefined)
   t.end()
 })
 

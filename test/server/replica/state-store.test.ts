@@ -280,3 +280,22 @@ t.test('a backlog travels in batches, but not to a 0.1.0 member', async (t) => {
     t.ok(text(plain(0).restore(snapshot, fine, undefined).meta.pending) === text(pending))
   }
 })
+
+t.test('a large state is sent without a digest, except to a version 1 peer', async (t) => {
+  const app = { init: () => 0, process: fine, deliver: fine }
+  const store = createStateStore<unknown>(app, undefined, { digestSliceWork: 100 })
+  const restore = (state: unknown, version?: 5) =>
+    store.restore(store.snapshot(meta, state, version), fine, undefined)
+  const large = Array.from({ length: 1_000 }, () => Object.freeze(Object.create(null)))
+  const restored = restore(large)
+  t.strictSame([restored.meta.digest, store.hasOmittedDigest], [undefined, true])
+  t.ok(
+    (restored.state as object[]).every(
+      (each) => Object.isFrozen(each) && !(each instanceof Object),
+    ),
+  )
+  t.type(restore(large, 5).meta.digest, 'bigint')
+  t.type(restore(large.slice(0, 10)).meta.digest, 'bigint')
+  t.equal(store.hasOmittedDigest, false)
+  t.throws(() => restore([...large, new (class Row {})()]), { code: 'ERR_HOTPAIR_STATE' })
+})

@@ -37,9 +37,8 @@ class Bench {
       framesDiscarded: (frames) => {
         this.events.push(`discarded ${Array.from(frames, ({ frameNo }) => frameNo)}`)
       },
-      process: ({ frameNo }, digest) => {
-        this.events.push(`processed ${frameNo}`)
-        if (digest === undefined) return undefined
+      process: ({ frameNo }) => void this.events.push(`processed ${frameNo}`),
+      compare: ({ frameNo, digest }) => {
         this.events.push(`compared ${frameNo}`)
         return digest === 0n ? 'state' : undefined
       },
@@ -413,15 +412,33 @@ t.test('a digest from before a state transfer is not compared after it', (t) => 
   t.end()
 })
 
+t.test('slices for a frame that is already processed are compared before the next', (t) => {
+  const bench = following()
+  bench.frame(6)
+  bench.progress(1, 6)
+  bench.turn()
+  for (const index of [0, 1]) {
+    const slice = { index, work: 9 }
+    bench.stream.onMessage({ type: 'digest', epoch: primaryEpoch, frameNo: 6, digest: 1n, slice })
+  }
+  bench.frame(7)
+  bench.progress(2, 7)
+  bench.since()
+  bench.turn()
+  t.strictSame(bench.since().events, ['compared 6', 'compared 6', 'processed 7'])
+  t.end()
+})
+
 t.test('expected digests are bounded', (t) => {
   const digests = new ExpectedDigests()
-  for (let frameNo = 1; frameNo <= 3_000; frameNo += 1) digests.add(frameNo, BigInt(frameNo))
-  t.equal(digests.take(1_024), 1_024n)
+  for (let frameNo = 1; frameNo <= 3_000; frameNo += 1)
+    digests.add({ frameNo, digest: BigInt(frameNo) })
+  t.equal(digests.take(1_024)?.digest, 1_024n)
   t.equal(digests.take(1_025), undefined, 'beyond the bound')
-  digests.add(5_000, 5n)
-  digests.add(4_000, 4n)
+  digests.add({ frameNo: 5_000, digest: 5n })
+  digests.add({ frameNo: 4_000, digest: 4n })
   t.equal(digests.take(4_000), undefined, 'in order, or not at all')
-  t.equal(digests.take(5_000), 5n)
+  t.equal(digests.take(5_000)?.digest, 5n)
   t.equal(digests.take(5_000), undefined)
   t.end()
 })
