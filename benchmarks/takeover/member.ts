@@ -1,6 +1,7 @@
 /** A member process whose inputs and outputs are timed from outside. It answers each input. */
 
 import { connect, type Socket } from 'node:net'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { serialize } from 'node:v8'
 import { type Member, type MemberOptions, type Output, openMember } from 'hotpair'
 import { createOrders, type Orders, updateOrder } from '../support/orders.js'
@@ -122,11 +123,13 @@ serve({
   },
   unsent: () => member?.status().counts.unsent,
   /** Times one `v8.serialize` of the state, in milliseconds. */
-  serialize() {
+  async serialize() {
     const announced = member?.announceBlock({ atMost: 60_000 })
     const began = performance.now()
     const bytes = member?.read((orders) => serialize(orders).length)
     const tookMs = performance.now() - began
+    // The garbage collections that follow are not hotpair's.
+    await sleep(2 * tookMs)
     announced?.[Symbol.dispose]()
     return { bytes, tookMs }
   },

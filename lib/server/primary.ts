@@ -114,6 +114,7 @@ export class Primary<State> {
     this.#lastNumbered = this.#replica.frameNo
     this.delivery.isBoundByNotices = mode === 'paired'
     this.#replica.beginEpoch(epoch)
+    if (mode === 'paired') this.#replica.endExpectedCollections()
     const { epochHistory, formerFrames, ledger } = this.#replica
     this.#soloLog.beginEpoch(epochHistory.frames, formerFrames, mode === 'solo')
     ledger.channels.beginEpoch()
@@ -171,6 +172,7 @@ export class Primary<State> {
 
   /** Commits only acknowledged frames from now on. */
   beginPairing(): void {
+    this.#replica.endExpectedCollections()
     this.delivery.isBoundByNotices = true
     this.#reportProgress()
     this.#outbound?.beginPairing()

@@ -209,6 +209,7 @@ export class Replicator<State> implements ReplicatorPort {
       )
       // For a version 1 peer, the digest accounts for about half of that time.
       this.#replica.digestMs = this.#attempts.snapshotMs / 2
+      this.#replica.expectCollections(this.#attempts.snapshotMs)
       return snapshot
     } catch (error) {
       this.#failTransfer(requestNo, asPairError(error, 'ERR_HOTPAIR_STATE'))

@@ -202,8 +202,10 @@ export class Standby<State> implements StandbyPort {
     const restore = () => this.#replica.restore(snapshot, header, startedAt, pages, peerAppVersion)
     const orphans = replaceState(this.#replica, this.#soloLog, restore)
     if (orphans) this.#events.orphaned(orphans)
-    // The digest accounts for about a third of that time.
-    this.#replica.digestMs = elapsed(startedAt, clock.now()) / 3
+    const tookMs = elapsed(startedAt, clock.now())
+    // From a version 1 peer, the digest accounts for about a third of that time.
+    this.#replica.digestMs = tookMs / 3
+    this.#replica.expectCollections(tookMs / 2)
   }
 
   #onInstalled({ epoch, history }: SnapshotHeader): void {

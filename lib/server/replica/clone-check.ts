@@ -8,9 +8,9 @@ import { requireHeap } from './heap-guard.js'
 const maxListedLength = 32
 const withoutElements = { maxArrayLength: 0, depth: 0, customInspect: false, breakLength: 1e9 }
 
-/** `CloneWalk` remembers its path whenever it has visited this many more objects. */
-const sampleEvery = 256
-const checkHeapEvery = 64 * sampleEvery
+/** `CloneWalk` remembers its path whenever it has visited this many more values. */
+const sampleEvery = 512
+const checkHeapEvery = 65_536
 /** Heap that the lists of repairs may need for each object. */
 const repairBytes = 16
 
@@ -33,37 +33,62 @@ export class CloneWalk {
   readonly #seen = new Set<AnyObject>()
   /** How many levels of the path are in `#seen`. */
   #sampledDepth = 0
-  #objects = 0
+  /** The `values` at which the path is next sampled, and the heap next checked. */
+  #sampleAt = 0
+  #checkHeapAt = checkHeapEvery
 
   /** Throws `ERR_HOTPAIR_NO_MEMORY`, or a RangeError if `value` is nested too deeply. */
   visit(value: unknown): void {
-    this.values += typeof value === 'string' ? 1 + (value.length >> 6) : 1
-    if (isObject(value)) this.#enter(value)
+    if (!isObject(value)) this.values += weightOf(value)
+    else if (!this.#seen.has(value)) this.#enter(value)
   }
 
   #enter(object: AnyObject): void {
-    const path = this.#path
-    for (let depth = this.#sampledDepth; depth < path.length; depth += 1) {
-      if (path[depth] === object) return
-    }
-    if (this.#seen.has(object)) return
     const { values } = this
-    path.push(object)
-    this.#objects += 1
-    if (this.#objects % sampleEvery === 0) this.#sample()
-    this.safety.recordLock(object)
+    this.values += 1
     const prototype = Object.getPrototypeOf(object)
-    if (prototype === Object.prototype) for (const key in object) this.visit(object[key])
-    else this.#enterSpecial(object, prototype)
-    path.pop()
-    if (this.#sampledDepth > path.length) this.#sampledDepth = path.length
+    const isPlain = prototype === Object.prototype
+    // Most objects hold only primitives, and need no place on the path.
+    if (!isPlain || !this.#countIfFlat(object)) {
+      const path = this.#path
+      if (path.includes(object, this.#sampledDepth)) return
+      path.push(object)
+      if (this.values >= this.#sampleAt) this.#sample()
+      if (isPlain) for (const key in object) this.visit(object[key])
+      else this.#enterSpecial(object, prototype)
+      path.pop()
+      if (this.#sampledDepth > path.length) this.#sampledDepth = path.length
+    }
     if (this.values - values > sampleEvery) this.#seen.add(object)
+    if (!Object.isExtensible(object)) this.#recordLock(object)
+  }
+
+  #countIfFlat(object: AnyObject): boolean {
+    let values = 0
+    for (const key in object) {
+      const value = object[key]
+      if (isObject(value)) return false
+      values += weightOf(value)
+    }
+    this.values += values
+    return true
   }
 
   #sample(): void {
     for (const object of this.#path.slice(this.#sampledDepth)) this.#seen.add(object)
     this.#sampledDepth = this.#path.length
-    if (this.#objects % checkHeapEvery !== 0) return
+    this.#sampleAt = this.values + sampleEvery
+    this.#watchHeap()
+  }
+
+  #recordLock(object: AnyObject): void {
+    this.safety.recordLock(object)
+    this.#watchHeap()
+  }
+
+  #watchHeap(): void {
+    if (this.values < this.#checkHeapAt) return
+    this.#checkHeapAt = this.values + checkHeapEvery
     requireHeap(repairBytes * this.safety.count, 'the check of the state')
   }
 
@@ -91,6 +116,10 @@ export class CloneWalk {
     this.visit(key)
     this.visit(value)
   }
+}
+
+function weightOf(primitive: unknown): number {
+  return typeof primitive === 'string' ? 1 + (primitive.length >> 6) : 1
 }
 
 /**

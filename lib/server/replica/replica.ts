@@ -60,6 +60,8 @@ const maxSkipped = 1_000
  * hung. A state of 1 GiB takes several seconds.
  */
 const maxBlockMs = 30_000
+/** A transfer that is faster than this leaves little garbage. */
+const minCollectedMs = 100
 
 export class Replica<State> {
   readonly sources: DedupTable
@@ -82,6 +84,7 @@ export class Replica<State> {
   #formerFrames = 0
   #epochs: readonly EpochStart[] = []
   #lastFaultFrame = 0
+  #endCollections: (() => void) | undefined
   /** The sliced digest in progress, and the index of its next slice. */
   #pass: { readonly walk: SlicedDigest; nextIndex: number } | undefined
 
@@ -310,6 +313,22 @@ export class Replica<State> {
     const unmigrated = fromVersion === undefined ? snapshot : undefined
     if (journal) this.runBlocking(() => this.#beginRestoredSegment(journal, restored, unmigrated))
     this.#restoreMeta(restored.meta, now)
+  }
+
+  /**
+   * Extends the announced block of a transfer that took `tookMs`. Serializing or restoring a large
+   * state is followed by garbage collections that can each exceed `hangAfterMs`.
+   */
+  expectCollections(tookMs: number): void {
+    this.endExpectedCollections()
+    if (tookMs < minCollectedMs) return
+    this.#endCollections = this.#loop.announceBlock(Math.min(maxBlockMs, 2 * tookMs))
+  }
+
+  /** Call before a standby relies on this member's hangs being detected. */
+  endExpectedCollections(): void {
+    this.#endCollections?.()
+    this.#endCollections = undefined
   }
 
   /** Runs long synchronous work as an announced block, so that it is not mistaken for a hang. */
