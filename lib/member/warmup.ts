@@ -8,7 +8,6 @@
  * server with a simulated network, clock and application, and shares no state with the real member.
  */
 
-import { closeSync } from 'node:fs'
 import { Socket } from 'node:net'
 import { loadBinding } from '../native/load.js'
 import { openOutbox } from '../native/outbox.js'
@@ -102,7 +101,7 @@ async function loseConnections(): Promise<void> {
     const connection = new PacketSocket(socket, 1, systemClock, receiver)
     connection.deferTeardown()
     connection.write(new Uint8Array(unreadBytes))
-    closeSync(far)
+    new Socket({ fd: far }).destroy()
     await new Promise((resolve) => socket.once('close', resolve))
   }
 }

@@ -43,7 +43,9 @@ export class PacketSocket {
   #chunkCount = 0
   #closeReason = 'the connection was closed'
   #isClosed = false
+  /** The socket may be destroyed without a delay. */
   #isFinishing = false
+  #isTeardownDue = false
   readonly #onBody = (body: Uint8Array): void => this.receiver.body(body)
   readonly #onData = (chunk: Buffer): void => this.#read(chunk)
   readonly #onDrain = (): void => void (this.#isClosed || this.receiver.drained())
@@ -125,19 +127,26 @@ export class PacketSocket {
   deferTeardown(): void {
     const socket = this.#socket
     const destroy = socket.destroy.bind(socket)
-    let isScheduled = false
     // Otherwise Node.js would answer the end of the input by closing the output.
     socket.allowHalfOpen = true
     socket.destroy = (error) => {
       if (this.#isFinishing) return destroy(error)
-      if (!isScheduled) this.whenQuiet(() => this.#clock.setTimer(teardownDelayMs, () => destroy()))
-      isScheduled = true
       if (error) this.#recordError(error)
+      if (!this.#isTeardownDue) this.whenQuiet(() => this.#scheduleTeardown())
+      this.#isTeardownDue = true
       this.#end(this.#closeReason)
       return socket
     }
     // The first system error builds a table of all their names.
     getSystemErrorName(-1)
+  }
+
+  /** Destroys the socket now if that was deferred. */
+  completeTeardown(): void {
+    if (!this.#isTeardownDue) return
+    this.#isFinishing = true
+    this.#linger?.clear()
+    this.#socket.destroy()
   }
 
   /** Closes gracefully: flushes for up to `lingerMs`, discards input and stops all callbacks. */
@@ -161,6 +170,12 @@ export class PacketSocket {
     this.#chunkCount++
     const fault = this.#decoder.push(chunk, this.#onBody)
     if (fault !== undefined && !this.#isClosed) this.receiver.fault(fault)
+  }
+
+  #scheduleTeardown(): void {
+    if (this.#isFinishing) return
+    this.#linger?.clear()
+    this.#linger = this.#clock.setTimer(teardownDelayMs, () => this.completeTeardown())
   }
 
   #recordError(error: Error): void {

@@ -93,6 +93,8 @@ export class Peer implements PeerPort {
   }
   #handlers: PeerHandlers | undefined
   #link: Link | undefined
+  /** The connection of the most recent link. */
+  #connection: PacketSocket | undefined
   #lastUnauthenticated: string | undefined
   #secretInUse = 0
   #closing: Promise<void> | undefined
@@ -187,6 +189,7 @@ export class Peer implements PeerPort {
     const closed = this.#listener.close()
     this.#sides.close()
     this.#link?.close('this member is closing')
+    this.#connection?.completeTeardown()
     await Promise.all([stopped, closed])
   }
 
@@ -256,6 +259,8 @@ export class Peer implements PeerPort {
       return
     }
     this.#link?.close('replaced')
+    this.#connection?.completeTeardown()
+    this.#connection = connection
     connection.limit = this.#options.maxPacketBytes
     const { pair, member, incarnation, settings } = hello
     const protocol = commonProtocol(this.#context.localHello, hello) ?? hello.protocol

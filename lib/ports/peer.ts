@@ -50,7 +50,8 @@ export interface PeerLink {
   /**
    * For a takeover: stops writing, passes the packets that have already arrived to `packet`, and
    * closes the link. Resolves when the connection ends, a full event loop turn brings no data, or
-   * `limitMs` has passed. Never rejects.
+   * `limitMs` has passed. If the connection has ended, `linkDown` may follow a little later. Never
+   * rejects.
    */
   readOut(limitMs: number): Promise<void>
   /**

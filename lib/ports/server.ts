@@ -128,7 +128,7 @@ export interface ServerPort {
   stopInput(): void
   /** Waits until all inputs are answered and all outputs delivered and noticed, up to a timeout. */
   settle(timeoutMs: number): Promise<void>
-  /** Reads what a lost primary had already sent on the data link, which is down afterwards. */
+  /** Reads what a lost primary had already sent on the data link, which then carries no more. */
   readOut(timeoutMs: number): Promise<void>
 }
 

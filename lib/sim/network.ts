@@ -269,6 +269,7 @@ class End implements PeerLink {
   #bufferedBytes = 0
   #pieces = 0
   #isFull = false
+  #hasEnded = false
   #state: 'opening' | 'up' | 'silent' | 'over' = 'opening'
 
   constructor(link: SimLink, index: 0 | 1, owner: SimEndOwner, hello: PeerHello) {
@@ -306,7 +307,8 @@ class End implements PeerLink {
     return new Promise((resolve) => {
       this.#link.nextTurn(() =>
         this.owner.act(() => {
-          this.close('read out')
+          // As with a real link, the takeover precedes the report that a dead peer's link is down.
+          if (!this.#hasEnded) this.close('read out')
           resolve()
         }),
       )
@@ -319,7 +321,8 @@ class End implements PeerLink {
 
   /** The connection has ended remotely, and its last bytes have been read. */
   remoteEnded(reason: string): void {
-    this.owner.act(() => this.#end(reason))
+    this.#hasEnded = true
+    this.#link.nextTurn(() => this.#link.nextTurn(() => this.owner.act(() => this.#end(reason))))
   }
 
   /** This end's process has died, so no callback is made. */

@@ -24,7 +24,7 @@ t.test('a divergence in one entry is found, and the standby resynchronizes', asy
   const faults = collect(second, 'fault')
   const resync = nextEvent(second, 'resync')
   // Early in the walk, so that the test is short. `sliced-digest.test.ts` covers the ends.
-  const order = (orders: Orders) => orders.get(entries / 8) ?? { quantity: 0 }
+  const order = (orders: Orders) => orders.get(entries / 4) ?? { quantity: 0 }
   second.read((orders) => order(orders).quantity++)
   await first.receive(Buffer.of(1))
   t.match(await resync, { reason: 'state' })

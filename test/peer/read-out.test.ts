@@ -89,6 +89,9 @@ for (const [name, key] of [
       const { a, link, arrivedCount } = await afterPeerKilled(t, { secret: key, hasUnreadAnswer })
       await link.readOut(1_000)
       t.ok(a.bodies.length >= arrivedCount, `${a.bodies.length} of ${arrivedCount}`)
+      const { length } = a.bodies
+      await a.untilDown()
+      t.equal(a.bodies.length, length, 'no packet follows')
       t.equal(a.summary.length, 1)
       t.match(a.summary[0], /^down: /)
       await link.readOut(1_000)

@@ -67,12 +67,16 @@ async function linked(t: Test, both = {}) {
 /** A linked pair whose timeouts pass only when the test says so. */
 async function linkedInVirtualTime(t: Test) {
   const clock = new HandClock()
+  // Closing a link takes time, so time passes by itself once the test is over.
+  const passTime = () => setInterval(() => clock.move(millis(10)), 1).unref()
   const unclaimedMs = millis(2_000)
   const expireUnclaimed = async () => {
     await waitUntil(() => clock.delays.includes(unclaimedMs))
     clock.move(unclaimedMs)
   }
-  return { ...(await linked(t, { clock })), expireUnclaimed }
+  const pair = await linked(t, { clock })
+  t.teardown(() => void passTime())
+  return { ...pair, expireUnclaimed }
 }
 
 /** Reads exactly `count` bytes of a descriptor that does not block. */

@@ -91,6 +91,8 @@ t.test('everything is killed at once; the next start finds nothing in its way', 
     for (const pid of pids) process.kill(pid, 'SIGKILL')
     await Promise.all([primary.ended, standby.ended])
     await until(() => !pids.some(isAlive), 'all of them have ended')
+    // The keepers outlive their servers briefly.
+    await until(() => stillHeld(memory).length === 0, 'the keepers have ended')
     t.same(stillHeld(memory), [], 'their memory is gone with them')
     const shared = entries('/dev/shm').filter((name) => !sharedBefore.has(name))
     t.same(

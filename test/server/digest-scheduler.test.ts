@@ -144,13 +144,14 @@ function sliced(slices: number, options: { isShared?: boolean; acceptsSlices?: b
     lastFaultFrame: 0,
     digestMs: 0,
     costMs: 0.25,
+    mostKeys: 0,
     markEqual() {},
     digest() {
       spentMs += this.costMs
       return 0n
     },
     digestSlice({ index }: { index: number }) {
-      return { digest: this.digest(), isLast: index === slices - 1 }
+      return { digest: this.digest(), isLast: index === slices - 1, mostKeys: this.mostKeys }
     },
   }
   const outbound = {
@@ -192,16 +193,27 @@ t.test('a pass waits for the link, and restarts on a new one', async (t) => {
   t.equal(await frame(100), '0,1,2')
 })
 
-t.test('a slice that blocks for long is not sent, and is reported until a pass ends', async (t) => {
-  const { scheduler, replica, frame } = sliced(2)
+t.test('a pause of the host neither stops nor delays a pass', async (t) => {
+  const { scheduler, replica, frame } = sliced(3)
   replica.costMs = 150
-  t.equal(await frame(9_000), '')
-  t.match(scheduler.failure, '150 ms')
-  replica.costMs = 0
-  t.equal(await frame(2_000), '', 'not retried yet')
-  t.equal(await frame(100), '0,1')
+  t.equal(await frame(40), '0,1,2')
   t.equal(scheduler.failure, undefined)
 })
+
+t.test(
+  'a slow slice of a huge object is not sent, and is reported until a pass ends',
+  async (t) => {
+    const { scheduler, replica, frame } = sliced(2)
+    replica.costMs = 150
+    replica.mostKeys = 1_000_000
+    t.equal(await frame(9_000), '')
+    t.match(scheduler.failure, '150 ms')
+    replica.costMs = 0
+    t.equal(await frame(2_000), '', 'not retried yet')
+    t.equal(await frame(100), '0,1')
+    t.equal(scheduler.failure, undefined)
+  },
+)
 
 t.test('a shared state is digested in slices once whole digests are slow', async (t) => {
   const { scheduler, replica, frame } = sliced(2, { isShared: true })

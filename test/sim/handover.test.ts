@@ -48,7 +48,7 @@ async function switchoverMs(): Promise<number> {
   const stage = await pairedStage()
   const begun = stage.clock.now()
   switchOver(stage)
-  while (stage.switchovers.length === 0) await stage.clock.run(stage.clock.now() + 0.1)
+  while (stage.switchovers.length === 0) await stage.play(stage.clock.now() + 1)
   return stage.clock.now() - begun
 }
 
@@ -64,7 +64,7 @@ async function atEachStep(
   for (let step = 0; step < steps; step += 1) {
     const stage = await pairedStage({ seed: step + 1, ...changes })
     switchOver(stage)
-    await stage.play(stage.clock.now() + (1.5 * whole * step) / steps)
+    await stage.play(stage.clock.now() + (2 * whole * step) / steps)
     await harm(stage, step)
     await finish(t, stage, `${what} at step ${step}`)
     for (const outcome of stage.switchovers) outcomes.add(outcome)
@@ -159,7 +159,7 @@ t.test('the new primary dies after its first output: the former has its frame', 
     const stage = await pairedStage({ seed: step + 1 })
     const epoch = epochOf(stage)
     switchOver(stage)
-    await stage.play(stage.clock.now() + (1.5 * whole * step) / steps)
+    await stage.play(stage.clock.now() + (2 * whole * step) / steps)
     if (step % 2 === 1) stage.pair.breakLink()
     const speaks = () => [...stage.sink.begun.values()].flat().find((one) => one.epoch > epoch)
     const until = stage.clock.now() + 5 * windowMs

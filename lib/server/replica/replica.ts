@@ -218,7 +218,9 @@ export class Replica<State> {
    * Computes one slice of a pass over the state and the timers, and writes it to the journal. Index
    * 0 starts a pass. Returns undefined if the previous slice was not computed here.
    */
-  digestSlice(slice: DigestSlice): { digest: bigint; isLast: boolean } | undefined {
+  digestSlice(
+    slice: DigestSlice,
+  ): { digest: bigint; isLast: boolean; mostKeys: number } | undefined {
     if (slice.index === 0) {
       this.#pass = {
         walk: new SlicedDigest([this.current?.state, this.timers.list()]),
@@ -234,7 +236,7 @@ export class Replica<State> {
     if (!isLast) this.#pass = pass
     // A state that fits into one slice gets a whole digest instead.
     if (!isLast || slice.index > 0) this.#journal?.digest(this.#frameNo, digest, slice)
-    return { digest, isLast }
+    return { digest, isLast, mostKeys: pass.walk.mostKeys }
   }
 
   /** Processes the next frame. Its outputs wait in the ledger until that is flushed. */

@@ -70,6 +70,8 @@ class Level {
 }
 
 export class SlicedDigest {
+  /** How many keys the last slice listed in one step, which is work that cannot be divided. */
+  mostKeys = 0
   readonly #hash = new Hash64()
   readonly #path: Level[] = []
   readonly #finished = new WeakSet<object>()
@@ -89,6 +91,7 @@ export class SlicedDigest {
   /** Hashes about `work` more values. Returns the digest of all values so far. */
   advance(work: number): bigint {
     const path = this.#path
+    this.mostKeys = 0
     this.#followReplacements()
     // Resuming costs time for each level, so a slice makes at least as much progress.
     const end = this.#work + work + path.length
@@ -161,7 +164,7 @@ export class SlicedDigest {
     this.#hash.word(holeTag)
     if (level.holes < maxHoleRun) return
     // A sparse array may be 2^32 long.
-    level.keys = Object.keys(list)
+    level.keys = this.#keysOf(list)
     level.position = 0
     level.end = level.keys.length
   }
@@ -214,12 +217,18 @@ export class SlicedDigest {
     if (this.#isVisited(object)) return this.#hash.word(visitedTag)
     const kind = kindOf(object)
     if (kind === kinds.properties) {
-      const keys = Object.keys(object)
+      const keys = this.#keysOf(object)
       this.#push(object, kind, keys.length).keys = keys
     } else if (kind === kinds.leaf) this.#hashLeaf(object)
     else if (kind === kinds.bytes) this.#push(object, kind, bytesOf(object).length)
     else if (isCollection(object)) this.#push(object, kind, object.size).entries = object.entries()
     else this.#push(object, kind, Number(object['length']))
+  }
+
+  #keysOf(object: AnyObject): readonly string[] {
+    const keys = Object.keys(object)
+    this.mostKeys = Math.max(this.mostKeys, keys.length)
+    return keys
   }
 
   #isVisited(object: AnyObject): boolean {

@@ -22,6 +22,8 @@ const restFactor = 99
 const lightFramesPerMs = 20
 const lightRestFactor = 19
 const minRestMs = 1
+/** The most that an ordinary slice counts for. */
+const maxSliceMs = 1
 /** A shared state is digested in slices once this many whole digests in a row were slow. */
 const maxSlowDigests = 3
 const slowDigestMs = 5
@@ -171,14 +173,19 @@ export class DigestScheduler {
       return this.#failPass(reasonOf(error))
     }
     const tookMs = elapsed(startedAt, this.#clock.now())
-    // Listing the keys of a huge object cannot be sliced. Spare the follower that pause.
-    if (result === undefined || tookMs > this.#maxMs) return this.#failPass(this.#tooSlow(tookMs))
+    // Listing the keys of a huge object cannot be sliced, so spare the follower that pause. Any other
+    // slow slice met a garbage collection or a busy host.
+    const isHuge = result === undefined || result.mostKeys > work
+    if (result === undefined || (isHuge && tookMs > this.#maxMs)) {
+      return this.#failPass(this.#tooSlow(tookMs))
+    }
     if (index === 0) pass.startFrameNo = frameNo
     if (result.isLast) this.#pass = undefined
     if (result.isLast && index === 0) return this.#sendWhole(outbound, startedAt)
     outbound.digest({ frameNo, digest: result.digest, slice: { index, work } })
     const isLight = frameNo - pass.lastFrameNo <= lightFramesPerMs * (startedAt - pass.lastAt)
-    const restMs = tookMs * (isLight ? lightRestFactor : restFactor)
+    const restMs =
+      (isHuge ? tookMs : Math.min(tookMs, maxSliceMs)) * (isLight ? lightRestFactor : restFactor)
     Object.assign(pass, { nextIndex: index + 1, lastFrameNo: frameNo, lastAt: startedAt })
     if (!result.isLast) return this.#scheduleSlice(pass, restMs)
     this.#comparedAt = pass.startFrameNo
