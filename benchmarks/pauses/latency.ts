@@ -4,7 +4,9 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
+import type { Child } from '../support/child.js'
 import { atMost, type Benchmark, type Findings, type Row, type Scale } from '../support/findings.js'
+import { unpin } from '../support/machine.js'
 import { percentile, summarize } from '../support/statistics.js'
 import { subjects } from '../takeover/aims.js'
 import { HandRolledPair } from '../takeover/hand-rolled-pair.js'
@@ -17,7 +19,10 @@ const blockSeconds = 30
 /** Left out of each block, because the JIT compiler is still busy. */
 const settleSeconds = 4
 
-type Observe = (world: World) => Promise<number[]>
+type Observe = (
+  world: World,
+  pair: { readonly sides: readonly { child: Child }[] },
+) => Promise<number[]>
 
 interface Part {
   readonly case: string
@@ -29,7 +34,7 @@ function hotpair(subject: string, entries: number, options: Record<string, unkno
   return {
     case: `${entries.toLocaleString('en-US')} entries`,
     subject,
-    run: (observe) => withPair({ rate, entries, options }, (_, world) => observe(world)),
+    run: (observe) => withPair({ rate, entries, options }, (pair, world) => observe(world, pair)),
   }
 }
 
@@ -45,15 +50,16 @@ const parts: readonly Part[] = [
     run: (observe) =>
       withWorld(rate, async (world, port) => {
         const pair = await HandRolledPair.open(port, { heartbeatMs: 100, windowMs: 500 })
-        pair.pin()
-        return observe(world).finally(() => pair.end())
+        return observe(world, pair).finally(() => pair.end())
       }),
   },
 ]
 
 async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
   const wait = (seconds: number) => sleep(1_000 * seconds, undefined, { signal })
-  const observe: Observe = async (world) => {
+  const observe: Observe = async (world, { sides }) => {
+    // Pinned, a member's compiler and collector threads would take turns with its event loop.
+    for (const { pid } of [process, ...sides.map(({ child }) => child)]) unpin(pid)
     await wait(scale.isQuick ? 0.2 : settleSeconds)
     return world.recordLatencies(() => wait(scale.seconds ?? (scale.isQuick ? 1 : blockSeconds)))
   }

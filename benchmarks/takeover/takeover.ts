@@ -154,13 +154,13 @@ const shortest: Settings = { heartbeatMs: 1, windowMs: 5 }
 
 const parts: readonly Part[] = [
   hotpair('kill', defaults, 200),
-  hotpair('kill', { ...defaults, keeper: false }, 20, 'hotpair, no keeper'),
-  hotpair('kill', { ...defaults, warmup: false }, 20, 'hotpair, no warm-up'),
-  hotpair('kill', { ...defaults, unit: 'process' }, 40, subjects.withUnit),
-  bareUnits(defaults, 40),
-  handRolled('kill', defaults, 60),
-  hotpair('kill', large, 20),
-  handRolled('kill', large, 10),
+  hotpair('kill', { ...defaults, keeper: false }, 10, 'hotpair, no keeper'),
+  hotpair('kill', { ...defaults, warmup: false }, 10, 'hotpair, no warm-up'),
+  hotpair('kill', { ...defaults, unit: 'process' }, 24, subjects.withUnit),
+  bareUnits(defaults, 24),
+  handRolled('kill', defaults, 40),
+  hotpair('kill', large, 14),
+  handRolled('kill', large, 6),
   hotpair('group', large, 6),
   hotpair('abort', large, 6),
   hotpair('throw', large, 6),
@@ -168,7 +168,7 @@ const parts: readonly Part[] = [
   handRolled('stop', short, 50),
   hotpair('stop', shortest, 200),
   hotpair('hang', defaults, 10),
-  hotpair('close', defaults, 20),
+  hotpair('close', defaults, 10),
 ]
 /** A part is run in this many blocks, which take turns with those of the other parts. */
 const blocks = 2

@@ -57,8 +57,8 @@ type UserRequest = Extract<
   { type: 'switchover-asked' | 'switchover-cancelled' | 'force-asked' | 'force-cancelled' }
 >
 
-/** A slice of a digest takes about 0.15 ms. A state of a few hundred objects needs only one. */
-const digestSliceWork = 4_096
+/** A slice of a digest takes about 0.2 ms. A state of a few hundred objects needs only one. */
+const digestSliceWork = 3_072
 
 /** Construct it, await `open()`, and end it with `close()`. */
 export class Host<State> {

@@ -65,7 +65,10 @@ export function statusOf<State>(
     orphanedFrames: host.orphans.frameCount,
     settings: config.settings,
     bounds: config.limits,
-    limits: [...caveatsOf(config), ...problems.filter(isWarning).map(({ message }) => message)],
+    limits: [
+      ...caveatsOf(config, host.keeper),
+      ...problems.filter(isWarning).map(({ message }) => message),
+    ],
   }
 }
 
@@ -78,7 +81,7 @@ function observerOf<State>(
 }
 
 /** Guarantees that the configuration gives up. Kept in the status, as startup logs get lost. */
-function caveatsOf<State>(config: Config<State>): readonly string[] {
+function caveatsOf<State>(config: Config<State>, keeper: Status['keeper']): readonly string[] {
   const { arbiter, certificate, folder, observe, secrets } = config
   const caveats: string[] = []
   if (observe) caveats.push('observe: this member replicates but never takes over')
@@ -97,6 +100,11 @@ function caveatsOf<State>(config: Config<State>): readonly string[] {
   if (certificate !== undefined && !certificate.isRequired) {
     caveats.push(
       'certificate.isRequired is false: a peer with the secret is admitted without a certificate',
+    )
+  }
+  if (keeper.state === 'unavailable') {
+    caveats.push(
+      `no keeper (${keeper.reason}): failover after a crash waits for memory to be freed`,
     )
   }
   return caveats

@@ -41,6 +41,7 @@ const kinds = {
 } as const
 const visitedTag = 40
 const holeTag = 41
+const endTag = 42
 type Kind = (typeof kinds)[keyof typeof kinds]
 
 const noText: AnyObject = {}
@@ -216,13 +217,28 @@ export class SlicedDigest {
   #enter(object: AnyObject): void {
     if (this.#isVisited(object)) return this.#hash.word(visitedTag)
     const kind = kindOf(object)
-    if (kind === kinds.properties) {
-      const keys = this.#keysOf(object)
-      this.#push(object, kind, keys.length).keys = keys
-    } else if (kind === kinds.leaf) this.#hashLeaf(object)
+    if (kind === kinds.properties) this.#enterProperties(object)
+    else if (kind === kinds.leaf) this.#hashLeaf(object)
     else if (kind === kinds.bytes) this.#push(object, kind, bytesOf(object).length)
     else if (isCollection(object)) this.#push(object, kind, object.size).entries = object.entries()
     else this.#push(object, kind, Number(object['length']))
+  }
+
+  /** Most objects hold a few primitives, and are hashed without a place on the path. */
+  #enterProperties(object: AnyObject): void {
+    const keys = this.#keysOf(object)
+    let position = 0
+    for (; position < chunkValues; position += 1) {
+      const key = keys[position]
+      if (key === undefined) return this.#hash.word(endTag)
+      const value = object[key]
+      if (isObject(value) || (typeof value === 'string' && value.length > maxShortText)) break
+      this.#hash.text(key)
+      this.#visit(value)
+    }
+    const level = this.#push(object, kinds.properties, keys.length)
+    level.keys = keys
+    level.position = position
   }
 
   #keysOf(object: AnyObject): readonly string[] {
