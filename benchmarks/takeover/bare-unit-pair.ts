@@ -12,7 +12,7 @@ import { endUnit } from './hotpair-pair.js'
 const program = new URL('./bare-unit.js', import.meta.url)
 const patienceMs = 10_000
 
-type Settings = Pick<BareUnitOrder, 'heartbeatMs' | 'windowMs' | 'ballastMiB'>
+type Settings = Pick<BareUnitOrder, 'heartbeatMs' | 'windowMs'>
 
 interface Side {
   readonly name: 'a' | 'b'

@@ -1,7 +1,7 @@
 // See keeper.hpp.
-#include "vigil/keeper.hpp"
-
 #include <utility>
+
+#include "vigil/keeper.hpp"
 
 #if defined(__linux__) && (defined(__x86_64__) || defined(__aarch64__))
 
@@ -105,10 +105,7 @@ KEEPER_CODE long call(long number, long a = 0, long b = 0, long c = 0, long d = 
   register long x2 __asm__("x2") = c;
   register long x3 __asm__("x3") = d;
   register long x4 __asm__("x4") = 0;
-  __asm__ __volatile__("svc 0"
-                       : "+r"(x0)
-                       : "r"(x8), "r"(x1), "r"(x2), "r"(x3), "r"(x4)
-                       : "memory");
+  __asm__ __volatile__("svc 0" : "+r"(x0) : "r"(x8), "r"(x1), "r"(x2), "r"(x3), "r"(x4) : "memory");
   return x0;
 #endif
 }
@@ -260,9 +257,8 @@ Keeper::~Keeper() {
   if (words.state.load() != kExited) static_cast<void>(::kill(pid_, SIGKILL));
   await_change(words, kStarting);
   if (await_change(words, kRunning) != kExited) {
-    // The task may still use its stack, so that memory is never freed.
-    [[maybe_unused]] const MappedRegion* leaked =
-        std::make_unique<MappedRegion>(std::move(memory_)).release();
+    // The task may still use its stack, so the mapping is forgotten instead of freed.
+    std::construct_at(&memory_);
     return;
   }
   while (::waitpid(pid_, nullptr, static_cast<int>(__WCLONE)) < 0 && errno == EINTR) {

@@ -58,7 +58,6 @@ export const events: Readonly<Record<Entry['type'], true>> = {
   fault: true,
   link: true,
   unit: true,
-  keeper: true,
   arbiter: true,
   resync: true,
   operator: true,
