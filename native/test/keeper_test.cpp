@@ -64,3 +64,5 @@ TEST(a_destroyed_keeper_leaves_no_child) {
   }
   EXPECT(has_no_child());
 }
+
+TEST_MAIN()

@@ -34,6 +34,8 @@ function pidOf({ status }: Keeper): number {
 async function startOwner(t: Test) {
   const script = 'ulimit -c 0; exec "$0" --max-old-space-size=32 "$1"'
   const child = spawn('sh', ['-c', script, process.execPath, program], {
+    // These processes end without a teardown, so their heap would count as leaked.
+    env: { ...process.env, ASAN_OPTIONS: `${process.env['ASAN_OPTIONS'] ?? ''}:detect_leaks=0` },
     detached: true,
     stdio: ['pipe', 'pipe', 'ignore'],
   })

@@ -221,4 +221,7 @@ t.test('a shared state is digested in slices once whole digests are slow', async
   for (let count = 0; count < 3; count += 1) t.equal(await frame(1_000), 'whole')
   t.equal(await frame(1_000), '0,1')
   t.equal(scheduler.failure, undefined)
+  const other = sliced(2, { isShared: true })
+  other.replica.digestMs = 1_000
+  t.equal(await other.frame(1_000), '0,1', 'or are expected to be')
 })

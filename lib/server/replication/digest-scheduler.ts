@@ -119,14 +119,15 @@ export class DigestScheduler {
     if (outbound === undefined || digestEvery === 0 || this.#pass !== undefined) return
     if (frameNo - this.#comparedAt < digestEvery && lastFaultFrame <= this.#comparedAt) return
     if (batchStartedAt < this.#pausedUntil) return
+    const expectedMs = Math.min(this.#replica.digestMs / 2, this.stateBytes / digestBytesPerMs)
+    const isAffordable = expectedMs <= this.#maxMs
     // The whole digest of a shared state reads only the changed pages, and lets a transfer skip
     // the others.
-    const prefersWhole = region !== undefined && this.#slowDigests < maxSlowDigests
+    const prefersWhole = region !== undefined && isAffordable && this.#slowDigests < maxSlowDigests
     if (this.#isSliced && digestSliceWork !== undefined && !prefersWhole) {
       return this.#sendSlice(this.#beginPass(outbound, digestSliceWork))
     }
-    const expectedMs = Math.min(this.#replica.digestMs / 2, this.stateBytes / digestBytesPerMs)
-    if (expectedMs <= this.#maxMs) this.#sendWhole(outbound, this.#clock.now())
+    if (isAffordable) this.#sendWhole(outbound, this.#clock.now())
   }
 
   #sendWhole(outbound: DigestTarget, startedAt: Instant): void {

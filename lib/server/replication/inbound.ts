@@ -432,12 +432,16 @@ class AckState {
  */
 export class ExpectedDigests {
   readonly #queue = new Deque<StateDigest>()
+  /** The last digest was dropped, so the rest of its pass must be dropped too. */
+  #hasDropped = false
 
   add(digest: StateDigest): void {
     const { last, length } = this.#queue
-    if (length >= maxExpectedDigests || (last !== undefined && last.frameNo > digest.frameNo))
-      return
-    this.#queue.push(digest)
+    const continuesPass = digest.slice !== undefined && digest.slice.index > 0
+    const isOutOfOrder = last !== undefined && last.frameNo > digest.frameNo
+    this.#hasDropped =
+      length >= maxExpectedDigests || isOutOfOrder || (continuesPass && this.#hasDropped)
+    if (!this.#hasDropped) this.#queue.push(digest)
   }
 
   /** Removes the digests before `frameNo`, and the next one for that frame, which it returns. */

@@ -238,6 +238,8 @@ export class OutboundStream {
     this.#link = undefined
     this.#isWritable = false
     this.#writer.take()
+    // Earlier slices may be lost, and the follower could take this one for part of another pass.
+    if (this.#pendingDigest?.slice) this.#pendingDigest = undefined
   }
 
   close(): void {

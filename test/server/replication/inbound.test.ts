@@ -429,6 +429,15 @@ t.test('slices for a frame that is already processed are compared before the nex
   t.end()
 })
 
+t.test('after a dropped slice, slices are dropped until a pass starts', async (t) => {
+  const digests = new ExpectedDigests()
+  const add = (index: number) => digests.add({ frameNo: 1, digest: 0n, slice: { index, work: 1 } })
+  for (let index = 0; index <= 1_024; index += 1) add(index)
+  while (digests.take(1));
+  for (const index of [1_024, 0, 1]) add(index)
+  t.strictSame([digests.take(1)?.slice?.index, digests.take(1)?.slice?.index], [0, 1])
+})
+
 t.test('expected digests are bounded', (t) => {
   const digests = new ExpectedDigests()
   for (let frameNo = 1; frameNo <= 3_000; frameNo += 1)

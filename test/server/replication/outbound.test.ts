@@ -221,3 +221,11 @@ t.test('progress waits for the notices that follow an acknowledgement, if any wi
   t.strictSame(written(), ['frame', 'progress'], 'or with the next frame')
   t.strictSame(process(15, 600, true), ['progress'], 'the follower may need it to acknowledge')
 })
+
+t.test('a slice that waits when the link breaks is not sent over the next', async (t) => {
+  const { stream, link } = startStream()
+  stream.digest({ frameNo: 10, digest: 1n, slice: { index: 1, work: 1 } })
+  stream.detach()
+  stream.resume(link, 10)
+  t.notOk(link.messages.some(({ type }) => type === 'digest'))
+})
