@@ -12,11 +12,12 @@ import type { RegionProgress } from '../api/status.js'
 import type { PeerLink } from '../ports/peer.js'
 import type { RegionPort } from '../ports/region.js'
 import type { ReplicatorPort, ServerEvents, ServerOptions } from '../ports/server.js'
-import type { Epoch, Incarnation } from '../util/branded.js'
+import { type Epoch, type Incarnation, millis } from '../util/branded.js'
 import { chunkBytes, packetLimit } from '../wire/limits.js'
 import { type Message, writeMessage } from '../wire/message.js'
 import { PacketWriter } from '../wire/packet.js'
 import type { ServerContext } from './context.js'
+import { turnMs } from './input/flow-control.js'
 import { saidMessages, type VersionComparison } from './mixed-version.js'
 import { FrameDigests } from './output/frame-digests.js'
 import type { Primary } from './primary.js'
@@ -27,6 +28,7 @@ import { OutboundStream, type StreamStart } from './replication/outbound.js'
 import { PageSender, TransferAttempts } from './replication/snapshot-send.js'
 
 const postponedReason = 'not at the moment'
+const slowSnapshotMs = 50
 
 export class Replicator<State> implements ReplicatorPort {
   readonly #options: ServerOptions<State>
@@ -146,7 +148,15 @@ export class Replicator<State> implements ReplicatorPort {
     if (this.#attempts.isBackingOff(frameNo)) return this.#refuse(requestNo, postponedReason)
     const snapshot = this.#takeSnapshot(epoch, requestNo)
     if (snapshot === undefined) return
-    this.#sendSnapshot(this.#openStream(to, { requestNo, epoch, frameNo }), link, snapshot)
+    const outbound = this.#openStream(to, { requestNo, epoch, frameNo })
+    if (this.#attempts.snapshotMs < slowSnapshotMs)
+      return this.#sendSnapshot(outbound, link, snapshot)
+    // Answer the inputs that have waited first, because sending starts a garbage collection.
+    this.#options.clock.setTimer(millis(turnMs), () => {
+      if (outbound !== this.#primary.outbound) return
+      if (link === this.#link) this.#sendSnapshot(outbound, link, snapshot)
+      else this.#primary.dropStream()
+    })
   }
 
   postponeTransfer(): void {
