@@ -2,8 +2,10 @@
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, readdirSync, readFileSync, readlinkSync } from 'node:fs'
+import { existsSync, mkdtempSync, readdirSync, readFileSync, readlinkSync, rmSync } from 'node:fs'
 import { type AddressInfo, createServer } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { Worker } from 'node:worker_threads'
@@ -32,8 +34,11 @@ function pidOf({ status }: Keeper): number {
 }
 
 async function startOwner(t: Test) {
-  const script = 'ulimit -c 0; exec "$0" --max-old-space-size=32 "$1"'
-  const child = spawn('sh', ['-c', script, process.execPath, program], {
+  // For any core dump.
+  const cwd = mkdtempSync(join(tmpdir(), 'hp-keeper-'))
+  t.teardown(() => rmSync(cwd, { recursive: true, force: true }))
+  const child = spawn(process.execPath, ['--max-old-space-size=32', program], {
+    cwd,
     // These processes end without a teardown, so their heap would count as leaked.
     env: { ...process.env, ASAN_OPTIONS: `${process.env['ASAN_OPTIONS'] ?? ''}:detect_leaks=0` },
     detached: true,
