@@ -161,10 +161,18 @@ export async function feed(member) {
   t.match(await soon(b.ended, 'b has ended'), { code: 0, err: /last copy/ }, 'even with --quiet')
 })
 
-t.test('feeds that fail on both members at once leave one running', async (t) => {
-  const { folder, files } = await begin(t)
-  const module = join(folder, 'failing.mjs')
-  const source = `import { once } from 'node:events'
+const standbyFailures = {
+  'at once': 'await lost',
+  // The former primary must exit before the new one can hand the state back.
+  'one after the other': "await member.until('primary'); await sleep(100)",
+}
+
+for (const [order, standbyWaits] of Object.entries(standbyFailures)) {
+  t.test(`feeds that fail on both members ${order} leave one running`, async (t) => {
+    const { folder, files } = await begin(t)
+    const module = join(folder, 'failing.mjs')
+    const source = `import { once } from 'node:events'
+import { setTimeout as sleep } from 'node:timers/promises'
 export const app = { init: () => ({}), process() {}, deliver() {} }
 export async function feed(member) {
   const lost = once(process, 'SIGUSR2')
@@ -172,20 +180,24 @@ export async function feed(member) {
   await member.receive(Buffer.from('tick'), { source: 's', seq: 1 })
   process.on('SIGHUP', () => console.log('holds', member.role, member.status().counts.whole))
   console.log('fed')
-  await lost
+  if (member.role === 'primary') await lost
+  else { ${standbyWaits} }
   throw new Error('the broker is away')
 }`
-  writeFileSync(module, source)
-  const both = files.map((file) => start(t, ['run', module, '--config', file, '--quiet']))
-  await eventually(() => both.every(({ out }) => out.includes('fed')), 'both are fed')
-  for (const { child } of both) child.kill('SIGUSR2')
-  const survivor = await Promise.race(both.map(({ ended }, at) => ended.then(() => both[1 - at])))
-  await eventually(() => {
-    survivor.child.kill('SIGHUP')
-    return survivor.out.includes('holds primary 1')
-  }, 'one member is left with the state')
-  t.match(survivor.err, /exits once its peer/)
-})
+    writeFileSync(module, source)
+    const both = files.map((file) => start(t, ['run', module, '--config', file, '--quiet']))
+    await eventually(() => both.every(({ out }) => out.includes('fed')), 'both are fed')
+    for (const { child } of both) child.kill('SIGUSR2')
+    const exits = both.map(({ ended }, at) => ended.then(() => both[1 - at]))
+    const survivor = await soon(Promise.race(exits), 'one member has exited')
+    await eventually(() => {
+      survivor.child.kill('SIGHUP')
+      return survivor.out.includes('holds primary 1')
+    }, 'one member is left with the state')
+    await eventually(() => /exits once its peer/.test(survivor.err), 'its feed has failed')
+    t.equal(survivor.child.exitCode, null)
+  })
+}
 
 t.test('a program that is not there is refused beforehand', async (t) => {
   const { files, module } = await begin(t)

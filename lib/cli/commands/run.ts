@@ -155,7 +155,8 @@ class MemberProcess {
     while (!isSafe() && !this.#shutdown.signal.aborted) {
       // A failed switchover is logged as an event, and the loop retries it.
       if (member.status().readiness.isReady) await member.switchover().catch(() => {})
-      await sleep(handOverPollMs)
+      // Exit without a pause, or a peer whose feed has failed too would hand the state back.
+      if (!isSafe()) await sleep(handOverPollMs)
     }
   }
 
