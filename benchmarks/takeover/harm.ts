@@ -3,6 +3,8 @@
  * holding memory that the kernel must free when it dies.
  */
 
+import { setImmediate as nextTurn } from 'node:timers/promises'
+
 /** Blocks the event loop; answers when it began, on the monotonic clock. */
 export function block(milliseconds: number): number {
   const began = process.hrtime.bigint()
@@ -22,10 +24,16 @@ export function throwAt(atMs: number): void {
 
 const garbage: unknown[] = []
 
-/** Makes some 100 MB of objects that live for a while, so that the collector has much to do. */
-export function litter(): void {
+/**
+ * Makes some 100 MB of objects that live for a while, so that the collector has much to do. It
+ * yields in between: on a busy host, one burst can exceed `hangAfterMs`, which is a real hang.
+ */
+export async function litter(): Promise<void> {
   garbage.length = 0
-  for (let index = 0; index < 400_000; index++) garbage.push({ index, text: `${index}`, more: [] })
+  for (let index = 1; index <= 400_000; index++) {
+    garbage.push({ index, text: `${index}`, more: [] })
+    if (index % 100_000 === 0) await nextTurn()
+  }
 }
 
 const ballast: Uint8Array[] = []
