@@ -172,19 +172,24 @@ export class Ledger {
    */
   peerSent(notices: readonly SentNotice[]): boolean {
     this.#outboxBytes = undefined
-    const { status } = this.#outbox.peerSent(notices)
-    // Notices that skip a number or do not fit cannot be compared.
-    if (status === 'gap' || status === 'full') return this.#rejectNotices(notices)
+    // Keep notices of outputs not produced here from the outbox. It would drop this member's own
+    // outputs under those numbers, which a takeover must still be able to read.
+    const unknown = notices.find((notice) => !this.#isProduced(notice))
+    const known = unknown ? notices.filter((notice) => this.#isProduced(notice)) : notices
+    const { status } = this.#outbox.peerSent(known)
+    // Notices that skip a number or do not fit cannot be compared. After a divergence, a skipped
+    // number is expected.
+    const isRejected = status === 'gap' || status === 'full'
+    if (isRejected && this.#divergence === undefined) return this.#rejectNotices(known)
     if (status !== 'ok') this.#noteDivergence()
-    for (const { channel: index, number } of notices) {
+    for (const { channel: index, number } of known) {
       const channel = this.channels.at(index)
-      if (channel === undefined || number > channel.produced) {
-        this.#diverge(index, number)
-        return false
-      }
+      if (channel === undefined) continue
       this.#suppressedCount += Math.max(0, number - channel.sent)
       this.channels.markSent(channel, number)
+      if (isRejected) this.#unsynced.add(channel)
     }
+    if (unknown) this.#diverge(unknown.channel, unknown.number)
     return this.#divergence === undefined
   }
 
@@ -255,6 +260,10 @@ export class Ledger {
     }
     this.#journal?.outputs(batch)
     this.frameDigests?.add(batch)
+  }
+
+  #isProduced({ channel, number }: SentNotice): boolean {
+    return number <= (this.channels.at(channel)?.produced ?? 0)
   }
 
   #rejectNotices(notices: readonly SentNotice[]): false {

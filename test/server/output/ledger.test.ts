@@ -233,3 +233,30 @@ t.test('a gap in our own numbers violates an invariant', (t) => {
   t.throws(() => ledger.flush(), { code: 'ERR_HOTPAIR_INVARIANT' })
   t.end()
 })
+
+// A takeover that finds the divergence while it drains goes on, and delivers from the outbox.
+t.test('after notices of outputs not produced here, every pending output can be read', (t) => {
+  const ledger = open()
+  const produce = (frameNo, channel, word) => {
+    ledger.add(frameNo, [output(word, channel)])
+    ledger.flush()
+  }
+  const unsent = () =>
+    Array.from(ledger.channels, (channel) => {
+      const numbers = Array.from(ledger.pending(channel), ({ number }) => number)
+      t.equal(numbers.length, channel.pending.length, 'the index agrees with the outbox')
+      return numbers
+    })
+  produce(1, 'x', 'a')
+  produce(1, 'y', 'b')
+  t.equal(ledger.peerSent([notice(0, 1, 'a'), notice(0, 2, 'extra'), notice(1, 1, 'b')]), false)
+  t.strictSame(ledger.divergence, { channel: 'x', number: 2, frameNo: undefined })
+  produce(2, 'x', 'c')
+  produce(2, 'y', 'd')
+  t.strictSame(unsent(), [[2], [2]])
+  produce(3, 'x', 'e')
+  produce(3, 'x', 'f')
+  t.equal(ledger.peerSent([notice(0, 3, 'e'), notice(1, 2, 'd')]), false)
+  t.strictSame(unsent(), [[4], []], 'later notices still count')
+  t.end()
+})
