@@ -1,6 +1,8 @@
 /** The public exports of `hotpair`. */
 
 export {
+  CallError,
+  type CallOutcome,
   ClosedError,
   ConfigError,
   type ErrorCode,
@@ -43,7 +45,9 @@ export type {
   InputId,
   Member,
   Milestone,
+  PrimaryTask,
   Received,
+  ReceiveOptions,
   RefusedCounts,
   Status,
   SwitchoverOptions,

@@ -34,7 +34,7 @@ export const errorCodes = {
   ERR_HOTPAIR_QUEUE_FULL: 'the input queue is full and the input was rejected; retry later',
   ERR_HOTPAIR_DEMOTED:
     'the member lost its role, and the input may have been accepted; resend it with the same ID',
-  ERR_HOTPAIR_ABORTED: 'another caller cancelled this switchover',
+  ERR_HOTPAIR_ABORTED: 'the signal of a call aborted, or another caller cancelled this switchover',
   ERR_HOTPAIR_PROCESS_THREW:
     "`process` threw; both members drop the frame's outputs and keep its state changes",
   ERR_HOTPAIR_PROCESS_ASYNC:
@@ -63,6 +63,7 @@ export const errorCodes = {
   ERR_HOTPAIR_RESYNC:
     'the standby lost sync three or more times in a row and waits before the next state transfer',
   ERR_HOTPAIR_DELIVER: '`deliver` failed and is retried, or `prepare` failed',
+  ERR_HOTPAIR_PRIMARY_TASK: 'a `whilePrimary` task failed and is restarted',
   ERR_HOTPAIR_REUNION:
     'both members accepted inputs during a split brain and halted; force one of them',
   ERR_HOTPAIR_ORPHANS:
@@ -103,6 +104,22 @@ export const errorCodes = {
   ERR_HOTPAIR_NOTIFY: 'the notify program did not start, failed or timed out; the pair continues',
   ERR_HOTPAIR_OPERATOR:
     'the operator API did not answer, or refused a request for a reason without a code of its own',
+  ERR_HOTPAIR_UNKNOWN_COMMAND: 'the service has no command or query of that name',
+  ERR_HOTPAIR_ARGUMENTS:
+    'the arguments cannot be encoded, are malformed or nested too deeply, or fail their schema',
+  ERR_HOTPAIR_HANDLER: 'the command or query threw; its changes to the state remain',
+  ERR_HOTPAIR_RESULT: 'the command or query ran, but its result cannot be encoded or is too large',
+  ERR_HOTPAIR_KEY_REUSED: 'the idempotency key belongs to a call with another name or arguments',
+  ERR_HOTPAIR_KEYS_FULL: 'the table of idempotency keys is full of keys that must still be kept',
+  ERR_HOTPAIR_EVICTED:
+    "the pair no longer has the call's session or reply, and will not run it again",
+  ERR_HOTPAIR_TIMEOUT: 'the call was not answered within `timeoutMs`',
+  ERR_HOTPAIR_EVENTS_LOST: 'the subscriber fell too far behind, or the pair began a new history',
+  ERR_HOTPAIR_UNREACHABLE: 'no endpoint of the service answered',
+  ERR_HOTPAIR_UNAUTHORIZED: "the client's token or the member's certificate was rejected",
+  ERR_HOTPAIR_TOO_MANY_CLIENTS: 'the member already has `maxClients` connections',
+  ERR_HOTPAIR_CLIENT_PROTOCOL: 'a client or service sent a malformed or oversized message',
+  ERR_HOTPAIR_HTTP_REQUEST: 'the HTTP request has a wrong path, method, header or body',
   ERR_HOTPAIR_INVARIANT: 'an internal check failed; this member has stopped sending',
 } as const
 
@@ -140,6 +157,39 @@ export class InputError extends PairError {
   constructor(code: ErrorCode, message: string, expectedSeq?: number) {
     super(code, message)
     this.expectedSeq = expectedSeq
+  }
+}
+
+/**
+ * Whether a failed call has run.
+ *
+ * - `not-executed`: it has not run and never will, so it is safe to make it again.
+ * - `unknown`: it has run at most once, or still may. Repeat it only with its `idempotencyKey`.
+ * - `executed`: it ran once, and the error is that run's own.
+ */
+export type CallOutcome = 'not-executed' | 'unknown' | 'executed'
+
+const outcomeSuffixes = {
+  'not-executed': ' (not executed)',
+  unknown: ' (outcome unknown)',
+  executed: '',
+}
+
+/** A command or query failed. With `ERR_HOTPAIR_HANDLER`, `cause` is a copy of what it threw. */
+export class CallError extends PairError {
+  readonly outcome: CallOutcome
+  /** What the schema of a `validated` handler found wrong with the arguments. */
+  readonly issues: readonly { readonly message: string; readonly path: string }[] | undefined
+
+  constructor(
+    code: ErrorCode,
+    outcome: CallOutcome,
+    message: string,
+    options?: { readonly cause?: unknown; readonly issues?: CallError['issues'] },
+  ) {
+    super(code, message + outcomeSuffixes[outcome], options)
+    this.outcome = outcome
+    this.issues = options?.issues
   }
 }
 

@@ -37,7 +37,7 @@ export interface Member<State> {
    * @throws InputError `ERR_HOTPAIR_DEMOTED` if it may have been accepted; resend it with its `id`.
    * @throws ClosedError if the member is closed or closing.
    */
-  receive(data: Uint8Array, id?: InputId): Promise<Received>
+  receive(data: Uint8Array, id?: InputId, options?: ReceiveOptions): Promise<Received>
   /**
    * Returns a stream that passes `{ data, source, seq }` objects to `receive`, with up to
    * `highWaterMark` (default 256) pending. The first rejection destroys the stream with its error.
@@ -55,6 +55,16 @@ export interface Member<State> {
    * @throws ClosedError if the member stops first.
    */
   until(milestone: Milestone, options?: { readonly signal?: AbortSignal }): Promise<void>
+  /**
+   * Calls `task` whenever this member becomes primary, or soon if it is. The task's signal aborts
+   * when the member stops being primary or closes, or the result is disposed of. A task that throws
+   * or rejects is reported as `ERR_HOTPAIR_PRIMARY_TASK` and restarted after a second.
+   *
+   * This is no lock: a frozen process can resume its task after the peer has taken over.
+   *
+   * @throws ConfigError if `task` is not a function.
+   */
+  whilePrimary(task: PrimaryTask): Disposable
   /** Adds a listener. What it throws becomes an uncaught exception and does not stop the member. */
   on<Name extends PairEvent['type']>(name: Name, listener: (event: PairEvents[Name]) => void): this
   /** Removes a listener. */
@@ -120,6 +130,18 @@ export interface InputId {
   /** The input's number within its source: an integer from 0 to 2^48 - 1, counted without gaps. */
   readonly seq: number
 }
+
+/** The options of `Member.receive`. */
+export interface ReceiveOptions {
+  /**
+   * The primary did not get this input, so a standby forwards it at once instead of after
+   * `windowMs`. Needs an `InputId`. Default `false`.
+   */
+  readonly forward?: boolean
+}
+
+/** Work that only the primary does. It must stop when `signal` aborts. */
+export type PrimaryTask = (signal: AbortSignal) => unknown
 
 /** An accepted input. */
 export interface Received {

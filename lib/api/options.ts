@@ -201,9 +201,18 @@ export interface PlainApp<State> extends AppHooks<State> {
   /**
    * Converts the state of the application version `fromVersion` to this version, which allows a
    * rolling upgrade (docs/UPGRADING.md). It may modify and return its argument. If it throws, the
-   * member emits `ERR_HOTPAIR_MIGRATE` and does not install the state.
+   * member emits `ERR_HOTPAIR_MIGRATE` and does not install the state. If that version has
+   * `snapshot`, the argument is its result, and `restore` is not called.
    */
   migrate?(state: unknown, fromVersion: string): State
+  /**
+   * Returns the state as plain data, which allows class instances in the state. The members
+   * transfer and compare that data, so it must be complete and deterministic. It may share objects
+   * with the state, and must not modify it. Ignored without `restore`.
+   */
+  snapshot?(state: State): unknown
+  /** Rebuilds the state from a copy of what `snapshot` returned. Ignored without `snapshot`. */
+  restore?(data: unknown): State
 }
 
 /** An application whose state is in shared memory (docs/SHARED-STATE.md). */
@@ -216,6 +225,11 @@ export interface SharedApp<State> extends AppHooks<State> {
 
 /** The functions that both kinds of application have. */
 export interface AppHooks<State> {
+  /**
+   * Makes `Date`, `Math.random` and `crypto.randomUUID` return the values of `ctx` during `process`,
+   * for libraries that call them (docs/DETERMINISM.md). Default `false`.
+   */
+  readonly replicateGlobals?: boolean
   /**
    * Applies one frame by changing `state` in place, on both members. It must be synchronous and
    * deterministic: use `ctx` instead of clocks, randomness, timers and I/O. If it throws, the

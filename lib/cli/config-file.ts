@@ -5,11 +5,11 @@
 
 import { getNodeValue, parseTree, printParseErrorCode, visit } from 'jsonc-parser'
 import { ConfigError } from '../api/errors.js'
-import { checkObject } from '../config/check.js'
+import { checkObject, checkTokenCharacters } from '../config/check.js'
 import { decodeText, encodingProblem } from '../config/encoding.js'
 import { maxFileBytes, readOptionFile } from '../config/files.js'
 import { minSecretLength } from '../config/secret.js'
-import { checkTokenCharacters, type OperatorOptions } from '../operator/options.js'
+import type { OperatorOptions } from '../operator/options.js'
 import { printWarning } from './output.js'
 
 /**

@@ -1,8 +1,9 @@
 /**
  * A member's settings file: the options of `openMember` that JSON can express, plus `secretFile`,
- * `operator` and `notify`.
+ * `service`, `operator` and `notify`.
  */
 
+import { ConfigError } from '../api/errors.js'
 import type { App, MemberOptions } from '../api/options.js'
 import type { Addresses } from '../config/addresses.js'
 import { checkObject, invalidValue } from '../config/check.js'
@@ -10,11 +11,13 @@ import { type Config, parseMemberOptions } from '../config/index.js'
 import { NormalizedSecret } from '../config/secret.js'
 import { hookSettingsOf, type NotifyOptions } from '../operator/notify/index.js'
 import { type OperatorSettings, operatorSettings } from '../operator/options.js'
+import { type AccessOptions, accessKeys, parseAccess } from '../service/options.js'
 import {
   operatorSection,
   readSecrets,
   readSettings,
   type SettingsObject,
+  tokenInFile,
   type Warn,
   warnIfDubious,
 } from './config-file.js'
@@ -23,6 +26,8 @@ export interface MemberSettings {
   readonly options: Omit<MemberOptions<unknown>, 'app'>
   /** `options` after validation, with defaults filled in. */
   readonly config: Config<unknown>
+  /** How clients connect, if the module exports a service. */
+  readonly service: AccessOptions
   /** Undefined if the member serves no operator endpoint. */
   readonly operatorConfig: OperatorSettings | undefined
   /** The hook to run at each role change, if any. */
@@ -41,7 +46,7 @@ export function memberSettings(path: string, warn?: Warn): MemberSettings {
 
 /** Validates the content of a member's file. Throws ConfigError. */
 export function checkMemberSettings(given: SettingsObject, warn: Warn): MemberSettings {
-  const { secret, secretFile, operator: section, notify: hook, ...rest } = given
+  const { secret, secretFile, operator: section, notify: hook, service: access, ...rest } = given
   for (const key of ['app', 'signal']) {
     if (key in rest) throw invalidValue(key, 'must be omitted from a settings file', rest[key])
   }
@@ -58,7 +63,38 @@ export function checkMemberSettings(given: SettingsObject, warn: Warn): MemberSe
   warnIfDubious('operator.token', operatorConfig?.token, warn)
   const { arbiter } = config
   if (arbiter.kind === 'etcd') warnIfDubious('arbiter.etcd.password', arbiter.password, warn)
-  return { options, notify, operatorConfig, config }
+  const service = serviceSection(access, config, operatorConfig)
+  warnIfDubious('service.token', service.token, warn)
+  return { options, notify, operatorConfig, service, config }
+}
+
+function serviceSection(
+  given: unknown,
+  config: Config<unknown>,
+  operator: OperatorSettings | undefined,
+): AccessOptions {
+  if (given === undefined) return {}
+  const keys = [...accessKeys, 'tokenFile']
+  const { tokenFile, ...rest } = checkObject<AccessOptions & { tokenFile: string }>(
+    'service',
+    given,
+    keys,
+  )
+  if (tokenFile !== undefined && rest.token !== undefined) {
+    throw new ConfigError(
+      'service.token',
+      'set either service.token or service.tokenFile, not both',
+    )
+  }
+  const token = tokenFile === undefined ? rest.token : tokenInFile('service.tokenFile', tokenFile)
+  // `parseAccess` validates this cast.
+  const options = { ...rest, token } as AccessOptions
+  const { listen, http } = parseAccess(options, config, 'service.')
+  const bound = [listen, http, operator].flatMap((each) =>
+    each?.port ? [`${each.host} ${each.port}`] : [],
+  )
+  if (new Set(bound).size === bound.length) return options
+  throw new ConfigError('service', 'service.listen, service.http and operator.listen must differ')
 }
 
 /** Without this check, the member would open and then exit when its endpoint cannot listen. */

@@ -7,14 +7,9 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ConfigError, reasonOf } from '../api/errors.js'
-import { withoutCredentials } from '../config/check.js'
+import { checkTokenCharacters, withoutCredentials } from '../config/check.js'
 import { OperatorClient, OperatorError } from '../operator/client.js'
-import {
-  checkTokenCharacters,
-  defaultListen,
-  operatorSettings,
-  operatorUrl,
-} from '../operator/options.js'
+import { defaultListen, operatorSettings, operatorUrl } from '../operator/options.js'
 import {
   isSeen,
   type MemberStatus,

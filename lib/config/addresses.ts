@@ -6,7 +6,7 @@
 import { isIP } from 'node:net'
 import { ConfigError } from '../api/errors.js'
 import type { MemberId } from '../util/branded.js'
-import { describeValue, invalidValue, rejectUnknownKeys } from './check.js'
+import { checkString, describeValue, invalidValue, rejectUnknownKeys } from './check.js'
 
 /** One end of a link. The data port is `port + 1`. */
 export interface Address {
@@ -49,6 +49,18 @@ export function parseHostPort(key: string, value: unknown): Address {
   if (host === undefined || !(port >= 1 && port <= 65_534)) throw invalidValue(key, form, value)
   if (match?.[1] !== undefined && isIP(host) !== 6) throw invalidValue(key, form, value)
   if (isPortAsHost(host)) throw invalidValue(key, form, value)
+  return { host, port }
+}
+
+/** Parses the `host:port` to listen on, where port 0 picks a free one. Throws ConfigError. */
+export function parseListen(key: string, listen: unknown): Address {
+  const address = checkString(key, listen, 1, 300)
+  const match = /^(?:\[([0-9a-fA-F:.]+)\]|([^:/\s]+)):(\d{1,5})$/.exec(address)
+  const port = Number(match?.[3])
+  const host = match?.[1] ?? match?.[2]
+  if (host === undefined || isPortAsHost(host) || port > 65_535) {
+    throw invalidValue(key, "must be 'host:port', with an IPv6 address in brackets", address)
+  }
   return { host, port }
 }
 

@@ -45,6 +45,19 @@ export function checkSecretString(key: string, value: unknown, min: number, max:
   throw new ConfigError(key, `${key} must be a string of ${min} to ${max} characters, not ${found}`)
 }
 
+/** Throws ConfigError for a token that an HTTP header would trim or cannot carry. */
+export function checkTokenCharacters(key: string, token: string): void {
+  if (/^[!-~]([ -~]*[!-~])?$/.test(token)) return
+  throw new ConfigError(key, `${key} must be printable ASCII without surrounding whitespace`)
+}
+
+/** A bearer token of 16 to 1,000 printable ASCII characters. */
+export function checkToken(key: string, value: unknown): string {
+  const token = checkSecretString(key, value, 16, 1_000)
+  checkTokenCharacters(key, token)
+  return token
+}
+
 export function checkOneOf<const Choice extends string>(
   key: string,
   value: unknown,

@@ -85,6 +85,7 @@ export class Health<State> {
       intervalMs: stateCheckMs,
       maxBytes: limits.stateBytes,
       current: () => (server.isPrimary ? server.current : undefined),
+      dataOf: () => server.stateData(),
       announceBlock: (ms) => this.#owner.announceBlock(ms),
       measured: (bytes) => server.setStateBytes(bytes),
     })

@@ -11,14 +11,16 @@ import type {
   InputId,
   Member,
   Milestone,
+  PrimaryTask,
   Received,
+  ReceiveOptions,
   Status,
   SwitchoverOptions,
   SwitchoverResult,
 } from '../api/member.js'
 import type { MemberOptions } from '../api/options.js'
 import type { BeatStatistics } from '../api/status.js'
-import { checkNumber } from '../config/check.js'
+import { checkNumber, invalidValue } from '../config/check.js'
 import { type Config, parseMemberOptions } from '../config/index.js'
 import type { State as CoreState } from '../core/state.js'
 import type { UntimedEvent } from '../ports/runtime.js'
@@ -30,6 +32,7 @@ import { maxU48 } from '../wire/packet.js'
 import { Emitter } from './emitter.js'
 import { force } from './force.js'
 import { Host } from './host.js'
+import { PrimaryWork } from './primary-work.js'
 import { statusOf } from './status.js'
 import { Switchovers } from './switchover.js'
 
@@ -51,15 +54,15 @@ const defaultHighWaterMark = 256
  * `ERR_HOTPAIR_UNIT`, `ERR_HOTPAIR_FOLDER` or `ERR_HOTPAIR_JOURNAL` if that resource fails.
  */
 export async function openMember<State>(options: MemberOptions<State>): Promise<Member<State>> {
-  const config = parseMemberOptions(options)
-  config.signal?.throwIfAborted()
-  const member = new PairMember(config)
-  await member.open()
-  return member
+  return await new PairMember(parseMemberOptions(options), (state) => state).open()
 }
 
-class PairMember<State> implements Member<State> {
+/** `read` shows the part of the state that `select` returns. A service hides its tables that way. */
+export class PairMember<State, Shown = State> implements Member<Shown> {
   readonly #config: Config<State>
+  readonly #select: (state: State) => Shown
+  readonly #onClosing: (() => void) | undefined
+  readonly #primaryWork = new PrimaryWork(systemClock, (error) => this.report(error))
   readonly #emitter = new Emitter()
   readonly #host: Host<State>
   readonly #switchovers: Switchovers
@@ -71,8 +74,11 @@ class PairMember<State> implements Member<State> {
   #isPrepared = false
   #isClosing = false
 
-  constructor(config: Config<State>) {
+  /** `onClosing` is called when `close` is, by whichever way. */
+  constructor(config: Config<State>, select: (state: State) => Shown, onClosing?: () => void) {
+    this.#onClosing = onClosing
     this.#config = config
+    this.#select = select
     this.#host = new Host(config, (event) => this.#emit(event))
     this.#switchovers = new Switchovers({
       request: (ms) => this.#host.request({ type: 'switchover-asked', deadline: millis(ms) }),
@@ -109,17 +115,27 @@ class PairMember<State> implements Member<State> {
     return this.#host.state
   }
 
-  async open(): Promise<void> {
-    await this.#host.open()
-    this.#config.signal?.addEventListener('abort', this.#onAbort, { once: true })
+  /** The whole state and the last frame processed; undefined while the member is empty. */
+  get current(): { readonly state: State; readonly frameNo: number } | undefined {
+    return this.#host.server.current
   }
 
-  receive(data: Uint8Array, id?: InputId): Promise<Received> {
+  async open(): Promise<this> {
+    this.#config.signal?.throwIfAborted()
+    await this.#host.open()
+    this.#config.signal?.addEventListener('abort', this.#onAbort, { once: true })
+    return this
+  }
+
+  receive(data: Uint8Array, id?: InputId, options?: ReceiveOptions): Promise<Received> {
     return new Promise((resolve, reject) => {
       const error = this.#validateInput(data, id)
       if (error) return reject(error)
       const { source, seq } = id ?? { source: undefined, seq: 0 }
-      this.#host.server.receive({ data, source, seq, answer: { resolve, reject } })
+      this.#host.server.receive(
+        { data, source, seq, answer: { resolve, reject } },
+        options?.forward,
+      )
     })
   }
 
@@ -127,9 +143,14 @@ class PairMember<State> implements Member<State> {
     return createIntake((data, id) => this.receive(data, id), options?.highWaterMark)
   }
 
-  read<Result>(reader: (state: State, frameNo: number) => Result): Result | undefined {
-    const { current } = this.#host.server
-    return current && reader(current.state, current.frameNo)
+  read<Result>(reader: (state: Shown, frameNo: number) => Result): Result | undefined {
+    const { current } = this
+    return current && reader(this.#select(current.state), current.frameNo)
+  }
+
+  whilePrimary(task: PrimaryTask): Disposable {
+    if (typeof task !== 'function') throw invalidValue('task', 'must be a function', task)
+    return this.#primaryWork.add(task)
   }
 
   until(milestone: Milestone, options?: { readonly signal?: AbortSignal }): Promise<void> {
@@ -207,7 +228,9 @@ class PairMember<State> implements Member<State> {
   }
 
   close(): Promise<void> {
+    this.#onClosing?.()
     this.#isClosing = true
+    this.#primaryWork.setPrimary(false)
     return this.#host.close()
   }
 
@@ -261,6 +284,7 @@ class PairMember<State> implements Member<State> {
 
   #onRole(role: Role): void {
     this.#emittedRole = role
+    this.#primaryWork.setPrimary(role === 'primary' && !this.#isClosing)
     if (role === 'loading' || role === 'primary') this.#prepare()
     if (role !== 'stopped') return
     this.#prepareAbort.abort(new ClosedError())

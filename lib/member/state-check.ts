@@ -16,6 +16,8 @@ interface StateCheckOptions {
   readonly maxBytes: number
   /** Undefined unless this member is the primary. */
   readonly current: () => { readonly state: unknown; readonly frameNo: number } | undefined
+  /** What a snapshot would hold in place of `state`. Called once per scan. Default: `state`. */
+  readonly dataOf?: (state: unknown) => unknown
   readonly announceBlock: (atMostMs: number) => () => void
   /** Called with the size of a state that can be transferred. */
   readonly measured: (estimatedBytes: number) => void
@@ -83,9 +85,9 @@ export class StateCheck {
   }
 
   #slice(state: unknown): void {
-    const { clock, measured } = this.#options
+    const { clock, measured, dataOf = (same) => same } = this.#options
     const startedAt = clock.now()
-    const scan = this.#scan ?? new StateScan(state)
+    const scan = this.#scan ?? new StateScan(dataOf(state))
     let isDone = false
     do isDone = scan.advance(valuesPerStep)
     while (!isDone && clock.now() - startedAt < sliceMs)
@@ -94,7 +96,7 @@ export class StateCheck {
     if (!isDone) return
     const { refused, altered, bytes } = scan
     if (refused === undefined) measured(bytes)
-    const reason = refused ? `it holds ${refused}` : this.#oversize(state, bytes)
+    const reason = refused ? `it holds ${refused}` : this.#oversize(() => dataOf(state), bytes)
     this.problems = {
       'state-not-transferable': reason && notTransferable(reason),
       'state-altered-by-transfer':
@@ -103,13 +105,13 @@ export class StateCheck {
   }
 
   /** The estimate can be far too high, so a real serialization confirms it. */
-  #oversize(state: unknown, estimate: number): string | undefined {
+  #oversize(data: () => unknown, estimate: number): string | undefined {
     const { clock, maxBytes } = this.#options
     const startedAt = clock.now()
     if (estimate <= maxBytes) this.#overestimate = Math.min(0, this.#overestimate)
     const exceeds = () => estimate - this.#overestimate > maxBytes
     if (exceeds() && (!this.#isTooLarge || startedAt >= this.#remeasureAt)) {
-      this.#overestimate = estimate - serialize(state).length
+      this.#overestimate = estimate - serialize(data()).length
       this.#remeasureAt = startedAt + remeasureFactor * (clock.now() - startedAt)
     } else if (exceeds()) this.#scannedFrameNo = undefined
     this.#isTooLarge = exceeds()

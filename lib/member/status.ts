@@ -12,7 +12,7 @@ import { isWarning, readinessOf } from './readiness.js'
 export function statusOf<State>(
   config: Config<State>,
   host: Host<State>,
-  { role, mode, epoch, history }: Member<State>,
+  { role, mode, epoch, history }: Member<unknown>,
 ): Status {
   const { pair, member } = config
   const { state, server, heartbeat, arbitration } = host

@@ -1,10 +1,9 @@
 /** The options of `serveOperator`: defaults and validation. */
 
-import { ConfigError } from '../api/errors.js'
-import { isPortAsHost } from '../config/addresses.js'
+import { isPortAsHost, parseListen } from '../config/addresses.js'
 import {
-  checkSecretString,
   checkString,
+  checkToken,
   invalidValue,
   rejectUnknownKeys,
   withoutCredentials,
@@ -52,9 +51,8 @@ export function operatorSettings(options: OperatorOptions = {}): OperatorSetting
   }
   rejectUnknownKeys(options, optionNames, '')
   const { listen = defaultListen, token, peer, logger } = options
-  const { host, port } = parseListen(listen)
-  if (token !== undefined)
-    checkTokenCharacters('token', checkSecretString('token', token, 16, 1_000))
+  const { host, port } = parseListen('listen', listen)
+  if (token !== undefined) checkToken('token', token)
   else if (!isLocalHost(host)) {
     throw invalidValue('token', `is needed, because other hosts can reach ${host}`, token)
   }
@@ -62,12 +60,6 @@ export function operatorSettings(options: OperatorOptions = {}): OperatorSetting
     throw invalidValue('logger', 'must have the methods info, warn and error', logger)
   }
   return { host, port, token, logger, peer: peer === undefined ? undefined : parsePeer(peer) }
-}
-
-/** Throws ConfigError for a token that an HTTP header would trim or cannot carry. */
-export function checkTokenCharacters(key: string, token: string): void {
-  if (/^[!-~]([ -~]*[!-~])?$/.test(token)) return
-  throw new ConfigError(key, `${key} must be printable ASCII without surrounding whitespace`)
 }
 
 /** Unlike `isLoopback` in lib/config, accepts non-canonical forms such as 127.000.000.001. */
@@ -87,17 +79,6 @@ export function operatorUrl(input: string): URL | undefined {
 
 function isLogger(logger: Partial<Logger> | null): boolean {
   return [logger?.info, logger?.warn, logger?.error].every((method) => typeof method === 'function')
-}
-
-function parseListen(listen: unknown): { readonly host: string; readonly port: number } {
-  const address = checkString('listen', listen, 1, 300)
-  const match = /^(?:\[([0-9a-fA-F:.]+)\]|([^:/\s]+)):(\d{1,5})$/.exec(address)
-  const port = Number(match?.[3])
-  const host = match?.[1] ?? match?.[2]
-  if (host === undefined || isPortAsHost(host) || port > 65_535) {
-    throw invalidValue('listen', "must be 'host:port', with an IPv6 address in brackets", address)
-  }
-  return { host, port }
 }
 
 function parsePeer(peer: unknown): URL {

@@ -118,8 +118,8 @@ export class Player<State> {
     this.#fromVersion = fromVersion
   }
 
-  get stateAndTimers(): readonly [state: State | undefined, timers: TimerTable] {
-    return [this.#replica.current?.state, this.#replica.timers.list()]
+  get stateAndTimers(): readonly [state: unknown, timers: TimerTable] {
+    return [this.#replica.stateData(), this.#replica.timers.list()]
   }
 
   /** The digest of state and timers; undefined if there is no state. */

@@ -6,8 +6,8 @@
 import { serialize } from 'node:v8'
 import { Worker } from 'node:worker_threads'
 import { PairError, reasonOf } from '../api/errors.js'
-import { type AppModule, loadAppModule } from '../config/app-module.js'
 import { setTrap, shiftDate, type TrapHandle } from '../runtime/determinism-guard.js'
+import { type AppModule, loadAppModule } from '../service/app-module.js'
 import { JournalFile } from './journal-file.js'
 import type {
   FrameDetails,

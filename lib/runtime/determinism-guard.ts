@@ -12,6 +12,7 @@ import crypto from 'node:crypto'
 import { syncBuiltinESMExports } from 'node:module'
 import timers from 'node:timers'
 import { PairError } from '../api/errors.js'
+import { isReplicatedCall, replaceDate } from './replicated-globals.js'
 
 /** A function to wrap, `holder[name]`, with its name in messages and the advice to give. */
 interface TrapTarget {
@@ -172,7 +173,7 @@ class Trap {
 
   #check(label: string, advice: string, wrapper: (...args: never[]) => unknown): void {
     const current = this.#current
-    if (current === undefined) return
+    if (current === undefined || isReplicatedCall(label)) return
     // Calls made while reporting are not the application's.
     this.#current = undefined
     try {
@@ -216,16 +217,5 @@ function callerOf(wrapper: (...args: never[]) => unknown): string {
  * process dedicated to the replay.
  */
 export function shiftDate(ms: number): void {
-  const original = Date
-  const read = original.now
-  const now = () => read() + ms
-  const shifted: typeof Date = new Proxy(original, {
-    construct(target, args, newTarget) {
-      return Reflect.construct(target, args.length === 0 ? [now()] : args, newTarget)
-    },
-    apply: (target) => new target(now()).toString(),
-  })
-  original.now = now
-  original.prototype.constructor = shifted
-  globalThis.Date = shifted
+  replaceDate((read) => read() + ms)
 }

@@ -88,10 +88,10 @@ export class Server<State> implements ServerPort {
   // Inputs and the data link
 
   /** Takes one input from the application; see `Member.receive`. */
-  receive(input: Input): void {
+  receive(input: Input, shouldForward = false): void {
     if (this.#isInputStopped) return input.answer.reject(new ClosedError())
     if (this.#primary.isActive) return this.#primary.receive(input)
-    if (input.source !== undefined) return this.standby.receive(input, input.source)
+    if (input.source !== undefined) return this.standby.receive(input, input.source, shouldForward)
     const text =
       'this member is not the primary; send the input to the primary, ' +
       'or pass { source, seq } so that it can be forwarded'
@@ -281,6 +281,11 @@ export class Server<State> implements ServerPort {
     const current = this.#replica.current
     if (this.#isClosed && this.#options.region) return undefined
     return current && { state: current.state, frameNo: this.#replica.frameNo }
+  }
+
+  /** The state as a snapshot holds it: the result of `app.snapshot`, if there is one. */
+  stateData(): unknown {
+    return this.#replica.stateData()
   }
 
   /** The most recent frames of this history that a takeover has skipped. */

@@ -174,9 +174,10 @@ export class SimMember<App> implements SimEndOwner {
     )
   }
 
-  receive(data: Uint8Array, source?: string, seq = 0): Promise<Received> {
+  receive(data: Uint8Array, source?: string, seq = 0, shouldForward = false): Promise<Received> {
     return new Promise((resolve, reject) => {
-      this.act(() => this.server.receive({ data, source, seq, answer: { resolve, reject } }))
+      const input = { data, source, seq, answer: { resolve, reject } }
+      this.act(() => this.server.receive(input, shouldForward))
     })
   }
 

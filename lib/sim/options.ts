@@ -79,6 +79,8 @@ export interface GenericSimOptions<State, Member> {
   readonly onBlocked?: (member: Member, ms: number) => void
   /** The unit of `id` has killed its hung, superseded server. */
   readonly onKilled?: (id: MemberId) => void
+  /** The process of `id` has ended, by whatever cause. */
+  readonly onExit?: (id: MemberId) => void
   readonly onEvent?: (member: Member, event: UntimedEvent) => void
   /** A heartbeat has reached the host of `to`. Lets a test record it for replay. */
   readonly onPacket?: (packet: SimPacket, to: MemberId) => void

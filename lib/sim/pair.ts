@@ -246,6 +246,7 @@ export class SimPair<State> {
     end(member)
     this.#link?.ownerExited(member)
     this.#ended(member)
+    this.options.onExit?.(id)
   }
 
   /** Once neither its server nor its unit is left, connections to an incarnation are refused. */

@@ -6,3 +6,8 @@
 export type { Delivered } from './clients.js'
 export type { Program, SimulatedApp, SimulatedPairOptions } from './simulate-pair.js'
 export { SimulatedPair, type SimulatedRole, simulatePair } from './simulate-pair.js'
+export {
+  SimulatedService,
+  type SimulatedServiceOptions,
+  simulateService,
+} from './simulate-service.js'

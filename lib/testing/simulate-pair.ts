@@ -13,6 +13,7 @@ import type { App, InDoubtPolicy, Limits, Output, PlainApp, SharedApp } from '..
 import { invalidValue } from '../config/check.js'
 import { parseLimits } from '../config/index.js'
 import type { UntimedEvent } from '../ports/runtime.js'
+import { type SkipAware, skipFrame } from '../server/replica/application.js'
 import { digestOf } from '../server/replica/digest.js'
 import { VirtualClock } from '../sim/clock.js'
 import type { SimMember, SimOptions } from '../sim/member.js'
@@ -35,8 +36,10 @@ export type SimulatedRole = SimMember<unknown>['role'] | 'down'
 
 /** The parts of an application that the simulation uses. A complete application is accepted. */
 export type SimulatedApp<State> =
-  | Pick<PlainApp<State>, 'state' | 'init' | 'process' | 'migrate'>
-  | Pick<SharedApp<State>, 'state' | 'init' | 'process'>
+  | Omit<PlainApp<State>, OutsideHooks>
+  | Omit<SharedApp<State>, OutsideHooks>
+
+type OutsideHooks = 'deliver' | 'wasReceived' | 'prepare'
 
 /** Options of {@link simulatePair}. Durations are in virtual milliseconds. */
 export interface SimulatedPairOptions<State> {
@@ -94,11 +97,20 @@ export async function simulatePair<State>(
   return pair
 }
 
+/** Runs code of its own inside each simulated member, as a service does. */
+export interface MemberHooks<State> {
+  /** Replaces the program's application. */
+  appOf(member: SimMember<State>): SimulatedApp<State>
+  onEvent(member: SimMember<State>, event: UntimedEvent): void
+  onClosing(id: MemberId): void
+  onExit(id: MemberId): void
+}
+
 /**
- * Two members in virtual time, with methods to feed inputs, inject faults and inspect outputs. Time
- * passes only inside `advance`, `until` and `assertWhole`.
+ * Two members in virtual time, with methods to inject faults and inspect outputs. Time passes only
+ * inside `advance`, `until` and `assertWhole`.
  */
-export class SimulatedPair<State> {
+export class PairSimulation<State> {
   /** The events of both members, with their virtual time. Faults are in `faults` instead. */
   readonly events: {
     readonly member: MemberId
@@ -107,30 +119,35 @@ export class SimulatedPair<State> {
   }[] = []
   /** The errors that the members have reported as `fault` events. */
   readonly faults: { readonly member: MemberId; readonly error: PairError }[] = []
-  readonly #clock = new VirtualClock()
+  protected readonly clock: VirtualClock = new VirtualClock()
   readonly #pair: SimPair<State>
-  readonly #senders = new Map<string, Sender>()
+  protected readonly senders: Map<string, Sender> = new Map()
   readonly #receivers = new Receivers()
   /** The program that each member runs at its next start. */
-  readonly #programs: Record<MemberId, Program<State>>
+  protected readonly programs: Record<MemberId, Program<State>>
+  readonly #hooks: MemberHooks<State> | undefined
 
-  /** Creates a pair with both members down. {@link simulatePair} also starts them. */
-  constructor(options: SimulatedPairOptions<State>) {
+  constructor(options: SimulatedPairOptions<State>, hooks: MemberHooks<State> | undefined) {
+    this.#hooks = hooks
     const { app, appVersion = '', latencyMs = 0.2 } = options
-    this.#programs = { a: { app, appVersion }, b: { app, appVersion } }
+    this.programs = { a: { app, appVersion }, b: { app, appVersion } }
     this.#pair = new SimPair<State>({
       ...settingsOf(options),
-      clock: this.#clock,
-      app: ({ id }) => this.#appOf(id, millis(latencyMs)),
-      appVersion: (id) => this.#programs[id].appVersion,
+      clock: this.clock,
+      app: (member) => this.#appOf(member, millis(latencyMs)),
+      appVersion: (id) => this.programs[id].appVersion,
       onFault: ({ id }, error) => this.faults.push({ member: id, error }),
-      onEvent: ({ id }, event) => this.events.push({ member: id, atMs: this.nowMs, event }),
+      onEvent: (member, event) => {
+        this.events.push({ member: member.id, atMs: this.nowMs, event })
+        hooks?.onEvent(member, event)
+      },
+      onExit: (id) => hooks?.onExit(id),
     })
   }
 
   /** Virtual milliseconds since the pair was created. */
   get nowMs(): number {
-    return this.#clock.now()
+    return this.clock.now()
   }
 
   /** The primary, if there is exactly one. */
@@ -148,35 +165,9 @@ export class SimulatedPair<State> {
     return this.#pair.member(id)?.role ?? 'down'
   }
 
-  /** The live state of `id`, or undefined if it has none. Do not modify it. */
-  state(id: MemberId): State | undefined {
-    return this.#pair.member(id)?.server.current?.state
-  }
-
   /** The last frame that `id` has processed, or undefined if it has no state. */
   frameNo(id: MemberId): number | undefined {
     return this.#pair.member(id)?.server.current?.frameNo
-  }
-
-  /**
-   * Sends an input to both members, and resends it until one accepts it. Returns its sequence
-   * number within `source` (default `'test'`), starting at 1.
-   */
-  feed(data: Uint8Array | string, source = 'test'): number {
-    const bytes = typeof data === 'string' ? Buffer.from(data) : Uint8Array.from(data)
-    let sender = this.#senders.get(source)
-    if (sender === undefined) {
-      sender = new Sender(source)
-      this.#senders.set(source, sender)
-    }
-    const seq = sender.add(bytes)
-    this.#sendInputs()
-    return seq
-  }
-
-  /** Whether the pair has confirmed input `seq` of `source` to its sender. */
-  isAccepted(seq: number, source = 'test'): boolean {
-    return this.#senders.get(source)?.isAccepted(seq) ?? false
   }
 
   /** The outputs received on `channel`, in order and without repeats. */
@@ -197,13 +188,6 @@ export class SimulatedPair<State> {
   /** Lets deliveries on `channel` succeed again after {@link refuse}. */
   accept(channel = 'default'): void {
     this.#receivers.accept(channel)
-  }
-
-  /**
-   * Sets the program that `id` runs from its next start, to test an upgrade (docs/UPGRADING.md).
-   */
-  install(id: MemberId, program: Program<State>): void {
-    this.#programs[id] = program
   }
 
   /** Starts `id` as a new, empty process, unless it is running. Calls `app` if it is a factory. */
@@ -234,6 +218,7 @@ export class SimulatedPair<State> {
 
   /** Starts a clean shutdown of `id`, as `member.close()` does. */
   close(id: MemberId): void {
+    this.#hooks?.onClosing(id)
     this.#pair.member(id)?.close()
   }
 
@@ -266,8 +251,8 @@ export class SimulatedPair<State> {
     while (this.nowMs < end) {
       // With no input to resend, run straight to the end: heartbeats alone are cheap.
       const next = this.#isAllAccepted ? end : Math.min(end, this.nowMs + stepMs)
-      await this.#clock.run(next)
-      this.#sendInputs()
+      await this.clock.run(next)
+      this.sendInputs()
     }
   }
 
@@ -304,7 +289,7 @@ export class SimulatedPair<State> {
   /** A one-line summary of roles, outstanding work and faults, for assertion messages. */
   describe(): string {
     const members = ids.map((id) => `${id} is ${this.role(id)} at frame ${this.frameNo(id) ?? 0}`)
-    const open = [...this.#senders.values()].reduce(
+    const open = [...this.senders.values()].reduce(
       (sum, { unacceptedCount: openCount }) => sum + openCount,
       0,
     )
@@ -326,7 +311,7 @@ export class SimulatedPair<State> {
       return [`${reported.member} reported: ${reported.error.message} ${help}`]
     const versions = this.#pair.members.map(({ hello }) => hello.settings['appVersion'])
     if (new Set(versions).size > 1) return []
-    const [a, b] = ids.map((id) => digestOf(this.state(id)))
+    const [a, b] = ids.map((id) => digestOf(this.#pair.member(id)?.server.stateData()))
     if (a === b) return []
     const where = `the states of a and b differ after frame ${this.frameNo('a')}`
     return [`${where}. Look for a clock, randomness or I/O in process(). ${help}`]
@@ -341,21 +326,26 @@ export class SimulatedPair<State> {
   }
 
   get #isAllAccepted(): boolean {
-    return [...this.#senders.values()].every(({ isDone }) => isDone)
+    return [...this.senders.values()].every(({ isDone }) => isDone)
   }
 
-  #sendInputs(): void {
+  protected wholeState(id: MemberId): State | undefined {
+    return this.#pair.member(id)?.server.current?.state
+  }
+
+  protected sendInputs(): void {
     for (const member of this.#pair.members) {
-      for (const sender of this.#senders.values()) sender.sendTo(member)
+      for (const sender of this.senders.values()) sender.sendTo(member)
     }
   }
 
   /** The application for one start of `id`, connected to the simulated receivers. */
-  #appOf(id: MemberId, latency: Millis): App<State> {
-    const { app } = this.#programs[id]
-    const trip = () => new Promise<void>((arrive) => this.#clock.setTimer(latency, arrive))
+  #appOf(member: SimMember<State>, latency: Millis): App<State> {
+    const { id } = member
+    const { app } = this.programs[id]
+    const trip = () => new Promise<void>((arrive) => this.clock.setTimer(latency, arrive))
     return {
-      ...programOf(typeof app === 'function' ? app(id) : app),
+      ...programOf(this.#hooks?.appOf(member) ?? (typeof app === 'function' ? app(id) : app)),
       deliver: async (output: Output) => {
         const copy = { ...output, data: Uint8Array.from(output.data) }
         await trip()
@@ -368,6 +358,47 @@ export class SimulatedPair<State> {
         return this.#receivers.has(output)
       },
     }
+  }
+}
+
+/** A simulated pair of an `app`, whose inputs come from {@link feed}. */
+export class SimulatedPair<State> extends PairSimulation<State> {
+  /** Creates a pair with both members down. {@link simulatePair} also starts them. */
+  constructor(options: SimulatedPairOptions<State>) {
+    super(options, undefined)
+  }
+
+  /** The live state of `id`, or undefined if it has none. Do not modify it. */
+  state(id: MemberId): State | undefined {
+    return this.wholeState(id)
+  }
+
+  /**
+   * Sends an input to both members, and resends it until one accepts it. Returns its sequence
+   * number within `source` (default `'test'`), starting at 1.
+   */
+  feed(data: Uint8Array | string, source = 'test'): number {
+    const bytes = typeof data === 'string' ? Buffer.from(data) : Uint8Array.from(data)
+    let sender = this.senders.get(source)
+    if (sender === undefined) {
+      sender = new Sender(source)
+      this.senders.set(source, sender)
+    }
+    const seq = sender.add(bytes)
+    this.sendInputs()
+    return seq
+  }
+
+  /** Whether the pair has confirmed input `seq` of `source` to its sender. */
+  isAccepted(seq: number, source = 'test'): boolean {
+    return this.senders.get(source)?.isAccepted(seq) ?? false
+  }
+
+  /**
+   * Sets the program that `id` runs from its next start, to test an upgrade (docs/UPGRADING.md).
+   */
+  install(id: MemberId, program: Program<State>): void {
+    this.programs[id] = program
   }
 }
 
@@ -413,31 +444,29 @@ export function settingsOf<State>(options: SimulatedPairOptions<State>): Setting
 }
 
 /** Validates `app` and keeps only the functions that the simulation calls. */
-function programOf<State>(
-  app: SimulatedApp<State>,
-):
-  | Pick<PlainApp<State>, 'init' | 'process' | 'migrate'>
-  | Pick<SharedApp<State>, 'state' | 'init' | 'process'> {
+function programOf<State>(app: SimulatedApp<State> & SkipAware<State>): SimulatedApp<State> {
   // A JavaScript caller can easily pass a factory that returns nothing.
   const hasState = typeof app?.init === 'function' || app?.state !== undefined
   if (!hasState || typeof app.process !== 'function') {
     throw invalidValue('app', 'must be, or return, an object with init (or state) and process', app)
   }
-  const { state, init } = app
-  const process: SimulatedApp<State>['process'] = (...args) => app.process(...args)
+  const { state, init, replicateGlobals = false } = app
+  const common = { process: app.process.bind(app), replicateGlobals, [skipFrame]: app[skipFrame] }
   if (state === undefined) {
-    const { migrate } = app
+    const { migrate, snapshot, restore } = app
+    const isConverted = typeof snapshot === 'function' && typeof restore === 'function'
     return {
+      ...common,
       init: () => app.init(),
-      process,
-      ...(migrate && { migrate: (state, from) => migrate.call(app, state, from) }),
+      ...(migrate && { migrate: migrate.bind(app) }),
+      ...(isConverted && { snapshot: snapshot.bind(app), restore: restore.bind(app) }),
     }
   }
-  return { state, process, ...(init && { init: (initial: State) => init.call(app, initial) }) }
+  return { ...common, state, ...(init && { init: (initial: State) => init.call(app, initial) }) }
 }
 
 /** A seeded generator of numbers in [0, 1) (mulberry32). */
-function seededRandom(seed: number): () => number {
+export function seededRandom(seed: number): () => number {
   let state = Math.imul(seed, 0x9e37_79b1)
   return () => {
     state = (state + 0x6d2b_79f5) | 0

@@ -4,7 +4,7 @@
 
 import { join } from 'node:path'
 import t from 'tap'
-import { loadAppModule } from '#lib/config/app-module.js'
+import { loadAppModule } from '#lib/service/app-module.js'
 
 const parts = 'init: () => ({}), process() {}, deliver() {}'
 

@@ -52,7 +52,7 @@ const table: Readonly<Record<string, Allowed>> = {
   server: inServer(),
   'server/input': inServer('server/replication', 'server/replica', 'server/output'),
   'server/replication': inServer('server/replica', 'server/output'),
-  'server/replica': inServer('server/output'),
+  'server/replica': inServer('server/output', 'runtime/replicated-globals'),
   'server/output': inServer(),
   // The clock retries a read of shared memory that collided with a write.
   native: { values: ['runtime/clock'], types: ['ports'], packages: /^(node-gyp-build|node:.*)$/ },
@@ -84,9 +84,35 @@ const table: Readonly<Record<string, Allowed>> = {
     types: ['core', 'ports', 'runtime', 'native', 'store'],
     packages: harmlessOfNode,
   },
-  testing: { values: ['sim', 'config', 'server'], types: ['ports'], packages: harmlessOfNode },
+  calls: {
+    values: ['runtime/clock', 'wire/packet'],
+    packages: /^(@msgpack\/msgpack|node:(net|util))$/,
+  },
+  // Nothing here may load the addon.
+  client: {
+    values: ['calls', 'config/addresses', 'config/check', 'peer/backoff', 'runtime/clock'],
+    types: ['ports'],
+    packages: /^node:(crypto|net|tls)$/,
+  },
+  service: {
+    values: [
+      'calls',
+      'client',
+      'config',
+      'member/member',
+      'runtime/clock',
+      'server/replica/application',
+    ],
+    types: ['ports'],
+    packages: /^node:(crypto|https?|net|path|tls|url)$/,
+  },
+  testing: {
+    values: ['sim', 'config', 'server', 'calls', 'client', 'service'],
+    types: ['ports'],
+    packages: harmlessOfNode,
+  },
   replay: {
-    values: ['config/app-module', 'runtime/clock', 'runtime/determinism-guard', 'server', 'wire'],
+    values: ['service/app-module', 'runtime/clock', 'runtime/determinism-guard', 'server', 'wire'],
     types: ['ports'],
     packages: /^node:(child_process|fs|net|path|stream|url|util|v8|worker_threads)$/,
   },
@@ -124,6 +150,7 @@ const table: Readonly<Record<string, Allowed>> = {
       'operator',
       'replay',
       'runtime',
+      'service',
       'store',
       'unit',
     ],

@@ -13,7 +13,7 @@ import { formatAddress, print, printError, printJson } from '../output.js'
 const usage = `usage: hotpair init PAIR [ADDRESS ADDRESS] [--folder PATH] [--json]
 
 Create the files for a new pair named PAIR: the settings a.jsonc and b.jsonc, a \`secret\` and a
-\`token\` that only you can read, and a sample application, counter.mjs. No file is overwritten.
+\`token\` that only you can read, and a sample service, counter.mjs. No file is overwritten.
 
 The addresses are the host:port of members a and b (default: 127.0.0.1:7400 and 127.0.0.1:7402).
 
@@ -75,6 +75,7 @@ export function initCommand(args: readonly string[]): void {
     `2. Start a: hotpair run ${shellQuote(app)} --config ${a}`,
     `3. Start b: hotpair run ${shellQuote(app)} --config ${b}`,
     `4. Check the pair: hotpair status --config ${a}`,
+    `5. Call it: curl -X POST http://127.0.0.1:${servicePorts(newPair.members, 'a').http}/commands/add`,
   )
 }
 
@@ -106,24 +107,31 @@ function parseOptions(args: readonly string[]) {
   return { newPair, isJson: values.json }
 }
 
-const counterModule = `// A sample application for hotpair run: counts its inputs.
-export const app = {
+/** It imports nothing, because the folder may have no node_modules. */
+const counterModule = `// A sample service for hotpair run (node_modules/hotpair/docs/SERVICES.md).
+// In TypeScript, wrap it in defineService() of 'hotpair/service' to get typed clients.
+export const service = {
   init: () => ({ count: 0 }),
-  // Runs on both members, so it must be deterministic.
-  process(state, frame, ctx) {
-    state.count += 1
-    ctx.send(Buffer.from(\`count \${state.count}\`))
+  // Commands and queries run on both members, so they must be synchronous and deterministic.
+  commands: {
+    add(state, { amount = 1 } = {}, ctx) {
+      if (!Number.isSafeInteger(amount)) throw new Error('amount must be a whole number')
+      state.count += amount
+      ctx.send(Buffer.from(\`count \${state.count}\`))
+      return state.count
+    },
   },
+  queries: { count: (state) => state.count },
   // Runs on the primary only.
   deliver: ({ data }) => console.log(Buffer.from(data).toString()),
 }
 
-// Called once the member is open. Connect your inputs here.
-export function feed(member, { signal }) {
-  const timer = setInterval(() => {
-    if (member.role === 'primary') member.receive(Buffer.from('tick')).catch(console.error)
-  }, 1000)
-  signal.addEventListener('abort', () => clearInterval(timer))
+// Optional, and called once the member is open. This one adds 1 every second.
+export function feed(member, { server }) {
+  member.whilePrimary((signal) => {
+    const timer = setInterval(() => server.call('add').catch(console.error), 1000)
+    signal.addEventListener('abort', () => clearInterval(timer))
+  })
 }
 `
 
@@ -132,9 +140,10 @@ export function settingsText({ pair, members, folder }: NewPair, member: MemberI
   const { a, b } = members
   const own = operatorAddress(members, member)
   const peer = operatorAddress(members, peerOf(member))
+  const { listen, http } = servicePorts(members, member)
   const json = JSON.stringify
   return `// Member ${member} of the pair ${json(pair)}: hotpair run MODULE --config ${member}.jsonc
-// The files of both members must match, except for "member", "folder" and "operator".
+// The files of both members must match, except for "member", "folder", "service" and "operator".
 {
   "pair": ${json(pair)},
   "member": "${member}",
@@ -154,6 +163,10 @@ export function settingsText({ pair, members, folder }: NewPair, member: MemberI
 
   // A program to run at each role change (node_modules/hotpair/docs/OPERATING.md):
   // "notify": { "command": ["/usr/local/bin/on-role"] },
+
+  // Where a service takes calls: "listen" from hotpair/client, and "http" as JSON. For other
+  // hosts, add "tls": { "cert": PATH, "key": PATH } and a "tokenFile" that is not the secret.
+  "service": { "listen": "127.0.0.1:${listen}", "http": "127.0.0.1:${http}" },
 
   // The HTTP endpoint for the status page, 'hotpair status', load balancers and Prometheus.
   "operator": {
@@ -176,4 +189,16 @@ function operatorAddress(members: NewPair['members'], member: MemberId): Address
     (port) => !taken.includes(port),
   )
   return { host: members[member].host, port: isOneHost && member === 'b' ? next : first }
+}
+
+/** Ports from 100 above member a's, so that pairs which share a host get different ones. */
+function servicePorts(members: NewPair['members'], member: MemberId) {
+  const taken = (['a', 'b'] as const).flatMap((id) => {
+    return [members[id].port, members[id].port + 1, operatorAddress(members, id).port]
+  })
+  const from = members.a.port + (members.a.port < 65_000 ? 100 : -100)
+  const candidates = Array.from({ length: 10 }, (_, index) => from + index)
+  const free = candidates.filter((port) => !taken.includes(port))
+  const index = member === 'a' ? 0 : 1
+  return { listen: free[index], http: free[index + 2] }
 }

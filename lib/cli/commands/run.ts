@@ -6,12 +6,13 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ConfigError, type PairError, reasonOf } from '../../api/errors.js'
 import type { Member } from '../../api/member.js'
-import { loadAppModule } from '../../config/app-module.js'
 import { openMember } from '../../member/member.js'
 import { EventLog } from '../../operator/event-log.js'
 import { type Operator, serveWithEventLog } from '../../operator/http/server.js'
 import { type Notifier, notifyRoles } from '../../operator/notify/index.js'
 import { describeCause, eventText } from '../../operator/text/events.js'
+import { loadAppModule } from '../../service/app-module.js'
+import { openService, type ServiceServer } from '../../service/server.js'
 import { printableBlock } from '../../util/printable.js'
 import { commonFlags, exitWithUsage, parseFlags, parseOrExit } from '../args.js'
 import { type MemberSettings, memberSettings } from '../member-config.js'
@@ -26,15 +27,16 @@ import {
 
 const usage = `usage: hotpair run MODULE --config FILE [--quiet] [--json]
 
-Run a member with the application that MODULE exports as \`app\`. MODULE may also export
-\`appVersion\`, and \`feed(member, { signal })\`, which is called once to connect the inputs.
+Run a member with the service that MODULE exports, or with its export \`app\`. MODULE may also
+export \`appVersion\`, and \`feed(member, { signal, server })\`, which is called once to connect
+other inputs.
 
 The command prints the limits of the configuration, the URL of the status page, and one line per
 event. SIGTERM or SIGINT shuts it down cleanly; a primary hands over to its standby first.
 
 options:
   --config FILE  The member's settings, as 'hotpair init' writes them: the options of openMember
-                 as JSON with comments, plus "secretFile", "operator" and "notify"
+                 as JSON with comments, plus "secretFile", "service", "operator" and "notify"
   --quiet        Print only fatal errors and warnings
   --json         Print each line as JSON
 
@@ -48,13 +50,22 @@ exit codes:
 
 const handOverPollMs = 250
 
+/** Faults whose cause is an error of the application. */
+const thrownCodes: readonly string[] = [
+  'ERR_HOTPAIR_PROCESS_THREW',
+  'ERR_HOTPAIR_HANDLER',
+  'ERR_HOTPAIR_PRIMARY_TASK',
+]
+
 /** Printed even with `--quiet`. */
 const stateLossCodes: readonly string[] = ['ERR_HOTPAIR_LAST_COPY', 'ERR_HOTPAIR_STATE_LOST']
+
+type Server = ServiceServer<unknown, object, object>
 
 /** Called once the member is open. `signal` aborts just before the member is closed. */
 type Feed = (
   member: Member<unknown>,
-  context: { readonly signal: AbortSignal },
+  context: { readonly signal: AbortSignal; readonly server: Server | undefined },
 ) => Promise<void> | void
 
 interface RunOptions {
@@ -68,11 +79,14 @@ export async function runCommand(args: readonly string[]): Promise<void> {
   const options = parseOrExit(() => parseOptions(args), usage)
   if (options === 'help') return console.log(usage)
   try {
-    const { app, appVersion, exports } = await loadAppModule(options.path)
+    const { app, service, appVersion, exports } = await loadAppModule(options.path)
     const feed = checkFeed(exports['feed'], options.path)
     const version = appVersion === undefined ? {} : { appVersion }
-    const member = await openMember({ ...options.settings.options, ...version, app })
-    await new MemberProcess(member, options).run(feed)
+    const memberOptions = { ...options.settings.options, ...version }
+    const access = options.settings.service
+    const server = service && (await openService(service, { ...memberOptions, ...access }))
+    const member = server?.member ?? (await openMember({ ...memberOptions, app }))
+    await new MemberProcess(member, server, options).run(feed)
   } catch (error) {
     if (error instanceof ConfigError) exitWithUsage(error.message, usage)
     printError(reasonOf(error))
@@ -82,6 +96,7 @@ export async function runCommand(args: readonly string[]): Promise<void> {
 
 class MemberProcess {
   readonly #member: Member<unknown>
+  readonly #server: Server | undefined
   readonly #options: RunOptions
   readonly #shutdown = new AbortController()
   #operator: Operator | undefined
@@ -89,7 +104,8 @@ class MemberProcess {
   /** The message and top stack frame of the error that was printed last. */
   #lastOrigin: string | undefined
 
-  constructor(member: Member<unknown>, options: RunOptions) {
+  constructor(member: Member<unknown>, server: Server | undefined, options: RunOptions) {
+    this.#server = server
     this.#member = member
     this.#options = options
   }
@@ -111,7 +127,7 @@ class MemberProcess {
     let lastFault: PairError | undefined
     this.#member.on('fault', ({ error }) => {
       lastFault = error
-      if (error.code === 'ERR_HOTPAIR_PROCESS_THREW' && !isQuiet) this.#printStack(error)
+      if (thrownCodes.includes(error.code) && !isQuiet) this.#printStack(error)
       if (isQuiet && stateLossCodes.includes(error.code)) printWarning(error.message)
     })
     this.#member.on('role', ({ role, cause }) => {
@@ -127,13 +143,22 @@ class MemberProcess {
         const url = `${connectableUrl(this.#operator.url)}/`
         this.#log({ type: 'status-page', url }, `status page: ${url}`)
       }
-      await feed?.(this.#member, { signal: this.#shutdown.signal })
+      this.#logAddresses()
+      await feed?.(this.#member, { signal: this.#shutdown.signal, server: this.#server })
     } catch (error) {
       if (this.#shutdown.signal.aborted) return
       printError(reasonOf(error))
       await this.#untilStateIsSafe()
       await this.#exit(1)
     }
+  }
+
+  #logAddresses(): void {
+    const { address, httpAddress } = this.#server ?? {}
+    const scheme = this.#options.settings.service.tls ? 'https' : 'http'
+    const url = httpAddress && connectableUrl(`${scheme}://${httpAddress}`)
+    if (address) this.#log({ type: 'service', address }, `service: ${address}`)
+    if (url) this.#log({ type: 'service-http', url }, `service over HTTP: ${url}/`)
   }
 
   #log(json: object, text: string): void {
@@ -173,7 +198,7 @@ class MemberProcess {
   async #exit(code: number): Promise<void> {
     if (this.#shutdown.signal.aborted) return
     this.#shutdown.abort()
-    await this.#member.close()
+    await (this.#server ?? this.#member).close()
     await this.#operator?.close()
     await this.#notifier?.close()
     process.exit(code)

@@ -8,6 +8,7 @@
 
 import { type ErrorCode, PairError, reasonOf } from '../../api/errors.js'
 import type { App, Frame, ProcessContext } from '../../api/options.js'
+import { installGlobals, withGlobals } from '../../runtime/replicated-globals.js'
 import { Arena } from '../../util/arena.js'
 import type { HistoryId } from '../../util/branded.js'
 import { isThenable } from '../../util/thenable.js'
@@ -31,6 +32,18 @@ interface ContextParts {
   readonly outputBytes: number
   /** Holds the copies of outputs. */
   readonly arena: Arena
+  /** Creates a channel if it is new. Returns false if it would exceed `limits.channels`. */
+  readonly openChannel?: (name: string) => boolean
+}
+
+/**
+ * An application's method under this key is called instead of `process` for a frame that a takeover
+ * skips. Its outputs are dropped. It is not public: a service uses it to fail the frame's calls.
+ */
+export const skipFrame: unique symbol = Symbol('skipFrame')
+
+export interface SkipAware<State> {
+  readonly [skipFrame]?: App<State>['process']
 }
 
 /** The result of processing one frame. */
@@ -41,7 +54,7 @@ export interface FrameResult {
 }
 
 export class Application<State> {
-  readonly #app: App<State>
+  readonly #app: App<State> & SkipAware<State>
   readonly #parts: ContextParts
   /**
    * Separate from the arena for outputs, because `process` may overwrite the buffer of its input.
@@ -53,6 +66,7 @@ export class Application<State> {
   constructor(app: App<State>, parts: ContextParts) {
     this.#app = app
     this.#parts = parts
+    if (app.replicateGlobals === true) installGlobals()
   }
 
   /** The state, or undefined before `begin`. */
@@ -85,7 +99,11 @@ export class Application<State> {
     const frame = this.#frameOf(logged)
     const context = new FrameContext(frame, history, this.#parts)
     try {
-      const returned: unknown = this.#app.process(current.state, frame, context)
+      const app = this.#app
+      const returned: unknown =
+        app.replicateGlobals === true
+          ? withGlobals(context, () => app.process(current.state, frame, context))
+          : app.process(current.state, frame, context)
       context.end()
       if (isThenable(returned)) {
         // An unhandled rejection would end the process.
@@ -101,6 +119,14 @@ export class Application<State> {
       context.end()
       return fault(frame, 'ERR_HOTPAIR_PROCESS_THREW', `threw: ${reasonOf(error)}`, error)
     }
+  }
+
+  /** Reports a skipped frame to an application that asks for that. */
+  skip(logged: LoggedFrame): void {
+    const onSkip = this.#app[skipFrame]
+    if (onSkip === undefined || this.#current === undefined) return
+    const frame = this.#frameOf(logged)
+    onSkip(this.#current.state, frame, new FrameContext(frame, this.history, this.#parts))
   }
 
   #frameOf({ frameNo, stamp, kind, source, seq, data }: LoggedFrame): Frame {
@@ -129,10 +155,10 @@ function fault(frame: Frame, code: ErrorCode, problem: string, cause?: unknown):
  *
  * A context is valid only during its `process` call. Misuse throws, and the application may catch.
  */
-class FrameContext implements ProcessContext {
+export class FrameContext implements ProcessContext {
   readonly frameNo: number
   readonly now: number
-  readonly #history: HistoryId
+  readonly history: HistoryId
   readonly #parts: ContextParts
   #random: FrameRandom | undefined
   #outputs: ProducedOutput[] | undefined
@@ -143,7 +169,7 @@ class FrameContext implements ProcessContext {
   constructor(frame: Frame, history: HistoryId, parts: ContextParts) {
     this.frameNo = frame.frameNo
     this.now = frame.now
-    this.#history = history
+    this.history = history
     this.#parts = parts
   }
 
@@ -153,6 +179,20 @@ class FrameContext implements ProcessContext {
 
   end(): void {
     this.#isEnded = true
+  }
+
+  /** Keeps only the first `count` outputs. With this, one call of a frame can fail alone. */
+  truncateOutputs(count: number): void {
+    for (const { data } of this.#outputs?.splice(count) ?? []) this.#bytes -= data.length
+  }
+
+  /** Rejects the last output now if its channel would make the ledger drop the whole frame's. */
+  checkLastChannel(): void {
+    const last = this.outputs.at(-1)
+    if (last === undefined || this.#parts.openChannel?.(last.channel) !== false) return
+    this.truncateOutputs(this.outputs.length - 1)
+    const text = 'too many channels; use fewer, or raise limits.channels'
+    throw new PairError('ERR_HOTPAIR_OUTPUT', text)
   }
 
   random(): number {
@@ -234,7 +274,7 @@ class FrameContext implements ProcessContext {
   }
 
   #generator(): FrameRandom {
-    this.#random ??= new FrameRandom(this.#history, this.frameNo)
+    this.#random ??= new FrameRandom(this.history, this.frameNo)
     return this.#random
   }
 }

@@ -107,7 +107,8 @@ export class Replica<State> {
     this.ledger = new Ledger(outbox, limits.channels, journal)
     // The outbox must have room for the outputs of two frames.
     const outputBytes = Math.floor(limits.outboxBytes / 2)
-    const parts = { timers: this.timers, outputBytes, arena: new Arena() }
+    const openChannel = (name: string) => this.ledger.channels.open(name) !== undefined
+    const parts = { timers: this.timers, outputBytes, arena: new Arena(), openChannel }
     this.#application = new Application(app, parts)
   }
 
@@ -133,6 +134,12 @@ export class Replica<State> {
   /** The application's state, or undefined while the member is empty. */
   get current(): { readonly state: State } | undefined {
     return this.#application.current
+  }
+
+  /** The state as a snapshot holds it. Throws `ERR_HOTPAIR_STATE` if `app.snapshot` fails. */
+  stateData(): unknown {
+    const { current } = this
+    return current && this.#stateStore.dataOf(current.state)
   }
 
   /** The most recently skipped frames of this history. */
@@ -223,7 +230,7 @@ export class Replica<State> {
   ): { digest: bigint; isLast: boolean; mostKeys: number } | undefined {
     if (slice.index === 0) {
       this.#pass = {
-        walk: new SlicedDigest([this.current?.state, this.timers.list()]),
+        walk: new SlicedDigest([this.runBlocking(() => this.stateData()), this.timers.list()]),
         nextIndex: 0,
       }
     }
@@ -236,7 +243,9 @@ export class Replica<State> {
     if (!isLast) this.#pass = pass
     // A state that fits into one slice gets a whole digest instead.
     if (!isLast || slice.index > 0) this.#journal?.digest(this.#frameNo, digest, slice)
-    return { digest, isLast, mostKeys: pass.walk.mostKeys }
+    // `app.snapshot` cannot be divided either.
+    const isConverted = slice.index === 0 && this.#stateStore.isConverted
+    return { digest, isLast, mostKeys: isConverted ? Number.POSITIVE_INFINITY : pass.walk.mostKeys }
   }
 
   /** Processes the next frame. Its outputs wait in the ledger until that is flushed. */
@@ -258,6 +267,7 @@ export class Replica<State> {
     const { kind, source, seq } = frame
     this.#frameNo = frame.frameNo
     if (kind === 'timer') this.timers.fire(source, seq)
+    else this.#application.skip(frame)
     const skipped: SkippedFrame = {
       frameNo: frameNo(frame.frameNo),
       kind: kind === 'timer' ? 'timer' : 'input',

@@ -11,7 +11,10 @@ import { serialize } from 'node:v8'
 import { PairError, reasonOf } from '../../api/errors.js'
 import type { App, PlainApp, SharedApp } from '../../api/options.js'
 import type { IncomingTransfer, RegionPort } from '../../ports/region.js'
+import { withGlobals } from '../../runtime/replicated-globals.js'
+import { historyId } from '../../util/branded.js'
 import { isThenable } from '../../util/thenable.js'
+import { FrameRandom } from './application.js'
 import { CloneWalk } from './clone-check.js'
 import { type Repairs, repair, withoutCauses } from './clone-repairs.js'
 import { digestAndCheck, digestOf } from './digest.js'
@@ -50,6 +53,10 @@ export interface StateStore<State> {
   readonly isInSnapshot: boolean
   /** Whether the last snapshot lacks a digest, so that its receiver cannot verify it. */
   readonly hasOmittedDigest: boolean
+  /** Whether the application has `snapshot` and `restore`. */
+  readonly isConverted: boolean
+  /** What is transferred and compared in place of `state`. Throws `ERR_HOTPAIR_STATE`. */
+  dataOf(state: State): unknown
   /** Creates the initial state. Throws `ERR_HOTPAIR_STATE` if the application's `init()` fails. */
   init(): State
   digest(state: State | undefined, timers: TimerTable): bigint
@@ -96,6 +103,7 @@ export function createStateStore<State>(
 
 class PlainStateStore<State> implements StateStore<State> {
   readonly isInSnapshot = true
+  readonly isConverted: boolean
   hasOmittedDigest = false
   readonly #app: PlainApp<State>
   readonly #digestOf: typeof digestOf
@@ -103,6 +111,7 @@ class PlainStateStore<State> implements StateStore<State> {
 
   constructor(app: PlainApp<State>, options: PlainOptions) {
     this.#app = app
+    this.isConverted = typeof app.snapshot === 'function' && typeof app.restore === 'function'
     this.#digestOf = options.digestOf ?? digestOf
     this.#maxDigestedValues =
       maxSnapshotSlices * (options.digestSliceWork ?? Number.POSITIVE_INFINITY)
@@ -114,17 +123,37 @@ class PlainStateStore<State> implements StateStore<State> {
     throw new PairError('ERR_HOTPAIR_STATE', 'init() returned a promise; it must be synchronous')
   }
 
+  dataOf(state: State | undefined): unknown {
+    if (!this.isConverted || state === undefined) return state
+    return this.#convert('snapshot', () => this.#app.snapshot?.(state))
+  }
+
+  /** Calls `app.snapshot` or `app.restore`. They run outside a frame, so time stands at 0. */
+  #convert<Result>(name: string, convert: () => Result | undefined): Result {
+    let result: Result | undefined
+    try {
+      result = this.#app.replicateGlobals === true ? withGlobals(fixedValues(), convert) : convert()
+    } catch (cause) {
+      throw new PairError('ERR_HOTPAIR_STATE', `${name}() threw: ${reasonOf(cause)}`, { cause })
+    }
+    if (result !== undefined && !isThenable(result)) return result
+    // An unhandled rejection would end the process.
+    if (isThenable(result)) result.then(undefined, () => {})
+    throw new PairError('ERR_HOTPAIR_STATE', `${name}() must return its result synchronously`)
+  }
+
   digest(state: State | undefined, timers: TimerTable): bigint {
-    return this.#digestOf([state, timers])
+    return this.#digestOf([this.dataOf(state), timers])
   }
 
   mark(): void {}
 
   snapshot(
     meta: Omit<SnapshotMeta, 'digest'>,
-    state: State | undefined,
+    live: State | undefined,
     maxVersion: SnapshotVersion = 6,
   ): Uint8Array {
+    const state = this.dataOf(live)
     const root = [state, meta.timers]
     // Without a digest, the checksums of the chunks still protect the transfer.
     const {
@@ -136,7 +165,7 @@ class PlainStateStore<State> implements StateStore<State> {
       : (ifHeapAllows(() => checkState(root, this.#maxDigestedValues)) ?? scanState(state))
     this.hasOmittedDigest = digest === undefined
     if (problem !== undefined) {
-      const text = `cannot send a snapshot: the state holds ${problem}; store plain data instead`
+      const text = `cannot send a snapshot: the state holds ${problem}; store plain data, or add snapshot() and restore()`
       throw new PairError('ERR_HOTPAIR_STATE', text)
     }
     const repairs = {
@@ -170,7 +199,9 @@ class PlainStateStore<State> implements StateStore<State> {
       const digest = ifHeapAllows(() => digestOf([state, meta.timers]))
       if (digest !== undefined && digest !== meta.digest) throw digestMismatch(meta)
     }
-    return { meta, state: fromVersion === undefined ? state : this.#migrate(state, fromVersion) }
+    if (fromVersion !== undefined) return { meta, state: this.#migrate(state, fromVersion) }
+    if (!this.isConverted) return { meta, state }
+    return { meta, state: this.#convert('restore', () => this.#app.restore?.(state)) }
   }
 
   #migrate(state: unknown, fromVersion: string): State {
@@ -188,7 +219,7 @@ class PlainStateStore<State> implements StateStore<State> {
     // Check now. Otherwise the problem would appear only when this member is primary and has to
     // send a snapshot.
     const isMissing = migrated === undefined && state !== undefined
-    const problem = isMissing ? 'undefined' : transferProblem(migrated)
+    const problem = isMissing ? 'undefined' : transferProblem(this.dataOf(migrated))
     if (problem === undefined) return migrated
     const text = `app.migrate returned an unusable result for ${from}: it is or contains ${problem}`
     throw new PairError('ERR_HOTPAIR_MIGRATE', text)
@@ -197,6 +228,7 @@ class PlainStateStore<State> implements StateStore<State> {
 
 class SharedStateStore<State> implements StateStore<State> {
   readonly isInSnapshot = false
+  readonly isConverted = false
   readonly hasOmittedDigest = false
   readonly #app: SharedApp<State>
   readonly #region: StateMemory
@@ -221,6 +253,10 @@ class SharedStateStore<State> implements StateStore<State> {
       'ERR_HOTPAIR_STATE',
       'init() of a shared state must return nothing; fill in the state that is passed to it',
     )
+  }
+
+  dataOf(state: State): unknown {
+    return state
   }
 
   digest(_state: State | undefined, timers: TimerTable): bigint {
@@ -258,6 +294,12 @@ class SharedStateStore<State> implements StateStore<State> {
     this.#isZeroed = false
     return { meta, state: this.#state }
   }
+}
+
+/** The same values in every call, on both members. */
+function fixedValues() {
+  const generator = new FrameRandom(historyId('0'.repeat(32)), 0)
+  return { now: 0, random: () => generator.random(), uuid: () => generator.uuid() }
 }
 
 /** Calls the application's `init()`, and names it in any error. */

@@ -1,19 +1,23 @@
-/** Loads the module that exports the application, for `hotpair run` and `hotpair replay`. */
+/** Loads the module that exports an application or a service, for `hotpair run` and `hotpair replay`. */
 
 import { resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { ConfigError, reasonOf } from '../api/errors.js'
 import type { App } from '../api/options.js'
-import { checkString } from './check.js'
+import { checkString } from '../config/check.js'
+import { appOf } from './app.js'
+import { type AnyService, looksLikeService, parseService } from './definition.js'
 
 export interface AppModule {
   readonly app: App<unknown>
+  /** Set if the module exports a service. `app` then runs it without answering anybody. */
+  readonly service: AnyService<unknown> | undefined
   readonly appVersion: string | undefined
   /** Everything that the module exports. */
   readonly exports: Readonly<Record<string, unknown>>
 }
 
-/** Imports `path` and finds its `app` or default export. Rejects with ConfigError. */
+/** Imports `path` and finds its `app`, default export or service. Rejects with ConfigError. */
 export async function loadAppModule(path: string): Promise<AppModule> {
   let exports: Readonly<Record<string, unknown>>
   try {
@@ -26,18 +30,28 @@ export async function loadAppModule(path: string): Promise<AppModule> {
   // CommonJS exports that Node.js cannot detect by name exist only on the default export.
   const defaultExport = exports['default']
   const all = typeof defaultExport === 'object' ? { ...defaultExport, ...exports } : exports
-  const app = [all['app'], defaultExport].find(isApp)
+  const plainApp = [all['app'], defaultExport].find(isApp)
+  const service = plainApp ? undefined : findService(path, all)
+  const app = service ? appOf(parseService(service)) : plainApp
   if (app === undefined) {
     throw new ConfigError(
       'module',
-      `${path} exports no application: it must export \`app\` as openMember takes it, ` +
-        'with init (or state) and process',
+      `${path} exports no application: it must export a service, with init and commands, ` +
+        'or `app` as openMember takes it, with init (or state) and process',
     )
   }
   const { appVersion: given } = all
   // Ignoring an invalid version would make an upgrade look like none, and skip `migrate`.
   const appVersion = given === undefined ? undefined : checkString('appVersion', given, 0, 200)
-  return { app, appVersion, exports: all }
+  return { app, service, appVersion, exports: all }
+}
+
+/** The export `service`, or else the only export that is a service. */
+function findService(path: string, exports: AppModule['exports']): AnyService<unknown> | undefined {
+  if (looksLikeService(exports['service'])) return exports['service']
+  const [only, other] = new Set(Object.values(exports).filter(looksLikeService))
+  if (other === undefined) return only
+  throw new ConfigError('module', `${path} exports several services; export one as \`service\``)
 }
 
 function propertyOf(value: unknown, name: string): unknown {

@@ -1,0 +1,71 @@
+/** A connection that carries whole messages in order, and its form within one process. */
+
+export interface Link {
+  /** The message is copied, and leaves after the current code has run. */
+  send(message: Uint8Array): void
+  /** Whether so much is unsent that the sender should wait for `onDrain`. */
+  readonly isCongested: boolean
+  /** Grows while data arrives, also within a long message. */
+  readonly receivedBytes: number
+  /** Stops or resumes reading. Messages that were already read still arrive. */
+  setPaused(isPaused: boolean): void
+  /** Sets the longest message to accept. */
+  setLimit(maxBytes: number): void
+  /** Sends what is queued and closes. The handler is not called again. */
+  close(): void
+}
+
+export interface LinkHandler {
+  /** `message` is valid only during the call. */
+  onMessage(message: Uint8Array): void
+  /** A message is empty or longer than the limit, and nothing further can be read. */
+  onInvalid(): void
+  onDrain(): void
+  onClose(cause: Error | undefined): void
+}
+
+/** Starts to connect. A failure arrives as `onClose`, and never during this call. */
+export type Dial = (handler: LinkHandler) => Link
+
+/** One end of a link within a process. `carry` runs its argument later, in order, at the far end. */
+export class LocalLink implements Link {
+  readonly isCongested = false
+  receivedBytes = 0
+  handler: LinkHandler | undefined
+  #peer: LocalLink | undefined
+  readonly #carry: (arrive: () => void) => void
+
+  constructor(carry: (arrive: () => void) => void, peer?: LocalLink) {
+    this.#carry = carry
+    this.#peer = peer
+    if (peer) peer.#peer = this
+  }
+
+  send(message: Uint8Array): void {
+    const peer = this.#peer
+    if (peer === undefined) return
+    const copy = Buffer.from(message)
+    this.#carry(() => {
+      peer.receivedBytes += copy.length
+      peer.handler?.onMessage(copy)
+    })
+  }
+
+  /** The far end is our own client, which bounds what it sends. */
+  setPaused(): void {}
+
+  setLimit(): void {}
+
+  close(): void {
+    const peer = this.#peer
+    this.#peer = undefined
+    this.handler = undefined
+    if (peer === undefined) return
+    this.#carry(() => {
+      const { handler } = peer
+      peer.handler = undefined
+      peer.#peer = undefined
+      handler?.onClose(undefined)
+    })
+  }
+}

@@ -1,0 +1,280 @@
+/**
+ * The messages between a client and a member (docs/SERVICES.md#protocol). Each is a MessagePack
+ * array that starts with its type. `open`, `calls`, `end` and `barrier` become frames unchanged, so
+ * journals hold them too: never renumber a type or a kind. Readers ignore further fields.
+ */
+
+import { CallError, type CallOutcome, type ErrorCode, errorCodes } from '../api/errors.js'
+import type { Codec } from './codec.js'
+import { malformed } from './structure.js'
+
+export const clientProtocol = 1
+
+/** How often a member sends `status`, by which a client knows that the connection works. */
+export const statusIntervalMs = 500
+
+/** The most calls that a client has sent and not seen answered. */
+export const maxPendingCalls = 1_024
+export const maxCallsPerMessage = 64
+/** The longest name of a command, query or topic, and the longest idempotency key. */
+export const maxNameLength = 256
+/** The most that a `calls` message adds to the arguments of a single call. */
+export const callOverheadBytes = 2_048
+
+export const requestTypes = {
+  hello: 0,
+  open: 1,
+  calls: 2,
+  end: 3,
+  barrier: 4,
+  poll: 5,
+  unsubscribe: 6,
+} as const
+
+export const responseTypes = {
+  status: 0,
+  refused: 1,
+  opened: 2,
+  replies: 3,
+  evicted: 4,
+  events: 5,
+  eventsLost: 6,
+} as const
+
+/**
+ * `position` returns the end of the event log, where a subscription starts. `cancel` takes the place
+ * of a call that nobody waits for any more, because sequence numbers have no gaps.
+ */
+export const callKinds = { command: 0, query: 1, position: 2, cancel: 3 } as const
+
+/** How useful a member is to a client. A standby forwards calls to the primary. */
+export const ranks = { unavailable: 0, standby: 1, primary: 2 } as const
+
+export interface EncodedCall {
+  readonly kind: number
+  readonly name: string
+  readonly args: Uint8Array
+  /** Empty without an idempotency key. */
+  readonly key: string
+}
+
+export interface CallsRequest {
+  readonly type: 'calls'
+  readonly client: string
+  readonly session: number
+  /** The client has the replies to all calls before this one. */
+  readonly unanswered: number
+  /** The sequence number of the first call. */
+  readonly first: number
+  readonly calls: readonly EncodedCall[]
+}
+
+export type LoggedRequest =
+  | CallsRequest
+  | { readonly type: 'open'; readonly client: string }
+  | { readonly type: 'end'; readonly client: string; readonly session: number }
+  | { readonly type: 'barrier' }
+
+/** Asks for the events of `topic` from the position `from` on, as soon as there are any. */
+export interface PollRequest {
+  readonly type: 'poll'
+  readonly id: number
+  readonly topic: string
+  readonly history: string
+  readonly from: number
+}
+
+export type Request =
+  | LoggedRequest
+  | PollRequest
+  | { readonly type: 'hello'; readonly protocol: number; readonly token: string }
+  | { readonly type: 'unsubscribe'; readonly id: number }
+
+export type Response =
+  | {
+      readonly type: 'status'
+      readonly rank: number
+      readonly epoch: number
+      readonly maxBytes: number
+    }
+  | { readonly type: 'refused'; readonly code: ErrorCode; readonly message: string }
+  | { readonly type: 'opened'; readonly client: string; readonly session: number }
+  | {
+      readonly type: 'replies'
+      readonly session: number
+      readonly first: number
+      /** Whether the calls were fast and their replies small, so that they may share a frame. */
+      readonly isCheap: boolean
+      readonly replies: readonly Uint8Array[]
+    }
+  | { readonly type: 'evicted'; readonly session: number; readonly first: number }
+  | {
+      readonly type: 'events'
+      readonly id: number
+      readonly from: number
+      readonly next: number
+      readonly values: readonly Uint8Array[]
+    }
+  | { readonly type: 'eventsLost'; readonly id: number; readonly message: string }
+
+/** Reads the fields of a message in order. Each method throws a RangeError for a wrong type. */
+class Fields {
+  readonly #fields: readonly unknown[]
+  #at = 0
+
+  constructor(fields: unknown) {
+    if (!Array.isArray(fields)) throw malformed()
+    this.#fields = fields
+  }
+
+  get isDone(): boolean {
+    return this.#at >= this.#fields.length
+  }
+
+  count(): number {
+    const value = this.#fields[this.#at++]
+    if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 0) return value
+    throw malformed()
+  }
+
+  text(maxLength = maxNameLength): string {
+    const value = this.#fields[this.#at++]
+    if (typeof value === 'string' && value.length <= maxLength) return value
+    throw malformed()
+  }
+
+  bytes(): Uint8Array {
+    const value = this.#fields[this.#at++]
+    if (value instanceof Uint8Array) return value
+    throw malformed()
+  }
+
+  list(): Fields {
+    return new Fields(this.#fields[this.#at++])
+  }
+
+  /** The reverse of `packTexts`. */
+  packed(): Uint8Array[] {
+    const lengths = this.list()
+    const { buffer, byteOffset, length } = this.bytes()
+    const parts: Uint8Array[] = []
+    for (let at = 0; !lengths.isDone; ) {
+      const partLength = lengths.count()
+      if (at + partLength > length) throw malformed()
+      parts.push(new Uint8Array(buffer, byteOffset + at, partLength))
+      at += partLength
+    }
+    return parts
+  }
+}
+
+/** Two fields for a list of values from `Codec.encodeToText`: their lengths, and all their bytes. */
+export function packTexts(texts: readonly string[]): [number[], Uint8Array] {
+  return [texts.map(({ length }) => length), Buffer.from(texts.join(''), 'latin1')]
+}
+
+/** Throws if `bytes` is no request. The arguments of calls are unchecked views of `bytes`. */
+export function readRequest(codec: Codec, bytes: Uint8Array): Request {
+  const fields = new Fields(codec.decodeInPlace(bytes))
+  switch (fields.count()) {
+    case requestTypes.calls:
+      return readCalls(fields)
+    case requestTypes.hello:
+      return { type: 'hello', protocol: fields.count(), token: fields.text(1_000) }
+    case requestTypes.open:
+      return { type: 'open', client: fields.text(64) }
+    case requestTypes.end:
+      return { type: 'end', client: fields.text(64), session: fields.count() }
+    case requestTypes.barrier:
+      return { type: 'barrier' }
+    case requestTypes.poll: {
+      const [id, topic] = [fields.count(), fields.text()]
+      return { type: 'poll', id, topic, history: fields.text(), from: fields.count() }
+    }
+    case requestTypes.unsubscribe:
+      return { type: 'unsubscribe', id: fields.count() }
+    default:
+      throw malformed()
+  }
+}
+
+function readCalls(fields: Fields): CallsRequest {
+  const client = fields.text(64)
+  const session = fields.count()
+  const unanswered = fields.count()
+  const first = fields.count()
+  const calls: EncodedCall[] = []
+  for (const list = fields.list(); !list.isDone; ) {
+    const call = { kind: list.count(), name: list.text(), args: list.bytes(), key: list.text() }
+    if (call.kind > callKinds.cancel || calls.push(call) > maxCallsPerMessage) throw malformed()
+  }
+  if (unanswered > first) throw malformed()
+  return { type: 'calls', client, session, unanswered, first, calls }
+}
+
+/** Throws if `bytes` is no response. Replies and values are unchecked views of `bytes`. */
+export function readResponse(codec: Codec, bytes: Uint8Array): Response {
+  const fields = new Fields(codec.decodeInPlace(bytes))
+  switch (fields.count()) {
+    case responseTypes.replies: {
+      const session = fields.count()
+      const first = fields.count()
+      const isCheap = fields.count() === 1
+      return { type: 'replies', session, first, isCheap, replies: fields.packed() }
+    }
+    case responseTypes.status: {
+      const rank = fields.count()
+      return { type: 'status', rank, epoch: fields.count(), maxBytes: fields.count() }
+    }
+    case responseTypes.refused:
+      return { type: 'refused', code: knownCode(fields.text()), message: fields.text(1_000) }
+    case responseTypes.opened:
+      return { type: 'opened', client: fields.text(64), session: fields.count() }
+    case responseTypes.evicted:
+      return { type: 'evicted', session: fields.count(), first: fields.count() }
+    case responseTypes.events: {
+      const [id, from, next] = [fields.count(), fields.count(), fields.count()]
+      return { type: 'events', id, from, next, values: fields.packed() }
+    }
+    case responseTypes.eventsLost:
+      return { type: 'eventsLost', id: fields.count(), message: fields.text(1_000) }
+    default:
+      throw malformed()
+  }
+}
+
+/** A reply is an encoded result, or this byte, which MessagePack never uses, and a `Failure`. */
+const failureMark = 0xc1
+
+export interface Failure {
+  readonly code: ErrorCode
+  readonly outcome: CallOutcome
+  readonly message: string
+  /** The name, message and primitive properties of what the handler threw. */
+  readonly thrown?: Readonly<Record<string, unknown>>
+  readonly issues?: CallError['issues']
+}
+
+export function failureReply(codec: Codec, failure: Failure): string {
+  return String.fromCharCode(failureMark) + codec.encodeToText(failure)
+}
+
+export function isFailure(reply: Uint8Array): boolean {
+  return reply[0] === failureMark
+}
+
+/** Throws if `reply` is malformed. */
+export function readFailure(codec: Codec, reply: Uint8Array): CallError {
+  const failure: Partial<Failure> = Object(codec.decode(reply.subarray(1)))
+  const { code, outcome, message, thrown, issues } = failure
+  if (typeof code !== 'string' || typeof message !== 'string') throw malformed()
+  const known = outcome === 'executed' || outcome === 'not-executed' ? outcome : 'unknown'
+  const cause = thrown && Object.assign(new Error(message), thrown)
+  return new CallError(knownCode(code), known, message, { ...(cause && { cause }), issues })
+}
+
+/** A newer member may send a code that this client does not know. */
+function knownCode(code: string): ErrorCode {
+  // `errorCodes` has exactly the keys of `ErrorCode`.
+  return Object.hasOwn(errorCodes, code) ? (code as ErrorCode) : 'ERR_HOTPAIR_CLIENT_PROTOCOL'
+}

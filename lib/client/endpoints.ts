@@ -1,0 +1,214 @@
+/**
+ * Keeps a connection to every member, and chooses the one that calls go to: the primary of the
+ * highest epoch, or else a standby, which forwards calls or holds them until it takes over.
+ *
+ * A frozen primary keeps its connection open. The client leaves it as soon as its peer announces a
+ * higher epoch, so no timeout of the client's is part of a failover.
+ */
+
+import { PairError, reasonOf } from '../api/errors.js'
+import type { Codec } from '../calls/codec.js'
+import type { Dial, Link, LinkHandler } from '../calls/link.js'
+import {
+  clientProtocol,
+  type Response,
+  ranks,
+  readResponse,
+  requestTypes,
+  statusIntervalMs,
+} from '../calls/messages.js'
+import { Backoff } from '../peer/backoff.js'
+import type { ClockPort, Timer } from '../ports/clock.js'
+import { millis } from '../util/branded.js'
+
+/** Counted in checks and not in time, so that a stall of this process drops no connection. */
+const maxSilentChecks = 4
+const maxRedialMs = millis(500)
+/** Above the largest `limits.resultBytes`, plus the other replies of its message. */
+const maxResponseBytes = 64 * 1_048_576
+
+export interface EndpointOptions {
+  readonly clock: ClockPort
+  readonly random: () => number
+  readonly token: string
+  readonly endpoints: readonly { readonly name: string; readonly dial: Dial }[]
+}
+
+export interface EndpointsOwner {
+  /** Calls now go over another connection, so whatever is unanswered must be sent again. */
+  onRerouted(): void
+  /** `link` has become available. */
+  onAvailable(): void
+  /** From the chosen member only. May throw if the response is invalid. */
+  onResponse(response: Response): void
+  /** A connection was established or has failed. */
+  onChange(): void
+}
+
+class Endpoint {
+  link: Link | undefined
+  /** Undefined until the member has accepted this connection. */
+  status: Extract<Response, { type: 'status' }> | undefined
+  /** Why the last attempt failed. */
+  failure: PairError | undefined
+  redial: Timer | undefined
+  silentChecks = 0
+  checkedBytes = 0
+  readonly name: string
+  readonly dial: Dial
+  readonly backoff: Backoff
+
+  constructor({ name, dial }: EndpointOptions['endpoints'][number], random: () => number) {
+    this.name = name
+    this.dial = dial
+    this.backoff = new Backoff(random)
+  }
+
+  /** Higher is better, and 0 is unusable. */
+  get score(): number {
+    const { rank, epoch } = this.status ?? { rank: ranks.unavailable, epoch: 0 }
+    return rank === ranks.unavailable ? 0 : 2 * epoch + rank
+  }
+}
+
+export class Endpoints {
+  /** The largest request, according to the last `status`. */
+  maxBytes: number = maxResponseBytes
+  readonly #options: EndpointOptions
+  readonly #codec: Codec
+  readonly #owner: EndpointsOwner
+  readonly #endpoints: readonly Endpoint[]
+  #chosen: Endpoint | undefined
+  #check: Timer | undefined
+
+  constructor(options: EndpointOptions, codec: Codec, owner: EndpointsOwner) {
+    this.#options = options
+    this.#codec = codec
+    this.#owner = owner
+    this.#endpoints = options.endpoints.map((each) => new Endpoint(each, options.random))
+  }
+
+  /** Where to send; undefined while no member can take calls. */
+  get link(): Link | undefined {
+    const chosen = this.#chosen
+    return chosen !== undefined && chosen.score > 0 ? chosen.link : undefined
+  }
+
+  get isConnected(): boolean {
+    return this.#endpoints.some(({ status }) => status !== undefined)
+  }
+
+  /** A member's refusal, once every endpoint has failed. Waiting would then not help. */
+  get refusal(): PairError | undefined {
+    const failures = this.#endpoints.map(({ failure }) => failure)
+    if (failures.includes(undefined)) return undefined
+    return failures.find((failure) => failure?.code !== 'ERR_HOTPAIR_UNREACHABLE')
+  }
+
+  /** The condition of each endpoint, for error messages. */
+  describe(): string {
+    const conditions = this.#endpoints.map(({ name, status, failure }) => {
+      if (status === undefined) return failure?.message ?? `${name} has not answered`
+      return `${name} is ${['neither primary nor standby', 'standby', 'primary'][status.rank]}`
+    })
+    return conditions.join('; ')
+  }
+
+  open(): void {
+    for (const endpoint of this.#endpoints) this.#dial(endpoint)
+    this.#scheduleCheck()
+  }
+
+  close(): void {
+    this.#check?.clear()
+    this.#chosen = undefined
+    for (const endpoint of this.#endpoints) {
+      endpoint.redial?.clear()
+      endpoint.link?.close()
+      endpoint.link = undefined
+      endpoint.status = undefined
+    }
+  }
+
+  #dial(endpoint: Endpoint): void {
+    const invalid = (reason: string) =>
+      this.#drop(endpoint, 'ERR_HOTPAIR_CLIENT_PROTOCOL', `sent an invalid response: ${reason}`)
+    const handler: LinkHandler = {
+      onMessage: (message) => {
+        try {
+          this.#onResponse(endpoint, readResponse(this.#codec, message))
+        } catch (error) {
+          invalid(reasonOf(error))
+        }
+      },
+      onInvalid: () => invalid('is it the `listen` address of a service?'),
+      onDrain: () => {},
+      onClose: (cause) => {
+        const hint = endpoint.status ? '' : '; check the port, and that both or neither use TLS'
+        const text = cause ? `failed: ${cause.message.trim()}` : `closed the connection${hint}`
+        const code = cause instanceof PairError ? cause.code : 'ERR_HOTPAIR_UNREACHABLE'
+        this.#drop(endpoint, code, text)
+      },
+    }
+    const link = endpoint.dial(handler)
+    Object.assign(endpoint, { link, silentChecks: 0, checkedBytes: 0 })
+    link.send(this.#codec.encode([requestTypes.hello, clientProtocol, this.#options.token]))
+  }
+
+  #onResponse(endpoint: Endpoint, response: Response): void {
+    if (response.type === 'refused') {
+      return this.#drop(endpoint, response.code, `refused this client: ${response.message}`)
+    }
+    if (response.type !== 'status') {
+      if (endpoint === this.#chosen) this.#owner.onResponse(response)
+      return
+    }
+    const isNew = endpoint.status === undefined
+    if (isNew) endpoint.link?.setLimit(maxResponseBytes)
+    else endpoint.backoff.reset()
+    endpoint.status = response
+    endpoint.failure = undefined
+    this.maxBytes = response.maxBytes
+    this.#choose()
+    if (isNew) this.#owner.onChange()
+  }
+
+  #drop(endpoint: Endpoint, code: PairError['code'], text: string): void {
+    const { link } = endpoint
+    if (link === undefined) return
+    endpoint.link = undefined
+    endpoint.status = undefined
+    if (endpoint === this.#chosen) this.#chosen = undefined
+    this.#choose()
+    link.close()
+    endpoint.failure = new PairError(code, `${endpoint.name} ${text}`)
+    const delay = endpoint.backoff.next(maxRedialMs)
+    endpoint.redial = this.#options.clock.setTimer(delay, () => this.#dial(endpoint))
+    this.#owner.onChange()
+  }
+
+  /** A chosen member that becomes unavailable stays chosen, because it may still answer. */
+  #choose(): void {
+    const former = this.#chosen
+    for (const endpoint of this.#endpoints) {
+      if (endpoint.score > (this.#chosen?.score ?? 0)) this.#chosen = endpoint
+    }
+    if (this.#chosen !== former) this.#owner.onRerouted()
+    if (this.link !== undefined) this.#owner.onAvailable()
+  }
+
+  #scheduleCheck(): void {
+    this.#check = this.#options.clock.setTimer(millis(statusIntervalMs), () => {
+      this.#scheduleCheck()
+      for (const endpoint of this.#endpoints) {
+        if (endpoint.link === undefined) continue
+        const { receivedBytes } = endpoint.link
+        const isSilent = receivedBytes === endpoint.checkedBytes
+        endpoint.silentChecks = isSilent ? endpoint.silentChecks + 1 : 0
+        endpoint.checkedBytes = receivedBytes
+        if (endpoint.silentChecks < maxSilentChecks) continue
+        this.#drop(endpoint, 'ERR_HOTPAIR_UNREACHABLE', 'is not answering')
+      }
+    })
+  }
+}

@@ -1,0 +1,103 @@
+/** A call from the moment it is made until it is settled, with its timeout and abort signal. */
+
+import { CallError, type ErrorCode } from '../api/errors.js'
+import type { EncodedCall } from '../calls/messages.js'
+import type { ClockPort, Timer } from '../ports/clock.js'
+import { millis } from '../util/branded.js'
+
+export interface PendingCall extends EncodedCall {
+  /** On the monotonic clock. */
+  readonly deadline: number
+  readonly signal: AbortSignal | undefined
+  readonly resolve: (result: unknown) => void
+  readonly reject: (error: Error) => void
+  /** How often it has been sent in the current session. */
+  sends: number
+  /** The caller has its result or error. */
+  isSettled: boolean
+  /** The pair has answered, perhaps after the caller gave up. */
+  isAnswered: boolean
+}
+
+/** The error for a call that is given up. Only one that was never sent has certainly not run. */
+export function givenUp(
+  call: PendingCall,
+  code: ErrorCode,
+  text: string,
+  cause?: unknown,
+): CallError {
+  const outcome = call.sends === 0 ? 'not-executed' : 'unknown'
+  const message = `the call of ${JSON.stringify(call.name)} ${text}`
+  return new CallError(code, outcome, message, cause === undefined ? {} : { cause })
+}
+
+interface WatchdogOwner {
+  /** Every unsettled call, and possibly settled ones. */
+  calls(): readonly PendingCall[]
+  onTimeout(call: PendingCall): void
+  onAbort(call: PendingCall): void
+}
+
+/** Watches all calls with one timer, and one listener per signal. Both are too costly per call. */
+export class CallWatchdog {
+  readonly #clock: ClockPort
+  readonly #owner: WatchdogOwner
+  readonly #signals = new Map<AbortSignal, { calls: Set<PendingCall>; listener: () => void }>()
+  #timer: Timer | undefined
+  #dueAt = Number.POSITIVE_INFINITY
+
+  constructor(clock: ClockPort, owner: WatchdogOwner) {
+    this.#clock = clock
+    this.#owner = owner
+  }
+
+  add(call: PendingCall): void {
+    if (call.deadline < this.#dueAt) this.#wakeAt(call.deadline)
+    const { signal } = call
+    if (signal === undefined) return
+    let entry = this.#signals.get(signal)
+    if (entry === undefined) {
+      const calls = new Set<PendingCall>()
+      const listener = () => {
+        for (const each of calls) this.#owner.onAbort(each)
+      }
+      entry = { calls, listener }
+      this.#signals.set(signal, entry)
+      signal.addEventListener('abort', listener)
+    }
+    entry.calls.add(call)
+  }
+
+  remove(call: PendingCall): void {
+    const { signal } = call
+    const entry = signal && this.#signals.get(signal)
+    if (!signal || !entry?.calls.delete(call) || entry.calls.size > 0) return
+    this.#signals.delete(signal)
+    signal.removeEventListener('abort', entry.listener)
+  }
+
+  close(): void {
+    this.#timer?.clear()
+  }
+
+  #wakeAt(dueAt: number): void {
+    this.#timer?.clear()
+    this.#dueAt = dueAt
+    const delay = millis(Math.max(0, dueAt - this.#clock.now()))
+    this.#timer = this.#clock.setTimer(delay, () => this.#expire())
+  }
+
+  #expire(): void {
+    const now = this.#clock.now()
+    const calls = this.#owner.calls()
+    let earliest = Number.POSITIVE_INFINITY
+    this.#dueAt = earliest
+    for (const call of calls) {
+      if (call.isSettled) continue
+      if (call.deadline <= now) this.#owner.onTimeout(call)
+      else earliest = Math.min(earliest, call.deadline)
+    }
+    // A long queue is checked less often, or the checks would take all the time.
+    if (earliest < this.#dueAt) this.#wakeAt(Math.max(earliest, now + calls.length / 2_000))
+  }
+}

@@ -1,0 +1,273 @@
+/**
+ * The client's half of exactly-once calls (docs/SERVICES.md#protocol). Calls are numbered within a
+ * session, and all unanswered ones are sent again whenever the connection changes. The pair runs each
+ * number once, and keeps its reply until a later request confirms it.
+ */
+
+import { CallError } from '../api/errors.js'
+import type { Codec } from '../calls/codec.js'
+import type { Link } from '../calls/link.js'
+import {
+  callKinds,
+  callOverheadBytes,
+  isFailure,
+  maxCallsPerMessage,
+  maxPendingCalls,
+  type Response,
+  readFailure,
+  requestTypes,
+} from '../calls/messages.js'
+import type { ClockPort } from '../ports/clock.js'
+import { Deque } from '../util/deque.js'
+import type { Endpoints } from './endpoints.js'
+import { CallWatchdog, givenUp, type PendingCall } from './pending-call.js'
+
+/** Bytes of the calls that are sent and unanswered, and of those that wait behind them. */
+const maxSentBytes = 4 * 1_048_576
+const maxQueuedBytes = 128 * 1_048_576
+/** Roughly the memory of a pending call without its arguments. */
+const pendingCallBytes = 256
+const maxSharedMessageBytes = 65_536
+
+const noBytes = new Uint8Array(0)
+
+interface SessionOptions {
+  readonly clock: ClockPort
+  readonly codec: Codec
+  readonly endpoints: Pick<Endpoints, 'link' | 'maxBytes' | 'describe'>
+  /** Returns an ID that no other client has. */
+  readonly createId: () => string
+}
+
+export class Session {
+  /** Called whenever the last unsettled call is settled. */
+  onIdle: (() => void) | undefined
+  readonly #options: SessionOptions
+  readonly #watchdog: CallWatchdog
+  /** The commands and queries that were cheap last time. Others get a frame of their own. */
+  readonly #cheap = new Set<string>()
+  #client: string
+  /** Assigned by the pair in answer to `open`. */
+  #session: number | undefined
+  #isOpening = false
+  #queued = new Deque<PendingCall>()
+  #queuedBytes = 0
+  /** The numbered calls, from the first unanswered one, whose number is `#unanswered`. */
+  readonly #numbered = new Deque<PendingCall>()
+  #numberedBytes = 0
+  #unanswered = 0
+  /** How many of `#numbered` have been sent over the current connection. */
+  #sentCount = 0
+  #unsettledCount = 0
+  #isFlushDue = false
+
+  constructor(options: SessionOptions) {
+    this.#options = options
+    this.#client = options.createId()
+    this.#watchdog = new CallWatchdog(options.clock, {
+      calls: () => [...this.#numbered, ...this.#compactQueue()],
+      onTimeout: (call) => {
+        const text = `timed out (${options.endpoints.describe()})`
+        this.#fail(call, givenUp(call, 'ERR_HOTPAIR_TIMEOUT', text))
+      },
+      onAbort: (call) =>
+        this.#fail(call, givenUp(call, 'ERR_HOTPAIR_ABORTED', 'was aborted', call.signal?.reason)),
+    })
+  }
+
+  get isIdle(): boolean {
+    return this.#unsettledCount === 0
+  }
+
+  add(call: PendingCall): void {
+    if (this.#isTooLarge(call)) return call.reject(this.#tooLargeError(call))
+    if (this.#queuedBytes > maxQueuedBytes) {
+      const text = 'was refused because too many calls are waiting; await some of them first'
+      return call.reject(givenUp(call, 'ERR_HOTPAIR_QUEUE_FULL', text))
+    }
+    this.#unsettledCount += 1
+    this.#queued.push(call)
+    this.#queuedBytes += sizeOf(call)
+    this.#watchdog.add(call)
+    this.#scheduleFlush()
+  }
+
+  /** Sends everything unanswered again at the next `flush`. */
+  rewind(): void {
+    this.#sentCount = 0
+    this.#isOpening = false
+  }
+
+  /** Sends as many calls as the window allows. */
+  readonly flush = (): void => {
+    this.#isFlushDue = false
+    const { link } = this.#options.endpoints
+    if (link === undefined) return
+    if (this.#session === undefined) return this.#open(link)
+    while (this.#numbered.length < maxPendingCalls && this.#numberedBytes < maxSentBytes) {
+      const call = this.#queued.shift()
+      if (call === undefined) break
+      this.#queuedBytes -= sizeOf(call)
+      // The limit may have been unknown when the call was made.
+      if (this.#isTooLarge(call)) this.#fail(call, this.#tooLargeError(call))
+      if (call.isSettled) continue
+      this.#numbered.push(call)
+      this.#numberedBytes += sizeOf(call)
+    }
+    while (this.#sentCount < this.#numbered.length) this.#sendMessage(link)
+  }
+
+  onOpened({ client, session }: Extract<Response, { type: 'opened' }>): void {
+    if (client !== this.#client || this.#session !== undefined) return
+    this.#session = session
+    this.flush()
+  }
+
+  onReplies({ session, first, isCheap, replies }: Extract<Response, { type: 'replies' }>): void {
+    if (session !== this.#session) return
+    let index = first - this.#unanswered
+    for (const reply of replies) {
+      const call = index < 0 ? undefined : this.#numbered.at(index)
+      index += 1
+      if (call === undefined || call.isAnswered) continue
+      if (!call.isSettled) this.#settle(call, reply, isCheap)
+      call.isAnswered = true
+    }
+    for (let call = this.#numbered.first; call?.isAnswered; call = this.#numbered.first) {
+      this.#numbered.shift()
+      this.#numberedBytes -= sizeOf(call)
+      this.#unanswered += 1
+      if (this.#sentCount > 0) this.#sentCount -= 1
+    }
+    if (this.#queued.length > 0) this.#scheduleFlush()
+  }
+
+  /**
+   * The pair refused the calls from `first` on, because it does not know the session. A command whose
+   * only copy was refused has not run, and moves to a new session. Any other may have run.
+   */
+  onEvicted({ session, first }: Extract<Response, { type: 'evicted' }>): void {
+    if (session !== this.#session) return
+    const queued = new Deque<PendingCall>()
+    const text = "may have run before the pair lost this client's session, and is not sent again"
+    for (const [index, call] of [...this.#numbered].entries()) {
+      const hasNotRun = call.sends === 0 || (call.sends === 1 && this.#unanswered + index >= first)
+      if (!hasNotRun && call.kind !== callKinds.query) {
+        this.#fail(call, givenUp(call, 'ERR_HOTPAIR_EVICTED', text))
+      }
+      if (call.isSettled) continue
+      call.sends = 0
+      queued.push(call)
+      this.#queuedBytes += sizeOf(call)
+    }
+    for (const call of this.#queued) queued.push(call)
+    this.#queued = queued
+    this.#numbered.clear()
+    this.#numberedBytes = 0
+    this.#unanswered = 0
+    this.#session = undefined
+    this.#client = this.#options.createId()
+    this.rewind()
+    this.flush()
+  }
+
+  /** Fails every unsettled call, and releases the session if a member can be told. */
+  close(): void {
+    const { codec, endpoints } = this.#options
+    this.onIdle = undefined
+    this.#watchdog.close()
+    for (const call of [...this.#numbered, ...this.#queued]) {
+      if (call.isSettled) continue
+      this.#fail(call, givenUp(call, 'ERR_HOTPAIR_CLOSED', 'was cut short by close()'))
+    }
+    if (this.#session === undefined) return
+    endpoints.link?.send(codec.encode([requestTypes.end, this.#client, this.#session]))
+  }
+
+  #scheduleFlush(): void {
+    if (this.#isFlushDue) return
+    this.#isFlushDue = true
+    this.#options.clock.defer(this.flush)
+  }
+
+  #open(link: Link): void {
+    if (this.#isOpening || this.isIdle) return
+    this.#isOpening = true
+    link.send(this.#options.codec.encode([requestTypes.open, this.#client]))
+  }
+
+  /**
+   * A message becomes one frame, which a member processes without yielding. Only cheap calls share
+   * one, so that a pipeline of slow calls does not look like a hang.
+   */
+  #sendMessage(link: Link): void {
+    const first = this.#unanswered + this.#sentCount
+    const fields: unknown[] = []
+    let room = Math.min(maxSharedMessageBytes, this.#options.endpoints.maxBytes - callOverheadBytes)
+    for (let count = 0; count < maxCallsPerMessage; count += 1) {
+      const call = this.#numbered.at(this.#sentCount)
+      if (call === undefined) break
+      const isCheap = call.isSettled || this.#cheap.has(call.name)
+      room -= call.args.length + 3 * (call.name.length + call.key.length) + 16
+      if (count > 0 && (!isCheap || room < 0)) break
+      if (call.isSettled) fields.push(callKinds.cancel, '', noBytes, '')
+      else fields.push(call.kind, call.name, call.args, call.key)
+      call.sends += 1
+      this.#sentCount += 1
+      if (!isCheap) break
+    }
+    const { calls } = requestTypes
+    const message = [calls, this.#client, this.#session, this.#unanswered, first, fields]
+    link.send(this.#options.codec.encode(message))
+  }
+
+  /** Throws, and leaves the call unsettled, if `reply` is malformed. */
+  #settle(call: PendingCall, reply: Uint8Array, isCheap: boolean): void {
+    const { codec } = this.#options
+    if (!isCheap) this.#cheap.delete(call.name)
+    if (isFailure(reply)) return this.#fail(call, readFailure(codec, reply))
+    if (isCheap) this.#cheap.add(call.name)
+    call.resolve(codec.decode(reply))
+    this.#onSettled(call)
+  }
+
+  #fail(call: PendingCall, error: CallError): void {
+    if (call.isSettled) return
+    call.reject(error)
+    this.#onSettled(call)
+  }
+
+  #onSettled(call: PendingCall): void {
+    call.isSettled = true
+    this.#watchdog.remove(call)
+    this.#unsettledCount -= 1
+    if (this.isIdle) this.onIdle?.()
+  }
+
+  /** Removes the calls that were given up, which would pile up while no member is available. */
+  #compactQueue(): Deque<PendingCall> {
+    const calls = [...this.#queued]
+    this.#queued.clear()
+    for (const call of calls) {
+      if (call.isSettled) this.#queuedBytes -= sizeOf(call)
+      else this.#queued.push(call)
+    }
+    return this.#queued
+  }
+
+  #isTooLarge({ args }: PendingCall): boolean {
+    return args.length + callOverheadBytes > this.#options.endpoints.maxBytes
+  }
+
+  #tooLargeError({ name, args }: PendingCall): CallError {
+    const maxBytes = this.#options.endpoints.maxBytes - callOverheadBytes
+    const text =
+      `the arguments of ${JSON.stringify(name)} have ${args.length} bytes, above the limit of ` +
+      `${maxBytes}; send less, or raise the members' limits.inputBytes`
+    return new CallError('ERR_HOTPAIR_INPUT_TOO_LARGE', 'not-executed', text)
+  }
+}
+
+function sizeOf({ args }: PendingCall): number {
+  return args.length + pendingCallBytes
+}

@@ -1,0 +1,79 @@
+/**
+ * Makes `Date`, `Math.random` and `crypto.randomUUID` return replicated values while application
+ * code runs, for `app.replicateGlobals`.
+ *
+ * The globals are replaced once and for good, because swapping them for each frame would deoptimize
+ * their callers. Outside `withGlobals` the replacements call the originals.
+ */
+
+import crypto from 'node:crypto'
+import { syncBuiltinESMExports } from 'node:module'
+
+/** The values that both members agree on. */
+export interface ReplicatedValues {
+  readonly now: number
+  random(): number
+  uuid(): string
+}
+
+/** The calls that are replaced, as the determinism guard names them. */
+const replacedCalls: ReadonlySet<string> = new Set([
+  'Date.now()',
+  'new Date()',
+  'Date()',
+  'Math.random()',
+  'crypto.randomUUID()',
+])
+
+let current: ReplicatedValues | undefined
+let isInstalled = false
+
+/** Calls `run` with the globals returning `values`. */
+export function withGlobals<Result>(values: ReplicatedValues, run: () => Result): Result {
+  installGlobals()
+  const outer = current
+  current = values
+  try {
+    return run()
+  } finally {
+    current = outer
+  }
+}
+
+/** Whether the call named `label` returns a replicated value at this moment. */
+export function isReplicatedCall(label: string): boolean {
+  return current !== undefined && replacedCalls.has(label)
+}
+
+/** Replaces the globals, unless that is done. References that were taken earlier are not covered. */
+export function installGlobals(): void {
+  if (isInstalled) return
+  isInstalled = true
+  const { random } = Math
+  Math.random = () => (current === undefined ? random() : current.random())
+  replaceDate((read) => (current === undefined ? read() : current.now))
+  for (const holder of [crypto, globalThis.crypto]) {
+    const original = holder.randomUUID
+    const value = (...args: unknown[]): unknown =>
+      current === undefined ? Reflect.apply(original, holder, args) : current.uuid()
+    Object.defineProperty(holder, 'randomUUID', { value, writable: true, configurable: true })
+  }
+  syncBuiltinESMExports()
+}
+
+/** Makes `Date` take the time from `timeOf`, which is given the previous clock. Cannot be undone. */
+export function replaceDate(timeOf: (read: () => number) => number): void {
+  const original = Date
+  const read = original.now
+  const now = () => timeOf(read)
+  const replaced: typeof Date = new Proxy(original, {
+    construct(target, args, newTarget) {
+      const subclass = newTarget === replaced ? target : newTarget
+      return Reflect.construct(target, args.length === 0 ? [now()] : args, subclass)
+    },
+    apply: (target) => new target(now()).toString(),
+  })
+  original.now = now
+  original.prototype.constructor = replaced
+  globalThis.Date = replaced
+}

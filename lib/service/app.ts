@@ -1,0 +1,224 @@
+/**
+ * A service as an ordinary application. Each frame is a request, which is checked against its
+ * session so that no call runs twice (docs/SERVICES.md#protocol).
+ *
+ * Replies are not outputs. They stay in the replicated state for a client that asks again, and go to
+ * the `Observer` on the member that the client is waiting at.
+ */
+
+import { PairError, reasonOf } from '../api/errors.js'
+import type { Frame, PlainApp, ProcessContext } from '../api/options.js'
+import {
+  type CallsRequest,
+  callKinds,
+  type EncodedCall,
+  type Request,
+  readRequest,
+} from '../calls/messages.js'
+import { FrameContext, type SkipAware, skipFrame } from '../server/replica/application.js'
+import type { ParsedService } from './definition.js'
+import { FrameRun, Handlers, type ServiceState } from './handlers.js'
+import {
+  addReply,
+  confirmReplies,
+  createTables,
+  endOf,
+  endSession,
+  enterHistory,
+  limitReplies,
+  nextSeq,
+  openSession,
+  type Tables,
+  useSession,
+} from './tables.js'
+
+/** The result of a request. It may leave this member only once the pair has accepted the frame. */
+export type Answer =
+  | {
+      readonly type: 'replies'
+      readonly replies: readonly string[]
+      readonly faults: readonly PairError[]
+    }
+  | { readonly type: 'opened'; readonly session: number }
+  /** The session is unknown, and nothing has run. */
+  | { readonly type: 'evicted' }
+  /** Earlier calls are missing, and nothing has run. */
+  | { readonly type: 'gap' }
+  | { readonly type: 'done'; readonly eventsEnd: number }
+
+/** A request that this member submitted. */
+export interface Awaited {
+  readonly request: Request
+  answer(answer: Answer, tables: Tables): void
+}
+
+/** The local, unreplicated side of a service. It is called inside frames, and must not throw. */
+export interface Observer {
+  /** Returns undefined unless this member submitted `frame`. */
+  claim(frame: Frame): Awaited | undefined
+  /** The event log has changed. */
+  onEvents(): void
+}
+
+/** Without an observer the service answers nobody, which is enough for a replay. */
+export function appOf<State>(
+  service: ParsedService<State>,
+  observer?: Observer,
+): PlainApp<ServiceState<State>> & SkipAware<ServiceState<State>> {
+  const { hooks } = service
+  const { snapshot, restore, migrate, deliver, wasReceived, prepare } = hooks
+  const machine = new Machine(service, observer)
+  // Every version of a service has a state of this shape.
+  const partsOf = (data: unknown) => data as ServiceState<never>
+  return {
+    init: () => ({ state: checkInitial(hooks.init()), tables: createTables() }),
+    process: (root, frame, ctx) => machine.process(root, frame, contextOf(ctx)),
+    [skipFrame]: (root, frame, ctx) => machine.skip(root, frame, contextOf(ctx)),
+    replicateGlobals: hooks.replicateGlobals ?? false,
+    deliver: deliver?.bind(hooks) ?? (() => {}),
+    ...(wasReceived && { wasReceived: wasReceived.bind(hooks) }),
+    ...(prepare && { prepare: prepare.bind(hooks) }),
+    ...(snapshot &&
+      restore && {
+        snapshot: ({ state, tables }) => ({
+          state: checkResult(snapshot.call(hooks, state)),
+          tables,
+        }),
+        restore: (data) => {
+          const { state, tables } = partsOf(data)
+          return { state: checkResult(restore.call(hooks, state)), tables }
+        },
+      }),
+    ...(migrate && {
+      migrate: (data, fromVersion) => {
+        const { state, tables } = partsOf(data)
+        if (!tables?.sessions) throw new Error('that version is not a service')
+        return { state: checkResult(migrate.call(hooks, state, fromVersion)), tables }
+      },
+    }),
+  }
+}
+
+/** Commands change the state in place, so a primitive or a promise could never change. */
+function checkInitial<State>(state: State): State {
+  if (typeof state === 'object' && state !== null) return checkResult(state)
+  throw new TypeError('it must return an object, such as { count: 0 }')
+}
+
+function checkResult<Result>(result: Result): Result {
+  if (result !== undefined && !(result instanceof Promise)) return result
+  // An unhandled rejection would end the process.
+  if (result instanceof Promise) result.catch(() => {})
+  throw new TypeError('it must return its result synchronously')
+}
+
+function contextOf(ctx: ProcessContext): FrameContext {
+  if (ctx instanceof FrameContext) return ctx
+  throw new PairError('ERR_HOTPAIR_INVARIANT', 'a service needs the context of a member')
+}
+
+class Machine<State> {
+  readonly #handlers: Handlers<State>
+  readonly #observer: Observer | undefined
+
+  constructor(service: ParsedService<State>, observer: Observer | undefined) {
+    this.#handlers = new Handlers(service)
+    this.#observer = observer
+  }
+
+  process(root: ServiceState<State>, frame: Frame, ctx: FrameContext): unknown {
+    const { tables } = root
+    const eventsEnd = endOf(tables.events)
+    const run = new FrameRun(this.#handlers, root, ctx)
+    if (tables.history !== ctx.history) enterHistory(tables, ctx.history)
+    let returned: unknown
+    if (frame.timer === undefined) this.#request({ tables, ctx, run }, frame)
+    else returned = run.timer(frame.timer, frame.data)
+    if (endOf(tables.events) !== eventsEnd) this.#observer?.onEvents()
+    return returned
+  }
+
+  /** Fails the calls of a skipped frame. Their clients would otherwise send them again. */
+  skip({ tables }: ServiceState<State>, frame: Frame, ctx: FrameContext): void {
+    if (tables.history !== ctx.history) enterHistory(tables, ctx.history)
+    try {
+      this.#request({ tables, ctx, run: undefined }, frame)
+    } catch {
+      // The frame was no request, so nobody waits for it.
+    }
+  }
+
+  #request(scope: Scope<State>, frame: Frame): void {
+    const awaited = this.#observer?.claim(frame)
+    const request = awaited?.request ?? this.#read(frame.data)
+    const { tables, ctx } = scope
+    let answer: Answer = { type: 'done', eventsEnd: endOf(tables.events) }
+    if (request.type === 'calls') {
+      answer = this.#calls(scope, request, awaited !== undefined)
+    } else if (request.type === 'open') {
+      const { sessions } = this.#handlers.service.limits
+      const id = Math.floor(ctx.random() * 2 ** 48)
+      answer = { type: 'opened', session: openSession(tables, request.client, id, sessions).id }
+    } else if (request.type === 'end' && useSession(tables, request.client, request.session)) {
+      endSession(tables, request.client)
+    }
+    awaited?.answer(answer, tables)
+  }
+
+  #read(data: Uint8Array): Request {
+    try {
+      return readRequest(this.#handlers.codec, data)
+    } catch (error) {
+      throw new Error(`the input is no request (${reasonOf(error)}); use server.call()`)
+    }
+  }
+
+  #calls(scope: Scope<State>, request: CallsRequest, isAwaited: boolean): Answer {
+    const { tables } = scope
+    const session = useSession(tables, request.client, request.session)
+    if (session === undefined) return { type: 'evicted' }
+    if (request.unanswered > nextSeq(session)) {
+      // The client has replies that this state never gave: it was on the losing side of a split brain.
+      endSession(tables, request.client)
+      return { type: 'evicted' }
+    }
+    if (request.first > nextSeq(session)) return { type: 'gap' }
+    confirmReplies(tables, session, request.unanswered)
+    const replies: string[] = []
+    let seq = request.first
+    for (const call of request.calls) {
+      const isNew = seq === nextSeq(session)
+      const kept = isNew ? undefined : session.replies[seq - session.first]
+      const isQuery = call.kind === callKinds.query
+      const reply = kept ?? (isNew || isQuery ? this.#run(scope, call, isAwaited) : this.#evicted())
+      // A query can be run again, unless it was skipped.
+      if (isNew) addReply(tables, session, isQuery && scope.run ? null : reply)
+      replies.push(reply)
+      seq += 1
+    }
+    limitReplies(tables, this.#handlers.service.limits.replyBytes)
+    return { type: 'replies', replies, faults: scope.run?.faults ?? [] }
+  }
+
+  #run({ tables, run }: Scope<State>, call: EncodedCall, isAwaited: boolean): string {
+    if (call.kind === callKinds.cancel) return ''
+    if (call.kind === callKinds.position) {
+      return this.#handlers.codec.encodeToText([tables.history, endOf(tables.events)])
+    }
+    if (run) return call.kind === callKinds.command ? run.command(call) : run.query(call, isAwaited)
+    const text = "the former primary hung or crashed in this call's frame, so it was skipped"
+    return this.#handlers.failure('ERR_HOTPAIR_SUSPECT', 'not-executed', text)
+  }
+
+  #evicted(): string {
+    const text = 'the reply was evicted before it arrived; raise limits.replyBytes of the service'
+    return this.#handlers.failure('ERR_HOTPAIR_EVICTED', 'unknown', text)
+  }
+}
+
+interface Scope<State> {
+  readonly tables: Tables
+  readonly ctx: FrameContext
+  /** Undefined for a skipped frame. */
+  readonly run: FrameRun<State> | undefined
+}

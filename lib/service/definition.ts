@@ -1,0 +1,204 @@
+/** `defineService` and `validated`, and the validation of a definition. */
+
+import { CallError, ConfigError } from '../api/errors.js'
+import type {
+  Command,
+  Query,
+  SchemaIssue,
+  Service,
+  ServiceLimits,
+  StandardSchema,
+} from '../api/service.js'
+import { maxNameLength } from '../calls/messages.js'
+import {
+  checkBoolean,
+  checkNumber,
+  checkObject,
+  checkString,
+  invalidValue,
+  rejectUnknownKeys,
+} from '../config/check.js'
+import { isThenable } from '../util/thenable.js'
+
+export type Commands<State> = Readonly<Record<string, Command<State>>>
+export type Queries<State> = Readonly<Record<string, Query<State>>>
+export type AnyService<State> = Service<State, Commands<State>, Queries<State>>
+
+/** A validated definition. The maps keep names such as `constructor` from finding anything. */
+export interface ParsedService<State> {
+  readonly hooks: AnyService<State>
+  readonly commands: ReadonlyMap<string, Command<State>>
+  readonly queries: ReadonlyMap<string, Query<State>>
+  readonly limits: ServiceLimits
+}
+
+const MiB = 1_048_576
+
+export const serviceLimitBounds: Readonly<
+  Record<keyof ServiceLimits, readonly [defaultValue: number, min: number, max: number]>
+> = {
+  sessions: [10_000, 1, 1_000_000],
+  replyBytes: [64 * MiB, 1_024, 1_024 * MiB],
+  resultBytes: [8 * MiB, 1_024, 32 * MiB],
+  keys: [100_000, 1, 10_000_000],
+  keyBytes: [64 * MiB, 1_024, 1_024 * MiB],
+  keyRetentionMs: [60_000, 0, 31_536_000_000],
+  events: [100_000, 1, 10_000_000],
+  eventBytes: [16 * MiB, 1_024, 1_024 * MiB],
+}
+
+const hookKeys = [
+  'onTimer',
+  'deliver',
+  'wasReceived',
+  'prepare',
+  'snapshot',
+  'restore',
+  'migrate',
+] as const
+const definitionKeys: ReadonlySet<string> = new Set([
+  'init',
+  'commands',
+  'queries',
+  ...hookKeys,
+  'replicateGlobals',
+  'limits',
+])
+
+const maxIssues = 20
+const maxIssueLength = 200
+
+/** Marks the error of `validated`. Registered, because the CLI may be another copy of the package. */
+const invalidArguments = Symbol.for('hotpair.invalidArguments')
+
+/**
+ * Validates a service and infers its types. Pass the result to `openService`, and its type to
+ * `connect`.
+ *
+ * @throws ConfigError
+ */
+export function defineService<
+  State,
+  CommandMap extends Commands<State>,
+  QueryMap extends Queries<State> = Record<never, never>,
+>(
+  service: Service<State, CommandMap & Commands<State>, QueryMap & Queries<State>>,
+): Service<State, CommandMap, QueryMap> {
+  parseService<State>(service)
+  return service
+}
+
+/**
+ * Returns a command or query that checks its arguments with a Standard Schema, such as one of Zod,
+ * Valibot or ArkType, and passes the schema's output to `handler`. Invalid arguments fail the call
+ * with `ERR_HOTPAIR_ARGUMENTS`. The schema runs on both members, and must be synchronous.
+ *
+ * @throws ConfigError if `schema` is no Standard Schema.
+ */
+export function validated<State, Input, Output, Context, Result>(
+  schema: StandardSchema<Input, Output>,
+  handler: (state: State, args: Output, ctx: Context) => Result,
+): (state: State, args: Input, ctx: Context) => Result {
+  const standard = schema?.['~standard']
+  if (typeof standard?.validate !== 'function') {
+    throw invalidValue('schema', 'must implement Standard Schema', schema)
+  }
+  checkFunction('handler', handler)
+  return (state, args, ctx) => {
+    const result = standard.validate(args)
+    if (isThenable(result)) {
+      result.then(undefined, () => {})
+      throw argumentsError([{ message: 'the schema is asynchronous, which is not supported' }])
+    }
+    if ('issues' in result && result.issues) throw argumentsError(result.issues)
+    // A result without issues has a value.
+    return handler(state, (result as { readonly value: Output }).value, ctx)
+  }
+}
+
+function argumentsError(found: readonly SchemaIssue[]): CallError {
+  const issues = found.slice(0, maxIssues).map(({ message, path = [] }) => ({
+    message: String(message).slice(0, maxIssueLength),
+    path: path
+      .map((step) => String(typeof step === 'object' ? step.key : step))
+      .join('.')
+      .slice(0, maxIssueLength),
+  }))
+  const text = issues.map(({ message, path }) => (path === '' ? message : `${path}: ${message}`))
+  const error = new CallError('ERR_HOTPAIR_ARGUMENTS', 'not-executed', '', { issues })
+  const message = `invalid arguments: ${text.join('; ')}`
+  return Object.assign(error, { message, [invalidArguments]: true })
+}
+
+/** Whether `thrown` comes from the schema of a `validated` handler. */
+export function isInvalidArguments(thrown: unknown): thrown is CallError {
+  return typeof thrown === 'object' && thrown !== null && invalidArguments in thrown
+}
+
+/** Whether `value` is meant as a service. `parseService` says whether it is a valid one. */
+export function looksLikeService(value: unknown): value is AnyService<unknown> {
+  return typeof value === 'object' && value !== null && 'commands' in value && 'init' in value
+}
+
+/** Throws ConfigError. */
+export function parseService<State>(hooks: AnyService<State>): ParsedService<State> {
+  if (typeof hooks !== 'object' || hooks === null) {
+    throw invalidValue('service', 'must be the result of defineService()', hooks)
+  }
+  rejectUnknownKeys(hooks, definitionKeys, '')
+  checkFunction('init', hooks.init)
+  for (const key of hookKeys) if (hooks[key] !== undefined) checkFunction(key, hooks[key])
+  checkBoolean('replicateGlobals', hooks.replicateGlobals ?? false)
+  if ((hooks.snapshot === undefined) !== (hooks.restore === undefined)) {
+    throw new ConfigError('snapshot', 'set both snapshot and restore, or neither')
+  }
+  return {
+    hooks,
+    commands: parseHandlers('commands', hooks.commands),
+    queries: parseHandlers('queries', hooks.queries ?? {}),
+    limits: parseServiceLimits(hooks.limits ?? {}),
+  }
+}
+
+function parseHandlers<Handler extends Query<never> | Command<never>>(
+  key: string,
+  handlers: Readonly<Record<string, Handler>>,
+): Map<string, Handler> {
+  if (typeof handlers !== 'object' || handlers === null || Array.isArray(handlers)) {
+    throw invalidValue(key, 'must be an object of functions', handlers)
+  }
+  const entries = Object.entries(handlers).map(([name, handler]): [string, Handler] => {
+    checkString(`a name in ${key}`, name, 1, maxNameLength)
+    checkFunction(`${key}.${name}`, handler)
+    if (handler.constructor.name === 'AsyncFunction') {
+      const text =
+        'must not be async: it runs on both members, so do I/O in deliver or in the caller'
+      throw new ConfigError(`${key}.${name}`, `${key}.${name} ${text}`)
+    }
+    // Binding lets one handler call another through `this`, and keeps the type.
+    return [name, handler.bind(handlers) as Handler]
+  })
+  return new Map(entries)
+}
+
+function parseServiceLimits(option: Partial<ServiceLimits>): ServiceLimits {
+  const given = checkObject<ServiceLimits>('limits', option, Object.keys(serviceLimitBounds))
+  const limit = (key: keyof ServiceLimits) => {
+    const [defaultValue, min, max] = serviceLimitBounds[key]
+    return checkNumber(`limits.${key}`, given[key] ?? defaultValue, min, max, true)
+  }
+  return {
+    sessions: limit('sessions'),
+    replyBytes: limit('replyBytes'),
+    resultBytes: limit('resultBytes'),
+    keys: limit('keys'),
+    keyBytes: limit('keyBytes'),
+    keyRetentionMs: limit('keyRetentionMs'),
+    events: limit('events'),
+    eventBytes: limit('eventBytes'),
+  }
+}
+
+function checkFunction(key: string, value: unknown): void {
+  if (typeof value !== 'function') throw invalidValue(key, 'must be a function', value)
+}

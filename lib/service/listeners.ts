@@ -1,0 +1,83 @@
+/** The listening sockets of a service: one for `hotpair/client`, and one for HTTP. */
+
+import { createServer as createHttpServer, type RequestListener } from 'node:http'
+import { createServer as createHttpsServer } from 'node:https'
+import { createServer, type Server, type Socket } from 'node:net'
+import { createServer as createTlsServer } from 'node:tls'
+import { NativeError } from '../api/errors.js'
+import type { Address } from '../config/addresses.js'
+import { systemClock } from '../runtime/clock.js'
+import { millis } from '../util/branded.js'
+import type { Access } from './options.js'
+
+const handshakeTimeout = 5_000
+/** Connections beyond `maxClients` that may be authenticating or being refused. */
+const maxUnaccepted = 1_024
+/** How long open connections may take to send their last responses. */
+const closeGraceMs = millis(200)
+
+export class Listener {
+  /** `host:port` with the bound port, once listening. */
+  address: string | undefined
+  readonly #server: Server
+  readonly #sockets = new Set<Socket>()
+  #closed: Promise<unknown> | undefined
+
+  private constructor(server: Server) {
+    this.#server = server
+    server.on('connection', (socket: Socket) => {
+      this.#sockets.add(socket)
+      socket.once('close', () => this.#sockets.delete(socket))
+    })
+  }
+
+  static forClients({ tls, maxClients }: Access, accept: (socket: Socket) => void): Listener {
+    const options = { keepAlive: true, keepAliveInitialDelay: 10_000 }
+    const server = tls
+      ? createTlsServer({ ...options, ...tls, handshakeTimeout }, accept)
+      : createServer(options, accept)
+    // Node.js only reports a handshake that has timed out.
+    server.on('tlsClientError', (_error, socket: Socket) => socket.destroy())
+    server.maxConnections = maxClients + maxUnaccepted
+    return new Listener(server)
+  }
+
+  static forHttp({ tls }: Access, handler: RequestListener): Listener {
+    return new Listener(
+      tls ? createHttpsServer({ ...tls, handshakeTimeout }, handler) : createHttpServer(handler),
+    )
+  }
+
+  /** `key` names the option. Rejects with `ERR_HOTPAIR_ADDRESS` or `ERR_HOTPAIR_ADDRESS_IN_USE`. */
+  listen(key: string, { host, port }: Address): Promise<void> {
+    const withPort = (number: number) => `${host.includes(':') ? `[${host}]` : host}:${number}`
+    return new Promise((resolve, reject) => {
+      // Errors after listening concern single failed accepts, and are ignored.
+      this.#server.on('error', (cause: NodeJS.ErrnoException) => {
+        const code =
+          cause.code === 'EADDRINUSE' ? 'ERR_HOTPAIR_ADDRESS_IN_USE' : 'ERR_HOTPAIR_ADDRESS'
+        const text = `cannot listen on ${withPort(port)} (${key}): ${cause.message}`
+        reject(new NativeError(code, text, { cause }))
+      })
+      this.#server.listen({ host, port, exclusive: true }, () => {
+        const bound = this.#server.address()
+        this.address = withPort(typeof bound === 'object' && bound !== null ? bound.port : port)
+        resolve()
+      })
+    })
+  }
+
+  /** Refuses new connections. */
+  stop(): void {
+    this.#closed ??= new Promise((resolve) => this.#server.close(resolve))
+  }
+
+  async close(): Promise<void> {
+    this.stop()
+    const timer = systemClock.setTimer(closeGraceMs, () => {
+      for (const socket of this.#sockets) socket.destroy()
+    })
+    await this.#closed
+    timer.clear()
+  }
+}

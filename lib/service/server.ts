@@ -1,0 +1,177 @@
+/** `openService`: a member, its gateway, its listeners, and a client for this process's own calls. */
+
+import { randomBytes } from 'node:crypto'
+import type { Socket } from 'node:net'
+import { ConfigError } from '../api/errors.js'
+import type { Member } from '../api/member.js'
+import type { Caller, Service } from '../api/service.js'
+import { type Dial, LocalLink } from '../calls/link.js'
+import { SocketLink } from '../calls/socket-link.js'
+import { type Client, defaultTimeoutMs, ServiceClient } from '../client/client.js'
+import { invalidValue } from '../config/check.js'
+import { parseMemberOptions } from '../config/index.js'
+import { PairMember } from '../member/member.js'
+import { systemClock } from '../runtime/clock.js'
+import { appOf } from './app.js'
+import { type Commands, type ParsedService, parseService, type Queries } from './definition.js'
+import { Gateway } from './gateway.js'
+import type { ServiceState } from './handlers.js'
+import { createHttpHandler, type HttpHandler, type HttpOptions } from './http.js'
+import { Listener } from './listeners.js'
+import { type Access, parseAccess, type ServiceOptions } from './options.js'
+
+/** One member of a service. Its own calls work on the primary and on the standby. */
+export interface ServiceServer<State, CommandMap extends object, QueryMap extends object>
+  extends Caller<{ readonly commands: CommandMap; readonly queries: QueryMap }> {
+  readonly member: Member<State>
+  /** The option `listen`, with the port that was bound. */
+  readonly address: string | undefined
+  /** The option `http`, with the port that was bound. */
+  readonly httpAddress: string | undefined
+  /**
+   * Returns a request handler for `node:http` or Express (docs/SERVICES.md#http).
+   *
+   * @throws ConfigError if an option is invalid.
+   */
+  httpHandler(options?: HttpOptions): HttpHandler
+  /** Sends the clients to the peer, closes the member, and then the connections. Idempotent. */
+  close(): Promise<void>
+  /** The same as `close()`, for `await using`. */
+  [Symbol.asyncDispose](): Promise<void>
+}
+
+/**
+ * Opens one member of a service. Resolves once its ports are open; calls wait until the pair has a
+ * primary. If it rejects, nothing is left open.
+ *
+ * @throws What `openMember` throws, also for `listen` and `http`.
+ */
+export async function openService<
+  State,
+  CommandMap extends Commands<State>,
+  QueryMap extends Queries<State> = Record<never, never>,
+>(
+  service: Service<State, CommandMap, QueryMap>,
+  options: ServiceOptions,
+): Promise<ServiceServer<State, CommandMap, QueryMap>> {
+  const host = new ServiceHost(parseService<State>(service), options)
+  await host.open()
+  const client = host.client.typed<{ commands: CommandMap; queries: QueryMap }>()
+  return {
+    member: host.member,
+    address: host.clientListener?.address,
+    httpAddress: host.httpListener?.address,
+    call: client.call.bind(client),
+    query: client.query.bind(client),
+    subscribe: client.subscribe.bind(client),
+    httpHandler: (httpOptions) => host.httpHandler(httpOptions),
+    close: () => host.close(),
+    [Symbol.asyncDispose]: () => host.close(),
+  }
+}
+
+const createId = () => randomBytes(12).toString('base64url')
+
+class ServiceHost<State> {
+  readonly member: PairMember<ServiceState<State>, State>
+  readonly client: ServiceClient
+  readonly clientListener: Listener | undefined
+  readonly httpListener: Listener | undefined
+  readonly #access: Access
+  readonly #inputBytes: number
+  readonly #gateway: Gateway
+  #closed: Promise<void> | undefined
+
+  constructor(service: ParsedService<State>, options: ServiceOptions) {
+    if (typeof options !== 'object' || options === null) {
+      throw invalidValue('options', 'must be an object', options)
+    }
+    if ('app' in options)
+      throw new ConfigError('app', 'app is not an option: the service is the app')
+    const { listen, http, token, tls, maxClients, ...memberOptions } = options
+    const app = appOf(service, {
+      claim: (frame) => this.#gateway.claim(frame),
+      onEvents: () => this.#gateway.onEvents(),
+    })
+    const config = parseMemberOptions({ ...memberOptions, app })
+    const { inputBytes, queueBytes } = config.limits
+    const access = parseAccess({ listen, http, token, tls, maxClients }, config)
+    this.#access = access
+    this.#inputBytes = inputBytes
+    this.member = new PairMember(
+      config,
+      ({ state }) => state,
+      () => this.#beginClose(),
+    )
+    const common = { clock: systemClock, createId }
+    const limits = { limits: service.limits, inputBytes, queueBytes }
+    this.#gateway = new Gateway(this.member, { ...common, ...access, ...limits })
+    this.client = new ServiceClient({
+      ...common,
+      random: Math.random,
+      token: '',
+      timeoutMs: defaultTimeoutMs,
+      endpoints: [{ name: `member ${config.member}`, dial: this.#dialLocally }],
+    })
+    this.clientListener = access.listen && Listener.forClients(access, (each) => this.#accept(each))
+    this.httpListener = access.http && Listener.forHttp(access, this.httpHandler())
+  }
+
+  /** The member opens last, so that the caller's listeners miss none of its events. */
+  async open(): Promise<void> {
+    const { listen, http } = this.#access
+    this.member.on('mode', () => this.#gateway.onRoleChange())
+    this.member.on('role', ({ role }) => {
+      this.#gateway.onRoleChange()
+      if (role === 'stopped') void this.close()
+    })
+    try {
+      if (listen) await this.clientListener?.listen('listen', listen)
+      if (http) await this.httpListener?.listen('http', http)
+      await this.member.open()
+    } catch (error) {
+      await this.#closeConnections()
+      throw error
+    }
+  }
+
+  httpHandler(options?: HttpOptions): HttpHandler {
+    const client: Client = this.client
+    return createHttpHandler(
+      { client, token: this.#access.token, maxBytes: this.#inputBytes },
+      options,
+    )
+  }
+
+  close(): Promise<void> {
+    this.#closed ??= this.member.close().then(() => this.#closeConnections())
+    return this.#closed
+  }
+
+  #beginClose(): void {
+    this.#gateway.beginClose()
+    this.clientListener?.stop()
+    this.httpListener?.stop()
+  }
+
+  async #closeConnections(): Promise<void> {
+    // The last answers of the local link arrive first.
+    await new Promise<void>((resolve) => systemClock.nextTurn(resolve))
+    this.client.destroy()
+    this.#gateway.close()
+    await Promise.all([this.clientListener?.close(), this.httpListener?.close()])
+  }
+
+  #accept(socket: Socket): void {
+    const link = new SocketLink(socket)
+    link.handler = this.#gateway.accept(link)
+  }
+
+  readonly #dialLocally: Dial = (handler) => {
+    const near = new LocalLink(systemClock.defer)
+    const far = new LocalLink(systemClock.defer, near)
+    near.handler = handler
+    far.handler = this.#gateway.accept(far, { isLocal: true })
+    return near
+  }
+}

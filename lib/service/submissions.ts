@@ -1,0 +1,150 @@
+/**
+ * Submits requests to the pair from either member, and releases each answer once it is safe.
+ *
+ * An answer is safe when this member has processed the frame *and* the pair has accepted it. The
+ * primary learns these in that order, and a standby in the other. If the state was replaced in
+ * between, the answer may describe frames that the pair discarded. The request is then *lost*, and
+ * its client sends it again.
+ */
+
+import type { PairError } from '../api/errors.js'
+import type { InputId, Received } from '../api/member.js'
+import type { Frame } from '../api/options.js'
+import type { Request } from '../calls/messages.js'
+import type { ClockPort } from '../ports/clock.js'
+import type { Answer, Awaited } from './app.js'
+import type { Tables } from './tables.js'
+
+/** What a service needs from its member. Production and the simulator both provide it. */
+export interface ServiceMember {
+  readonly role: string
+  readonly epoch: number
+  readonly history: string | undefined
+  readonly current:
+    | { readonly state: { readonly tables: Tables }; readonly frameNo: number }
+    | undefined
+  receive(data: Uint8Array, id: InputId, options: { readonly forward: true }): Promise<Received>
+  report(error: PairError): void
+}
+
+/** Exactly one of the two methods is called. */
+export interface Submitter {
+  /** `tookMs` is the time that this member spent processing the request. */
+  onAnswer(answer: Answer, request: Request, tookMs: number): void
+  onLost(): void
+}
+
+const forward = { forward: true } as const
+
+class Submission implements Awaited {
+  readonly request: Request
+  readonly id: InputId
+  readonly bytes: number
+  readonly submitter: Submitter
+  readonly history: string | undefined
+  startedAt = 0
+  tookMs = 0
+  processed: { readonly answer: Answer; readonly tables: Tables } | undefined
+  /** With the tables that this member had when it learned of the acceptance. */
+  accepted:
+    | { readonly frameNo: number | undefined; readonly tables: Tables | undefined }
+    | undefined
+  readonly #onProcessed: (submission: Submission) => void
+
+  constructor(
+    parts: Pick<Submission, 'request' | 'id' | 'bytes' | 'submitter' | 'history'>,
+    onProcessed: (submission: Submission) => void,
+  ) {
+    this.request = parts.request
+    this.id = parts.id
+    this.bytes = parts.bytes
+    this.submitter = parts.submitter
+    this.history = parts.history
+    this.#onProcessed = onProcessed
+  }
+
+  answer(answer: Answer, tables: Tables): void {
+    this.processed = { answer, tables }
+    this.#onProcessed(this)
+  }
+}
+
+export class Submissions {
+  /** The size of the requests that are neither answered nor lost. */
+  bytes = 0
+  readonly #member: ServiceMember
+  readonly #clock: ClockPort
+  readonly #createId: () => string
+  /** By `seq`, which continues across sources. */
+  readonly #pending = new Map<number, Submission>()
+  #source: string
+  #nextSeq = 0
+
+  constructor(member: ServiceMember, clock: ClockPort, createId: () => string) {
+    this.#member = member
+    this.#clock = clock
+    this.#createId = createId
+    this.#source = createId()
+  }
+
+  /** `data` is the encoded `request`. */
+  submit(request: Request, data: Uint8Array, submitter: Submitter): void {
+    const member = this.#member
+    const id = { source: this.#source, seq: this.#nextSeq++ }
+    const parts = { request, id, bytes: data.length, submitter, history: member.history }
+    const submission = new Submission(parts, this.#onProcessed)
+    this.#pending.set(id.seq, submission)
+    this.bytes += data.length
+    member.receive(data, id, forward).then(
+      ({ frameNo }) => {
+        submission.accepted = { frameNo, tables: member.current?.state.tables }
+        this.#check(submission)
+      },
+      () => {
+        // The source now has a gap, for which the pair would refuse all later requests.
+        if (id.source === this.#source) this.#source = this.#createId()
+        if (this.#remove(submission)) submitter.onLost()
+      },
+    )
+  }
+
+  claim({ source, seq }: Frame): Awaited | undefined {
+    const submission = seq === undefined ? undefined : this.#pending.get(seq)
+    if (submission === undefined || submission.id.source !== source) return undefined
+    submission.startedAt = this.#clock.now()
+    return submission
+  }
+
+  /** Finds the requests whose frames a state transfer has overtaken. Call it after a role change. */
+  checkAll(): void {
+    for (const submission of [...this.#pending.values()]) this.#check(submission)
+  }
+
+  readonly #onProcessed = (submission: Submission): void => {
+    submission.tookMs = this.#clock.now() - submission.startedAt
+    // This runs inside a frame, where nothing may be submitted.
+    if (submission.accepted) this.#clock.defer(() => this.#check(submission))
+  }
+
+  #check(submission: Submission): void {
+    const { accepted, processed, submitter } = submission
+    if (accepted === undefined) return
+    const { current } = this.#member
+    const tables = current?.state.tables
+    if (processed !== undefined && processed.tables === tables) {
+      if (!this.#remove(submission)) return
+      // In a new history, a refusal would not show that the request has never run.
+      if (tables.history !== submission.history) return submitter.onLost()
+      return submitter.onAnswer(processed.answer, submission.request, submission.tookMs)
+    }
+    const isAhead = current !== undefined && (accepted.frameNo ?? 0) > current.frameNo
+    if (isAhead && accepted.tables === tables) return
+    if (this.#remove(submission)) submitter.onLost()
+  }
+
+  #remove({ id, bytes }: Submission): boolean {
+    if (!this.#pending.delete(id.seq)) return false
+    this.bytes -= bytes
+    return true
+  }
+}
