@@ -12,6 +12,7 @@ import { reload } from './load/reload.js'
 import { outbox } from './outbox/outbox.js'
 import { latency } from './pauses/latency.js'
 import { rejoin } from './pauses/rejoin.js'
+import { service } from './service/service.js'
 import type { Benchmark } from './support/findings.js'
 import { switchover } from './switchover/switchover.js'
 import { backlog } from './takeover/backlog.js'
@@ -25,6 +26,7 @@ export const benchmarks: readonly Benchmark[] = [
   rejoin,
   commit,
   throughput,
+  service,
   outbox,
   beats,
   load,

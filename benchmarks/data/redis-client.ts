@@ -9,10 +9,10 @@ import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import { defaultEntries } from '../support/orders.js'
 import { serve } from '../support/serve.js'
-import { type Block, pipeline } from './work.js'
+import { batched } from './redis-batches.js'
+import { type Block, pingPong, pipeline } from './work.js'
 
 const connectionCount = 16
-const maxBatch = 100
 const wait = '*3\r\n$4\r\nWAIT\r\n$1\r\n1\r\n$1\r\n0\r\n'
 
 class Connection {
@@ -44,25 +44,17 @@ class Connection {
 }
 
 const connections: Connection[] = []
-let commands = ''
-let resolvers: (() => void)[] = []
 let writes = 0
 let batches = 0
 
-function flush(): void {
-  if (resolvers.length > 0) connections[batches++ % connectionCount]?.send(commands, resolvers)
-  commands = ''
-  resolvers = []
-}
+const write = batched<string>((commands, resolvers) => {
+  connections[batches++ % connectionCount]?.send(commands.join(''), resolvers)
+})
 
 function set({ buffer, byteOffset, length }: Uint8Array): Promise<void> {
   const key = `order:${writes++ % defaultEntries}`
   const value = Buffer.from(buffer, byteOffset, length).toString('latin1')
-  commands += `*3\r\n$3\r\nSET\r\n$${key.length}\r\n${key}\r\n$${length}\r\n${value}\r\n`
-  return new Promise((resolve) => {
-    if (resolvers.push(resolve) === maxBatch) flush()
-    else if (resolvers.length === 1) process.nextTick(flush)
-  })
+  return write(`*3\r\n$3\r\nSET\r\n$${key.length}\r\n${key}\r\n$${length}\r\n${value}\r\n`)
 }
 
 serve({
@@ -73,5 +65,6 @@ serve({
       await once(connection.socket, 'connect')
     }
   },
+  ping: ({ count, bytes }: Block) => pingPong(set, count, bytes),
   stream: (block: Block) => pipeline(set, block.count, block),
 })

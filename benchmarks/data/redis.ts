@@ -2,7 +2,7 @@
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { onePort } from '../support/ports.js'
@@ -25,6 +25,28 @@ export class Redis {
     return port
   }
 
+  get primaryPid(): number | undefined {
+    return this.#servers[0]?.pid
+  }
+
+  /** Starts three Sentinels for the primary at `port`, and resolves once they know each other. */
+  async startSentinels(port: number): Promise<number[]> {
+    const ports = [await onePort(), await onePort(), await onePort()]
+    const settings = [
+      `sentinel monitor bench 127.0.0.1 ${port} 2`,
+      'sentinel down-after-milliseconds bench 100',
+      // A split vote is repeated after twice this time.
+      'sentinel failover-timeout bench 1000',
+    ]
+    const started = ports.map((own) => {
+      const file = join(this.#folder, `sentinel-${own}.conf`)
+      writeFileSync(file, `${settings.join('\n')}\n`)
+      return this.#serve(own, ['--sentinel'], /^(?=.*\+slave)(.*\+sentinel ){2}/s, file)
+    })
+    await Promise.all(started)
+    return ports
+  }
+
   async end(): Promise<void> {
     const running = this.#servers.filter(
       ({ exitCode, signalCode }) => (exitCode ?? signalCode) === null,
@@ -35,9 +57,10 @@ export class Redis {
     rmSync(this.#folder, { recursive: true, force: true })
   }
 
-  #serve(port: number, args: readonly string[], ready: RegExp): Promise<void> {
-    const common = ['--bind', '127.0.0.1', '--port', `${port}`, '--save', '', '--dir', this.#folder]
-    const server = spawn('redis-server', [...common, ...args], {
+  #serve(port: number, args: readonly string[], ready: RegExp, file?: string): Promise<void> {
+    const common = ['--bind', '127.0.0.1', '--port', `${port}`, '--dir', this.#folder]
+    const first = file === undefined ? ['--save', ''] : [file]
+    const server = spawn('redis-server', [...first, ...common, ...args], {
       stdio: ['ignore', 'pipe', 'inherit'],
     })
     this.#servers.push(server)

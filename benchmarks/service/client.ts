@@ -1,0 +1,92 @@
+/** The client process: the same loads through `hotpair/client` or through ioredis. */
+
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import type { Socket } from 'node:net'
+import { connect } from 'hotpair/client'
+import { Redis } from 'ioredis'
+import { batched } from '../data/redis-batches.js'
+import { type Block, pingPong, pipeline } from '../data/work.js'
+import { defaultEntries } from '../support/orders.js'
+import { serve } from '../support/serve.js'
+import type { store } from './store.js'
+
+const connectionCount = 16
+const retryMs = 5
+const callsAfterKill = 100
+
+const value = Buffer.alloc(256, 'p').toString()
+let writes = 0
+const nextKey = () => `order:${writes++ % defaultEntries}`
+let set: () => Promise<unknown>
+let endpoints: readonly string[] = []
+
+/** Half of the clients vanish without closing their sessions, as a killed process does. */
+async function shortLived(isVanishing: boolean): Promise<void> {
+  const sockets: Socket[] = []
+  const track = (message: unknown) => sockets.push((message as { socket: Socket }).socket)
+  subscribe('net.client.socket', track)
+  const connecting = connect<typeof store>({ endpoints })
+  unsubscribe('net.client.socket', track)
+  const client = await connecting
+  await client.call('set', { key: nextKey(), value })
+  if (isVanishing) for (const socket of sockets) socket.destroy()
+  await client.close()
+}
+
+serve({
+  async hotpair(addresses: readonly string[]) {
+    endpoints = addresses
+    const client = await connect<typeof store>({ endpoints })
+    set = () => client.call('set', { key: nextKey(), value })
+  },
+  redis(port: number) {
+    const connections = Array.from({ length: connectionCount }, () => new Redis(port, '127.0.0.1'))
+    let batches = 0
+    const write = batched<string>((keys, resolvers) => {
+      const batch = connections[batches++ % connectionCount]?.pipeline()
+      for (const key of keys) batch?.set(key, value)
+      void batch
+        ?.wait(1, 0)
+        .exec()
+        .then((replies) => {
+          if (replies?.at(-1)?.[1] !== 1) throw new Error(`Redis replied ${replies}`)
+          for (const resolve of resolvers) resolve()
+        })
+    })
+    set = () => write(nextKey())
+  },
+  /** After a failover there is no replica to wait for, so these writes have no `WAIT`. */
+  sentinel(ports: readonly number[]) {
+    const redis = new Redis({
+      sentinels: ports.map((port) => ({ host: '127.0.0.1', port })),
+      name: 'bench',
+      failoverDetector: true,
+      maxRetriesPerRequest: null,
+      retryStrategy: () => retryMs,
+      sentinelRetryStrategy: () => retryMs,
+    })
+    redis.on('error', () => {})
+    set = () => redis.set(nextKey(), value)
+  },
+  ping: ({ count, bytes }: Block) => pingPong(() => set(), count, bytes),
+  stream: (block: Block) => pipeline(() => set(), block.count, block),
+  /** Kills `pid` during a call, and returns the longest that a call then took, in milliseconds. */
+  async pause(pid: number) {
+    let longest = 0
+    for (let index = 0; index < callsAfterKill; index++) {
+      const began = performance.now()
+      const call = set()
+      if (index === 0) process.kill(pid, 'SIGKILL')
+      await call
+      longest = Math.max(longest, performance.now() - began)
+    }
+    return longest
+  },
+  async clients(count: number) {
+    let started = 0
+    const work = async () => {
+      while (started < count) await shortLived(started++ % 2 === 0)
+    }
+    await Promise.all(Array.from({ length: connectionCount }, work))
+  },
+})
