@@ -27,6 +27,7 @@ const bytes = 256
 const depth = 1_024
 const library = 'Redis, ioredis'
 const bare = 'Redis, bare socket'
+const floor = 'bare Node.js relay'
 const sentinel = 'Sentinel at 100 ms, ioredis'
 /** Time for a restarted member's warm-up, and for clients to reconnect to it. */
 const settleMs = 1_500
@@ -57,6 +58,14 @@ class Stage {
     const redis = new Redis()
     this.#running.push(redis)
     return redis
+  }
+
+  /** Returns the client of a relay and an echo. */
+  async relay(): Promise<Child> {
+    const [port, next] = [await onePort(), await onePort()]
+    await this.child('relay.js', 'listen', { port: next })
+    await this.child('relay.js', 'listen', { port, next })
+    return await this.child('relay.js', 'connect', port)
   }
 
   async pair(changes: Partial<ServiceOptions> = {}) {
@@ -100,7 +109,9 @@ async function speed(stage: Stage, scale: Scale, signal: AbortSignal): Promise<P
     }
     return values
   }
+  clients.set(floor, await stage.relay())
   const times = await inBlocks<Float64Array>('ping', 500, [30, 40])
+  clients.delete(floor)
   const rates = await inBlocks<number>('stream', scale.isQuick ? 5_000 : 200_000, [1, 10])
   const medians = (subject: string) => times.get(subject)?.map(median) ?? []
   const rate = (subject: string) => rates.get(subject) ?? []

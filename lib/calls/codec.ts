@@ -1,133 +1,62 @@
 /**
- * Encodes arguments, results and events as MessagePack, with extensions for bigint, Date, Map and
- * Set. `undefined` is no bytes at all.
+ * Encodes arguments, results and events as text, which is how they travel and how the replicated
+ * tables store them.
  *
- * Equal values give equal bytes, which the replicated tables rely on; `v8.serialize` does not. A
- * value that would arrive as something else, such as a class instance, is an error.
+ * A value that JSON can express is JSON, which V8 handles faster than any library. Any other is `#`
+ * and MessagePack in base64, and `undefined` is empty. Equal values give equal text, which the
+ * tables rely on; `v8.serialize` does not promise that.
  */
 
-import { types } from 'node:util'
-import { Decoder, Encoder, ExtData } from '@msgpack/msgpack'
-import { extensionTypes, malformed, maxDepth, StructureCheck, tooDeep } from './structure.js'
-
-/** An encoder's buffer never shrinks, so one that has grown beyond this is replaced. */
-const maxKeptBytes = 262_144
-
-const noBytes = new Uint8Array(0)
+import { MessagePack } from './msgpack.js'
+import { malformed, maxDepth, tooDeep } from './structure.js'
 
 export class Codec {
-  readonly #sortKeys: boolean
-  readonly #extensionCodec = {
-    tryToEncode: (value: unknown) => this.#toExtension(value),
-    decode: (data: Uint8Array, type: number) => this.#fromExtension(data, type),
-  }
-  // The default key cache calls `Math.random`, which is replicated during a frame.
-  readonly #decoder = new Decoder({ extensionCodec: this.#extensionCodec, keyDecoder: null })
-  #encoder: Encoder
-  /** The maps and sets that are being encoded. */
-  #nesting = 0
+  /** For the messages around the values. */
+  readonly messages: MessagePack = new MessagePack()
 
-  /** With `sortKeys`, the order of an object's properties does not change the bytes. */
-  constructor({ sortKeys = false }: { readonly sortKeys?: boolean } = {}) {
-    this.#sortKeys = sortKeys
-    this.#encoder = this.#createEncoder()
+  /** Throws if `value` cannot be encoded. */
+  encode(value: unknown): string {
+    if (value === undefined) return ''
+    if (isJson(value, 0)) return JSON.stringify(value)
+    const { buffer, byteOffset, length } = this.messages.encode(value)
+    return `#${Buffer.from(buffer, byteOffset, length).toString('base64')}`
   }
 
-  /** Returns a view that is valid until the next call. Throws if `value` cannot be encoded. */
-  encode(value: unknown): Uint8Array {
-    if (value === undefined) return noBytes
-    let bytes: Uint8Array
+  /** Throws if `text` is malformed or too deep. */
+  decode(text: string): unknown {
+    if (text === '') return undefined
+    if (text.startsWith('#')) return this.messages.decode(Buffer.from(text.slice(1), 'base64'))
+    let value: unknown
     try {
-      bytes = this.#encoder.encodeSharedRef(value)
-    } catch (error) {
-      this.#encoder = this.#createEncoder()
-      throw error instanceof Error && error.message.startsWith('Too deep') ? tooDeep() : error
+      value = JSON.parse(text)
+    } catch {
+      // The parser's message differs between versions of Node.js.
+      throw malformed()
     }
-    if (bytes.length > maxKeptBytes) this.#encoder = this.#createEncoder()
-    // The encoder counts levels differently, and anew within each map or set.
-    if (bytes.length > maxDepth) new StructureCheck(bytes)
-    return bytes
-  }
-
-  /** The encoded value with one character per byte, which is how the replicated tables store it. */
-  encodeToText(value: unknown): string {
-    const { buffer, byteOffset, length } = this.encode(value)
-    return Buffer.from(buffer, byteOffset, length).toString('latin1')
-  }
-
-  /** Throws if `bytes` is malformed or too deep. The result shares no memory with `bytes`. */
-  decode(bytes: Uint8Array): unknown {
-    if (bytes.length === 0) return undefined
-    return this.#decoder.decode(new StructureCheck(bytes).hasBinary ? Buffer.from(bytes) : bytes)
-  }
-
-  /** Like `decode`, but byte arrays in the result are views of `bytes`. */
-  decodeInPlace(bytes: Uint8Array): unknown {
-    new StructureCheck(bytes)
-    return this.#decoder.decode(bytes)
-  }
-
-  #createEncoder(): Encoder {
-    return new Encoder({
-      extensionCodec: this.#extensionCodec,
-      sortKeys: this.#sortKeys,
-      ignoreUndefined: true,
-      maxDepth: maxDepth + 1,
-    })
-  }
-
-  /** Called for every value but null, booleans, numbers and strings. Null means no extension. */
-  #toExtension(value: unknown): ExtData | null {
-    if (typeof value === 'bigint') {
-      return new ExtData(extensionTypes.bigint, Buffer.from(value.toString(16)))
-    }
-    if (typeof value !== 'object' || value === null) throw unsupported(`a ${typeof value}`)
-    if (Array.isArray(value) || value instanceof Uint8Array) return null
-    const prototype: object | null = Object.getPrototypeOf(value)
-    // The last test admits the literals of another realm.
-    if (prototype === Object.prototype || prototype === null || !Object.getPrototypeOf(prototype)) {
-      if (Object.hasOwn(value, '__proto__')) throw unsupported('a property named __proto__')
-      return null
-    }
-    if (types.isUint8Array(value)) return null
-    if (types.isMap(value)) return this.#collection(extensionTypes.map, [...value].flat())
-    if (types.isSet(value)) return this.#collection(extensionTypes.set, [...value])
-    if (!types.isDate(value)) throw unsupported(`an instance of ${prototype.constructor?.name}`)
-    const time = Buffer.alloc(8)
-    time.writeDoubleBE(value.getTime())
-    return new ExtData(extensionTypes.date, time)
-  }
-
-  #collection(type: number, items: readonly unknown[]): ExtData {
-    if (this.#nesting === maxDepth) throw tooDeep()
-    this.#nesting += 1
-    try {
-      return new ExtData(type, this.#encoder.encode(items))
-    } finally {
-      this.#nesting -= 1
-    }
-  }
-
-  #fromExtension(data: Uint8Array, type: number): unknown {
-    if (type === extensionTypes.bigint) {
-      const [, sign, digits] = /^(-?)([\da-f]+)$/.exec(Buffer.from(data).toString()) ?? []
-      if (digits === undefined) throw malformed()
-      return sign === '' ? BigInt(`0x${digits}`) : -BigInt(`0x${digits}`)
-    }
-    if (type === extensionTypes.date && data.length === 8) {
-      return new Date(Buffer.from(data).readDoubleBE())
-    }
-    if (type !== extensionTypes.map && type !== extensionTypes.set) throw malformed()
-    const items = this.#decoder.decode(data)
-    if (!Array.isArray(items)) throw malformed()
-    if (type === extensionTypes.set) return new Set(items)
-    if (items.length % 2 !== 0) throw malformed()
-    const map = new Map<unknown, unknown>()
-    for (let index = 0; index < items.length; index += 2) map.set(items[index], items[index + 1])
-    return map
+    if (isJson(value, 0)) return value
+    throw malformed()
   }
 }
 
-function unsupported(what: string): TypeError {
-  return new TypeError(`it holds ${what}; use plain data`)
+/** Whether JSON preserves `value`, apart from `undefined`. Throws if it is too deep. */
+function isJson(value: unknown, depth: number): boolean {
+  if (typeof value === 'number') return Number.isFinite(value)
+  if (typeof value !== 'object') {
+    return typeof value === 'string' || typeof value === 'boolean' || value === undefined
+  }
+  if (value === null) return true
+  if (depth === maxDepth) throw tooDeep()
+  const prototype: unknown = Object.getPrototypeOf(value)
+  if (prototype === Array.prototype && Array.isArray(value)) {
+    for (const item of value) if (!isJson(item, depth + 1)) return false
+    return true
+  }
+  if (prototype !== Object.prototype) return false
+  for (const key in value) {
+    // Any object can be indexed by its own keys.
+    const item = (value as Record<string, unknown>)[key]
+    // Copying a property named `__proto__` would change the target's prototype.
+    if (key === '__proto__' || !isJson(item, depth + 1)) return false
+  }
+  return true
 }

@@ -21,6 +21,9 @@ export const maxNameLength = 256
 /** The most that a `calls` message adds to the arguments of a single call. */
 export const callOverheadBytes = 2_048
 
+/** For one UTF-16 code unit. */
+export const maxUtf8Bytes = 3
+
 export const requestTypes = {
   hello: 0,
   open: 1,
@@ -53,7 +56,7 @@ export const ranks = { unavailable: 0, standby: 1, primary: 2 } as const
 export interface EncodedCall {
   readonly kind: number
   readonly name: string
-  readonly args: Uint8Array
+  readonly args: string
   /** Empty without an idempotency key. */
   readonly key: string
 }
@@ -105,7 +108,7 @@ export type Response =
       readonly first: number
       /** Whether the calls were fast and their replies small, so that they may share a frame. */
       readonly isCheap: boolean
-      readonly replies: readonly Uint8Array[]
+      readonly replies: readonly string[]
     }
   | { readonly type: 'evicted'; readonly session: number; readonly first: number }
   | {
@@ -113,7 +116,7 @@ export type Response =
       readonly id: number
       readonly from: number
       readonly next: number
-      readonly values: readonly Uint8Array[]
+      readonly values: readonly string[]
     }
   | { readonly type: 'eventsLost'; readonly id: number; readonly message: string }
 
@@ -143,39 +146,45 @@ class Fields {
     throw malformed()
   }
 
-  bytes(): Uint8Array {
-    const value = this.#fields[this.#at++]
-    if (value instanceof Uint8Array) return value
-    throw malformed()
-  }
-
   list(): Fields {
     return new Fields(this.#fields[this.#at++])
   }
 
   /** The reverse of `packTexts`. */
-  packed(): Uint8Array[] {
+  packed(): string[] {
     const lengths = this.list()
-    const { buffer, byteOffset, length } = this.bytes()
-    const parts: Uint8Array[] = []
-    for (let at = 0; !lengths.isDone; ) {
-      const partLength = lengths.count()
-      if (at + partLength > length) throw malformed()
-      parts.push(new Uint8Array(buffer, byteOffset + at, partLength))
-      at += partLength
+    const bytes = this.#fields[this.#at++]
+    if (!(bytes instanceof Uint8Array)) throw malformed()
+    const all = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString()
+    const texts: string[] = []
+    let at = 0
+    while (!lengths.isDone) {
+      const end = at + lengths.count()
+      texts.push(all.slice(at, end))
+      at = end
     }
-    return parts
+    if (at !== all.length) throw malformed()
+    return texts
   }
 }
 
-/** Two fields for a list of values from `Codec.encodeToText`: their lengths, and all their bytes. */
+/** Saves an allocation and a pass over the text for all but the largest messages. */
+const scratch = Buffer.allocUnsafeSlow(131_072)
+
+/**
+ * Two fields for a list of encoded values: their lengths in UTF-16, and all of them in UTF-8. The
+ * bytes are valid until the next call.
+ */
 export function packTexts(texts: readonly string[]): [number[], Uint8Array] {
-  return [texts.map(({ length }) => length), Buffer.from(texts.join(''), 'latin1')]
+  const all = texts.join('')
+  const fits = maxUtf8Bytes * all.length <= scratch.length
+  const bytes = fits ? scratch.subarray(0, scratch.write(all)) : Buffer.from(all)
+  return [texts.map(({ length }) => length), bytes]
 }
 
-/** Throws if `bytes` is no request. The arguments of calls are unchecked views of `bytes`. */
+/** Throws if `bytes` is no request. The arguments of calls are not decoded. */
 export function readRequest(codec: Codec, bytes: Uint8Array): Request {
-  const fields = new Fields(codec.decodeInPlace(bytes))
+  const fields = new Fields(codec.messages.decode(bytes))
   switch (fields.count()) {
     case requestTypes.calls:
       return readCalls(fields)
@@ -203,18 +212,19 @@ function readCalls(fields: Fields): CallsRequest {
   const session = fields.count()
   const unanswered = fields.count()
   const first = fields.count()
-  const calls: EncodedCall[] = []
-  for (const list = fields.list(); !list.isDone; ) {
-    const call = { kind: list.count(), name: list.text(), args: list.bytes(), key: list.text() }
-    if (call.kind > callKinds.cancel || calls.push(call) > maxCallsPerMessage) throw malformed()
-  }
-  if (unanswered > first) throw malformed()
+  const heads = fields.list()
+  const calls = fields.packed().map((args): EncodedCall => {
+    const call = { kind: heads.count(), name: heads.text(), key: heads.text(), args }
+    if (call.kind > callKinds.cancel) throw malformed()
+    return call
+  })
+  if (unanswered > first || calls.length > maxCallsPerMessage || !heads.isDone) throw malformed()
   return { type: 'calls', client, session, unanswered, first, calls }
 }
 
-/** Throws if `bytes` is no response. Replies and values are unchecked views of `bytes`. */
+/** Throws if `bytes` is no response. Replies and events are not decoded. */
 export function readResponse(codec: Codec, bytes: Uint8Array): Response {
-  const fields = new Fields(codec.decodeInPlace(bytes))
+  const fields = new Fields(codec.messages.decode(bytes))
   switch (fields.count()) {
     case responseTypes.replies: {
       const session = fields.count()
@@ -243,8 +253,8 @@ export function readResponse(codec: Codec, bytes: Uint8Array): Response {
   }
 }
 
-/** A reply is an encoded result, or this byte, which MessagePack never uses, and a `Failure`. */
-const failureMark = 0xc1
+/** A reply is an encoded result, or this mark and an encoded `Failure`. */
+const failureMark = '!'
 
 export interface Failure {
   readonly code: ErrorCode
@@ -256,16 +266,16 @@ export interface Failure {
 }
 
 export function failureReply(codec: Codec, failure: Failure): string {
-  return String.fromCharCode(failureMark) + codec.encodeToText(failure)
+  return failureMark + codec.encode(failure)
 }
 
-export function isFailure(reply: Uint8Array): boolean {
-  return reply[0] === failureMark
+export function isFailure(reply: string): boolean {
+  return reply.startsWith(failureMark)
 }
 
 /** Throws if `reply` is malformed. */
-export function readFailure(codec: Codec, reply: Uint8Array): CallError {
-  const failure: Partial<Failure> = Object(codec.decode(reply.subarray(1)))
+export function readFailure(codec: Codec, reply: string): CallError {
+  const failure: Partial<Failure> = Object(codec.decode(reply.slice(1)))
   const { code, outcome, message, thrown, issues } = failure
   if (typeof code !== 'string' || typeof message !== 'string') throw malformed()
   const known = outcome === 'executed' || outcome === 'not-executed' ? outcome : 'unknown'

@@ -17,10 +17,8 @@ export class SocketLink implements Link {
   receivedBytes = 0
   readonly #socket: Socket
   readonly #decoder = new PacketDecoder(initialLimit)
-  #unsent = Buffer.alloc(0)
-  /** `#unsent` holds messages from `#from` up to `#to`. Earlier bytes belong to the socket. */
-  #from = 0
-  #to = 0
+  #unsent: Buffer[] = []
+  #unsentBytes = 0
   #error: Error | undefined
 
   constructor(socket: Socket) {
@@ -37,7 +35,7 @@ export class SocketLink implements Link {
   }
 
   get isCongested(): boolean {
-    return this.#socket.writableLength + this.#to - this.#from > congestedBytes
+    return this.#socket.writableLength + this.#unsentBytes > congestedBytes
   }
 
   readonly receive = (chunk: Uint8Array): void => {
@@ -46,19 +44,11 @@ export class SocketLink implements Link {
   }
 
   send(message: Uint8Array): void {
-    const pending = this.#to - this.#from
-    if (pending === 0) systemClock.defer(this.#flush)
-    const size = packetHeaderBytes + message.length
-    if (this.#to + size > this.#unsent.length) {
-      const larger = Buffer.allocUnsafe(Math.max(initialLimit, 2 * pending + size))
-      this.#unsent.copy(larger, 0, this.#from, this.#to)
-      this.#unsent = larger
-      this.#from = 0
-      this.#to = pending
-    }
-    this.#unsent.writeUInt32LE(message.length, this.#to)
-    this.#unsent.set(message, this.#to + packetHeaderBytes)
-    this.#to += size
+    const packet = Buffer.allocUnsafe(packetHeaderBytes + message.length)
+    packet.writeUInt32LE(message.length)
+    packet.set(message, packetHeaderBytes)
+    this.#unsentBytes += packet.length
+    if (this.#unsent.push(packet) === 1) systemClock.defer(this.#flush)
   }
 
   setPaused(isPaused: boolean): void {
@@ -85,15 +75,15 @@ export class SocketLink implements Link {
   readonly #onMessage = (message: Uint8Array): void => this.handler?.onMessage(message)
 
   readonly #flush = (): void => {
-    if (this.#to === this.#from) return
+    const socket = this.#socket
+    const packets = this.#unsent
     const wasCongested = this.isCongested
-    if (this.#socket.writable) this.#socket.write(this.#unsent.subarray(this.#from, this.#to))
-    this.#from = this.#to
-    if (this.#unsent.length > initialLimit) {
-      this.#unsent = Buffer.alloc(0)
-      this.#from = 0
-      this.#to = 0
-    }
+    this.#unsent = []
+    this.#unsentBytes = 0
+    if (!socket.writable) return
+    if (packets.length > 1) socket.cork()
+    for (const packet of packets) socket.write(packet)
+    socket.uncork()
     // A write that the kernel takes whole is followed by no `drain` event.
     if (wasCongested && !this.isCongested) this.handler?.onDrain()
   }

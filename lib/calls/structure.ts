@@ -12,17 +12,22 @@ export const extensionTypes = { bigint: 1, date: 2, map: 3, set: 4 } as const
 /** The bytes after the heads 0xca (float 32) to 0xd3 (int 64). */
 const numberBytes = [4, 8, 1, 2, 4, 8, 1, 2, 4, 8]
 
-export class StructureCheck {
-  /** Whether the data has a byte array, which decodes as a view of it. */
-  hasBinary = false
+/** Throws a RangeError unless `bytes` is exactly one value of at most `maxDepth` levels. */
+export function checkStructure(bytes: Uint8Array): void {
+  new StructureCheck(bytes).run()
+}
+
+class StructureCheck {
   readonly #bytes: Uint8Array
   #at = 0
 
-  /** Throws a RangeError unless `bytes` is exactly one value of at most `maxDepth` levels. */
   constructor(bytes: Uint8Array) {
     this.#bytes = bytes
+  }
+
+  run(): void {
     this.#value(0)
-    if (this.#at !== bytes.length) throw malformed()
+    if (this.#at !== this.#bytes.length) throw malformed()
   }
 
   #value(depth: number): void {
@@ -32,7 +37,7 @@ export class StructureCheck {
     else if (head < 0xa0) this.#values(head - 0x90, depth)
     else if (head < 0xc0) this.#at += head - 0xa0
     else if (head === 0xc1) throw malformed()
-    else if (head < 0xc7) this.#binary(this.#uint(1 << (head - 0xc4)))
+    else if (head < 0xc7) this.#skip(this.#uint(1 << (head - 0xc4)))
     else if (head < 0xca) this.#extension(this.#uint(1 << (head - 0xc7)), depth)
     else if (head < 0xd4) this.#at += numberBytes[head - 0xca] ?? 0
     else if (head < 0xd9) this.#extension(1 << (head - 0xd4), depth)
@@ -44,11 +49,6 @@ export class StructureCheck {
   #values(count: number, depth: number): void {
     if (depth === maxDepth) throw tooDeep()
     for (let index = 0; index < count; index += 1) this.#value(depth + 1)
-  }
-
-  #binary(length: number): void {
-    this.hasBinary = true
-    this.#skip(length)
   }
 
   #skip(length: number): void {

@@ -14,7 +14,6 @@ import type {
 import { Codec } from '../calls/codec.js'
 import { callKinds, maxNameLength, type Response } from '../calls/messages.js'
 import { checkNumber, checkString, invalidValue, rejectUnknownKeys } from '../config/check.js'
-import { Arena } from '../util/arena.js'
 import { millis } from '../util/branded.js'
 import { type EndpointOptions, Endpoints } from './endpoints.js'
 import { Session } from './session.js'
@@ -42,7 +41,6 @@ export interface ClientSettings extends EndpointOptions {
 export class ServiceClient implements Client {
   readonly #settings: ClientSettings
   readonly #codec = new Codec()
-  readonly #arena = new Arena()
   readonly #endpoints: Endpoints
   readonly #session: Session
   readonly #subscriptions = new Map<number, Subscription<unknown>>()
@@ -119,7 +117,7 @@ export class ServiceClient implements Client {
       send: (request) => {
         const { link } = this.#endpoints
         if (link === undefined) subscription.rewind()
-        else link.send(this.#codec.encode(request))
+        else link.send(this.#codec.messages.encode(request))
       },
       onEnd: () => {
         this.#subscriptions.delete(id)
@@ -179,7 +177,7 @@ export class ServiceClient implements Client {
         this.#session.add({
           kind,
           name,
-          args: this.#arena.copy(this.#codec.encode(args)),
+          args: this.#codec.encode(args),
           key: options?.idempotencyKey ?? '',
           deadline: this.#settings.clock.now() + (options?.timeoutMs ?? this.#settings.timeoutMs),
           signal,

@@ -152,7 +152,9 @@ export class Endpoints {
     }
     const link = endpoint.dial(handler)
     Object.assign(endpoint, { link, silentChecks: 0, checkedBytes: 0 })
-    link.send(this.#codec.encode([requestTypes.hello, clientProtocol, this.#options.token]))
+    link.send(
+      this.#codec.messages.encode([requestTypes.hello, clientProtocol, this.#options.token]),
+    )
   }
 
   #onResponse(endpoint: Endpoint, response: Response): void {

@@ -102,9 +102,16 @@ function dialer({ host, port }: Address, tls: ConnectionOptions | undefined): Di
     throw new ConfigError('tls', `tls is required, because ${host} is not a loopback address`)
   }
   const name = isIP(host) === 0 ? { servername: host } : {}
+  const buffer = new Uint8Array(65_536)
   return (handler) => {
-    const socket = tls ? connectTls({ ...name, ...tls, host, port }) : connectTcp({ host, port })
-    const link = new SocketLink(socket)
+    // Reading into one buffer bypasses the stream, and an allocation for each read.
+    const callback = (length: number) => {
+      link.receive(buffer.subarray(0, length))
+      return true
+    }
+    const options = { host, port, onread: { buffer, callback } }
+    const socket = tls ? connectTls({ ...name, ...tls, ...options }) : connectTcp(options)
+    const link: SocketLink = new SocketLink(socket)
     link.handler = {
       ...handler,
       onClose: (cause) => {

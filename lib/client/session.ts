@@ -13,6 +13,8 @@ import {
   isFailure,
   maxCallsPerMessage,
   maxPendingCalls,
+  maxUtf8Bytes,
+  packTexts,
   type Response,
   readFailure,
   requestTypes,
@@ -27,9 +29,10 @@ const maxSentBytes = 4 * 1_048_576
 const maxQueuedBytes = 128 * 1_048_576
 /** Roughly the memory of a pending call without its arguments. */
 const pendingCallBytes = 256
-const maxSharedMessageBytes = 65_536
+const maxSharedMessageBytes = 131_072
 
-const noBytes = new Uint8Array(0)
+/** Slow messages in a row after which a name is no longer cheap. One may be a garbage collection. */
+const maxCredit = 3
 
 interface SessionOptions {
   readonly clock: ClockPort
@@ -44,8 +47,8 @@ export class Session {
   onIdle: (() => void) | undefined
   readonly #options: SessionOptions
   readonly #watchdog: CallWatchdog
-  /** The commands and queries that were cheap last time. Others get a frame of their own. */
-  readonly #cheap = new Set<string>()
+  /** The names of cheap calls, with their credit. Other calls get a frame of their own. */
+  readonly #cheap = new Map<string, number>()
   #client: string
   /** Assigned by the pair in answer to `open`. */
   #session: number | undefined
@@ -126,11 +129,16 @@ export class Session {
   onReplies({ session, first, isCheap, replies }: Extract<Response, { type: 'replies' }>): void {
     if (session !== this.#session) return
     let index = first - this.#unanswered
+    let rated: string | undefined
     for (const reply of replies) {
       const call = index < 0 ? undefined : this.#numbered.at(index)
       index += 1
       if (call === undefined || call.isAnswered) continue
-      if (!call.isSettled) this.#settle(call, reply, isCheap)
+      if (call.name !== rated && !(isCheap && isFailure(reply))) {
+        rated = call.name
+        this.#rate(rated, isCheap)
+      }
+      if (!call.isSettled) this.#settle(call, reply)
       call.isAnswered = true
     }
     for (let call = this.#numbered.first; call?.isAnswered; call = this.#numbered.first) {
@@ -181,7 +189,7 @@ export class Session {
       this.#fail(call, givenUp(call, 'ERR_HOTPAIR_CLOSED', 'was cut short by close()'))
     }
     if (this.#session === undefined) return
-    endpoints.link?.send(codec.encode([requestTypes.end, this.#client, this.#session]))
+    endpoints.link?.send(codec.messages.encode([requestTypes.end, this.#client, this.#session]))
   }
 
   #scheduleFlush(): void {
@@ -193,7 +201,7 @@ export class Session {
   #open(link: Link): void {
     if (this.#isOpening || this.isIdle) return
     this.#isOpening = true
-    link.send(this.#options.codec.encode([requestTypes.open, this.#client]))
+    link.send(this.#options.codec.messages.encode([requestTypes.open, this.#client]))
   }
 
   /**
@@ -202,31 +210,45 @@ export class Session {
    */
   #sendMessage(link: Link): void {
     const first = this.#unanswered + this.#sentCount
-    const fields: unknown[] = []
+    const heads: unknown[] = []
+    const args: string[] = []
     let room = Math.min(maxSharedMessageBytes, this.#options.endpoints.maxBytes - callOverheadBytes)
     for (let count = 0; count < maxCallsPerMessage; count += 1) {
       const call = this.#numbered.at(this.#sentCount)
       if (call === undefined) break
       const isCheap = call.isSettled || this.#cheap.has(call.name)
-      room -= call.args.length + 3 * (call.name.length + call.key.length) + 16
+      room -= maxUtf8Bytes * (call.args.length + call.name.length + call.key.length) + 16
       if (count > 0 && (!isCheap || room < 0)) break
-      if (call.isSettled) fields.push(callKinds.cancel, '', noBytes, '')
-      else fields.push(call.kind, call.name, call.args, call.key)
+      if (call.isSettled) heads.push(callKinds.cancel, '', '')
+      else heads.push(call.kind, call.name, call.key)
+      args.push(call.isSettled ? '' : call.args)
       call.sends += 1
       this.#sentCount += 1
       if (!isCheap) break
     }
     const { calls } = requestTypes
-    const message = [calls, this.#client, this.#session, this.#unanswered, first, fields]
-    link.send(this.#options.codec.encode(message))
+    const message = [
+      calls,
+      this.#client,
+      this.#session,
+      this.#unanswered,
+      first,
+      heads,
+      ...packTexts(args),
+    ]
+    link.send(this.#options.codec.messages.encode(message))
+  }
+
+  #rate(name: string, isCheap: boolean): void {
+    const credit = isCheap ? maxCredit : (this.#cheap.get(name) ?? 0) - 1
+    if (credit > 0) this.#cheap.set(name, credit)
+    else this.#cheap.delete(name)
   }
 
   /** Throws, and leaves the call unsettled, if `reply` is malformed. */
-  #settle(call: PendingCall, reply: Uint8Array, isCheap: boolean): void {
+  #settle(call: PendingCall, reply: string): void {
     const { codec } = this.#options
-    if (!isCheap) this.#cheap.delete(call.name)
     if (isFailure(reply)) return this.#fail(call, readFailure(codec, reply))
-    if (isCheap) this.#cheap.add(call.name)
     call.resolve(codec.decode(reply))
     this.#onSettled(call)
   }
@@ -256,13 +278,14 @@ export class Session {
   }
 
   #isTooLarge({ args }: PendingCall): boolean {
-    return args.length + callOverheadBytes > this.#options.endpoints.maxBytes
+    const room = this.#options.endpoints.maxBytes - callOverheadBytes
+    return maxUtf8Bytes * args.length > room && Buffer.byteLength(args) > room
   }
 
   #tooLargeError({ name, args }: PendingCall): CallError {
     const maxBytes = this.#options.endpoints.maxBytes - callOverheadBytes
     const text =
-      `the arguments of ${JSON.stringify(name)} have ${args.length} bytes, above the limit of ` +
+      `the arguments of ${JSON.stringify(name)} have ${Buffer.byteLength(args)} bytes, above the limit of ` +
       `${maxBytes}; send less, or raise the members' limits.inputBytes`
     return new CallError('ERR_HOTPAIR_INPUT_TOO_LARGE', 'not-executed', text)
   }

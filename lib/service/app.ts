@@ -203,7 +203,7 @@ class Machine<State> {
   #run({ tables, run }: Scope<State>, call: EncodedCall, isAwaited: boolean): string {
     if (call.kind === callKinds.cancel) return ''
     if (call.kind === callKinds.position) {
-      return this.#handlers.codec.encodeToText([tables.history, endOf(tables.events)])
+      return this.#handlers.codec.encode([tables.history, endOf(tables.events)])
     }
     if (run) return call.kind === callKinds.command ? run.command(call) : run.query(call, isAwaited)
     const text = "the former primary hung or crashed in this call's frame, so it was skipped"

@@ -39,7 +39,7 @@ export const serviceLimitBounds: Readonly<
 > = {
   sessions: [10_000, 1, 1_000_000],
   replyBytes: [64 * MiB, 1_024, 1_024 * MiB],
-  resultBytes: [8 * MiB, 1_024, 32 * MiB],
+  resultBytes: [8 * MiB, 1_024, 16 * MiB],
   keys: [100_000, 1, 10_000_000],
   keyBytes: [64 * MiB, 1_024, 1_024 * MiB],
   keyRetentionMs: [60_000, 0, 31_536_000_000],

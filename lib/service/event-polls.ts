@@ -99,7 +99,7 @@ export class EventPolls {
     const barrierNo = ++this.#barrierNo
     this.#isBarrierPending = true
     this.#isStale = false
-    submissions.submit({ type: 'barrier' }, codec.encode([requestTypes.barrier]).slice(), {
+    submissions.submit({ type: 'barrier' }, codec.messages.encode([requestTypes.barrier]).slice(), {
       onAnswer: (answer) => {
         const tables = member.current?.state.tables
         if (tables && answer.type === 'done') {

@@ -152,8 +152,7 @@ class Connection implements LinkHandler, Submitter, Subscriber {
     const data = Buffer.from(message)
     let request: Request
     try {
-      // Views of a plain Uint8Array are made faster than those of a Buffer.
-      request = readRequest(codec, new Uint8Array(data.buffer, data.byteOffset, data.length))
+      request = readRequest(codec, data)
     } catch {
       return this.#refuse('ERR_HOTPAIR_CLIENT_PROTOCOL', 'a message is malformed')
     }
@@ -204,7 +203,7 @@ class Connection implements LinkHandler, Submitter, Subscriber {
   }
 
   send(response: readonly unknown[]): void {
-    if (!this.#isClosed) this.#link.send(this.#shared.codec.encode(response))
+    if (!this.#isClosed) this.#link.send(this.#shared.codec.messages.encode(response))
   }
 
   sendStatus(): void {

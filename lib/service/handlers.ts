@@ -8,6 +8,7 @@ import { type CallOutcome, type ErrorCode, PairError, reasonOf } from '../api/er
 import type { CommandContext } from '../api/service.js'
 import { Codec } from '../calls/codec.js'
 import { type EncodedCall, type Failure, failureReply, maxNameLength } from '../calls/messages.js'
+import { MessagePack } from '../calls/msgpack.js'
 import type { FrameContext } from '../server/replica/application.js'
 import { isThenable } from '../util/thenable.js'
 import { isInvalidArguments, type ParsedService } from './definition.js'
@@ -23,7 +24,7 @@ export interface ServiceState<State> {
 export class Handlers<State> {
   readonly service: ParsedService<State>
   readonly codec: Codec = new Codec()
-  readonly #canonical = new Codec({ sortKeys: true })
+  readonly #canonical = new MessagePack({ sortKeys: true })
 
   constructor(service: ParsedService<State>) {
     this.service = service
@@ -64,14 +65,14 @@ export class FrameRun<State> {
   }
 
   /** Runs a command, unless its idempotency key is known. */
-  command({ name, args: bytes, key }: EncodedCall): string {
+  command({ name, args: encoded, key }: EncodedCall): string {
     const { service, codec } = this.#handlers
     const handler = service.commands.get(name)
     if (handler === undefined) return this.#unknown(name, 'command')
     let args: unknown
     let digest = ''
     try {
-      args = codec.decode(bytes)
+      args = codec.decode(encoded)
       if (key !== '') digest = this.#handlers.digestOf(name, args)
     } catch (error) {
       return this.#malformed(error)
@@ -97,12 +98,12 @@ export class FrameRun<State> {
    * Both members run a query, so that one which sorts or caches in place keeps them equal. Only the
    * member that answers it, as `isNeeded` says, encodes the result.
    */
-  query({ name, args: bytes }: EncodedCall, isNeeded: boolean): string {
+  query({ name, args: encoded }: EncodedCall, isNeeded: boolean): string {
     const handler = this.#handlers.service.queries.get(name)
     if (handler === undefined) return this.#unknown(name, 'query')
     let args: unknown
     try {
-      args = this.#handlers.codec.decode(bytes)
+      args = this.#handlers.codec.decode(encoded)
     } catch (error) {
       return this.#malformed(error)
     }
@@ -112,7 +113,7 @@ export class FrameRun<State> {
   /** Nobody waits for a timer, so a failure is left to the member, which reports it. */
   timer(name: string, data: Uint8Array): unknown {
     const { service, codec } = this.#handlers
-    const timer = { name, value: codec.decode(data) }
+    const timer = { name, value: codec.decode(Buffer.from(data).toString()) }
     let isDone = false
     this.#events = []
     try {
@@ -160,7 +161,7 @@ export class FrameRun<State> {
 
   #encode(value: unknown): string {
     const { codec, service } = this.#handlers
-    const text = codec.encodeToText(value)
+    const text = codec.encode(value)
     if (text.length <= service.limits.resultBytes) return text
     throw new RangeError(`${text.length} bytes exceed limits.resultBytes of the service`)
   }
@@ -247,7 +248,7 @@ export class FrameRun<State> {
       },
       setTimer: (name, delayMs, value) => {
         if (!hooks.onTimer) throw new PairError('ERR_HOTPAIR_TIMER', 'the service has no onTimer')
-        frame.setTimer(name, delayMs, this.#handlers.codec.encode(value))
+        frame.setTimer(name, delayMs, Buffer.from(this.#handlers.codec.encode(value)))
       },
       clearTimer: (name) => frame.clearTimer(name),
     }

@@ -3,9 +3,8 @@
  * log. They are plain data inside the member's state, so snapshots and journals hold them: keep the
  * field names. Both members change them identically, evictions included.
  *
- * Encoded values are strings of one character per byte. Those are smaller than byte arrays, and
- * cheaper to digest and to serialize. A full table is cut by a fraction at once, because removing
- * the first entry of a large Map or array is slow.
+ * Replies and events are encoded text, whose characters count as bytes. A full table is cut by a
+ * fraction at once, because removing the first entry of a large Map or array is slow.
  */
 
 import type { ServiceLimits } from '../api/service.js'
