@@ -41,6 +41,7 @@ const assignments = [
     'member/certificate',
     'peer/certificate',
     'peer/side-connections',
+    'service/tls',
   ],
   // Start many processes or pairs.
   ['integration', 'process/', 'compat/', 'examples/', 'agree/commands', 'peer/read-out'],
@@ -52,7 +53,7 @@ const assignments = [
 ]
 
 /** Started first, so that no long job is left running alone at the end. */
-const longest = /^(sim\/(scenarios|swarm)|package\/|compat\/|process\/demo)/
+const longest = /^(sim\/(scenarios|swarm)|package\/|compat\/|process\/(demo|service))/
 /** Tests whose coverage counts. Collecting it slows a test down, so the others run without. */
 const covering = /^(core|wire)\//
 export const coverageFolder = join(root, '.cache/coverage')

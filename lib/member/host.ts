@@ -145,9 +145,10 @@ export class Host<State> {
   }
 
   /** Opens the sockets and files, then starts the core. If it rejects, nothing is left open. */
-  async open(): Promise<void> {
+  async open(first?: () => Promise<void>): Promise<void> {
     const { addresses, signal } = this.#config
     try {
+      if (first !== undefined) await first()
       this.#installGuard()
       if (this.#config.keeper) this.#keeper = Keeper.acquire()
       const hosts = await this.#resolver.resolveAll(addresses.self, systemClock, signal)

@@ -76,6 +76,7 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
 
   /** `onClosing` is called when `close` is, by whichever way. */
   constructor(config: Config<State>, select: (state: State) => Shown, onClosing?: () => void) {
+    config.signal?.throwIfAborted()
     this.#onClosing = onClosing
     this.#config = config
     this.#select = select
@@ -120,9 +121,9 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
     return this.#host.server.current
   }
 
-  async open(): Promise<this> {
-    this.#config.signal?.throwIfAborted()
-    await this.#host.open()
+  /** Runs `first` before anything is opened. If either fails, the member is released. */
+  async open(first?: () => Promise<void>): Promise<this> {
+    await this.#host.open(first)
     this.#config.signal?.addEventListener('abort', this.#onAbort, { once: true })
     return this
   }

@@ -126,9 +126,10 @@ class ServiceHost<State> {
       if (role === 'stopped') void this.close()
     })
     try {
-      if (listen) await this.clientListener?.listen('listen', listen)
-      if (http) await this.httpListener?.listen('http', http)
-      await this.member.open()
+      await this.member.open(async () => {
+        if (listen) await this.clientListener?.listen('listen', listen)
+        if (http) await this.httpListener?.listen('http', http)
+      })
     } catch (error) {
       await this.#closeConnections()
       throw error

@@ -61,12 +61,11 @@ export class Project {
     return this
   }
 
-  /** Saves the program that the README shows. */
+  /** Saves the example that uses `openMember` directly. */
   quickStart() {
-    const blocks = fs.readFileSync(join(root, 'README.md'), 'utf8').split(/^```\w*$/m)
     return this.write(
       'quick-start.mjs',
-      blocks.find((block) => block.includes("from 'hotpair'")),
+      fs.readFileSync(join(root, 'build-dev/examples/quick-start.js')),
     )
   }
 }

@@ -2,6 +2,7 @@
 import { cpSync, existsSync, readFileSync, rmSync } from 'node:fs'
 import t from 'tap'
 import { assertSurvivesKill } from '../process/quick-start.js'
+import { assertReadmeSurvivesKill } from '../process/readme.js'
 import { installTool, Project, pack, root } from './consumer.js'
 
 t.setTimeout(600_000)
@@ -45,7 +46,7 @@ for (const version of ['this', 'the latest']) {
     await app.run('npm', 'install', tarball)
     await app.run('npm', 'ci')
     t.notOk(existsSync(app.path('node_modules/hotpair/build')), 'nothing was compiled')
-    for (const entry of ['', '/receiver', '/operator', '/testing']) {
+    for (const entry of ['', '/service', '/client', '/receiver', '/operator', '/testing']) {
       t.ok(
         Number(await app.run('node', '-p', `Object.keys(require('hotpair${entry}')).length + ''`)) >
           0,
@@ -55,7 +56,7 @@ for (const version of ['this', 'the latest']) {
       await app.run('npx', 'hotpair', 'unit', '--socket', app.path('s'), '--linger', '1'),
       '"waiting"',
     )
-    await assertSurvivesKill(t, app.quickStart(), node)
+    await assertReadmeSurvivesKill(t, app.folder, node)
     cpSync(`${root}scripts/pack-install-pair.js`, app.path('pair.mjs'))
     t.match(await app.run('node', 'pair.mjs'), '400 outputs')
   })

@@ -35,7 +35,11 @@ async function begin(t: Test) {
   for (const path of files) {
     const text = readFileSync(path, 'utf8')
     const own = text.replaceAll(':7480"', `:${port + 4}"`).replaceAll(':7481"', `:${port + 5}"`)
-    writeFileSync(path, own.replace('"arbiter": "none",', `$& ${times}`))
+    const service = '"service": { "listen": "127.0.0.1:0", "http": "127.0.0.1:0" }'
+    writeFileSync(
+      path,
+      own.replace(/"service": {.*}/, service).replace('"arbiter": "none",', `$& ${times}`),
+    )
   }
   const module = join(folder, 'counter.mjs')
   t.match(written.out, `hotpair run ${module} --config`)
@@ -71,6 +75,10 @@ t.test('init, check and run set up a working pair', async (t) => {
     code: 0,
     out: /a is primary, b can take over/,
   })
+  const { url } = JSON.parse(/.*"service-http".*/.exec(b.out)[0])
+  const counted = await fetch(`${url}/queries/count`).then((response) => response.json())
+  t.ok(counted.result >= 1, 'the standby serves the service over HTTP')
+  t.match(a.out, /^service: 127\.0\.0\.1:\d+$/m)
   t.match(a.out, /^limit: arbiter 'none': a network partition .*\nlimit: no folder/)
   t.match(b.out, /^{"type":"limit","says":"arbiter 'none': /)
 

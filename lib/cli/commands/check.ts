@@ -75,6 +75,7 @@ export function pairErrors(files: readonly [MemberSettings, MemberSettings]): re
     ...credentialErrors(one, other),
     ...differences,
     ...operatorErrors(...files),
+    ...serviceErrors(...files),
   ]
 }
 
@@ -105,6 +106,19 @@ function credentialErrors(one: Config<unknown>, other: Config<unknown>): readonl
     ...(hasSecrets && !isShared ? ['the members have no secret in common'] : []),
     ...(isOneSided ? ['only one member has a certificate'] : []),
   ]
+}
+
+function serviceErrors(first: MemberSettings, second: MemberSettings): readonly string[] {
+  const [one, other] = [first.service, second.service]
+  const errors = one.token === other.token ? [] : ['service.token differs']
+  if (!one.tls !== !other.tls) errors.push('only one member has service.tls')
+  const { self, peer } = first.config.addresses
+  if (![...self, ...peer].every(({ host }) => isLoopback(host))) return errors
+  const shared = [one.listen, one.http].filter(
+    (each) =>
+      each !== undefined && !each.endsWith(':0') && [other.listen, other.http].includes(each),
+  )
+  return [...errors, ...shared.map((each) => `service uses ${each} for both members on one host`)]
 }
 
 function operatorErrors(first: MemberSettings, second: MemberSettings): readonly string[] {

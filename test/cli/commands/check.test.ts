@@ -114,3 +114,19 @@ t.test('a duplicate key is refused, because only the last would count', async (t
   writeFileSync(path, text.replace('"listen"', '"peer": "http://b", "li\\u0073ten": "{", $&'))
   t.throws(() => memberSettings(path), { message: /duplicate key "listen"/ })
 })
+
+t.test('the service section is checked in each file and between them', async (t) => {
+  const tokenFile = join(folder, 'token')
+  t.same(found({ service: { tokenFile } }, {}), ['service.token differs'])
+  const local = { members: { a: '127.0.0.1:7400', b: '127.0.0.1:7402' }, operator: undefined }
+  const same = { ...local, service: { listen: '127.0.0.1:7500' } }
+  t.same(found(same, same), ['service uses 127.0.0.1:7500 for both members on one host'])
+  for (const [key, service] of [
+    ['service.token', { tokenFile: join(folder, 'secret') }],
+    ['service.tls', { listen: 'control-a:7500', tokenFile }],
+    ['service.port', { port: 7500 }],
+    ['service', { listen: '127.0.0.1:7500', http: '127.0.0.1:7500' }],
+  ]) {
+    t.throws(() => settings('a', { service }), { key })
+  }
+})

@@ -32,3 +32,18 @@ t.test('a version that is no text is refused, and not passed over', async (t) =>
   const message = /^appVersion must be a string of 0 to 200 characters, not 2$/
   await t.rejects(loadAppModule(join(folder, 'app.mjs')), { code: 'ERR_HOTPAIR_CONFIG', message })
 })
+
+t.test('a service is found under any name, unless there are several', async (t) => {
+  const service = '{ init: () => ({}), commands: {} }'
+  const folder = t.testdir({
+    'named.mjs': `export const seats = ${service}; export default seats`,
+    'default.mjs': `export default ${service}`,
+    'chosen.mjs': `export const service = ${service}, other = ${service}`,
+    'flat.cjs': `module.exports = ${service}`,
+    'several.mjs': `export const one = ${service}, other = ${service}`,
+  })
+  for (const name of ['named.mjs', 'default.mjs', 'chosen.mjs', 'flat.cjs']) {
+    t.same((await loadAppModule(join(folder, name))).service.commands, {}, name)
+  }
+  await t.rejects(loadAppModule(join(folder, 'several.mjs')), { key: 'module' })
+})

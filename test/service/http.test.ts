@@ -1,0 +1,155 @@
+/** A service over HTTP, on both members, with `node:http` and in Express. */
+
+import { once } from 'node:events'
+import { createServer, request } from 'node:http'
+import express from 'express'
+import { defineService } from 'hotpair/service'
+import t from 'tap'
+import { portsOfPair } from '../member/support.js'
+import { openServer, openServers } from './support.js'
+
+const service = defineService({
+  init: () => ({ count: 0 }),
+  commands: {
+    add: (state, { amount } = { amount: 1 }) => (state.count += amount),
+    taken(state) {
+      state.count += 1
+      throw Object.assign(new Error('<b>taken</b>'), { status: 409, code: 'TAKEN' })
+    },
+  },
+  queries: {
+    count: ({ count }) => count,
+    echo: (_state, args) => args,
+    rich: () => ({ map: new Map([[1, 2n]]), set: new Set([new Date(0)]), bytes: Buffer.from('x') }),
+  },
+})
+const json = { 'content-type': 'application/json' }
+
+async function ask(address, line, body, headers = {}) {
+  const [method, path] = line.split(' ')
+  const sent = request(`http://${address}${path}`, { method, headers, agent: false })
+  const [response] = await once(sent.end(body), 'response')
+  sent.on('error', () => {})
+  const text = Buffer.concat(await response.toArray()).toString()
+  const isJson = /json$/.test(response.headers['content-type'])
+  return { status: response.statusCode, ...(isJson ? JSON.parse(text) : { text }) }
+}
+
+async function serve(t, handler) {
+  const server = createServer(handler).listen(0, '127.0.0.1')
+  t.teardown(() => server.close())
+  await once(server, 'listening')
+  return `127.0.0.1:${server.address().port}`
+}
+
+const { primary, standby } = await openServers(t, service, { http: '127.0.0.1:0' })
+const [first, second] = [primary.httpAddress, standby.httpAddress]
+const count = () => primary.query('count')
+
+t.test('both members answer commands and queries', async (t) => {
+  t.same(await ask(first, 'POST /commands/add', '{"amount":2}'), { status: 200, result: 2 })
+  t.same(await ask(second, 'POST /commands/add'), { status: 200, result: 3 })
+  t.same(await ask(second, 'GET /queries/count'), { status: 200, result: 3 })
+  t.same((await ask(first, 'GET /queries/echo?args=%5B1%5D')).result, [1])
+  t.same((await ask(first, 'POST /queries/echo')).result, null)
+  t.same((await ask(first, 'GET /queries/rich')).result, {
+    map: [[1, '2']],
+    set: ['1970-01-01T00:00:00.000Z'],
+    bytes: 'eA==',
+  })
+})
+
+t.test('retries with a key, also concurrent ones, get the first result or error', async (t) => {
+  const before = await count()
+  const add = (address, key, body = '{"amount":1}') =>
+    ask(address, 'POST /commands/add', body, { 'idempotency-key': key })
+  const answers = await Promise.all([add(first, '"k"'), add(second, '"k"'), add(second, 'k')])
+  t.same(answers, Array(3).fill({ status: 200, result: before + 1 }))
+  t.equal(await standby.call('add', { amount: 1 }, { idempotencyKey: 'k' }), before + 1)
+  t.match(await add(first, '"k"', '{"amount":2}'), { status: 422, code: 'ERR_HOTPAIR_KEY_REUSED' })
+  for (const address of [first, second]) {
+    const answer = await ask(address, 'POST /commands/taken', '', { 'idempotency-key': '"t"' })
+    t.match(answer, { status: 409, outcome: 'executed', cause: { code: 'TAKEN' } })
+  }
+  t.equal(await count(), before + 2)
+})
+
+t.test('bad requests get a status and a code, and change nothing', async (t) => {
+  const before = await count()
+  for (const [status, code, ...rest] of [
+    [404, 'HTTP_REQUEST', 'GET /'],
+    [404, 'UNKNOWN_COMMAND', 'POST /commands/nothing'],
+    [405, 'HTTP_REQUEST', 'GET /commands/add'],
+    [400, 'HTTP_REQUEST', 'POST /commands/%ff'],
+    [400, 'HTTP_REQUEST', 'GET /queries/echo?a=1'],
+    [400, 'ARGUMENTS', 'POST /commands/add', '{'],
+    [400, 'ARGUMENTS', 'POST /commands/add', Buffer.from([34, 255, 34])],
+    [400, 'ARGUMENTS', 'POST /commands/add', '{"__proto__":{"amount":1}}'],
+    [400, 'ARGUMENTS', 'POST /commands/add', '['.repeat(100_000) + ']'.repeat(100_000)],
+    [413, 'INPUT_TOO_LARGE', 'POST /commands/add', '', { 'content-length': '2000000' }],
+    [400, 'HTTP_REQUEST', 'POST /commands/add', '', { 'idempotency-key': '"open' }],
+    [400, 'HTTP_REQUEST', 'POST /commands/add', '', { 'idempotency-key': ['"a"', '"b"'] }],
+    [403, 'UNAUTHORIZED', 'POST /commands/add', '', { origin: 'http://site.example', ...json }],
+    [403, 'UNAUTHORIZED', 'POST /commands/add', '', { host: 'site.example' }],
+  ]) {
+    const expected = { status, code: `ERR_HOTPAIR_${code}`, outcome: 'not-executed' }
+    t.match(await ask(first, ...rest), expected, `${status} ${code}`)
+  }
+  t.equal(await count(), before)
+})
+
+t.test('it mounts in Express, with or without a body parser', async (t) => {
+  const app = express()
+    .use('/raw', standby.httpHandler())
+    .use('/parsed', express.json(), express.urlencoded(), standby.httpHandler())
+    .use((_request, response) => response.send('other'))
+  const address = await serve(t, app)
+  for (const path of ['/raw', '/parsed']) {
+    t.same((await ask(address, `POST ${path}/queries/echo`, '{"a":1}', json)).result, { a: 1 })
+    t.same((await ask(address, `POST ${path}/queries/echo`, '', json)).result, null)
+    t.equal((await ask(address, `GET ${path}/else`)).text, 'other')
+  }
+  const form = { 'content-type': 'application/x-www-form-urlencoded' }
+  t.equal((await ask(address, 'POST /parsed/commands/add', '{}', form)).status, 415)
+})
+
+t.test('each caller has its own keys', async (t) => {
+  const caller = async ({ headers }) => (headers.user === 'bad' ? null.x : headers.user)
+  const address = await serve(t, primary.httpHandler({ caller, requireKey: true }))
+  const add = (headers) => ask(address, 'POST /commands/add', '', headers)
+  const as = (user) => add({ user, 'idempotency-key': '"same"' })
+  const { result } = await as('x')
+  t.same([(await as('y')).result, (await as('x')).result], [result + 1, result])
+  t.equal((await add({})).status, 401)
+  t.equal((await add({ user: 'x' })).status, 400)
+  t.equal((await as('bad')).status, 500)
+  t.equal((await add({ user: 'x', origin: 'http://site.example' })).status, 415)
+})
+
+t.test('other hosts need TLS and a credential', async (t) => {
+  const fromAfar = (options) => {
+    const handler = primary.httpHandler(options)
+    return serve(t, (request, response) => {
+      Object.defineProperty(request.socket, 'remoteAddress', { value: '192.0.2.1' })
+      handler(request, response)
+    })
+  }
+  const caller = () => 'x'
+  for (const [status, options] of [
+    [403, { caller }],
+    [403, { behindTlsProxy: true }],
+    [200, { caller, behindTlsProxy: true }],
+  ]) {
+    t.equal((await ask(await fromAfar(options), 'GET /queries/count')).status, status)
+  }
+})
+
+t.test('with a token; and without a primary, a timeout is 503', async (t) => {
+  const token = 'a token for the clients'
+  const changes = { token, startWindowMs: 600_000 }
+  const server = await openServer(t, service, ['a', await portsOfPair()], changes)
+  const address = await serve(t, server.httpHandler({ timeoutMs: 20 }))
+  t.equal((await ask(address, 'POST /commands/add')).status, 401)
+  const answer = await ask(address, 'POST /commands/add', '', { authorization: `Bearer ${token}` })
+  t.match(answer, { status: 503, code: 'ERR_HOTPAIR_TIMEOUT', outcome: 'not-executed' })
+})
