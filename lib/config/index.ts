@@ -109,7 +109,7 @@ export const limitBounds: Readonly<Record<keyof Limits, Bounds>> = {
   timers: [10_000, 1, 1_000_000],
 }
 
-const optionKeys: ReadonlySet<string> = new Set([
+export const optionKeys: ReadonlySet<string> = new Set([
   'pair',
   'member',
   'members',

@@ -104,19 +104,22 @@ export function validated<State, Input, Output, Context, Result>(
     throw invalidValue('schema', 'must implement Standard Schema', schema)
   }
   checkFunction('handler', handler)
-  return (state, args, ctx) => {
+  return function checked(state, args, ctx) {
     const result = standard.validate(args)
     if (isThenable(result)) {
       result.then(undefined, () => {})
-      throw argumentsError([{ message: 'the schema is asynchronous, which is not supported' }])
+      throw argumentsError(
+        [{ message: 'the schema is asynchronous, which is not supported' }],
+        checked,
+      )
     }
-    if ('issues' in result && result.issues) throw argumentsError(result.issues)
+    if ('issues' in result && result.issues) throw argumentsError(result.issues, checked)
     // A result without issues has a value.
     return handler(state, (result as { readonly value: Output }).value, ctx)
   }
 }
 
-function argumentsError(found: readonly SchemaIssue[]): CallError {
+function argumentsError(found: readonly SchemaIssue[], handler: unknown): CallError {
   const issues = found.slice(0, maxIssues).map(({ message, path = [] }) => ({
     message: String(message).slice(0, maxIssueLength),
     path: path
@@ -127,12 +130,15 @@ function argumentsError(found: readonly SchemaIssue[]): CallError {
   const text = issues.map(({ message, path }) => (path === '' ? message : `${path}: ${message}`))
   const error = new CallError('ERR_HOTPAIR_ARGUMENTS', 'not-executed', '', { issues })
   const message = `invalid arguments: ${text.join('; ')}`
-  return Object.assign(error, { message, [invalidArguments]: true })
+  return Object.assign(error, { message, [invalidArguments]: handler })
 }
 
-/** Whether `thrown` comes from the schema of a `validated` handler. */
-export function isInvalidArguments(thrown: unknown): thrown is CallError {
-  return typeof thrown === 'object' && thrown !== null && invalidArguments in thrown
+/**
+ * Whether `thrown` comes from the schema of `handler` itself. If that only called a `validated`
+ * function, it may have changed the state before.
+ */
+export function isRefusalOf(handler: unknown, thrown: unknown): thrown is CallError {
+  return Reflect.get(Object(thrown), invalidArguments) === handler
 }
 
 /** Whether `value` is meant as a service. `parseService` says whether it is a valid one. */
@@ -175,8 +181,7 @@ function parseHandlers<Handler extends Query<never> | Command<never>>(
         'must not be async: it runs on both members, so do I/O in deliver or in the caller'
       throw new ConfigError(`${key}.${name}`, `${key}.${name} ${text}`)
     }
-    // Binding lets one handler call another through `this`, and keeps the type.
-    return [name, handler.bind(handlers) as Handler]
+    return [name, handler]
   })
   return new Map(entries)
 }

@@ -11,7 +11,7 @@ import { type EncodedCall, type Failure, failureReply, maxNameLength } from '../
 import { MessagePack } from '../calls/msgpack.js'
 import type { FrameContext } from '../server/replica/application.js'
 import { isThenable } from '../util/thenable.js'
-import { isInvalidArguments, type ParsedService } from './definition.js'
+import { isRefusalOf, type ParsedService } from './definition.js'
 import { addEvent, addKey, makeRoomForKey, type Tables } from './tables.js'
 
 /** The state of a service's member. */
@@ -136,10 +136,13 @@ export class FrameRun<State> {
   ): string {
     this.#hasFailed = false
     this.#wasRefused = false
+    // As `this`, through which one handler can call another.
+    const { commands, queries } = this.#handlers.service.hooks
+    const owner = this.#events === undefined ? queries : commands
     let result: unknown
     try {
       // Only a `validated` handler checks the type of its arguments.
-      result = handler(this.#root.state, call.args as never, call.context)
+      result = handler.call(owner, this.#root.state, call.args as never, call.context)
       if (isThenable(result)) {
         // An unhandled rejection would end the process.
         result.then(undefined, () => {})
@@ -149,7 +152,7 @@ export class FrameRun<State> {
         )
       }
     } catch (thrown) {
-      return this.#threw(name, thrown)
+      return this.#threw(name, handler, thrown)
     }
     try {
       return call.isNeeded ? this.#encode(result) : ''
@@ -201,13 +204,13 @@ export class FrameRun<State> {
     return this.#handlers.failure(code, 'executed', text)
   }
 
-  #threw(name: string, cause: unknown): string {
+  #threw(name: string, handler: unknown, cause: unknown): string {
     const { codec } = this.#handlers
     this.#hasFailed = true
     const message = reasonOf(cause).slice(0, maxThrownLength)
     const failure: Failure = { code: 'ERR_HOTPAIR_HANDLER', outcome: 'executed', message }
     try {
-      if (isInvalidArguments(cause)) {
+      if (isRefusalOf(handler, cause)) {
         this.#wasRefused = true
         const { code, outcome, issues } = cause
         return failureReply(codec, { code, outcome, message, issues })

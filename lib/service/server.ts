@@ -2,14 +2,13 @@
 
 import { randomBytes } from 'node:crypto'
 import type { Socket } from 'node:net'
-import { ConfigError } from '../api/errors.js'
 import type { Member } from '../api/member.js'
 import type { Caller, Service } from '../api/service.js'
 import { type Dial, LocalLink } from '../calls/link.js'
 import { SocketLink } from '../calls/socket-link.js'
 import { type Client, defaultTimeoutMs, ServiceClient } from '../client/client.js'
-import { invalidValue } from '../config/check.js'
-import { parseMemberOptions } from '../config/index.js'
+import { invalidValue, rejectUnknownKeys } from '../config/check.js'
+import { optionKeys, parseMemberOptions } from '../config/index.js'
 import { PairMember } from '../member/member.js'
 import { systemClock } from '../runtime/clock.js'
 import { appOf } from './app.js'
@@ -18,7 +17,7 @@ import { Gateway } from './gateway.js'
 import type { ServiceState } from './handlers.js'
 import { createHttpHandler, type HttpHandler, type HttpOptions } from './http.js'
 import { Listener } from './listeners.js'
-import { type Access, parseAccess, type ServiceOptions } from './options.js'
+import { type Access, accessKeys, parseAccess, type ServiceOptions } from './options.js'
 
 /** One member of a service. Its own calls work on the primary and on the standby. */
 export interface ServiceServer<State, CommandMap extends object, QueryMap extends object>
@@ -86,8 +85,8 @@ class ServiceHost<State> {
     if (typeof options !== 'object' || options === null) {
       throw invalidValue('options', 'must be an object', options)
     }
-    if ('app' in options)
-      throw new ConfigError('app', 'app is not an option: the service is the app')
+    const memberKeys = [...optionKeys].filter((key) => key !== 'app')
+    rejectUnknownKeys(options, new Set([...accessKeys, ...memberKeys]), '')
     const { listen, http, token, tls, maxClients, ...memberOptions } = options
     const app = appOf(service, {
       claim: (frame) => this.#gateway.claim(frame),

@@ -7,6 +7,7 @@ import { readFileSync } from 'node:fs'
 import t from 'tap'
 import type { MemberOptions } from '#lib/api/options.js'
 import { limitBounds, numberBounds, parseMemberOptions } from '#lib/config/index.js'
+import { serviceLimitBounds } from '#lib/service/definition.js'
 
 const root = new URL('../../../', import.meta.url)
 const read = (path: string) => readFileSync(new URL(path, root), 'utf8')
@@ -75,5 +76,12 @@ t.test('limits have the documented default and bounds', async (t) => {
   for (const [name, bounds] of Object.entries(limitBounds)) {
     const row = limits.find(([documented]) => bare(documented) === name)
     t.same(row?.slice(1, 4).map(numberOf), [...bounds], name)
+  }
+})
+
+t.test("a service's limits have the documented default and maximum", async (t) => {
+  for (const [name, [defaultValue, , max]] of Object.entries(serviceLimitBounds)) {
+    const row = new RegExp(`^\\| \`${name}\` \\| ([\\d,]+) \\| ([\\d,]+)`, 'm')
+    t.same(row.exec(read('docs/SERVICES.md'))?.slice(1).map(numberOf), [defaultValue, max], name)
   }
 })

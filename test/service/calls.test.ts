@@ -37,6 +37,9 @@ const service = defineService({
     instance: () => ({ price: new Money() }),
     huge: () => 'x'.repeat(3_000_000),
     checked: validated(z.object({ n: z.number().default(7) }), (_state, { n }) => n),
+    indirect(state, args, ctx) {
+      return this.checked(state, args, ctx)
+    },
     slowSchema: validated(
       z.any().refine(async () => true),
       () => {},
@@ -140,6 +143,8 @@ t.test('errors carry what was thrown, and what a schema found', async (t) => {
   const { message, cause } = await client.call('refuse').catch((error) => error)
   t.equal(message, 'sold out')
   t.same({ ...cause }, { name: 'Error', code: 'SOLD_OUT', seats: 0 })
+  t.equal(await client.call('indirect', { n: 1 }), 1)
+  t.equal(await failureOf(client.call('indirect', { n: 'x' })), 'HANDLER executed')
   const options = { idempotencyKey: 'schema' }
   await t.rejects(client.call('checked', { n: 'x' }, options), { issues: [{ path: 'n' }] })
   t.equal(await client.call('checked', {}, options), 7, 'a refused call does not use up its key')
@@ -238,6 +243,7 @@ t.test('invalid options and definitions name their key', async (t) => {
     ['listen', { listen: options.members.b }],
     ['tls.cert', { tls: { cert: '/no/such/file', key: 'x' } }],
     ['app', { app: {} }],
+    ['port', { port: 7500 }],
     ['limits.inputBytes', { limits: { inputBytes: 100 } }],
   ]) {
     await t.rejects(openService(service, { ...options, ...changes }), { key })
