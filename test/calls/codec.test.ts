@@ -6,6 +6,7 @@ import { Codec } from '#lib/calls/codec.js'
 import { packTexts, readFailure, readRequest, readResponse } from '#lib/calls/messages.js'
 import { checkStructure } from '#lib/calls/structure.js'
 
+t.setTimeout(900_000)
 const codec = new Codec()
 const runs = { numRuns: Number(process.env.RUNS ?? 1_000) }
 

@@ -237,3 +237,24 @@ t.test('an upgrade migrates the state and keeps sessions and keys', async (t) =>
   t.equal(await pair.call('append', 'x', { idempotencyKey: 'k' }), 2)
   t.same(pair.state(standby), { list: ['first', 'x', 'y'] })
 })
+
+t.test('a subscriber that catches up gets no event that only the primary has', async (t) => {
+  const { pair, client } = await begin()
+  const [slow, other] = [client.subscribe('ids'), client.subscribe('other')]
+  for (const id of ['x', 'y']) {
+    await pair.run(client.call('append', id))
+    await pair.advance(5)
+  }
+  pair.cut(pair.primary)
+  void client.call('append', 'unsafe')
+  await untilRun(pair, 'unsafe')
+  const seen = []
+  const reading = (async () => {
+    for await (const id of slow) if (seen.push(id) === 3) break
+  })()
+  await pair.advance(20)
+  t.same(seen, ['x', 'y'])
+  pair.heal()
+  await pair.run(reading)
+  await other.return()
+})
