@@ -29,6 +29,11 @@ import { type ServiceMember, Submissions, type Submitter } from './submissions.j
 
 /** Bounds the replies that one client can make this member buffer, and its share of a turn. */
 const maxSubmittedPerClient = 32
+/**
+ * A member processes what it is given without yielding, so this bounds the stall if cheap calls
+ * suddenly become slow. It equals the member's own bound on the frames of a batch.
+ */
+const maxCallsPerTurn = 128
 /** Status intervals within which a client must send `hello`. */
 const maxHelloIntervals = 10
 /** Replies beyond this go into a further message. */
@@ -58,8 +63,10 @@ interface Shared extends GatewayOptions {
   readonly connections: Set<Connection>
   /** The authenticated connections that count against `maxClients`. */
   readonly clients: Set<Connection>
-  /** The connections that wait for room in the member's queue, in turn. */
+  /** The connections that wait for the next turn or for room in the member's queue, in order. */
   readonly waiting: Set<Connection>
+  /** The calls submitted since the gateway last yielded to the event loop. */
+  callCount: number
   isClosing: boolean
 }
 
@@ -77,7 +84,16 @@ export class Gateway implements Observer {
       clients: new Set<never>(),
       waiting: new Set<never>(),
     }
-    this.#shared = { ...options, member, codec, submissions, polls, ...sets, isClosing: false }
+    this.#shared = {
+      ...options,
+      member,
+      codec,
+      submissions,
+      polls,
+      ...sets,
+      callCount: 0,
+      isClosing: false,
+    }
     this.#scheduleStatus()
   }
 
@@ -249,18 +265,20 @@ class Connection implements LinkHandler, Submitter, Subscriber {
   }
 
   /** The rest of the member's queue is left to the peer's clients. */
-  get #isQueueFull(): boolean {
-    return this.#shared.submissions.bytes > this.#shared.queueBytes / 4
+  get #mustWait(): boolean {
+    const { submissions, queueBytes, callCount } = this.#shared
+    return callCount >= maxCallsPerTurn || submissions.bytes > queueBytes / 4
   }
 
   #submit(): void {
     const { submissions, waiting, isClosing } = this.#shared
     while (!isClosing && this.#submittedCount < maxSubmittedPerClient && !this.isCongested) {
-      if (this.#inbox.length > 0 && this.#isQueueFull) waiting.add(this)
-      const next = this.#isQueueFull ? undefined : this.#inbox.shift()
+      if (this.#inbox.length > 0 && this.#mustWait) waiting.add(this)
+      const next = this.#mustWait ? undefined : this.#inbox.shift()
       if (next === undefined) break
       this.#submittedCount += 1
       submissions.submit(next.request, next.data, this)
+      if (next.request.type === 'calls') this.#countCalls(next.request.calls.length)
     }
     const shouldPause = this.#inbox.length > 0 || this.isCongested
     if (shouldPause === this.#isPaused || this.#isClosed) return
@@ -268,14 +286,28 @@ class Connection implements LinkHandler, Submitter, Subscriber {
     this.#link.setPaused(shouldPause)
   }
 
-  #onSettled(): void {
+  #countCalls(count: number): void {
+    const shared = this.#shared
+    shared.callCount += count
+    if (shared.callCount < maxCallsPerTurn) return
+    shared.clock.nextTurn(() => {
+      shared.callCount = 0
+      this.#resumeWaiting()
+    })
+  }
+
+  #resumeWaiting(): void {
     const { waiting } = this.#shared
-    this.#submittedCount -= 1
     for (const connection of waiting) {
-      if (this.#isQueueFull) break
+      if (this.#mustWait) break
       waiting.delete(connection)
       connection.#submit()
     }
+  }
+
+  #onSettled(): void {
+    this.#submittedCount -= 1
+    this.#resumeWaiting()
     this.#submit()
   }
 

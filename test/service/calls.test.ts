@@ -312,3 +312,17 @@ t.test('slow calls get a frame each, and a journal of a service replays', async 
   await server.close()
   t.match(await hotpair(t, ['replay', path, '--app', `${folder}/slow.mjs`]), { code: 0, err: '' })
 })
+
+t.test('a pipeline of cheap calls yields to the event loop', async (t) => {
+  let [sinceTurn, most] = [0, 0]
+  const count = () => {
+    if (sinceTurn === 0) setImmediate(() => (sinceTurn = 0))
+    most = Math.max(most, ++sinceTurn)
+  }
+  const server = await openServer(t, { init: () => ({}), commands: { count } }, [
+    'a',
+    await portsOfPair(),
+  ])
+  await Promise.all(Array.from({ length: 20_000 }, () => server.call('count')))
+  t.ok(most < 2 * (128 + 64), `${most} calls ran in one turn`)
+})
