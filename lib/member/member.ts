@@ -133,10 +133,8 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
       const error = this.#validateInput(data, id)
       if (error) return reject(error)
       const { source, seq } = id ?? { source: undefined, seq: 0 }
-      this.#host.server.receive(
-        { data, source, seq, answer: { resolve, reject } },
-        options?.forward,
-      )
+      const answer = { resolve, reject }
+      this.#host.server.receive({ data, source, seq, answer, forward: options?.forward })
     })
   }
 

@@ -88,10 +88,10 @@ export class Server<State> implements ServerPort {
   // Inputs and the data link
 
   /** Takes one input from the application; see `Member.receive`. */
-  receive(input: Input, shouldForward = false): void {
+  receive(input: Input): void {
     if (this.#isInputStopped) return input.answer.reject(new ClosedError())
     if (this.#primary.isActive) return this.#primary.receive(input)
-    if (input.source !== undefined) return this.standby.receive(input, input.source, shouldForward)
+    if (input.source !== undefined) return this.standby.receive(input, input.source)
     const text =
       'this member is not the primary; send the input to the primary, ' +
       'or pass { source, seq } so that it can be forwarded'

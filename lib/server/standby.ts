@@ -136,7 +136,7 @@ export class Standby<State> implements StandbyPort {
   // Inputs (docs/PROTOCOL.md#12)
 
   /** Answers an identified input at once if the pair has it already, and buffers it otherwise. */
-  receive(input: Input, source: string, shouldForward: boolean): void {
+  receive(input: Input, source: string): void {
     const { sources } = this.#replica
     const match = this.#isDedupCurrent ? sources.classify(source, input.seq) : undefined
     if (match?.type === 'known') {
@@ -148,7 +148,7 @@ export class Standby<State> implements StandbyPort {
     this.#inputs.add(input, source, this.#options.clock.now())
     // If the link is down or congested, `forwardOverdue` sends it later.
     const hasRoom = this.#link !== undefined && this.#link.bufferedBytes < maxForwardBytes
-    if (!shouldForward || !hasRoom || this.#inbound.epoch === undefined) return
+    if (!input.forward || !hasRoom || this.#inbound.epoch === undefined) return
     this.#inbound.forward(source, input.seq, input.data)
   }
 

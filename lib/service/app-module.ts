@@ -36,8 +36,8 @@ export async function loadAppModule(path: string): Promise<AppModule> {
   if (app === undefined) {
     throw new ConfigError(
       'module',
-      `${path} exports no application: it must export a service, with init and commands, ` +
-        'or `app` as openMember takes it, with init (or state) and process',
+      `${path} exports no application: it must export \`app\`, with init (or state) and process, ` +
+        'or a service, with init and commands',
     )
   }
   const { appVersion: given } = all

@@ -174,10 +174,10 @@ export class SimMember<App> implements SimEndOwner {
     )
   }
 
-  receive(data: Uint8Array, source?: string, seq = 0, shouldForward = false): Promise<Received> {
+  receive(data: Uint8Array, source?: string, seq = 0, forward = false): Promise<Received> {
     return new Promise((resolve, reject) => {
-      const input = { data, source, seq, answer: { resolve, reject } }
-      this.act(() => this.server.receive(input, shouldForward))
+      const input = { data, source, seq, answer: { resolve, reject }, forward }
+      this.act(() => this.server.receive(input))
     })
   }
 

@@ -77,7 +77,7 @@ t.test('a bundle says to mark hotpair external, which works', async (t) => {
   const [imports, body] = readFileSync(app.quickStart(), 'utf8').split(/(?<=from 'hotpair')/)
   const operator =
     "import { serveOperator } from 'hotpair/operator'; globalThis.kept = serveOperator"
-  app.write('main.mjs', `${imports}; ${operator}; (async () => {${body}})()`)
+  app.write('main.mjs', `${imports}; ${operator}; (async () => {${body}\n})()`)
   for (const [format, file] of Object.entries({ esm: 'out.mjs', cjs: 'out.cjs' })) {
     await bundle('main.mjs', `--format=${format}`, `--outfile=${file}`)
     await t.rejects(app.run('node', file, 'a'), {

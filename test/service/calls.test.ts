@@ -324,5 +324,6 @@ t.test('a pipeline of cheap calls yields to the event loop', async (t) => {
     await portsOfPair(),
   ])
   await Promise.all(Array.from({ length: 20_000 }, () => server.call('count')))
-  t.ok(most < 2 * (128 + 64), `${most} calls ran in one turn`)
+  // Up to three turns of the gateway, of fewer than 192 calls each, fit between two of ours.
+  t.ok(most < 3 * 192, `${most} calls ran in one turn`)
 })

@@ -258,3 +258,23 @@ t.test('a subscriber that catches up gets no event that only the primary has', a
   await pair.run(reading)
   await other.return()
 })
+
+t.test('calls through the standby are fast, also after a broken data link', async (t) => {
+  const { pair, client, primary } = await begin()
+  const waits = []
+  const work = async (ms) => {
+    for (let step = 0; step < 10 * ms; step++) {
+      pair.disconnectClients(primary)
+      const began = pair.nowMs
+      if (step % 50 === 0) void client.query('length').then(() => waits.push(pair.nowMs - began))
+      await pair.advance(0.1)
+    }
+  }
+  await work(50)
+  t.ok(waits.length > 5 && Math.max(...waits) < 5, `${waits}`)
+  pair.breakLink()
+  await work(400)
+  waits.length = 0
+  await work(50)
+  t.ok(waits.length > 5 && Math.max(...waits) < 5, `${waits}`)
+})

@@ -25,6 +25,8 @@ export interface Input {
   readonly source: string | undefined
   readonly seq: number
   readonly answer: InputResolver
+  /** The primary has no copy, so a standby forwards it without waiting for its frame. */
+  readonly forward?: boolean | undefined
 }
 
 /** An input whose answer waits for `frameNo` to commit. */

@@ -56,8 +56,8 @@ export class StandbyBuffer {
     if (original) return original.answer.add(input.answer)
     const answer = new SharedResolver(input.answer)
     // No spread here: Node.js 20 takes microseconds to add fields after one.
-    const { data, seq } = input
-    queue.insert(index, { data, seq, source, answer, since: now, order: this.#nextOrder })
+    const { data, seq, forward } = input
+    queue.insert(index, { data, seq, source, answer, forward, since: now, order: this.#nextOrder })
     this.#nextOrder += 1
     this.#bySource.set(source, queue)
   }
@@ -95,9 +95,13 @@ export class StandbyBuffer {
     const inputs: Input[] = []
     let bytes = 0
     for (const queue of this.#bySource.values()) {
+      const count = inputs.length
       for (const input of queue) {
         if (bytes >= maxBytes) return inputs
-        if (input.since > cutoff) continue
+        // An input that was forwarded behind an overdue one met a gap. If it waited for a window of
+        // its own, so would all that follow it.
+        const hasMetGap = input.forward === true && inputs.length > count
+        if (input.since > cutoff && !hasMetGap) continue
         input.since = now
         bytes += input.data.length + bufferedInputOverheadBytes
         inputs.push(input)

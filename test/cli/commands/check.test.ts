@@ -111,7 +111,8 @@ t.test('a duplicate key is refused, because only the last would count', async (t
   // A user who uncomments the witness may forget to remove the line below.
   writeFileSync(path, text.replace('// "arbiter"', '"arbiter"'))
   t.throws(() => memberSettings(path), { message: /duplicate key "arbiter" at line 14/ })
-  writeFileSync(path, text.replace('"listen"', '"peer": "http://b", "li\\u0073ten": "{", $&'))
+  const twice = '"operator": { "li\\u0073ten": "{",'
+  writeFileSync(path, text.replace('"operator": {', twice))
   t.throws(() => memberSettings(path), { message: /duplicate key "listen"/ })
 })
 
