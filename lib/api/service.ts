@@ -114,7 +114,7 @@ export type ArgsOf<Handler> = Handler extends (
 
 export type ResultOf<Handler> = Handler extends (...args: never) => infer Result ? Result : never
 
-type Parameters<Handler, Options> =
+type CallParameters<Handler, Options> =
   undefined extends ArgsOf<Handler>
     ? [args?: ArgsOf<Handler>, options?: Options]
     : [args: ArgsOf<Handler>, options?: Options]
@@ -130,7 +130,7 @@ export interface Caller<Of extends ServiceShape = UntypedService> {
    */
   call<Name extends keyof Of['commands'] & string>(
     name: Name,
-    ...rest: Parameters<Of['commands'][Name], CallOptions>
+    ...rest: CallParameters<Of['commands'][Name], CallOptions>
   ): Promise<ResultOf<Of['commands'][Name]>>
   /**
    * Runs a linearizable query.
@@ -139,7 +139,7 @@ export interface Caller<Of extends ServiceShape = UntypedService> {
    */
   query<Name extends keyof QueriesOf<Of> & string>(
     name: Name,
-    ...rest: Parameters<QueriesOf<Of>[Name], QueryOptions>
+    ...rest: CallParameters<QueriesOf<Of>[Name], QueryOptions>
   ): Promise<ResultOf<QueriesOf<Of>[Name]>>
   /**
    * Yields the values published on `topic` after this caller's earlier calls, in order and without a

@@ -256,6 +256,9 @@ export function readResponse(codec: Codec, bytes: Uint8Array): Response {
 /** A reply is an encoded result, or this mark and an encoded `Failure`. */
 const failureMark = '!'
 
+/** The reply to a query whose frame has too many other results. The client makes it again. */
+export const retryReply = '?'
+
 export interface Failure {
   readonly code: ErrorCode
   readonly outcome: CallOutcome

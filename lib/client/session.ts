@@ -18,6 +18,7 @@ import {
   type Response,
   readFailure,
   requestTypes,
+  retryReply,
 } from '../calls/messages.js'
 import type { ClockPort } from '../ports/clock.js'
 import { Deque } from '../util/deque.js'
@@ -99,6 +100,8 @@ export class Session {
   rewind(): void {
     this.#sentCount = 0
     this.#isOpening = false
+    // A shared frame may be why the last member failed.
+    this.#cheap.clear()
   }
 
   /** Sends as many calls as the window allows. */
@@ -137,6 +140,10 @@ export class Session {
       if (call.name !== rated && !(isCheap && isFailure(reply))) {
         rated = call.name
         this.#rate(rated, isCheap)
+      }
+      if (reply === retryReply && !call.isSettled) {
+        this.#requeue(index - 1, call)
+        continue
       }
       if (!call.isSettled) this.#settle(call, reply)
       call.isAnswered = true
@@ -237,6 +244,14 @@ export class Session {
       ...packTexts(args),
     ]
     link.send(this.#options.codec.messages.encode(message))
+  }
+
+  /** Makes a query again, under a new number and in a frame of its own. */
+  #requeue(index: number, call: PendingCall): void {
+    this.#numbered.set(index, { ...call, isSettled: true, isAnswered: true })
+    this.#cheap.delete(call.name)
+    this.#queued.push(call)
+    this.#queuedBytes += sizeOf(call)
   }
 
   #rate(name: string, isCheap: boolean): void {

@@ -14,6 +14,7 @@ import {
   type EncodedCall,
   type Request,
   readRequest,
+  retryReply,
 } from '../calls/messages.js'
 import { FrameContext, type SkipAware, skipFrame } from '../server/replica/application.js'
 import type { ParsedService } from './definition.js'
@@ -31,6 +32,13 @@ import {
   type Tables,
   useSession,
 } from './tables.js'
+
+/**
+ * Calls that share a frame were cheap until now, but each may return `limits.resultBytes`. These
+ * bound what the answer holds. They change nothing that is replicated.
+ */
+const maxBytesBeforeQuery = 1_048_576
+const maxBytesBeforeCommand = 16 * 1_048_576
 
 /** The result of a request. It may leave this member only once the pair has accepted the frame. */
 export type Answer =
@@ -186,17 +194,22 @@ class Machine<State> {
     confirmReplies(tables, session, request.unanswered)
     const replies: string[] = []
     let seq = request.first
+    let bytes = 0
     for (const call of request.calls) {
       const isNew = seq === nextSeq(session)
       const kept = isNew ? undefined : session.replies[seq - session.first]
       const isQuery = call.kind === callKinds.query
-      const reply = kept ?? (isNew || isQuery ? this.#run(scope, call, isAwaited) : this.#evicted())
+      const hasRoom = bytes <= (isQuery ? maxBytesBeforeQuery : maxBytesBeforeCommand)
+      const mayRun = isNew || isQuery
+      const reply = kept ?? (mayRun ? this.#run(scope, call, isAwaited && hasRoom) : undefined)
       // A query can be run again, unless it was skipped.
-      if (isNew) addReply(tables, session, isQuery && scope.run ? null : reply)
-      replies.push(reply)
+      if (isNew) addReply(tables, session, isQuery && scope.run ? null : (reply ?? null))
+      limitReplies(tables, this.#handlers.service.limits.replyBytes)
       seq += 1
+      if (!isAwaited) continue
+      replies.push((hasRoom ? reply : undefined) ?? (isQuery ? retryReply : this.#evicted()))
+      if (hasRoom) bytes += reply?.length ?? 0
     }
-    limitReplies(tables, this.#handlers.service.limits.replyBytes)
     return { type: 'replies', replies, faults: scope.run?.faults ?? [] }
   }
 
@@ -211,7 +224,7 @@ class Machine<State> {
   }
 
   #evicted(): string {
-    const text = 'the reply was evicted before it arrived; raise limits.replyBytes of the service'
+    const text = 'the reply was evicted because too many bytes of results were pending at once'
     return this.#handlers.failure('ERR_HOTPAIR_EVICTED', 'unknown', text)
   }
 }

@@ -31,6 +31,11 @@ export class Deque<T> {
     return this.#slots[this.#slotOf(index)]
   }
 
+  /** Replaces the element at `index`, which must exist. */
+  set(index: number, item: T): void {
+    this.#slots[this.#slotOf(index)] = item
+  }
+
   get first(): T | undefined {
     return this.#length === 0 ? undefined : this.#slots[this.#head]
   }

@@ -278,3 +278,26 @@ t.test('calls through the standby are fast, also after a broken data link', asyn
   await work(50)
   t.ok(waits.length > 5 && Math.max(...waits) < 5, `${waits}`)
 })
+
+t.test('cheap calls that suddenly return much are bounded per frame', async (t) => {
+  const text = (_state, length) => 'x'.repeat(length)
+  let queries = 0
+  const pair = await simulateService({
+    init: () => ({ runs: 0 }),
+    commands: { text: (state, length) => text(++state.runs, length) },
+    queries: { read: (_state, length) => text(++queries, length) },
+  })
+  const client = pair.connect()
+  const lengthOf = (call) => failureOf(call.then(({ length }) => length))
+  await pair.run(Promise.all([client.call('text', 1), client.query('read', 1)]))
+  queries = 0
+  const reads = Array.from({ length: 8 }, () => lengthOf(client.query('read', 600_000)))
+  t.same(await pair.run(Promise.all(reads)), Array(8).fill({ result: 600_000 }))
+  await pair.assertWhole()
+  t.equal(queries, 2 * (8 + 6), 'six were made again, and both members run each')
+  const calls = Array.from({ length: 4 }, () => lengthOf(client.call('text', 6_000_000)))
+  const expected = [...Array(3).fill({ result: 6_000_000 }), 'EVICTED unknown']
+  t.same(await pair.run(Promise.all(calls)), expected)
+  await pair.assertWhole()
+  t.same(pair.state('a'), { runs: 5 })
+})
