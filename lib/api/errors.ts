@@ -19,6 +19,20 @@ export const errorCodes = {
     'the folder is unusable, or its record is damaged, too new or foreign; a running pair goes on',
   ERR_HOTPAIR_JOURNAL:
     'the journal cannot be opened, written or replayed; a running member continues without it',
+  ERR_HOTPAIR_STORAGE:
+    'the storage folder cannot be opened, written or compacted; a running member keeps trying',
+  ERR_HOTPAIR_STORAGE_IN_USE: 'another process is using the storage folder; nothing was changed',
+  ERR_HOTPAIR_STORAGE_FOREIGN:
+    'the stored state belongs to another pair or member, or is unrelated to that of the primary',
+  ERR_HOTPAIR_STORAGE_FORMAT: 'a later release has written the stored state; nothing was changed',
+  ERR_HOTPAIR_STORAGE_DAMAGED:
+    'a stored file is missing or fails its checksum; the member waits for the state of its peer',
+  ERR_HOTPAIR_STORAGE_VERSION:
+    'another version of the application has written the stored log, which is not replayed',
+  ERR_HOTPAIR_STORAGE_LOSS:
+    'the pair continues from disk under a new history, because the last inputs may be lost',
+  ERR_HOTPAIR_STORAGE_WAITING:
+    'the member cannot prove that it has the newest state, and waits for its peer or `force()`',
   ERR_HOTPAIR_UNIT: 'the unit process is missing or incompatible, or it hung and was killed',
   ERR_HOTPAIR_CLOSED: 'the member is closed or closing, and accepts no inputs',
   ERR_HOTPAIR_NOT_PRIMARY:
@@ -40,7 +54,7 @@ export const errorCodes = {
   ERR_HOTPAIR_PROCESS_ASYNC:
     "`process` returned a promise but must be synchronous; the frame's outputs are dropped",
   ERR_HOTPAIR_SUSPECT:
-    'this member halted before the frame in which the former primary hung or crashed',
+    'this member halted before the frame in which the former primary or a recovery hung or crashed',
   ERR_HOTPAIR_NONDETERMINISM:
     '`process` used a clock, randomness, a timer or I/O; see docs/DETERMINISM.md in the package',
   ERR_HOTPAIR_SEND_OUTSIDE: '`send` was called outside its `process` call; the output was dropped',

@@ -93,6 +93,7 @@ export type RoleCause =
   | 'suspect'
   | 'forced'
   | 'reunion'
+  | 'recovered'
 
 /** This member's role changed. */
 export interface RoleEvent {

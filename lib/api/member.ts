@@ -14,6 +14,7 @@ import type {
   Readiness,
   ServerCounts,
   SharedStatus,
+  StorageStatus,
 } from './status.js'
 
 /** One of the two members of a pair. */
@@ -116,7 +117,8 @@ export interface Member<State> {
   /**
    * Closes the member. A primary waits up to `closeTimeoutMs` for a joining peer to receive the
    * state, lets running deliveries finish, and hands over. It emits the fault
-   * `ERR_HOTPAIR_LAST_COPY` if the state is lost with it. Idempotent.
+   * `ERR_HOTPAIR_LAST_COPY` if the state is lost with it. With `storage`, it then writes a snapshot.
+   * Idempotent.
    */
   close(): Promise<void>
   /** The same as `close()`, for `await using`. */
@@ -258,6 +260,8 @@ export interface Status {
    * without a journal.
    */
   readonly journal: { readonly path: string | undefined; readonly hasEnded: boolean } | undefined
+  /** Undefined without the option `storage`. */
+  readonly storage: StorageStatus | undefined
   /** Frames discarded with superseded states since this member was opened. */
   readonly orphanedFrames: number
   /** The versions, timings and limits that the handshake compares. */

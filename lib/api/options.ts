@@ -154,6 +154,11 @@ export interface MemberOptions<State> {
   /** Records frames and their results for `hotpair replay` (docs/REPLAY.md). Default: none. */
   readonly journal?: JournalOption
   /**
+   * Keeps the state on this member's disk, so that it survives a stop of both members
+   * (docs/STORAGE.md). Default: none.
+   */
+  readonly storage?: StorageOption
+  /**
    * Where the heartbeat sender and failure detector run. Default `'embedded'`.
    *
    * - `'embedded'`: on a thread of this process.
@@ -446,6 +451,30 @@ export interface CertificateOption {
    * running pair. Default `true`.
    */
   readonly isRequired?: boolean
+}
+
+/** The option `storage` (docs/STORAGE.md). */
+export interface StorageOption {
+  /** A local directory for this member alone. It is created if its parent exists. */
+  readonly folder: string
+  /**
+   * When inputs reach the disk. Default `'interval'`.
+   *
+   * - `'interval'`: within 100 ms. Nothing waits for that, so a crash of both members can lose them.
+   * - `'always'`: before they are accepted.
+   */
+  readonly sync?: 'interval' | 'always'
+  /**
+   * The path or file URL of a module that exports the application or service, and opens no member.
+   * A child process then builds snapshots from the log, so that the member never pauses for one.
+   * `hotpair run` sets it. Default: none.
+   */
+  readonly module?: string | URL
+  /**
+   * The size of the log at which a snapshot replaces it, unless the snapshot is large. Default
+   * 64 MiB, from 64 KiB to 1 TiB.
+   */
+  readonly compactBytes?: number
 }
 
 /** The option `journal` (docs/REPLAY.md). */

@@ -11,6 +11,10 @@ export const problemKinds = [
   'state-altered-by-transfer',
   'comparison-stopped',
   'clock-offset',
+  'storage-failing',
+  'storage-blocking',
+  'storage-unusable',
+  'compaction-failing',
 ] as const
 
 /** The kind of a problem. docs/PROBLEMS.md gives the cause and the remedy of each. */

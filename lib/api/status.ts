@@ -155,3 +155,41 @@ export interface KeeperStatus {
   /** Why it is unavailable. */
   readonly reason: string | undefined
 }
+
+/** The state of the option `storage` (docs/STORAGE.md). */
+export interface StorageStatus {
+  readonly folder: string
+  readonly sync: 'interval' | 'always'
+  /**
+   * - `empty`: the member has no state yet.
+   * - `recovering`: it is reading its disk.
+   * - `unusable`: it cannot recover, and `problems` says why.
+   * - `failing`: the disk is full, stalled or broken.
+   */
+  readonly state: 'empty' | 'recovering' | 'unusable' | 'ok' | 'failing'
+  /** The last frame of this history that is on the disk. */
+  readonly durableFrameNo: number
+  /** What this member has and its disk does not. */
+  readonly unwrittenFrames: number
+  readonly unwrittenBytes: number
+  /** The size of the snapshot and the logs. */
+  readonly diskBytes: number
+  /** Compactions since this member was opened. */
+  readonly compactions: number
+  /** What the recovery cut off the log, because a crash had interrupted that write. */
+  readonly tornBytes: number
+  /** Set while `recovering`. */
+  readonly recovery: RecoveryProgress | undefined
+  /** Set if this member began a new history because frames after `frameNo` may have been lost. */
+  readonly loss:
+    | { readonly at: number; readonly formerHistory: string; readonly frameNo: number }
+    | undefined
+}
+
+/** How far a member has read its snapshot and logs. */
+export interface RecoveryProgress {
+  readonly bytes: number
+  readonly totalBytes: number
+  /** The frames replayed so far. */
+  readonly frames: number
+}

@@ -45,7 +45,7 @@ interface AssemblyOwner extends Pick<RuntimePorts, 'emit' | 'trace' | 'entropy'>
   peerHeard(): void
   /** The data link is up, or down for `reason`. Called before the core learns of it. */
   linkChanged?(link: PeerLink, reason: string | undefined): void
-  /** The core has stopped and its last heartbeat has left. */
+  /** The core has stopped, its last heartbeat has left, and its storage is closed. */
   ended(): void
   /** False once a simulated process is dead. Default: always true. */
   isAlive?(): boolean
@@ -81,6 +81,7 @@ export class Assembly<State> implements LoopPort {
   #unit: Unit | undefined
   #claims: ArbiterClaims | undefined
   #isBegun = false
+  #hasFailed = false
 
   constructor({ core, server, wraps = {} }: AssemblyOptions<State>, owner: AssemblyOwner) {
     this.#owner = owner
@@ -98,7 +99,8 @@ export class Assembly<State> implements LoopPort {
         skipped: (frame) => owner.emit({ type: 'skipped', ...frame }),
       },
     )
-    this.runtime = new Runtime(coreConfigOf(core), this.#ports(wraps), wraps.step?.(step) ?? step)
+    const config = { ...coreConfigOf(core), ...(server.storage && { hasStorage: true }) }
+    this.runtime = new Runtime(config, this.#ports(wraps), wraps.step?.(step) ?? step)
   }
 
   /** Undefined until `attachHeartbeat`. */
@@ -206,9 +208,15 @@ export class Assembly<State> implements LoopPort {
       },
       stopped: () => {
         this.server.close()
-        this.#clock.setTimer(lingerMs, ended)
+        this.#clock.setTimer(lingerMs, () => {
+          if (this.server.storage === undefined) return ended()
+          void this.server.closeStorage(!this.#hasFailed).then(() => this.#clock.defer(ended))
+        })
       },
-      failed: (cause) => fault(asPairError(cause, 'ERR_HOTPAIR_INVARIANT')),
+      failed: (cause) => {
+        this.#hasFailed = true
+        fault(asPairError(cause, 'ERR_HOTPAIR_INVARIANT'))
+      },
     }
   }
 }

@@ -24,6 +24,7 @@ export function coreInputsFromServer(
     lostSync: (reason) => post({ type: 'out-of-step', reason }),
     ackTimeout: () => post({ type: 'ack-timeout' }),
     deliveryStuck: (hasDelivered) => post({ type: 'stuck', hasDelivered }),
+    recovered: (stored) => post({ type: 'recovered', stored }),
     drained: () => post({ type: 'drained' }),
     workCounted: (work) => post({ type: 'weighed', ...work }),
     handedOver: (incarnation, former, epoch, isExact) =>

@@ -23,6 +23,7 @@ import { resolveFolder } from './files.js'
 import { type JournalConfig, parseJournal } from './journal.js'
 import { type Policies, parsePolicies, policyKeys } from './policies.js'
 import { NormalizedSecret, parseSecrets } from './secret.js'
+import { parseStorage, type StorageConfig } from './storage.js'
 import { parseUnit, type UnitConfig, unitKeys } from './unit.js'
 
 /** Validated options with every default filled in. `MemberOptions` documents them. */
@@ -39,6 +40,7 @@ export interface Config<State> extends Policies, UnitConfig {
   /** An absolute path, or undefined to keep the record in memory. */
   readonly folder: string | undefined
   readonly journal: JournalConfig | undefined
+  readonly storage: StorageConfig | undefined
   readonly appVersion: string
   readonly app: App<State>
   readonly heartbeatMs: number
@@ -122,6 +124,7 @@ export const optionKeys: ReadonlySet<string> = new Set([
   ...unitKeys,
   'folder',
   'journal',
+  'storage',
   'limits',
   'trap',
   'warmup',
@@ -164,6 +167,7 @@ export function parseMemberOptions<State>(options: MemberOptions<State>): Config
     ...parseUnit(options),
     folder: folder === undefined ? undefined : resolveFolder('folder', folder),
     journal: parseJournal(options.journal),
+    storage: parseStorage(options.storage),
     inFlight: parseNumber(options, 'inFlight'),
     digestEvery: parseNumber(options, 'digestEvery'),
     stateCheckMs: parseNumber(options, 'stateCheckMs'),

@@ -98,7 +98,7 @@ function namesSelf({ inSync }: PairRecord, { self, incarnation }: CoreConfig): b
  * Whether the record names only the peer, and the peer has stepped down from its epoch, as a member
  * does when a grant comes too late.
  */
-function isAbandoned({ inSync, epoch }: PairRecord, peer: PeerView | undefined): boolean {
+export function isAbandoned({ inSync, epoch }: PairRecord, peer: PeerView | undefined): boolean {
   if (peer === undefined || peer.presence.renounced < epoch) return false
   return inSync.every((holder) => holder.incarnation === peer.incarnation)
 }

@@ -29,12 +29,14 @@ export type BarrierEffect =
   /** Wait, up to a deadline, for running deliveries and for their notices to reach the standby. */
   | { readonly type: 'settle' }
 
-/** The start of a new history, with this member as primary. */
+/** The start of a history, with this member as primary. A `stored` state may keep its own. */
 export interface HistoryStart {
   readonly history: HistoryId
   readonly epoch: Epoch
-  /** Whether it starts from `init()` or from the state that the member holds. */
-  readonly over: 'nothing' | 'state'
+  /** Whether it starts from `init()`, the state that the member holds, or the recovered one. */
+  readonly over: 'nothing' | 'state' | 'stored'
+  /** With `stored`: the peer has sent no output since this member's log ended. */
+  readonly wasLastPrimary?: boolean
   /** A buffered frame to skip. */
   readonly skip?: number
 }
@@ -66,6 +68,11 @@ export type InstantEffect =
    */
   | { readonly type: 'withdraw-claim' }
   | ({ readonly type: 'begin' } & HistoryStart)
+  /**
+   * Read the disk unless that is done, process the buffered frames except `skip`, and report
+   * `recovered`. With `isSalvaging`, give up the unusable part of the log.
+   */
+  | { readonly type: 'recover'; readonly skip?: number; readonly isSalvaging?: true }
   /** Request a state transfer from the primary. */
   | { readonly type: 'ask-load' }
   /** Abort the running transfer and discard the frames buffered for it. */

@@ -10,7 +10,7 @@
 
 import type { SplitBrainWork } from '../api/events.js'
 import type { Epoch, HistoryId, Incarnation, Instant, Millis } from '../util/branded.js'
-import type { ArbiterRecord, PersistedState, Presence } from './state.js'
+import type { ArbiterRecord, PersistedState, Presence, StoredState } from './state.js'
 
 /** What the runtime adds to every input. */
 export interface EventContext {
@@ -27,6 +27,8 @@ export type SyncLossReason = 'gap' | 'divergence' | 'overflow' | 'lag' | 'state'
 export type CoreInput =
   /** The member's ports are open. `remembered` comes from its folder, if it has one. */
   | { readonly type: 'opened'; readonly remembered?: PersistedState }
+  /** The answer to the effect `recover`. */
+  | { readonly type: 'recovered'; readonly stored: StoredState }
   /** A heartbeat of the peer changed something or ended a silence. See `PeerView`. */
   | {
       readonly type: 'heard'
@@ -153,4 +155,7 @@ export type Event = CoreInput & EventContext
 /** The arbiter's replies, which `roles/arbiter-replies.ts` handles for all roles. */
 export type ArbiterEvent = Extract<Event, { type: 'kept' | 'granted' | 'refused' | 'withdrawn' }>
 /** The events that the handler of the current role receives. */
-export type RoleEvent = Exclude<Event, ArbiterEvent | { type: 'force-asked' | 'force-cancelled' }>
+export type RoleEvent = Exclude<
+  Event,
+  ArbiterEvent | { type: 'force-asked' | 'force-cancelled' | 'recovered' }
+>

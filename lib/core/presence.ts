@@ -3,7 +3,7 @@
 import { type Epoch, epochOf } from '../util/branded.js'
 import { claimedEpoch } from './claims.js'
 import type { Event } from './event.js'
-import type { CoreConfig, Presence, StandbyState, State } from './state.js'
+import type { CoreConfig, Presence, StandbyState, StartingState, State } from './state.js'
 
 type HeardEvent = Extract<Event, { type: 'heard' }>
 
@@ -63,6 +63,19 @@ export function extendStepDownToClaim(heard: HeardEvent): HeardEvent {
   return { ...heard, presence: { ...heard.presence, renounced: claimed } }
 }
 
+/** An observer never becomes primary, so its disk does not count. */
+function storedPresence(state: StartingState, config: CoreConfig): Partial<Presence> {
+  const { stored, renounced = none } = state
+  if (stored === undefined || config.isObserver) return {}
+  return {
+    stored,
+    renounced,
+    isBlank: stored.kind === 'empty',
+    epoch: 'epoch' in stored ? stored.epoch : none,
+    history: 'history' in stored ? stored.history : undefined,
+  }
+}
+
 /** The content of the heartbeats of a member in `state`. */
 export function presenceOf(state: State, config: CoreConfig): Presence {
   const base = {
@@ -87,6 +100,7 @@ export function presenceOf(state: State, config: CoreConfig): Presence {
         ...base,
         draw: state.draw,
         drawEcho: state.peer?.condition === 'alive' ? state.peer.presence.draw : 0n,
+        ...storedPresence(state, config),
       }
     case 'loading':
       return {

@@ -51,6 +51,41 @@ export interface Presence {
   readonly weight: SplitBrainWork | undefined
   /** Digest of the settings that must match. Members whose digests differ never pair. */
   readonly settings: bigint
+  /** Set only by a starting member with `storage`. */
+  readonly stored?: StoredState
+}
+
+/** What a starting member has on its disk (docs/PROTOCOL.md#26). */
+export type StoredState =
+  | { readonly kind: 'recovering' }
+  | { readonly kind: 'empty' }
+  | RecoveredState
+  | UnusableState
+
+interface LogEnd {
+  /** The last epoch in the log. */
+  readonly epoch: Epoch
+  /** The number of frames since `init()`. */
+  readonly frames: number
+  /** The log has everything that this member accepted, acknowledged or sent. */
+  readonly isComplete: boolean
+}
+
+/** A state that is ready to be continued. */
+export interface RecoveredState extends LogEnd {
+  readonly kind: 'recovered'
+  readonly history: HistoryId
+  /** The member was solo primary, and has not let its peer pair since. */
+  readonly isSolo: boolean
+}
+
+/** A log that is damaged, of another version or halted before a suspect frame. */
+export interface UnusableState extends LogEnd {
+  readonly kind: 'unusable'
+  /** The epoch of its last frame. Above all real ones if its end is unknown. */
+  readonly frameEpoch: Epoch
+  /** `force()` can continue from the usable part. */
+  readonly isSalvageable: boolean
 }
 
 /** Why a former standby resynchronizes, and how long it waits first. */
@@ -98,11 +133,11 @@ export interface Claim {
 }
 
 /** Why a new history begins. */
-type BeginCause = 'draw-won' | 'first-up' | 'peer-lost' | 'forced'
+type BeginCause = 'draw-won' | 'first-up' | 'peer-lost' | 'forced' | 'recovered'
 
 /** What the member does if the claim is granted. */
 export type ClaimPurpose =
-  /** Begin a new history, from `init()` or from the state that the member holds. */
+  /** Begin from `init()`, or from the state that the member holds or has recovered. */
   | { readonly type: 'begin'; readonly cause: BeginCause }
   /** Take over from a primary that is lost or has stepped down. */
   | { readonly type: 'take-over'; readonly verdict: Verdict | 'renounced' }
@@ -174,7 +209,7 @@ interface ForceableState extends CommonState {
   readonly isForced?: boolean
 }
 
-/** An empty member that is looking for its peer. */
+/** A member that is looking for its peer. It is empty, except for what it has `stored`. */
 export interface StartingState extends ForceableState {
   readonly role: 'starting'
   /**
@@ -185,6 +220,10 @@ export interface StartingState extends ForceableState {
   readonly phase: 'listening' | 'drawing' | 'waiting'
   /** This member's number in the draw. Never 0, and `observerDraw` only for an observer. */
   readonly draw: bigint
+  /** Set if the member has `storage`. */
+  readonly stored?: StoredState
+  /** The epoch from which a member with `storage` stepped down before it returned to this role. */
+  readonly renounced?: Epoch
 }
 
 /** A member that receives a state transfer. It never becomes primary from this role. */
@@ -324,6 +363,8 @@ export interface CoreConfig {
   readonly incarnation: Incarnation
   /** The member only follows, and never becomes standby or primary. */
   readonly isObserver?: boolean
+  /** The member keeps its state on disk. */
+  readonly hasStorage?: boolean
   /** Digest of the settings that must match. */
   readonly settings: bigint
   /** How long a starting member listens for its peer before it may begin a history. */

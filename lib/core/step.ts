@@ -14,11 +14,11 @@ import { extendStepDownToClaim, presenceOf } from './presence.js'
 import { emitResync, newResync } from './resync.js'
 import { onArbiterEvent } from './roles/arbiter-replies.js'
 import { onFenced } from './roles/fenced.js'
-import { cancelForce, onForceAsked } from './roles/force.js'
+import { cancelForce, onForceAsked, resumeForce } from './roles/force.js'
 import { onLoading } from './roles/loading.js'
 import { onPrimary } from './roles/primary.js'
 import { onStandby } from './roles/standby.js'
-import { onStarting } from './roles/starting.js'
+import { onRecovered, onStarting } from './roles/starting.js'
 import { endSwitchover } from './roles/switchover.js'
 import type { CoreConfig, PeerView, Presence, StartingState, State, StoppedState } from './state.js'
 import {
@@ -69,6 +69,9 @@ function decide(state: State, event: Event, config: CoreConfig): Transition<Stat
   if (isArbiterEvent(event)) return onArbiterEvent(state, event, config)
   if (event.type === 'force-asked') return onForceAsked(state, event, config)
   if (event.type === 'force-cancelled') return cancelForce(state)
+  if (event.type === 'recovered') {
+    return chain(onRecovered(state, event, config), (next) => resumeForce(next, event, config))
+  }
   switch (state.role) {
     case 'starting':
       return onStarting(state, event, config)
@@ -217,14 +220,15 @@ function isSamePresence(one: Presence, other: Presence): boolean {
     one.claimed === other.claimed &&
     one.askRenounce === other.askRenounce &&
     one.lost === other.lost &&
-    one.weight === other.weight
+    one.weight === other.weight &&
+    one.stored === other.stored
   )
 }
 
 /** The epoch from which a stopping member steps down, or already has, including a pending claim. */
 function finalStepDown(state: State): Epoch {
   const isActive = state.role === 'primary' || state.role === 'standby'
-  const earlier = 'renounced' in state ? state.renounced : noEpoch
+  const earlier = ('renounced' in state && state.renounced) || noEpoch
   return epochOf(Math.max(isActive ? state.epoch : earlier, claimedEpoch(state)))
 }
 

@@ -69,13 +69,16 @@ export function emitRole(from: State, to: State, cause: RoleCause, verdict?: Ver
   }
 }
 
+/** With these bits, a member with `storage` wins against a 0.1.0 peer, which only compares draws. */
+const storageDrawBits = 0xffff_ffff_0000_0000n
+
 /** A 64-bit number for the draw. Never 0, and `observerDraw` only for an observer. */
 export function drawFrom(
   { entropy }: Pick<EventContext, 'entropy'>,
-  { isObserver }: Pick<CoreConfig, 'isObserver'>,
+  { isObserver, hasStorage }: Pick<CoreConfig, 'isObserver' | 'hasStorage'>,
 ): bigint {
   if (isObserver) return observerDraw
-  const draw = BigInt.asUintN(64, entropy)
+  const draw = BigInt.asUintN(64, entropy) | (hasStorage ? storageDrawBits : 0n)
   return draw > observerDraw ? draw : observerDraw + 1n
 }
 

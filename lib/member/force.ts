@@ -5,7 +5,7 @@
 
 import { PairError } from '../api/errors.js'
 import type { ForceOptions } from '../api/member.js'
-import { isWaiting, mayBeForced } from '../core/roles/force.js'
+import { isDiskInTheWay, isWaiting, mayBeForced } from '../core/roles/force.js'
 import type { State as CoreState } from '../core/state.js'
 import type { Host } from './host.js'
 
@@ -73,6 +73,9 @@ function refusalReason(state: CoreState, isRecordLost: boolean): string {
   const isStranded = isRecordLost && (state.role === 'primary' || state.role === 'standby')
   if (!isWaiting(state) && !isStranded) {
     return 'only a waiting member can be forced; use a switchover to change roles in a working pair'
+  }
+  if (isDiskInTheWay(state)) {
+    return 'it is still recovering, or cannot use its stored state; it never starts empty over that'
   }
   if (state.claim !== undefined) return 'it is waiting for an answer from the arbiter'
   if (isStranded) {

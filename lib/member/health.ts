@@ -30,6 +30,9 @@ const faultCodes: { readonly [Kind in ProblemKind]?: ErrorCode } = {
   'state-not-transferable': 'ERR_HOTPAIR_STATE',
   'state-altered-by-transfer': 'ERR_HOTPAIR_STATE',
   'clock-offset': 'ERR_HOTPAIR_CLOCK',
+  'storage-failing': 'ERR_HOTPAIR_STORAGE',
+  'storage-blocking': 'ERR_HOTPAIR_STORAGE',
+  'compaction-failing': 'ERR_HOTPAIR_STORAGE',
 }
 
 /** Handshake failures of a peer that belongs to this pair. */

@@ -15,7 +15,7 @@ import type { Address } from '../config/addresses.js'
 import type { Config } from '../config/index.js'
 import type { CoreInput } from '../core/event.js'
 import { holdsLastCopy } from '../core/last-copy.js'
-import type { State as CoreState } from '../core/state.js'
+import type { State as CoreState, StartingState } from '../core/state.js'
 import type { Heartbeat } from '../native/heartbeat.js'
 import { noStatistics } from '../native/heartbeat-statistics.js'
 import { loadBinding } from '../native/load.js'
@@ -31,8 +31,8 @@ import { setTrap, type TrapHandle } from '../runtime/determinism-guard.js'
 import { traceTransition } from '../runtime/diagnostics.js'
 import { outboxCapacity } from '../server/input/flow-control.js'
 import type { Server } from '../server/server.js'
+import { systemDisk } from '../store/disk.js'
 import { Journal } from '../store/journal.js'
-import { systemDisk } from '../store/journal-files.js'
 import { regionKey, settingsDigest } from '../unit/keys.js'
 import type { RemoteHeartbeat } from '../unit/remote-heartbeat.js'
 import { frameNo, type Incarnation, incarnationOf, peerOf } from '../util/branded.js'
@@ -46,9 +46,11 @@ import { Health } from './health.js'
 import { forwardMarks, openMemberHeartbeat } from './heartbeat.js'
 import { Keeper } from './keeper.js'
 import { OrphanReporter } from './orphans.js'
+import { coldStartReason } from './readiness.js'
 import { RejectionReporter } from './rejections.js'
 import { Secrets } from './secrets.js'
 import { StateLoss } from './state-loss.js'
+import { type FolderLock, hasBegunToWait, openStorage, storageOptionsOf } from './storage.js'
 import { Warmup } from './warmup.js'
 
 /** The core's inputs that come from the user. */
@@ -77,6 +79,7 @@ export class Host<State> {
   #heartbeat: Heartbeat | RemoteHeartbeat | undefined
   #guard: TrapHandle | undefined
   #keeper: Keeper | undefined
+  #storageLock: FolderLock | undefined
 
   // Monitors and background work.
   readonly health: Health<State>
@@ -90,6 +93,8 @@ export class Host<State> {
   #isClosing = false
   /** This member closed as primary and relies on its standby to keep the state. */
   #expectsTakeover = false
+  /** This member closed with the last copy of the state, which only its storage can keep. */
+  #needsStorage = false
   #resolveClosed: () => void = () => {}
   readonly #closed = new Promise<void>((resolve) => {
     this.#resolveClosed = resolve
@@ -148,6 +153,8 @@ export class Host<State> {
   async open(first?: () => Promise<void>): Promise<void> {
     const { addresses, signal } = this.#config
     try {
+      const { storage } = this.server
+      if (storage) this.#storageLock = await openStorage(storage.folder.place, () => storage.open())
       if (first !== undefined) await first()
       this.#installGuard()
       if (this.#config.keeper) this.#keeper = Keeper.acquire()
@@ -174,8 +181,9 @@ export class Host<State> {
     this.#assembly.close(this.#config.closeTimeoutMs, {
       isHopeless: () => this.server.replicator.isStuck || this.health.has('peer-refused'),
       closing: () => {
-        if (holdsLastCopy(this.state)) this.#reportLastCopy()
-        else this.#expectsTakeover = this.state.role === 'primary'
+        if (!holdsLastCopy(this.state)) this.#expectsTakeover = this.state.role === 'primary'
+        else if (this.server.storage) this.#needsStorage = true
+        else this.#reportLastCopy()
       },
     })
     return this.#closed
@@ -217,6 +225,7 @@ export class Host<State> {
           ...config,
           region,
           journal: this.journal,
+          storage: storageOptionsOf(config, this.incarnation),
           outbox: openOutbox(outboxCapacity(config.limits.outboxBytes)),
           snapshot: nativeSnapshot,
           clock: systemClock,
@@ -238,10 +247,17 @@ export class Host<State> {
           traceTransition(from, input, to)
           this.arbitration.onTransition(to)
           this.stateLoss.onTransition(to)
+          if (hasBegunToWait(from, to)) this.#reportWaiting(to)
         },
         ended: () => void this.#onCoreStopped(),
       },
     )
+  }
+
+  /** Deferred, because the core is in the middle of a transition. */
+  #reportWaiting(state: StartingState): void {
+    const text = coldStartReason(state, this.#config.member)
+    systemClock.defer(() => this.fault(new PairError('ERR_HOTPAIR_STORAGE_WAITING', text)))
   }
 
   #installGuard(): void {
@@ -300,7 +316,8 @@ export class Host<State> {
     // If the member was closed right after opening, `#start` may still be pending. Let it run
     // first, so that its timers are released too.
     await new Promise<void>((resolve) => systemClock.nextTurn(resolve))
-    if (this.#hasTakeoverFailed()) this.#reportLastCopy()
+    const isLastCopy = this.#needsStorage || this.#hasTakeoverFailed()
+    if (isLastCopy && !(await this.server.closeStorage(true))) this.#reportLastCopy()
     await this.#release().catch((error) => this.fault(asPairError(error, 'ERR_HOTPAIR_NATIVE')))
     this.#resolveClosed()
   }
@@ -318,7 +335,7 @@ export class Host<State> {
     if (frames === 0) return
     const message =
       `closing discards the last copy of the state (frames processed: ${frames}): ` +
-      'no peer is in sync'
+      `no peer is in sync${this.server.storage ? ', and the disk lacks the last of them' : ''}`
     this.fault(new PairError('ERR_HOTPAIR_LAST_COPY', message))
   }
 
@@ -329,6 +346,8 @@ export class Host<State> {
     this.rejections.close()
     this.health.close()
     this.server.close()
+    await this.server.closeStorage(false)
+    await this.#storageLock?.close()
     this.#guard?.close()
     this.#keeper?.release()
     this.#keeper = undefined
@@ -404,6 +423,7 @@ function createPeer<State>(
       ...settings,
       ...(app.state === undefined && app.migrate && migrateSetting),
       ...(config.observe && observeSetting),
+      ...(config.storage && { storage: config.storage.sync }),
     },
     secrets,
     certificates:

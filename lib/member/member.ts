@@ -52,6 +52,8 @@ const defaultHighWaterMark = 256
  * cannot be used. A peer name that does not resolve is retried in the background.
  * @throws PairError `ERR_HOTPAIR_NATIVE`, `ERR_HOTPAIR_NO_MEMORY`, `ERR_HOTPAIR_SHARED_MEMORY`,
  * `ERR_HOTPAIR_UNIT`, `ERR_HOTPAIR_FOLDER` or `ERR_HOTPAIR_JOURNAL` if that resource fails.
+ * @throws PairError `ERR_HOTPAIR_STORAGE`, `ERR_HOTPAIR_STORAGE_IN_USE`,
+ * `ERR_HOTPAIR_STORAGE_FOREIGN` or `ERR_HOTPAIR_STORAGE_FORMAT` if `storage.folder` cannot be used.
  */
 export async function openMember<State>(options: MemberOptions<State>): Promise<Member<State>> {
   return await new PairMember(parseMemberOptions(options), (state) => state).open()

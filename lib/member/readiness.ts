@@ -6,7 +6,7 @@
 import type { Problem } from '../api/problems.js'
 import type { Readiness } from '../api/status.js'
 import { mayBeForced } from '../core/roles/force.js'
-import type { State } from '../core/state.js'
+import type { StartingState, State } from '../core/state.js'
 import { type MemberId, peerOf } from '../util/branded.js'
 
 type Primary = Extract<State, { role: 'primary' }>
@@ -30,6 +30,7 @@ export function readinessOf(state: State, self: MemberId, conditions: Conditions
     ({ kind, member }) =>
       kind === 'arbiter-unwritable' ||
       kind === 'state-not-transferable' ||
+      kind === 'storage-blocking' ||
       (kind === 'arbiter-unreachable' && member === standby),
   )
   // Both members usually report the same cause, so each kind is shown once.
@@ -41,7 +42,13 @@ export function readinessOf(state: State, self: MemberId, conditions: Conditions
 
 /** Whether a failover and the rejoin after it would succeed in spite of this problem. */
 export function isWarning({ kind }: Problem): boolean {
-  return ['state-altered-by-transfer', 'comparison-stopped', 'clock-offset'].includes(kind)
+  return [
+    'state-altered-by-transfer',
+    'comparison-stopped',
+    'clock-offset',
+    'storage-failing',
+    'compaction-failing',
+  ].includes(kind)
 }
 
 function roleReadiness(
@@ -74,6 +81,7 @@ function roleReadiness(
     case 'fenced':
       return notReady(`member ${self} is fenced with possibly outdated state and sees no primary`)
     case 'starting':
+      if (state.stored) return notReady(coldStartReason(state, self))
       return notReady(`member ${self} has no state and ${waitReason(state, peerId)}`)
     case 'stopped':
       return notReady(`member ${self} is closed`)
@@ -115,6 +123,28 @@ function waitReason({ record, kept, peer }: State, peerId: MemberId): string {
   const isListed = records.some((each) => each?.inSync.some(({ member }) => member === peerId))
   if (!isListed || peer?.condition === 'alive') return 'sees no primary'
   return `waits for member ${peerId}, which may hold the state but is not responding`
+}
+
+/** What a starting member with `storage` is doing, or what it waits for. */
+export function coldStartReason(state: StartingState, self: MemberId): string {
+  const { stored, peer, phase } = state
+  const [subject, other] = [`member ${self}`, `member ${peerOf(self)}`]
+  const theirs = peer?.condition === 'alive' ? peer.presence : undefined
+  if (stored?.kind === 'recovering') return `${subject} is recovering its state from disk`
+  if (stored?.kind === 'unusable') {
+    return `${subject} cannot use its stored state, and waits for ${other} or an operator`
+  }
+  const has =
+    stored?.kind === 'recovered' ? `has recovered ${stored.frames} frames` : 'has an empty disk'
+  if (theirs?.stored?.kind === 'recovering')
+    return `${subject} ${has}, and ${other} is still recovering`
+  if (theirs?.stored?.kind === 'unusable') {
+    return `${subject} ${has}, but ${other} may have more in files that it cannot use; repair those, or force a member`
+  }
+  if (theirs && theirs.role !== 'stopped')
+    return `${subject} ${has}, and waits for ${other}, which is ${theirs.role}`
+  if (phase !== 'waiting') return `${subject} ${has}, and is listening for ${other}`
+  return `${subject} ${has}, but ${other} may have a newer state; start ${other}, or force ${subject}`
 }
 
 /** The pair may have changed while this member's heartbeat thread was stalled. */

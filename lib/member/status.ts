@@ -62,6 +62,7 @@ export function statusOf<State>(
     refused: host.rejections.status,
     ...arbitration.status,
     journal: host.journal?.status,
+    storage: server.storage?.status,
     orphanedFrames: host.orphans.frameCount,
     settings: config.settings,
     bounds: config.limits,
@@ -88,7 +89,7 @@ function caveatsOf<State>(config: Config<State>, keeper: Status['keeper']): read
   if (arbiter.kind === 'none') {
     caveats.push("arbiter 'none': a network partition can make both members primary (split brain)")
     // An arbiter would persist the record for both members.
-    if (folder === undefined) {
+    if (folder === undefined && config.storage === undefined) {
       caveats.push(
         'no folder: a member restarted during a partition may become primary with empty state',
       )

@@ -18,7 +18,7 @@
  */
 
 /** The required `Binding.abi`. Raise it, here and in C++, with every incompatible change. */
-export const bindingAbi = 11
+export const bindingAbi = 12
 
 /**
  * The addon's exports. Methods of the handles that it returns throw a TypeError if `this` is not
@@ -61,6 +61,8 @@ export interface Binding {
   openRegion(options: RegionOptions, notify: () => void): RegionHandle
   /** Starts an address-space keeper. Throws `ERR_HOTPAIR_NATIVE` or `ERR_HOTPAIR_NO_MEMORY`. */
   openKeeper(): KeeperHandle
+  /** Takes an exclusive flock(2) without waiting. Returns 0, or else errno. */
+  tryLock(descriptor: number): number
   /** Two connected stream sockets, both owned by the caller. Throws `ERR_HOTPAIR_NATIVE`. */
   socketPair(): number[]
   /** Reserves `limitBytes`: `facts.outbox.blockBytes` to 2^43. Throws `ERR_HOTPAIR_NO_MEMORY`. */

@@ -14,12 +14,14 @@ import type {
 import type { App, InDoubtPolicy, Limits } from '../api/options.js'
 import type { HistoryStart, Suspect } from '../core/effect.js'
 import type { SyncLossReason } from '../core/event.js'
+import type { StoredState } from '../core/state.js'
 import type { Epoch, HistoryId, Incarnation, Instant } from '../util/branded.js'
 import type { ClockPort } from './clock.js'
 import type { MarksPort } from './heartbeat.js'
 import type { JournalPort } from './journal.js'
 import type { OutboxPort, SnapshotPort } from './outbox.js'
 import type { RegionPort } from './region.js'
+import type { StorageOptions } from './storage.js'
 
 /** Informs the heartbeat thread of what the event loop is doing, for hang detection. */
 export interface LoopPort {
@@ -65,6 +67,8 @@ export interface ServerOptions<State> {
   readonly marks?: MarksPort | undefined
   /** Records every frame and its results; undefined if the journal is off. */
   readonly journal?: JournalPort | undefined
+  /** Undefined if the state is kept in memory only. */
+  readonly storage?: StorageOptions | undefined
 }
 
 /** What a server reports. The last four events go to the user, and all others to the core. */
@@ -93,6 +97,8 @@ export interface ServerEvents {
   workCounted(work: Omit<SplitBrainWork, 'against'>): void
   /** The primary offers its role. `isExact` means that this member's counts match the offer. */
   handedOver(from: Incarnation, former: Epoch, epoch: Epoch, isExact: boolean): void
+  /** Answers `ServerPort.recover`. */
+  recovered(stored: StoredState): void
   fault(error: PairError, frameNo?: number, channel?: string): void
   takeover(report: TakeoverReport): void
   /** A suspect frame was skipped. */
@@ -106,6 +112,8 @@ export interface ServerPort {
   readonly replicator: ReplicatorPort
   readonly standby: StandbyPort
   readonly switchover: SwitchoverPort
+  /** Reports what this member has stored. */
+  recover(options: { readonly skip?: number; readonly isSalvaging?: boolean }): void
   /** Starts a history, with this member as its solo primary. */
   beginHistory(start: HistoryStart): void
   /** Continues as primary in a new epoch, without waiting for acknowledgements. */

@@ -254,7 +254,7 @@ export class Player<State> {
 }
 
 /** Zero-filled memory for a shared state, in place of the addon's region. */
-function allocateMemory(bytes: number): StateMemory {
+export function allocateMemory(bytes: number): StateMemory {
   const buffer = new ArrayBuffer(bytes)
   return {
     buffer,

@@ -49,6 +49,8 @@ export function applyServerEffect(
   switch (effect.type) {
     case 'begin':
       return server.beginHistory(effect)
+    case 'recover':
+      return server.recover(effect)
     case 'take-over':
       return server.takeOver(effect.epoch, effect.verdict, times, effect.suspect)
     case 'halt':

@@ -4,6 +4,7 @@ import type { ServerEvents, ServerOptions } from '../ports/server.js'
 import type { VersionComparison } from './mixed-version.js'
 import type { Replica } from './replica/replica.js'
 import type { SoloLog } from './replica/solo-log.js'
+import type { Storage } from './storage/storage.js'
 
 /** These parts last as long as the server, through all changes of role. */
 export interface ServerContext<State> {
@@ -13,4 +14,5 @@ export interface ServerContext<State> {
   /** The frames that only this member holds, kept in case they are orphaned. */
   readonly soloLog: SoloLog
   readonly versions: VersionComparison
+  readonly storage?: Storage<State> | undefined
 }

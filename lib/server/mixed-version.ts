@@ -60,6 +60,11 @@ export class VersionComparison {
     return this.#peer?.protocol ?? 1
   }
 
+  /** The peer's `storage.sync`; undefined if it has no storage. */
+  get peerSync(): string | undefined {
+    return this.#peer?.settings['storage']
+  }
+
   get isPeerObserver(): boolean {
     return this.#peer !== undefined && isObserver(this.#peer)
   }

@@ -25,6 +25,7 @@ import type { SoloLog } from './replica/solo-log.js'
 import { DigestScheduler } from './replication/digest-scheduler.js'
 import type { OutboundStream } from './replication/outbound.js'
 import { TransferThrottle } from './replication/snapshot-send.js'
+import type { Storage } from './storage/storage.js'
 
 /** The transfer throttle opens with time and with the bytes sent; neither has an event here. */
 const throttlePollMs = millis(5)
@@ -38,6 +39,7 @@ export class Primary<State> {
   readonly #options: ServerOptions<State>
   readonly #replica: Replica<State>
   readonly #soloLog: SoloLog
+  readonly #storage: Storage<State> | undefined
   readonly #sequencer: Sequencer<State>
   readonly #flowControl: FlowControl
   readonly #onOverflow: () => void
@@ -59,6 +61,7 @@ export class Primary<State> {
     this.#options = options
     this.#replica = replica
     this.#soloLog = soloLog
+    this.#storage = context.storage
     this.#onOverflow = onOverflow
     this.queue = new InputQueue(queueBytes)
     this.delivery = new Delivery({
@@ -95,7 +98,8 @@ export class Primary<State> {
 
   /** The last frame whose input is accepted and whose outputs may be delivered. */
   get committed(): number {
-    return this.isSolo ? this.#lastNumbered : this.#acked
+    const replicated = this.isSolo ? this.#lastNumbered : this.#acked
+    return this.#storage?.isAlways ? Math.min(replicated, this.#storage.durableFrameNo) : replicated
   }
 
   /** Whether frames commit without an acknowledgement. False from the start of pairing. */
@@ -114,6 +118,7 @@ export class Primary<State> {
     this.#lastNumbered = this.#replica.frameNo
     this.delivery.isBoundByNotices = mode === 'paired'
     this.#replica.beginEpoch(epoch)
+    this.#storage?.beginEpoch(mode)
     if (mode === 'paired') this.#replica.endExpectedCollections()
     const { epochHistory, formerFrames, ledger } = this.#replica
     this.#soloLog.beginEpoch(epochHistory.frames, formerFrames, mode === 'solo')
@@ -153,6 +158,7 @@ export class Primary<State> {
     this.#acked = outbound.acked
     this.digests.begin(outbound.acked, acceptsSlices)
     this.#notices = []
+    if (this.#storage?.isAlways) outbound.durable(this.#durableFrameNo)
   }
 
   /** Stops replicating. Unacknowledged frames move to the solo log: the peer may lack them. */
@@ -240,6 +246,7 @@ export class Primary<State> {
       const frames = this.#numberBatch(Math.min(remaining, this.#flowControl.maxPerBatch), now)
       if (frames.length === 0) return
       this.#outbound?.pump()
+      this.#storage?.flush()
       this.#processBatch(frames)
       remaining -= frames.length
     }
@@ -253,13 +260,15 @@ export class Primary<State> {
       if (frame === undefined) break
       this.#lastNumbered = frame.frameNo
       this.#outbound?.push(frame, now)
+      this.#storage?.append(frame)
       frames.push(frame)
     }
     return frames
   }
 
-  /** Whether inputs must wait: for a state transfer, a switchover or room in a queue. */
+  /** Whether inputs must wait: for a state transfer, a switchover, the disk or room in a queue. */
   #isThrottled(): boolean {
+    if (this.#storage?.isCongested) return true
     if (this.isSolo && this.throttle.isThrottled(this.#lastNumbered)) return true
     return this.drain.isInputPaused || this.#flowControl.isThrottled(this.#outbound, !this.isSolo)
   }
@@ -324,10 +333,24 @@ export class Primary<State> {
   commit(): void {
     const epoch = this.#epoch
     if (epoch === undefined || !this.#options.isGateOpen()) return
+    if (this.#storage?.mayCommit === false) return
     const committed = this.committed
     this.queue.commit(committed, epoch)
     this.delivery.release(committed)
     this.drain.check()
+  }
+
+  /** The disk has caught up, or failed. */
+  onDurable(): void {
+    if (!this.isActive) return
+    if (this.#storage?.isAlways) this.#outbound?.durable(this.#durableFrameNo)
+    this.commit()
+    this.schedule()
+  }
+
+  /** What a follower may count as accepted. Nothing is, until the epoch is on the disk. */
+  get #durableFrameNo(): number | undefined {
+    return this.#storage?.mayCommit ? this.#storage.durableFrameNo : undefined
   }
 
   /** The receiver has confirmed an output. The follower gets a notice in the next turn. */

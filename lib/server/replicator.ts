@@ -16,6 +16,7 @@ import { type Epoch, type Incarnation, millis } from '../util/branded.js'
 import { chunkBytes, packetLimit } from '../wire/limits.js'
 import { type Message, writeMessage } from '../wire/message.js'
 import { PacketWriter } from '../wire/packet.js'
+import type { PositionMessage } from '../wire/storage-messages.js'
 import type { ServerContext } from './context.js'
 import { turnMs } from './input/flow-control.js'
 import { saidMessages, type VersionComparison } from './mixed-version.js'
@@ -26,6 +27,8 @@ import type { SoloLog } from './replica/solo-log.js'
 import { sealSnapshot } from './replica/state-store.js'
 import { OutboundStream, type StreamStart } from './replication/outbound.js'
 import { PageSender, TransferAttempts } from './replication/snapshot-send.js'
+import { LogSender, logStartFor } from './storage/log-transfer.js'
+import type { Storage } from './storage/storage.js'
 
 const postponedReason = 'not at the moment'
 const slowSnapshotMs = 50
@@ -37,6 +40,7 @@ export class Replicator<State> implements ReplicatorPort {
   readonly #soloLog: SoloLog
   readonly #versions: VersionComparison
   readonly #primary: Primary<State>
+  readonly #storage: Storage<State> | undefined
   readonly #maxPacketBytes: number
   readonly #writer: PacketWriter
   #link: PeerLink | undefined
@@ -46,6 +50,12 @@ export class Replicator<State> implements ReplicatorPort {
   #resumeFrom: number | undefined
   /** Set while the pages of a shared state are being sent, ahead of the snapshot. */
   #pages: PageSender | undefined
+  /** What the follower has on its disk, according to its latest request on this link. */
+  #position: PositionMessage | undefined
+  /** Set while the log is being sent in place of a snapshot. */
+  #log: LogSender<State> | undefined
+  /** What pairing with the follower of the current stream still waits for. */
+  #awaited = { catchUp: true, followerDisk: false, isDone: false }
   #attempts: TransferAttempts
 
   constructor(context: ServerContext<State>, primary: Primary<State>) {
@@ -56,6 +66,7 @@ export class Replicator<State> implements ReplicatorPort {
     this.#soloLog = context.soloLog
     this.#versions = context.versions
     this.#primary = primary
+    this.#storage = context.storage
     this.#attempts = new TransferAttempts(options.clock)
     this.#maxPacketBytes = packetLimit(options.limits.inputBytes)
     this.#writer = new PacketWriter(this.#maxPacketBytes)
@@ -68,7 +79,7 @@ export class Replicator<State> implements ReplicatorPort {
 
   /** No transfer is under way, and more than one has failed. */
   get isStuck(): boolean {
-    return this.#attempts.failureCount > 1 && !this.#primary.outbound && !this.#pages
+    return this.#attempts.failureCount > 1 && !this.#primary.outbound && !this.#pages && !this.#log
   }
 
   /** Undefined unless the pages of a shared state are being sent. */
@@ -86,7 +97,8 @@ export class Replicator<State> implements ReplicatorPort {
     this.#link = undefined
     this.#requestNo = undefined
     this.#resumeFrom = undefined
-    this.stopSendingPages()
+    this.#position = undefined
+    this.stopTransfer()
     this.#primary.outbound?.detach()
     this.#primary.digests.cancelPass()
     this.#resetAttempts()
@@ -109,6 +121,12 @@ export class Replicator<State> implements ReplicatorPort {
       case 'ask-resume':
         this.#resumeFrom = message.frameNo
         this.#events.resumeRequested(from, message.epoch, message.history)
+        return true
+      case 'position':
+        this.#position = message
+        return true
+      case 'log-read':
+        if (message.ask === this.#log?.requestNo) this.#log.onApplied()
         return true
       case 'forward':
         this.#onForward(message)
@@ -139,10 +157,12 @@ export class Replicator<State> implements ReplicatorPort {
     const { epoch } = this.#primary
     if (link?.hello.incarnation !== to || epoch === undefined || requestNo === undefined) return
     const { region } = this.#options
-    this.stopSendingPages()
+    this.stopTransfer()
     this.#requestNo = undefined
     const { migrationError } = this.#versions
     if (migrationError) return this.#failTransfer(requestNo, migrationError)
+    if (this.#storage?.isResuming) return this.#refuse(requestNo, postponedReason)
+    if (this.#trySendLog(link, requestNo, epoch)) return
     if (region !== undefined) return this.#sendPages(region, link, requestNo)
     const { frameNo } = this.#replica
     if (this.#attempts.isBackingOff(frameNo)) return this.#refuse(requestNo, postponedReason)
@@ -179,13 +199,13 @@ export class Replicator<State> implements ReplicatorPort {
       captured: () => {
         const { epoch } = primary
         const snapshot = epoch && this.#takeSnapshot(epoch, requestNo)
-        if (!snapshot) return this.stopSendingPages()
+        if (!snapshot) return this.stopTransfer()
         this.#replica.markEqual(epoch)
         const { frameNo } = this.#replica
         pending = { outbound: this.#openStream(to, { requestNo, epoch, frameNo }), snapshot }
       },
       confirmed: (digest) => {
-        this.stopSendingPages()
+        this.stopTransfer()
         // If the stream was dropped meanwhile, the follower has already been informed.
         if (pending === undefined || pending.outbound !== primary.outbound) return
         this.#sendSnapshot(pending.outbound, link, sealSnapshot(pending.snapshot, digest))
@@ -193,14 +213,52 @@ export class Replicator<State> implements ReplicatorPort {
       outrun: () => primary.throttle.pagesOutrun(this.#replica.frameNo),
       failed: (reason) => {
         this.#attempts.failed(reason)
-        this.stopSendingPages()
+        this.stopTransfer()
         this.#refuse(requestNo, reason)
         if (pending !== undefined && pending.outbound === primary.outbound) primary.dropStream()
       },
     })
   }
 
-  stopSendingPages(): void {
+  /** Returns false if the follower needs a snapshot. */
+  #trySendLog(link: PeerLink, requestNo: number, epoch: Epoch): boolean {
+    const [storage, position, primary] = [this.#storage, this.#position, this.#primary]
+    const isFirstTry = this.#attempts.failureCount === 0 && !this.#versions.differences
+    if (storage === undefined || position?.ask !== requestNo || !isFirstTry) return false
+    const start = logStartFor(storage, this.#replica, position)
+    if (start === undefined) return false
+    const { clock } = this.#options
+    let outbound: OutboundStream | undefined
+    const sender = new LogSender(
+      storage,
+      { clock, requestNo, start },
+      {
+        send: (bytes) => this.send({ type: 'log', ask: requestNo, bytes }),
+        captured: () => {
+          const { frameNo } = this.#replica
+          outbound = this.#openStream(link.hello.incarnation, { requestNo, epoch, frameNo })
+          if (!this.#versions.isPeerObserver) primary.throttle.beginSnapshot(outbound, 0)
+        },
+        progressed: (sentBytes, totalBytes) => outbound?.setLogProgress(sentBytes, totalBytes),
+        done: () => {
+          this.stopTransfer()
+          outbound?.beginAfterLog(link, this.#replica.clock.stamp(clock.now(), clock.wall()))
+          if (outbound) primary.digests.verifyTransfer(outbound)
+        },
+        failed: (reason) => {
+          this.#attempts.failed(reason)
+          this.#endStream(reason)
+        },
+      },
+    )
+    this.#log = sender
+    return true
+  }
+
+  /** Stops sending pages or the log. */
+  stopTransfer(): void {
+    this.#log?.cancel()
+    this.#log = undefined
     this.#pages?.cancel()
     this.#pages = undefined
     this.#primary.throttle.endPages()
@@ -245,7 +303,10 @@ export class Replicator<State> implements ReplicatorPort {
   /** The follower cannot use the snapshot that answered its request. */
   onTransferRejected(requestNo: number, reason: string): void {
     const { outbound, isSolo } = this.#primary
-    if (outbound?.requestNo !== requestNo || !outbound.isCatchingUp || !isSolo) return
+    const isSendingLog = this.#log?.requestNo === requestNo
+    const isSending = outbound?.requestNo === requestNo && outbound.isCatchingUp && isSolo
+    if (!isSending && !isSendingLog) return
+    if (isSendingLog) this.stopTransfer()
     this.#attempts.failed(reason)
     this.#primary.dropStream()
     this.#primary.schedule()
@@ -285,10 +346,15 @@ export class Replicator<State> implements ReplicatorPort {
       nearlyCaughtUp: () => {
         this.#resetAttempts()
         // An observer is never paired, so nothing waits for it.
-        if (!this.#versions.isPeerObserver) this.#events.nearlyCaughtUp(to)
+        if (this.#versions.isPeerObserver) return
+        this.#awaited.catchUp = false
+        this.#storage?.setSolo(false)
+        this.beginPairingIfStored()
       },
       caughtUp: () => this.#events.caughtUp(to),
     })
+    const followerDisk = this.#versions.peerSync !== undefined
+    this.#awaited = { catchUp: true, followerDisk, isDone: false }
     const isMixed = this.#versions.differences !== undefined
     ledger.frameDigests = isMixed ? new FrameDigests(start.frameNo) : undefined
     this.#primary.delivery.acknowledgeAllNotices()
@@ -320,12 +386,29 @@ export class Replicator<State> implements ReplicatorPort {
     this.send({ type: 'refuse-resume' })
   }
 
+  /** The follower's disk is ready for pairing. */
+  onFollowerDurable(epoch: Epoch): void {
+    if (epoch === this.#primary.outbound?.epoch) this.#awaited.followerDisk = false
+    this.beginPairingIfStored()
+  }
+
+  /** Pairing waits until neither disk says that its member may start alone. */
+  beginPairingIfStored(): void {
+    const { outbound } = this.#primary
+    const { catchUp, followerDisk, isDone } = this.#awaited
+    if (outbound === undefined || catchUp || followerDisk || isDone) return
+    if (this.#storage?.log.claimed.isSolo) return
+    this.#awaited.isDone = true
+    this.#events.nearlyCaughtUp(outbound.follower)
+  }
+
   beginPairing(): void {
     this.#primary.beginPairing()
   }
 
   cancelPairing(): void {
     this.#primary.cancelPairing()
+    if (this.#primary.isActive) this.#storage?.setSolo(true)
   }
 
   sendInSync(epoch: Epoch): void {
@@ -335,15 +418,16 @@ export class Replicator<State> implements ReplicatorPort {
 
   dropStream(): void {
     this.#endStream('the replication stream has ended: request a new one')
+    if (this.#primary.isActive && this.#primary.isSolo) this.#storage?.setSolo(true)
   }
 
   /** Informs the follower, which would otherwise wait for frames forever. */
   #endStream(reason: string): void {
     const { outbound } = this.#primary
-    const pagesRequestNo = this.#pages?.requestNo
-    this.stopSendingPages()
+    const requestNo = (this.#pages ?? this.#log)?.requestNo
+    this.stopTransfer()
     if (outbound === undefined) {
-      if (pagesRequestNo !== undefined) this.#refuse(pagesRequestNo, reason)
+      if (requestNo !== undefined) this.#refuse(requestNo, reason)
       return
     }
     const isConnected = this.#link?.hello.incarnation === outbound.follower

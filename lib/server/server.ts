@@ -36,6 +36,7 @@ import { SoloLog } from './replica/solo-log.js'
 import { createStateStore } from './replica/state-store.js'
 import { Replicator } from './replicator.js'
 import { Standby } from './standby.js'
+import { Storage } from './storage/storage.js'
 import { Switchover } from './switchover.js'
 import { Takeover } from './takeover.js'
 
@@ -47,6 +48,7 @@ export class Server<State> implements ServerPort {
   readonly standby: Standby<State>
   readonly switchover: Switchover<State>
   readonly takeover: Takeover<State>
+  readonly storage: Storage<State> | undefined
   /** The problems that the peer has reported over the current link. */
   peerCauses: ProblemMessages = {}
   readonly #options: ServerOptions<State>
@@ -62,11 +64,17 @@ export class Server<State> implements ServerPort {
   #isInputStopped = false
   /** Once set, the outbox and the region must not be accessed. */
   #isClosed = false
+  #storageClosed: Promise<boolean> | undefined
 
   constructor(options: ServerOptions<State>, events: ServerEvents) {
     const { app, limits, outbox, loop, journal } = options
     const stateStore = createStateStore(app, options.region, options)
-    const replica = new Replica(app, outbox, limits, loop, events, stateStore, journal)
+    const skipped = (frame: SkippedFrame) => {
+      this.storage?.markAltered()
+      events.skipped(frame)
+    }
+    const replicaEvents = { fault: events.fault, skipped }
+    const replica = new Replica(app, outbox, limits, loop, replicaEvents, stateStore, journal)
     const soloLog = new SoloLog(limits.orphanBytes)
     const versions = new VersionComparison(options.settings ?? {})
     this.#options = options
@@ -75,7 +83,14 @@ export class Server<State> implements ServerPort {
     this.#soloLog = soloLog
     this.#versions = versions
 
-    const context = { options, events, replica, soloLog, versions }
+    this.storage =
+      options.storage &&
+      new Storage({ options, events, replica, soloLog }, options.storage, {
+        backlog: () => this.standby.backlog,
+        changed: () => this.#onStorageChange(),
+      })
+
+    const context = { options, events, replica, soloLog, versions, storage: this.storage }
     this.#primary = new Primary(context, () => this.replicator.onOverflow())
     this.replicator = new Replicator(context, this.#primary)
     this.standby = new Standby(context)
@@ -149,6 +164,10 @@ export class Server<State> implements ServerPort {
       case 'in-sync':
         events.inSyncReceived(message.incarnation, from, message.epoch)
         return true
+      case 'durable':
+        if (this.isPrimary) this.replicator.onFollowerDurable(message.epoch)
+        else this.standby.onPrimaryDurable(message)
+        return true
       case 'numbers':
         this.switchover.onNumbers(message)
         return true
@@ -158,6 +177,12 @@ export class Server<State> implements ServerPort {
       default:
         return this.replicator.onMessage(message, from) ?? this.standby.onMessage(message)
     }
+  }
+
+  #onStorageChange(): void {
+    this.#primary.onDurable()
+    this.replicator.beginPairingIfStored()
+    this.standby.onDurable()
   }
 
   /** Periodically forwards overdue inputs and reports a follower that has stopped acknowledging. */
@@ -178,6 +203,11 @@ export class Server<State> implements ServerPort {
   }
 
   // Effects of the core, documented in `ServerPort`
+
+  recover({ skip, isSalvaging = false }: Parameters<ServerPort['recover']>[0]): void {
+    this.standby.finish(skip === undefined ? {} : { skip })
+    this.storage?.recover(isSalvaging)
+  }
 
   beginHistory(start: HistoryStart): void {
     this.takeover.beginHistory(start)
@@ -208,7 +238,7 @@ export class Server<State> implements ServerPort {
       'this member stopped being primary before the input was replicated; ' +
         'it may have been accepted, so send it again with the same { source, seq }',
     )
-    this.replicator.stopSendingPages()
+    this.replicator.stopTransfer()
     for (const input of this.#primary.end()) {
       if (input.source === undefined || this.#isInputStopped) input.answer.reject(error)
       else this.standby.bufferInput(input, input.source)
@@ -253,10 +283,20 @@ export class Server<State> implements ServerPort {
     this.stopInput()
     this.#timeoutCheck?.clear()
     rejectAll(this.#primary.end(), new ClosedError())
-    this.replicator.stopSendingPages()
+    this.replicator.stopTransfer()
     this.standby.close()
     this.#isClosed = true
-    this.#options.outbox.close()
+    if (this.storage === undefined) this.#options.outbox.close()
+  }
+
+  /**
+   * Call after `close`, outside any frame: the last snapshot reads the replica. Resolves as
+   * `Storage.close` does, or with false if there is no storage.
+   */
+  closeStorage(isClean: boolean): Promise<boolean> {
+    const { storage } = this
+    this.#storageClosed ??= storage?.close(isClean).finally(() => this.#options.outbox.close())
+    return this.#storageClosed ?? Promise.resolve(false)
   }
 
   /** Frees the region. That takes up to a second, so call it after the last heartbeat has left. */
@@ -351,6 +391,7 @@ export class Server<State> implements ServerPort {
     const seconds = Math.round(Math.abs(offsetMs) / 1_000)
     const offset = `ctx.now is ${seconds} s ${offsetMs > 0 ? 'ahead of' : 'behind'} the wall clock`
     return {
+      ...this.storage?.problems,
       'transfer-failing': transfer && `the state transfer failed: ${transfer}`,
       'comparison-stopped': digest && `state comparison has stopped: ${digest}`,
       'clock-offset': Math.abs(offsetMs) > maxClockOffsetMs ? offset : undefined,

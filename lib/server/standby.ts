@@ -24,6 +24,7 @@ import {
 import { packetLimit } from '../wire/limits.js'
 import type { Message, StateDigest } from '../wire/message.js'
 import type { ServerContext } from './context.js'
+import { DeferredAnswers } from './input/deferred-answers.js'
 import { turnMs } from './input/flow-control.js'
 import type { Input } from './input/queue.js'
 import { forwardRefusedError, StandbyBuffer } from './input/standby-buffer.js'
@@ -32,13 +33,21 @@ import type { LoggedFrame } from './replica/frame-log.js'
 import type { Replica } from './replica/replica.js'
 import { replaceState, type SoloLog } from './replica/solo-log.js'
 import { type InboundHandlers, InboundStream, type OutputReport } from './replication/inbound.js'
-import { PageReceiver, type SnapshotHeader } from './replication/snapshot-install.js'
+import {
+  type LogTarget,
+  PageReceiver,
+  type SnapshotHeader,
+} from './replication/snapshot-install.js'
+import { LogReceiver } from './storage/log-transfer.js'
+import type { Storage } from './storage/storage.js'
 
 /** Bytes of inputs forwarded at once: what a link carries in a few milliseconds. */
 const maxForwardBytes = 1_048_576
 
 /** Frames between clock reads, as long as that many take less than a quarter of a turn. */
 const framesPerClockRead = 16
+
+const lastingCodes: readonly string[] = ['ERR_HOTPAIR_NO_MEMORY', 'ERR_HOTPAIR_STORAGE_FOREIGN']
 
 const divergenceAdvice =
   'the standby will resynchronize. Look for a clock, randomness or I/O in process().'
@@ -53,6 +62,8 @@ export class Standby<State> implements StandbyPort {
   readonly #soloLog: SoloLog
   readonly #versions: VersionComparison
   readonly #inputs: StandbyBuffer
+  readonly #storage: Storage<State> | undefined
+  readonly #deferred: DeferredAnswers
   readonly #inbound: InboundStream
   /** Undefined unless the state is a shared one. */
   readonly #pages: PageReceiver<State> | undefined
@@ -61,6 +72,12 @@ export class Standby<State> implements StandbyPort {
   /** Whether the deduplication table is the pair's, and so may be used to answer duplicates. */
   #isDedupCurrent = false
   #isClosed = false
+  /** Whether answers wait for a disk, and what the primary's has if that is one of them. */
+  #waitsForDisk = false
+  #primaryDurable = Number.POSITIVE_INFINITY
+  /** This member's disk was ready for pairing in this stream, and the primary knows it. */
+  #isStored = false
+  #logReceiver: LogReceiver<State> | undefined
   /** When the first frame since the last turn arrived. The others share this clock read. */
   #arrivedAt: Instant | undefined
 
@@ -74,10 +91,12 @@ export class Standby<State> implements StandbyPort {
     this.#versions = context.versions
     this.#turnBudget = new TurnBudget(clock)
     this.#inputs = new StandbyBuffer(limits.queueBytes)
+    this.#storage = context.storage
+    this.#deferred = new DeferredAnswers(this.#inputs)
     this.divergence = new DivergenceCheck(context)
     this.#pages = region && new PageReceiver(region, replica, (error) => this.#onPagesFailed(error))
     this.#inbound = new InboundStream(
-      { snapshot, pages: this.#pages },
+      { snapshot, pages: this.#pages, log: this.#storage && this.#logTarget(this.#storage) },
       { ...limits, packetBytes: packetLimit(limits.inputBytes) },
       this.#streamHandlers(),
     )
@@ -143,7 +162,10 @@ export class Standby<State> implements StandbyPort {
       const frameNo = match.isNewest ? match.frameNo : undefined
       const epoch = this.#inbound.epoch ?? epochOf(0)
       sources.checkDuplicate(source, input.seq, input.data)
-      return input.answer.resolve({ frameNo, epoch, duplicate: true })
+      const isAccepted = match.frameNo <= this.#durableFrameNo
+      if (isAccepted) return input.answer.resolve({ frameNo, epoch, duplicate: true })
+      this.#deferred.add({ source, seq: input.seq, frameNo, epoch, awaits: match.frameNo })
+      return this.bufferInput(input, source)
     }
     this.#inputs.add(input, source, this.#options.clock.now())
     // If the link is down or congested, `forwardOverdue` sends it later.
@@ -182,11 +204,85 @@ export class Standby<State> implements StandbyPort {
     }
   }
 
+  // Storage (docs/PROTOCOL.md#26)
+
+  /** This member's disk has caught up, or failed. */
+  onDurable(): void {
+    const { epoch } = this.#inbound
+    if (epoch === undefined) return
+    if (!this.#isStored && this.#storage?.mayPair && this.#link) {
+      this.#isStored = true
+      if (this.#link.hello.protocol > 1) this.#inbound.send({ type: 'durable', epoch, frameNo: 0 })
+    }
+    this.#inbound.acknowledge()
+    this.#deferred.release(this.#durableFrameNo)
+  }
+
+  onPrimaryDurable({ epoch, frameNo }: { readonly epoch: Epoch; readonly frameNo: number }): void {
+    if (epoch !== this.#inbound.epoch) return
+    this.#primaryDurable = frameNo
+    this.#deferred.release(this.#durableFrameNo)
+  }
+
+  /** The last frame that is on every disk which must have it before it is accepted. */
+  get #durableFrameNo(): number {
+    const storage = this.#storage
+    if (!storage?.isAlways) return this.#primaryDurable
+    return storage.mayCommit ? Math.min(this.#primaryDurable, storage.durableFrameNo) : -1
+  }
+
+  #beginStream(isStored: boolean): void {
+    const isPrimaryAlways = this.#versions.peerSync === 'always'
+    this.#isDedupCurrent = true
+    this.#isStored = isStored
+    this.#waitsForDisk = isPrimaryAlways || this.#storage?.isAlways === true
+    this.#primaryDurable = isPrimaryAlways ? -1 : Number.POSITIVE_INFINITY
+    this.divergence.begin()
+  }
+
+  #endStream(): void {
+    this.#isDedupCurrent = false
+    this.#logReceiver = undefined
+    this.#deferred.clear()
+  }
+
+  #logTarget(storage: Storage<State>): LogTarget {
+    const replica = this.#replica
+    const receive = <Result>(use: (receiver: LogReceiver<State>) => Result): Result => {
+      try {
+        this.#logReceiver ??= new LogReceiver(storage, replica)
+        return use(this.#logReceiver)
+      } catch (error) {
+        storage.markAltered()
+        throw error
+      }
+    }
+    return {
+      push: (ask, bytes) => {
+        receive((receiver) => receiver.push(bytes))
+        this.#inbound.send({ type: 'log-read', ask })
+      },
+      end: (message) => {
+        receive((receiver) => receiver.end(message))
+        replica.clock.observe(message.stamp, this.#options.clock.now())
+        this.#soloLog.markReplicated()
+        return { ...message, requestNo: message.ask, history: replica.history }
+      },
+    }
+  }
+
   // State transfer (docs/PROTOCOL.md#4)
 
   requestTransfer(highest: Epoch): void {
-    this.#isDedupCurrent = false
-    this.#inbound.requestTransfer(highest)
+    const storage = this.#storage
+    this.#endStream()
+    if (!storage?.isContinuable || !this.#versions.peerSync) {
+      return this.#inbound.requestTransfer(highest)
+    }
+    const { history, epoch, frames: processed, ledger } = this.#replica
+    const position = { history, series: ledger.channels.series, epoch, processed }
+    const logged = storage.log.frames
+    this.#inbound.requestTransfer(highest, { type: 'position', ...position, logged })
   }
 
   isLatestRequest(requestNo: number): boolean {
@@ -205,6 +301,10 @@ export class Standby<State> implements StandbyPort {
     const { peerAppVersion } = this.#versions
     const restore = () => this.#replica.restore(snapshot, header, startedAt, pages, peerAppVersion)
     const orphans = replaceState(this.#replica, this.#soloLog, restore)
+    const isMixed = this.#versions.differences !== undefined
+    const isUnchanged = pages === undefined && peerAppVersion === undefined
+    this.#logReceiver = undefined
+    this.#storage?.onInstalled(isUnchanged ? snapshot : undefined, isMixed, orphans !== undefined)
     if (orphans) this.#events.orphaned(orphans)
     const tookMs = elapsed(startedAt, clock.now())
     // From a version 1 peer, the digest accounts for about a third of that time.
@@ -213,20 +313,25 @@ export class Standby<State> implements StandbyPort {
   }
 
   #onInstalled({ epoch, history }: SnapshotHeader): void {
-    this.#isDedupCurrent = true
+    const { sources, frameNo: awaits } = this.#replica
+    this.#beginStream(false)
     this.#pages?.resetFailures()
-    this.divergence.begin()
-    this.divergence.markEqual(epoch)
+    // A replay is not known to give the primary's state until a digest shows it.
+    if (this.#logReceiver === undefined) this.divergence.markEqual(epoch)
+    this.#logReceiver = undefined
     // Answer the buffered inputs that the snapshot already includes.
-    for (const { source, seq, frameNo } of this.#replica.sources.list()) {
-      this.#inputs.resolve(source, seq, frameNo, epoch)
+    for (const { source, seq, frameNo } of sources.list()) {
+      this.#deferred.add({ source, seq, frameNo, epoch, awaits })
     }
     for (const source of this.#inputs.sources()) {
-      const archived = this.#replica.sources.archive.get(source)
-      if (archived) this.#inputs.resolve(source, archived.seq, undefined, epoch)
+      const archived = sources.archive.get(source)
+      if (archived)
+        this.#deferred.add({ source, seq: archived.seq, frameNo: undefined, epoch, awaits })
     }
+    this.#deferred.release(this.#durableFrameNo)
     this.transferFailure = undefined
     this.#events.snapshotInstalled(epoch, history)
+    if (this.#storage) this.onDurable()
   }
 
   #onPagesFailed(error: PairError): void {
@@ -238,7 +343,7 @@ export class Standby<State> implements StandbyPort {
     this.transferFailure = error.message
     this.#events.fault(error)
     // A RangeError means that the state is too large or too deep.
-    const isLasting = error.cause instanceof RangeError || error.code === 'ERR_HOTPAIR_NO_MEMORY'
+    const isLasting = error.cause instanceof RangeError || lastingCodes.includes(error.code)
     this.#events.transferFailed(isLasting)
   }
 
@@ -252,9 +357,13 @@ export class Standby<State> implements StandbyPort {
         const { kind, source, seq, frameNo, stamp } = frame
         this.#arrivedAt ??= clock.now()
         this.#replica.clock.observe(stamp, this.#arrivedAt)
+        this.#storage?.append(frame)
         if (kind === 'timer' || source === '') return
         this.#replica.sources.record(source, seq, frameNo, frame.data)
-        this.#inputs.resolve(source, seq, frameNo, epoch)
+        if (!this.#waitsForDisk) this.#inputs.resolve(source, seq, frameNo, epoch)
+        else if (this.#inputs.has(source, seq)) {
+          this.#deferred.add({ source, seq, frameNo, epoch, awaits: frameNo })
+        }
       },
       framesDiscarded: (frames) => this.#replica.sources.markDiscarded(frames),
       process: (frame) => {
@@ -275,10 +384,17 @@ export class Standby<State> implements StandbyPort {
         this.#inbound.rejectTransfer(error.message)
         this.#reportTransferFailure(error)
       },
-      lostSync: (reason) => this.#events.lostSync(reason),
+      lostSync: (reason) => {
+        if (reason !== 'lag') this.#storage?.markAltered()
+        this.#events.lostSync(reason)
+      },
+      // Until the snapshot is on the disk, acknowledgements only pace the transfer.
+      acknowledgeable: () =>
+        (this.#isStored ? this.#storage?.durableFrameNo : undefined) ?? Number.POSITIVE_INFINITY,
       schedule: (afterIo) => {
         const turn = () => {
           this.#arrivedAt = undefined
+          this.#storage?.flush()
           this.#turnBudget.begin()
           this.#inbound.turn()
           this.#replica.sources.computeChecksums()
@@ -306,10 +422,10 @@ export class Standby<State> implements StandbyPort {
    * Returns the request number that identifies the new stream.
    */
   followFrom(epoch: Epoch, frameNo: number): number {
-    this.#isDedupCurrent = true
     this.#soloLog.markReplicated()
     this.#replica.beginEpoch(epoch)
-    this.divergence.begin()
+    this.#storage?.beginEpoch('follower', this.#versions.differences !== undefined)
+    this.#beginStream(true)
     this.#inbound.followFrom(epoch, frameNo)
     return this.#inbound.latestRequestNo
   }
@@ -325,7 +441,7 @@ export class Standby<State> implements StandbyPort {
    */
   finish({ skip, before }: { readonly skip?: number; readonly before?: number } = {}): void {
     const { ledger } = this.#replica
-    this.#isDedupCurrent = false
+    this.#endStream()
     const { frames, reports } = this.#inbound.drain(before)
     for (const frame of frames) {
       if (frame.frameNo === skip) this.#replica.skip(this.divergence.toLocalFrame(frame))

@@ -18,10 +18,13 @@ import type { Primary } from './primary.js'
 import type { Replica } from './replica/replica.js'
 import type { Replicator } from './replicator.js'
 import type { Standby } from './standby.js'
+import { renumber } from './storage/player.js'
+import type { Storage } from './storage/storage.js'
 
 export class Switchover<State> implements SwitchoverPort {
   readonly #events: ServerEvents
   readonly #replica: Replica<State>
+  readonly #storage: Storage<State> | undefined
   readonly #maxChannels: number
   readonly #primary: Primary<State>
   readonly #replicator: Replicator<State>
@@ -40,6 +43,7 @@ export class Switchover<State> implements SwitchoverPort {
     this.#events = context.events
     this.#replica = context.replica
     this.#maxChannels = context.options.limits.channels
+    this.#storage = context.storage
     this.#primary = primary
     this.#replicator = replicator
     this.#standby = standby
@@ -116,11 +120,11 @@ export class Switchover<State> implements SwitchoverPort {
     const numbers = this.#peerNumbers.filter(({ epoch }) => epoch === former)
     this.#peerNumbers = []
     const [first] = numbers
-    const entries = numbers.flatMap(({ channels }) => {
-      return channels.map(({ name, sent }) => ({ name, produced: sent, sent, firstOfEpoch: 1 }))
-    })
-    if (first === undefined || entries.length > this.#maxChannels) return false
-    this.#replica.adoptOutputNumbers(entries, first.series)
+    const channels = numbers.flatMap((message) => message.channels)
+    if (first === undefined || channels.length > this.#maxChannels) return false
+    const entry = { type: 'renumber', kind: 'adopt', id: first.series, channels } as const
+    this.#storage?.logRenumbering(entry)
+    renumber(this.#replica, entry)
     return true
   }
 

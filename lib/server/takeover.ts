@@ -18,6 +18,7 @@ import type { Delivery } from './output/delivery.js'
 import type { Ledger } from './output/ledger.js'
 import type { Primary } from './primary.js'
 import type { Standby } from './standby.js'
+import { renumber } from './storage/player.js'
 
 /** Channels for which a unit keeps delivery marks (native/heartbeat/sent_marks.hpp). */
 export const maxMarkedChannels = 256
@@ -99,31 +100,49 @@ export class Takeover<State> {
   }
 
   /** Starts a history from the application's `init()` or from the existing state. */
-  beginHistory({ history, epoch, over, skip }: HistoryStart): void {
-    if (over === 'nothing') this.#context.replica.init(history)
-    else this.#carryStateInto(history, skip)
+  beginHistory({ history, epoch, over, skip, wasLastPrimary = false }: HistoryStart): void {
+    const { replica, storage, options } = this.#context
+    if (over === 'nothing') {
+      replica.init(history)
+      storage?.markAltered()
+    } else if (over === 'state') this.#carryStateInto(history, options.inFlight, skip)
+    else {
+      if (history !== replica.history) storage?.reportLoss()
+      // Deliveries reach the log late, so after a crash any pending output may have been sent.
+      const isExact = wasLastPrimary && storage?.wasClosed
+      this.#carryStateInto(history, isExact ? options.inFlight : Number.POSITIVE_INFINITY)
+    }
     this.#becomePrimary(epoch)
   }
 
-  /** Outputs in doubt stay in doubt: they get numbers of the new history, marked as repeats. */
-  #carryStateInto(history: HistoryId, skip: number | undefined): void {
+  /**
+   * Outputs in doubt stay in doubt, up to `inFlight` per channel. In a new history they get its
+   * numbers, marked as repeats.
+   */
+  #carryStateInto(history: HistoryId, inFlight: number, skip?: number): void {
     const { replica, options } = this.#context
-    const { inFlight } = options
     const acked = this.#lastReleasedFrame()
     // The inputs in the backlog were accepted, so they belong to the state that is carried over.
     this.#standby.finish(skip === undefined ? {} : { skip })
     const { ledger } = replica
     ledger.store()
     const counts = countInDoubt(ledger, inFlight, acked)
-    replica.switchHistory(history)
-    ledger.store()
+    if (history !== replica.history) this.#renumber('history', history)
     queuePending(ledger, this.#primary.delivery, {
       inFlight,
       acked: replica.frameNo,
       policies: options.inDoubt,
-      // Numbers restart at 1, so a channel's count is also the last number in doubt.
-      lastStarted: (index) => counts.get(ledger.channels.at(index)?.name ?? '') ?? 0,
+      lastStarted: (index) => {
+        const { name = '', sent = 0 } = ledger.channels.at(index) ?? {}
+        return sent + (counts.get(name) ?? 0)
+      },
     })
+  }
+
+  #renumber(kind: 'history' | 'series', id: HistoryId): void {
+    const entry = { type: 'renumber', kind, id, channels: [] } as const
+    this.#context.storage?.logRenumbering(entry)
+    renumber(this.#context.replica, entry)
   }
 
   /**
@@ -133,8 +152,7 @@ export class Takeover<State> {
    */
   #beginSeries(epoch: Epoch, mixedOutputs: MixedOutputTracker, acked: number): LastStarted {
     const { replica } = this.#context
-    replica.renumberOutputs(deriveSeries(replica.history, epoch))
-    replica.ledger.store()
+    this.#renumber('series', deriveSeries(replica.history, epoch))
     const { channels } = replica.ledger
     return (index) => {
       const channel = channels.at(index)

@@ -14,12 +14,14 @@ import type { PeerHello, PeerLink } from '../ports/peer.js'
 import type { RegionPort } from '../ports/region.js'
 import type { UntimedEvent } from '../ports/runtime.js'
 import type { ServerOptions } from '../ports/server.js'
+import type { StorageOptions } from '../ports/storage.js'
 import type { ArbiterClaims } from '../runtime/arbiter-claims.js'
 import type { Runtime } from '../runtime/runtime.js'
 import { outboxCapacity } from '../server/input/flow-control.js'
 import type { Server } from '../server/server.js'
 import { RecordStore } from '../store/record-store.js'
 import { type Incarnation, type MemberId, millis } from '../util/branded.js'
+import { crc32c } from '../wire/crc32c.js'
 import { protocolVersion } from '../wire/hello.js'
 import { packetLimit } from '../wire/limits.js'
 import { PacketDecoder } from '../wire/packet.js'
@@ -28,7 +30,7 @@ import { processClock, type SimTime } from './clock.js'
 import type { SimDisk } from './disk.js'
 import type { SimHost } from './host.js'
 import type { SimEndOwner } from './network.js'
-import type { GenericSimOptions, GenericSimWraps } from './options.js'
+import type { GenericSimOptions, GenericSimWraps, SimStorage } from './options.js'
 import { openReferenceOutbox } from './outbox.js'
 import { placeHeartbeat, type SimPlacement } from './placement.js'
 import { SimProcess, SimSocket } from './process.js'
@@ -55,10 +57,11 @@ export interface SimWorld<App> {
   dial(): void
   block(id: MemberId, ms: number): void
   end(id: MemberId): void
+  kill(id: MemberId): void
 }
 
 /** The server options that differ between members. */
-type MemberParts<App> = Pick<ServerOptions<App>, 'app' | 'settings' | 'clock' | 'marks'>
+type MemberParts<App> = Pick<ServerOptions<App>, 'app' | 'settings' | 'clock' | 'marks' | 'storage'>
 
 /** The application that a member runs, and the handshake that describes it to the peer. */
 interface Program<App> extends Pick<ServerOptions<App>, 'app'> {
@@ -154,8 +157,20 @@ export class SimMember<App> implements SimEndOwner {
     return this.#link !== undefined
   }
 
-  /** Reads the stored record, if the host has a disk, and starts the core. */
+  /** Inspects the storage and reads the stored record, if there are any, and starts the core. */
   open(): void {
+    const { storage } = this.server
+    if (storage === undefined) return this.#openRecord()
+    storage.open().then(
+      () => this.act(() => this.#openRecord()),
+      (error) => {
+        this.fault(asPairError(error, 'ERR_HOTPAIR_STORAGE'))
+        this.clock.setTimer(restartMs, () => this.#pair.kill(this.id))
+      },
+    )
+  }
+
+  #openRecord(): void {
     const { id, clock } = this
     const disk = this.#pair.diskOf(id)
     if (disk === undefined) return this.#assembly.begin()
@@ -169,7 +184,7 @@ export class SimMember<App> implements SimEndOwner {
       // Equivalent to an exit and a restart, because no peer knows this incarnation yet.
       (error) => {
         failed(error)
-        clock.setTimer(restartMs, () => this.open())
+        clock.setTimer(restartMs, () => this.#openRecord())
       },
     )
   }
@@ -303,7 +318,9 @@ export class SimMember<App> implements SimEndOwner {
     const pair = this.#pair
     const { options } = pair
     const { server: wrapServer, ...wraps } = options.wraps ?? {}
-    const own = { app, settings: hello.settings, clock: this.clock, marks: this.#placement.marks }
+    const { clock } = this
+    const storage = storageOf(options.storage?.(this.id), hello, clock)
+    const own = { app, settings: hello.settings, clock, marks: this.#placement.marks, storage }
     return new Assembly(
       {
         core: coreSettingsOf(options, this),
@@ -350,6 +367,15 @@ function serverOptionsOf<App>(
   }
 }
 
+function storageOf(
+  storage: SimStorage | undefined,
+  { pair, member, incarnation, settings }: PeerHello,
+  clock: ClockPort,
+): StorageOptions | undefined {
+  const head = { pair, member, incarnation, settings, begunAt: clock.wall() }
+  return storage && { ...storage, disk: storage.disk.diskOf(clock), folder: '/data', head, crc32c }
+}
+
 /** The memory for the application's shared state, if it has one. */
 function regionOf<App>(
   { wraps }: SimOptions<App>,
@@ -383,11 +409,13 @@ function programOf<App>(options: SimOptions<App>, member: SimMember<App>): Progr
   const { id, incarnation } = member
   const app = options.app(member)
   const appVersion = options.appVersion?.(id) ?? ''
+  const sync = options.storage?.(id)?.sync
   const canMigrate = app.state === undefined && app.migrate !== undefined
   const settings = {
     appVersion,
     ...(canMigrate && migrateSetting),
     ...(options.observer === id && observeSetting),
+    ...(sync && { storage: sync }),
   }
   const hello: PeerHello = {
     protocol: protocolVersion,

@@ -14,6 +14,7 @@ import type { PeerLink } from '../ports/peer.js'
 import type { RegionPort } from '../ports/region.js'
 import type { UntimedEvent } from '../ports/runtime.js'
 import type { ServerOptions, ServerPort, TakeoverReport } from '../ports/server.js'
+import type { StorageOptions } from '../ports/storage.js'
 import type { Server } from '../server/server.js'
 import type { MemberId, Millis } from '../util/branded.js'
 import type { Drift, VirtualClock } from './clock.js'
@@ -22,6 +23,12 @@ import type { SimDisk } from './disk.js'
 import type { SimUnitOptions } from './host.js'
 import type { PlacementWraps } from './placement.js'
 import type { ReferenceRegion } from './region.js'
+import type { SimStorageDisk } from './storage-disk.js'
+
+export interface SimStorage
+  extends Pick<StorageOptions, 'sync' | 'compactBytes' | 'segmentBytes' | 'maxQueuedBytes'> {
+  readonly disk: SimStorageDisk
+}
 
 /** `Member` is generic only to avoid an import cycle; `member.ts` binds it as `SimOptions`. */
 export interface GenericSimOptions<State, Member> {
@@ -69,6 +76,8 @@ export interface GenericSimOptions<State, Member> {
   readonly units?: Readonly<Partial<Record<MemberId, SimUnitOptions>>>
   /** Where the members store their records. Default: in memory. */
   readonly disks?: Readonly<Record<MemberId, SimDisk>>
+  /** The `storage` of `id`, read whenever it starts. Default: none. */
+  readonly storage?: (id: MemberId) => SimStorage | undefined
   /** Returns the arbiter connection of `id`. Default: no arbiter. */
   readonly arbiter?: (id: MemberId) => ArbiterPort
   readonly wraps?: GenericSimWraps<State, Member>

@@ -6,34 +6,13 @@
  * valid up to its end and has no gaps. The content of a block is opaque here.
  */
 
-import { open, readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { reasonOf } from '../api/errors.js'
-import { blockHeader, journalStart, maxEntryBytes, writeEntry } from '../wire/journal.js'
-import { PacketWriter } from '../wire/packet.js'
-import { ensureFolder } from './own-folder.js'
+import type { JournalDisk } from '../ports/storage.js'
+import { journalStart } from '../wire/journal.js'
+import { bodyOf, LogFile, partBytes, partsOf } from './log-file.js'
 
 export const journalSuffix = '.journal'
-/** Snapshots are written in parts of this size, each copied and checksummed in about 0.1 ms. */
-const partBytes = 262_144
-
-/** A journal file that is open for writing. Calls must not overlap. */
-export interface JournalWriter {
-  /** If it rejects, any prefix of `parts` may have been written. */
-  append(parts: readonly Uint8Array[]): Promise<void>
-  truncate(length: number): Promise<void>
-  close(): Promise<void>
-}
-
-/** The file system operations of a journal. Any of them may fail. */
-export interface JournalDisk {
-  /** Creates `folder` if it is missing, and checks its owner and mode. */
-  ensureFolder(folder: string): Promise<void>
-  list(folder: string): Promise<readonly string[]>
-  /** Creates a file with mode 0600. Rejects if it already exists. */
-  create(path: string): Promise<JournalWriter>
-  remove(path: string): Promise<void>
-}
 
 interface JournalFilesOptions {
   readonly disk: JournalDisk
@@ -53,9 +32,7 @@ export class JournalFiles {
   readonly #options: JournalFilesOptions
   #queue: (() => Promise<void>)[] = []
   #running: Promise<void> | undefined
-  #file: JournalWriter | undefined
-  /** The file's length up to the end of its last complete block. */
-  #validBytes = 0
+  #file: LogFile | undefined
   /** Closed or failed: further operations are ignored. */
   #isStopped = false
 
@@ -66,13 +43,11 @@ export class JournalFiles {
   /** Starts a new file and deletes the oldest files beyond the retention limit. */
   rotate(name: string): void {
     this.#enqueue(async () => {
-      const { disk, folder } = this.#options
+      const { disk, folder, crc32c } = this.#options
       await this.#file?.close()
       this.#file = undefined
-      this.#file = await disk.create(join(folder, name))
-      this.#validBytes = 0
-      await this.#file.append([journalStart])
-      this.#validBytes = journalStart.length
+      this.#file = new LogFile(await disk.create(join(folder, name)), journalStart, crc32c)
+      await this.#file.append([])
       await this.#removeOldest(name)
     })
   }
@@ -81,7 +56,7 @@ export class JournalFiles {
   append(entries: Uint8Array, onWritten: () => void): void {
     this.queuedBytes += entries.length
     this.#enqueue(async () => {
-      await this.#write(entries)
+      await this.#file?.append([entries])
       this.queuedBytes -= entries.length
       onWritten()
     })
@@ -91,12 +66,11 @@ export class JournalFiles {
   appendSnapshot(snapshot: Uint8Array): void {
     this.queuedBytes += snapshot.length
     this.#enqueue(async () => {
-      const writer = new PacketWriter(maxEntryBytes)
-      for (let at = 0; at < snapshot.length; at += partBytes) {
-        const bytes = snapshot.subarray(at, at + partBytes)
-        writeEntry(writer, { type: 'part', bytes })
-        await this.#write(writer.take())
-        this.queuedBytes -= bytes.length
+      let left = snapshot.length
+      for (const part of partsOf(snapshot)) {
+        await this.#file?.append([part])
+        this.queuedBytes -= Math.min(left, partBytes)
+        left -= partBytes
       }
     })
   }
@@ -131,12 +105,6 @@ export class JournalFiles {
     }
   }
 
-  async #write(entries: Uint8Array): Promise<void> {
-    const header = blockHeader(entries, this.#options.crc32c(entries))
-    await this.#file?.append([header, entries])
-    this.#validBytes += header.length + entries.length
-  }
-
   /**
    * Replaces any torn block with an `end` entry that gives the reason. On a full disk, the entry
    * usually fits into the space that the torn block took.
@@ -144,11 +112,9 @@ export class JournalFiles {
   async #writeEndEntry(reason: string): Promise<void> {
     const file = this.#file
     if (file === undefined) return
-    const writer = new PacketWriter(maxEntryBytes)
-    writeEntry(writer, { type: 'end', reason })
     try {
-      await file.truncate(this.#validBytes)
-      await this.#write(writer.take())
+      await file.dropTornTail()
+      await file.append([bodyOf({ type: 'end', reason })])
     } catch {
       // Best effort: the file ends without a reason.
     }
@@ -166,26 +132,4 @@ export class JournalFiles {
       await disk.remove(join(folder, name))
     }
   }
-}
-
-export const systemDisk: JournalDisk = {
-  ensureFolder: ensureFolder,
-  list: readdir,
-  // An operator may already have removed the file.
-  remove: (path) => rm(path, { force: true }),
-  async create(path) {
-    // Append mode, so that this process and any other writer cannot overwrite each other.
-    const file = await open(path, 'ax', 0o600)
-    return {
-      async append(parts) {
-        const length = parts.reduce((sum, part) => sum + part.length, 0)
-        const { bytesWritten } = await file.writev(parts)
-        // A nearly full disk accepts a partial write, and reports the error only on the next one.
-        if (bytesWritten < length)
-          await file.appendFile(Buffer.concat(parts).subarray(bytesWritten))
-      },
-      truncate: (length) => file.truncate(length),
-      close: () => file.close(),
-    }
-  },
 }

@@ -12,31 +12,27 @@ import { join } from 'node:path'
 import { PairError, reasonOf } from '../api/errors.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import type { ChannelNumber, JournalPort, NumberedOutput } from '../ports/journal.js'
+import type { JournalDisk } from '../ports/storage.js'
 import { type HistoryId, type Millis, millis } from '../util/branded.js'
 import {
   type FrameOutcome,
   type JournalEntry,
   type JournalFrame,
   type JournalHead,
-  maxEntryBytes,
   type SegmentCause,
   writeEntry,
   writeJournalFrame,
 } from '../wire/journal.js'
 import type { DigestSlice } from '../wire/message.js'
-import { PacketWriter, slabBytes } from '../wire/packet.js'
 import { fileStem } from './file-name.js'
-import { type JournalDisk, JournalFiles, journalSuffix } from './journal-files.js'
+import { JournalFiles, journalSuffix } from './journal-files.js'
+import { EntryBuffer } from './log-file.js'
 import { waitForDisk } from './timeout.js'
 
 /** The longest that an entry stays buffered. A killed process loses buffered entries. */
 const flushDelayMs: Millis = millis(20)
-/** The buffer is flushed at this size: half a slab, so that the next entry usually still fits. */
-const blockBytes = 32_768
 /** The write queue's limit, not counting the latest snapshot: a few seconds of a busy pair. */
 const maxQueuedBytes = 67_108_864
-/** Free slabs to retain: about what a busy pair fills during one disk write. */
-const maxFreeSlabs = 64
 
 interface JournalOptions {
   readonly disk: JournalDisk
@@ -58,8 +54,7 @@ export class Journal implements JournalPort {
   isFull = false
   readonly #options: JournalOptions
   readonly #files: JournalFiles
-  readonly #slabs = new SlabPool()
-  readonly #entries = new PacketWriter(maxEntryBytes, () => this.#slabs.next())
+  readonly #entries = new EntryBuffer()
   /** The current file; undefined before the first segment. */
   #path: string | undefined
   #begunAt = 0
@@ -127,7 +122,7 @@ export class Journal implements JournalPort {
 
   frame(frame: JournalFrame, outcome: FrameOutcome): void {
     if (this.#isStopped) return
-    writeJournalFrame(this.#entries, frame, outcome)
+    writeJournalFrame(this.#entries.writer, frame, outcome)
     this.#scheduleFlush()
   }
 
@@ -157,12 +152,12 @@ export class Journal implements JournalPort {
 
   #write(entry: JournalEntry): void {
     if (this.#isStopped) return
-    writeEntry(this.#entries, entry)
+    writeEntry(this.#entries.writer, entry)
     this.#scheduleFlush()
   }
 
   #scheduleFlush(): void {
-    if (this.#entries.byteLength >= blockBytes) this.#flush()
+    if (this.#entries.isFull) this.#flush()
     else this.#flushTimer ??= this.#options.clock.setTimer(flushDelayMs, () => this.#flush())
   }
 
@@ -170,7 +165,7 @@ export class Journal implements JournalPort {
   #flush(): void {
     this.#flushTimer?.clear()
     this.#flushTimer = undefined
-    if (this.#entries.byteLength === 0 || this.#isStopped) return
+    if (this.#entries.writer.byteLength === 0 || this.#isStopped) return
     this.#append()
     this.isFull = this.#fileBytes >= this.#options.maxBytes
     const { queuedBytes } = this.#files
@@ -181,8 +176,7 @@ export class Journal implements JournalPort {
   #append(): void {
     const entries = this.#entries.take()
     this.#fileBytes += entries.length
-    this.#slabs.retain(entries)
-    this.#files.append(entries, () => this.#slabs.release(entries))
+    this.#files.append(entries, () => this.#entries.release(entries))
   }
 
   #rotate(): void {
@@ -215,45 +209,5 @@ export class Journal implements JournalPort {
     const problem = `the journal ${this.#path ?? 'of this member'} has stopped: ${reason}`
     const message = `${problem}. The pair keeps running; restart this member to resume journaling`
     this.#options.onError(new PairError('ERR_HOTPAIR_JOURNAL', message))
-  }
-}
-
-/**
- * Recycles the journal's write buffers (slabs), because the page faults of fresh memory would cost
- * more than filling it. A slab is free once the writer has moved on and all its blocks are written.
- * Oversized buffers, which a single large entry may need, are not reused.
- */
-export class SlabPool {
-  readonly #free: Buffer[] = []
-  /** The number of unwritten blocks in each slab. */
-  readonly #blocks = new Map<ArrayBufferLike, number>()
-  /** The slab being filled. */
-  #current: Buffer | undefined
-
-  /** Returns the next slab to fill, and retires the current one. */
-  next(): Buffer {
-    const previous = this.#current
-    this.#current = this.#free.pop() ?? Buffer.allocUnsafeSlow(slabBytes)
-    if (previous !== undefined && !this.#blocks.has(previous.buffer)) this.#recycle(previous)
-    return this.#current
-  }
-
-  /** Protects the slab of `block` from reuse until `release`. */
-  retain(block: Uint8Array): void {
-    this.#blocks.set(block.buffer, (this.#blocks.get(block.buffer) ?? 0) + 1)
-  }
-
-  release({ buffer }: Uint8Array): void {
-    const remaining = (this.#blocks.get(buffer) ?? 1) - 1
-    if (remaining > 0) {
-      this.#blocks.set(buffer, remaining)
-      return
-    }
-    this.#blocks.delete(buffer)
-    if (buffer !== this.#current?.buffer) this.#recycle(Buffer.from(buffer))
-  }
-
-  #recycle(slab: Buffer): void {
-    if (slab.length === slabBytes && this.#free.length < maxFreeSlabs) this.#free.push(slab)
   }
 }

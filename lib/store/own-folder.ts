@@ -51,7 +51,7 @@ function isWritableThroughGroup({ mode, gid }: Stats): boolean {
  * Creates or truncates a file with mode 0600. Rejects on a symbolic link, by which a member of the
  * folder's group could have a file outside the folder overwritten.
  */
-export function createFile(path: string): Promise<FileHandle> {
+export function createFile(path: string, flags = 0): Promise<FileHandle> {
   const { O_CREAT, O_NOFOLLOW, O_TRUNC, O_WRONLY } = constants
-  return open(path, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW, 0o600)
+  return open(path, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | flags, 0o600)
 }

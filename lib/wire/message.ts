@@ -12,8 +12,12 @@ import type { Epoch, HistoryId, Incarnation } from '../util/branded.js'
 import { historyToBytes } from './fields.js'
 import { type MixedMessage, writeMixed } from './mixed-version.js'
 import type { PacketWriter } from './packet.js'
+import { type StorageMessage, writeStorageMessage } from './storage-messages.js'
 
-/** Type bytes, from `firstLinkType` on. Append only: a number never changes its meaning. */
+/**
+ * Type bytes, from `firstLinkType` on; `storage-messages.ts` has 36 to 40. Append only: a number
+ * never changes its meaning.
+ */
 export const messageType = {
   frame: 16,
   acknowledge: 17,
@@ -177,6 +181,7 @@ export type Message =
   | { readonly type: 'problems'; readonly causes: ProblemMessages }
   | HandOverMessage
   | MixedMessage
+  | StorageMessage
 
 /** Transfers the primary role in a switchover: the epoch's last message (docs/PROTOCOL.md#17). */
 export interface HandOverMessage {
@@ -260,6 +265,9 @@ export function writeMessage(writer: PacketWriter, message: Message): void {
       writer.begin(messageType[message.type])
       writeMixed(writer, message)
       writer.end()
+      return
+    default:
+      writeStorageMessage(writer, message)
   }
 }
 

@@ -13,12 +13,18 @@
  *     104 u64 frames before going solo   112 u64 frames in total
  *     120 u64 claimed epoch
  *
+ * A starting member with `storage` uses fields that 0.1.0 ignores in that role:
+ *
+ *      48 u48 stored frames   54 u8 kind of stored state (from 1)
+ *      55 u8 flags (1: complete, 2: solo or salvageable)
+ *      16 u48 epoch of the last frame, if the state is unusable
+ *
  * Little-endian. Reserved bytes must be zero, so that a later version can use them.
  */
 
 import type { Mode, ResyncReason, Role, SplitBrainWork } from '../api/events.js'
-import type { Presence, ResyncInfo } from '../core/state.js'
-import { incarnationOf, millis } from '../util/branded.js'
+import type { Presence, ResyncInfo, StoredState } from '../core/state.js'
+import { type Epoch, epochOf, incarnationOf, millis } from '../util/branded.js'
 import { epochAt, historyFromBytes, historyToBytes, safeIntegerAt } from './fields.js'
 
 /** A test compares this with the addon's `facts.presenceBytes`. */
@@ -40,6 +46,7 @@ const reasons: readonly (ResyncReason | undefined)[] = [
   'refused',
 ]
 const emptyFlag = 1
+const storedKinds = [undefined, 'recovering', 'empty', 'recovered', 'unusable'] as const
 
 export function encodePresence(presence: Presence): Uint8Array {
   const bytes = new Uint8Array(presenceBytes)
@@ -70,7 +77,33 @@ export function encodePresence(presence: Presence): Uint8Array {
     view.setBigUint64(104, BigInt(weight.from), true)
     view.setBigUint64(112, BigInt(weight.whole), true)
   }
+  if (presence.stored) writeStored(Buffer.from(bytes.buffer), presence.stored)
   return bytes
+}
+
+function writeStored(bytes: Buffer, stored: StoredState): void {
+  bytes.writeUInt8(storedKinds.indexOf(stored.kind), 54)
+  if (!('frames' in stored)) return
+  const hasFlag = stored.kind === 'recovered' ? stored.isSolo : stored.isSalvageable
+  bytes.writeUIntLE(stored.frames, 48, 6)
+  bytes.writeUInt8(Number(stored.isComplete) | (Number(hasFlag) << 1), 55)
+  if (stored.kind === 'unusable') bytes.writeUIntLE(stored.frameEpoch, 16, 6)
+}
+
+/** The fields of a starting member with `storage`; none if there are no valid ones. */
+function storedAt(bytes: Buffer, epoch: Epoch): Partial<Presence> {
+  const kind = storedKinds[bytes.readUInt8(54)]
+  const [isComplete, hasFlag] = [(bytes.readUInt8(55) & 1) > 0, (bytes.readUInt8(55) & 2) > 0]
+  const end = { epoch, frames: bytes.readUIntLE(48, 6), isComplete }
+  const history = historyFromBytes(bytes.subarray(16, 32))
+  if (kind === 'unusable') {
+    const frameEpoch = epochOf(bytes.readUIntLE(16, 6))
+    const stored = { kind, ...end, frameEpoch, isSalvageable: hasFlag }
+    return { stored, inSync: undefined, history: undefined }
+  }
+  if (kind === 'recovering' || kind === 'empty') return { stored: { kind }, inSync: undefined }
+  if (kind === undefined || history === undefined) return {}
+  return { stored: { kind, ...end, history, isSolo: hasFlag }, inSync: undefined }
 }
 
 /** Returns undefined if `bytes` is not a valid presence of this version. */
@@ -109,6 +142,7 @@ export function decodePresence(bytes: Uint8Array): Presence | undefined {
     lost: lostAt(view),
     weight,
     settings: view.getBigUint64(72, true),
+    ...(role === 'starting' && storedAt(Buffer.from(bytes), epoch)),
   }
 }
 

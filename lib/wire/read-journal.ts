@@ -25,6 +25,8 @@ import { readDigest } from './read-message.js'
 /** Strings are limited only by their u16 length. */
 const maxTextBytes = 0xffff
 
+const readBytes = 262_144
+
 const sharedReader = new BodyReader()
 
 /** Reads up to `length` bytes at offset `at`. The returned bytes must not be overwritten later. */
@@ -47,42 +49,99 @@ export function checkJournalStart(start: Uint8Array): string | undefined {
  * intact block ends. Anything after it is truncated, damaged or of an unknown format.
  */
 export function* readJournalEntries(read: ReadAt): Generator<JournalEntry, number> {
-  let at = journalStart.length
-  for (;;) {
-    const header = sharedReader.of(read(at, blockHeaderBytes))
-    const length = header.u32()
-    const digest = header.u32()
-    if (!header.isValid) return at
-    const body = read(at + blockHeaderBytes, length)
-    if (body.length < length || crc32c(body) !== digest) return at
-    const entries = readEntries(body)
-    if (entries === undefined) return at
-    at += blockHeaderBytes + length
-    yield* entries
+  const blocks = new BlockReader(readJournalEntry, crc32c, journalStart.length)
+  for (let at = blocks.offset; !blocks.isDamaged; ) {
+    const bytes = read(at, readBytes)
+    if (bytes.length === 0) break
+    at += bytes.length
+    blocks.push(bytes)
+    for (let block = blocks.next(); block; block = blocks.next()) yield* block.entries
   }
+  return blocks.offset
 }
 
-/** Undefined if an entry is invalid or the block is empty, as zeros left by a crash would be. */
-function readEntries(body: Uint8Array): readonly JournalEntry[] | undefined {
-  const entries: (JournalEntry | undefined)[] = []
-  const decoder = new PacketDecoder(body.length)
-  const fault = decoder.push(body, (packet) => entries.push(readEntry(packet)))
-  if (fault !== undefined || decoder.bufferedBytes > 0) return undefined
-  const supported = entries.filter((entry) => entry !== undefined)
-  return supported.length > 0 && supported.length === entries.length ? supported : undefined
+/** An intact block. Its entries are views of `body`. */
+export interface Block<Entry> {
+  readonly offset: number
+  readonly body: Uint8Array
+  readonly entries: readonly Entry[]
+}
+
+type ReadFields<Entry> = (type: number, reader: BodyReader) => Entry | undefined
+
+/** Splits the bytes of a log into blocks, and checks them. */
+export class BlockReader<Entry> {
+  /** Where the next block begins. */
+  offset: number
+  /** The next block has a wrong checksum or an invalid entry, so nothing more can be read. */
+  isDamaged = false
+  readonly #readFields: ReadFields<Entry>
+  readonly #crc32c: (data: Uint8Array) => number
+  #chunks: Uint8Array[] = []
+  #bufferedBytes = 0
+
+  constructor(readFields: ReadFields<Entry>, crc: (data: Uint8Array) => number, offset: number) {
+    this.#readFields = readFields
+    this.#crc32c = crc
+    this.offset = offset
+  }
+
+  /** `bytes` must not be overwritten later. */
+  push(bytes: Uint8Array): void {
+    this.#chunks.push(bytes)
+    this.#bufferedBytes += bytes.length
+  }
+
+  /** Returns undefined if the next block is incomplete or damaged. */
+  next(): Block<Entry> | undefined {
+    const header = this.#peek(blockHeaderBytes)
+    if (header === undefined) return undefined
+    const [length, digest] = [sharedReader.of(header).u32(), sharedReader.u32()]
+    const end = blockHeaderBytes + length
+    const bytes = this.#peek(end)
+    if (bytes === undefined) return undefined
+    const body = bytes.subarray(blockHeaderBytes, end)
+    const entries = this.#crc32c(body) === digest ? this.#entriesOf(body) : undefined
+    this.isDamaged = entries === undefined
+    if (entries === undefined) return undefined
+    this.#chunks[0] = bytes.subarray(end)
+    this.#bufferedBytes -= end
+    this.offset += end
+    return { offset: this.offset - end, body, entries }
+  }
+
+  /** The buffered bytes in one piece of at least `length`, if there are that many. */
+  #peek(length: number): Uint8Array | undefined {
+    const [first] = this.#chunks
+    if (first === undefined || this.#bufferedBytes < length) return undefined
+    if (first.length >= length) return first
+    const joined = Buffer.concat(this.#chunks)
+    this.#chunks = [joined]
+    return joined
+  }
+
+  /** Undefined if an entry is invalid or the block is empty, as zeros left by a crash would be. */
+  #entriesOf(body: Uint8Array): readonly Entry[] | undefined {
+    const entries: Entry[] = []
+    let isValid = true
+    const decoder = new PacketDecoder(body.length)
+    const fault = decoder.push(body, (packet) => {
+      const reader = sharedReader.of(packet)
+      const entry = this.#readFields(reader.u8(), reader)
+      if (entry !== undefined && reader.isComplete) entries.push(entry)
+      else isValid = false
+    })
+    const isWhole = fault === undefined && decoder.bufferedBytes === 0
+    return isValid && isWhole && entries.length > 0 ? entries : undefined
+  }
 }
 
 function areEqual(one: Uint8Array, other: Uint8Array): boolean {
   return Buffer.compare(one, other) === 0
 }
 
-function readEntry(packet: Uint8Array): JournalEntry | undefined {
-  const reader = sharedReader.of(packet)
-  const entry = readFields(reader.u8(), reader)
-  return entry !== undefined && reader.isComplete ? entry : undefined
-}
-
-function readFields(type: number, reader: BodyReader): JournalEntry | undefined {
+/** Reads the fields that follow the type byte. */
+export function readJournalEntry(type: number, reader: BodyReader): JournalEntry | undefined {
   switch (type) {
     case entryType.head:
       return readHead(reader)

@@ -18,6 +18,7 @@ import {
   type StateDigest,
 } from './message.js'
 import { readMixedProgress, readNumbers } from './mixed-version.js'
+import { readStorageMessage } from './storage-messages.js'
 
 const sharedReader = new BodyReader()
 
@@ -93,7 +94,7 @@ function readFields(type: number, reader: BodyReader): Message | undefined {
     case messageType.problems:
       return readProblems(reader)
     default:
-      return undefined
+      return readStorageMessage(type, reader)
   }
 }
 

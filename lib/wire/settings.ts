@@ -26,7 +26,7 @@ export function certificateSetting(isRequired: boolean): Settings {
  */
 export const versionKeys = ['appVersion', 'node', 'v8', 'icu', 'tz'] as const
 /** Settings added in protocol version 2. They are compared only if both members send them. */
-export const version2Keys: readonly string[] = ['locale']
+export const version2Keys: readonly string[] = ['locale', 'storage']
 
 const migrateKey = 'migrate'
 const observeKey = 'observe'
@@ -56,12 +56,12 @@ export function describeDifferences(local: Sender, peer: Sender): string[] {
     .map((key) => `${key} is ${settingOf(a, key)} on a and ${settingOf(b, key)} on b`)
 }
 
-// Versions may differ during an upgrade, and certificates while they are being introduced.
+// Versions may differ during an upgrade, and certificates or storage while they are introduced.
 function mayDiffer(key: string, a: Sender, b: Sender): boolean {
   if (versionKeys.some((each) => each === key)) return canMigrate(a) || canMigrate(b)
+  if (key === migrateKey || key === observeKey || key === 'storage') return true
   if (version2Keys.includes(key))
     return [a, b].some(({ settings }) => !Object.hasOwn(settings, key))
-  if (key === migrateKey || key === observeKey) return true
   return key === certificateKey && [a, b].some(({ settings }) => settings[key] === 'offered')
 }
 

@@ -12,7 +12,7 @@
 namespace hotpair::addon {
 
 // The contract of lib/native/binding.ts (`bindingAbi`) that this addon carries out.
-inline constexpr int kAbi = 11;
+inline constexpr int kAbi = 12;
 
 class HeartbeatThread;
 class RegionObject;
@@ -46,6 +46,7 @@ void register_facts(Napi::Env env, Napi::Object exports, Napi::Object facts);
 void register_outbox(Napi::Env env, Napi::Object exports, Napi::Object facts);
 void register_heartbeat(Napi::Env env, Napi::Object exports, Napi::Object facts);
 void register_unit(Napi::Env env, Napi::Object exports);
+void register_file_lock(Napi::Env env, Napi::Object exports);
 void register_keeper(Napi::Env env, Napi::Object exports);
 void register_region(Napi::Env env, Napi::Object exports, Napi::Object facts);
 void register_snapshot(Napi::Env env, Napi::Object exports, Napi::Object facts);

@@ -3,7 +3,7 @@
  */
 
 import { basename } from 'node:path'
-import type { JournalDisk, JournalWriter } from '#lib/store/journal-files.js'
+import type { JournalDisk, JournalWriter } from '#lib/ports/storage.js'
 
 export class MemoryDisk implements JournalDisk {
   readonly #files = new Map<string, Buffer[]>()

@@ -50,6 +50,13 @@ const table: Readonly<Record<string, Allowed>> = {
     packages: /^node:(diagnostics_channel|crypto|module|timers)$/,
   },
   server: inServer(),
+  'server/storage': inServer(
+    'server',
+    'store/storage-folder',
+    'store/storage-log',
+    'store/snapshot-file',
+    'store/log-file',
+  ),
   'server/input': inServer('server/replication', 'server/replica', 'server/output'),
   'server/replication': inServer('server/replica', 'server/output'),
   'server/replica': inServer('server/output', 'runtime/replicated-globals'),
@@ -112,9 +119,17 @@ const table: Readonly<Record<string, Allowed>> = {
     packages: harmlessOfNode,
   },
   replay: {
-    values: ['service/app-module', 'runtime/clock', 'runtime/determinism-guard', 'server', 'wire'],
-    types: ['ports'],
-    packages: /^node:(child_process|fs|net|path|stream|url|util|v8|worker_threads)$/,
+    values: [
+      'service/app-module',
+      'runtime/clock',
+      'runtime/determinism-guard',
+      'native',
+      'server',
+      'store',
+      'wire',
+    ],
+    types: ['ports', 'member/storage'],
+    packages: /^node:(child_process|fs|net|os|path|stream|url|util|v8|worker_threads)$/,
   },
   // `cli/main` is started as the unit process; the warm-up runs `sim`.
   member: {
@@ -126,6 +141,7 @@ const table: Readonly<Record<string, Allowed>> = {
       'core',
       'native',
       'peer',
+      'replay/compact',
       'runtime',
       'server',
       'sim',

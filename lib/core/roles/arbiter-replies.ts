@@ -17,8 +17,8 @@ import type { Transition } from '../effect.js'
 import type { ArbiterEvent } from '../event.js'
 import type { Claim, CoreConfig, PrimaryState, StandbyState, State } from '../state.js'
 import { chain, go, hasSteppedDown, stay } from '../transition.js'
-import { beginFromState, mayBeginOnLoss, mayResume, resume } from './fenced.js'
-import { beginForced, claimForced, isWaiting, mayBeForced } from './force.js'
+import { beginFromState, mayBeginOnLoss, mayResume, mustCompareStates, resume } from './fenced.js'
+import { beginForced, claimForced, isDiskInTheWay, isWaiting, mayBeForced } from './force.js'
 import { claimPair, pair } from './pairing.js'
 import { claimSolo, goSolo, onStandbyLost, reopen, stepDownAndFence } from './primary.js'
 import {
@@ -27,7 +27,7 @@ import {
   onSuperseded,
   takeOverAfterStepDown,
 } from './standby.js'
-import { beginFromInit, decideFromPeer, startTimer } from './starting.js'
+import { beginAsFirst, decideFromPeer, startAgain, startTimer } from './starting.js'
 import { onDrained, onHandoverGranted } from './switchover.js'
 import { resumeAsPrimary, takeOver } from './takeover.js'
 
@@ -69,7 +69,7 @@ function useGrant(
 ): Transition<State> | undefined {
   // A higher epoch has been seen since, so the member must claim again above it.
   if (record.epoch < state.highest && purpose.type !== 'pair') return undefined
-  if ('renounced' in state && record.epoch <= state.renounced) return undefined
+  if ('renounced' in state && record.epoch <= (state.renounced ?? 0)) return undefined
   switch (purpose.type) {
     case 'begin':
       if (purpose.cause === 'forced')
@@ -78,7 +78,7 @@ function useGrant(
           : undefined
       if (state.role === 'fenced') return beginFromState(state, record, config)
       if (state.role !== 'starting' || purpose.cause === 'peer-lost') return undefined
-      return beginFromInit(state, record, config, purpose.cause)
+      return beginAsFirst(state, record, config, purpose.cause)
     case 'take-over':
       if (state.role !== 'standby') return undefined
       return takeOver(state, purpose.verdict, config, record.epoch)
@@ -122,7 +122,7 @@ function isPairing(state: State, follower: Incarnation): state is PrimaryState {
 
 /** Decides again whether to claim, now that the record has changed or no claim is pending. */
 function reconsider(state: State, event: ArbiterEvent, config: CoreConfig): Transition<State> {
-  if ('isForced' in state && state.isForced) {
+  if ('isForced' in state && state.isForced && !isDiskInTheWay(state)) {
     const forced = claimForced(state, event, config)
     const isOver = forced.state.claim === undefined && !isWaiting(forced.state)
     return isOver ? reconsider(forced.state, event, config) : forced
@@ -140,6 +140,7 @@ function reconsider(state: State, event: ArbiterEvent, config: CoreConfig): Tran
       return reconsiderAsPrimary(state, event, config)
     case 'fenced':
       if (mayResume(state, config)) return resume(state, event, config)
+      if (mustCompareStates(state, config)) return startAgain(state, event, config)
       return mayBeginOnLoss(state, config) ? go(state, startTimer(config)) : stay(state)
     case 'loading':
     case 'stopped':

@@ -26,7 +26,7 @@ import {
 } from '../transition.js'
 import { offeredEpoch } from './offered-epoch.js'
 import { continueAsWinner, isInSplitBrain, onRivalHeard, onWorkCounted } from './split-brain.js'
-import { mayBegin } from './starting.js'
+import { mayBegin, startAgain } from './starting.js'
 import { refuseSwitchover, stepDownFromOffer } from './switchover.js'
 import { resumeAsPrimary } from './takeover.js'
 
@@ -41,6 +41,7 @@ export function onFenced(
       const livePrimary = primaryPeer(state, config)
       if (livePrimary) return loadFrom(state, livePrimary, config, 'heard-primary', state.renounced)
       if (mayResume(state, config)) return resume(state, event, config)
+      if (mustCompareStates(state, config)) return startAgain(state, event, config)
       const offered = offeredEpoch(state.peer, state.renounced, config)
       return offered === undefined ? stay(state) : go({ ...state, renounced: offered })
     }
@@ -86,6 +87,13 @@ export function onFenced(
     default:
       return assertNever(event)
   }
+}
+
+/** Whether the peer has restarted from its disk, so that the rules of a cold start decide. */
+export function mustCompareStates(state: FencedState, config: CoreConfig): boolean {
+  const { peer, isHalted, claim: pending } = state
+  const hasPeerRestarted = peer?.condition === 'alive' && peer.presence.stored !== undefined
+  return config.hasStorage === true && hasPeerRestarted && !isHalted && pending === undefined
 }
 
 /**

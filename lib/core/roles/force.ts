@@ -12,6 +12,7 @@
 
 import { epochOf, nextEpoch } from '../../util/branded.js'
 import { claim, isSuperseded } from '../claims.js'
+import { mayOverrulePeer } from '../cold-start.js'
 import type { Transition } from '../effect.js'
 import type { Event } from '../event.js'
 import type {
@@ -25,18 +26,28 @@ import type {
 } from '../state.js'
 import { go, newHistory, nextOwnEpoch, recordOf, stay } from '../transition.js'
 import { beginFromState } from './fenced.js'
-import { beginFromInit } from './starting.js'
+import { beginAsFirst, recovering } from './starting.js'
 
 type Waiting = StartingState | FencedState
 type InSync = StandbyState | PrimaryState
 
 export function onForceAsked(state: State, event: Event, config: CoreConfig): Transition<State> {
   if (!mayBeForced(state)) return stay(state)
+  if (state.role === 'starting' && state.stored?.kind === 'unusable') {
+    const next: StartingState = { ...state, stored: recovering, isForced: true }
+    return go(next, { type: 'recover', isSalvaging: true })
+  }
   if (!config.hasArbiter && isWaiting(state))
     return beginForced(state, forcedRecord(state, event, config), config)
   // Read the record again. `lost` is kept until the reply, so that it survives a cancellation.
   const kept = state.kept === 'lost' ? state.kept : undefined
   return go({ ...state, isForced: true, kept }, { type: 'read-arbiter' })
+}
+
+/** Continues a `force()` that had to salvage the log first. */
+export function resumeForce(state: State, event: Event, config: CoreConfig): Transition<State> {
+  if (state.role !== 'starting' || !state.isForced) return stay(state)
+  return onForceAsked({ ...state, isForced: false }, event, config)
 }
 
 /** Cancels a `force()` that is waiting for the arbiter, so that a late reply starts nothing. */
@@ -77,7 +88,7 @@ export function beginForced(
 ): Transition<State> {
   return state.role === 'fenced'
     ? beginFromState(state, record, config, 'forced')
-    : beginFromInit(state, record, config, 'forced')
+    : beginAsFirst(state, record, config, 'forced')
 }
 
 export function isWaiting(state: State): state is Waiting {
@@ -93,13 +104,23 @@ function isInSync(state: State): state is InSync {
  */
 export function mayBeForced(state: State): boolean {
   const isBlocked = isWaiting(state) || (isInSync(state) && state.kept === 'lost')
-  return isBlocked && state.claim === undefined && !mayPeerBePrimary(state)
+  return (
+    isBlocked && state.claim === undefined && !isDiskInTheWay(state) && !mayPeerBePrimary(state)
+  )
+}
+
+/** A member never starts from `init()` over files that it has not read or cannot use. */
+export function isDiskInTheWay(state: State): boolean {
+  const stored = state.role === 'starting' ? state.stored : undefined
+  return stored?.kind === 'recovering' || (stored?.kind === 'unusable' && !stored.isSalvageable)
 }
 
 /** Whether a live peer holds state and is or may become primary. */
-function mayPeerBePrimary({ peer, role }: State): boolean {
+function mayPeerBePrimary(state: State): boolean {
+  const { peer, role } = state
   if (peer?.condition !== 'alive' || peer.presence.isBlank) return false
   const { role: peerRole } = peer.presence
+  if (peerRole === 'starting') return !mayOverrulePeer(state)
   // A peer that loads from this primary holds nothing that the primary lacks.
   if (peerRole === 'loading') return role !== 'primary'
   // A fenced peer will load from the forced member.

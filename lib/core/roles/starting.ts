@@ -6,14 +6,33 @@
  * - If the peer holds state, the member waits for it to become primary.
  * - If both are empty, each draws a number, and the higher wins once it has been echoed.
  * - If no peer appears within the start window, the member becomes primary.
+ *
+ * A member with `storage` first recovers its state, and `../cold-start.ts` has the last word.
  */
 
 import { epochOf, nextEpoch } from '../../util/branded.js'
 import { arbiterRecord, claim, readIfUnknown } from '../claims.js'
-import type { Effect, Transition } from '../effect.js'
+import {
+  compareStored,
+  hasEverything,
+  isPeerGranted,
+  mayBeginEmpty,
+  mayResumeAlone,
+  wasLastPrimary,
+} from '../cold-start.js'
+import type { Effect, HistoryStart, Transition } from '../effect.js'
 import type { Event, RoleEvent } from '../event.js'
 import { isFromObserver } from '../presence.js'
-import type { CoreConfig, LoadingState, PairRecord, StartingState, State } from '../state.js'
+import type {
+  CoreConfig,
+  FencedState,
+  LoadingState,
+  PairRecord,
+  RecoveredState,
+  StartingState,
+  State,
+  StoredState,
+} from '../state.js'
 import {
   announce,
   assertNever,
@@ -31,6 +50,8 @@ import {
   stay,
 } from '../transition.js'
 import { refuseSwitchover } from './switchover.js'
+
+export const recovering: StoredState = { kind: 'recovering' }
 
 export function onStarting(
   state: StartingState,
@@ -80,9 +101,12 @@ export function onStarting(
   }
 }
 
-/** Returns to `starting` after losing the primary, if there is no state to continue from. */
+/**
+ * Returns to `starting` after losing the primary: without a state to continue from or, with
+ * `storage`, to compare the state with that of a restarted peer.
+ */
 export function startAgain(
-  state: LoadingState,
+  state: LoadingState | FencedState,
   event: Event,
   config: CoreConfig,
 ): Transition<State> {
@@ -91,8 +115,26 @@ export function startAgain(
     role: 'starting',
     phase: 'listening',
     draw: drawFrom(event, config),
+    ...(config.hasStorage && { stored: recovering, renounced: state.renounced }),
   }
-  return go(next, announce(next, config), emitRole(state, next, 'peer-lost'), startTimer(config))
+  const effects = [announce(next, config), emitRole(state, next, 'peer-lost'), startTimer(config)]
+  const skip = 'suspect' in state && config.onSuspect === 'skip' ? { skip: state.suspect } : {}
+  return config.hasStorage
+    ? go(next, ...effects, { type: 'recover', ...skip })
+    : go(next, ...effects)
+}
+
+/** The start window begins anew, because it may have passed during the recovery. */
+export function onRecovered(
+  state: State,
+  event: Extract<Event, { type: 'recovered' }>,
+  config: CoreConfig,
+): Transition<State> {
+  if (state.role !== 'starting' || state.stored?.kind !== 'recovering') return stay(state)
+  const { stored } = event
+  const highest = epochOf(Math.max(state.highest, 'epoch' in stored ? stored.epoch : 0))
+  const listening = listen({ ...state, stored, highest }, config)
+  return chain(listening, (next) => decideFromPeer(next, event, config))
 }
 
 export function startTimer({ startWindow }: CoreConfig): Effect {
@@ -100,7 +142,9 @@ export function startTimer({ startWindow }: CoreConfig): Effect {
 }
 
 function opened(state: StartingState, config: CoreConfig): Transition<State> {
-  const listening = go(state, announce(state, config), startTimer(config))
+  const next = config.hasStorage ? { ...state, stored: recovering } : state
+  const recovery: Effect[] = config.hasStorage ? [{ type: 'recover' }] : []
+  const listening = go(next, announce(next, config), startTimer(config), ...recovery)
   return config.hasArbiter ? chain(listening, readIfUnknown) : listening
 }
 
@@ -110,9 +154,10 @@ export function decideFromPeer(
   event: Event,
   config: CoreConfig,
 ): Transition<State> {
-  const { peer } = state
+  const { peer, stored } = state
   // A pending claim may still be granted, so its outcome comes first.
   if (peer?.condition !== 'alive' || state.claim !== undefined) return stay(state)
+  if (stored?.kind === 'recovering') return stay(state)
   const livePrimary = primaryPeer(state, config)
   if (livePrimary) return loadFrom(state, livePrimary, config, 'heard-primary', noEpoch)
   const { role, settings, draw, drawEcho } = peer.presence
@@ -122,6 +167,11 @@ export function decideFromPeer(
   if (role === 'stopped') return stay(state)
   if (role !== 'starting' || settings !== config.settings) return wait(state)
   if (draw === 0n || drawEcho !== state.draw) return go({ ...state, phase: 'drawing' })
+  const comparison = compareStored(state, config)
+  if (comparison === 'wins' && stored?.kind === 'recovered' && !config.isObserver) {
+    return isPeerGranted(state) ? wait(state) : tryResume(state, stored, event, config)
+  }
+  if (comparison !== 'tie') return wait(state)
   if (state.draw > draw) return tryBeginHistory(state, event, config, 'draw-won')
   if (state.draw < draw) return wait(state)
   return go({ ...state, phase: 'drawing', draw: drawFrom(event, config) })
@@ -138,12 +188,34 @@ function wait(state: StartingState): Transition<State> {
 }
 
 function onStartWindow(state: StartingState, event: Event, config: CoreConfig): Transition<State> {
-  const { peer } = state
+  const { peer, stored } = state
   if (config.isObserver) return wait(state)
+  if (stored?.kind === 'recovering') return stay(state)
   // With a starting peer, the draw decides. A stopped peer or an observer counts as absent.
   const isAbsent = peer?.condition !== 'alive' || isFromObserver(peer.presence)
   if (!isAbsent && peer.presence.role !== 'stopped') return stay(state)
-  return tryBeginHistory(state, event, config, 'first-up')
+  if (stored?.kind === 'recovered' && mayResumeAlone(state, stored, config)) {
+    return tryResume(state, stored, event, config)
+  }
+  const mayBeFirst =
+    stored === undefined || (stored.kind === 'empty' && mayBeginEmpty(state, config))
+  return mayBeFirst ? tryBeginHistory(state, event, config, 'first-up') : wait(state)
+}
+
+/** Continues from the recovered state, in its history if nothing can be missing from it. */
+function tryResume(
+  state: StartingState,
+  stored: RecoveredState,
+  event: Event,
+  config: CoreConfig,
+): Transition<State> {
+  const fresh = newHistoryRecord(state, event, config)
+  const record = hasEverything(state, stored, config)
+    ? { ...fresh, history: stored.history }
+    : fresh
+  if (!config.hasArbiter) return beginAsFirst(state, record, config, 'recovered')
+  if (state.kept === undefined) return go(state, startTimer(config))
+  return claim(state, { type: 'begin', cause: 'recovered' }, record, event)
 }
 
 /**
@@ -159,7 +231,7 @@ function tryBeginHistory(
   if (!config.hasArbiter) {
     if (cause === 'first-up' && !mayBegin(state, state.record, config) && config.onLoss === 'wait')
       return wait(state)
-    return beginFromInit(state, newHistoryRecord(state, event, config), config, cause)
+    return beginAsFirst(state, newHistoryRecord(state, event, config), config, cause)
   }
   if (state.claim !== undefined) return stay(state)
   if (state.kept === undefined) return go(state, startTimer(config))
@@ -219,21 +291,26 @@ function newHistoryRecord(state: StartingState, event: Event, config: CoreConfig
   return recordOf(newHistory(event), nextEpoch(above, config.self), config)
 }
 
-/** Becomes solo primary of a new history, starting from `init()`. */
-export function beginFromInit(
+/** Becomes solo primary, starting from the recovered state or else from `init()`. */
+export function beginAsFirst(
   state: StartingState,
   record: PairRecord,
   config: CoreConfig,
-  cause: 'draw-won' | 'first-up' | 'forced',
+  cause: 'draw-won' | 'first-up' | 'forced' | 'recovered',
 ): Transition<State> {
   const { history, epoch } = record
+  const { stored } = state
+  const origin: Pick<HistoryStart, 'over' | 'wasLastPrimary'> =
+    stored?.kind === 'recovered'
+      ? { over: 'stored', wasLastPrimary: wasLastPrimary(state, stored, config) }
+      : { over: 'nothing' }
   const next = soloPrimary(state, history, epoch, config)
   return go(
     next,
     { type: 'clear-timer', name: 'start' },
     { type: 'store-record', record: next.record },
     announce(next, config),
-    { type: 'begin', history, epoch, over: 'nothing' },
+    { type: 'begin', history, epoch, ...origin },
     { type: 'open-gate' },
     emitRole(state, next, cause),
     { type: 'emit-mode', mode: 'solo', epoch },

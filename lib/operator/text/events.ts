@@ -34,6 +34,7 @@ const causes: Readonly<Record<RoleCause, string>> = {
   suspect: 'halted before the frame in which the peer hung',
   forced: 'forced by an operator',
   reunion: 'split-brain resolution',
+  recovered: 'it recovered the newest state from its disk',
 }
 
 /** Each completes "the peer ...". */

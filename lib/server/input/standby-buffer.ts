@@ -82,6 +82,11 @@ export class StandbyBuffer {
     if (queue?.first?.seq === seq) this.#shift(source, queue)?.answer.reject(error)
   }
 
+  has(source: string, seq: number): boolean {
+    const queue = this.#bySource.get(source)
+    return queue !== undefined && queue.at(lowerBound(queue, seq))?.seq === seq
+  }
+
   /** The sources that have buffered inputs. */
   sources(): readonly string[] {
     return [...this.#bySource.keys()]

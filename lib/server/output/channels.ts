@@ -44,6 +44,8 @@ export interface Channel {
   produced: number
   /** The last output number known to be sent. A standby learns it from notices. */
   sent: number
+  /** The digest of that output, or 0 if it is unknown. */
+  sentDigest: number
   /** The first output number that the current epoch sends. */
   firstOfEpoch: number
   /** How many outputs are numbered after `produced` but not yet in the outbox. */
@@ -114,7 +116,9 @@ export class Channels {
   /** Marks the outputs up to `number` as sent, including any that are not yet produced here. */
   markSent(channel: Channel, number: number): void {
     if (number <= channel.sent) return
-    channel.pending.drop(number - channel.sent)
+    const { pending, sent, produced } = channel
+    channel.sentDigest = number <= produced ? pending.digestAt(number - sent - 1) : 0
+    pending.drop(number - sent)
     channel.sent = number
   }
 
@@ -152,7 +156,16 @@ export class Channels {
   #add({ name, produced, sent, firstOfEpoch }: ChannelEntry): Channel {
     const index = this.#list.length
     const pending = new PendingIndex()
-    const channel = { index, name, produced, sent, firstOfEpoch, waiting: 0, pending }
+    const channel = {
+      index,
+      name,
+      produced,
+      sent,
+      sentDigest: 0,
+      firstOfEpoch,
+      waiting: 0,
+      pending,
+    }
     this.#list.push(channel)
     this.#byName.set(name, channel)
     return channel

@@ -84,7 +84,8 @@ export class Delivery {
   readonly #options: DeliveryOptions
   readonly #queues = new Map<number, ChannelQueue>()
   #epochContext: EpochContext | undefined
-  #releasedFrame = 0
+  /** Outputs that were carried over from another history belong to frame 0. */
+  #releasedFrame = -1
   /** The buffer of the last output, which the next one probably shares. */
   #pinnedBuffer: ArrayBufferLike | undefined
   /** Has a current interval exactly while delivery is open. */
@@ -201,7 +202,7 @@ export class Delivery {
     }
     this.#queues.clear()
     this.#epochContext = undefined
-    this.#releasedFrame = 0
+    this.#releasedFrame = -1
   }
 
   #queueOf(channel: Channel): ChannelQueue {

@@ -171,6 +171,7 @@ export class Ledger {
    * had processed when it sent them must have been processed here.
    */
   peerSent(notices: readonly SentNotice[]): boolean {
+    this.#syncSent()
     this.#outboxBytes = undefined
     // Keep notices of outputs not produced here from the outbox. It would drop this member's own
     // outputs under those numbers, which a takeover must still be able to read.

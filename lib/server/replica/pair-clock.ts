@@ -27,7 +27,7 @@ export class PairClock {
   stamp(now: Instant, wall: number): number {
     const target = wall - now
     if (this.#offset === undefined) {
-      this.#offset = target
+      this.#offset = Math.max(target, this.#last - now)
     } else {
       const maxSlew = Math.max(0, now - this.#lastReading) * slewPerMilli
       this.#offset += Math.max(-maxSlew, Math.min(maxSlew, target - this.#offset))
@@ -50,6 +50,11 @@ export class PairClock {
     this.#offset = stamp - now
     this.#lastReading = now
     this.#last = Math.max(this.#last, stamp)
+  }
+
+  /** After a stop of both members: continues from the wall clock, unless that is behind. */
+  resume(): void {
+    this.#offset = undefined
   }
 
   /** Continues from the timestamp of a restored snapshot. */

@@ -73,6 +73,10 @@ export class Replica<State> {
    * to an estimate from the duration of a snapshot.
    */
   digestMs = 0
+  /** Faults are not reported, because they were when the frames were first processed. */
+  isMuted = false
+  /** Refuses a snapshot that does not descend from the same `init()` as the current state. */
+  isOriginProtected = false
   readonly #application: Application<State>
   readonly #limits: ReplicaLimits
   readonly #loop: LoopPort
@@ -83,6 +87,8 @@ export class Replica<State> {
   #frameNo = 0
   #formerFrames = 0
   #epochs: readonly EpochStart[] = []
+  /** The history in which `init()` made the state. A 0.1.0 primary does not always tell it. */
+  #origin: HistoryId | undefined
   #lastFaultFrame = 0
   #endCollections: (() => void) | undefined
   /** The sliced digest in progress, and the index of its next slice. */
@@ -122,8 +128,23 @@ export class Replica<State> {
     return this.#formerFrames
   }
 
+  /** The number of frames since `init()`. */
+  get frames(): number {
+    return this.#formerFrames + this.#frameNo
+  }
+
   get epochHistory(): EpochHistory {
-    return { epochs: this.#epochs, frames: this.#formerFrames + this.#frameNo }
+    return { epochs: this.#epochs, frames: this.frames }
+  }
+
+  /** The last epoch that was begun, or 0. */
+  get epoch(): Epoch {
+    return epochOf(this.#epochs.at(-1)?.epoch ?? 0)
+  }
+
+  /** The epoch of the last frame, or the earliest that it can be. */
+  get frameEpoch(): number {
+    return (this.#epochs.findLast(({ at }) => at < this.frames) ?? this.#epochs[0])?.epoch ?? 0
   }
 
   /** The last frame of this history in which `process` failed, or 0. */
@@ -166,6 +187,7 @@ export class Replica<State> {
     this.#frameNo = 0
     this.#formerFrames = 0
     this.#epochs = []
+    this.#origin = history
     this.#skipped = []
     this.#lastFaultFrame = 0
     this.sources.reset([])
@@ -257,7 +279,7 @@ export class Replica<State> {
     const { outputs, fault } = this.#process(frame)
     if (fault) this.#lastFaultFrame = frameNo
     const error = fault ?? this.#addOutputs(frameNo, outputs)
-    if (error) this.#events.fault(error, frameNo)
+    if (error && !this.isMuted) this.#events.fault(error, frameNo)
     const outputCount = error ? 0 : outputs.length
     this.#journal?.frame(frame, { isSkipped: false, outputCount, fault: error?.code ?? '' })
   }
@@ -296,6 +318,7 @@ export class Replica<State> {
         channels: this.ledger.channels.list(),
         series: this.ledger.channels.series,
         timers: this.timers.list(),
+        ...(this.#origin && this.#origin !== this.history && { origin: this.#origin }),
       }
       return this.#stateStore.snapshot(meta, this.current?.state, maxVersion)
     })
@@ -313,9 +336,11 @@ export class Replica<State> {
     pages?: ReceivedPages,
     fromVersion?: string,
   ): void {
-    const check = ({ history, frameNo }: SnapshotMeta) => {
-      if (history === expected.history && frameNo === expected.frameNo) return
-      throw snapshotRejected('its history or frame is not the announced one')
+    const check = (meta: SnapshotMeta) => {
+      if (meta.history !== expected.history || meta.frameNo !== expected.frameNo) {
+        throw snapshotRejected('its history or frame is not the announced one')
+      }
+      this.#checkOrigin(meta)
     }
     const store = this.#stateStore
     const restored = this.runBlocking(() => store.restore(snapshot, check, pages, fromVersion))
@@ -353,6 +378,16 @@ export class Replica<State> {
     }
   }
 
+  #checkOrigin(meta: SnapshotMeta): void {
+    const origin = originOf(meta)
+    const isUnrelated = origin && this.#origin && origin !== this.#origin
+    if (!this.isOriginProtected || this.frames === 0 || !isUnrelated) return
+    const text =
+      `the primary started from init() instead of the ${this.frames} frames that this member has ` +
+      'stored; stop it and empty the storage folder of the member whose state you do not want'
+    throw new PairError('ERR_HOTPAIR_STORAGE_FOREIGN', text)
+  }
+
   #process(frame: LoggedFrame): FrameResult {
     // An earlier frame may have cleared or replaced the timer after this frame was numbered.
     if (frame.kind === 'timer' && !this.timers.fire(frame.source, frame.seq)) return notApplied
@@ -388,6 +423,7 @@ export class Replica<State> {
     this.#frameNo = meta.frameNo
     this.#formerFrames = meta.formerFrames
     this.#epochs = meta.reigns
+    this.#origin = originOf(meta)
     this.#lastFaultFrame = 0
     this.clock.reset(meta.stamp, now)
     this.sources.reset(meta.sources)
@@ -433,6 +469,10 @@ export class Replica<State> {
       : undefined
     journal.begin(snapshot === undefined ? 'unknown' : 'image', meta, snapshot)
   }
+}
+
+function originOf({ origin, formerFrames, history }: SnapshotMeta): HistoryId | undefined {
+  return origin ?? (formerFrames === 0 ? history : undefined)
 }
 
 /** Returns undefined if the state cannot be serialized. A state transfer reports that error. */

@@ -56,6 +56,8 @@ export interface SnapshotMeta {
   /** The digest of the state and the timers, verified after deserialization. */
   readonly digest: bigint | undefined
   readonly repairs?: Repairs
+  /** The history in which `init()` made this state, if that is an earlier one. */
+  readonly origin?: HistoryId
   /** The rows of the `SourceArchive`. */
   readonly archivedSources?: Float64Array
   /** In order within each channel. */
@@ -99,6 +101,7 @@ export function unpackMeta(value: unknown): SnapshotMeta {
     digest: isExtended && meta['digest'] === undefined ? undefined : asDigest(meta['digest']),
     pending: withBacklog(asArray(meta['backlog'] ?? [], 'backlog'), unpackBatch(meta['pending'])),
     ...('repairs' in meta && { repairs: unpackRepairs(meta['repairs']) }),
+    ...('origin' in meta && { origin: asHistoryId(meta['origin'], 'origin') }),
     ...('archivedSources' in meta && { archivedSources: unpackRows(meta['archivedSources']) }),
   }
 }

@@ -24,6 +24,7 @@ import {
 } from '../../wire/message.js'
 import type { MixedProgressMessage } from '../../wire/mixed-version.js'
 import { PacketWriter } from '../../wire/packet.js'
+import type { PositionMessage } from '../../wire/storage-messages.js'
 import { FrameLog, type LoggedFrame } from '../replica/frame-log.js'
 import {
   type SnapshotHeader,
@@ -56,6 +57,8 @@ export interface InboundHandlers {
   installed(header: SnapshotHeader): void
   transferFailed(error: PairError): void
   lostSync(reason: SyncLossReason): void
+  /** The last frame that the disk allows to be acknowledged. Default: any. */
+  acknowledgeable?(): number
   /** Whether the current turn has used up its time. */
   isTurnOver(): boolean
   /** Calls `turn()` as soon as the current code returns or, with `afterIo`, after pending I/O. */
@@ -115,7 +118,7 @@ export class InboundStream {
     return this.#acks.frameNo
   }
 
-  get backlog(): Pick<FrameLog, 'length' | 'spanMs'> {
+  get backlog(): Pick<FrameLog, 'length' | 'spanMs'> & Iterable<LoggedFrame> {
     return this.#backlog
   }
 
@@ -147,26 +150,30 @@ export class InboundStream {
     this.detach()
   }
 
-  requestTransfer(highest: Epoch): void {
+  /** `position` offers the stored state as a basis. */
+  requestTransfer(highest: Epoch, position?: Omit<PositionMessage, 'ask'>): void {
     this.reset()
-    this.#send({ type: 'ask-load', ask: this.#staging.nextRequest(), highest })
+    const ask = this.#staging.nextRequest()
+    if (position) this.send({ ...position, ask })
+    this.send({ type: 'ask-load', ask, highest })
   }
 
   /** Asks the primary to stop the latest transfer. Protocol version 1 has no way to do so. */
   rejectTransfer(reason: string): void {
     if (this.#link === undefined || this.#link.hello.protocol < 2) return
-    this.#send({ type: 'refuse-load', ask: this.#staging.latestRequestNo, reason })
+    this.send({ type: 'refuse-load', ask: this.#staging.latestRequestNo, reason })
   }
 
   requestResume(epoch: Epoch, history: HistoryId): void {
-    this.#send({ type: 'ask-resume', epoch, history, frameNo: this.#lastReceived })
+    this.send({ type: 'ask-resume', epoch, history, frameNo: this.#lastReceived })
   }
 
   forward(source: string, seq: number, data: Uint8Array): void {
-    this.#send({ type: 'forward', source, seq, data })
+    this.send({ type: 'forward', source, seq, data })
   }
 
-  #send(message: Message): void {
+  /** Does nothing without a link. */
+  send(message: Message): void {
     if (this.#link === undefined) return
     writeMessage(this.#writer, message)
     this.#link.write(this.#writer.take())
@@ -184,6 +191,8 @@ export class InboundStream {
       case 'begin-pages':
       case 'begin-load':
       case 'chunk':
+      case 'log':
+      case 'end-log':
         this.#onTransferMessage(message)
         return true
       case 'resume':
@@ -263,23 +272,24 @@ export class InboundStream {
   /** Acknowledges before processing, so that the primary does not wait for the application. */
   turn(): void {
     this.#isScheduled = false
-    this.#acknowledge()
+    this.acknowledge()
     if (!this.#process(maxFramesPerTurn)) return
-    this.#acknowledge()
+    this.acknowledge()
     const next = this.#backlog.first
     if (next !== undefined && next.frameNo <= this.#primaryProcessed) this.#schedule(true)
   }
 
-  #acknowledge(): void {
+  acknowledge(): void {
     const epoch = this.#epoch
     if (epoch === undefined || this.#link === undefined) return
     const { unacknowledgedBytes, lagFrames } = this.#limits
     // A slow follower withholds acknowledgements, which slows the primary to its pace.
-    const maxFrameNo = Math.min(this.#lastReceived, this.#lastProcessed + lagFrames / 2)
+    const stored = this.#handlers.acknowledgeable?.() ?? this.#lastReceived
+    const maxFrameNo = Math.min(this.#lastReceived, this.#lastProcessed + lagFrames / 2, stored)
     const isBacklogFull = this.#backlog.bytes > unacknowledgedBytes
     const frameNo = isBacklogFull ? this.acked : Math.max(this.acked, Math.floor(maxFrameNo))
     if (!this.#acks.advance(frameNo, this.#progressNo)) return
-    this.#send({ type: 'acknowledge', epoch, frameNo, progressNo: this.#progressNo })
+    this.send({ type: 'acknowledge', epoch, frameNo, progressNo: this.#progressNo })
   }
 
   /**

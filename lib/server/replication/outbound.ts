@@ -106,6 +106,9 @@ export class OutboundStream {
   readonly #notices = new NoticeQueue()
   /** A newer digest replaces one that is not written yet. */
   #pendingDigest: StateDigest | undefined
+  /** The last frame on the primary's disk, and the last that was reported on this link. */
+  #durable = -1
+  #reportedDurable = -1
 
   #isNearlyCaughtUp = false
   /** During pairing: what the follower must acknowledge to be caught up. */
@@ -218,6 +221,21 @@ export class OutboundStream {
     this.pump()
   }
 
+  /** Takes the progress of a log transfer, which stands in for that of a snapshot. */
+  setLogProgress(sentBytes: number, totalBytes: number): void {
+    this.#sentSnapshotBytes = sentBytes
+    this.#snapshotBytes = totalBytes
+  }
+
+  /** Starts the stream after the follower has been sent the log. `stamp` is the pair time. */
+  beginAfterLog(link: PeerLink, stamp: number): void {
+    const { requestNo: ask, epoch } = this
+    this.#link = link
+    this.#isWritable = true
+    writeMessage(this.#writer, { type: 'end-log', ask, epoch, frameNo: this.#acked, stamp })
+    this.pump()
+  }
+
   /** Continues after `frameNo` over a new link. Returns false if that frame is out of range. */
   resume(link: PeerLink, frameNo: number): boolean {
     if (frameNo < this.#acked || frameNo > this.#lastPushed) return false
@@ -226,6 +244,7 @@ export class OutboundStream {
     this.#nextToWrite = frameNo + 1
     writeMessage(this.#writer, { type: 'resume', epoch: this.epoch, frameNo })
     this.#notices.requeue()
+    this.#reportedDurable = -1
     this.#progressNo = 0
     this.#ackedProgressNo = 0
     this.#isProgressDue = true
@@ -277,6 +296,11 @@ export class OutboundStream {
     this.#pendingDigest = digest
   }
 
+  /** Queues the last frame on the primary's disk, if there is news. */
+  durable(frameNo: number | undefined): void {
+    this.#durable = frameNo ?? this.#durable
+  }
+
   onWritable(): void {
     this.#isWritable = true
     this.pump()
@@ -293,7 +317,10 @@ export class OutboundStream {
       this.#nextToWrite += 1
       if (this.#writer.byteLength >= writeBytes) this.#flush()
     }
-    if (this.#isWritable && this.#snapshot === undefined) this.#writeDigest()
+    if (this.#isWritable && this.#snapshot === undefined) {
+      this.#writeDigest()
+      this.#writeDurable()
+    }
     const mayReport =
       this.#nextToWrite > this.#processed && (this.#writer.byteLength > 0 || this.isProgressDue)
     while (mayReport && this.#isWritable && this.#isProgressDue) {
@@ -318,6 +345,12 @@ export class OutboundStream {
     if (pending === undefined || this.#nextToWrite <= pending.frameNo) return
     this.#pendingDigest = undefined
     writeMessage(this.#writer, { type: 'digest', epoch: this.epoch, ...pending })
+  }
+
+  #writeDurable(): void {
+    if (this.#durable === this.#reportedDurable) return
+    this.#reportedDurable = this.#durable
+    writeMessage(this.#writer, { type: 'durable', epoch: this.epoch, frameNo: this.#durable })
   }
 
   #writeProgress(): void {

@@ -11,14 +11,26 @@ import type { PeerLink } from '../../ports/peer.js'
 import type { IncomingTransfer, RegionBasis, RegionPort, SideStream } from '../../ports/region.js'
 import type { Epoch, HistoryId } from '../../util/branded.js'
 import type { BeginLoadMessage, Message } from '../../wire/message.js'
+import type { EndLogMessage } from '../../wire/storage-messages.js'
 import type { Replica } from '../replica/replica.js'
 
-export type TransferMessage = Extract<Message, { type: 'begin-pages' | 'begin-load' | 'chunk' }>
+export type TransferMessage = Extract<
+  Message,
+  { type: 'begin-pages' | 'begin-load' | 'chunk' | 'log' | 'end-log' }
+>
+
+/** Takes the primary's log in place of a snapshot. Its methods throw to reject the transfer. */
+export interface LogTarget {
+  push(requestNo: number, bytes: Uint8Array): void
+  end(message: EndLogMessage): SnapshotHeader
+}
 
 export interface StagingParts {
   readonly snapshot: SnapshotPort
   /** Undefined unless the state is a shared one. */
   readonly pages?: Pick<PageReceiver<unknown>, 'begin' | 'cancel'> | undefined
+  /** Undefined without `storage`. */
+  readonly log?: LogTarget | undefined
 }
 
 export interface SnapshotHeader {
@@ -82,6 +94,7 @@ export class SnapshotStaging {
     if (message.type === 'begin-pages') return this.#beginPages(message.ask, link)
     try {
       if (message.type === 'begin-load') return this.#beginSnapshot(message)
+      if (message.type !== 'chunk') return this.#onLog(message)
       // Chunks of a cancelled transfer may still arrive.
       if (this.#staged === undefined) return undefined
       const { reader, header } = this.#staged
@@ -95,6 +108,13 @@ export class SnapshotStaging {
     } catch (cause) {
       return asPairError(cause, 'ERR_HOTPAIR_LOAD')
     }
+  }
+
+  #onLog(message: Extract<Message, { type: 'log' | 'end-log' }>): SnapshotHeader | undefined {
+    if (message.ask !== this.#awaitedRequestNo) return undefined
+    if (message.type === 'end-log') return this.#parts.log?.end(message)
+    this.#parts.log?.push(message.ask, message.bytes)
+    return undefined
   }
 
   #beginPages(requestNo: number, link: PeerLink | undefined): undefined {

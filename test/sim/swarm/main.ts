@@ -7,6 +7,7 @@
 
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
+import { StorageTrial, storageCanaries } from '../storage/trial.js'
 import { canaries } from './canaries.js'
 import { scriptOf } from './generate.js'
 import { type Report, runSeeds } from './pool.js'
@@ -21,6 +22,7 @@ const usage = `npm run sim -- [options]
   --seed S         first seed (default 1)
   --seconds X      start no new seed after X seconds
   --workers W      worker threads (default: one per core, at most 4)
+  --storage        simulate power cuts and disk faults of a pair with storage
   --json           print the result as JSON on the last line
   --trace          print every step and event (with --seeds 1 or --replay)
   --canary NAME    inject a known bug and stop when it is found
@@ -35,6 +37,7 @@ const { values } = parseArgs({
     seed: { type: 'string', default: '1' },
     seconds: { type: 'string' },
     workers: { type: 'string', default: String(Math.min(availableParallelism(), 4)) },
+    storage: { type: 'boolean', default: false },
     json: { type: 'boolean', default: false },
     trace: { type: 'boolean', default: false },
     canary: { type: 'string' },
@@ -61,21 +64,23 @@ const integer = (text: string, name: string) => {
 const count = integer(values.seeds, 'seeds')
 const first = integer(values.seed, 'seed')
 const threads = Math.max(1, Math.min(integer(values.workers, 'workers'), count))
-const { canary } = values
+const { canary, storage: isStorage } = values
+const canaryNames = Object.keys(isStorage ? storageCanaries : canaries)
 const wraps = (): Wraps => (canary ? (canaries[canary]?.() ?? {}) : {})
 const print = (text: string) => process.stdout.write(`${text}\n`)
 const replayOf = (seed: number) =>
-  `npm run sim -- --seed ${seed} --seeds 1 --trace${canary ? ` --canary ${canary}` : ''}`
+  `npm run sim -- ${isStorage ? '--storage ' : ''}--seed ${seed} --seeds 1 --trace${canary ? ` --canary ${canary}` : ''}`
 
 async function main(): Promise<number> {
-  if (canary !== undefined && canaries[canary] === undefined) {
-    print(`unknown canary ${canary}; choose from ${Object.keys(canaries).join(', ')}`)
+  if (canary !== undefined && !canaryNames.includes(canary)) {
+    print(`unknown canary ${canary}; choose from ${canaryNames.join(', ')}`)
     return 1
   }
   if (values.help) return say(usage)
   if (values.shrink !== undefined) return shrinkSeed(values.shrink)
   if (values.canaries) return runCanaries()
   if (values.replay !== undefined) return runScripts(readScenario(values.replay))
+  if (count === 1 && values.trace && isStorage) return traceStorageSeed()
   if (count === 1 && values.trace) return runScripts([scriptOf(first)])
   return runMany()
 }
@@ -90,7 +95,15 @@ async function runMany(): Promise<number> {
   const began = performance.now()
   const seconds = values.seconds === undefined ? undefined : Number(values.seconds)
   const isFirstEnough = canary !== undefined
-  const report = await runSeeds({ first, count, threads, seconds, canary, isFirstEnough })
+  const report = await runSeeds({
+    first,
+    count,
+    threads,
+    seconds,
+    canary,
+    isFirstEnough,
+    isStorage,
+  })
   const took = (performance.now() - began) / 1_000
   const reported = violationsOf(report)
   printSums(report, took)
@@ -155,11 +168,20 @@ async function runScripts(scripts: readonly Script[]): Promise<number> {
   return reported.length > 0 ? 1 : 0
 }
 
+async function traceStorageSeed(): Promise<number> {
+  const { trail, violations } = await new StorageTrial(first, canary).run()
+  for (const line of trail) print(line)
+  for (const { promise, atMs, text } of violations) {
+    print(`seed ${first} violates ${promise} at ${atMs.toFixed(1)} ms: ${text}`)
+  }
+  return violations.length > 0 ? 1 : 0
+}
+
 async function runCanaries(): Promise<number> {
   let missed = 0
-  for (const name of Object.keys(canaries)) {
+  for (const name of canaryNames) {
     const began = performance.now()
-    const work = { first, count, threads, seconds: undefined, isFirstEnough: true }
+    const work = { first, count, threads, seconds: undefined, isFirstEnough: true, isStorage }
     const { sums, failures } = await runSeeds({ ...work, canary: name })
     const took = ((performance.now() - began) / 1_000).toFixed(1)
     const [found] = failures
@@ -168,7 +190,7 @@ async function runCanaries(): Promise<number> {
     const what = found ? `found by seed ${found.seed} (${promise})` : `NOT FOUND`
     print(`${name.padEnd(34)} ${what}, ${sums.seeds} seeds, ${took} s`)
   }
-  print(`${Object.keys(canaries).length - missed} passed, ${missed} failed, 0 skipped`)
+  print(`${canaryNames.length - missed} passed, ${missed} failed, 0 skipped`)
   return missed > 0 ? 1 : 0
 }
 

@@ -50,12 +50,15 @@ export interface Work {
   /** No seed is begun after so many seconds. */
   readonly seconds: number | undefined
   readonly canary: string | undefined
+  /** Runs the seeds of `../storage/trial.ts` instead. */
+  readonly isStorage?: boolean | undefined
   /** Nothing is begun once something is found. */
   readonly isFirstEnough: boolean
 }
 
 /** What a thread is given. `shared`: [seeds taken, stop]. */
-export interface ThreadData extends Pick<Work, 'first' | 'count' | 'canary' | 'isFirstEnough'> {
+export interface ThreadData
+  extends Pick<Work, 'first' | 'count' | 'canary' | 'isFirstEnough' | 'isStorage'> {
   readonly shared: Int32Array
   readonly share: number
 }
@@ -101,9 +104,9 @@ export function added(one: Report, other: Report): Report {
 }
 
 export async function runSeeds(work: Work): Promise<Report> {
-  const { first, count, canary, isFirstEnough, threads } = work
+  const { first, count, canary, isFirstEnough, isStorage, threads } = work
   const shared = new Int32Array(new SharedArrayBuffer(8))
-  const data: ThreadData = { first, count, canary, isFirstEnough, shared, share }
+  const data: ThreadData = { first, count, canary, isFirstEnough, isStorage, shared, share }
   let report = nothing
   const timer = setTimeout(() => Atomics.store(shared, 1, 1), (work.seconds ?? 86_400) * 1_000)
   const runThread = async () => {

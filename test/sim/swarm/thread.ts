@@ -4,24 +4,30 @@
  */
 
 import { parentPort, workerData } from 'node:worker_threads'
+import { StorageTrial } from '../storage/trial.js'
 import { canaries } from './canaries.js'
 import { scriptOf } from './generate.js'
 import type { Report, ThreadData } from './pool.js'
 import { type Outcome, Trial } from './trial.js'
 
-const { first, count, canary, isFirstEnough, shared, share } = workerData as ThreadData
+const { first, count, canary, isFirstEnough, isStorage, shared, share } = workerData as ThreadData
 // The simulation makes thousands of errors on purpose; nobody reads where they came from.
 Error.stackTraceLimit = 0
 
 /** What every seed must have. */
-const atLeast = { virtualMs: 60_000, frames: 1_000, faults: 5 }
+const atLeast = isStorage
+  ? { virtualMs: 1_000, frames: 10, faults: 5 }
+  : { virtualMs: 60_000, frames: 1_000, faults: 5 }
 
 for (;;) {
   const from = Atomics.add(shared, 0, share)
   if (from >= count || Atomics.load(shared, 1) !== 0) break
   for (let seed = first + from; seed < first + Math.min(from + share, count); seed += 1) {
     if (Atomics.load(shared, 1) !== 0) break
-    const outcome = await new Trial(scriptOf(seed), canary ? canaries[canary]?.() : {}).run()
+    const trial = isStorage
+      ? new StorageTrial(seed, canary)
+      : new Trial(scriptOf(seed), canary ? canaries[canary]?.() : {})
+    const outcome = await trial.run()
     parentPort?.postMessage(reportOf(seed, outcome))
     if (isFirstEnough && outcome.violations.length > 0) Atomics.store(shared, 1, 1)
   }

@@ -1,0 +1,43 @@
+/** Validates the option `storage`. The folder itself is checked when the member opens. */
+
+import { resolve } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import type { StorageOption } from '../api/options.js'
+import { checkNumber, checkOneOf, checkString, invalidValue, rejectUnknownKeys } from './check.js'
+import { resolveFolder } from './files.js'
+
+/** The option `storage` with its defaults filled in. Paths are absolute. */
+export interface StorageConfig {
+  readonly folder: string
+  readonly sync: 'interval' | 'always'
+  readonly module: string | undefined
+  readonly compactBytes: number
+}
+
+const defaultCompactBytes = 64 * 1_048_576
+
+/** Throws ConfigError. */
+export function parseStorage(option: unknown): StorageConfig | undefined {
+  if (option === undefined) return undefined
+  if (typeof option !== 'object' || option === null) {
+    throw invalidValue('storage', "must be an object such as { folder: '/var/lib/line-4' }", option)
+  }
+  rejectUnknownKeys(option, new Set(['folder', 'sync', 'module', 'compactBytes']), 'storage.')
+  const given: { readonly [Key in keyof StorageOption]?: unknown } = option
+  const { folder, sync = 'interval', module, compactBytes = defaultCompactBytes } = given
+  return {
+    folder: resolveFolder('storage.folder', folder),
+    sync: checkOneOf('storage.sync', sync, ['interval', 'always']),
+    module: module === undefined ? undefined : modulePath(module),
+    compactBytes: checkNumber('storage.compactBytes', compactBytes, 65_536, 2 ** 40, true),
+  }
+}
+
+function modulePath(given: unknown): string {
+  const text = checkString('storage.module', given instanceof URL ? given.href : given, 1, 4_000)
+  try {
+    return /^\w{2,}:/.test(text) ? fileURLToPath(text) : resolve(text)
+  } catch {
+    throw invalidValue('storage.module', 'must be a path or a file URL', text)
+  }
+}

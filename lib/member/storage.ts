@@ -1,0 +1,133 @@
+/** The production environment of `storage`: the real disk, its lock and the compaction process. */
+
+import { fork } from 'node:child_process'
+import { open } from 'node:fs/promises'
+import { constants } from 'node:os'
+import { dirname } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { getSystemErrorName } from 'node:util'
+import { PairError, reasonOf } from '../api/errors.js'
+import type { Config } from '../config/index.js'
+import type { StartingState, State } from '../core/state.js'
+import { loadBinding } from '../native/load.js'
+import type { StorageOptions, StoragePlace } from '../ports/storage.js'
+import { systemClock } from '../runtime/clock.js'
+import { systemDisk } from '../store/disk.js'
+import type { Incarnation } from '../util/branded.js'
+
+const MiB = 1_048_576
+
+/** A returning peer is sent up to this much that it has already. */
+const maxSegmentBytes = 8 * MiB
+
+/** What the compaction process is told (`replay/compact.ts`). */
+export interface CompactionJob extends Pick<StoragePlace, 'folder' | 'head'> {
+  readonly module: string
+  readonly limits: Config<unknown>['limits']
+  readonly trap: Config<unknown>['trap']
+  /** It writes the state as of the start of log `no` to `path`. */
+  readonly no: number
+  readonly path: string
+}
+
+export interface FolderLock {
+  close(): Promise<void>
+}
+
+export function storageOptionsOf<State>(
+  config: Config<State>,
+  incarnation: Incarnation,
+): StorageOptions | undefined {
+  const { storage, pair, member, settings, limits, trap } = config
+  if (storage === undefined) return undefined
+  const { folder, sync, module, compactBytes } = storage
+  const head = { pair, member, incarnation, settings, begunAt: systemClock.wall() }
+  return {
+    disk: systemDisk,
+    folder,
+    head,
+    crc32c: loadBinding().crc32c,
+    sync,
+    compactBytes,
+    segmentBytes: Math.min(maxSegmentBytes, compactBytes / 4),
+    // Above what a paired primary may send without an acknowledgement.
+    maxQueuedBytes: Math.max(64 * MiB, limits.unacknowledgedBytes) + 2 * limits.inputBytes,
+    buildSnapshot:
+      module === undefined
+        ? undefined
+        : (no, path, signal) => compact({ folder, head, module, limits, trap, no, path }, signal),
+  }
+}
+
+/**
+ * Creates and locks the folder, then calls `inspect`. If that rejects, the lock is released.
+ *
+ * The lock is flock(2) on the folder itself. It needs no file, holds across containers, and ends with
+ * the process.
+ */
+export async function openStorage(
+  { folder }: Pick<StoragePlace, 'folder'>,
+  inspect: () => Promise<void>,
+): Promise<FolderLock> {
+  let lock: Awaited<ReturnType<typeof open>> | undefined
+  try {
+    await systemDisk.ensureFolder(folder)
+    // A new folder must itself survive a power cut. Its parent may not be readable.
+    await systemDisk.sync(dirname(folder)).catch(() => {})
+    lock = await open(folder, 'r')
+    const errno = loadBinding().tryLock(lock.fd)
+    if (errno === constants.errno.EWOULDBLOCK) {
+      const text = `the storage folder ${folder} is in use by another member or command; each member needs its own`
+      throw new PairError('ERR_HOTPAIR_STORAGE_IN_USE', text)
+    }
+    if (errno !== 0) throw new Error(`it cannot be locked (${getSystemErrorName(-errno)})`)
+    await inspect()
+    return lock
+  } catch (cause) {
+    await lock?.close()
+    if (cause instanceof PairError) throw cause
+    const text = `the storage folder ${folder} cannot be used: ${reasonOf(cause)}`
+    throw new PairError('ERR_HOTPAIR_STORAGE', text, { cause })
+  }
+}
+
+const program = fileURLToPath(new URL('../replay/compact.js', import.meta.url))
+
+/** A process rather than a thread, so that running out of memory cannot take the member along. */
+function compact(job: CompactionJob, signal: AbortSignal): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const child = fork(program, {
+      execArgv: process.execArgv.filter((flag) => !/^--(inspect|watch)/.test(flag)),
+      // HOTPAIR_REPLAY makes `openMember` refuse, in case the module calls it.
+      env: { ...process.env, HOTPAIR_REPLAY: '1' },
+      serialization: 'advanced',
+      // The application's own output would appear twice.
+      stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
+      signal,
+      killSignal: 'SIGKILL',
+    })
+    let result: string | undefined
+    child.on('message', (message) => {
+      result = String(message)
+    })
+    child.on('error', (error) => child.pid === undefined && reject(error))
+    child.on('close', (code, killedBy) => {
+      if (result === '') resolve()
+      else reject(new Error(result ?? `its process ended with ${killedBy ?? `exit code ${code}`}`))
+    })
+    child.send(job)
+  })
+}
+
+/** Whether a member with `storage` has just found that only its peer or an operator can help. */
+export function hasBegunToWait(from: State, to: State): to is StartingState {
+  return isStranded(to) && !isStranded(from)
+}
+
+function isStranded(state: State): boolean {
+  if (state.role !== 'starting' || state.phase !== 'waiting') return false
+  const { stored, peer } = state
+  const theirs = peer?.condition === 'alive' ? peer.presence : undefined
+  const isPeerNoHelp = !theirs || theirs.role === 'stopped' || theirs.stored?.kind === 'unusable'
+  return isPeerNoHelp && (stored?.kind === 'empty' || stored?.kind === 'recovered')
+}

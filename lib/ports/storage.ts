@@ -1,0 +1,71 @@
+/** The disk under journals and `storage`, and the settings of a member's storage. Types only. */
+
+import type { JournalHead } from '../wire/journal.js'
+
+/** A file that is open for appending. Calls must not overlap. */
+export interface JournalWriter {
+  /** If it rejects, any prefix of `parts` may have been written. */
+  append(parts: readonly Uint8Array[]): Promise<void>
+  truncate(length: number): Promise<void>
+  close(): Promise<void>
+}
+
+export interface FileReader {
+  /** As of when the file was opened. */
+  readonly size: number
+  /** Resolves with new memory, which is shorter than `length` only at the end of the file. */
+  read(at: number, length: number): Promise<Uint8Array>
+  close(): Promise<void>
+}
+
+/** A small file that is overwritten synchronously, so that it outlives a crash of the process. */
+export interface NoteWriter {
+  write(bytes: Uint8Array): void
+  close(): Promise<void>
+}
+
+/** The file system operations of a journal. Any of them may fail. */
+export interface JournalDisk {
+  /** Creates `folder` if it is missing, and checks its owner and mode. */
+  ensureFolder(folder: string): Promise<void>
+  list(folder: string): Promise<readonly string[]>
+  /** Creates a file with mode 0600. Rejects if it already exists. */
+  create(path: string): Promise<JournalWriter>
+  /** Does nothing if the file is missing. */
+  remove(path: string): Promise<void>
+}
+
+/** The file system operations of `storage`. */
+export interface StorageDisk extends Pick<JournalDisk, 'list' | 'remove'> {
+  /** Creates or empties a file. Each append is on the disk when it resolves. */
+  createSynced(path: string): Promise<JournalWriter>
+  createNote(path: string): Promise<NoteWriter>
+  open(path: string): Promise<FileReader>
+  rename(from: string, to: string): Promise<void>
+  /** Calls fsync on a file or folder. */
+  sync(path: string): Promise<void>
+}
+
+/** Where a member's files are, and whose they are. */
+export interface StoragePlace {
+  readonly disk: StorageDisk
+  readonly folder: string
+  readonly head: Omit<JournalHead, 'type'>
+  readonly crc32c: (data: Uint8Array) => number
+}
+
+export interface StorageOptions extends StoragePlace {
+  readonly sync: 'interval' | 'always'
+  readonly compactBytes: number
+  /** The size at which the log continues in a new file. */
+  readonly segmentBytes: number
+  /** Unwritten entries above this size are dropped, and a snapshot replaces them later. */
+  readonly maxQueuedBytes: number
+  /**
+   * Writes the state as of the start of log `no` to `path`, without using the event loop. Without
+   * it, the member serializes its own state.
+   */
+  readonly buildSnapshot?:
+    | ((no: number, path: string, signal: AbortSignal) => Promise<void>)
+    | undefined
+}

@@ -1,0 +1,480 @@
+/**
+ * Keeps a member's replica on its disk (docs/PROTOCOL.md#26). The primary logs each frame when it
+ * numbers it, and a follower when it arrives. Both log the epochs and deliveries in between.
+ *
+ * This class decides what the log may claim, and tells the data path what is durable. The log stays
+ * untouched until the member becomes primary or follows one.
+ */
+
+import { PairError, reasonOf } from '../../api/errors.js'
+import type { ProblemMessages } from '../../api/problems.js'
+import type { StorageStatus } from '../../api/status.js'
+import type { StoredState } from '../../core/state.js'
+import type { Timer } from '../../ports/clock.js'
+import type { ServerEvents, ServerOptions } from '../../ports/server.js'
+import type { StorageOptions } from '../../ports/storage.js'
+import type { StateImage } from '../../store/snapshot-file.js'
+import { StorageFolder } from '../../store/storage-folder.js'
+import { StorageLog } from '../../store/storage-log.js'
+import { epochOf, millis } from '../../util/branded.js'
+import { maxU48 } from '../../wire/packet.js'
+import type { LogPosition, RenumberEntry, SentMark } from '../../wire/storage-entries.js'
+import type { LoggedFrame } from '../replica/frame-log.js'
+import type { Replica } from '../replica/replica.js'
+import type { SoloLog } from '../replica/solo-log.js'
+import { Compaction } from './compaction.js'
+import { captureImage, LogPlayer } from './player.js'
+import { Recovery } from './recovery.js'
+
+/** With `sync: 'interval'`, the longest that an entry waits for its write to begin. */
+const intervalMs = millis(100)
+/** A closing member gives up on a disk that completes no write for this many intervals. */
+const closeTicks = 50
+/** The wait between attempts to close a gap, in intervals. It doubles while they fail. */
+const minGapTicks = 10
+const maxGapTicks = 600
+
+interface StorageContext<State> {
+  readonly options: ServerOptions<State>
+  readonly events: ServerEvents
+  readonly replica: Replica<State>
+  readonly soloLog: SoloLog
+}
+
+interface StorageOwner {
+  /** The frames that are logged but not processed. */
+  backlog(): Iterable<LoggedFrame>
+  /** More is durable, or the disk has failed. */
+  changed(): void
+}
+
+export class Storage<State> {
+  readonly isAlways: boolean
+  readonly folder: StorageFolder
+  readonly log: StorageLog
+  /** The log ended with a clean close, and nothing has been sent since. */
+  wasClosed = false
+  readonly #options: StorageOptions
+  readonly #server: ServerOptions<State>
+  readonly #events: ServerEvents
+  readonly #replica: Replica<State>
+  readonly #soloLog: SoloLog
+  readonly #owner: StorageOwner
+  readonly #compaction: Compaction
+  #recovery: Recovery<State> | undefined
+  #hasRecovered = false
+  #blocked: { stored: StoredState; error: PairError; proceed: () => void } | undefined
+  #loss: StorageStatus['loss']
+  /** The log does not reproduce the replica, or the replica may differ from the peer's. */
+  #isAltered = false
+  /** The replica has everything that this member has accepted or sent in its history. */
+  #isComplete = false
+  #isSolo = false
+  #isMixed = false
+  #isClosing = false
+  /** Per channel, the last delivery that the log has. */
+  #loggedSent: number[] = []
+  /** Set while the log is being written. */
+  #timer: Timer | undefined
+  #gap = { ticks: 0, waitTicks: minGapTicks, isProbing: false }
+
+  constructor(context: StorageContext<State>, options: StorageOptions, owner: StorageOwner) {
+    this.#options = options
+    this.#server = context.options
+    this.#events = context.events
+    this.#replica = context.replica
+    this.#soloLog = context.soloLog
+    this.#owner = owner
+    context.replica.isOriginProtected = true
+    this.isAlways = options.sync === 'always'
+    this.folder = new StorageFolder(options)
+    this.log = new StorageLog(this.folder, options, context.options.clock, {
+      flags: () => ({
+        isSolo: this.#isSolo,
+        isComplete: this.#isComplete && (this.isAlways || this.#isClosing),
+        isClosed: this.#isClosing,
+      }),
+      beforeWrite: () => this.#logDeliveries(),
+      changed: () => this.#isClosing || owner.changed(),
+    })
+    this.#compaction = new Compaction(this.folder, this.log, options, () => this.#capture())
+  }
+
+  /** Checks the folder's files. Rejects if they are foreign, too new or unreadable. */
+  async open(): Promise<void> {
+    await this.folder.open()
+    await this.folder.removeLeftovers().catch(() => {})
+  }
+
+  // Recovery
+
+  /** Applies the effect `recover`. The caller has processed the backlog. */
+  recover(isSalvaging: boolean): void {
+    const blocked = this.#blocked
+    if (blocked && !isSalvaging) return this.#events.recovered(blocked.stored)
+    this.#blocked = undefined
+    if (blocked) return blocked.proceed()
+    if (this.#hasRecovered || this.folder.isEmpty) return this.#reportState()
+    const { clock, onSuspect = 'retry' } = this.#server
+    const player = this.createPlayer()
+    const recovery = new Recovery(this.folder, this.#replica, player, {
+      clock,
+      onSuspect,
+      onBlocked: (error, isSalvageable) => this.#block(error, isSalvageable),
+    })
+    this.#recovery = recovery
+    void recovery.run().then((isDone) => {
+      if (isDone) clock.defer(() => this.#onRecovered(recovery, player))
+    })
+  }
+
+  createPlayer(onFrame?: (frame: LoggedFrame) => void): LogPlayer<State> {
+    const parts = { settings: this.#options.head.settings, region: this.#server.region?.buffer }
+    return new LogPlayer(this.#replica, { ...parts, ...(onFrame && { onFrame }) })
+  }
+
+  #onRecovered(recovery: Recovery<State>, player: LogPlayer<State>): void {
+    if (recovery !== this.#recovery) return
+    const replica = this.#replica
+    const { isSolo, isComplete, isClosed } = recovery.flags
+    this.#recovery = undefined
+    this.#isAltered = player.isAltered || recovery.isSalvaged
+    this.#isSolo = isSolo
+    this.#isComplete = isComplete
+    this.wasClosed = isClosed
+    this.log.claimed = { isSolo, isComplete, isClosed }
+    this.log.setsAside = recovery.isSalvaged || player.mismatch !== undefined
+    this.log.resume({ epoch: replica.epoch, frameEpoch: player.frameEpoch, frames: replica.frames })
+    this.#forgetDeliveries()
+    replica.ledger.store()
+    replica.clock.resume()
+    // The last frames of a paired member may never have been accepted, so they are no orphans.
+    this.#soloLog.endEpoch(isSolo ? replica.frames : 0)
+    if (player.mismatch !== undefined) {
+      const text = `the replay of ${this.#options.folder} gave other results: ${player.mismatch}. Was the application changed without a new appVersion?`
+      this.#events.fault(new PairError('ERR_HOTPAIR_DIVERGED', text))
+    }
+    this.#reportState()
+  }
+
+  #reportState(): void {
+    const { current, epoch, frames } = this.#replica
+    this.#hasRecovered = true
+    if (current === undefined) return this.#events.recovered({ kind: 'empty' })
+    const claims = { isSolo: this.#isSolo, isComplete: this.#isComplete }
+    const { history } = this.#replica
+    this.#events.recovered({ kind: 'recovered', history, epoch, frames, ...claims })
+  }
+
+  /** Resolves when the operator salvages the log, or when the recovery is cancelled. */
+  async #block(error: PairError, isSalvageable: boolean): Promise<void> {
+    const recovery = this.#recovery
+    const mark = await this.folder.lastMark().catch(() => undefined)
+    const { epoch = 0, frameEpoch = maxU48, frames = maxU48, isComplete = false } = mark ?? {}
+    const end = { epoch: epochOf(epoch), frameEpoch: epochOf(frameEpoch), frames, isComplete }
+    const stored = { kind: 'unusable', ...end, isSalvageable } as const
+    await new Promise<void>((proceed) => {
+      this.#server.clock.defer(() => {
+        if (recovery !== this.#recovery) return proceed()
+        this.#blocked = { stored, error, proceed }
+        this.#soloLog.endEpoch(0)
+        this.log.claimed = mark ?? { isSolo: true, isComplete: true, isClosed: false }
+        this.log.setsAside = error.code === 'ERR_HOTPAIR_STORAGE_DAMAGED'
+        this.#events.fault(error)
+        this.#events.recovered(stored)
+      })
+    })
+  }
+
+  #cancelRecovery(): void {
+    this.#hasRecovered = true
+    this.#recovery?.cancel()
+    this.#recovery = undefined
+    this.#blocked?.proceed()
+    this.#blocked = undefined
+  }
+
+  /** The pair continues from the recovered state, but under a new history. */
+  reportLoss(): void {
+    const { history, frameNo } = this.#replica
+    this.#loss = { at: this.#server.clock.wall(), formerHistory: history, frameNo }
+    const text =
+      `the pair continues from frame ${frameNo} of history ${history} under a new history, ` +
+      'because inputs that were accepted after that frame may be lost'
+    this.#events.fault(new PairError('ERR_HOTPAIR_STORAGE_LOSS', text))
+  }
+
+  // Logging
+
+  append(frame: LoggedFrame): void {
+    this.log.appendFrame(frame, this.#replica.formerFrames + frame.frameNo, this.#isMixed)
+  }
+
+  /** Call after a batch of frames. */
+  flush(): void {
+    if (this.isAlways && this.#timer) this.log.flush()
+  }
+
+  /** Call before the change. */
+  logRenumbering(entry: RenumberEntry): void {
+    if (this.#isInStep) this.#logDeliveries()
+    if (this.#isInStep) this.log.append(entry)
+    this.#loggedSent = []
+  }
+
+  /** A replay would not lead to the replica's state, so the next epoch begins with a snapshot. */
+  markAltered(): void {
+    this.#isAltered = true
+  }
+
+  /** The replica has begun an epoch. `isMixed`: it follows a primary of another version. */
+  beginEpoch(as: 'solo' | 'paired' | 'follower', isMixed = false): void {
+    this.#isSolo = as === 'solo'
+    this.#isComplete = !isMixed
+    this.#isMixed = isMixed
+    this.wasClosed = false
+    if (this.#isInStep) this.logEpoch()
+    else this.#rebase()
+    this.#activate()
+    this.log.flush()
+  }
+
+  logEpoch(): void {
+    const { epoch } = this.#replica
+    if (epoch !== this.log.epoch) this.log.append({ type: 'epoch', epoch })
+  }
+
+  /** The replica was replaced by a transfer. `snapshot` is given if it can be stored as it is. */
+  onInstalled(snapshot: Uint8Array | undefined, isMixed: boolean, hasOrphans: boolean): void {
+    this.#cancelRecovery()
+    this.#isSolo = false
+    this.#isComplete = !isMixed
+    this.#isMixed = isMixed
+    this.wasClosed = false
+    this.log.setsAside ||= hasOrphans
+    this.#rebase(snapshot)
+    this.#activate()
+  }
+
+  /** Whether this member may start alone after a stop. Only a solo primary may set it. */
+  setSolo(isSolo: boolean): void {
+    this.#isSolo = isSolo
+    this.#activate()
+    this.log.flush()
+  }
+
+  get #isInStep(): boolean {
+    return !this.#isAltered && this.log.frames === this.#replica.frames
+  }
+
+  #rebase(snapshot?: Uint8Array): void {
+    const { epoch, frameEpoch, frames } = this.#replica
+    void this.#compaction.cancel()
+    this.#isAltered = false
+    this.#forgetDeliveries()
+    const image = () => captureImage(this.#replica, this.#server.region?.buffer, snapshot)
+    this.#tryRebase(image, { epoch, frameEpoch, frames })
+  }
+
+  #tryRebase(capture: () => StateImage | undefined, end: LogPosition): void {
+    try {
+      const image = capture()
+      if (image) this.log.rebase(image, end)
+    } catch (error) {
+      this.log.openGap(reasonOf(error), end)
+    }
+  }
+
+  /** The state as of the end of the log, or undefined if the replica cannot tell it now. */
+  #capture(): StateImage | undefined {
+    const replica = this.#replica
+    const after = Array.from(this.#owner.backlog(), (frame) => {
+      const position = replica.formerFrames + frame.frameNo
+      return { ...frame, type: 'input', position, isMixed: this.#isMixed } as const
+    })
+    if (this.#isAltered || replica.frames + after.length !== this.log.frames) return undefined
+    return { ...captureImage(replica, this.#server.region?.buffer), after }
+  }
+
+  #logDeliveries(): void {
+    const marks: SentMark[] = []
+    for (const { index, sent, sentDigest } of this.#replica.ledger.channels) {
+      if (sent === (this.#loggedSent[index] ?? 0)) continue
+      this.#loggedSent[index] = sent
+      marks.push({ channel: index, number: sent, digest: sentDigest })
+    }
+    if (marks.length > 0 && !this.#isAltered) {
+      this.log.append({ type: 'sent', epoch: this.log.epoch, marks })
+    }
+  }
+
+  /** Makes the next write name the last delivery of every channel. */
+  repeatDeliveries(): void {
+    this.#loggedSent = []
+  }
+
+  #forgetDeliveries(): void {
+    this.#loggedSent = Array.from(this.#replica.ledger.channels, ({ sent }) => sent)
+  }
+
+  #activate(): void {
+    this.#timer ??= this.#server.clock.setTimer(intervalMs, () => {
+      this.#timer = undefined
+      this.#activate()
+      this.log.tick()
+      if (this.#isClosing) return
+      if (this.log.hasGap) this.#tryToCloseGap()
+      else this.#compaction.check()
+    })
+  }
+
+  /** A snapshot pauses the member, so it is taken only if the disk has room for the last one. */
+  #tryToCloseGap(): void {
+    const gap = this.#gap
+    gap.ticks += 1
+    if (gap.ticks < gap.waitTicks || gap.isProbing || this.log.isWriting) return
+    gap.isProbing = true
+    void this.#compaction.cancel()
+    const done = (hasRoom: boolean) =>
+      this.#server.clock.defer(() => {
+        if (hasRoom && this.log.hasGap && !this.#isClosing) {
+          this.#tryRebase(() => this.#capture(), this.log.end)
+        }
+        const isInVain = hasRoom && this.log.hasGap
+        const waitTicks = isInVain ? Math.min(maxGapTicks, 2 * gap.waitTicks) : minGapTicks
+        this.#gap = { ticks: 0, waitTicks, isProbing: false }
+      })
+    this.folder.probe(Math.min(this.#options.segmentBytes, this.folder.snapshot?.bytes ?? 1)).then(
+      () => done(true),
+      () => done(false),
+    )
+  }
+
+  // What the data path may rely on
+
+  /** The last frame that may be accepted or acknowledged. */
+  get durableFrameNo(): number {
+    if (!this.isAlways) return Number.POSITIVE_INFINITY
+    return Math.max(0, this.log.durable.frames - this.#replica.formerFrames)
+  }
+
+  /**
+   * Whether this member may accept and send. With `'interval'`, it waits only for its first write
+   * and for the snapshot of a replaced state. It does without these if the disk fails, unless the
+   * disk would then claim to have everything.
+   */
+  get mayCommit(): boolean {
+    const { hasWritten, durable, epoch, claimed } = this.log
+    if (this.isAlways) return hasWritten && durable.epoch === epoch
+    return hasWritten || (this.log.failure !== undefined && !claimed.isComplete)
+  }
+
+  /** Whether the members may pair without making a claim of this disk false. */
+  get mayPair(): boolean {
+    return this.mayCommit && !this.log.claimed.isSolo
+  }
+
+  /** The recovered history continues in an epoch that a crash could erase and then reuse. */
+  get isResuming(): boolean {
+    return !this.log.hasWritten && this.log.claimed.isComplete
+  }
+
+  /** Whether inputs must wait for the disk. */
+  get isCongested(): boolean {
+    return this.isAlways && this.log.queuedBytes > this.#options.maxQueuedBytes / 4
+  }
+
+  /** Whether a primary's log may continue this member's state. */
+  get isContinuable(): boolean {
+    const isUsable = this.#recovery === undefined && this.#replica.current !== undefined
+    return isUsable && !this.#isAltered && !this.#isMixed && !this.log.hasGap
+  }
+
+  // Status and shutdown
+
+  get status(): StorageStatus {
+    const { folder, sync } = this.#options
+    const { durable, frames, queuedBytes, failure } = this.log
+    const { formerFrames } = this.#replica
+    const working = failure === undefined ? 'ok' : 'failing'
+    const hasState = this.#replica.current !== undefined
+    return {
+      folder,
+      sync,
+      state: this.#blocked
+        ? 'unusable'
+        : this.#recovery
+          ? 'recovering'
+          : hasState
+            ? working
+            : 'empty',
+      durableFrameNo: Math.max(0, durable.frames - formerFrames),
+      unwrittenFrames: frames - durable.frames,
+      unwrittenBytes: queuedBytes,
+      diskBytes: this.folder.bytes,
+      compactions: this.#compaction.count,
+      tornBytes: this.folder.tornBytes,
+      recovery: this.#blocked ? undefined : this.#recovery?.progress,
+      loss: this.#loss,
+    }
+  }
+
+  get problems(): ProblemMessages {
+    const { failure } = this.log
+    const failing = failure && `${this.#options.folder} cannot be written: ${failure}`
+    const compaction = this.#compaction.failure
+    return {
+      [this.isAlways ? 'storage-blocking' : 'storage-failing']: failing,
+      'storage-unusable': this.#blocked?.error.message,
+      'compaction-failing': compaction && `the log cannot be compacted as usual: ${compaction}`,
+    }
+  }
+
+  /**
+   * Writes the rest of the log and a last snapshot, which a restart reads faster and another version
+   * can migrate. Resolves with whether the disk has everything. After an internal failure, nothing
+   * vouches for the replica, so `isClean` is false.
+   */
+  async close(isClean: boolean): Promise<boolean> {
+    const wasActive = this.#timer !== undefined
+    this.#cancelRecovery()
+    this.#isComplete &&= isClean
+    this.#isClosing = true
+    let isSaved = !wasActive
+    const save = async () => {
+      await this.#compaction.cancel()
+      this.log.retryNow()
+      if (this.log.hasGap && isClean) this.#tryRebase(() => this.#capture(), this.log.end)
+      isSaved = (await this.log.checkpoint()) !== undefined
+      if (isSaved && isClean && this.#hasLoggedFrames) await this.#compaction.run(false)
+      if (isSaved) await this.log.checkpoint()
+    }
+    if (wasActive) await this.#untilStalled(save())
+    void this.#compaction.cancel()
+    this.#timer?.clear()
+    this.#timer = undefined
+    await this.log.close()
+    return isSaved
+  }
+
+  get #hasLoggedFrames(): boolean {
+    return this.folder.chain[0]?.link?.frames !== this.log.frames
+  }
+
+  #untilStalled(work: Promise<void>): Promise<void> {
+    const { clock } = this.#server
+    return new Promise((resolve) => {
+      let timer: Timer | undefined
+      const check = (seen: number) => {
+        const writes = this.log.writes + this.#compaction.writes
+        if (writes === seen) return resolve()
+        timer = clock.setTimer(millis(closeTicks * intervalMs), () => check(writes))
+      }
+      check(-1)
+      void work.then(() => {
+        timer?.clear()
+        resolve()
+      })
+    })
+  }
+}

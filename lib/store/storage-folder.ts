@@ -1,0 +1,336 @@
+/**
+ * The files of a member's `storage` (docs/STORAGE.md#format). `N.snapshot` is the state at the start
+ * of `N.log`, and each log continues the previous one. The newest snapshot and the logs from its
+ * number on are the *chain*, which recovery reads. Earlier logs serve a returning peer.
+ *
+ * A file gets its name only once its first write is on the disk. So the only thing that a crash can
+ * leave behind is a torn tail in the last log, and anything else is damage.
+ */
+
+import { join } from 'node:path'
+import { PairError, reasonOf } from '../api/errors.js'
+import type { FileReader, StoragePlace } from '../ports/storage.js'
+import type { JournalHead } from '../wire/journal.js'
+import type { Block } from '../wire/read-journal.js'
+import {
+  findLastMark,
+  type LinkEntry,
+  type MarkEntry,
+  type StorageEntry,
+  storageBlocks,
+  storageStart,
+  storageVersion,
+  storageVersionOf,
+} from '../wire/storage-entries.js'
+import { bodyOf, LogFile } from './log-file.js'
+
+const readBytes = 1_048_576
+/** Enough for the head and the link at the start of a file, or the mark at its end. */
+const edgeBytes = 16_384
+const namePattern = /^(\d{10})\.(snapshot|log)$/
+const leftoverPattern = /^\d{10}\.\w+(\.\w+)?\.tmp$/
+const replacedPattern = /^\d{10}\.(snapshot|log)\.replaced$/
+const noteName = 'recovery.note'
+
+export interface StorageFile {
+  readonly no: number
+  readonly path: string
+  /** For a log, up to the end of its last intact block once that is known. */
+  bytes: number
+}
+
+export interface Segment extends StorageFile {
+  /** Undefined if the start of the file is damaged. */
+  readonly link: LinkEntry | undefined
+}
+
+export interface FileBlock extends Block<StorageEntry> {
+  readonly path: string
+}
+
+export function damageError(path: string, offset: number, what: string): PairError {
+  return new PairError(
+    'ERR_HOTPAIR_STORAGE_DAMAGED',
+    `${path} is damaged at offset ${offset}: ${what}`,
+  )
+}
+
+export class StorageFolder {
+  readonly place: StoragePlace
+  snapshot: StorageFile | undefined
+  /** All logs, oldest first. */
+  segments: Segment[] = []
+  /** What `read` has cut off the last log. */
+  tornBytes = 0
+  /** The highest number that a file has or may have. */
+  #lastNo = 0
+
+  constructor(place: StoragePlace) {
+    this.place = place
+  }
+
+  get isEmpty(): boolean {
+    return this.snapshot === undefined && this.segments.length === 0
+  }
+
+  /** The logs that follow the snapshot. */
+  get chain(): readonly Segment[] {
+    return this.segments.filter(({ no }) => no >= (this.snapshot?.no ?? 0))
+  }
+
+  get bytes(): number {
+    return sizeOf(this.segments) + (this.snapshot?.bytes ?? 0)
+  }
+
+  get notePath(): string {
+    return join(this.place.folder, noteName)
+  }
+
+  pathOf(no: number, kind: 'snapshot' | 'log'): string {
+    return join(this.place.folder, `${String(no).padStart(10, '0')}.${kind}`)
+  }
+
+  // Reading
+
+  /** Lists the files and checks whose they are. Writes nothing. */
+  async open(): Promise<void> {
+    const { disk, folder } = this.place
+    for (const name of [...(await disk.list(folder))].sort()) {
+      const [, digits, kind] = namePattern.exec(name) ?? []
+      if (digits === undefined) continue
+      const [no, path] = [Number(digits), join(folder, name)]
+      const reader = await disk.open(path)
+      const link = await this.#readLink(path, reader).finally(() => reader.close())
+      const previous = this.segments.at(-1)
+      if (link && previous?.no === no - 1 && link.previousBytes > 0) {
+        previous.bytes = link.previousBytes
+      }
+      if (kind === 'log') this.segments.push({ no, path, bytes: reader.size, link })
+      else this.snapshot = { no, path, bytes: reader.size }
+      this.#lastNo = no
+    }
+  }
+
+  async #readLink(path: string, reader: FileReader): Promise<LinkEntry | undefined> {
+    const start = await reader.read(0, edgeBytes)
+    checkVersion(path, start)
+    const blocks = storageBlocks(this.place.crc32c)
+    blocks.push(start.subarray(storageStart.length))
+    const [head, link] = [blocks.next()?.entries[0], blocks.next()?.entries[0]]
+    if (head?.type !== 'head') return undefined
+    checkOwner(path, head, this.place.head)
+    return link?.type === 'link' ? link : undefined
+  }
+
+  /**
+   * Yields the blocks of the chain, without the logs from `before` on. Throws
+   * `ERR_HOTPAIR_STORAGE_DAMAGED` once it reaches damage.
+   */
+  async *read(before: number = Number.POSITIVE_INFINITY): AsyncGenerator<FileBlock> {
+    const { snapshot, chain } = this
+    const missing = (path: string) => damageError(path, 0, 'the file is missing')
+    if (snapshot === undefined) throw missing(this.pathOf(chain[0]?.no ?? 1, 'snapshot'))
+    const hasMark = yield* readSnapshotFile(this.place, snapshot)
+    // Only a snapshot that replaced the state exists before its log does.
+    if (!hasMark && chain.length === 0) throw missing(this.pathOf(snapshot.no, 'log'))
+    for (const [index, segment] of chain.entries()) {
+      if (snapshot.no + index >= before) return
+      if (segment.no !== snapshot.no + index) throw missing(this.pathOf(snapshot.no + index, 'log'))
+      yield* this.#readLog(segment, index === chain.length - 1)
+    }
+  }
+
+  async *#readLog(segment: Segment, isLast: boolean): AsyncGenerator<FileBlock> {
+    const { end, hasMark } = yield* readBlocks(this.place, segment)
+    if (end === segment.bytes && hasMark) return
+    // Writes do not overlap, so a later one proves that this part had reached the disk.
+    const isTorn =
+      isLast && hasMark && ((await this.#lastMark(segment, end))?.syncedBytes ?? 0) <= end
+    if (!isTorn) throw damageError(segment.path, end, 'a block is missing or fails its checksum')
+    this.tornBytes = segment.bytes - end
+    segment.bytes = end
+  }
+
+  /** The last mark of the last file, however damaged the files are before it. */
+  async lastMark(): Promise<MarkEntry | undefined> {
+    const log = this.chain.at(-1)
+    if (log !== undefined) return this.#lastMark(log, 0)
+    return this.snapshot && this.#lastMark(this.snapshot, this.snapshot.bytes - edgeBytes)
+  }
+
+  async #lastMark({ path, bytes }: StorageFile, from: number): Promise<MarkEntry | undefined> {
+    const at = Math.max(0, from)
+    const reader = await this.place.disk.open(path)
+    const tail = await reader.read(at, bytes - at).finally(() => reader.close())
+    return findLastMark(tail, at, this.place.crc32c)
+  }
+
+  // Writing
+
+  /** Starts the next log with `bodies` and a mark. The caller closes the file. */
+  async createLog(
+    start: Omit<LinkEntry, 'type' | 'previousBytes'>,
+    bodies: readonly Uint8Array[],
+    mark: (at: number) => Uint8Array,
+  ): Promise<LogFile> {
+    const previous = this.chain.at(-1)
+    const no = previous === undefined ? (this.snapshot?.no ?? 0) : previous.no + 1
+    const path = this.pathOf(no, 'log')
+    const link: LinkEntry = { ...start, type: 'link', previousBytes: previous?.bytes ?? 0 }
+    this.#lastNo = Math.max(this.#lastNo, no)
+    // A killed process may have left the end of the previous log in the page cache.
+    if (previous) await this.place.disk.sync(previous.path)
+    const file = await createStorageFile(this.place, `${path}.tmp`)
+    try {
+      await file.append([headOf(this.place), bodyOf(link), ...bodies], mark)
+      await this.#rename(`${path}.tmp`, path)
+    } catch (error) {
+      await file.close().catch(() => {})
+      await this.place.disk.remove(`${path}.tmp`).catch(() => {})
+      throw error
+    }
+    this.segments.push({ no, path, bytes: file.bytes, link })
+    return file
+  }
+
+  /** A number for a snapshot that no existing log continues. */
+  reserveNo(): number {
+    this.#lastNo += 1
+    return this.#lastNo
+  }
+
+  /** Has `write` create a temporary file, which then becomes snapshot `no`. */
+  async addSnapshot(no: number, write: (path: string) => Promise<void>): Promise<void> {
+    const { disk, head } = this.place
+    const path = this.pathOf(no, 'snapshot')
+    // A compaction process of a killed member may still be writing its own file.
+    const temporary = `${path}.${head.incarnation.toString(36)}.tmp`
+    try {
+      await write(temporary)
+      const reader = await disk.open(temporary)
+      await reader.close()
+      await this.#rename(temporary, path)
+      if (no > (this.snapshot?.no ?? 0)) this.snapshot = { no, path, bytes: reader.size }
+    } catch (error) {
+      await disk.remove(temporary).catch(() => {})
+      throw error
+    }
+  }
+
+  /**
+   * Removes what the newest snapshot has made obsolete, except the last `keptBytes` of logs. With
+   * `setsAside`, the files are renamed instead, replacing those that were set aside before.
+   */
+  async prune(keptBytes: number, setsAside = false): Promise<void> {
+    const { disk, folder } = this.place
+    const base = this.snapshot?.no ?? 0
+    const earlier = this.segments.filter(({ no }) => no < base)
+    while (earlier.length > 0 && sizeOf(earlier) > keptBytes) earlier.shift()
+    this.segments = [...earlier, ...this.chain]
+    const names = await disk.list(folder)
+    for (const name of setsAside ? names : []) {
+      if (replacedPattern.test(name)) await disk.remove(join(folder, name))
+    }
+    for (const name of [...names].sort()) {
+      const [, digits = base, kind] = namePattern.exec(name) ?? []
+      const path = join(folder, name)
+      const isKept = kind === 'log' && earlier.some(({ no }) => no === Number(digits))
+      if (Number(digits) >= base || isKept) continue
+      await (setsAside ? disk.rename(path, `${path}.replaced`) : disk.remove(path))
+    }
+  }
+
+  /** Removes the temporary files of an earlier run. Nothing may be being written. */
+  async removeLeftovers(): Promise<void> {
+    const { disk, folder } = this.place
+    const leftovers = (await disk.list(folder)).filter((name) => leftoverPattern.test(name))
+    for (const name of leftovers) await disk.remove(join(folder, name))
+  }
+
+  /** Resolves if the disk takes `bytes` more. */
+  async probe(bytes: number): Promise<void> {
+    const path = `${this.pathOf(0, 'log')}.tmp`
+    const file = await this.place.disk.createSynced(path)
+    try {
+      await file.append([new Uint8Array(bytes)])
+    } finally {
+      await file.close()
+      await this.place.disk.remove(path)
+    }
+  }
+
+  async #rename(from: string, to: string): Promise<void> {
+    await this.place.disk.rename(from, to)
+    await this.place.disk.sync(this.place.folder)
+  }
+}
+
+export function sizeOf(files: readonly StorageFile[]): number {
+  return files.reduce((sum, { bytes }) => sum + bytes, 0)
+}
+
+export async function createStorageFile(place: StoragePlace, path: string): Promise<LogFile> {
+  return new LogFile(await place.disk.createSynced(path), storageStart, place.crc32c)
+}
+
+export function headOf({ head }: StoragePlace): Uint8Array {
+  return bodyOf({ type: 'head', ...head })
+}
+
+/** Yields the blocks of a snapshot or a backup. Returns whether it has a mark. */
+export async function* readSnapshotFile(
+  place: Pick<StoragePlace, 'disk' | 'crc32c'>,
+  file: Omit<StorageFile, 'no'>,
+): AsyncGenerator<FileBlock, boolean> {
+  const { end, hasMark, isEnded } = yield* readBlocks(place, file)
+  if (isEnded) return hasMark
+  throw damageError(file.path, end, 'a block is missing or fails its checksum')
+}
+
+/** Yields the blocks up to the first that is not intact, and returns where that begins. */
+async function* readBlocks(
+  { disk, crc32c }: Pick<StoragePlace, 'disk' | 'crc32c'>,
+  { path, bytes }: Omit<StorageFile, 'no'>,
+): AsyncGenerator<FileBlock, { end: number; hasMark: boolean; isEnded: boolean }> {
+  const blocks = storageBlocks(crc32c)
+  const unreadable = (cause: unknown) => {
+    throw damageError(path, blocks.offset, `it cannot be read (${reasonOf(cause)})`)
+  }
+  const reader = await disk.open(path).catch(unreadable)
+  let [hasMark, isEnded] = [false, false]
+  try {
+    const start = await reader.read(0, storageStart.length).catch(unreadable)
+    checkVersion(path, start)
+    if (storageVersionOf(start) !== storageVersion) return { end: 0, hasMark, isEnded }
+    for (let at = storageStart.length; at < bytes && !blocks.isDamaged; at += readBytes) {
+      blocks.push(await reader.read(at, Math.min(readBytes, bytes - at)).catch(unreadable))
+      for (let block = blocks.next(); block; block = blocks.next()) {
+        hasMark ||= block.entries[0]?.type === 'mark'
+        isEnded = block.entries[0]?.type === 'end'
+        yield { path, ...block }
+      }
+    }
+    return { end: blocks.offset, hasMark, isEnded }
+  } finally {
+    await reader.close()
+  }
+}
+
+function checkVersion(path: string, start: Uint8Array): void {
+  const version = storageVersionOf(start) ?? 0
+  if (version <= storageVersion) return
+  const text = `${path} has format version ${version}, but this release reads only version ${storageVersion}; upgrade hotpair`
+  throw new PairError('ERR_HOTPAIR_STORAGE_FORMAT', text)
+}
+
+/** Throws `ERR_HOTPAIR_STORAGE_FOREIGN` unless `found` names the expected pair and member. */
+export function checkOwner(
+  path: string,
+  found: Pick<JournalHead, 'pair' | 'member'>,
+  expected: Pick<JournalHead, 'pair' | 'member'>,
+): void {
+  if (found.pair === expected.pair && found.member === expected.member) return
+  const owner = `member ${found.member} of the pair ${JSON.stringify(found.pair)}`
+  const text = `${path} belongs to ${owner}; each member of each pair needs a storage folder of its own`
+  throw new PairError('ERR_HOTPAIR_STORAGE_FOREIGN', text)
+}

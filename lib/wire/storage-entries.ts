@@ -1,0 +1,246 @@
+/**
+ * The format of the files in a storage folder (docs/STORAGE.md#format). They have the blocks of a
+ * journal (`journal.ts`) and its `head`, `begin`, `part` and `end` entries, under another magic.
+ *
+ * A journal records a frame after processing it, with its results. Storage must have it before it is
+ * acknowledged, so it has an entry without results, and others for what happens between frames.
+ */
+
+import type { HistoryId } from '../util/branded.js'
+import type { BodyReader } from './body.js'
+import { historyToBytes, readHistory } from './fields.js'
+import { blockHeaderBytes, type JournalEntry, type JournalFrame, writeEntry } from './journal.js'
+import { maxSourceNameBytes } from './limits.js'
+import { frameKinds } from './message.js'
+import type { PacketWriter } from './packet.js'
+import { BlockReader, readJournalEntry } from './read-journal.js'
+
+/** Increment this when an older reader would misread the format. */
+export const storageVersion = 1
+
+const magic = Buffer.from('hotpairs')
+
+/** The magic and version at the start of every file. */
+export const storageStart: Uint8Array = Buffer.concat([
+  magic,
+  Uint8Array.of(storageVersion, 0, 0, 0),
+])
+
+/** The version of a file that starts with `bytes`; undefined if it lacks the magic. */
+export function storageVersionOf(bytes: Uint8Array): number | undefined {
+  const start = Buffer.from(bytes.subarray(0, storageStart.length))
+  const hasMagic = start.length === storageStart.length && start.indexOf(magic) === 0
+  return hasMagic ? start.readUInt32LE(magic.length) : undefined
+}
+
+/** A point in a log. */
+export interface LogPosition {
+  readonly epoch: number
+  /** The epoch of the last frame. */
+  readonly frameEpoch: number
+  /** The number of frames since `init()`. */
+  readonly frames: number
+}
+
+/** What a log claims about the pair; see `RecoveredState`. */
+export interface LogFlags {
+  readonly isSolo: boolean
+  readonly isComplete: boolean
+  /** The member was closed, so the log also has every delivery that was confirmed. */
+  readonly isClosed: boolean
+}
+
+/** Ends each write, in a block of its own. */
+export interface MarkEntry extends LogPosition, LogFlags {
+  readonly type: 'mark'
+  /** The offset of its own block. */
+  readonly at: number
+  /** The file was on the disk up to here before this write began. */
+  readonly syncedBytes: number
+}
+
+/** Follows the head of a log, with the position at which that begins. */
+export interface LinkEntry extends LogPosition {
+  readonly type: 'link'
+  /** Where the previous log ends; 0 if the state was replaced in between. */
+  readonly previousBytes: number
+}
+
+export interface InputEntry extends Omit<JournalFrame, 'frameNo'> {
+  readonly type: 'input'
+  /** The number of frames since `init()`, including this one. */
+  readonly position: number
+  /** It came from a primary of another version, whose timer settings differ. */
+  readonly isMixed: boolean
+}
+
+/** A channel's last delivered output, with its CRC-32C or 0. */
+export interface SentMark {
+  readonly channel: number
+  readonly number: number
+  readonly digest: number
+}
+
+/**
+ * Output numbers change. With `history` and `series`, the pending outputs are numbered from 1 under
+ * a new history or only a new series. With `adopt`, each channel continues after the given number.
+ */
+export interface RenumberEntry {
+  readonly type: 'renumber'
+  readonly kind: (typeof renumberKinds)[number]
+  readonly id: HistoryId
+  readonly channels: readonly { readonly name: string; readonly sent: number }[]
+}
+
+export type StorageEntry =
+  | JournalEntry
+  | LinkEntry
+  | InputEntry
+  | { readonly type: 'epoch'; readonly epoch: number }
+  | { readonly type: 'sent'; readonly epoch: number; readonly marks: readonly SentMark[] }
+  | RenumberEntry
+  | MarkEntry
+  /** Bytes of a shared state. Those of no entry are zero. */
+  | { readonly type: 'pages'; readonly offset: number; readonly bytes: Uint8Array }
+
+const renumberKinds = ['history', 'series', 'adopt'] as const
+
+/** Type bytes, clear of the journal's. Append only. */
+const entryType = { link: 32, input: 33, epoch: 34, sent: 35, renumber: 36, mark: 37, pages: 38 }
+
+export function writeStorageEntry(writer: PacketWriter, entry: StorageEntry): void {
+  switch (entry.type) {
+    case 'input':
+      return writeInput(writer, entry, entry.position, entry.isMixed)
+    case 'link':
+      writePosition(writer.begin(entryType.link), entry).u48(entry.previousBytes)
+      break
+    case 'epoch':
+      writer.begin(entryType.epoch).u48(entry.epoch)
+      break
+    case 'sent':
+      writer.begin(entryType.sent).u48(entry.epoch).u16(entry.marks.length)
+      for (const { channel, number, digest } of entry.marks) {
+        writer.u16(channel).u48(number).u32(digest)
+      }
+      break
+    case 'renumber':
+      writer.begin(entryType.renumber).u8(renumberKinds.indexOf(entry.kind))
+      writer.raw(historyToBytes(entry.id)).u16(entry.channels.length)
+      for (const { name, sent } of entry.channels) writer.string(name).u48(sent)
+      break
+    case 'mark':
+      writePosition(writer.begin(entryType.mark), entry).u48(entry.at).u48(entry.syncedBytes)
+      writer.u8(Number(entry.isSolo) + 2 * Number(entry.isComplete) + 4 * Number(entry.isClosed))
+      break
+    case 'pages':
+      writer.begin(entryType.pages).u48(entry.offset).raw(entry.bytes)
+      break
+    default:
+      return writeEntry(writer, entry)
+  }
+  writer.end()
+}
+
+/** Writes an `input` entry without allocating an entry object, since it runs for every frame. */
+export function writeInput(
+  writer: PacketWriter,
+  frame: Omit<JournalFrame, 'frameNo'>,
+  position: number,
+  isMixed: boolean,
+): void {
+  writer.begin(entryType.input).u48(position).f64(frame.stamp)
+  writer.u8(frameKinds.indexOf(frame.kind)).u8(Number(isMixed))
+  writer.string(frame.source).u48(frame.seq).raw(frame.data).end()
+}
+
+function writePosition(writer: PacketWriter, position: LogPosition): PacketWriter {
+  return writer.u48(position.epoch).u48(position.frameEpoch).u48(position.frames)
+}
+
+/** A reader for the blocks of a storage file from `offset` on. */
+export function storageBlocks(
+  crc32c: (data: Uint8Array) => number,
+  offset: number = storageStart.length,
+): BlockReader<StorageEntry> {
+  return new BlockReader(readStorageEntry, crc32c, offset)
+}
+
+function readStorageEntry(type: number, reader: BodyReader): StorageEntry | undefined {
+  switch (type) {
+    case entryType.input:
+      return readInput(reader)
+    case entryType.link:
+      return { type: 'link', ...readPosition(reader), previousBytes: reader.u48() }
+    case entryType.epoch:
+      return { type: 'epoch', epoch: reader.u48() }
+    case entryType.sent: {
+      const epoch = reader.u48()
+      const read = () => ({ channel: reader.u16(), number: reader.u48(), digest: reader.u32() })
+      return { type: 'sent', epoch, marks: Array.from({ length: reader.u16() }, read) }
+    }
+    case entryType.renumber:
+      return readRenumber(reader)
+    case entryType.mark:
+      return readMark(reader)
+    case entryType.pages:
+      return { type: 'pages', offset: reader.u48(), bytes: reader.rest() }
+    default:
+      return readJournalEntry(type, reader)
+  }
+}
+
+function readPosition(reader: BodyReader): LogPosition {
+  return { epoch: reader.u48(), frameEpoch: reader.u48(), frames: reader.u48() }
+}
+
+function readInput(reader: BodyReader): InputEntry | undefined {
+  const position = reader.u48()
+  const stamp = reader.f64()
+  const kind = frameKinds[reader.u8()]
+  const isMixed = reader.u8() === 1
+  const source = reader.string(maxSourceNameBytes)
+  const seq = reader.u48()
+  return kind && { type: 'input', position, stamp, kind, isMixed, source, seq, data: reader.rest() }
+}
+
+function readRenumber(reader: BodyReader): RenumberEntry | undefined {
+  const kind = renumberKinds[reader.u8()]
+  const id = readHistory(reader)
+  const read = () => ({ name: reader.string(0xffff), sent: reader.u48() })
+  const channels = Array.from({ length: reader.u16() }, read)
+  return kind && id && { type: 'renumber', kind, id, channels }
+}
+
+function readMark(reader: BodyReader): MarkEntry {
+  const place = { ...readPosition(reader), at: reader.u48(), syncedBytes: reader.u48() }
+  const flags = reader.u8()
+  const has = (bit: number) => (flags & bit) > 0
+  return { type: 'mark', ...place, isSolo: has(1), isComplete: has(2), isClosed: has(4) }
+}
+
+/** The body of a mark's block starts with the length and type of its entry. */
+const markStart = Uint8Array.of(32, 0, 0, 0, entryType.mark)
+const markBlockBytes = blockHeaderBytes + 4 + 32
+
+/**
+ * Finds the last intact mark in `bytes`, which are at `offset` in their file. It needs no intact
+ * block before it.
+ */
+export function findLastMark(
+  bytes: Uint8Array,
+  offset: number,
+  crc32c: (data: Uint8Array) => number,
+): MarkEntry | undefined {
+  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+  let found = buffer.lastIndexOf(markStart)
+  for (; found >= blockHeaderBytes; found = buffer.lastIndexOf(markStart, found - 1)) {
+    const at = found - blockHeaderBytes
+    const blocks = storageBlocks(crc32c)
+    blocks.push(bytes.subarray(at, at + markBlockBytes))
+    const [entry] = blocks.next()?.entries ?? []
+    // An input may contain a copy of a mark, but hardly with its own offset.
+    if (entry?.type === 'mark' && entry.at === offset + at) return entry
+  }
+  return undefined
+}

@@ -1,0 +1,83 @@
+/** The data link's messages about `storage` (docs/PROTOCOL.md#26). All need protocol version 2. */
+
+import { type Epoch, epochOf, type HistoryId } from '../util/branded.js'
+import type { BodyReader } from './body.js'
+import { historyToBytes, readHistory } from './fields.js'
+import type { PacketWriter } from './packet.js'
+
+const messageType = { durable: 36, position: 37, log: 38, 'log-read': 39, 'end-log': 40 } as const
+
+/** Precedes `ask-load`: the follower has a state that the primary's log may continue. */
+export interface PositionMessage {
+  readonly type: 'position'
+  readonly ask: number
+  readonly history: HistoryId
+  /** The series of its output numbers. */
+  readonly series: HistoryId
+  readonly epoch: Epoch
+  /** How many frames since `init()` it has processed, and how many are in its log. */
+  readonly processed: number
+  readonly logged: number
+}
+
+/** The follower now has the state as of `frameNo`, and the stream continues from there. */
+export interface EndLogMessage {
+  readonly type: 'end-log'
+  readonly ask: number
+  readonly epoch: Epoch
+  readonly frameNo: number
+  /** Pair time. */
+  readonly stamp: number
+}
+
+export type StorageMessage =
+  /**
+   * From a primary with `sync: 'always'`: its disk has the frames up to `frameNo`. From a follower,
+   * once per transfer: its disk is ready for pairing.
+   */
+  | { readonly type: 'durable'; readonly epoch: Epoch; readonly frameNo: number }
+  | PositionMessage
+  /** The next bytes of the primary's log, as a view of the packet. */
+  | { readonly type: 'log'; readonly ask: number; readonly bytes: Uint8Array }
+  /** The follower has applied one `log` message. */
+  | { readonly type: 'log-read'; readonly ask: number }
+  | EndLogMessage
+
+export function writeStorageMessage(writer: PacketWriter, message: StorageMessage): void {
+  writer.begin(messageType[message.type])
+  if (message.type === 'durable') writer.u48(message.epoch).u48(message.frameNo)
+  else writer.u48(message.ask)
+  if (message.type === 'position') {
+    writer.raw(historyToBytes(message.history)).raw(historyToBytes(message.series))
+    writer.u48(message.epoch).u48(message.processed).u48(message.logged)
+  }
+  if (message.type === 'log') writer.raw(message.bytes)
+  if (message.type === 'end-log') writer.u48(message.epoch).u48(message.frameNo).u48(message.stamp)
+  writer.end()
+}
+
+export function readStorageMessage(type: number, reader: BodyReader): StorageMessage | undefined {
+  const first = reader.u48()
+  switch (type) {
+    case messageType.durable:
+      return { type: 'durable', epoch: epochOf(first), frameNo: reader.u48() }
+    case messageType.position:
+      return readPosition(first, reader)
+    case messageType.log:
+      return { type: 'log', ask: first, bytes: reader.rest() }
+    case messageType['log-read']:
+      return { type: 'log-read', ask: first }
+    case messageType['end-log']: {
+      const epoch = epochOf(reader.u48())
+      return { type: 'end-log', ask: first, epoch, frameNo: reader.u48(), stamp: reader.u48() }
+    }
+    default:
+      return undefined
+  }
+}
+
+function readPosition(ask: number, reader: BodyReader): PositionMessage | undefined {
+  const [history, series] = [readHistory(reader), readHistory(reader)]
+  const end = { epoch: epochOf(reader.u48()), processed: reader.u48(), logged: reader.u48() }
+  return history && series && { type: 'position', ask, history, series, ...end }
+}
