@@ -13,6 +13,7 @@ import { outbox } from './outbox/outbox.js'
 import { latency } from './pauses/latency.js'
 import { rejoin } from './pauses/rejoin.js'
 import { service } from './service/service.js'
+import { storage } from './storage/storage.js'
 import type { Benchmark } from './support/findings.js'
 import { switchover } from './switchover/switchover.js'
 import { backlog } from './takeover/backlog.js'
@@ -27,6 +28,7 @@ export const benchmarks: readonly Benchmark[] = [
   commit,
   throughput,
   service,
+  storage,
   outbox,
   beats,
   load,

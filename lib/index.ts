@@ -63,6 +63,7 @@ export type {
   PlainApp,
   ProcessContext,
   SharedApp,
+  StorageOption,
 } from './api/options.js'
 export type { Problem, ProblemKind } from './api/problems.js'
 export type {
@@ -73,8 +74,10 @@ export type {
   LinkStatistics,
   MixedStatus,
   PathStatistics,
+  RecoveryProgress,
   ServerCounts,
   SharedStatus,
+  StorageStatus,
 } from './api/status.js'
 export { openMember } from './member/member.js'
 export type { BytesField, Field, ListField, NumberKind, Schema } from './state/schema.js'

@@ -1,4 +1,4 @@
-/** A Redis primary with one replica, in memory only, started from the system's `redis-server`. */
+/** A Redis primary with one replica, started from the system's `redis-server`. */
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -16,12 +16,19 @@ export class Redis {
     for (const server of this.#servers) server.kill('SIGKILL')
   }
 
-  /** Resolves with the primary's port once the replica is in sync. */
-  async start(): Promise<number> {
+  /** Resolves with the primary's port once the replica is in sync. Default: in memory only. */
+  async start({ isDurable = false } = {}): Promise<number> {
     process.once('exit', this.#kill)
     const port = await onePort()
-    await this.#serve(port, ['--repl-diskless-sync-delay', '0'], /Ready to accept/)
-    await this.#serve(await onePort(), ['--replicaof', '127.0.0.1', `${port}`], /with success/)
+    const log = (name: string) =>
+      isDurable ? ['--appendonly', 'yes', '--appendfsync', 'always', '--appenddirname', name] : []
+    const replica = ['--replicaof', '127.0.0.1', `${port}`, ...log('replica')]
+    await this.#serve(
+      port,
+      ['--repl-diskless-sync-delay', '0', ...log('primary')],
+      /Ready to accept/,
+    )
+    await this.#serve(await onePort(), replica, /with success/)
     return port
   }
 

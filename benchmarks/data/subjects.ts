@@ -10,6 +10,7 @@ import { Child } from '../support/child.js'
 import { twoProcessors } from '../support/machine.js'
 import { controlPorts, onePort } from '../support/ports.js'
 import { median } from '../support/statistics.js'
+import { optionsOfMember } from '../support/storage.js'
 import { Redis } from './redis.js'
 
 const memberProgram = new URL('./member.js', import.meta.url)
@@ -29,7 +30,9 @@ export class Subjects {
     const members = { a: `127.0.0.1:${a}`, b: `127.0.0.1:${b}` }
     const common = { pair: 'bench', members, arbiter: 'none', ...options }
     const start = (member: string, processor: number) => {
-      return this.#start(memberProgram, processor, [JSON.stringify({ ...common, member })])
+      return this.#start(memberProgram, processor, [
+        JSON.stringify(optionsOfMember(common, member)),
+      ])
     }
     const primary = await start('a', near)
     await primary.ask('untilPrimary')
@@ -53,9 +56,9 @@ export class Subjects {
   }
 
   /** A client of a replicated Redis. The three processes may use both CPUs. */
-  async redis(): Promise<Child> {
+  async redis(options?: Parameters<Redis['start']>[0]): Promise<Child> {
     this.#redis = new Redis()
-    const port = await this.#redis.start()
+    const port = await this.#redis.start(options)
     const client = await this.#start(redisClientProgram, undefined, [])
     await client.ask('connect', port)
     return client

@@ -30,20 +30,20 @@ interface Part {
   run(observe: Observe): Promise<number[]>
 }
 
-function hotpair(subject: string, entries: number, options: Record<string, unknown> = {}): Part {
+/** `options` is called for each pair that is opened. */
+export function hotpairPart(subject: string, entries: number, options = (): object => ({})): Part {
   return {
     case: `${entries.toLocaleString('en-US')} entries`,
     subject,
-    run: (observe) => withPair({ rate, entries, options }, (pair, world) => observe(world, pair)),
+    run: (observe) =>
+      withPair({ rate, entries, options: { ...options() } }, (pair, world) => observe(world, pair)),
   }
 }
 
-const large = hotpair('hotpair', 100_000)
-const tiny = hotpair('hotpair', 10)
-const parts: readonly Part[] = [
-  large,
-  tiny,
-  hotpair('hotpair, no warm-up', 10, { warmup: false }),
+const ownParts: readonly Part[] = [
+  hotpairPart('hotpair', 100_000),
+  hotpairPart('hotpair', 10),
+  hotpairPart('hotpair, no warm-up', 10, () => ({ warmup: false })),
   {
     case: 'no replication',
     subject: subjects.handRolled,
@@ -55,7 +55,12 @@ const parts: readonly Part[] = [
   },
 ]
 
-async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
+/** Runs the parts in turns, and returns a row for each. */
+export async function measureLatencies(
+  parts: readonly Part[],
+  scale: Scale,
+  signal: AbortSignal,
+): Promise<Row[]> {
   const wait = (seconds: number) => sleep(1_000 * seconds, undefined, { signal })
   const observe: Observe = async (world, { sides }) => {
     // Pinned, a member's compiler and collector threads would take turns with its event loop.
@@ -69,11 +74,16 @@ async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
   }
   const p999Of = (part: Part) =>
     percentile(Float64Array.from(samples.get(part) ?? []).sort(), 0.999)
-  const rows = [...samples].map(([part, values]): Row => {
+  return [...samples].map(([part, values]): Row => {
     const { subject, case: name } = part
     return { subject, case: name, unit: 'ms', ...summarize(values), p999: p999Of(part) }
   })
-  const aim = atMost('100,000 entries / 10 entries, p99.9', p999Of(large) / p999Of(tiny), 1.5)
+}
+
+async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
+  const rows = await measureLatencies(ownParts, scale, signal)
+  const [large = Number.NaN, tiny = Number.NaN] = rows.map(({ p999 }) => p999)
+  const aim = atMost('100,000 entries / 10 entries, p99.9', large / tiny, 1.5)
   return { rows, aims: [aim], skipped: [], notes: [] }
 }
 

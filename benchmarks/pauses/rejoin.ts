@@ -4,7 +4,14 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { atMost, type Benchmark, countOf, type Findings, type Scale } from '../support/findings.js'
+import {
+  atMost,
+  type Benchmark,
+  countOf,
+  type Findings,
+  type Row,
+  type Scale,
+} from '../support/findings.js'
 import { entriesFor } from '../support/orders.js'
 import { median, summarize } from '../support/statistics.js'
 import { withPair } from '../takeover/stage.js'
@@ -21,8 +28,13 @@ interface Joins {
   falseAlarms: number
 }
 
-function measure(megabytes: number, count: number, signal: AbortSignal): Promise<Joins> {
-  return withPair({ rate: 1_000, entries: entriesFor(megabytes) }, async (pair, world) => {
+export function measureJoins(
+  megabytes: number,
+  count: number,
+  signal: AbortSignal,
+  options: Record<string, unknown> = {},
+): Promise<Joins & { readonly rows: readonly Row[] }> {
+  return withPair({ rate: 1_000, entries: entriesFor(megabytes), options }, async (pair, world) => {
     const joins: Joins = { megabytes, gapMs: [], serializeMs: [], joinMs: [], falseAlarms: 0 }
     const alarms = () => (pair.verdicts.get('hung') ?? 0) + pair.takeovers
     while (joins.gapMs.length < count) {
@@ -41,22 +53,24 @@ function measure(megabytes: number, count: number, signal: AbortSignal): Promise
       joins.gapMs.push(world.takeLongestSilence())
     }
     joins.falseAlarms += alarms()
-    return joins
+    return { ...joins, rows: rowsOf(joins) }
+  })
+}
+
+function rowsOf({ megabytes, gapMs, serializeMs, joinMs }: Joins): Row[] {
+  return Object.entries({
+    'hotpair: longest output gap': gapMs,
+    'one v8.serialize': serializeMs,
+    'hotpair: restart to paired': joinMs,
+  }).map(([subject, values]) => {
+    return { case: `${megabytes} MB`, subject, unit: 'ms', ...summarize(values) }
   })
 }
 
 async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
-  const medium = await measure(scale.isQuick ? 1 : 37, countOf(scale, 7, 1), signal)
-  const large = await measure(scale.isQuick ? 2 : 200, scale.isQuick ? 1 : 2, signal)
-  const rows = [medium, large].flatMap(({ megabytes, gapMs, serializeMs, joinMs }) =>
-    Object.entries({
-      'hotpair: longest output gap': gapMs,
-      'one v8.serialize': serializeMs,
-      'hotpair: restart to paired': joinMs,
-    }).map(([subject, values]) => {
-      return { case: `${megabytes} MB`, subject, unit: 'ms', ...summarize(values) } as const
-    }),
-  )
+  const medium = await measureJoins(scale.isQuick ? 1 : 37, countOf(scale, 7, 1), signal)
+  const large = await measureJoins(scale.isQuick ? 2 : 200, scale.isQuick ? 1 : 2, signal)
+  const rows = [...medium.rows, ...large.rows]
   const ratio = median(medium.gapMs) / median(medium.serializeMs)
   const aims = [
     atMost(`${medium.megabytes} MB: output gap / v8.serialize, p50`, ratio, 1.2),

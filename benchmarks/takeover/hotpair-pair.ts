@@ -4,6 +4,7 @@ import { Child } from '../support/child.js'
 import { pin, twoProcessors } from '../support/machine.js'
 import { defaultEntries, secret } from '../support/orders.js'
 import { controlPorts } from '../support/ports.js'
+import { optionsOfMember } from '../support/storage.js'
 import type { MemberReport, OpenOrder } from './member.js'
 import { monotonicMs, type World } from './world.js'
 
@@ -185,12 +186,11 @@ export class HotpairPair {
         for (const watcher of this.#watchers) watcher()
       },
     })
-    const { pair, ...others } = this.#options
     const order = {
       worldPort: this.#worldPort,
       ballastMiB: this.#setup.ballastMiB ?? 0,
       entries: this.#setup.entries ?? defaultEntries,
-      options: { pair, ...others, member: name },
+      options: optionsOfMember(this.#options, name),
     }
     await child.ask('open', order as unknown as OpenOrder)
     return { ...side, name, child, report: current }

@@ -12,6 +12,11 @@
  *   stop-standby   SIGSTOP the standby; SIGCONT it once the primary runs solo
  *   block-standby  block the standby's event loop for longer than `hangAfterMs`
  *
+ * With these, the members get `storage`, and restart in either order:
+ *
+ *   power-cut      SIGKILL both members
+ *   shutdown       close both members
+ *
  * Only with units as separate processes:
  *
  *   server-kill    SIGKILL the primary's server; its unit survives and serves the next one
@@ -44,6 +49,8 @@ export type FaultName =
   | 'kill-standby'
   | 'stop-standby'
   | 'block-standby'
+  | 'power-cut'
+  | 'shutdown'
   | 'server-kill'
   | 'server-hang'
   | 'unit-kill'
@@ -51,7 +58,10 @@ export type FaultName =
 
 /** Each fault's target, and its description in the timeline, to which the member ID is appended. */
 export const faultKinds: Readonly<
-  Record<FaultName, { readonly target: 'primary' | 'standby'; readonly description: string }>
+  Record<
+    FaultName,
+    { readonly target: 'primary' | 'standby' | 'both'; readonly description: string }
+  >
 > = {
   kill: { target: 'primary', description: 'sending SIGKILL to member' },
   restart: { target: 'primary', description: 'sending SIGKILL to member' },
@@ -63,6 +73,8 @@ export const faultKinds: Readonly<
   'kill-standby': { target: 'standby', description: 'sending SIGKILL to member' },
   'stop-standby': { target: 'standby', description: 'sending SIGSTOP to member' },
   'block-standby': { target: 'standby', description: 'blocking the event loop of member' },
+  'power-cut': { target: 'both', description: 'sending SIGKILL to the standby and to member' },
+  shutdown: { target: 'both', description: 'closing the standby and member' },
   'server-kill': { target: 'primary', description: 'sending SIGKILL to the server of member' },
   'server-hang': { target: 'primary', description: 'blocking the event loop of member' },
   'unit-kill': { target: 'primary', description: 'sending SIGKILL to the unit of member' },
@@ -83,10 +95,12 @@ export const needsUnit = (name: FaultName) => name === 'unit-kill' || name === '
 /** Whether the fault includes a switchover. */
 export const hasSwitchover = (name: FaultName) => name === 'switchover' || name === 'upgrade'
 
-/** The default faults. `upgrade` is left out because it takes as long as several others. */
+/** `upgrade` takes as long as several other faults, and the others need `storage`. */
+export const optionalFaults: readonly FaultName[] = ['upgrade', 'power-cut', 'shutdown']
+
+/** The default faults. */
 export function faultsFor(unit: 'embedded' | 'process'): readonly FaultName[] {
-  const excluded: readonly FaultName[] =
-    unit === 'process' ? ['upgrade'] : ['upgrade', ...unitFaults]
+  const excluded = unit === 'process' ? optionalFaults : [...optionalFaults, ...unitFaults]
   return faultNames.filter((name) => !excluded.includes(name))
 }
 
@@ -119,6 +133,8 @@ export const injectors: Readonly<Record<FaultName, (context: FaultContext) => Pr
   'kill-standby': kill,
   'stop-standby': stop,
   'block-standby': block,
+  'power-cut': (context) => restartBoth(context, 'kill'),
+  shutdown: (context) => restartBoth(context, 'close'),
   'server-kill': kill,
   'server-hang': block,
   'unit-kill': killUnit,
@@ -136,6 +152,14 @@ async function restart(context: FaultContext): Promise<void> {
   await members.kill(victim, signal)
   members.open(victim)
   await awaitSurvivor(context)
+}
+
+/** The delay decides which member returns first. */
+async function restartBoth(context: FaultContext, stop: 'kill' | 'close'): Promise<void> {
+  const { members, victim, survivor, returnMs, signal } = context
+  const both = returnMs % 2 < 1 ? [victim, survivor] : [survivor, victim]
+  await Promise.all(both.map((side) => members[stop](side, signal)))
+  for (const side of both) await restartLater({ ...context, victim: side, returnMs: returnMs / 2 })
 }
 
 /** Only the heartbeat sender may change: first to the server, then to a new unit. */

@@ -39,6 +39,8 @@ export interface RunResult extends Comparison {
   readonly switchovers: readonly SwitchoverResult[]
   /** Faults that killed only a unit. They must not change any role. */
   readonly unitFaults: readonly { readonly fault: FaultName; readonly silenceMs: number }[]
+  /** Faults that stopped both members, which then restarted from their disks. */
+  readonly coldStarts: readonly { readonly fault: FaultName; readonly silenceMs: number }[]
   readonly counts: SinkCounts
   /** Failures other than a stream mismatch, one sentence each. */
   readonly problems: readonly string[]
@@ -67,7 +69,7 @@ export interface RunLog {
 export function evaluateRun(log: RunLog, expected: readonly string[]): RunResult {
   const { seed, sink, source, skipped, unplanned } = log
   const faults = faultResults(log, expected.length)
-  const { standbyFaults, switchovers, unitFaults } = faults
+  const { standbyFaults, switchovers, unitFaults, coldStarts } = faults
   const takeovers = [...faults.takeovers]
   for (const { at, verdict, inDoubt } of unplanned) {
     const silenceMs = round(sink.longestGap(at - 1000, at + 1000))
@@ -85,7 +87,7 @@ export function evaluateRun(log: RunLog, expected: readonly string[]): RunResult
   const isPerfect = identical && lost + duplicated + reordered + problems.length === 0
   const frames = source.accepted - skipped.size
   const totals = { seed, frames, skipped: skipped.size, outputs: delivered.length, ...comparison }
-  const results = { takeovers, standbyFaults, switchovers, unitFaults }
+  const results = { takeovers, standbyFaults, switchovers, unitFaults, coldStarts }
   return { ...totals, ...results, counts, problems, isPerfect }
 }
 
@@ -94,12 +96,14 @@ function faultResults({ sink, faults }: RunLog, outputs: number) {
   const standbyFaults: { fault: FaultName; silenceMs: number }[] = []
   const switchovers: SwitchoverResult[] = []
   const unitFaults: { fault: FaultName; silenceMs: number }[] = []
+  const coldStarts: { fault: FaultName; silenceMs: number }[] = []
   const problems: string[] = []
   for (const fault of faults) {
     const { name, member, takeover, tookMs } = fault
     const silenceMs = outputGapOf(sink, fault, outputs)
     if (fault.isMissed) continue
     if (name === 'unit-kill') unitFaults.push({ fault: name, silenceMs })
+    else if (faultKinds[name].target === 'both') coldStarts.push({ fault: name, silenceMs })
     else if (faultKinds[name].target === 'standby') standbyFaults.push({ fault: name, silenceMs })
     else if (tookMs !== undefined) switchovers.push({ tookMs: round(tookMs), silenceMs })
     else if (takeover) takeovers.push({ cause: name, ...takeover, silenceMs })
@@ -109,7 +113,7 @@ function faultResults({ sink, faults }: RunLog, outputs: number) {
     if (staleOutputs > 1)
       problems.push(`member ${member} sent ${staleOutputs} outputs after it was resumed`)
   }
-  return { takeovers, standbyFaults, switchovers, unitFaults, problems }
+  return { takeovers, standbyFaults, switchovers, unitFaults, coldStarts, problems }
 }
 
 /** The longest output gap during a fault. Time after the last of all `outputs` does not count. */

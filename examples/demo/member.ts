@@ -49,6 +49,7 @@ async function openWith<State>(settings: MemberSettings, version: Version<State>
       unit: 'process',
       unitSocket: `${settings.unitFolder}/${settings.member}.sock`,
     }),
+    ...(settings.storage !== undefined && { storage: settings.storage }),
     // If the primary hangs inside a frame, the standby skips that frame instead of hanging too.
     onSuspect: 'skip',
     appVersion: settings.appVersion ?? '1',

@@ -30,6 +30,8 @@ export interface MemberSettings {
   readonly appVersion?: AppVersion
   /** The folder for the units' sockets, if units run as separate processes. */
   readonly unitFolder: string | undefined
+  /** Default: none. */
+  readonly storage?: MemberOptions<unknown>['storage'] | undefined
   /** Options for the operator's HTTP server. Default: no server. */
   readonly operator?: OperatorOptions | undefined
 }

@@ -9,7 +9,7 @@ import type { RunResult } from './judge.js'
 /** The `--json` line for a single run. */
 export function runJson(result: RunResult): string {
   const { frames, outputs, lost, duplicated, reordered, identical, seed } = result
-  const { takeovers, standbyFaults, switchovers, unitFaults, skipped } = result
+  const { takeovers, standbyFaults, switchovers, unitFaults, coldStarts, skipped } = result
   const inDoubt = sum(takeovers.map((takeover) => takeover.inDoubt))
   const totals = {
     frames,
@@ -22,7 +22,14 @@ export function runJson(result: RunResult): string {
     skipped,
     seed,
   }
-  return JSON.stringify({ ...totals, takeovers, standbyFaults, switchovers, unitFaults })
+  return JSON.stringify({
+    ...totals,
+    takeovers,
+    standbyFaults,
+    switchovers,
+    unitFaults,
+    coldStarts,
+  })
 }
 
 /** The final report of a single run. */
@@ -98,10 +105,11 @@ function gapsByCause(results: readonly RunResult[]): [string, number[]][] {
       cause,
       [...(byCause.get(cause) ?? []), silenceMs].sort((a, b) => a - b),
     )
-  for (const { takeovers, standbyFaults, switchovers, unitFaults } of results) {
+  for (const { takeovers, standbyFaults, switchovers, unitFaults, coldStarts } of results) {
     for (const { cause, silenceMs } of takeovers) add(cause, silenceMs)
     for (const { silenceMs } of switchovers) add('switchover', silenceMs)
-    for (const { fault, silenceMs } of [...standbyFaults, ...unitFaults]) add(fault, silenceMs)
+    for (const { fault, silenceMs } of [...standbyFaults, ...unitFaults, ...coldStarts])
+      add(fault, silenceMs)
   }
   return [...byCause]
 }

@@ -100,8 +100,8 @@ export async function run(
     context.source.close()
     context.members.end()
     context.sink.close()
-    const { unitFolder } = context
-    if (unitFolder !== undefined) rmSync(unitFolder, { recursive: true, force: true })
+    const { folder } = context
+    if (folder !== undefined) rmSync(folder, { recursive: true, force: true, maxRetries: 3 })
   }
   return evaluateRun(context, context.expected ?? [])
 }
@@ -116,7 +116,7 @@ interface RunContext extends RunLog {
   /** Aborted, with the reason, when the run cannot continue. */
   readonly failure: AbortController
   /** A temporary folder, removed after the run. */
-  readonly unitFolder: string | undefined
+  readonly folder: string | undefined
   readonly pages: ServedPair['pages']
   expected: readonly string[] | undefined
 }
@@ -139,14 +139,14 @@ async function setUp(settings: RunSettings, print: Print): Promise<RunContext> {
   // Even seeds set a secret, which enables TLS. Odd seeds use plain TCP.
   const secret = seed % 2 === 0 ? `no secret at all: ${seed}` : undefined
   const links = { a: [`127.0.0.1:${a}`], b: [`127.0.0.1:${b}`] }
-  const unitFolder =
-    settings.unit === 'process' ? mkdtempSync(join(tmpdir(), 'hp-demo-')) : undefined
+  const { folder, unitFolder, storageOf } = createFolder(settings)
   const timing = { heartbeatMs, windowMs, hangAfterMs }
   const common = { members: links, sink: sinkAddress, secret, ...timing, unitFolder }
   const settingsOf = (member: MemberId, port: number, peerPort: number): MemberSettings => ({
     ...common,
     member,
     intake: onLoopback(port + 2),
+    storage: storageOf(member),
     operator: serving && operatorOptions(serving, port + 3, peerPort + 3),
   })
   const memberSettings = { a: settingsOf('a', a, b), b: settingsOf('b', b, a) }
@@ -172,6 +172,8 @@ async function setUp(settings: RunSettings, print: Print): Promise<RunContext> {
     }
     if (event.type === 'switchover-refused' && fault) fault.refusals += 1
     if (event.type !== 'takeover') return
+    // When both members are stopped, one may outlive its peer for a moment.
+    if (fault?.until === Infinity && faultKinds[fault.name].target === 'both') return
     const { verdict } = event
     const inDoubt = event.inDoubt.length
     const isExpected = fault?.until === Infinity && causesTakeover(fault.name)
@@ -187,7 +189,19 @@ async function setUp(settings: RunSettings, print: Print): Promise<RunContext> {
   timeline.log('main', `replication uses ${secret === undefined ? 'plain TCP' : 'TLS 1.3'}`)
   const log = { seed, source, sink, faults, unplanned, skipped, problems }
   const pages = { a: pageAt(a + 3), b: pageAt(b + 3) }
-  return { ...log, timeline, random, members, failure, unitFolder, pages, expected }
+  return { ...log, timeline, random, members, failure, folder, pages, expected }
+}
+
+/** For the units' sockets and the members' storage, if the run has either. */
+function createFolder({ unit, faults }: RunSettings) {
+  const hasStorage = faults.some((name) => faultKinds[name].target === 'both')
+  const isNeeded = unit === 'process' || hasStorage
+  const folder = isNeeded ? mkdtempSync(join(tmpdir(), 'hp-demo-')) : undefined
+  // Only 'always' keeps every accepted record through a SIGKILL of both.
+  const sync = faults.includes('power-cut') ? 'always' : 'interval'
+  const storageOf = (member: MemberId) =>
+    hasStorage ? ({ folder: `${folder}/${member}`, sync } as const) : undefined
+  return { folder, unitFolder: unit === 'process' ? folder : undefined, storageOf }
 }
 
 function causesTakeover(name: FaultName): boolean {
@@ -239,7 +253,8 @@ async function runStream(
   context.expected = expected
   await until(() => sink.delivered.length >= expected.length, signal)
   await sleep(settleMs, undefined, { signal })
-  timeline.log('main', 'closing both members; expect an ERR_HOTPAIR_LAST_COPY warning')
+  const warning = members.a.settings.storage ? '' : '; expect an ERR_HOTPAIR_LAST_COPY warning'
+  timeline.log('main', `closing both members${warning}`)
   const primary = members.primary ?? members.a
   await members.close(members.peerOf(primary), signal)
   await members.close(primary, signal)

@@ -1,7 +1,7 @@
 /** Parses and validates the demo's command line. */
 
 import { parseArgs } from 'node:util'
-import { type FaultName, faultsFor } from './injectors.js'
+import { type FaultName, faultsFor, optionalFaults } from './injectors.js'
 
 export interface Settings {
   readonly input: string | undefined
@@ -28,9 +28,11 @@ same as that of a single process without faults.
 
   --input FILE       records to replay: a JSON array or NDJSON (default: 200,000 flights)
   --rate N           records per second, 1 to 100,000 (default 5000)
-  --faults LIST      comma-separated faults to inject, or none (default: all except upgrade):
-                       kill, restart, stop, block, poison, switchover, upgrade,
+  --faults LIST      comma-separated faults to inject, or none (default: all but three):
+                       kill, restart, stop, block, poison, switchover,
                        kill-standby, stop-standby, block-standby
+                     and, only if you name them:
+                       upgrade, and with storage on disk: power-cut, shutdown
                      and, only with --unit process:
                        server-kill, server-hang, unit-kill, both-kill
   --unit WHERE       where each member's heartbeat sender and failure detector runs:
@@ -101,7 +103,7 @@ export function parseSettings(args: readonly string[], now: number): Settings | 
 
 function parseFaults(list: string | undefined, unit: 'embedded' | 'process'): FaultName[] {
   if (list === undefined) return [...faultsFor(unit)]
-  const known: readonly FaultName[] = [...faultsFor(unit), 'upgrade']
+  const known: readonly FaultName[] = [...faultsFor(unit), ...optionalFaults]
   if (list === 'none') return []
   return list.split(',').map((item) => {
     const fault = known.find((name) => name === item)

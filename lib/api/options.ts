@@ -467,9 +467,9 @@ export interface StorageOption {
   /**
    * The path or file URL of a module that exports the application or service, and opens no member.
    * A child process then builds snapshots from the log, so that the member never pauses for one.
-   * `hotpair run` sets it. Default: none.
+   * Default `false`, but the module of `hotpair run` there.
    */
-  readonly module?: string | URL
+  readonly module?: string | URL | false
   /**
    * The size of the log at which a snapshot replaces it, unless the snapshot is large. Default
    * 64 MiB, from 64 KiB to 1 TiB.

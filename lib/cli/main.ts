@@ -45,6 +45,14 @@ const commands: Readonly<Record<string, Command>> = {
     summary: 'Run a member with your application',
     load: async () => (await import('./commands/run.js')).runCommand,
   },
+  backup: {
+    summary: "Copy a member's stored state to a file",
+    load: async () => (await import('./commands/backup.js')).backupCommand,
+  },
+  restore: {
+    summary: "Copy a backup into a member's empty storage folder",
+    load: async () => (await import('./commands/backup.js')).restoreCommand,
+  },
   record: {
     summary: "Print the arbiter's record for a pair",
     load: async () => (await import('./commands/record.js')).recordCommand,

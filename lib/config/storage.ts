@@ -24,11 +24,11 @@ export function parseStorage(option: unknown): StorageConfig | undefined {
   }
   rejectUnknownKeys(option, new Set(['folder', 'sync', 'module', 'compactBytes']), 'storage.')
   const given: { readonly [Key in keyof StorageOption]?: unknown } = option
-  const { folder, sync = 'interval', module, compactBytes = defaultCompactBytes } = given
+  const { folder, sync = 'interval', module = false, compactBytes = defaultCompactBytes } = given
   return {
     folder: resolveFolder('storage.folder', folder),
     sync: checkOneOf('storage.sync', sync, ['interval', 'always']),
-    module: module === undefined ? undefined : modulePath(module),
+    module: module === false ? undefined : modulePath(module),
     compactBytes: checkNumber('storage.compactBytes', compactBytes, 65_536, 2 ** 40, true),
   }
 }

@@ -28,6 +28,7 @@ type Values = readonly (readonly [labelValue: string, value: number])[]
 
 const roles = ['starting', 'loading', 'standby', 'primary', 'fenced', 'stopped'] as const
 const modes = ['solo', 'paired', 'waiting'] as const
+const storageStates = ['empty', 'recovering', 'unusable', 'ok', 'failing'] as const
 
 const gauges: readonly Metric[] = [
   ['role', '1 for the current role, otherwise 0', ({ role }) => oneOf(roles, role), 'role'],
@@ -136,10 +137,43 @@ const gauges: readonly Metric[] = [
     'Whether the record cannot be written; absent without a folder',
     ({ record }) => record && Number(record.isFailing),
   ],
+  [
+    'storage_state',
+    '1 for the current state of the storage, otherwise 0',
+    ({ storage }) => storage && oneOf(storageStates, storage.state),
+    'state',
+  ],
+  [
+    'storage_durable_frame_number',
+    'Last frame of this history that is on the disk',
+    ({ storage }) => storage?.durableFrameNo,
+  ],
+  [
+    'storage_unwritten_frames',
+    'Frames that this member has and its disk does not',
+    ({ storage }) => storage?.unwrittenFrames,
+  ],
+  ['storage_bytes', 'Size of the snapshot and the logs', ({ storage }) => storage?.diskBytes],
+  [
+    'storage_recovered_ratio',
+    'Share of the snapshot and the logs that is read; absent except during a recovery',
+    ({ storage }) =>
+      storage?.recovery && storage.recovery.bytes / Math.max(1, storage.recovery.totalBytes),
+  ],
+  [
+    'storage_loss',
+    'Whether this member began a new history because the last inputs may be lost',
+    ({ storage }) => storage && Number(storage.loss !== undefined),
+  ],
 ]
 
 /** Counters that the member keeps itself. */
 const counters: readonly Metric[] = [
+  [
+    'storage_compactions_total',
+    'Snapshots that have replaced a log',
+    ({ storage }) => storage?.compactions,
+  ],
   [
     'outputs_suppressed_total',
     'Outputs not sent because the peer had sent them',

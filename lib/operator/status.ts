@@ -84,6 +84,7 @@ export interface MemberStatus {
   readonly keeper?: Status['keeper']
   readonly arbiter: Status['arbiter']
   readonly record: Status['record']
+  readonly storage?: Status['storage']
   readonly secrets: Status['secrets']
   readonly certificate: Status['certificate']
   readonly refused: Status['refused']
@@ -182,6 +183,7 @@ export function memberStatusOf(
     keeper: status.keeper,
     arbiter: status.arbiter,
     record: status.record,
+    storage: status.storage,
     secrets: status.secrets,
     certificate: status.certificate,
     refused: status.refused,

@@ -74,6 +74,7 @@ export function pairErrors(files: readonly [MemberSettings, MemberSettings]): re
     ...addressErrors(one, other),
     ...credentialErrors(one, other),
     ...differences,
+    ...storageErrors(one, other),
     ...operatorErrors(...files),
     ...serviceErrors(...files),
   ]
@@ -106,6 +107,18 @@ function credentialErrors(one: Config<unknown>, other: Config<unknown>): readonl
     ...(hasSecrets && !isShared ? ['the members have no secret in common'] : []),
     ...(isOneSided ? ['only one member has a certificate'] : []),
   ]
+}
+
+function storageErrors(one: Config<unknown>, other: Config<unknown>): readonly string[] {
+  const [first, second] = [one.storage, other.storage]
+  if (first === undefined || second === undefined) {
+    return first === second ? [] : ['only one member has storage']
+  }
+  const errors = first.sync === second.sync ? [] : ['storage.sync differs']
+  const { self, peer } = one.addresses
+  const isOneHost = [...self, ...peer].every(({ host }) => isLoopback(host))
+  if (!isOneHost || first.folder !== second.folder) return errors
+  return [...errors, `storage.folder is ${first.folder} for both members on one host`]
 }
 
 function serviceErrors(first: MemberSettings, second: MemberSettings): readonly string[] {

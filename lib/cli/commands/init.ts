@@ -73,7 +73,7 @@ export function initCommand(args: readonly string[]): void {
     'Next steps:',
     `1. Review a.jsonc and b.jsonc. For two hosts, copy ${folder} to the same path on both.`,
     `2. Start a: hotpair run ${shellQuote(app)} --config ${a}`,
-    `3. Start b: hotpair run ${shellQuote(app)} --config ${b}`,
+    `3. Start b, which a new pair waits for: hotpair run ${shellQuote(app)} --config ${b}`,
     `4. Check the pair: hotpair status --config ${a}`,
     `5. Call it: curl -X POST http://127.0.0.1:${servicePorts(newPair.members, 'a').http}/commands/add`,
   )
@@ -143,7 +143,7 @@ export function settingsText({ pair, members, folder }: NewPair, member: MemberI
   const { listen, http } = servicePorts(members, member)
   const json = JSON.stringify
   return `// Member ${member} of the pair ${json(pair)}: hotpair run MODULE --config ${member}.jsonc
-// The files of both members must match, except for "member", "folder", "service" and "operator".
+// The files of both members must match, except for "member", "storage", "service" and "operator".
 {
   "pair": ${json(pair)},
   "member": "${member}",
@@ -157,9 +157,9 @@ export function settingsText({ pair, members, folder }: NewPair, member: MemberI
   // "arbiter": { "witness": { "address": "control-c:7500" } },
   "arbiter": "none",
 
-  // With a local folder, a restarted member waits for a peer that may hold the state, instead of
-  // starting empty (node_modules/hotpair/docs/RECOVERY.md). It is created if missing:
-  // "folder": ${json(`/var/lib/${encodeURIComponent(pair)}`)},
+  // The state survives a stop of both members (node_modules/hotpair/docs/STORAGE.md). A crash of
+  // both can lose the last 100 ms; with "sync": "always", every input waits for the disk instead.
+  "storage": { "folder": ${json(`${folder}/data-${member}`)}, "sync": "interval" },
 
   // A program to run at each role change (node_modules/hotpair/docs/OPERATING.md):
   // "notify": { "command": ["/usr/local/bin/on-role"] },

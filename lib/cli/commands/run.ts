@@ -3,6 +3,7 @@
  * member first, so that the standby takes over before this process exits.
  */
 
+import { resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ConfigError, type PairError, reasonOf } from '../../api/errors.js'
 import type { Member } from '../../api/member.js'
@@ -58,7 +59,7 @@ const thrownCodes: readonly string[] = [
 ]
 
 /** Printed even with `--quiet`. */
-const stateLossCodes: readonly string[] = ['ERR_HOTPAIR_LAST_COPY', 'ERR_HOTPAIR_STATE_LOST']
+const stateLossCodes = /^ERR_HOTPAIR_(LAST_COPY|STATE_LOST|STORAGE|SUSPECT)/
 
 type Server = ServiceServer<unknown, object, object>
 
@@ -82,7 +83,9 @@ export async function runCommand(args: readonly string[]): Promise<void> {
     const { app, service, appVersion, exports } = await loadAppModule(options.path)
     const feed = checkFeed(exports['feed'], options.path)
     const version = appVersion === undefined ? {} : { appVersion }
-    const memberOptions = { ...options.settings.options, ...version }
+    const { storage } = options.settings.options
+    const compaction = storage && { storage: { module: resolve(options.path), ...storage } }
+    const memberOptions = { ...options.settings.options, ...version, ...compaction }
     const access = options.settings.service
     const server = service && (await openService(service, { ...memberOptions, ...access }))
     const member = server?.member ?? (await openMember({ ...memberOptions, app }))
@@ -128,7 +131,7 @@ class MemberProcess {
     this.#member.on('fault', ({ error }) => {
       lastFault = error
       if (thrownCodes.includes(error.code) && !isQuiet) this.#printStack(error)
-      if (isQuiet && stateLossCodes.includes(error.code)) printWarning(error.message)
+      if (isQuiet && stateLossCodes.test(error.code)) printWarning(error.message)
     })
     this.#member.on('role', ({ role, cause }) => {
       if (role !== 'stopped' || this.#shutdown.signal.aborted) return

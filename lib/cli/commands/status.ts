@@ -8,7 +8,14 @@ import {
   type PairStatus,
   type UnreachableStatus,
 } from '../../operator/status.js'
-import { count, counted, dayAndTime, duration, size } from '../../operator/text/format.js'
+import {
+  count,
+  counted,
+  dayAndTime,
+  duration,
+  size,
+  storageText,
+} from '../../operator/text/format.js'
 import { peerOf } from '../../util/branded.js'
 import { printable, printableData } from '../../util/printable.js'
 import { commonFlags, parseFlags, parseOrExit } from '../args.js'
@@ -150,7 +157,9 @@ function table({ members: { a, b } }: PairStatus): readonly string[] {
   const linkRows = Array.from({ length: links }, (_, index): Row => {
     return [links === 1 ? 'link' : `link ${index + 1}`, (status) => linkCell(status, index)]
   })
-  const body = [...rows, ...linkRows].map(([label, cell]) => [
+  const hasStorage = [a, b].some((status) => isSeen(status) && status.storage !== undefined)
+  const storageRows: Row[] = hasStorage ? [['storage', ({ storage }) => storageText(storage)]] : []
+  const body = [...rows, ...storageRows, ...linkRows].map(([label, cell]) => [
     label,
     ...[a, b].map((status) => (isSeen(status) ? cell(status) : '?')),
   ])
@@ -255,6 +264,12 @@ function pastWarnings(status: MemberStatus): readonly string[] {
   if (stateLost) {
     const { at, formerHistory } = stateLost
     lines.push(`started with empty state at ${dayAndTime(at)}; history ${formerHistory} is lost`)
+  }
+  if (status.storage?.loss) {
+    const { at, frameNo } = status.storage.loss
+    lines.push(
+      `restarted from disk at ${dayAndTime(at)}; inputs after frame ${frameNo} may be lost`,
+    )
   }
   if (skipped > 0) lines.push(`skipped ${counted(skipped, 'frame')} during failovers`)
   if (orphanedFrames > 0) {

@@ -76,9 +76,10 @@ export async function forceSelf(
   const { member, eventLog, clock } = parts
   await member.force({ isDryRun: true })
   const peer = await fetchPeerStatus(parts, peerOf(to))
-  const { role, counts } = member.status()
+  const { role, counts, storage } = member.status()
   if (typeof peer !== 'string') checkForceAllowed(peer, role)
-  const state = role === 'starting' ? 'empty state' : `a state of ${counts.whole} frames`
+  const isEmpty = role === 'starting' && (storage === undefined || storage.state === 'empty')
+  const state = isEmpty ? 'empty state' : `a state of ${counts.whole} frames`
   const [planned, done] = keepsHistory(role)
     ? ['rewrite the record and keep its history', 'rewritten the record']
     : [`start a new history from ${state}`, `started a new history from ${state}`]

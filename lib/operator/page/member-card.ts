@@ -8,7 +8,15 @@ import type {
   UnreachableStatus,
 } from '#lib/operator/status.js'
 import { describeCause } from '../text/events.js'
-import { capitalize, count, duration, roundMillis, sentence, timeOfDay } from '../text/format.js'
+import {
+  capitalize,
+  count,
+  duration,
+  roundMillis,
+  sentence,
+  storageText,
+  timeOfDay,
+} from '../text/format.js'
 import { wall } from './clock.js'
 import { cloneTemplate, create, find, resizeChildren, setShape, setText, setTexts } from './dom.js'
 
@@ -22,7 +30,7 @@ const highUsage = 0.7
 const modes = { solo: 'no standby', paired: 'paired', waiting: 'holding back outputs' }
 const phases = {
   listening: 'looking for the peer',
-  drawing: 'both are empty, drawing lots',
+  drawing: 'both are starting, comparing',
   waiting: 'waiting for the peer or an operator',
   asking: 'requesting the state',
   'catching-up': 'catching up',
@@ -91,6 +99,7 @@ export class MemberCard {
     this.#set('arbiter', arbiterText(status))
     const stored = record?.isFailing ? 'cannot be written' : 'on disk'
     this.#set('record', record === undefined ? 'in memory' : stored)
+    this.#set('storage', storageText(status.storage))
     this.#set('unit', unit.place === 'process' ? 'unit process' : 'server process')
     this.#showLinks(status.links)
     this.#showQueues(status.queues)
@@ -130,13 +139,14 @@ export class MemberCard {
 
 /** 'Paired since 03:12:15\nPrimary since 03:12:10: takeover after the peer exited'. */
 function summaryOf(status: MemberStatus): string {
-  const { role, mode, modeSince, phase, since, cause, verdict, stateLost } = status
+  const { role, mode, modeSince, phase, since, cause, verdict, stateLost, storage } = status
   const sinceText = (at: number | undefined) => (at === undefined ? '' : ` since ${timeOfDay(at)}`)
   return [
     mode && `${modes[mode]}${sinceText(modeSince)}`,
-    phase && phases[phase],
+    storage?.recovery ? 'recovering the state from disk' : phase && phases[phase],
     cause && `${role}${sinceText(since)}: ${describeCause(cause, verdict)}`,
     stateLost && 'started with empty state; the earlier state is lost',
+    storage?.loss && 'restarted from disk; the last inputs may be lost',
   ]
     .flatMap((line) => (line ? [capitalize(line)] : []))
     .join('\n')

@@ -3,6 +3,8 @@
  * loads this folder in a browser, so its files import only each other and types.
  */
 
+import type { StorageStatus } from '../../api/status.js'
+
 const grouped = new Intl.NumberFormat('en-US')
 
 /** '1,204,331'. */
@@ -19,6 +21,18 @@ export function size(bytes: number): string {
   if (bytes < 1_000) return `${bytes} B`
   if (bytes < 1e6) return `${(bytes / 1e3).toFixed(1)} kB`
   return bytes < 1e9 ? `${(bytes / 1e6).toFixed(1)} MB` : `${(bytes / 1e9).toFixed(1)} GB`
+}
+
+/** 'frame 1,204 on disk, 3.1 MB', 'recovering, 40 % of 210.0 MB'. */
+export function storageText(storage: StorageStatus | undefined): string {
+  if (storage === undefined) return 'none'
+  const { state, recovery, durableFrameNo, unwrittenFrames, diskBytes } = storage
+  if (recovery) {
+    const { bytes, totalBytes } = recovery
+    return `recovering, ${percent(bytes / Math.max(1, totalBytes))} of ${size(totalBytes)}`
+  }
+  if (state === 'failing') return `failing, ${counted(unwrittenFrames, 'frame')} not on disk`
+  return state === 'ok' ? `frame ${count(durableFrameNo)} on disk, ${size(diskBytes)}` : state
 }
 
 /** Formats a ratio from 0 to 1: '3 %', '0.4 %'. */

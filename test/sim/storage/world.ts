@@ -83,6 +83,7 @@ export class World {
   takeovers = 0
   isFeeding = true
   isReceiverDown = false
+  #epoch = 0
   readonly #random: () => number
   readonly #receiver = createReceiver()
   readonly #sources = [0, 1].map((index) => new Source(this, index))
@@ -299,6 +300,10 @@ export class World {
         const where = `${event.history?.slice(0, 4)} ${event.epoch} at ${current?.state.count}`
         this.note(`${member.id} is ${event.role} (${event.cause}) in ${where}`)
         if (event.role !== 'primary' || current === undefined) return
+        // A hand-over can reach a stalled member after its sender has taken the role back. That
+        // primary is paired, so it commits nothing before it learns of the later epoch.
+        if (event.cause === 'switchover' && event.epoch < this.#epoch) return
+        this.#epoch = event.epoch
         this.judge.becamePrimary(current.state, String(event.history))
         for (const source of this.#sources) source.rewind()
       },

@@ -1,0 +1,158 @@
+/**
+ * `storage`: what keeping the state on disk costs. The peers are the same pair without storage, Redis
+ * with `appendfsync always`, and one `v8.serialize`. Both members write to the same disk.
+ */
+
+import { pairedRatio, type Subjects, withSubjects } from '../data/subjects.js'
+import { hotpairPart, measureLatencies } from '../pauses/latency.js'
+import { measureJoins } from '../pauses/rejoin.js'
+import { Child } from '../support/child.js'
+import {
+  atLeast,
+  atMost,
+  type Benchmark,
+  countOf,
+  type Findings,
+  type Row,
+  type Scale,
+} from '../support/findings.js'
+import { isInstalled } from '../support/machine.js'
+import { defaultEntries, entriesFor, secret } from '../support/orders.js'
+import { controlPorts } from '../support/ports.js'
+import { median, summarize } from '../support/statistics.js'
+import { optionsOfMember, withFolders } from '../support/storage.js'
+import type { Order } from './recovering.js'
+
+type Part = Pick<Findings, 'rows' | 'aims'>
+
+interface Run {
+  readonly scale: Scale
+  readonly signal: AbortSignal
+  readonly nextFolder: () => string
+}
+
+const [none, interval, always] = ['no storage', "'interval'", "'always'"]
+const redis = 'Redis appendfsync always + WAIT 1'
+const hasRedis = () => isInstalled('redis-server')
+
+/** A block is about as large as the log between two compactions, so each includes one. */
+async function throughput({ scale, signal, nextFolder }: Run, open: Subjects): Promise<Part> {
+  const pair = (storage?: object) => open.pair({ isSilent: false, secret, storage })
+  const children = new Map([
+    [none, await pair()],
+    [interval, await pair({ folder: nextFolder() })],
+    [always, await pair({ folder: nextFolder(), sync: 'always' })],
+  ])
+  if (hasRedis()) children.set(redis, await open.redis({ isDurable: true }))
+  const block = { count: scale.isQuick ? 10_000 : 240_000, bytes: 256, depth: 1_024 }
+  const rates = new Map<string, number[]>([...children.keys()].map((subject) => [subject, []]))
+  for (let round = -2; round < countOf(scale, 10, 1); round++) {
+    for (const [subject, child] of children) {
+      signal.throwIfAborted()
+      const rate = await child.ask<number>('stream', block)
+      if (round >= 0) rates.get(subject)?.push(rate)
+    }
+  }
+  const aim = (own: string, peer: string, bound: number) => {
+    const ratio = pairedRatio(rates.get(own) ?? [], rates.get(peer) ?? [])
+    return atLeast(`throughput: ${own} / ${peer}`, ratio, bound)
+  }
+  return {
+    rows: [...rates].map(([subject, values]) => {
+      return { subject, case: '256 B, 1,024 outstanding', unit: '/s', ...summarize(values) }
+    }),
+    aims: [aim(interval, none, 0.85), ...(hasRedis() ? [aim(always, redis, 1)] : [])],
+  }
+}
+
+async function latency({ scale, signal, nextFolder }: Run): Promise<Part> {
+  const part = (subject: string, sync?: string) => ({
+    ...hotpairPart(subject, defaultEntries, () => ({
+      storage: sync && { folder: nextFolder(), sync },
+    })),
+    case: 'input to output, 1,000/s',
+  })
+  const parts = [part(none), part(interval, 'interval'), part(always, 'always')]
+  const own = { ...scale, n: scale.isQuick ? 1 : 4, seconds: scale.isQuick ? 1 : 10 }
+  const rows = await measureLatencies(parts, own, signal)
+  const ratio = (rows[1]?.p999 ?? Number.NaN) / (rows[0]?.p999 ?? Number.NaN)
+  return { rows, aims: [atMost(`p99.9: ${interval} / ${none}`, ratio, 1.5)] }
+}
+
+async function restart({ scale, signal, nextFolder }: Run): Promise<Part> {
+  const megabytes = scale.isQuick ? 1 : 50
+  const options = { storage: { folder: nextFolder() } }
+  const joins = await measureJoins(megabytes, scale.isQuick ? 1 : 7, signal, options)
+  const ratio = median(joins.gapMs) / median(joins.serializeMs)
+  return {
+    rows: joins.rows.map((row) => ({ ...row, case: `standby restart, ${row.case}` })),
+    aims: [atMost('standby restart: output gap / v8.serialize, p50', ratio, 0.05)],
+  }
+}
+
+/** The log is as large as the snapshot, which is the most that compaction by replay allows. */
+async function recover(megabytes: number, { scale, nextFolder }: Run) {
+  const { a, b } = await controlPorts()
+  const members = { a: `127.0.0.1:${a}`, b: `127.0.0.1:${b}` }
+  const pair = { pair: 'bench', members, arbiter: 'none', storage: { folder: nextFolder() } }
+  // `openMember` validates the options. The long start window keeps the recovering member idle.
+  const options = optionsOfMember(pair, 'a') as unknown as Order['options']
+  const order = {
+    options,
+    entries: entriesFor(megabytes),
+    frames: Math.round((megabytes * 1e6) / 290),
+  }
+  const ask = async <Result>(name: string, startWindowMs: number) => {
+    const child = await Child.start(new URL('./recovering.js', import.meta.url))
+    const given = { ...order, options: { ...options, startWindowMs } }
+    return child.ask<Result>(name, given).finally(() => child.end())
+  }
+  await ask('fill', 500)
+  const results: { ms: number; mib: number }[] = []
+  while (results.length < (scale.isQuick ? 1 : 3)) results.push(await ask('recover', 600_000))
+  return { megabytes, ms: results.map(({ ms }) => ms), mib: results.map(({ mib }) => mib) }
+}
+
+async function recovery(run: Run): Promise<Part> {
+  const small = await recover(run.scale.isQuick ? 1 : 20, run)
+  const large = await recover(run.scale.isQuick ? 2 : 200, run)
+  const rows = [small, large].flatMap(({ megabytes, ms, mib }): Row[] => {
+    const name = `recovery, ${megabytes} MB and as much log`
+    return [
+      { case: name, subject: 'time', unit: 'ms', ...summarize(ms) },
+      { case: name, subject: 'peak memory', unit: 'MiB', ...summarize(mib) },
+    ]
+  })
+  const perMegabyte = (of: 'ms' | 'mib') =>
+    median(large[of]) / large.megabytes / (median(small[of]) / small.megabytes)
+  const sizes = `per MB: ${large.megabytes} MB / ${small.megabytes} MB`
+  const aims = [
+    atMost(`recovery time ${sizes}`, perMegabyte('ms'), 1.25),
+    atMost(`recovery memory ${sizes}`, perMegabyte('mib'), 1.25),
+  ]
+  return { rows, aims }
+}
+
+function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
+  return withFolders(async (nextFolder) => {
+    const own = { scale, signal, nextFolder }
+    const parts = [
+      await withSubjects((open) => throughput(own, open)),
+      await latency(own),
+      await restart(own),
+      await recovery(own),
+    ]
+    return {
+      rows: parts.flatMap(({ rows }) => rows),
+      aims: parts.flatMap(({ aims }) => aims),
+      skipped: hasRedis() ? [] : [{ subject: redis, reason: 'redis-server is not installed' }],
+      notes: [],
+    }
+  })
+}
+
+export const storage: Benchmark = {
+  name: 'storage',
+  what: 'throughput, latency, restart and recovery with the state on disk',
+  run,
+}
