@@ -59,7 +59,7 @@ serve({
     const before = delivered
     const began = performance.now()
     await pipeline(send, block.count, block)
-    await untilDelivered(before + block.count)
+    if (!isSilent) await untilDelivered(before + block.count)
     return (block.count / (performance.now() - began)) * 1000
   },
 })

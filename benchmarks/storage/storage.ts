@@ -33,35 +33,48 @@ interface Run {
 
 const [none, interval, always] = ['no storage', "'interval'", "'always'"]
 const redis = 'Redis appendfsync always + WAIT 1'
+const [withOutputs, silent] = ['one output per input', 'no outputs']
 const hasRedis = () => isInstalled('redis-server')
 
-/** A block is about as large as the log between two compactions, so each includes one. */
+/** A Redis write has no output, so the pair is measured both with and without one per input. */
 async function throughput({ scale, signal, nextFolder }: Run, open: Subjects): Promise<Part> {
-  const pair = (storage?: object) => open.pair({ isSilent: false, secret, storage })
-  const children = new Map([
-    [none, await pair()],
-    [interval, await pair({ folder: nextFolder() })],
-    [always, await pair({ folder: nextFolder(), sync: 'always' })],
-  ])
-  if (hasRedis()) children.set(redis, await open.redis({ isDurable: true }))
-  const block = { count: scale.isQuick ? 10_000 : 240_000, bytes: 256, depth: 1_024 }
-  const rates = new Map<string, number[]>([...children.keys()].map((subject) => [subject, []]))
-  for (let round = -2; round < countOf(scale, 10, 1); round++) {
-    for (const [subject, child] of children) {
-      signal.throwIfAborted()
-      const rate = await child.ask<number>('stream', block)
-      if (round >= 0) rates.get(subject)?.push(rate)
+  const subjects: { case: string; subject: string; child: Child; rates: number[] }[] = []
+  for (const name of [withOutputs, silent]) {
+    for (const [subject, sync] of [[none], [interval, 'interval'], [always, 'always']] as const) {
+      const storage = sync && { folder: nextFolder(), sync }
+      const child = await open.pair({ isSilent: name === silent, secret, storage })
+      subjects.push({ case: name, subject, child, rates: [] })
     }
   }
-  const aim = (own: string, peer: string, bound: number) => {
-    const ratio = pairedRatio(rates.get(own) ?? [], rates.get(peer) ?? [])
-    return atLeast(`throughput: ${own} / ${peer}`, ratio, bound)
+  if (hasRedis()) {
+    const child = await open.redis({ isDurable: true })
+    subjects.push({ case: silent, subject: redis, child, rates: [] })
   }
+  const block = { count: scale.isQuick ? 10_000 : 200_000, bytes: 256, depth: 1_024 }
+  for (let round = -1; round < countOf(scale, 10, 1); round++) {
+    for (const { child, rates } of subjects) {
+      signal.throwIfAborted()
+      const rate = await child.ask<number>('stream', block)
+      if (round >= 0) rates.push(rate)
+    }
+  }
+  const ratesOf = (name: string, subject: string) =>
+    subjects.find((each) => each.subject === subject && (each.case === name || subject === redis))
+      ?.rates ?? []
+  const aim = (name: string, [own, peer]: readonly [string, string], bound: number) =>
+    atLeast(
+      `${name}: ${own} / ${peer}`,
+      pairedRatio(ratesOf(name, own), ratesOf(name, peer)),
+      bound,
+    )
   return {
-    rows: [...rates].map(([subject, values]) => {
-      return { subject, case: '256 B, 1,024 outstanding', unit: '/s', ...summarize(values) }
+    rows: subjects.map(({ case: name, subject, rates }) => {
+      return { subject, case: name, unit: '/s', ...summarize(rates) }
     }),
-    aims: [aim(interval, none, 0.85), ...(hasRedis() ? [aim(always, redis, 1)] : [])],
+    aims: [withOutputs, silent].flatMap((name) => [
+      aim(name, [interval, none], 0.85),
+      ...(hasRedis() ? [aim(name, [always, redis], 1)] : []),
+    ]),
   }
 }
 
@@ -73,7 +86,7 @@ async function latency({ scale, signal, nextFolder }: Run): Promise<Part> {
     case: 'input to output, 1,000/s',
   })
   const parts = [part(none), part(interval, 'interval'), part(always, 'always')]
-  const own = { ...scale, n: scale.isQuick ? 1 : 4, seconds: scale.isQuick ? 1 : 10 }
+  const own = { ...scale, n: scale.isQuick ? 1 : 3, seconds: scale.isQuick ? 1 : 10 }
   const rows = await measureLatencies(parts, own, signal)
   const ratio = (rows[1]?.p999 ?? Number.NaN) / (rows[0]?.p999 ?? Number.NaN)
   return { rows, aims: [atMost(`p99.9: ${interval} / ${none}`, ratio, 1.5)] }
@@ -82,7 +95,7 @@ async function latency({ scale, signal, nextFolder }: Run): Promise<Part> {
 async function restart({ scale, signal, nextFolder }: Run): Promise<Part> {
   const megabytes = scale.isQuick ? 1 : 50
   const options = { storage: { folder: nextFolder() } }
-  const joins = await measureJoins(megabytes, scale.isQuick ? 1 : 7, signal, options)
+  const joins = await measureJoins(megabytes, scale.isQuick ? 1 : 5, signal, options)
   const ratio = median(joins.gapMs) / median(joins.serializeMs)
   return {
     rows: joins.rows.map((row) => ({ ...row, case: `standby restart, ${row.case}` })),

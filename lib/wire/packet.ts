@@ -127,6 +127,9 @@ export const slabBytes = 65_536
 
 const allocateSlab = () => Buffer.allocUnsafeSlow(slabBytes)
 
+// Every frame has a source name. Up to this length, a loop is faster than two calls into Node.js.
+const maxCopiedText = 40
+
 /** The largest value that `u48` accepts. */
 export const maxU48: number = 2 ** 48 - 1
 
@@ -242,6 +245,7 @@ export class PacketWriter {
   /** A u16 length and the text in UTF-8. */
   string(value: string): this {
     if (value === '') return this.u16(0)
+    if (value.length <= maxCopiedText && this.#tryAscii(value)) return this
     const length = Buffer.byteLength(value)
     if (length > 0xffff) throw new RangeError(`a string of ${length} bytes exceeds 65,535`)
     this.u16(length)
@@ -257,6 +261,22 @@ export class PacketWriter {
     this.#taken = this.#at
     if (this.#slab.length > slabBytes) this.#adopt(Buffer.alloc(0))
     return packets
+  }
+
+  // Writes nothing and returns false unless `value` is ASCII.
+  #tryAscii(value: string): boolean {
+    const { length } = value
+    const at = this.#reserve(2 + length)
+    const slab = this.#slab
+    let bits = 0
+    for (let index = 0; index < length; index += 1) {
+      const code = value.charCodeAt(index)
+      bits |= code
+      slab[at + 2 + index] = code
+    }
+    this.#view.setUint16(at, length, true)
+    if (bits > 0x7f) this.#at = at
+    return bits <= 0x7f
   }
 
   // Reserves `count` bytes and returns their offset. This may replace the slab, so callers must

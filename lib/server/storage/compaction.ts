@@ -4,6 +4,7 @@
  */
 
 import { reasonOf } from '../../api/errors.js'
+import type { ClockPort } from '../../ports/clock.js'
 import type { StorageOptions } from '../../ports/storage.js'
 import { blocksOf, type StateImage, writeSnapshotFile } from '../../store/snapshot-file.js'
 import { type StorageFolder, sizeOf } from '../../store/storage-folder.js'
@@ -15,6 +16,9 @@ import type { StorageLog } from '../../store/storage-log.js'
  */
 const growthByReplay = 1
 const growthInline = 4
+/** Pauses take at most 1 % of the time, unless the log grows to this many times its limit. */
+const restFactor = 100
+const maxOvergrowth = 4
 
 export class Compaction {
   /** Why the last attempt failed, until one succeeds. */
@@ -25,18 +29,19 @@ export class Compaction {
   writes = 0
   readonly #folder: StorageFolder
   readonly #log: StorageLog
-  readonly #options: StorageOptions
+  readonly #options: StorageOptions & { readonly clock: ClockPort }
   /** Returns undefined while the replica and the log do not match. May throw. */
   readonly #capture: () => StateImage | undefined
   #running: { readonly done: Promise<void>; readonly abort: AbortController } | undefined
   /** After a failure, the size of the log at which to try again. */
   #retryAtBytes = 0
   #hasReplayFailed = false
+  #restUntil = 0
 
   constructor(
     folder: StorageFolder,
     log: StorageLog,
-    options: StorageOptions,
+    options: StorageOptions & { readonly clock: ClockPort },
     capture: () => StateImage | undefined,
   ) {
     this.#folder = folder
@@ -57,7 +62,9 @@ export class Compaction {
   /** Starts a compaction if one is due. Call it between frames. */
   check(): void {
     if (this.#running || !this.#log.hasWritten || this.#log.failure !== undefined) return
-    if (sizeOf(this.#folder.chain) < Math.max(this.#limitBytes, this.#retryAtBytes)) return
+    const overgrowth = this.#options.clock.now() < this.#restUntil ? maxOvergrowth : 1
+    const dueBytes = Math.max(overgrowth * this.#limitBytes, this.#retryAtBytes)
+    if (sizeOf(this.#folder.chain) < dueBytes) return
     void this.run(this.#usesReplay)
   }
 
@@ -87,7 +94,10 @@ export class Compaction {
 
   async #compact(byReplay: boolean, signal: AbortSignal): Promise<void> {
     const { place } = this.#folder
+    const { clock } = this.#options
+    const startedAt = clock.now()
     const image = byReplay ? undefined : this.#capture()
+    this.#restUntil = startedAt + restFactor * (clock.now() - startedAt)
     if (!byReplay && image === undefined) return
     const start = await this.#log.checkpoint(true)
     if (start === undefined) return

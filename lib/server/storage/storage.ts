@@ -97,7 +97,12 @@ export class Storage<State> {
       beforeWrite: () => this.#logDeliveries(),
       changed: () => this.#isClosing || owner.changed(),
     })
-    this.#compaction = new Compaction(this.folder, this.log, options, () => this.#capture())
+    this.#compaction = new Compaction(
+      this.folder,
+      this.log,
+      { ...options, clock: context.options.clock },
+      () => this.#capture(),
+    )
   }
 
   /** Checks the folder's files. Rejects if they are foreign, too new or unreadable. */
