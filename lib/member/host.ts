@@ -153,8 +153,6 @@ export class Host<State> {
   async open(first?: () => Promise<void>): Promise<void> {
     const { addresses, signal } = this.#config
     try {
-      const { storage } = this.server
-      if (storage) this.#storageLock = await openStorage(storage.folder.place, () => storage.open())
       if (first !== undefined) await first()
       this.#installGuard()
       if (this.#config.keeper) this.#keeper = Keeper.acquire()
@@ -164,6 +162,8 @@ export class Host<State> {
       signal?.throwIfAborted()
       await this.arbitration.open()
       await this.journal?.open()
+      const { storage } = this.server
+      if (storage) this.#storageLock = await openStorage(storage.folder.place, () => storage.open())
       await this.#openDataLink()
       signal?.throwIfAborted()
     } catch (error) {

@@ -141,6 +141,14 @@ export function coldStartReason(state: StartingState, self: MemberId): string {
   if (theirs?.stored?.kind === 'unusable') {
     return `${subject} ${has}, but ${other} may have more in files that it cannot use; repair those, or force a member`
   }
+  if (
+    stored?.kind === 'recovered' &&
+    stored.isSolo &&
+    theirs?.stored?.kind === 'recovered' &&
+    theirs.stored.isSolo
+  ) {
+    return `${subject} ${has}, but both members ran solo (split brain); force the one to keep`
+  }
   if (theirs && theirs.role !== 'stopped')
     return `${subject} ${has}, and waits for ${other}, which is ${theirs.role}`
   if (phase !== 'waiting') return `${subject} ${has}, and is listening for ${other}`

@@ -93,11 +93,17 @@ export async function openStorage(
 
 const program = fileURLToPath(new URL('../replay/compact.js', import.meta.url))
 
+/** Loaders and memory limits apply to the replay too, but not a debugger's port or a `-e` script. */
+function isInherited(flag: string, index: number, flags: readonly string[]): boolean {
+  const isScript = /^(-e|-p|--eval|--print)$/.test(flags[index - 1] ?? '')
+  return !isScript && !/^(-e$|-p$|--(inspect|watch|eval|print|input-type|test))/.test(flag)
+}
+
 /** A process rather than a thread, so that running out of memory cannot take the member along. */
 function compact(job: CompactionJob, signal: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {
     const child = fork(program, {
-      execArgv: process.execArgv.filter((flag) => !/^--(inspect|watch)/.test(flag)),
+      execArgv: process.execArgv.filter(isInherited),
       // HOTPAIR_REPLAY makes `openMember` refuse, in case the module calls it.
       env: { ...process.env, HOTPAIR_REPLAY: '1' },
       serialization: 'advanced',

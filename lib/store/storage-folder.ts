@@ -31,6 +31,7 @@ const namePattern = /^(\d{10})\.(snapshot|log)$/
 const leftoverPattern = /^\d{10}\.\w+(\.\w+)?\.tmp$/
 const replacedPattern = /^\d{10}\.(snapshot|log)\.replaced$/
 const noteName = 'recovery.note'
+const revokedName = 'not-solo'
 
 export interface StorageFile {
   readonly no: number
@@ -62,6 +63,8 @@ export class StorageFolder {
   segments: Segment[] = []
   /** What `read` has cut off the last log. */
   tornBytes = 0
+  /** An empty file overrides the last mark's claim to be solo. */
+  isSoloRevoked = false
   /** The highest number that a file has or may have. */
   #lastNo = 0
 
@@ -97,6 +100,7 @@ export class StorageFolder {
     const { disk, folder } = this.place
     for (const name of [...(await disk.list(folder))].sort()) {
       const [, digits, kind] = namePattern.exec(name) ?? []
+      this.isSoloRevoked ||= name === revokedName
       if (digits === undefined) continue
       const [no, path] = [Number(digits), join(folder, name)]
       const reader = await disk.open(path)
@@ -245,6 +249,21 @@ export class StorageFolder {
     const { disk, folder } = this.place
     const leftovers = (await disk.list(folder)).filter((name) => leftoverPattern.test(name))
     for (const name of leftovers) await disk.remove(join(folder, name))
+  }
+
+  /** Works on a full disk, which takes no new mark. */
+  async revokeSolo(): Promise<void> {
+    const { disk, folder } = this.place
+    this.isSoloRevoked = true
+    await (await disk.createSynced(join(folder, revokedName))).close()
+    await disk.sync(folder)
+  }
+
+  /** Call once a new mark is on the disk. A file that remains only makes the member wait. */
+  async trustMarks(): Promise<void> {
+    if (!this.isSoloRevoked) return
+    this.isSoloRevoked = false
+    await this.place.disk.remove(join(this.place.folder, revokedName)).catch(() => {})
   }
 
   /** Resolves if the disk takes `bytes` more. */

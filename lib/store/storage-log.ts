@@ -265,7 +265,10 @@ export class StorageLog {
 
   #nextWrite(): (() => Promise<void>) | undefined {
     const rebase = this.#rebase
-    if (this.hasGap || this.#isAbandoned) return undefined
+    if (this.#isAbandoned) return undefined
+    const isClaimStale = this.claimed.isSolo && !this.#owner.flags().isSolo
+    if (isClaimStale && this.#error !== undefined) return () => this.#revokeSolo()
+    if (this.hasGap) return undefined
     if (rebase !== undefined) return () => this.#writeRebase(rebase)
     if (this.#batches.length === 0 && this.#isFlushWanted) {
       this.#isFlushWanted = false
@@ -326,6 +329,7 @@ export class StorageLog {
     const segment = this.#folder.segments.at(-1)
     if (segment) segment.bytes = this.#file.bytes
     this.claimed = flags
+    if (this.#folder.isSoloRevoked) await this.#folder.trustMarks()
     for (const body of batch.bodies) this.#entries.release(body)
     if (generation !== this.#generation) return
     this.#batches.shift()
@@ -349,6 +353,7 @@ export class StorageLog {
       writeSnapshotFile(place, path, blocksOf(place, rebase.image), options),
     )
     this.claimed = flags
+    await this.#folder.trustMarks()
     // Files that remain are removed with the next snapshot.
     await this.#folder.prune(0, this.setsAside).catch(() => {})
     await place.disk.remove(this.#folder.notePath).catch(() => {})
@@ -356,6 +361,12 @@ export class StorageLog {
     if (rebase !== this.#rebase) return
     this.#rebase = undefined
     this.#onWritten(rebase.end, flags)
+  }
+
+  /** Lets the peer pair although the log cannot be written. */
+  async #revokeSolo(): Promise<void> {
+    await this.#folder.revokeSolo()
+    this.claimed = { ...this.claimed, isSolo: false }
   }
 
   /**

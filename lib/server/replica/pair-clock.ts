@@ -52,8 +52,9 @@ export class PairClock {
     this.#last = Math.max(this.#last, stamp)
   }
 
-  /** After a stop of both members: continues from the wall clock, unless that is behind. */
-  resume(): void {
+  /** Takes a timestamp from a log. Time continues from the wall clock, unless that is behind. */
+  replayed(stamp: number): void {
+    this.#last = Math.max(this.#last, stamp)
     this.#offset = undefined
   }
 

@@ -19,6 +19,10 @@ const growthInline = 4
 /** Pauses take at most 1 % of the time, unless the log grows to this many times its limit. */
 const restFactor = 100
 const maxOvergrowth = 4
+/** A replay is given up at this many times the limit. It may hang, or never catch up. */
+const maxReplayOvergrowth = 8
+
+const tooSlow = 'it hangs, or is slower than the log grows'
 
 export class Compaction {
   /** Why the last attempt failed, until one succeeds. */
@@ -61,11 +65,14 @@ export class Compaction {
 
   /** Starts a compaction if one is due. Call it between frames. */
   check(): void {
+    const logBytes = sizeOf(this.#folder.chain)
+    if (this.#usesReplay && logBytes > maxReplayOvergrowth * this.#limitBytes) {
+      this.#running?.abort.abort(tooSlow)
+    }
     if (this.#running || !this.#log.hasWritten || this.#log.failure !== undefined) return
     const overgrowth = this.#options.clock.now() < this.#restUntil ? maxOvergrowth : 1
     const dueBytes = Math.max(overgrowth * this.#limitBytes, this.#retryAtBytes)
-    if (sizeOf(this.#folder.chain) < dueBytes) return
-    void this.run(this.#usesReplay)
+    if (logBytes >= dueBytes) void this.run(this.#usesReplay)
   }
 
   /** Never rejects. */
@@ -73,8 +80,9 @@ export class Compaction {
     const abort = new AbortController()
     const done = this.#compact(byReplay, abort.signal)
       .catch((error: unknown) => {
-        if (abort.signal.aborted) return
-        this.failure = `${byReplay ? 'the replay' : 'the snapshot'} failed: ${reasonOf(error)}`
+        const { aborted, reason = error } = abort.signal
+        if (aborted && reason !== tooSlow) return
+        this.failure = `${byReplay ? 'the replay' : 'the snapshot'} failed: ${reasonOf(reason)}`
         // The log must not grow without limit, so the next attempt accepts the pause.
         this.#hasReplayFailed = byReplay
         this.#retryAtBytes = sizeOf(this.#folder.chain) + this.#limitBytes / 4

@@ -146,6 +146,7 @@ export class LogPlayer<State> {
     const isShared = this.#options.region !== undefined
     const snapshot = isShared ? sealSnapshot(incoming.bytes, storedPages.arrived) : incoming.bytes
     replica.restore(snapshot, incoming.begin, instant(0), storedPages, this.#otherVersion)
+    replica.clock.replayed(0)
     this.frameEpoch = replica.frameEpoch
     this.#noteVersions()
   }
@@ -163,7 +164,7 @@ export class LogPlayer<State> {
     this.#options.onFrame?.(frame)
     this.isAltered ||= entry.isMixed || isSkipped
     this.frameEpoch = replica.epoch
-    replica.clock.observe(stamp, instant(0))
+    replica.clock.replayed(stamp)
     if (kind !== 'timer' && source !== '') replica.sources.record(source, seq, frame.frameNo, data)
     if (isSkipped) replica.skip(frame)
     else replica.apply(frame)

@@ -72,6 +72,8 @@ export class Storage<State> {
   #isSolo = false
   #isMixed = false
   #isClosing = false
+  /** The newest snapshot has at least this many frames. */
+  #snapshotFrames = 0
   /** Per channel, the last delivery that the log has. */
   #loggedSent: number[] = []
   /** Set while the log is being written. */
@@ -141,7 +143,8 @@ export class Storage<State> {
   #onRecovered(recovery: Recovery<State>, player: LogPlayer<State>): void {
     if (recovery !== this.#recovery) return
     const replica = this.#replica
-    const { isSolo, isComplete, isClosed } = recovery.flags
+    const { isComplete, isClosed } = recovery.flags
+    const isSolo = recovery.flags.isSolo && !this.folder.isSoloRevoked
     this.#recovery = undefined
     this.#isAltered = player.isAltered || recovery.isSalvaged
     this.#isSolo = isSolo
@@ -152,7 +155,7 @@ export class Storage<State> {
     this.log.resume({ epoch: replica.epoch, frameEpoch: player.frameEpoch, frames: replica.frames })
     this.#forgetDeliveries()
     replica.ledger.store()
-    replica.clock.resume()
+    this.#snapshotFrames = replica.frames - recovery.progress.frames
     // The last frames of a paired member may never have been accepted, so they are no orphans.
     this.#soloLog.endEpoch(isSolo ? replica.frames : 0)
     if (player.mismatch !== undefined) {
@@ -276,6 +279,7 @@ export class Storage<State> {
     const { epoch, frameEpoch, frames } = this.#replica
     void this.#compaction.cancel()
     this.#isAltered = false
+    this.#snapshotFrames = frames
     this.#forgetDeliveries()
     const image = () => captureImage(this.#replica, this.#server.region?.buffer, snapshot)
     this.#tryRebase(image, { epoch, frameEpoch, frames })
@@ -399,20 +403,12 @@ export class Storage<State> {
 
   get status(): StorageStatus {
     const { folder, sync } = this.#options
-    const { durable, frames, queuedBytes, failure } = this.log
+    const { durable, frames, queuedBytes } = this.log
     const { formerFrames } = this.#replica
-    const working = failure === undefined ? 'ok' : 'failing'
-    const hasState = this.#replica.current !== undefined
     return {
       folder,
       sync,
-      state: this.#blocked
-        ? 'unusable'
-        : this.#recovery
-          ? 'recovering'
-          : hasState
-            ? working
-            : 'empty',
+      state: this.#state,
       durableFrameNo: Math.max(0, durable.frames - formerFrames),
       unwrittenFrames: frames - durable.frames,
       unwrittenBytes: queuedBytes,
@@ -422,6 +418,13 @@ export class Storage<State> {
       recovery: this.#blocked ? undefined : this.#recovery?.progress,
       loss: this.#loss,
     }
+  }
+
+  get #state(): StorageStatus['state'] {
+    if (this.#blocked) return 'unusable'
+    if (!this.#hasRecovered && !this.folder.isEmpty) return 'recovering'
+    if (this.#replica.current === undefined) return 'empty'
+    return this.log.failure === undefined ? 'ok' : 'failing'
   }
 
   get problems(): ProblemMessages {
@@ -451,7 +454,8 @@ export class Storage<State> {
       this.log.retryNow()
       if (this.log.hasGap && isClean) this.#tryRebase(() => this.#capture(), this.log.end)
       isSaved = (await this.log.checkpoint()) !== undefined
-      if (isSaved && isClean && this.#hasLoggedFrames) await this.#compaction.run(false)
+      const hasNewFrames = this.log.frames > this.#snapshotFrames
+      if (isSaved && isClean && hasNewFrames) await this.#compaction.run(false)
       if (isSaved) await this.log.checkpoint()
     }
     if (wasActive) await this.#untilStalled(save())
@@ -460,10 +464,6 @@ export class Storage<State> {
     this.#timer = undefined
     await this.log.close()
     return isSaved
-  }
-
-  get #hasLoggedFrames(): boolean {
-    return this.folder.chain[0]?.link?.frames !== this.log.frames
   }
 
   #untilStalled(work: Promise<void>): Promise<void> {

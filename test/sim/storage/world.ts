@@ -212,6 +212,7 @@ export class World {
     const before = { count: state.count, hash: state.hash }
     const input = frame.timer === undefined ? `${frame.source} ${frame.seq}` : undefined
     if (ctx.now < state.now) this.judge.report('S5', 'pair time went back')
+    if (ctx.now > this.clock.wall() + 3_000) this.judge.report('S5', 'pair time jumped ahead')
     state.count += 1
     state.now = ctx.now
     state.hash = (Math.imul(state.hash, 31) + ctx.random() * 2 ** 32 + (frame.seq ?? 0)) >>> 0
