@@ -235,6 +235,7 @@ t.test('the open functions require their arguments', async (t) => {
     monotonicNanos: [],
     openRegion: [regionOptions, () => {}],
     socketPair: [],
+    tryLock: [2 ** 30],
     openKeeper: [],
     openUnit: [socketPath(), noManager, () => {}],
   }

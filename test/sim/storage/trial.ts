@@ -5,9 +5,11 @@
  */
 
 import { compareStored } from '#lib/core/cold-start.js'
+import type { Presence } from '#lib/core/presence.js'
+import type { StoredState } from '#lib/core/state.js'
 import type { step } from '#lib/core/step.js'
 import type { SimWraps } from '#lib/sim/member.js'
-import { type MemberId, millis, peerOf } from '#lib/util/branded.js'
+import { epochOf, type MemberId, millis, peerOf } from '#lib/util/branded.js'
 import { streamOf } from '../swarm/random.js'
 import type { Outcome } from '../swarm/trial.js'
 import type { State } from './judge.js'
@@ -20,13 +22,22 @@ interface Canary {
   readonly plant?: (world: World) => void
 }
 
-/** A starting member reports its position reversed, so every comparison prefers the older state. */
+/** Reflects the peer's position at the member's own, so that the newer state seems to be the older. */
+function mirrored(presence: Presence, own: StoredState | undefined): Presence {
+  const { stored } = presence
+  if (own?.kind !== 'recovered' || stored?.kind !== 'recovered') return presence
+  const epoch = epochOf(Math.max(0, 2 * own.epoch - stored.epoch))
+  return { ...presence, stored: { ...stored, epoch, frames: 2 * own.frames - stored.frames } }
+}
+
 const olderWins = (own: typeof step): typeof step => {
   return (state, event, config) => {
-    if (event.type !== 'recovered' || event.stored.kind !== 'recovered')
-      return own(state, event, config)
-    const stored = { ...event.stored, frames: 2 ** 40 - event.stored.frames }
-    return own(state, { ...event, stored }, config)
+    if (state.role === 'starting' && event.type === 'heard') {
+      return own(state, { ...event, presence: mirrored(event.presence, state.stored) }, config)
+    }
+    if (state.peer === undefined || event.type !== 'recovered') return own(state, event, config)
+    const peer = { ...state.peer, presence: mirrored(state.peer.presence, event.stored) }
+    return own({ ...state, peer }, event, config)
   }
 }
 

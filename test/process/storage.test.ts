@@ -1,0 +1,73 @@
+/** `storage` under `hotpair run`: cold starts, compaction by replay, suspect frames and backups. */
+
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import { eventually, soon } from '../member/support.js'
+import { hotpair, startAtTerminal } from './commands.js'
+import { coldStarts, ids, StoredPair } from './stored-pair.js'
+
+t.setTimeout(300_000)
+
+for (const sync of ['interval', 'always']) t.test(sync, (t) => coldStarts(t, sync, 3))
+
+t.test('a backup of a running pair restores into empty folders', async (t) => {
+  const pair = await StoredPair.create(t, 'interval')
+  const { root, lines } = pair
+  const path = join(root, 'backup')
+  const command = (name, id, file = path) => [name, file, '--config', pair.configOf(id)]
+  for (const id of ids) pair.start(id)
+  await pair.work()
+  await eventually(() => pair.highest('compactions') > 0, 'a replay has built a snapshot')
+  t.notMatch(pair.running.a.out + pair.running.b.out, 'compaction-failing')
+
+  const accepted = pair.highest('durable')
+  const { id } = lines.began[0]
+  const backup = await hotpair(t, [...command('backup', id), '--json'])
+  t.hasStrict(backup, { code: 0, err: '' })
+  const { frames } = JSON.parse(backup.out)
+  t.ok(frames >= accepted)
+  t.match(await hotpair(t, command('backup', id)), { code: 1, err: /already exists/ })
+  t.match(await hotpair(t, command('restore', id)), { code: 1, err: /STORAGE_IN_USE/ })
+  await pair.stop('SIGKILL')
+  t.match(await hotpair(t, command('restore', id)), { code: 1, err: /already holds a state/ })
+
+  for (const each of ids) rmSync(join(root, each), { recursive: true, maxRetries: 5 })
+  const damaged = readFileSync(path)
+  damaged[damaged.length >> 1] ^= 1
+  writeFileSync(`${path}-damaged`, damaged)
+  const refused = await hotpair(t, command('restore', 'b', `${path}-damaged`))
+  t.match(refused, { code: 1, err: /damaged at offset \d+.*STORAGE_DAMAGED/ })
+  t.same(readdirSync(join(root, 'b')), [])
+  const restored = await soon(startAtTerminal(t, command('restore', 'b')).ended, 'it has ended')
+  t.match(restored, { code: 0, out: /\d+ ?% of .*restored a state of/ })
+
+  const from = lines.began.length
+  for (const each of ids) pair.start(each)
+  await pair.work()
+  const { hash } = lines.output.find(({ count }) => count === frames)
+  t.hasStrict(lines.began[from], { id: 'b', count: frames, hash })
+  t.not(lines.began[from].history, lines.began[0].history)
+})
+
+t.test('a frame that crashes the recovery causes no restart loop', async (t) => {
+  const pair = await StoredPair.create(t, 'always', { onSuspect: 'halt' })
+  for (const id of ids) pair.start(id)
+  await pair.work(2)
+  await pair.stop('SIGKILL')
+  const env = { POISON: join(pair.root, 'poison') }
+  const { id } = pair.lines.began[0]
+  writeFileSync(env.POISON, '')
+  for (const _ of [1, 2]) {
+    t.equal((await soon(pair.start(id, env).ended, 'the frame has killed it')).code, null)
+  }
+  const halted = pair.start(id, env)
+  await eventually(() => halted.out.includes('ERR_HOTPAIR_SUSPECT'), 'it stops before the frame')
+  t.match(halted.out, 'twice in frame 30')
+  await pair.stop('SIGTERM', [id])
+
+  const accepted = pair.highest('accepted')
+  for (const each of ids) pair.start(each)
+  await pair.work()
+  t.ok(pair.lines.began.at(-1).count >= accepted, 'the fixed application recovers everything')
+})

@@ -1,0 +1,277 @@
+/** The rules of `storage` (docs/STORAGE.md), one scenario each, and a fixed batch of seeds. */
+
+import t from 'tap'
+import { StorageTrial, storageCanaries } from './trial.js'
+import { ids, World } from './world.js'
+
+t.setTimeout(300_000)
+
+const orders = [
+  ['a', 'b'],
+  ['b', 'a'],
+]
+
+/** A pair under load. */
+async function running(settings = {}, prepare = (_) => {}) {
+  const world = new World(settings)
+  prepare(world)
+  world.start(...ids)
+  if (!(await world.until(() => world.pair.isPaired))) throw new Error(world.describe())
+  await world.run(600)
+  const primary = world.pair.primary.id
+  return { world, primary, standby: primary === 'a' ? 'b' : 'a' }
+}
+
+const codesOf = (world) => new Set(world.faults.map(({ error }) => error.code))
+const storageOf = (world, id) => world.pair.member(id).server.storage
+
+async function assertClean(t, world) {
+  await world.finish()
+  t.same(world.judge.violations, [])
+}
+
+async function assertWaits(t, world, id) {
+  await world.run(3_000)
+  t.equal(world.pair.member(id).role, 'starting', `${id} waits`)
+}
+
+/** Flips a bit in the first frames of the oldest log. */
+function damage(world, id) {
+  const [path, bytes] = [...world.disks[id].files].find(([name]) => name.endsWith('.log'))
+  bytes[bytes.length >> 1] ^= 1
+  return path
+}
+
+for (const kind of ['plain', 'shared', 'converted']) {
+  t.test(`a clean stop keeps a ${kind} state and its undelivered outputs`, async (t) => {
+    const { world } = await running({ kind })
+    world.isReceiverDown = true
+    await world.run(200)
+    await world.close(...ids)
+    world.judge.onCleanStop()
+    for (const id of ids) world.cutPower(id)
+    world.isReceiverDown = false
+    world.start(...ids)
+    await assertClean(t, world)
+    t.equal(world.judge.newHistories, 0)
+  })
+}
+
+for (const [first, second] of orders) {
+  t.test(`after a power cut of both, ${first} waits for ${second}`, async (t) => {
+    const { world } = await running({ sync: 'always' })
+    for (const id of ids) world.cutPower(id)
+    world.start(first)
+    await assertWaits(t, world, first)
+    world.start(second)
+    await assertClean(t, world)
+    t.hasStrict(world.judge, { newHistories: 0, lostInputs: 0 })
+  })
+}
+
+t.test("with 'interval', a power cut of both is reported and begins a history", async (t) => {
+  const { world } = await running({ paceMs: 2 })
+  await world.run(50)
+  for (const id of ids) world.cutPower(id)
+  world.start(...ids)
+  await assertClean(t, world)
+  t.equal(world.judge.newHistories, 1)
+  t.ok(world.judge.lostInputs > 0)
+  t.ok(codesOf(world).has('ERR_HOTPAIR_STORAGE_LOSS'))
+  t.ok(storageOf(world, world.pair.primary.id).status.loss.frameNo > 0)
+})
+
+t.test('the member that ran solo starts alone, and the older one never does', async (t) => {
+  const { world, primary, standby } = await running({ sync: 'always' })
+  world.cutPower(primary)
+  await world.run(1_000)
+  world.cutPower(standby)
+  world.start(primary)
+  await assertWaits(t, world, primary)
+  world.kill(primary)
+  world.start(standby)
+  t.ok(await world.until(() => world.pair.primary?.id === standby))
+  world.start(primary)
+  await assertClean(t, world)
+})
+
+t.test('a forced member continues under a new history', async (t) => {
+  const { world, standby } = await running({ sync: 'always' })
+  for (const id of ids) world.cutPower(id)
+  world.judge.onDiskLost(false)
+  world.start(standby)
+  await assertWaits(t, world, standby)
+  world.force(standby)
+  t.ok(await world.until(() => world.pair.primary?.id === standby))
+  world.start(...ids)
+  await assertClean(t, world)
+  t.equal(world.judge.newHistories, 1)
+})
+
+for (const hasArbiter of [false, true]) {
+  t.test(`an empty disk never wins, ${hasArbiter ? 'with' : 'without'} an arbiter`, async (t) => {
+    const { world, primary, standby } = await running({ sync: 'always', hasArbiter })
+    for (const id of ids) world.cutPower(id)
+    world.disks[primary].wipe()
+    world.judge.onDiskLost(false)
+    world.start(primary)
+    await assertWaits(t, world, primary)
+    world.start(standby)
+    await assertClean(t, world)
+    t.equal(world.judge.lostInputs, 0)
+  })
+}
+
+for (const sync of ['interval', 'always']) {
+  t.test(`with '${sync}', a restarted member fetches only the log`, async (t) => {
+    const { world, primary, standby } = await running({ sync })
+    const { snapshotsSent } = world
+    for (const id of [standby, primary]) {
+      await (id === standby ? world.cutPower(id) : world.close(id))
+      await world.run(500)
+      world.start(id)
+      t.ok(await world.until(() => world.pair.isPaired))
+    }
+    await assertClean(t, world)
+    t.equal(world.snapshotsSent, snapshotsSent)
+  })
+}
+
+t.test('compaction bounds the folder, and a member that fell behind gets a snapshot', async (t) => {
+  const { world, primary, standby } = await running({ compactBytes: 32_768, paceMs: 4 })
+  const { snapshotsSent } = world
+  world.kill(standby)
+  let largest = 0
+  for (let step = 0; step < 100; step += 1) {
+    await world.run(100)
+    const files = [...world.disks[primary].files.values()]
+    largest = Math.max(largest, Buffer.concat(files).length)
+  }
+  t.ok(storageOf(world, primary).status.compactions >= 5)
+  t.ok(largest < 8 * 32_768, `${largest} bytes`)
+  world.start(standby)
+  await assertClean(t, world)
+  t.equal(world.snapshotsSent, snapshotsSent + 1)
+})
+
+for (const fault of ['full', 'stalled']) {
+  t.test(`with 'interval', a ${fault} disk stops nothing and is resumed`, async (t) => {
+    const { world, primary } = await running({ maxQueuedBytes: 16_384 })
+    for (const id of ids) world.disks[id].fault = fault
+    await world.run(2_500)
+    const { acceptedCount } = world.judge
+    await world.run(500)
+    t.ok(world.judge.acceptedCount > acceptedCount)
+    t.equal(storageOf(world, primary).status.state, 'failing')
+    t.ok(storageOf(world, primary).problems['storage-failing'])
+    for (const id of ids) world.disks[id].fault = undefined
+    t.ok(await world.until(() => ids.every((id) => storageOf(world, id).status.state === 'ok')))
+    await world.run(500)
+    for (const id of ids) world.cutPower(id)
+    world.start(...ids)
+    await assertClean(t, world)
+  })
+
+  t.test(`with 'always', nothing is accepted while the disks are ${fault}`, async (t) => {
+    const { world, primary } = await running({ sync: 'always' })
+    for (const id of ids) world.disks[id].fault = fault
+    await world.run(50)
+    const { acceptedCount } = world.judge
+    await world.run(3_000)
+    t.equal(world.judge.acceptedCount, acceptedCount)
+    t.ok(storageOf(world, primary).problems['storage-blocking'])
+    for (const id of ids) world.disks[id].fault = undefined
+    t.ok(await world.until(() => world.judge.acceptedCount > acceptedCount))
+    await assertClean(t, world)
+  })
+}
+
+t.test('damage is reported with file and offset, and repaired from the peer', async (t) => {
+  const { world, primary, standby } = await running({ sync: 'always' })
+  world.isFeeding = false
+  await world.until(() => world.isSettled)
+  for (const id of ids) world.cutPower(id)
+  const path = damage(world, primary)
+  world.judge.onDiskLost(false)
+  world.start(primary)
+  await assertWaits(t, world, primary)
+  const { error } = world.faults.find(({ error }) => error.code === 'ERR_HOTPAIR_STORAGE_DAMAGED')
+  t.match(error.message, new RegExp(`${path} is damaged at offset \\d+`))
+  world.start(standby)
+  await assertClean(t, world)
+  t.ok(world.disks[primary].files.has(`${path}.replaced`), 'the damaged file is kept')
+})
+
+t.test('with damage on both disks, only an operator starts from the intact part', async (t) => {
+  const { world, primary } = await running({ sync: 'always' })
+  for (const id of ids) world.cutPower(id)
+  for (const id of ids) damage(world, id)
+  world.start(...ids)
+  await assertWaits(t, world, primary)
+  t.equal(world.pair.primary, undefined)
+  world.force(primary)
+  t.ok(await world.until(() => world.pair.isPaired))
+  t.ok(storageOf(world, primary).status.loss.frameNo > 0)
+})
+
+t.test('a log is not replayed through another appVersion', async (t) => {
+  const { world } = await running({ sync: 'always' })
+  for (const id of ids) world.cutPower(id)
+  Object.assign(world.versions, { a: '2', b: '2' })
+  world.changeApp = (app) => ({ ...app, migrate: (state) => state })
+  world.start(...ids)
+  for (const id of ids) await assertWaits(t, world, id)
+  t.ok(codesOf(world).has('ERR_HOTPAIR_STORAGE_VERSION'))
+  for (const id of ids) world.kill(id)
+  Object.assign(world.versions, { a: '', b: '' })
+  world.start(...ids)
+  await assertClean(t, world)
+})
+
+t.test('a replay that gives other outputs is reported', async (t) => {
+  const { world } = await running({ sync: 'always' })
+  for (const id of ids) world.cutPower(id)
+  world.changeApp = (app) => ({
+    ...app,
+    process(state, frame, ctx) {
+      state.hash = (state.hash + 1) >>> 0
+      app.process(state, frame, ctx)
+    },
+  })
+  world.start(...ids)
+  t.ok(await world.until(() => codesOf(world).has('ERR_HOTPAIR_DIVERGED')))
+})
+
+t.test('storage can be turned on one member at a time', async (t) => {
+  const { world, primary, standby } = await running({}, ({ hasStorage }) =>
+    Object.assign(hasStorage, { a: false, b: false }),
+  )
+  for (const id of [standby, primary]) {
+    await world.close(id)
+    world.hasStorage[id] = true
+    world.start(id)
+    t.ok(await world.until(() => world.pair.isPaired))
+  }
+  await world.close(...ids)
+  world.start(...ids)
+  await assertClean(t, world)
+  t.equal(world.judge.newHistories, 0)
+})
+
+t.test('seeds with power cuts and torn writes are clean', async (t) => {
+  for (let seed = 1; seed <= 10; seed += 1) {
+    const { violations } = await new StorageTrial(seed).run()
+    t.same(violations, [], `npm run sim -- --storage --seed ${seed} --seeds 1 --trace`)
+  }
+})
+
+for (const canary of Object.keys(storageCanaries)) {
+  t.test(`the seeds find the planted bug ${canary}`, async (t) => {
+    let loss
+    for (let seed = 1; seed <= 30 && loss === undefined; seed += 1) {
+      const { violations } = await new StorageTrial(seed, canary).run()
+      loss = violations.find(({ promise }) => promise === 'S2')
+    }
+    t.match(loss, { text: /lost/ })
+  })
+}
