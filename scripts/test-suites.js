@@ -31,6 +31,7 @@ const assignments = [
   ['full', 'process/false-alarms', 'process/zombie', 'process/beat-settings'],
   // Cross builds and exhaustive checks.
   ['full', 'package/release', 'tidy/headers', 'core/reach', 'process/demo-faults'],
+  ['full', 'process/cold-starts'],
   // A real kill and a real switchover.
   ['quick', 'process/quick-start', 'member/switchover'],
   // Need etcd, Chromium, promtool, openssl, git or the npm registry.
@@ -50,10 +51,11 @@ const assignments = [
   ['integration', 'member/problems', 'member/large-state', 'native/keeper'],
   // Long simulations.
   ['integration', 'sim/scenarios-arbiter', 'sim/repeatable', 'sim/handover', 'sim/mixed'],
+  ['integration', 'sim/storage/'],
 ]
 
 /** Started first, so that no long job is left running alone at the end. */
-const longest = /^(sim\/(scenarios|swarm)|package\/|compat\/|process\/(demo|service))/
+const longest = /^(sim\/(scenarios|swarm)|package\/|compat\/|process\/(demo|service|storage))/
 /** Tests whose coverage counts. Collecting it slows a test down, so the others run without. */
 const covering = /^(core|wire)\//
 export const coverageFolder = join(root, '.cache/coverage')
@@ -110,11 +112,13 @@ export const suites = {
       ...filesOf('full'),
       command('seeds 101 to 1,000', `${sim} --seed 101 --seeds 900`),
       command('canaries', `${sim} --canaries`),
+      command('storage seeds 11 to 500', `${sim} --storage --seed 11 --seeds 490`),
       command('C++ without Node.js', 'scripts/ci-native.js plain'),
       command('ThreadSanitizer', 'scripts/ci-native.js thread'),
       command('fuzzers', 'scripts/fuzz.js --seconds 2'),
       command('demo', `${demo} --seed 1`),
       command('short demos', `${demo} --short --runs 4 --seed 2`),
+      command('demo with cold starts', `${demo} --short --seed 1 --faults power-cut,shutdown`),
       command('benchmarks', 'build-dev/benchmarks/main.js all --quick --json'),
     ],
   },

@@ -152,6 +152,9 @@ export function coldStartReason(state: StartingState, self: MemberId): string {
   if (theirs && theirs.role !== 'stopped')
     return `${subject} ${has}, and waits for ${other}, which is ${theirs.role}`
   if (phase !== 'waiting') return `${subject} ${has}, and is listening for ${other}`
+  if (stored?.kind === 'empty') {
+    return `${subject} ${has}, and only ${other} can tell whether the pair is new; start ${other}`
+  }
   return `${subject} ${has}, but ${other} may have a newer state; start ${other}, or force ${subject}`
 }
 

@@ -87,6 +87,7 @@ export class Server<State> implements ServerPort {
       options.storage &&
       new Storage({ options, events, replica, soloLog }, options.storage, {
         backlog: () => this.standby.backlog,
+        finishBacklog: () => this.standby.finishAfterClose(),
         changed: () => this.#onStorageChange(),
       })
 

@@ -52,6 +52,8 @@ const lastingCodes: readonly string[] = ['ERR_HOTPAIR_NO_MEMORY', 'ERR_HOTPAIR_S
 const divergenceAdvice =
   'the standby will resynchronize. Look for a clock, randomness or I/O in process().'
 
+type Drained = ReturnType<InboundStream['drain']>
+
 export class Standby<State> implements StandbyPort {
   /** Why the last transfer over this link failed, until one succeeds. */
   transferFailure: string | undefined
@@ -72,6 +74,7 @@ export class Standby<State> implements StandbyPort {
   /** Whether the deduplication table is the pair's, and so may be used to answer duplicates. */
   #isDedupCurrent = false
   #isClosed = false
+  #unfinished: Drained | undefined
   /** Whether answers wait for a disk, and what the primary's has if that is one of them. */
   #waitsForDisk = false
   #primaryDurable = Number.POSITIVE_INFINITY
@@ -149,7 +152,16 @@ export class Standby<State> implements StandbyPort {
 
   close(): void {
     this.#isClosed = true
+    // Without a stream, the backlog may begin with a suspect frame.
+    if (this.#storage && this.#inbound.epoch !== undefined) this.#unfinished = this.#inbound.drain()
     this.#inbound.close()
+  }
+
+  /** Processes the frames that `close` has interrupted, so that the final snapshot includes them. */
+  finishAfterClose(): void {
+    const drained = this.#unfinished
+    this.#unfinished = undefined
+    if (drained) this.#process(drained)
   }
 
   // Inputs (docs/PROTOCOL.md#12)
@@ -440,9 +452,12 @@ export class Standby<State> implements StandbyPort {
    * skipped, and frames from `before` on stay in the backlog.
    */
   finish({ skip, before }: { readonly skip?: number; readonly before?: number } = {}): void {
-    const { ledger } = this.#replica
     this.#endStream()
-    const { frames, reports } = this.#inbound.drain(before)
+    this.#process(this.#inbound.drain(before), skip)
+  }
+
+  #process({ frames, reports }: Drained, skip?: number): void {
+    const { ledger } = this.#replica
     for (const frame of frames) {
       if (frame.frameNo === skip) this.#replica.skip(this.divergence.toLocalFrame(frame))
       else this.#replica.apply(this.divergence.toLocalFrame(frame))

@@ -25,7 +25,7 @@ const stallPollMs = millis(20)
 export class SimStorageDisk {
   /** `full` fails writes part-way, `broken` fails everything, and `stalled` delays everything. */
   fault: 'full' | 'broken' | 'stalled' | undefined
-  /** A planted bug: appends resolve without reaching the disk. */
+  /** A planted bug: appends after a file's first resolve without reaching the disk. */
   skipsSync = false
   readonly #latency: () => Millis
   readonly #random: () => number
@@ -121,7 +121,7 @@ export class SimStorageDisk {
           if (isFull) throw new Error('ENOSPC: no space left on the simulated disk')
         })
         await step(() => {
-          if (!this.skipsSync) file.syncedLength = file.length
+          if (!this.skipsSync || file.syncedLength === 0) file.syncedLength = file.length
         })
       },
       truncate: () => Promise.reject(new Error('storage truncates no file')),

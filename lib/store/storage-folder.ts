@@ -15,6 +15,7 @@ import type { Block } from '../wire/read-journal.js'
 import {
   findLastMark,
   type LinkEntry,
+  type LogFlags,
   type MarkEntry,
   type StorageEntry,
   storageBlocks,
@@ -31,7 +32,10 @@ const namePattern = /^(\d{10})\.(snapshot|log)$/
 const leftoverPattern = /^\d{10}\.\w+(\.\w+)?\.tmp$/
 const replacedPattern = /^\d{10}\.(snapshot|log)\.replaced$/
 const noteName = 'recovery.note'
-const revokedName = 'not-solo'
+/** An empty file of such a name overrides that claim of the last mark. */
+const revocations = { isSolo: 'not-solo', isComplete: 'not-complete' } as const
+
+export type Claim = keyof typeof revocations
 
 export interface StorageFile {
   readonly no: number
@@ -63,8 +67,8 @@ export class StorageFolder {
   segments: Segment[] = []
   /** What `read` has cut off the last log. */
   tornBytes = 0
-  /** An empty file overrides the last mark's claim to be solo. */
-  isSoloRevoked = false
+  /** The names of the files that revoke a claim. */
+  readonly #revoked = new Set<string>()
   /** The highest number that a file has or may have. */
   #lastNo = 0
 
@@ -100,7 +104,7 @@ export class StorageFolder {
     const { disk, folder } = this.place
     for (const name of [...(await disk.list(folder))].sort()) {
       const [, digits, kind] = namePattern.exec(name) ?? []
-      this.isSoloRevoked ||= name === revokedName
+      if (name === revocations.isSolo || name === revocations.isComplete) this.#revoked.add(name)
       if (digits === undefined) continue
       const [no, path] = [Number(digits), join(folder, name)]
       const reader = await disk.open(path)
@@ -153,6 +157,16 @@ export class StorageFolder {
     if (!isTorn) throw damageError(segment.path, end, 'a block is missing or fails its checksum')
     this.tornBytes = segment.bytes - end
     segment.bytes = end
+  }
+
+  /** Removes the revoked claims from those of a mark. */
+  validClaims({ isSolo, isComplete, isClosed }: LogFlags): LogFlags {
+    const isWhole = !this.#revoked.has(revocations.isComplete)
+    return {
+      isSolo: isSolo && !this.#revoked.has(revocations.isSolo),
+      isComplete: isComplete && isWhole,
+      isClosed: isClosed && isWhole,
+    }
   }
 
   /** The last mark of the last file, however damaged the files are before it. */
@@ -252,18 +266,19 @@ export class StorageFolder {
   }
 
   /** Works on a full disk, which takes no new mark. */
-  async revokeSolo(): Promise<void> {
+  async revoke(claim: Claim): Promise<void> {
     const { disk, folder } = this.place
-    this.isSoloRevoked = true
-    await (await disk.createSynced(join(folder, revokedName))).close()
+    this.#revoked.add(revocations[claim])
+    await (await disk.createSynced(join(folder, revocations[claim]))).close()
     await disk.sync(folder)
   }
 
-  /** Call once a new mark is on the disk. A file that remains only makes the member wait. */
+  /** Call once a new mark is on the disk. A file that remains only makes the next start cautious. */
   async trustMarks(): Promise<void> {
-    if (!this.isSoloRevoked) return
-    this.isSoloRevoked = false
-    await this.place.disk.remove(join(this.place.folder, revokedName)).catch(() => {})
+    for (const name of this.#revoked) {
+      this.#revoked.delete(name)
+      await this.place.disk.remove(join(this.place.folder, name)).catch(() => {})
+    }
   }
 
   /** Resolves if the disk takes `bytes` more. */

@@ -20,7 +20,7 @@ import {
 } from '../wire/storage-entries.js'
 import { bodyOf, EntryBuffer, type LogFile } from './log-file.js'
 import { blocksOf, type StateImage, writeSnapshotFile } from './snapshot-file.js'
-import type { StorageFolder } from './storage-folder.js'
+import type { Claim, StorageFolder } from './storage-folder.js'
 
 /** Ticks that an entry may wait before the disk counts as stalled, and between two retries. */
 const stalledTicks = 10
@@ -266,8 +266,8 @@ export class StorageLog {
   #nextWrite(): (() => Promise<void>) | undefined {
     const rebase = this.#rebase
     if (this.#isAbandoned) return undefined
-    const isClaimStale = this.claimed.isSolo && !this.#owner.flags().isSolo
-    if (isClaimStale && this.#error !== undefined) return () => this.#revokeSolo()
+    const stale = this.#error === undefined ? undefined : this.#staleClaim()
+    if (stale) return () => this.#revoke(stale)
     if (this.hasGap) return undefined
     if (rebase !== undefined) return () => this.#writeRebase(rebase)
     if (this.#batches.length === 0 && this.#isFlushWanted) {
@@ -329,7 +329,7 @@ export class StorageLog {
     const segment = this.#folder.segments.at(-1)
     if (segment) segment.bytes = this.#file.bytes
     this.claimed = flags
-    if (this.#folder.isSoloRevoked) await this.#folder.trustMarks()
+    await this.#folder.trustMarks()
     for (const body of batch.bodies) this.#entries.release(body)
     if (generation !== this.#generation) return
     this.#batches.shift()
@@ -363,10 +363,15 @@ export class StorageLog {
     this.#onWritten(rebase.end, flags)
   }
 
-  /** Lets the peer pair although the log cannot be written. */
-  async #revokeSolo(): Promise<void> {
-    await this.#folder.revokeSolo()
-    this.claimed = { ...this.claimed, isSolo: false }
+  #staleClaim(): Claim | undefined {
+    const flags = this.#owner.flags()
+    return (['isSolo', 'isComplete'] as const).find((key) => this.claimed[key] && !flags[key])
+  }
+
+  /** Lets the member serve and pair although the log cannot be written. */
+  async #revoke(claim: Claim): Promise<void> {
+    await this.#folder.revoke(claim)
+    this.claimed = { ...this.claimed, [claim]: false }
   }
 
   /**

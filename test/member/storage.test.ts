@@ -1,19 +1,42 @@
 /** `storage` on a real disk, through the public API. */
 
-import { appendFileSync, cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import {
+  appendFileSync,
+  cpSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { openMember } from 'hotpair'
 import t from 'tap'
-import { codeOf, collect, echo, eventually, nextEvent, open, optionsOf, portsOfPair, soon } from './support.js'
+import {
+  codeOf,
+  collect,
+  echo,
+  eventually,
+  nextEvent,
+  open,
+  optionsOf,
+  portsOfPair,
+  soon,
+} from './support.js'
 
 t.setTimeout(300_000)
 t.jobs = 4
 const test = (name, run) => t.test(name, { buffered: true }, run)
 
 const ids = ['a', 'b']
-const contentsOf = (folder) => readdirSync(folder).map((name) => [name, readFileSync(join(folder, name))])
-const lastOf = (folder, kind) => join(folder, readdirSync(folder).findLast((name) => name.endsWith(kind)))
+const contentsOf = (folder) =>
+  readdirSync(folder).map((name) => [name, readFileSync(join(folder, name))])
+const lastOf = (folder, kind) =>
+  join(
+    folder,
+    readdirSync(folder).findLast((name) => name.endsWith(kind)),
+  )
 
 /** Two folders, and functions that open members on them. */
 async function site(t, sync = 'interval') {
@@ -66,8 +89,14 @@ test('a restart keeps the state, the source positions and the output numbers', a
   await send(primary, 4)
   await eventually(() => standby.read(({ count }) => count) === 4, 'the standby has the input')
   await eventually(() => outputs.length >= 4, 'the output is delivered')
-  t.same(standby.read(({ texts }) => texts), ['text 1', 'text 2', 'text 3', 'text 4'])
-  t.same(outputs.map(({ number }) => number), [1, 2, 3, 4])
+  t.same(
+    standby.read(({ texts }) => texts),
+    ['text 1', 'text 2', 'text 3', 'text 4'],
+  )
+  t.same(
+    outputs.map(({ number }) => number),
+    [1, 2, 3, 4],
+  )
   await eventually(() => primary.status().storage.durableFrameNo === 4, 'the frame is on disk')
   t.hasStrict(primary.status().storage, { state: 'ok', unwrittenFrames: 0, loss: undefined })
 })
@@ -95,7 +124,10 @@ test('a torn tail is cut off', async (t) => {
   const { folders, startBoth } = await used(t)
   for (const id of ids) appendFileSync(lastOf(folders[id], '.log'), Buffer.alloc(37, 9))
   const { primary } = await startBoth()
-  t.equal(primary.read(({ count }) => count), 3)
+  t.equal(
+    primary.read(({ count }) => count),
+    3,
+  )
   t.equal(primary.status().storage.tornBytes, 37)
 })
 
@@ -164,7 +196,10 @@ test('after a clean stop, a new appVersion migrates the state', async (t) => {
     const { primary, standby, close } = await startBoth(upgraded)
     await send(primary, seq)
     await eventually(() => standby.read(({ count }) => count) === seq, 'the standby follows')
-    t.hasStrict(standby.read((state) => state), { count: seq, from: '1' })
+    t.hasStrict(
+      standby.read((state) => state),
+      { count: seq, from: '1' },
+    )
     await close()
   }
 })

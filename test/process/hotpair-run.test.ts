@@ -48,6 +48,13 @@ async function begin(t: Test) {
   return { folder, files, module, endpoint }
 }
 
+/** Without storage, a member starts alone and holds the last copy of the state. */
+function dropStorage(files: readonly string[]) {
+  for (const path of files) {
+    writeFileSync(path, readFileSync(path, 'utf8').replace(/"storage": {[^}]*},/, ''))
+  }
+}
+
 t.test('init, check and run set up a working pair', async (t) => {
   const { folder, files, module, endpoint } = await begin(t)
   t.equal(statSync(join(folder, 'secret')).mode & 0o777, 0o600)
@@ -68,6 +75,8 @@ t.test('init, check and run set up a working pair', async (t) => {
   })
 
   const a = start(t, ['run', module, '--config', files[0]])
+  await eventually(() => /empty disk.*start member b/.test(a.out), 'a says why it waits')
+  t.match(await hotpair(t, ['switchover', ...endpoint, '--force', '--yes']), { code: 0 })
   await eventually(() => a.out.includes('count 1\n'), 'a works')
   const b = start(t, ['run', module, '--config', files[1], '--json'])
   await eventually(() => b.out.includes('"role":"standby"'), 'b stands by')
@@ -123,6 +132,7 @@ t.test('init creates the folder, and quotes the commands that it suggests', asyn
 
 t.test('an error in the application is printed with its stack', async (t) => {
   const { folder, files } = await begin(t)
+  dropStorage(files)
   const faulty = join(folder, 'faulty.mjs')
   const feed = `export async function feed(member) {
   await member.until('primary')
@@ -151,6 +161,7 @@ t.test('an error in the application is printed with its stack', async (t) => {
 
 t.test('a failing feed ends the last copy only after the peer has the state', async (t) => {
   const { folder, files } = await begin(t)
+  dropStorage(files)
   const module = join(folder, 'failing.mjs')
   const source = `export const app = { init: () => [], process: (state) => void state.push(1), deliver() {} }
 export async function feed(member) {
@@ -230,7 +241,7 @@ t.test('what cannot be run is refused with its reason', async (t) => {
   t.match(await hotpair(t, ['run', empty, '--config', files[0]]), refused(/exports no application/))
 
   const first = start(t, ['run', module, '--config', files[0]])
-  await eventually(() => first.out.includes('starting to'), 'the first one holds the ports')
+  await eventually(() => first.out.includes('status page'), 'the first one holds the ports')
   t.match(await hotpair(t, ['run', module, '--config', files[0]]), { code: 1, err: /^hotpair: / })
 
   writeFileSync(files[1], readFileSync(files[1], 'utf8').replace('"b",', '"a",'))

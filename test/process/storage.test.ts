@@ -40,7 +40,7 @@ t.test('a backup of a running pair restores into empty folders', async (t) => {
   t.match(refused, { code: 1, err: /damaged at offset \d+.*STORAGE_DAMAGED/ })
   t.same(readdirSync(join(root, 'b')), [])
   const restored = await soon(startAtTerminal(t, command('restore', 'b')).ended, 'it has ended')
-  t.match(restored, { code: 0, out: /\d+ ?% of .*restored a state of/ })
+  t.match(restored, { code: 0, out: /\d+ % of .*restored a state of/s })
 
   const from = lines.began.length
   for (const each of ids) pair.start(each)

@@ -73,7 +73,7 @@ export class StoredPair {
 export async function coldStarts(t, sync, rounds) {
   const pair = await StoredPair.create(t, sync)
   const { lines } = pair
-  let last
+  let last = null
   for (let round = 0; round <= rounds; round += 1) {
     const order = round % 2 === 0 ? ids : ids.toReversed()
     const from = Object.fromEntries(Object.entries(lines).map(([type, all]) => [type, all.length]))
@@ -116,5 +116,9 @@ function assertOutputs(t, outputs) {
   })
   t.same(reused, [], 'no output number is reused for other bytes')
   const counts = new Set(outputs.map(({ count }) => count))
-  t.equal(counts.size, outputs.reduce((most, { count }) => Math.max(most, count), 0), 'no output is missing')
+  t.equal(
+    counts.size,
+    outputs.reduce((most, { count }) => Math.max(most, count), 0),
+    'no output is missing',
+  )
 }

@@ -44,6 +44,8 @@ interface StorageContext<State> {
 interface StorageOwner {
   /** The frames that are logged but not processed. */
   backlog(): Iterable<LoggedFrame>
+  /** Processes the frames that were in the backlog when the server closed. */
+  finishBacklog(): void
   /** More is durable, or the disk has failed. */
   changed(): void
 }
@@ -143,8 +145,7 @@ export class Storage<State> {
   #onRecovered(recovery: Recovery<State>, player: LogPlayer<State>): void {
     if (recovery !== this.#recovery) return
     const replica = this.#replica
-    const { isComplete, isClosed } = recovery.flags
-    const isSolo = recovery.flags.isSolo && !this.folder.isSoloRevoked
+    const { isSolo, isComplete, isClosed } = this.folder.validClaims(recovery.flags)
     this.#recovery = undefined
     this.#isAltered = player.isAltered || recovery.isSalvaged
     this.#isSolo = isSolo
@@ -177,7 +178,8 @@ export class Storage<State> {
   /** Resolves when the operator salvages the log, or when the recovery is cancelled. */
   async #block(error: PairError, isSalvageable: boolean): Promise<void> {
     const recovery = this.#recovery
-    const mark = await this.folder.lastMark().catch(() => undefined)
+    const found = await this.folder.lastMark().catch(() => undefined)
+    const mark = found && { ...found, ...this.folder.validClaims(found) }
     const { epoch = 0, frameEpoch = maxU48, frames = maxU48, isComplete = false } = mark ?? {}
     const end = { epoch: epochOf(epoch), frameEpoch: epochOf(frameEpoch), frames, isComplete }
     const stored = { kind: 'unusable', ...end, isSalvageable } as const
@@ -369,8 +371,8 @@ export class Storage<State> {
 
   /**
    * Whether this member may accept and send. With `'interval'`, it waits only for its first write
-   * and for the snapshot of a replaced state. It does without these if the disk fails, unless the
-   * disk would then claim to have everything.
+   * and for the snapshot of a replaced state. It does without these if the disk fails, once the
+   * disk no longer claims to have everything.
    */
   get mayCommit(): boolean {
     const { hasWritten, durable, epoch, claimed } = this.log
@@ -432,7 +434,7 @@ export class Storage<State> {
     const failing = failure && `${this.#options.folder} cannot be written: ${failure}`
     const compaction = this.#compaction.failure
     return {
-      [this.isAlways ? 'storage-blocking' : 'storage-failing']: failing,
+      [this.isAlways || !this.mayCommit ? 'storage-blocking' : 'storage-failing']: failing,
       'storage-unusable': this.#blocked?.error.message,
       'compaction-failing': compaction && `the log cannot be compacted as usual: ${compaction}`,
     }
@@ -452,8 +454,13 @@ export class Storage<State> {
     const save = async () => {
       await this.#compaction.cancel()
       this.log.retryNow()
-      if (this.log.hasGap && isClean) this.#tryRebase(() => this.#capture(), this.log.end)
+      if (this.log.hasGap && isClean) {
+        this.#owner.finishBacklog()
+        this.#tryRebase(() => this.#capture(), this.log.end)
+      }
       isSaved = (await this.log.checkpoint()) !== undefined
+      // Only now, because a frame may crash the process.
+      if (isSaved && isClean) this.#owner.finishBacklog()
       const hasNewFrames = this.log.frames > this.#snapshotFrames
       if (isSaved && isClean && hasNewFrames) await this.#compaction.run(false)
       if (isSaved) await this.log.checkpoint()

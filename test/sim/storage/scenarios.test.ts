@@ -186,6 +186,35 @@ for (const fault of ['full', 'stalled']) {
   })
 }
 
+t.test("with 'interval', a pair starts on disks that filled up after a clean stop", async (t) => {
+  const { world } = await running()
+  await world.close(...ids)
+  for (const id of ids) world.disks[id].fault = 'full'
+  const { acceptedCount } = world.judge
+  world.start(...ids)
+  t.ok(await world.until(() => world.pair.isPaired && world.judge.acceptedCount > acceptedCount))
+  world.judge.onDiskLost(true)
+  for (const id of ids) world.cutPower(id)
+  for (const id of ids) world.disks[id].fault = undefined
+  world.start(...ids)
+  await assertClean(t, world)
+  t.equal(world.judge.newHistories, 1)
+})
+
+t.test(
+  "with 'always', the standby takes over from a closed primary whose disk fails",
+  async (t) => {
+    const { world, primary, standby } = await running({ sync: 'always' })
+    world.disks[primary].fault = 'broken'
+    await world.run(500)
+    const { acceptedCount } = world.judge
+    await world.close(primary)
+    t.ok(await world.until(() => world.judge.acceptedCount > acceptedCount))
+    t.equal(world.pair.primary.id, standby)
+    t.same(world.judge.violations, [])
+  },
+)
+
 t.test('damage is reported with file and offset, and repaired from the peer', async (t) => {
   const { world, primary, standby } = await running({ sync: 'always' })
   world.isFeeding = false
@@ -228,6 +257,18 @@ t.test('a log is not replayed through another appVersion', async (t) => {
   await assertClean(t, world)
 })
 
+t.test('a standby that closes with a backlog leaves no frame to replay', async (t) => {
+  const { world, standby } = await running({ paceMs: 1 })
+  const { server } = world.pair.member(standby)
+  while (server.counts.lag === 0) await world.run(0.05)
+  await world.close(standby)
+  world.versions[standby] = '2'
+  world.changeApp = (app) => ({ ...app, migrate: (state) => state })
+  world.start(standby)
+  t.ok(await world.until(() => world.pair.isPaired))
+  t.same([...codesOf(world)], [])
+})
+
 t.test('a replay that gives other outputs is reported', async (t) => {
   const { world } = await running({ sync: 'always' })
   for (const id of ids) world.cutPower(id)
@@ -267,8 +308,8 @@ t.test('seeds with power cuts and torn writes are clean', async (t) => {
 
 for (const canary of Object.keys(storageCanaries)) {
   t.test(`the seeds find the planted bug ${canary}`, async (t) => {
-    let loss
-    for (let seed = 1; seed <= 30 && loss === undefined; seed += 1) {
+    let loss = null
+    for (let seed = 1; seed <= 30 && !loss; seed += 1) {
       const { violations } = await new StorageTrial(seed, canary).run()
       loss = violations.find(({ promise }) => promise === 'S2')
     }
