@@ -125,6 +125,14 @@ t.test('locales must match, unless a member is too old to send one', async (t) =
   t.equal(decodeHello(body.fill(255, body.length - 2)), undefined, 'too many later settings')
 })
 
+t.test('storage may differ, so that it can be introduced one member at a time', async (t) => {
+  const a = helloOf({ protocol: 2, settings: { storage: 'always' } })
+  t.strictSame(decodeHello(bodyOf(encodeHello(a)))?.settings, a.settings)
+  for (const settings of [{}, { storage: 'interval' }]) {
+    t.equal(checkCompatibility(a, helloOf({ protocol: 2, member: 'b', settings })), undefined)
+  }
+})
+
 t.test('a setting that stands twice makes it none', async (t) => {
   const body = bodyOf(encodeHello(helloOf({ settings: { x: '1', y: '2' } })))
   body.write('x', body.lastIndexOf('y'))

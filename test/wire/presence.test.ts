@@ -7,10 +7,13 @@ import { deepStrictEqual, strictEqual } from 'node:assert/strict'
 import fc from 'fast-check'
 import t from 'tap'
 import type { Mode, ResyncReason, Role } from '#lib/api/events.js'
-import type { Presence } from '#lib/core/state.js'
+import { presenceOf } from '#lib/core/presence.js'
+import type { Presence, StoredState } from '#lib/core/state.js'
+import { initialState } from '#lib/core/step.js'
 import { epochOf, historyId, incarnationOf, millis } from '#lib/util/branded.js'
 import { historyFromBytes, historyToBytes } from '#lib/wire/fields.js'
 import { decodePresence, encodePresence, presenceBytes } from '#lib/wire/presence.js'
+import { configOf } from '../core/states.js'
 
 const roles: readonly Role[] = ['starting', 'loading', 'standby', 'primary', 'fenced', 'stopped']
 const reasons: readonly ResyncReason[] = [
@@ -30,18 +33,17 @@ const plainObject = { noNullPrototype: true } as const
 const epoch = fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER }).map(epochOf)
 const count = fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER })
 const u64 = fc.bigInt({ min: 0n, max: 2n ** 64n - 1n })
-const presence: fc.Arbitrary<Presence> = fc.record(
+const u48 = fc.integer({ min: 0, max: 2 ** 48 - 1 })
+const history = fc
+  .bigInt({ min: 1n, max: 2n ** 128n - 1n })
+  .map((bits) => historyId(bits.toString(16).padStart(32, '0')))
+const anyFields: fc.Arbitrary<Presence> = fc.record(
   {
     role: fc.constantFrom(...roles),
     mode: fc.constantFrom(...modes),
     isBlank: fc.boolean(),
     epoch,
-    history: fc.option(
-      fc
-        .bigInt({ min: 1n, max: 2n ** 128n - 1n })
-        .map((bits) => historyId(bits.toString(16).padStart(32, '0'))),
-      { nil: undefined },
-    ),
+    history: fc.option(history, { nil: undefined }),
     draw: u64,
     drawEcho: u64,
     inSync: fc.option(fc.bigInt({ min: 1n, max: 2n ** 64n - 1n }).map(incarnationOf), {
@@ -72,6 +74,34 @@ const presence: fc.Arbitrary<Presence> = fc.record(
   },
   plainObject,
 )
+
+/** Only a primary names a member as in sync. A starting member uses those bytes for its disk. */
+const presence = anyFields.map((said) =>
+  said.role === 'starting' ? { ...said, inSync: undefined } : said,
+)
+
+const logEnd = { epoch, frames: u48, isComplete: fc.boolean() }
+const storedState: fc.Arbitrary<StoredState> = fc.oneof(
+  fc.constantFrom<StoredState>({ kind: 'recovering' }, { kind: 'empty' }),
+  fc.record(
+    { kind: fc.constant('recovered' as const), ...logEnd, history, isSolo: fc.boolean() },
+    plainObject,
+  ),
+  fc.record(
+    {
+      kind: fc.constant('unusable' as const),
+      ...logEnd,
+      frameEpoch: u48.map(epochOf),
+      isSalvageable: fc.boolean(),
+    },
+    plainObject,
+  ),
+)
+
+/** What the core announces for a starting member that has `stored`. */
+function startingWith(stored: StoredState): Presence {
+  return presenceOf({ ...initialState(7n), stored }, configOf('a'))
+}
 
 const settings = { seed: 20_261_122, numRuns: 1_000 }
 const some: Presence = {
@@ -120,6 +150,51 @@ t.test('its bytes stay where they are: another version of this library reads the
   t.equal(bytes.readBigUInt64LE(64), 101n)
   t.equal(bytes.readBigUInt64LE(72), 77n)
   t.end()
+})
+
+t.test('a stored state round-trips', async (t) => {
+  const property = fc.property(storedState.map(startingWith), (said) => {
+    deepStrictEqual(decodePresence(encodePresence(said)), said)
+  })
+  t.doesNotThrow(() => fc.assert(property, { ...settings, numRuns: 300 }))
+})
+
+const storedEnd = { epoch: epochOf(101), frames: 0x0605_0403_0201, isComplete: true }
+const storedHistory = historyId('0123456789abcdef0123456789abcdef')
+const recovered: StoredState = {
+  kind: 'recovered',
+  ...storedEnd,
+  history: storedHistory,
+  isSolo: false,
+}
+
+t.test('a stored state has fixed bytes', async (t) => {
+  const zeros = '0'.repeat(32)
+  const frameEpoch = epochOf(99)
+  // Bytes 16 to 31, and 48 to 55.
+  const golden: readonly (readonly [StoredState, string, string])[] = [
+    [{ kind: 'recovering' }, zeros, '0000000000000100'],
+    [{ kind: 'empty' }, zeros, '0000000000000200'],
+    [recovered, storedHistory, '0102030405060301'],
+    [{ ...recovered, isComplete: false, isSolo: true }, storedHistory, '0102030405060302'],
+    [
+      { kind: 'unusable', ...storedEnd, frameEpoch, isSalvageable: true },
+      `63${zeros.slice(2)}`,
+      '0102030405060403',
+    ],
+  ]
+  for (const [stored, ...expected] of golden) {
+    const bytes = Buffer.from(encodePresence(startingWith(stored)))
+    t.strictSame([bytes.toString('hex', 16, 32), bytes.toString('hex', 48, 56)], expected)
+  }
+})
+
+t.test('a stored state needs the starting role, a known kind and a history', async (t) => {
+  const bytes = () => encodePresence(startingWith(recovered))
+  for (const changed of [bytes().fill(3, 1, 2), bytes().fill(5, 54, 55), bytes().fill(0, 16, 32)]) {
+    const decoded = decodePresence(changed)
+    t.strictSame([decoded?.isBlank, decoded?.stored], [false, undefined])
+  }
 })
 
 function refusedWith(change: (bytes: Uint8Array, view: DataView) => void): boolean {

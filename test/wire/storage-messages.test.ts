@@ -1,0 +1,83 @@
+/** The data link's messages about `storage`: fixed bytes, round trips and invalid input. */
+
+import { deepStrictEqual } from 'node:assert/strict'
+import fc from 'fast-check'
+import t from 'tap'
+import { epochOf, historyId } from '#lib/util/branded.js'
+import { writeMessage } from '#lib/wire/message.js'
+import { maxU48, PacketWriter, packetHeaderBytes } from '#lib/wire/packet.js'
+import { readMessage } from '#lib/wire/read-message.js'
+import type { StorageMessage } from '#lib/wire/storage-messages.js'
+import { change, changed, effort } from './changes.js'
+
+const history = historyId('0123456789abcdef0123456789abcdef')
+const series = historyId('fedcba9876543210fedcba9876543210')
+const epoch = epochOf(101)
+const position: StorageMessage = {
+  ...{ type: 'position', ask: 1, history, series },
+  ...{ epoch, processed: 2, logged: 3 },
+}
+
+/** Other versions read these bytes, so they never change. Spaces separate the fields. */
+const golden: readonly (readonly [StorageMessage, string])[] = [
+  [{ type: 'durable', epoch, frameNo: 0x0605_0403_0201 }, '24 650000000000 010203040506'],
+  [position, `25 010000000000 ${history} ${series} 650000000000 020000000000 030000000000`],
+  [{ type: 'log', ask: 1, bytes: Uint8Array.of(0xaa, 0xbb) }, '26 010000000000 aabb'],
+  [{ type: 'log-read', ask: 1 }, '27 010000000000'],
+  [
+    { type: 'end-log', ask: 1, epoch, frameNo: 2, stamp: 3 },
+    '28 010000000000 650000000000 020000000000 030000000000',
+  ],
+]
+
+function bodyOf(message: StorageMessage): Uint8Array {
+  const writer = new PacketWriter(1_000)
+  writeMessage(writer, message)
+  return Uint8Array.from(writer.take().subarray(packetHeaderBytes))
+}
+
+for (const [message, hex] of golden) {
+  const body = Uint8Array.from(Buffer.from(hex.replaceAll(' ', ''), 'hex'))
+
+  t.test(`${message.type} has fixed bytes`, async (t) => {
+    t.strictSame(bodyOf(message), body)
+    t.strictSame(readMessage(body), message)
+  })
+
+  t.test(`${message.type} is rejected with a wrong length`, async (t) => {
+    const fixedBytes = body.length - (message.type === 'log' ? message.bytes.length : 0)
+    const cuts = Array.from({ length: fixedBytes }, (_, length) => body.subarray(0, length))
+    t.strictSame(cuts.filter(readMessage), [])
+    if (message.type !== 'log') t.equal(readMessage(Uint8Array.of(...body, 0)), undefined)
+  })
+}
+
+t.test('a position without a history or a series is rejected', async (t) => {
+  t.equal(readMessage(bodyOf(position).fill(0, 7, 23)), undefined)
+  t.equal(readMessage(bodyOf(position).fill(0, 23, 39)), undefined)
+})
+
+t.test('every message round-trips', async (t) => {
+  const u48 = fc.integer({ min: 0, max: maxU48 })
+  const fields = fc.tuple(u48, u48.map(epochOf), u48, u48, fc.uint8Array({ maxLength: 50 }))
+  const property = fc.property(fields, ([ask, epoch, one, two, bytes]) => {
+    const messages: readonly StorageMessage[] = [
+      { type: 'durable', epoch, frameNo: one },
+      { type: 'position', ask, history, series, epoch, processed: one, logged: two },
+      { type: 'log', ask, bytes },
+      { type: 'log-read', ask },
+      { type: 'end-log', ask, epoch, frameNo: one, stamp: two },
+    ]
+    deepStrictEqual(messages.map(bodyOf).map(readMessage), messages)
+  })
+  t.doesNotThrow(() => fc.assert(property, { seed: 20_261_226, numRuns: 200 }))
+})
+
+t.test('a damaged message is rejected, or read as exactly its bytes', async (t) => {
+  const property = fc.property(fc.constantFrom(...golden), change, ([message], damage) => {
+    const body = Uint8Array.from(changed(bodyOf(message), [damage]))
+    const read = readMessage(body)
+    if (read?.type === message.type) deepStrictEqual(bodyOf(read), body)
+  })
+  t.doesNotThrow(() => fc.assert(property, effort))
+})
