@@ -12,7 +12,7 @@
 
 import { epochOf, nextEpoch } from '../../util/branded.js'
 import { claim, isSuperseded } from '../claims.js'
-import { mayOverrulePeer } from '../cold-start.js'
+import { compareStored, mayOverrulePeer } from '../cold-start.js'
 import type { Transition } from '../effect.js'
 import type { Event } from '../event.js'
 import type {
@@ -32,7 +32,7 @@ type Waiting = StartingState | FencedState
 type InSync = StandbyState | PrimaryState
 
 export function onForceAsked(state: State, event: Event, config: CoreConfig): Transition<State> {
-  if (!mayBeForced(state)) return stay(state)
+  if (!mayBeForced(state) || isPeerWinning(state, config)) return stay(state)
   if (state.role === 'starting' && state.stored?.kind === 'unusable') {
     const next: StartingState = { ...state, stored: recovering, isForced: true }
     return go(next, { type: 'recover', isSalvaging: true })
@@ -42,6 +42,12 @@ export function onForceAsked(state: State, event: Event, config: CoreConfig): Tr
   // Read the record again. `lost` is kept until the reply, so that it survives a cancellation.
   const kept = state.kept === 'lost' ? state.kept : undefined
   return go({ ...state, isForced: true, kept }, { type: 'read-arbiter' })
+}
+
+/** After a split brain, the winner begins by itself unless `reunion` is `'halt'`. */
+function isPeerWinning(state: State, config: CoreConfig): boolean {
+  if (state.role !== 'starting' || state.peer?.condition !== 'alive') return false
+  return compareStored(state, config) === 'loses'
 }
 
 /** Continues a `force()` that had to salvage the log first. */
