@@ -69,7 +69,7 @@ function useGrant(
 ): Transition<State> | undefined {
   // A higher epoch has been seen since, so the member must claim again above it.
   if (record.epoch < state.highest && purpose.type !== 'pair') return undefined
-  if ('renounced' in state && record.epoch <= (state.renounced ?? 0)) return undefined
+  if ('renounced' in state && record.epoch <= state.renounced) return undefined
   switch (purpose.type) {
     case 'begin':
       if (purpose.cause === 'forced')
@@ -101,6 +101,7 @@ function useGrant(
 /**
  * Discards an unusable grant. A loading or fenced member steps down from the granted epoch, so that
  * the peer, which may already be primary after this member's step-down, can replace the record.
+ * So does a starting member with `storage`, whose peer may have the newer state.
  */
 function discardGrant(
   state: State,
@@ -108,9 +109,10 @@ function discardGrant(
   event: ArbiterEvent,
   config: CoreConfig,
 ): Transition<State> {
-  const mayStepDown = state.role === 'loading' || state.role === 'fenced'
+  const hasDisk = state.role === 'starting' && state.stored !== undefined
+  const mayStepDown = state.role === 'loading' || state.role === 'fenced' || hasDisk
   if (!startsEpoch(purpose) || !mayStepDown) return reconsider(state, event, config)
-  const renounced = epochOf(Math.max(state.renounced, record.epoch))
+  const renounced = epochOf(Math.max(state.renounced ?? 0, record.epoch))
   return reconsider({ ...state, renounced }, event, config)
 }
 
