@@ -8,7 +8,7 @@ import t from 'tap'
 import type { Role } from '#lib/api/events.js'
 import type { CoreInput, Event, SyncLossReason, TimerName } from '#lib/core/event.js'
 import { brokenInvariant } from '#lib/core/invariants.js'
-import type { PeerView, Presence, State } from '#lib/core/state.js'
+import type { PeerView, Presence, State, StoredState } from '#lib/core/state.js'
 import { initialState, step } from '#lib/core/step.js'
 import {
   type Epoch,
@@ -18,6 +18,7 @@ import {
   instant,
   millis,
 } from '#lib/util/branded.js'
+import { empty, recovered, recovering, reporting, unusable } from './disks.js'
 import {
   type a,
   b,
@@ -49,6 +50,13 @@ const otherHistory = historyId('f'.repeat(32))
 const roles: readonly Role[] = ['starting', 'loading', 'standby', 'primary', 'fenced', 'stopped']
 const epochs: readonly Epoch[] = [0, 1, 100, 101, 102, 103, 2 ** 48].map(epochOf)
 const incarnations = [self, other, newborn, incarnationOf(2n ** 64n - 1n)]
+
+const disks: readonly StoredState[] = [
+  empty,
+  recovered({ isSolo: true }),
+  recovered({ epoch: epochOf(2 ** 48), frames: 0, history: otherHistory }),
+  unusable(),
+]
 
 const presences: readonly Presence[] = [
   ...roles.flatMap((role) => [
@@ -82,6 +90,8 @@ const timers: readonly TimerName[] = ['start', 'ask', 'reopen', 'steady', 'drain
 
 const inputs: readonly CoreInput[] = [
   { type: 'opened' },
+  ...disks.map((stored) => ({ type: 'recovered', stored }) as const),
+  ...disks.map((stored) => heard(reporting(stored))),
   { type: 'force-asked' },
   { type: 'force-cancelled' },
   { type: 'load-failed' },
@@ -189,6 +199,14 @@ for (const onLoss of ['wait', 'go'] as const) {
   )
 }
 
+t.test('a member with storage handles every event', (t) => {
+  const states = [recovering, ...disks].flatMap((stored) => [
+    starting({ stored }),
+    starting({ stored, isForced: true, peer: peer(reporting(recovered())) }),
+  ])
+  decideAll(t as Tap, [...states, loading(), fenced()], { ...b, hasStorage: true })
+})
+
 t.test('any sequence of events is decided, and keeps the invariants', (t) => {
   const sequence = fc.array(fc.constantFrom(...inputs), { maxLength: 60 })
   const moment = fc.record({
@@ -201,10 +219,11 @@ t.test('any sequence of events is decided, and keeps the invariants', (t) => {
       moment,
       fc.boolean(),
       fc.boolean(),
-      (events, { entropy, wall }, isA, isGo) => {
-        const config = configOf(isA ? 'a' : 'b', isGo ? 'go' : 'wait')
+      fc.boolean(),
+      (events, { entropy, wall }, isA, isGo, hasStorage) => {
+        const config = { ...configOf(isA ? 'a' : 'b', isGo ? 'go' : 'wait'), hasStorage }
         let state: State = initialState(7n)
-        for (const input of events) {
+        for (const input of hasStorage ? [{ type: 'opened' } as const, ...events] : events) {
           const event: Event = { ...input, now: instant(0), wall, entropy }
           const next: State = step(frozen(state), event, config).state
           const broken = brokenInvariant(state, next, config)

@@ -1,0 +1,107 @@
+/** A cold start with an arbiter: a member claims before it begins, and the record limits who may. */
+
+import t from 'tap'
+import type { CoreInput } from '#lib/core/event.js'
+import type { ArbiterRecord, StoredState } from '#lib/core/state.js'
+import { epochOf, type MemberId } from '#lib/util/branded.js'
+import {
+  Core,
+  empty,
+  exchange,
+  force,
+  meet,
+  recovered,
+  reporting,
+  soloRecord,
+  unusable,
+  windowEnd,
+  withStorage,
+} from './disks.js'
+import { baseEpoch, fenced, history, other, peer, starting } from './states.js'
+
+const hasArbiter = true
+const solo = recovered({ isSolo: true })
+const ofA = soloRecord('a', 101)
+const paired: ArbiterRecord = { ...ofA, inSync: [...ofA.inSync, ...soloRecord('b', 101).inSync] }
+const read = (kept: ArbiterRecord | undefined): CoreInput => ({ type: 'kept', kept })
+
+function started(member: MemberId, stored: StoredState, kept: ArbiterRecord | undefined): Core {
+  return new Core(withStorage(member, { hasArbiter, onLoss: 'go' })).start(stored).apply(read(kept))
+}
+
+t.test('the winner reads the record, claims, and begins only after the grant', async (t) => {
+  const { a, b } = meet([recovered({ frames: 51 }), recovered()], { hasArbiter })
+  t.equal(a.last('claim'), undefined)
+  for (const core of [a, b]) core.apply(read(paired))
+  t.match(a.last('claim'), { expected: paired, next: { history, primary: 'a' } })
+  t.strictSame([a.last('begin'), b.last('claim')], [undefined, undefined])
+  const { epoch } = a.grant()
+  t.match(a.last('begin'), { history, epoch, over: 'stored' })
+  t.equal(a.last('emit-role')?.cause, 'recovered')
+})
+
+t.test("without its peer, a member claims only with proof, even with onLoss 'go'", async (t) => {
+  const claims = (stored: StoredState, kept: ArbiterRecord | undefined) =>
+    started('a', stored, kept).apply(windowEnd).state.claim !== undefined
+  t.ok(claims(solo, ofA), 'the log and the record agree')
+  t.notOk(claims(solo, soloRecord('b', 102)), 'the peer was primary later')
+  t.notOk(claims(solo, paired), 'the peer was in sync')
+  t.notOk(claims(recovered(), paired), 'it was paired')
+  t.ok(claims(empty, undefined), 'the pair has never run')
+  t.notOk(claims(empty, ofA), 'its disk was replaced')
+})
+
+t.test('an empty disk waits if the folder has a record that the arbiter lacks', async (t) => {
+  const a = new Core(withStorage('a', { hasArbiter }), starting({ record: ofA }))
+  a.start(empty).apply(read(undefined), windowEnd)
+  t.strictSame([a.state.role, a.state.claim], ['starting', undefined])
+})
+
+t.test('the winner does not replace a record that was just granted to its peer', async (t) => {
+  const b = started('b', recovered(), paired).apply(force, read(paired))
+  const claimed = b.state.claim?.record
+  const a = started('a', recovered({ frames: 51 }), claimed)
+  exchange(a, b)
+  t.equal(claimed?.primary, 'b')
+  t.match(a.state, { role: 'starting', phase: 'waiting' })
+  t.equal(a.last('claim'), undefined)
+})
+
+t.test('the winner claims once its peer has discarded a grant', async (t) => {
+  const b = started('b', recovered(), paired).apply(force, read(paired))
+  const a = started('a', recovered({ frames: 51 }), b.state.claim?.record)
+  exchange(a, b)
+  const discarded = b.grant()
+  t.equal(b.state.role, 'starting', 'the newer peer has appeared, so the force lapses')
+  exchange(a, b)
+  t.ok(a.grant().epoch > discarded.epoch)
+  exchange(a, b)
+  t.strictSame([a.state.role, b.state.role], ['primary', 'loading'])
+})
+
+t.test('the winner replaces a record from which its peer has stepped down', async (t) => {
+  const record = { ...soloRecord('b', 102), inSync: [{ member: 'b', incarnation: other }] } as const
+  const steppedDown = { ...reporting(recovered()), renounced: epochOf(102) }
+  const from = starting({ stored: recovered({ frames: 51 }), peer: peer(steppedDown) })
+  const a = new Core(withStorage('a', { hasArbiter }), from).apply(read(record))
+  t.match(a.last('claim'), { expected: record, next: { primary: 'a' } })
+})
+
+t.test('a fenced member waits for its pending claim before it compares', async (t) => {
+  const record = soloRecord('a', 103)
+  const claim = { purpose: { type: 'take-back' }, record, expected: paired } as const
+  const a = new Core(withStorage('a', { hasArbiter }), fenced({ kept: paired, claim }))
+  a.hear(started('b', recovered(), paired))
+  t.equal(a.state.role, 'fenced')
+  a.apply({ type: 'withdrawn', claim: record.claim })
+  t.match(a.state, { role: 'starting', stored: { kind: 'recovering' }, renounced: baseEpoch })
+})
+
+t.test('a forced member claims only after it has salvaged its log', async (t) => {
+  const a = started('a', unusable(), paired).apply(force, read(paired))
+  t.equal(a.last('claim'), undefined)
+  a.apply({ type: 'recovered', stored: recovered({ isComplete: false }) }, read(paired))
+  t.not(a.grant().history, history)
+  t.match(a.last('emit-role'), { role: 'primary', cause: 'forced' })
+  t.equal(a.last('begin')?.over, 'stored')
+})
