@@ -30,13 +30,14 @@ export type Comparison = 'wins' | 'loses' | 'tie' | 'pending' | 'stuck'
 /** A member without `storage` counts as empty. */
 const empty: StoredState = { kind: 'empty' }
 
-/** Compares the disks of two starting members. The peer reaches the opposite result. */
-export function compareStored({ stored, peer }: StartingState, config: CoreConfig): Comparison {
-  const [own, other] = [stored ?? empty, peer?.presence.stored ?? empty]
+/** Compares the disks of two starting members. At most one of them wins. */
+export function compareStored(state: StartingState, config: CoreConfig): Comparison {
+  const [own, other] = [state.stored ?? empty, state.peer?.presence.stored ?? empty]
   if (own.kind === 'recovering' || other.kind === 'recovering') return 'pending'
   if (own.kind === 'recovered' && other.kind === 'recovered') {
     return compareRecovered(own, other, config)
   }
+  if (isNewerDiskGone(state, config.self)) return 'stuck'
   if (own.kind === 'recovered') return covers(own, other) ? 'wins' : 'stuck'
   if (other.kind === 'recovered') return covers(other, own) ? 'loses' : 'stuck'
   return own.kind === 'empty' && other.kind === 'empty' ? 'tie' : 'stuck'
@@ -58,6 +59,17 @@ function compareRecovered(
     Number(own.isComplete) - Number(other.isComplete) ||
     (wasPrimary(own, config.self) ? 1 : -1)
   return lead > 0 ? 'wins' : 'loses'
+}
+
+/** Whether the peer has restarted empty, although the arbiter shows that it ran without this member. */
+export function isNewerDiskGone(state: StartingState, self: MemberId): boolean {
+  const { stored, peer } = state
+  const record = arbiterRecord(state)
+  if (stored?.kind !== 'recovered' || peer?.presence.isBlank !== true) return false
+  if (record === undefined || record.epoch <= stored.epoch) return false
+  return record.inSync.every(
+    ({ member, incarnation }) => member !== self && incarnation !== peer.incarnation,
+  )
 }
 
 function isSplitBrain(own: RecoveredState, other: RecoveredState): boolean {

@@ -44,12 +44,13 @@ function requestedStepDown(state: StandbyState, config: CoreConfig): Epoch {
 }
 
 /**
- * The claimed epoch to announce. A fenced member omits a claim that it made in order to resume:
+ * The claimed epoch to announce. A member that was fenced omits a claim that it made to resume:
  * next to its step-down, the peer would read that claim as given up.
  */
 function announcedClaim(state: State): Epoch {
   const type = state.claim?.purpose.type
-  const isResuming = state.role === 'fenced' && (type === 'take-back' || type === 'begin')
+  const hasSteppedDown = state.role === 'fenced' || (state.role === 'starting' && state.renounced)
+  const isResuming = hasSteppedDown && (type === 'take-back' || type === 'begin')
   return isResuming ? none : claimedEpoch(state)
 }
 

@@ -5,6 +5,7 @@
 
 import type { Problem } from '../api/problems.js'
 import type { Readiness } from '../api/status.js'
+import { isNewerDiskGone } from '../core/cold-start.js'
 import { mayBeForced } from '../core/roles/force.js'
 import type { StartingState, State } from '../core/state.js'
 import { type MemberId, peerOf } from '../util/branded.js'
@@ -148,6 +149,9 @@ export function coldStartReason(state: StartingState, self: MemberId): string {
     theirs.stored.isSolo
   ) {
     return `${subject} ${has}, but both members ran solo (split brain); force the one to keep`
+  }
+  if (theirs?.role === 'starting' && isNewerDiskGone(state, self)) {
+    return `${subject} ${has}, but ${other} ran without it and now has an empty disk; restore that disk, or force ${subject}`
   }
   if (theirs && theirs.role !== 'stopped')
     return `${subject} ${has}, and waits for ${other}, which is ${theirs.role}`

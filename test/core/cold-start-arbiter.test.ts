@@ -105,3 +105,31 @@ t.test('a forced member claims only after it has salvaged its log', async (t) =>
   t.match(a.last('emit-role'), { role: 'primary', cause: 'forced' })
   t.equal(a.last('begin')?.over, 'stored')
 })
+
+t.test('a state that the record shows to be outdated waits beside an empty disk', async (t) => {
+  const metWith = (record: ArbiterRecord) => {
+    const b = started('b', recovered(), record)
+    exchange(started('a', empty, record), b)
+    return b
+  }
+  t.ok(metWith(paired).state.claim, 'it was in sync at the end')
+  t.ok(metWith({ ...paired, epoch: epochOf(103) }).state.claim, 'only its log lacks the epoch')
+  const later = soloRecord('a', 103)
+  const b = metWith(later)
+  t.match(b.state, { role: 'starting', phase: 'waiting' })
+  t.equal(b.last('claim'), undefined)
+  b.apply(force, read(later)).grant()
+  t.match(b.last('emit-role'), { role: 'primary', cause: 'forced' })
+})
+
+t.test('a fenced member whose record was lost reads it again, and claims', async (t) => {
+  const a = new Core(withStorage('a', { hasArbiter }), fenced({ kept: 'lost' }))
+  const b = started('b', recovered(), undefined)
+  t.ok(a.hear(b).last('read-arbiter'))
+  exchange(a.apply({ type: 'recovered', stored: recovered({ frames: 51 }) }, read(undefined)), b)
+  t.ok(a.state.claim)
+  exchange(a, b)
+  t.equal(b.state.peer?.presence.renounced, baseEpoch, 'the claim does not read as given up')
+  a.grant()
+  t.equal(a.state.role, 'primary')
+})

@@ -144,7 +144,8 @@ test('a member never starts empty over a damaged snapshot', async (t) => {
   t.equal(await codeOf(member.force()), 'ERR_HOTPAIR_FORCE')
   t.hasStrict(member.status(), { role: 'starting', storage: { state: 'unusable' } })
   await member.close()
-  t.same(contentsOf(folders.a), before)
+  const kept = contentsOf(folders.a).filter(([name]) => name !== 'recovery.note')
+  t.same(kept, before)
 })
 
 test('a folder that is not this member’s to use is refused untouched', async (t) => {

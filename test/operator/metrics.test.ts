@@ -69,6 +69,13 @@ const provoked: readonly (readonly [changes: Changes, line: string])[] = [
     'problem{kind="clock-offset"} 1',
   ],
   [{ stateLost: { at: 1, formerHistory: '' } }, 'state_lost 1'],
+  [{ storage: { state: 'failing' } }, 'storage_state{state="failing"} 1'],
+  [{ storage: { durableFrameNo: 12 } }, 'storage_durable_frame_number 12'],
+  [{ storage: { unwrittenFrames: 13 } }, 'storage_unwritten_frames 13'],
+  [{ storage: { diskBytes: 14 } }, 'storage_bytes 14'],
+  [{ storage: { recovery: { bytes: 1, totalBytes: 4 } } }, 'storage_recovered_ratio 0.25'],
+  [{ storage: { loss: { at: 1 } } }, 'storage_loss 1'],
+  [{ storage: { compactions: 15 } }, 'storage_compactions_total 15'],
   [{ orphanedFrames: 11 }, 'orphaned_frames_total 11'],
   [{ refused: { beats: 5, connections: 0, links: 0 } }, 'refused_total{what="beats"} 5'],
 ]

@@ -76,7 +76,9 @@ t.test('init, check and run set up a working pair', async (t) => {
 
   const a = start(t, ['run', module, '--config', files[0]])
   await eventually(() => /empty disk.*start member b/.test(a.out), 'a says why it waits')
-  t.match(await hotpair(t, ['switchover', ...endpoint, '--force', '--yes']), { code: 0 })
+  t.match(await hotpair(t, ['switchover', ...endpoint, '--to', 'a', '--force', '--yes']), {
+    code: 0,
+  })
   await eventually(() => a.out.includes('count 1\n'), 'a works')
   const b = start(t, ['run', module, '--config', files[1], '--json'])
   await eventually(() => b.out.includes('"role":"standby"'), 'b stands by')

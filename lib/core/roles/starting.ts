@@ -119,9 +119,11 @@ export function startAgain(
   }
   const effects = [announce(next, config), emitRole(state, next, 'peer-lost'), startTimer(config)]
   const skip = 'suspect' in state && config.onSuspect === 'skip' ? { skip: state.suspect } : {}
-  return config.hasStorage
-    ? go(next, ...effects, { type: 'recover', ...skip })
-    : go(next, ...effects)
+  if (!config.hasStorage) return go(next, ...effects)
+  // A lost record would block every claim. The disks decide now, as they do after a restart.
+  const reread: Effect[] = next.kept === 'lost' ? [{ type: 'read-arbiter' }] : []
+  const kept = next.kept === 'lost' ? undefined : next.kept
+  return go({ ...next, kept }, ...effects, ...reread, { type: 'recover', ...skip })
 }
 
 /** The start window begins anew, because it may have passed during the recovery. */

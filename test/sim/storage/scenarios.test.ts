@@ -122,6 +122,22 @@ for (const hasArbiter of [false, true]) {
   })
 }
 
+t.test('a state that the arbiter shows to be outdated waits beside an empty disk', async (t) => {
+  const { world, primary, standby } = await running({ sync: 'always', hasArbiter: true })
+  world.cutPower(standby)
+  await world.run(1_000)
+  world.cutPower(primary)
+  world.disks[primary].wipe()
+  world.judge.onDiskLost(true)
+  world.start(...ids)
+  for (const id of ids) await assertWaits(t, world, id)
+  world.force(primary)
+  await assertWaits(t, world, primary)
+  world.force(standby)
+  await assertClean(t, world)
+  t.equal(world.pair.primary.id, standby)
+})
+
 for (const sync of ['interval', 'always']) {
   t.test(`with '${sync}', a restarted member fetches only the log`, async (t) => {
     const { world, primary, standby } = await running({ sync })
