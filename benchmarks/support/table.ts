@@ -44,11 +44,9 @@ const headOf = (unit: Unit, hasP999: boolean) => [
   'max',
 ]
 
-function lineOf({ unit, ...row }: Row): string[] {
+function lineOf({ unit, ...row }: Row, hasP999: boolean): string[] {
   const tail = unit === '/s' ? row.min : (row.p99 ?? Number.NaN)
-  const figures = [row.p50, tail, ...(row.p999 === undefined ? [] : [row.p999]), row.max].map(
-    figure,
-  )
+  const figures = [row.p50, tail, ...(hasP999 ? [row.p999 ?? Number.NaN] : []), row.max].map(figure)
   return [row.case, row.subject, figure(row.n), ...figures]
 }
 
@@ -57,7 +55,11 @@ export function findingsText({ rows, aims, skipped, notes }: Findings): string {
   const units = [...new Set(rows.map(({ unit }) => unit))]
   const parts = units.map((unit) => {
     const own = rows.filter((row) => row.unit === unit)
-    return table(headOf(unit, own[0]?.p999 !== undefined), own.map(lineOf))
+    const hasP999 = own.some(({ p999 }) => p999 !== undefined)
+    return table(
+      headOf(unit, hasP999),
+      own.map((row) => lineOf(row, hasP999)),
+    )
   })
   if (aims.length > 0) {
     const lines = aims.map(({ what, figure: value, aim, isMet }) => {

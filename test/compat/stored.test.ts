@@ -1,10 +1,10 @@
-/** Files written by release 0.1.0 open with all their content. */
+/** Files written by release 0.1.0, and by each format of `storage`, open with all their content. */
 import { chmodSync, cpSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { createReceiver, decodeEnvelope, envelopeBytes } from 'hotpair/receiver'
 import t from 'tap'
-import { eventually, open } from '../member/support.js'
+import { collect, eventually, open } from '../member/support.js'
 import { until } from '../operator/support.js'
 import { hotpair, patient, start } from '../process/commands.js'
 import { app } from './ledger.js'
@@ -101,4 +101,21 @@ t.test('member settings, secret and token', async (t) => {
   const status = () => hotpair(t, ['status', operator, '--token-file', 'token', '--json'])
   const { out } = await until(status, ({ code }) => code === 0)
   t.equal(JSON.parse(out).state, 'ok')
+})
+
+// Copied from a running member: a snapshot, and a log with frames, timers and deliveries.
+t.test('a storage folder of format 1', async (t) => {
+  const folder = resolve('storage')
+  cpSync(`${release}../storage-1`, folder, { recursive: true })
+  chmodSync(folder, 0o700)
+  for (const name of readdirSync(folder)) chmodSync(`${folder}/${name}`, 0o600)
+  const pair = { pair: 'ledger', members: await freeMembers(), arbiter: 'none', app }
+  const member = await open(t, { ...pair, ...patient, member: 'a', storage: { folder } })
+  const faults = collect(member, 'fault')
+  await eventually(() => member.role === 'primary', 'it has recovered')
+  const { count, names, rule } = member.read((state) => state)
+  t.strictSame([count, names.size, names.get('Zürich'), rule], [25, 26, 1n, /a+/i])
+  const again = await member.receive(Buffer.from('entry 25'), { source: 'desk', seq: 25 })
+  t.equal(again.duplicate, true)
+  t.same(faults, [], 'the replay gives the outputs that were delivered')
 })
