@@ -247,7 +247,7 @@ export class Host<State> {
           traceTransition(from, input, to)
           this.arbitration.onTransition(to)
           this.stateLoss.onTransition(to)
-          if (hasBegunToWait(from, to, config.member)) this.#reportWaiting(to)
+          if (!config.observe && hasBegunToWait(from, to, config.member)) this.#reportWaiting(to)
         },
         ended: () => void this.#onCoreStopped(),
       },

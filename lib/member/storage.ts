@@ -12,6 +12,7 @@ import { isNewerDiskGone } from '../core/cold-start.js'
 import type { StartingState, State } from '../core/state.js'
 import { loadBinding } from '../native/load.js'
 import type { StorageOptions, StoragePlace } from '../ports/storage.js'
+import { type CodeOrigin, codeOriginOf } from '../replay/code-changes.js'
 import { systemClock } from '../runtime/clock.js'
 import { systemDisk } from '../store/disk.js'
 import type { Incarnation, MemberId } from '../util/branded.js'
@@ -23,7 +24,7 @@ const maxSegmentBytes = 8 * MiB
 
 /** What the compaction process is told (`replay/compact.ts`). */
 export interface CompactionJob extends Pick<StoragePlace, 'folder' | 'head'> {
-  readonly module: string
+  readonly code: CodeOrigin
   readonly limits: Config<unknown>['limits']
   readonly trap: Config<unknown>['trap']
   /** It writes the state as of the start of log `no` to `path`. */
@@ -43,6 +44,8 @@ export function storageOptionsOf<State>(
   if (storage === undefined) return undefined
   const { folder, sync, module, compactBytes } = storage
   const head = { pair, member, incarnation, settings, begunAt: systemClock.wall() }
+  const startedAt = head.begunAt - 1_000 * process.uptime()
+  const code = module === undefined ? undefined : codeOriginOf(module, startedAt)
   return {
     disk: systemDisk,
     folder,
@@ -54,9 +57,8 @@ export function storageOptionsOf<State>(
     // Above what a paired primary may send without an acknowledgement.
     maxQueuedBytes: Math.max(64 * MiB, limits.unacknowledgedBytes) + 2 * limits.inputBytes,
     buildSnapshot:
-      module === undefined
-        ? undefined
-        : (no, path, signal) => compact({ folder, head, module, limits, trap, no, path }, signal),
+      code &&
+      ((no, path, signal) => compact({ folder, head, code, limits, trap, no, path }, signal)),
   }
 }
 

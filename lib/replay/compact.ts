@@ -18,16 +18,19 @@ import { loadAppModule } from '../service/app-module.js'
 import { systemDisk } from '../store/disk.js'
 import { blocksOf, writeSnapshotFile } from '../store/snapshot-file.js'
 import { StorageFolder } from '../store/storage-folder.js'
+import { findChangedCode } from './code-changes.js'
 import { allocateMemory } from './player.js'
 
 async function compact(job: CompactionJob): Promise<void> {
-  const { head, limits, no, path } = job
+  const { code, head, limits, no, path } = job
   // If the member's guard throws, those exceptions are part of the results.
   const guard = job.trap === 'throw' ? setTrap({ mode: 'throw', report: () => {} }) : undefined
-  const { app, appVersion = head.settings['appVersion'] } = await loadAppModule(job.module)
+  const { app, appVersion = head.settings['appVersion'] } = await loadAppModule(code.path)
   if (appVersion !== head.settings['appVersion']) {
-    throw new Error(`${job.module} now has appVersion ${JSON.stringify(appVersion)}`)
+    throw new Error(`${code.path} now has appVersion ${JSON.stringify(appVersion)}`)
   }
+  const changed = await findChangedCode(code)
+  if (changed !== undefined) throw new Error(`${changed} has changed since this member started`)
   const memory = app.state && allocateMemory(app.state.bytes)
   const loop = {
     markFrame: (frameNo: number) => guard?.markFrame(frameNo),

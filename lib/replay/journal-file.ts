@@ -40,7 +40,9 @@ export class JournalFile {
     this.path = path
     try {
       this.#fd = openSync(path, 'r')
-      this.#size = fstatSync(this.#fd).size
+      const stats = fstatSync(this.#fd)
+      if (stats.isDirectory()) throw new Error('it is a directory')
+      this.#size = stats.size
     } catch (cause) {
       throw unusable(path, reasonOf(cause), cause)
     }

@@ -300,6 +300,8 @@ export class StorageLog {
         // A snapshot fills the disk anew with each attempt.
         this.#retryAt = this.#ticks + retryTicks * (this.#rebase ? 4 : 1)
         this.#onFailure()
+        // The logs that are kept for a returning peer may be what fills the disk.
+        await this.#folder.prune(0).catch(() => {})
       }
     }
     if (this.#isAbandoned) await this.#closeFile()

@@ -21,6 +21,7 @@ t.test('unusable input is refused with the cause', async (t) => {
   refused(['--app', app, '--patience', '0', journal], /--patience must be a whole number/)
   refused(['--app', app, app], /is not a hotpair journal/)
   refused(['--app', app, join(home, 'none')], /cannot be used: ENOENT/)
+  refused(['--app', app, home], /cannot be used: it is a directory/)
   refused(['--app', join(home, 'none.mjs'), journal], /Cannot find module/)
   refused(['--app', moduleOf('seldom'), journal], /exports no application: it must export `app`/)
   const empty = join(home, 'empty.journal')

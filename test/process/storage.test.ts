@@ -19,7 +19,10 @@ t.test('a backup of a running pair restores into empty folders', async (t) => {
   for (const id of ids) pair.start(id)
   await pair.work()
   await eventually(() => pair.highest('compactions') > 0, 'a replay has built a snapshot')
-  t.notMatch(pair.running.a.out + pair.running.b.out, 'compaction-failing')
+  t.same(
+    lines.fault.filter(({ error }) => error.code === 'ERR_HOTPAIR_STORAGE'),
+    [],
+  )
 
   const accepted = pair.highest('durable')
   const { id } = lines.began[0]
@@ -70,4 +73,21 @@ t.test('a frame that crashes the recovery causes no restart loop', async (t) => 
   for (const each of ids) pair.start(each)
   await pair.work()
   t.ok(pair.lines.began.at(-1).count >= accepted, 'the fixed application recovers everything')
+})
+
+t.test('compaction does not replay through code that a deployment has replaced', async (t) => {
+  const pair = await StoredPair.create(t, 'always')
+  const inner = join(pair.root, 'inner.mjs')
+  const source = `export * from ${JSON.stringify(pair.program)}\n`
+  pair.program = join(pair.root, 'main.mjs')
+  writeFileSync(pair.program, "export * from './inner.mjs'\n")
+  writeFileSync(inner, source)
+  for (const id of ids) pair.start(id)
+  await pair.work(1)
+  writeFileSync(inner, `${source}// Version 2.\n`)
+  const refusal = `${inner} has changed since this member started`
+  await eventually(() => pair.running.a.out.includes(refusal), 'the replay is refused')
+  const before = pair.highest('compactions')
+  await eventually(() => pair.highest('compactions') > before, 'the member compacts by itself')
+  t.match(pair.lines.fault[0], { error: { code: 'ERR_HOTPAIR_STORAGE' } })
 })

@@ -16,6 +16,7 @@ export class StoredPair {
   /** What both members have printed, by type. */
   lines = { began: [], accepted: [], output: [], fault: [], role: [] }
   running = {}
+  program = program
 
   static async create(t, sync, settings = {}) {
     const pair = new StoredPair()
@@ -41,7 +42,11 @@ export class StoredPair {
   }
 
   start(id, env = {}) {
-    const running = start(this.t, ['run', program, '--config', this.configOf(id), '--json'], env)
+    const running = start(
+      this.t,
+      ['run', this.program, '--config', this.configOf(id), '--json'],
+      env,
+    )
     createInterface(running.child.stdout).on('line', (text) => {
       const line = JSON.parse(text)
       this.lines[line.type]?.push({ ...line, id })

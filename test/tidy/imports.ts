@@ -129,7 +129,7 @@ const table: Readonly<Record<string, Allowed>> = {
       'wire',
     ],
     types: ['ports', 'member/storage'],
-    packages: /^node:(child_process|fs|net|os|path|stream|url|util|v8|worker_threads)$/,
+    packages: /^node:(child_process|fs|inspector|net|os|path|stream|url|util|v8|worker_threads)$/,
   },
   // `cli/main` is started as the unit process; the warm-up runs `sim`.
   member: {
@@ -141,6 +141,7 @@ const table: Readonly<Record<string, Allowed>> = {
       'core',
       'native',
       'peer',
+      'replay/code-changes',
       'replay/compact',
       'runtime',
       'server',

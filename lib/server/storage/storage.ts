@@ -431,10 +431,14 @@ export class Storage<State> {
 
   get problems(): ProblemMessages {
     const { failure } = this.log
-    const failing = failure && `${this.#options.folder} cannot be written: ${failure}`
+    const isBlocking = this.isAlways || !this.mayCommit
+    const effect = isBlocking
+      ? '; as primary this member accepts no input, so repair the disk, or stop the member to fail over'
+      : ''
+    const failing = failure && `${this.#options.folder} cannot be written: ${failure}${effect}`
     const compaction = this.#compaction.failure
     return {
-      [this.isAlways || !this.mayCommit ? 'storage-blocking' : 'storage-failing']: failing,
+      [isBlocking ? 'storage-blocking' : 'storage-failing']: failing,
       'storage-unusable': this.#blocked?.error.message,
       'compaction-failing': compaction && `the log cannot be compacted as usual: ${compaction}`,
     }

@@ -231,6 +231,16 @@ t.test(
   },
 )
 
+t.test('a full disk is relieved of the logs that recovery does not need', async (t) => {
+  const { world, primary } = await running({ compactBytes: 32_768, paceMs: 4 })
+  const oldest = () => [...world.disks[primary].files.keys()].sort()[0].match(/\d{10}/)[0]
+  const base = () => storageOf(world, primary).folder.snapshot.no
+  t.ok(await world.until(() => Number(oldest()) < base() - 1))
+  world.disks[primary].fault = 'full'
+  await world.run(500)
+  t.equal(Number(oldest()), base())
+})
+
 t.test('damage is reported with file and offset, and repaired from the peer', async (t) => {
   const { world, primary, standby } = await running({ sync: 'always' })
   world.isFeeding = false
