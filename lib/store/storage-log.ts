@@ -218,9 +218,12 @@ export class StorageLog {
 
   #onBlockFull(): void {
     this.#endBlock()
-    if (this.queuedBytes > this.#options.maxQueuedBytes) {
+    const isOverLimit = this.queuedBytes > this.#options.maxQueuedBytes
+    // An idle disk has not been tried yet, so it is not too slow.
+    if (isOverLimit && (this.#isWriting || this.#error !== undefined)) {
       this.openGap(this.failure ?? 'the disk is too slow')
-    } else if (this.queuedBytes >= earlyWriteBytes && !this.#isWriting) this.flush()
+    } else if (!this.#isWriting && (isOverLimit || this.queuedBytes >= earlyWriteBytes))
+      this.flush()
   }
 
   #endBlock(): void {

@@ -30,12 +30,13 @@ export class Judge {
   readonly #clock: VirtualClock
   readonly #isAlways: boolean
   readonly #lossMs: number
+  readonly #hasArbiter: boolean
   /** For each state that was ever computed: the one before, and the input that led to it. */
   readonly #links = new Map<string, { before: string; input: string | undefined }>()
   /** When each input was accepted. */
   readonly #accepted = new Map<string, number>()
   /** By history, channel and number. */
-  readonly #digests = new Map<string, number>()
+  readonly #firsts = new Map<string, Pick<Output, 'digest' | 'epoch' | 'isRepeat'>>()
   readonly #received = new Set<string>()
   /** Inputs accepted in these periods may be lost. */
   readonly #lossPeriods: { from: number; to: number }[] = []
@@ -43,11 +44,15 @@ export class Judge {
   /** Until then, the members may be unable to tell that nothing is lost. */
   #isInDoubt = false
 
-  constructor(clock: VirtualClock, { sync, diskMs }: { sync: string; diskMs: number }) {
+  constructor(
+    clock: VirtualClock,
+    { sync, diskMs, hasArbiter }: { sync: string; diskMs: number; hasArbiter: boolean },
+  ) {
     this.#clock = clock
     this.#findings = new Findings(() => clock.now())
     this.#isAlways = sync === 'always'
     this.#lossMs = lossMsOf(diskMs)
+    this.#hasArbiter = hasArbiter
   }
 
   get violations(): readonly Violation[] {
@@ -95,15 +100,17 @@ export class Judge {
     return this.#accepted.has(input)
   }
 
-  began({ history, channel, number, digest, isRepeat }: Output): void {
+  began({ history, channel, number, digest, epoch, isRepeat }: Output): void {
     const key = `${history} ${channel} ${number}`
-    const first = this.#digests.get(key)
-    this.#digests.set(key, digest)
+    const first = this.#firsts.get(key)
     this.outputs += 1
-    if (first === undefined) return
+    if (first === undefined) return void this.#firsts.set(key, { digest, epoch, isRepeat })
     this.repeats += 1
-    if (first !== digest) this.report('S3', `output ${key} was reused for other bytes`)
-    if (!isRepeat) this.report('S3', `output ${key} was resent without a repeat mark`)
+    if (first.digest !== digest) this.report('S3', `output ${key} was reused for other bytes`)
+    // As in `../check/outputs.ts`: a primary that the arbiter has replaced may still send what its
+    // successor holds to be in doubt.
+    const isLate = this.#hasArbiter && epoch < first.epoch && first.isRepeat
+    if (!isRepeat && !isLate) this.report('S3', `output ${key} was resent without a repeat mark`)
   }
 
   received({ data }: Output): void {
