@@ -134,7 +134,11 @@ function printSums({ sums, min }: Report, took: number): void {
     print(`${name.padEnd(14)}${value.padStart(14)}  ${beside}`.trimEnd())
   const total = (value: number) => Math.round(value).toLocaleString('en')
   line('seeds', total(sums.seeds), `${total((sums.seeds / took) * 60)} per minute`)
-  line('virtual time', `${total(sums.virtualMs / 3_600_000)} h`, `min ${Math.round(min.virtualMs)} ms`)
+  line(
+    'virtual time',
+    `${total(sums.virtualMs / 3_600_000)} h`,
+    `min ${Math.round(min.virtualMs)} ms`,
+  )
   line('frames', total(sums.frames), `min ${min.frames} per seed`)
   line('faults', total(sums.faults), `min ${min.faults} per seed`)
   line('takeovers', total(sums.takeovers))
