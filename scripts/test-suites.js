@@ -31,7 +31,7 @@ const assignments = [
   ['full', 'process/false-alarms', 'process/zombie', 'process/beat-settings'],
   // Cross builds and exhaustive checks.
   ['full', 'package/release', 'tidy/headers', 'core/reach', 'process/demo-faults'],
-  ['full', 'process/cold-starts'],
+  ['full', 'process/cold-starts', 'package/git'],
   // A real kill and a real switchover.
   ['quick', 'process/quick-start', 'member/switchover'],
   // Need etcd, Chromium, promtool, openssl, git or the npm registry.

@@ -94,8 +94,6 @@ export async function openStorage(
   }
 }
 
-const program = fileURLToPath(new URL('../replay/compact.js', import.meta.url))
-
 /** Loaders and memory limits apply to the replay too, but not a debugger's port or a `-e` script. */
 function isInherited(flag: string, index: number, flags: readonly string[]): boolean {
   const isScript = /^(-e|-p|--eval|--print)$/.test(flags[index - 1] ?? '')
@@ -105,6 +103,7 @@ function isInherited(flag: string, index: number, flags: readonly string[]): boo
 /** A process rather than a thread, so that running out of memory cannot take the member along. */
 function compact(job: CompactionJob, signal: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {
+    const program = fileURLToPath(new URL('../replay/compact.js', import.meta.url))
     const child = fork(program, {
       execArgv: process.execArgv.filter(isInherited),
       // HOTPAIR_REPLAY makes `openMember` refuse, in case the module calls it.

@@ -90,7 +90,7 @@ t.test('init, check and run set up a working pair', async (t) => {
   const counted = await fetch(`${url}/queries/count`).then((response) => response.json())
   t.ok(counted.result >= 1, 'the standby serves the service over HTTP')
   t.match(a.out, /^service: 127\.0\.0\.1:\d+$/m)
-  t.match(a.out, /^limit: arbiter 'none': a network partition .*\nlimit: no folder/)
+  t.match(a.out, /^limit: arbiter 'none': a network partition .*\nstatus page/)
   t.match(b.out, /^{"type":"limit","says":"arbiter 'none': /)
 
   const guess = join(folder, 'guess')
@@ -152,6 +152,8 @@ t.test('an error in the application is printed with its stack', async (t) => {
   const { code, err } = await soon(running.ended, 'it has ended')
   t.match(err, /^TypeError: .*'push'\)\n +at .*faulty\.mjs:3:/)
   t.same([code, err.match(/TypeError/g)?.length], [0, 1], 'once for all that throw there')
+
+  t.match(running.out, /^limit: no folder/m, 'without storage, that limit is named')
 
   writeFileSync(faulty, app('missing'))
   t.match(await hotpair(t, ['run', faulty, '--config', files[0], '--quiet']), {

@@ -9,7 +9,8 @@ import { coldStarts, ids, StoredPair } from './stored-pair.js'
 
 t.setTimeout(300_000)
 
-for (const sync of ['interval', 'always']) t.test(sync, (t) => coldStarts(t, sync, 3))
+// `cold-starts.test.ts` has 30 rounds of each mode.
+t.test('a kill and a stop of both', (t) => coldStarts(t, 'interval', 2))
 
 t.test('a backup of a running pair restores into empty folders', async (t) => {
   const pair = await StoredPair.create(t, 'interval')
