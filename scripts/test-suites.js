@@ -29,6 +29,7 @@ const assignments = [
   ['full', 'process/partitions', 'process/nemesis', 'process/surroundings'],
   // Use detection windows that need an idle machine.
   ['full', 'process/false-alarms', 'process/zombie', 'process/beat-settings'],
+  ['full', 'process/former-large-state'],
   // Cross builds and exhaustive checks.
   ['full', 'package/release', 'tidy/headers', 'core/reach', 'process/demo-faults'],
   ['full', 'process/cold-starts', 'package/git'],

@@ -1,13 +1,5 @@
-/**
- * Each release in test/kept pairs with this build in either role, through a switchover and a kill,
- * so a pair can be upgraded without a stop.
- */
-
-import { spawnSync } from 'node:child_process'
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { dirname, join } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import t from 'tap'
 import { Witness } from '#lib/arbiter/witness/witness.js'
 import { type WitnessSettings, witnessSettings } from '#lib/cli/commands/witness.js'
@@ -15,36 +7,13 @@ import { memberSettings } from '#lib/cli/member-config.js'
 import { systemClock } from '#lib/runtime/clock.js'
 import { systemFiles } from '#lib/store/atomic-file.js'
 import { freePort } from '../free-port.js'
-import { echo, eventually, open, portsOfPair, soon } from '../member/support.js'
+import { echo, open, portsOfPair, soon } from '../member/support.js'
 import { fileSaver, savedForms } from '../saved-files.js'
 import { patient } from './commands.js'
-import { Outside, program } from './outside.js'
+import { installFormer, releases, skip } from './former.js'
+import { Outside } from './outside.js'
 
 t.setTimeout(300_000)
-
-const root = fileURLToPath(new URL('../../..', import.meta.url))
-const kept = join(root, 'test', 'kept')
-const releases = { '0.1.0': '38a80e2' }
-
-const report = process.report.getReport()
-const isGlibc = 'header' in report && 'glibcVersionRuntime' in Object(report.header)
-const isKeptFor = process.platform === 'linux' && process.arch === 'x64' && isGlibc
-const skip = isKeptFor ? false : 'the former version is kept for linux-x64 with glibc alone'
-
-/** Unpacks a former version and returns a member program that imports it. */
-function installFormer(t, version, commit): string {
-  const archive = `hotpair-${version}.tgz`
-  const folder = mkdtempSync(join(tmpdir(), 'hotpair-former-'))
-  t.teardown(() => rmSync(folder, { recursive: true, force: true }))
-  const modules = join(folder, 'node_modules')
-  mkdirSync(modules)
-  const { status, stderr } = spawnSync('tar', ['-xzf', join(kept, archive), '-C', modules])
-  if (status !== 0) throw new Error(`${archive} cannot be opened: ${stderr}`)
-  t.equal(readFileSync(join(modules, 'hotpair/COMMIT'), 'utf8').slice(0, 7), commit)
-  symlinkSync(join(root, 'node_modules', 'node-gyp-build'), join(modules, 'node-gyp-build'))
-  cpSync(dirname(program), join(folder, 'programs'), { recursive: true })
-  return join(folder, 'programs', 'member.js')
-}
 
 t.jobs = 2
 for (const [version, commit] of Object.entries(releases)) {
@@ -155,45 +124,3 @@ for (const { first, second, form, unit, isWitnessOld } of [
 }
 
 // 0.1.0 knows neither digest slices nor snapshots without a digest.
-t.test('a large state moves to and from 0.1.0, and is compared', { skip }, async (t) => {
-  const folder = join(installFormer(t, '0.1.0', releases['0.1.0']), '../..')
-  const { openMember: openOld } = await import(join(folder, 'node_modules/hotpair/dist/index.js'))
-  const app = {
-    init: () => new Map(Array.from({ length: 20_000 }, (_, id) => [id, { count: 0 }])),
-    process: (state, _input, { frameNo }) => void state.get(frameNo).count++,
-    deliver() {},
-  }
-  const { a, b } = await portsOfPair()
-  const members = { a: `127.0.0.1:${a}`, b: `127.0.0.1:${b}` }
-  const times = { ...patient, ackTimeoutMs: 60_000, digestEvery: 1 }
-  const common = { ...times, pair: 'test', members, arbiter: 'none', app } as const
-  const faults: string[] = []
-  async function begin(member, isOld) {
-    const opened = await (isOld ? openOld({ ...common, member }) : open(t, { ...common, member }))
-    t.teardown(() => opened.close())
-    opened.on('fault', ({ error }) => faults.push(error.code))
-    return opened
-  }
-  let primary = await begin('a', true)
-  await soon(primary.until('primary'), '0.1.0 is primary')
-  for (const [member, isOld] of [
-    ['b', false],
-    ['a', true],
-  ]) {
-    const standby = await begin(member, isOld)
-    await soon(primary.until('paired'), 'the state has moved')
-    const { frameNo } = await primary.receive(Buffer.of(1))
-    await eventually(() => {
-      primary.receive(Buffer.of(1)).catch(() => {})
-      return standby.status().counts.comparedAt >= frameNo
-    }, 'the states are compared')
-    t.strictSame(faults, [])
-    await primary.close()
-    await soon(standby.until('primary'), 'the standby takes over')
-    primary = standby
-  }
-  t.strictSame(
-    primary.read((state) => [state.size, state.get(1)]),
-    [20_000, { count: 1 }],
-  )
-})
