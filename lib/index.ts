@@ -1,5 +1,6 @@
 /** The public exports of `hotpair`. */
 
+export type { Connector } from './api/connector.js'
 export {
   CallError,
   type CallOutcome,
@@ -55,6 +56,8 @@ export type {
 } from './api/member.js'
 export type {
   App,
+  ConnectedApp,
+  ConnectedOptions,
   Frame,
   InDoubtPolicy,
   Limits,

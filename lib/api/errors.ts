@@ -134,6 +134,21 @@ export const errorCodes = {
   ERR_HOTPAIR_TOO_MANY_CLIENTS: 'the member already has `maxClients` connections',
   ERR_HOTPAIR_CLIENT_PROTOCOL: 'a client or service sent a malformed or oversized message',
   ERR_HOTPAIR_HTTP_REQUEST: 'the HTTP request has a wrong path, method, header or body',
+  ERR_HOTPAIR_MISSING_PACKAGE: 'a connector needs a package that is not installed',
+  ERR_HOTPAIR_BROKER_UNREACHABLE: 'the broker does not answer; the connector resumes by itself',
+  ERR_HOTPAIR_BROKER_REFUSED:
+    'the broker refused the credentials or an operation, or its certificate is not trusted',
+  ERR_HOTPAIR_STREAM: 'a NATS stream is missing, full or has unsuitable settings',
+  ERR_HOTPAIR_INPUTS_LOST:
+    'the broker no longer has messages that the pair has not read: its stream or session was reset',
+  ERR_HOTPAIR_OUTPUT_CONFLICT:
+    'an output stream has a second writer or has lost outputs; the channel waits',
+  ERR_HOTPAIR_OUTPUTS_REPEATED:
+    'outputs cannot be matched with those in their stream, and are published although they may repeat',
+  ERR_HOTPAIR_MESSAGE:
+    'a message or output is too large, in the wrong partition or without a usable ID; later ones go on',
+  ERR_HOTPAIR_PARTITIONS:
+    'the partition count or placement differs from that of the streams, the storage or another host',
   ERR_HOTPAIR_INVARIANT: 'an internal check failed; this member has stopped sending',
 } as const
 

@@ -45,6 +45,14 @@ export interface Member<State> {
    */
   intake(options?: { readonly highWaterMark?: number }): Writable
   /**
+   * Returns the last `seq` of `source` in this member's state, so that a reader can continue with the
+   * next one. Undefined if the source is unknown, or this member is neither primary nor standby.
+   *
+   * A primary includes inputs that are still being replicated. Read the position again after a change
+   * of role or a rejected input, and confirm an input to its sender only once `receive` resolves.
+   */
+  position(source: string): number | undefined
+  /**
    * Returns `reader(state, frameNo)` on either member, or undefined while this member has no state.
    * Do not modify the state.
    */
@@ -127,7 +135,7 @@ export interface Member<State> {
 
 /** The identity of an input, by which duplicates and gaps are detected. */
 export interface InputId {
-  /** Names one run of a sender, in 1 to 512 bytes of UTF-8. */
+  /** Names one run of a sender, in 1 to 512 bytes of UTF-8. `$hotpair/…` is reserved. */
   readonly source: string
   /** The input's number within its source: an integer from 0 to 2^48 - 1, counted without gaps. */
   readonly seq: number

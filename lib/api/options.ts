@@ -5,6 +5,7 @@
 
 import type { SharedState } from '../state/shared-state.js'
 import type { HistoryId, MemberId } from '../util/branded.js'
+import type { Connector } from './connector.js'
 
 /**
  * The options of `openMember`. Members that differ in an option marked "must match" do not pair,
@@ -45,6 +46,11 @@ export interface MemberOptions<State> {
   readonly appVersion?: string
   /** The replicated application. */
   readonly app: App<State>
+  /**
+   * Takes inputs from a broker and publishes outputs there: the result of `nats()` or `mqtt()`
+   * (docs/BROKERS.md). If it has an `output`, `app.deliver` is not called. Default: none.
+   */
+  readonly connector?: Connector | undefined
   /** The heartbeat interval. Default 100, from 1 to 10,000. Must match. */
   readonly heartbeatMs?: number
   /**
@@ -195,6 +201,19 @@ export interface MemberOptions<State> {
   readonly signal?: AbortSignal
 }
 
+/** The options of a member whose connector publishes the outputs, so that `deliver` is optional. */
+export interface ConnectedOptions<State> extends Omit<MemberOptions<State>, 'app'> {
+  readonly connector: Connector
+  readonly app: ConnectedApp<State>
+}
+
+/** An application that may lack `deliver`. */
+export type ConnectedApp<State> = (
+  | Omit<PlainApp<State>, 'deliver'>
+  | Omit<SharedApp<State>, 'deliver'>
+) &
+  Partial<Pick<AppHooks<State>, 'deliver'>>
+
 /** The replicated application. */
 export type App<State> = PlainApp<State> | SharedApp<State>
 
@@ -280,6 +299,10 @@ export interface Frame {
   readonly timer: string | undefined
   /** The input's or timer's data. You may modify it during the call; copy what you keep. */
   readonly data: Uint8Array
+  /** The MQTT topic or NATS subject, if the input came from a connector. */
+  readonly topic?: string
+  /** With `topic`: whether this is a retained MQTT message, published before the subscription. */
+  readonly isRetained?: boolean
 }
 
 /** Deterministic replacements for the clock, randomness, timers and I/O. Valid during the call. */
@@ -375,7 +398,8 @@ export interface Limits {
   readonly stateBytes: number
   /**
    * Active sources. Above the limit, the longest-idle one moves to a compact archive, which still
-   * detects gaps and duplicates. Default 10,000, from 1 to 1,000,000. Must match.
+   * detects gaps and duplicates. Also the number of MQTT message IDs that are remembered. Default
+   * 10,000, from 1 to 1,000,000. Must match.
    */
   readonly sources: number
   /**

@@ -15,6 +15,9 @@ export const problemKinds = [
   'storage-blocking',
   'storage-unusable',
   'compaction-failing',
+  'broker-unreachable',
+  'broker-refused',
+  'stream-unusable',
 ] as const
 
 /** The kind of a problem. docs/PROBLEMS.md gives the cause and the remedy of each. */

@@ -32,6 +32,13 @@ export type Command<State> = (state: State, args: never, ctx: CommandContext) =>
 /** Reads `state`, which reflects every call that was answered before this one was made. */
 export type Query<State> = (state: State, args: never, ctx: QueryContext) => unknown
 
+/** A message from a broker, with the properties of the same names in `Frame`. */
+export interface BrokerMessage {
+  readonly topic: string
+  readonly data: Uint8Array
+  readonly isRetained: boolean
+}
+
 /** A replicated state with the functions that clients may call (docs/SERVICES.md). */
 export interface Service<State, Commands, Queries>
   extends Partial<Omit<AppHooks<NoInfer<State>>, 'process'>> {
@@ -45,6 +52,8 @@ export interface Service<State, Commands, Queries>
     timer: { readonly name: string; readonly value: unknown },
     ctx: CommandContext,
   ): void
+  /** Handles a message from the member's `connector`, under the same rules as a command. */
+  onMessage?(state: NoInfer<State>, message: BrokerMessage, ctx: CommandContext): void
   /** As on `app`. Set both `snapshot` and `restore`, or neither. */
   snapshot?(state: NoInfer<State>): unknown
   restore?(data: never): NoInfer<State>

@@ -90,7 +90,7 @@ export interface PollRequest {
 export type Request =
   | LoggedRequest
   | PollRequest
-  | { readonly type: 'hello'; readonly protocol: number; readonly token: string }
+  | { readonly type: 'hello'; readonly protocol: number; readonly token: string; readonly pair: string }
   | { readonly type: 'unsubscribe'; readonly id: number }
 
 export type Response =
@@ -188,8 +188,10 @@ export function readRequest(codec: Codec, bytes: Uint8Array): Request {
   switch (fields.count()) {
     case requestTypes.calls:
       return readCalls(fields)
-    case requestTypes.hello:
-      return { type: 'hello', protocol: fields.count(), token: fields.text(1_000) }
+    case requestTypes.hello: {
+      const [protocol, token] = [fields.count(), fields.text(1_000)]
+      return { type: 'hello', protocol, token, pair: fields.isDone ? '' : fields.text(64) }
+    }
     case requestTypes.open:
       return { type: 'open', client: fields.text(64) }
     case requestTypes.end:

@@ -31,6 +31,8 @@ export interface EndpointOptions {
   readonly clock: ClockPort
   readonly random: () => number
   readonly token: string
+  /** If set, a member of any other pair refuses the client. */
+  readonly pair?: string | undefined
   readonly endpoints: readonly { readonly name: string; readonly dial: Dial }[]
 }
 
@@ -152,9 +154,9 @@ export class Endpoints {
     }
     const link = endpoint.dial(handler)
     Object.assign(endpoint, { link, silentChecks: 0, checkedBytes: 0 })
-    link.send(
-      this.#codec.messages.encode([requestTypes.hello, clientProtocol, this.#options.token]),
-    )
+    const { token, pair } = this.#options
+    const hello = [requestTypes.hello, clientProtocol, token, ...(pair === undefined ? [] : [pair])]
+    link.send(this.#codec.messages.encode(hello))
   }
 
   #onResponse(endpoint: Endpoint, response: Response): void {

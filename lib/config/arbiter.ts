@@ -117,7 +117,8 @@ function parseEndpoints(key: string, value: unknown, hasTls: boolean): readonly 
   })
 }
 
-function parseTls(key: string, value: unknown): EtcdConfig['tls'] {
+/** Reads the PEM files of a TLS client. Throws ConfigError. */
+export function parseTls(key: string, value: unknown): EtcdConfig['tls'] {
   const { ca, cert, key: privateKey } = checkObject<EtcdTls>(key, value, tlsKeys)
   requireBothOrNeither(key, { cert, key: privateKey })
   return {

@@ -3,6 +3,7 @@
  * first mistake throws a ConfigError that names the key, the value and what is allowed.
  */
 
+import type { Connector } from '../api/connector.js'
 import { ConfigError } from '../api/errors.js'
 import type { App, Limits, MemberOptions } from '../api/options.js'
 import { bufferedInputOverheadBytes } from '../server/input/standby-buffer.js'
@@ -19,6 +20,7 @@ import {
   invalidValue,
   rejectUnknownKeys,
 } from './check.js'
+import { parseConnector } from './connector.js'
 import { resolveFolder } from './files.js'
 import { type JournalConfig, parseJournal } from './journal.js'
 import { type Policies, parsePolicies, policyKeys } from './policies.js'
@@ -42,7 +44,9 @@ export interface Config<State> extends Policies, UnitConfig {
   readonly journal: JournalConfig | undefined
   readonly storage: StorageConfig | undefined
   readonly appVersion: string
+  /** It lacks `deliver` if the connector has an output. */
   readonly app: App<State>
+  readonly connector: Connector | undefined
   readonly heartbeatMs: number
   readonly windowMs: number
   readonly startWindowMs: number
@@ -120,6 +124,7 @@ export const optionKeys: ReadonlySet<string> = new Set([
   'arbiter',
   'appVersion',
   'app',
+  'connector',
   ...policyKeys,
   ...unitKeys,
   'folder',
@@ -149,6 +154,7 @@ export function parseMemberOptions<State>(options: MemberOptions<State>): Config
   const arbiter = parseArbiter(options.arbiter, hasSecret)
   const timing = parseDetectionTiming(options)
   const limits = parseLimits(options.limits)
+  const connector = parseConnector(options, limits)
   const config = {
     pair,
     member,
@@ -158,7 +164,8 @@ export function parseMemberOptions<State>(options: MemberOptions<State>): Config
     certificate,
     arbiter,
     appVersion: checkString('appVersion', appVersion, 0, 200),
-    app: checkApp(options.app, limits.stateBytes),
+    app: checkApp(options.app, limits.stateBytes, connector?.hasOutput === true),
+    connector,
     ...timing,
     ackTimeoutMs: parseNumber(options, 'ackTimeoutMs', Math.max(500, timing.windowMs)),
     deliverTimeoutMs: parseNumber(options, 'deliverTimeoutMs'),
@@ -260,7 +267,7 @@ function parseNumber(
   return checkNumber(key, options[key] ?? defaultValue, min, max, integerKeys.has(key))
 }
 
-function checkApp<State>(app: App<State>, stateBytes: number): App<State> {
+function checkApp<State>(app: App<State>, stateBytes: number, isPublished: boolean): App<State> {
   if (typeof app !== 'object' || app === null) throw invalidValue('app', 'must be an object', app)
   const { state } = app
   if (state !== undefined && !(state instanceof SharedState)) {
@@ -269,7 +276,7 @@ function checkApp<State>(app: App<State>, stateBytes: number): App<State> {
   for (const key of ['init', 'process', 'deliver', 'prepare', 'wasReceived'] as const) {
     if (typeof app[key] === 'function') continue
     const isOptional = key === 'prepare' || key === 'wasReceived' || (key === 'init' && state)
-    if (app[key] === undefined && isOptional) continue
+    if (app[key] === undefined && (isOptional || (key === 'deliver' && isPublished))) continue
     throw invalidValue(`app.${key}`, 'must be a function', app[key])
   }
   checkBoolean('app.replicateGlobals', app.replicateGlobals ?? false)

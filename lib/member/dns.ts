@@ -51,7 +51,7 @@ export const systemResolve: Resolve = async (host, family) =>
 
 /** Tracks the IP address of the peer on each link. */
 export class PeerResolver {
-  readonly #addresses: readonly Address[]
+  #addresses: readonly Address[]
   readonly #resolve: Resolve
   /** By link: the peer's last known IP address. */
   readonly #resolved: (string | undefined)[] = []
@@ -123,15 +123,24 @@ export class PeerResolver {
   /** Repeats the lookups with back-off while the peer is absent, until `close`. */
   watch(clock: ClockPort, owner: ResolverOwner): void {
     this.#reportUnresolved(owner)
-    if (this.#addresses.every(({ host }) => isIP(host) !== 0)) return
-    this.#timer = clock.setTimer(millis(this.#retryMs), () => {
+    if (this.#addresses.every(({ host }, link) => host === this.#resolved[link])) return
+    const timer = clock.setTimer(millis(this.#retryMs), () => {
       const isAbsent = owner.isPeerAbsent()
-      this.#retryMs = isAbsent ? Math.min(2 * this.#retryMs, maxRetryMs) : minRetryMs
+      const doubled = Math.max(minRetryMs, 2 * this.#retryMs)
+      this.#retryMs = isAbsent ? Math.min(doubled, maxRetryMs) : minRetryMs
       const refreshed = isAbsent ? this.#refresh(owner) : Promise.resolve()
       void refreshed.then(() => {
-        if (this.#timer !== undefined) this.watch(clock, owner)
+        if (this.#timer === timer) this.watch(clock, owner)
       })
     })
+    this.#timer = timer
+  }
+
+  /** The peer has other addresses from now on. Call `watch` again afterwards. */
+  replace(addresses: readonly Address[]): void {
+    this.close()
+    this.#addresses = addresses
+    this.#retryMs = 1
   }
 
   close(): void {

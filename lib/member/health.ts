@@ -43,6 +43,7 @@ const mismatches: readonly ErrorCode[] = [
 ]
 
 export class Health<State> {
+  connectorProblems: ProblemMessages = {}
   readonly #config: Config<State>
   readonly #owner: HealthOwner<State>
   #stateCheck: StateCheck | undefined
@@ -69,6 +70,7 @@ export class Health<State> {
     return {
       ...server.causes,
       ...arbitration.problems,
+      ...this.connectorProblems,
       ...this.#stateCheck?.problems,
       'peer-refused': this.#refusal,
     }

@@ -9,6 +9,7 @@
 import { randomBytes, randomFillSync } from 'node:crypto'
 import { asPairError, PairError } from '../api/errors.js'
 import type { Status } from '../api/member.js'
+import type { App } from '../api/options.js'
 import type { BeatStatistics } from '../api/status.js'
 import { Assembly, type CoreSettings } from '../assembly/assembly.js'
 import type { Address } from '../config/addresses.js'
@@ -38,7 +39,7 @@ import type { RemoteHeartbeat } from '../unit/remote-heartbeat.js'
 import { frameNo, type Incarnation, incarnationOf, peerOf } from '../util/branded.js'
 import { packetLimit } from '../wire/limits.js'
 import { decodePresence } from '../wire/presence.js'
-import { migrateSetting, observeSetting, version2Keys, versionKeys } from '../wire/settings.js'
+import { connectorKey, migrateSetting, observeSetting, version2Keys, versionKeys } from '../wire/settings.js'
 import { Arbitration } from './arbitration.js'
 import { DetectionTimes } from './detection-times.js'
 import { PeerResolver, type ResolvedHosts, systemResolve } from './dns.js'
@@ -66,6 +67,8 @@ const digestSliceWork = 3_072
 export class Host<State> {
   readonly incarnation: Incarnation = incarnationOf(randomBytes(8).readBigUInt64LE() | 1n)
   readonly server: Server<State>
+  /** As configured, until `movePeer`. */
+  peerAddresses: readonly Address[]
   readonly #config: Config<State>
   readonly #publish: (event: UntimedEvent) => void
   readonly #assembly: Assembly<State>
@@ -100,9 +103,18 @@ export class Host<State> {
     this.#resolveClosed = resolve
   })
 
-  /** @throws NativeError if the shared state or the outbox cannot be allocated. */
-  constructor(config: Config<State>, publish: (event: UntimedEvent) => void) {
+  /**
+   * `deliver` replaces that of the application.
+   *
+   * @throws NativeError if the shared state or the outbox cannot be allocated.
+   */
+  constructor(
+    config: Config<State>,
+    publish: (event: UntimedEvent) => void,
+    deliver?: App<State>['deliver'],
+  ) {
     this.#config = config
+    this.peerAddresses = config.addresses.peer
     this.#publish = publish
     const emit = this.#emit
     const fault = (error: PairError) => this.fault(error)
@@ -117,7 +129,7 @@ export class Host<State> {
     // The region is the likeliest to fail, so it comes first and leaves nothing behind.
     const region = createRegion(config)
     this.journal = createJournal(config, this.incarnation, fault)
-    this.#assembly = this.#assemble(region)
+    this.#assembly = this.#assemble(region, deliver)
     this.server = this.#assembly.server
     const peer = createPeer(config, this.incarnation, receivedPerLink, fault)
     this.#peer = peer
@@ -194,6 +206,14 @@ export class Host<State> {
     this.#assembly.post(input)
   }
 
+  /** The peer will start on `host`, with the same ports. Call it while the peer is absent. */
+  movePeer(host: string): void {
+    this.peerAddresses = this.peerAddresses.map(({ port }) => ({ host, port }))
+    this.#peer.dialInstead(this.peerAddresses.map(dataAddress))
+    this.#resolver.replace(this.peerAddresses)
+    this.#watchPeerNames()
+  }
+
   /** Returns a function that ends the announced block early. */
   announceBlock(atMostMs: number): () => void {
     return this.#assembly.announceBlock(atMostMs)
@@ -216,13 +236,14 @@ export class Host<State> {
     if (stateLost) this.fault(stateLost)
   }
 
-  #assemble(region: KeyedRegion | undefined): Assembly<State> {
+  #assemble(region: KeyedRegion | undefined, deliver: App<State>['deliver'] | undefined): Assembly<State> {
     const config = this.#config
     return new Assembly(
       {
         core: coreSettingsOf(config, this.incarnation),
         server: {
           ...config,
+          deliver,
           region,
           journal: this.journal,
           storage: storageOptionsOf(config, this.incarnation),
@@ -302,6 +323,10 @@ export class Host<State> {
     if (this.#config.warmup) this.#warmup.start()
     this.rejections.start()
     this.health.start()
+    this.#watchPeerNames()
+  }
+
+  #watchPeerNames(): void {
     this.#resolver.watch(systemClock, {
       isPeerAbsent: () => this.state.peer?.condition !== 'alive',
       changed: (link, host) => this.#assembly.unit?.setPeerHost(link, host),
@@ -414,7 +439,6 @@ function createPeer<State>(
   fault: (error: PairError) => void,
 ): Peer {
   const { pair, member, app, settings, secrets, certificate, addresses, limits, windowMs } = config
-  const dataAddress = ({ host, port }: Address): Address => ({ host, port: port + 1 })
   return new Peer({
     pair,
     self: member,
@@ -423,6 +447,7 @@ function createPeer<State>(
       ...settings,
       ...(app.state === undefined && app.migrate && migrateSetting),
       ...(config.observe && observeSetting),
+      ...(config.connector && { [connectorKey]: config.connector.broker }),
       ...(config.storage && { storage: config.storage.sync }),
     },
     secrets,
@@ -436,6 +461,10 @@ function createPeer<State>(
     paths: { windowMs, heartbeatCounts: receivedPerLink },
     random: Math.random,
   })
+}
+
+function dataAddress({ host, port }: Address): Address {
+  return { host, port: port + 1 }
 }
 
 /** Every input of the core takes 128 bits, and a call into OpenSSL would slow a takeover down. */

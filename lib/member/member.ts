@@ -4,6 +4,7 @@
  */
 
 import { Writable } from 'node:stream'
+import type { OpenConnector } from '../api/connector.js'
 import { ClosedError, InputError, PairError, reasonOf } from '../api/errors.js'
 import type { Mode, PairEvent, PairEvents, Role } from '../api/events.js'
 import type {
@@ -18,7 +19,7 @@ import type {
   SwitchoverOptions,
   SwitchoverResult,
 } from '../api/member.js'
-import type { MemberOptions } from '../api/options.js'
+import type { ConnectedOptions, MemberOptions } from '../api/options.js'
 import type { BeatStatistics } from '../api/status.js'
 import { checkNumber, invalidValue } from '../config/check.js'
 import { type Config, parseMemberOptions } from '../config/index.js'
@@ -29,6 +30,7 @@ import { millis } from '../util/branded.js'
 import { isThenable } from '../util/thenable.js'
 import { maxSourceNameBytes } from '../wire/limits.js'
 import { maxU48 } from '../wire/packet.js'
+import { connectorHostOf } from './connector-host.js'
 import { Emitter } from './emitter.js'
 import { force } from './force.js'
 import { Host } from './host.js'
@@ -42,6 +44,8 @@ const maxBlockMs = 600_000
 /** The default number of pending inputs in an intake stream. */
 const defaultHighWaterMark = 256
 
+/** Opens a member whose connector publishes the outputs, so that `app.deliver` is optional. */
+export function openMember<State>(options: ConnectedOptions<State>): Promise<Member<State>>
 /**
  * Opens one member of a pair. Resolves once its ports are open; use `until` or the `role` event to
  * learn its role. Listeners added directly after the `await` receive every event. If it rejects,
@@ -54,9 +58,18 @@ const defaultHighWaterMark = 256
  * `ERR_HOTPAIR_UNIT`, `ERR_HOTPAIR_FOLDER` or `ERR_HOTPAIR_JOURNAL` if that resource fails.
  * @throws PairError `ERR_HOTPAIR_STORAGE`, `ERR_HOTPAIR_STORAGE_IN_USE`,
  * `ERR_HOTPAIR_STORAGE_FOREIGN` or `ERR_HOTPAIR_STORAGE_FORMAT` if `storage.folder` cannot be used.
+ * @throws PairError `ERR_HOTPAIR_MISSING_PACKAGE` or `ERR_HOTPAIR_BROKER_REFUSED` with a `connector`.
  */
-export async function openMember<State>(options: MemberOptions<State>): Promise<Member<State>> {
-  return await new PairMember(parseMemberOptions(options), (state) => state).open()
+export function openMember<State>(options: MemberOptions<State>): Promise<Member<State>>
+export async function openMember<State>(
+  options: MemberOptions<State> | ConnectedOptions<State>,
+): Promise<Member<State>> {
+  // `parseMemberOptions` requires `deliver` unless the connector replaces it.
+  return await openPairMember(options as MemberOptions<State>)
+}
+
+export function openPairMember<State>(options: MemberOptions<State>): Promise<PairMember<State>> {
+  return new PairMember(parseMemberOptions(options), (state) => state).open()
 }
 
 /** `read` shows the part of the state that `select` returns. A service hides its tables that way. */
@@ -67,14 +80,17 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
   readonly #primaryWork = new PrimaryWork(systemClock, (error) => this.report(error))
   readonly #emitter = new Emitter()
   readonly #host: Host<State>
+  readonly #connector: OpenConnector | undefined
   readonly #switchovers: Switchovers
   /** Provides the signal of `app.prepare`. */
   readonly #prepareAbort = new AbortController()
   readonly #onAbort = () => void this.close()
   /** The role in the last `role` event. */
   #emittedRole: Role = 'starting'
+  #onOpened: () => void = () => {}
   #isPrepared = false
   #isClosing = false
+  #closed: Promise<void> | undefined
 
   /** `onClosing` is called when `close` is, by whichever way. */
   constructor(config: Config<State>, select: (state: State) => Shown, onClosing?: () => void) {
@@ -82,7 +98,15 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
     this.#onClosing = onClosing
     this.#config = config
     this.#select = select
-    this.#host = new Host(config, (event) => this.#emit(event))
+    const publish: OpenConnector['deliver'] = (output, context) =>
+      this.#connector?.deliver(output, context) ?? Promise.reject(new ClosedError())
+    const deliver = config.connector?.hasOutput ? publish : undefined
+    this.#host = new Host(config, (event) => this.#emit(event), deliver)
+    const roleOf = () => (this.#isClosing ? undefined : this.role)
+    const opened = new Promise<void>((resolve) => {
+      this.#onOpened = resolve
+    })
+    this.#connector = config.connector?.create(connectorHostOf(config, this.#host, roleOf, opened))
     this.#switchovers = new Switchovers({
       request: (ms) => this.#host.request({ type: 'switchover-asked', deadline: millis(ms) }),
       cancel: () => this.#host.request({ type: 'switchover-cancelled' }),
@@ -125,7 +149,18 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
 
   /** Runs `first` before anything is opened. If either fails, the member is released. */
   async open(first?: () => Promise<void>): Promise<this> {
-    await this.#host.open(first)
+    const connector = this.#connector
+    const connectFirst = async () => {
+      await connector?.open()
+      await first?.()
+    }
+    try {
+      await this.#host.open(connector ? connectFirst : first)
+    } catch (error) {
+      await connector?.close()
+      throw error
+    }
+    if (connector) systemClock.nextTurn(this.#onOpened)
     this.#config.signal?.addEventListener('abort', this.#onAbort, { once: true })
     return this
   }
@@ -142,6 +177,17 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
 
   intake(options?: { readonly highWaterMark?: number }): Writable {
     return createIntake((data, id) => this.receive(data, id), options?.highWaterMark)
+  }
+
+  position(source: string): number | undefined {
+    if (typeof source !== 'string') throw invalidValue('source', 'must be a string', source)
+    const isCurrent = this.role === 'primary' || this.role === 'standby'
+    return isCurrent ? this.#host.server.sources.position(source) : undefined
+  }
+
+  /** See `Host.movePeer`. */
+  movePeer(host: string): void {
+    this.#host.movePeer(host)
   }
 
   read<Result>(reader: (state: Shown, frameNo: number) => Result): Result | undefined {
@@ -232,7 +278,12 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
     this.#onClosing?.()
     this.#isClosing = true
     this.#primaryWork.setPrimary(false)
-    return this.#host.close()
+    const connector = this.#connector
+    if (connector === undefined) return this.#host.close()
+    connector.onRole()
+    // Pending outputs are published while the host closes.
+    this.#closed ??= this.#host.close().then(() => connector.close())
+    return this.#closed
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -287,7 +338,11 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
     this.#emittedRole = role
     this.#primaryWork.setPrimary(role === 'primary' && !this.#isClosing)
     if (role === 'loading' || role === 'primary') this.#prepare()
+    const connector = this.#connector
+    // A later turn, so that it does not lengthen a takeover.
+    if (connector) systemClock.nextTurn(() => connector.onRole())
     if (role !== 'stopped') return
+    void connector?.close()
     this.#prepareAbort.abort(new ClosedError())
     this.#switchovers.close()
     this.#config.signal?.removeEventListener('abort', this.#onAbort)

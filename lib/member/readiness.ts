@@ -22,6 +22,13 @@ interface Conditions {
   readonly problems?: readonly Problem[]
 }
 
+/** If only the primary has one of these problems, a takeover is the remedy. */
+const blockingOnStandby: readonly Problem['kind'][] = [
+  'arbiter-unreachable',
+  'broker-unreachable',
+  'broker-refused',
+]
+
 export function readinessOf(state: State, self: MemberId, conditions: Conditions = {}): Readiness {
   const { isReady, because } = roleReadiness(state, self, conditions)
   const { problems = [] } = conditions
@@ -32,7 +39,8 @@ export function readinessOf(state: State, self: MemberId, conditions: Conditions
       kind === 'arbiter-unwritable' ||
       kind === 'state-not-transferable' ||
       kind === 'storage-blocking' ||
-      (kind === 'arbiter-unreachable' && member === standby),
+      kind === 'stream-unusable' ||
+      (member === standby && blockingOnStandby.includes(kind)),
   )
   // Both members usually report the same cause, so each kind is shown once.
   const causes = problems

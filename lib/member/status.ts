@@ -31,8 +31,8 @@ export function statusOf<State>(
     phase: 'phase' in state ? state.phase : undefined,
     incarnation: host.incarnation,
     addresses: {
-      a: config.addresses[member === 'a' ? 'self' : 'peer'].map(formatAddress),
-      b: config.addresses[member === 'b' ? 'self' : 'peer'].map(formatAddress),
+      a: (member === 'a' ? config.addresses.self : host.peerAddresses).map(formatAddress),
+      b: (member === 'b' ? config.addresses.self : host.peerAddresses).map(formatAddress),
     },
     readiness: readinessOf(state, member, {
       observer: observerOf(config, host),

@@ -44,6 +44,8 @@ export interface DialerOptions {
 }
 
 export class Dialer {
+  /** A replacement must have the same length, and applies from the next round. */
+  addresses: readonly DataAddress[]
   readonly #options: DialerOptions
   readonly #clock: ClockPort
   readonly #backoff: Backoff
@@ -68,6 +70,7 @@ export class Dialer {
     this.#clock = options.context.clock
     this.#backoff = new Backoff(options.random)
     const { paths, addresses } = options
+    this.addresses = addresses
     if (paths === undefined || addresses.length < 2) return
     this.#pathMonitor = new DataPath({
       ...paths,
@@ -136,7 +139,7 @@ export class Dialer {
 
   // One round. Never rejects: failures are reported to the owner.
   async #dialAll(): Promise<void> {
-    const paths = [...this.#options.addresses.entries()]
+    const paths = [...this.addresses.entries()]
     const isDead = ([path]: readonly [number, DataAddress]) => Number(path === this.#deadPath)
     for (const [path, address] of paths.sort((one, other) => isDead(one) - isDead(other))) {
       if (this.#isDone) return

@@ -136,6 +136,11 @@ export class Peer implements PeerPort {
     this.#dialer = options.self === 'b' ? this.#createDialer() : undefined
   }
 
+  /** The peer has moved to `addresses`. */
+  dialInstead(addresses: readonly DataAddress[]): void {
+    if (this.#dialer) this.#dialer.addresses = addresses
+  }
+
   /** Where this member listens for data, once open. */
   get addresses(): readonly DataAddress[] {
     return this.#listener.addresses

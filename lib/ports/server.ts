@@ -38,6 +38,8 @@ export interface LoopPort {
 export interface ServerOptions<State> {
   readonly pair: string
   readonly app: App<State>
+  /** A connector's replacement for `app.deliver`. */
+  readonly deliver?: App<State>['deliver'] | undefined
   /** The settings that this member sends in the handshake, including its versions. */
   readonly settings?: Readonly<Record<string, string>> | undefined
   readonly limits: Limits

@@ -72,7 +72,7 @@ export class Primary<State> {
       askTimeoutMs: options.askReceiverTimeoutMs,
       isGateOpen: options.isGateOpen,
       marks: options.marks,
-      deliver: (output, deliveryContext) => app.deliver(output, deliveryContext),
+      deliver: options.deliver ?? ((output, context) => app.deliver(output, context)),
       wasReceived: (...args) => (app.wasReceived ? app.wasReceived(...args) : false),
       read: (channel, first) => replica.ledger.read(channel, first),
       onSent: (channel, item) => this.#onSent(channel, item),

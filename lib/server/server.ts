@@ -28,9 +28,10 @@ import type { ServerEvents, ServerOptions, ServerPort } from '../ports/server.js
 import { type Epoch, type Incarnation, millis } from '../util/branded.js'
 import type { Message } from '../wire/message.js'
 import { readMessage } from '../wire/read-message.js'
-import type { Input } from './input/queue.js'
+import { bufferedSourceOf, type Input } from './input/queue.js'
 import { VersionComparison } from './mixed-version.js'
 import { Primary } from './primary.js'
+import type { DedupTable } from './replica/dedup.js'
 import { Replica } from './replica/replica.js'
 import { SoloLog } from './replica/solo-log.js'
 import { createStateStore } from './replica/state-store.js'
@@ -107,7 +108,8 @@ export class Server<State> implements ServerPort {
   receive(input: Input): void {
     if (this.#isInputStopped) return input.answer.reject(new ClosedError())
     if (this.#primary.isActive) return this.#primary.receive(input)
-    if (input.source !== undefined) return this.standby.receive(input, input.source)
+    const source = bufferedSourceOf(input)
+    if (source !== undefined) return this.standby.receive(input, source)
     const text =
       'this member is not the primary; send the input to the primary, ' +
       'or pass { source, seq } so that it can be forwarded'
@@ -241,8 +243,9 @@ export class Server<State> implements ServerPort {
     )
     this.replicator.stopTransfer()
     for (const input of this.#primary.end()) {
-      if (input.source === undefined || this.#isInputStopped) input.answer.reject(error)
-      else this.standby.bufferInput(input, input.source)
+      const source = bufferedSourceOf(input)
+      if (source === undefined || this.#isInputStopped) input.answer.reject(error)
+      else this.standby.bufferInput(input, source)
     }
   }
 
@@ -322,6 +325,19 @@ export class Server<State> implements ServerPort {
     const current = this.#replica.current
     if (this.#isClosed && this.#options.region) return undefined
     return current && { state: current.state, frameNo: this.#replica.frameNo }
+  }
+
+  get sources(): Pick<DedupTable, 'position' | 'streams' | 'hasMessages' | 'differs'> {
+    return this.#replica.sources
+  }
+
+  /** See `Replica.origin`. Requires a state. */
+  get origin(): string {
+    return this.#replica.origin
+  }
+
+  formerOutputs(channel: string): number {
+    return this.#replica.formerOutputs(channel)
   }
 
   /** The state as a snapshot holds it: the result of `app.snapshot`, if there is one. */

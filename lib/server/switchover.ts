@@ -12,7 +12,7 @@ import type { Epoch, Incarnation } from '../util/branded.js'
 import type { HandOverMessage } from '../wire/message.js'
 import type { NumbersMessage } from '../wire/mixed-version.js'
 import type { ServerContext } from './context.js'
-import type { Input } from './input/queue.js'
+import { bufferedSourceOf, type Input } from './input/queue.js'
 import { numbersMessages } from './mixed-version.js'
 import type { Primary } from './primary.js'
 import type { Replica } from './replica/replica.js'
@@ -83,7 +83,8 @@ export class Switchover<State> implements SwitchoverPort {
 
   /** The input was never numbered, so it is certain not to have been accepted. */
   #bufferOrReject(input: Input): void {
-    if (input.source !== undefined) return this.#standby.bufferInput(input, input.source)
+    const source = bufferedSourceOf(input)
+    if (source !== undefined) return this.#standby.bufferInput(input, source)
     const text =
       'this member has just handed over the primary role; the input was not accepted, ' +
       'so send it to the new primary'

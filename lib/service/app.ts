@@ -83,7 +83,7 @@ export function appOf<State>(
     process: (root, frame, ctx) => machine.process(root, frame, contextOf(ctx)),
     [skipFrame]: (root, frame, ctx) => machine.skip(root, frame, contextOf(ctx)),
     replicateGlobals: hooks.replicateGlobals ?? false,
-    deliver: deliver?.bind(hooks) ?? (() => {}),
+    deliver: deliver?.bind(hooks) ?? refuseOutput,
     ...(wasReceived && { wasReceived: wasReceived.bind(hooks) }),
     ...(prepare && { prepare: prepare.bind(hooks) }),
     ...(snapshot &&
@@ -105,6 +105,11 @@ export function appOf<State>(
       },
     }),
   }
+}
+
+/** A service with `onMessage` may send without `deliver`, because it expects a connector. */
+function refuseOutput(): never {
+  throw new Error('the service has no deliver, and the member has no connector with an output')
 }
 
 /** Commands change the state in place, so a primitive or a promise could never change. */
@@ -140,8 +145,10 @@ class Machine<State> {
     const run = new FrameRun(this.#handlers, root, ctx)
     if (tables.history !== ctx.history) enterHistory(tables, ctx.history)
     let returned: unknown
-    if (frame.timer === undefined) this.#request({ tables, ctx, run }, frame)
-    else returned = run.timer(frame.timer, frame.data)
+    const { timer, topic, data, isRetained = false } = frame
+    if (timer !== undefined) returned = run.timer(timer, data)
+    else if (topic !== undefined) returned = run.message({ topic, data, isRetained })
+    else this.#request({ tables, ctx, run }, frame)
     if (endOf(tables.events) !== eventsEnd) this.#observer?.onEvents()
     return returned
   }
@@ -149,6 +156,7 @@ class Machine<State> {
   /** Fails the calls of a skipped frame. Their clients would otherwise send them again. */
   skip({ tables }: ServiceState<State>, frame: Frame, ctx: FrameContext): void {
     if (tables.history !== ctx.history) enterHistory(tables, ctx.history)
+    if (frame.topic !== undefined) return
     try {
       this.#request({ tables, ctx, run: undefined }, frame)
     } catch {

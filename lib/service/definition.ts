@@ -49,6 +49,7 @@ export const serviceLimitBounds: Readonly<
 
 const hookKeys = [
   'onTimer',
+  'onMessage',
   'deliver',
   'wasReceived',
   'prepare',

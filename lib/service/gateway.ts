@@ -50,6 +50,8 @@ export interface GatewayOptions {
   /** The member's `limits.inputBytes` and `limits.queueBytes`. */
   readonly inputBytes: number
   readonly queueBytes: number
+  /** Lets a client of partitions check that it has reached the right one. */
+  readonly pair?: string
   readonly token: string | undefined
   readonly maxClients: number
 }
@@ -238,7 +240,7 @@ class Connection implements LinkHandler, Submitter, Subscriber {
     this.#link.close()
   }
 
-  #onHello({ protocol, token }: Extract<Request, { type: 'hello' }>): void {
+  #onHello({ protocol, token, pair }: Extract<Request, { type: 'hello' }>): void {
     const { clients, maxClients, inputBytes, token: expected } = this.#shared
     if (protocol !== clientProtocol) {
       const text = `this member speaks protocol ${clientProtocol}, not ${protocol}`
@@ -246,6 +248,10 @@ class Connection implements LinkHandler, Submitter, Subscriber {
     }
     if (!this.#isLocal && expected !== undefined && !isSameToken(token, expected)) {
       return this.#refuse('ERR_HOTPAIR_UNAUTHORIZED', 'the token is missing or wrong')
+    }
+    if (pair !== '' && pair !== this.#shared.pair) {
+      const text = `it is ${this.#shared.pair}, not ${pair}; give the client the hosts' partitions file`
+      return this.#refuse('ERR_HOTPAIR_PARTITIONS', text)
     }
     if (!this.#isLocal && clients.size >= maxClients) {
       return this.#refuse(

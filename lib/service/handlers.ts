@@ -5,7 +5,7 @@
 
 import { createHash } from 'node:crypto'
 import { type CallOutcome, type ErrorCode, PairError, reasonOf } from '../api/errors.js'
-import type { CommandContext } from '../api/service.js'
+import type { BrokerMessage, CommandContext } from '../api/service.js'
 import { Codec } from '../calls/codec.js'
 import { type EncodedCall, type Failure, failureReply, maxNameLength } from '../calls/messages.js'
 import { MessagePack } from '../calls/msgpack.js'
@@ -110,18 +110,24 @@ export class FrameRun<State> {
     return this.#run(name, handler, { args, context: { now: this.#frame.now }, isNeeded })
   }
 
-  /** Nobody waits for a timer, so a failure is left to the member, which reports it. */
   timer(name: string, data: Uint8Array): unknown {
     const { service, codec } = this.#handlers
     const timer = { name, value: codec.decode(Buffer.from(data).toString()) }
+    return this.#runHook((state, ctx) => service.hooks.onTimer?.(state, timer, ctx))
+  }
+
+  message(message: BrokerMessage): unknown {
+    const { hooks } = this.#handlers.service
+    if (!hooks.onMessage) throw new Error('the service has no onMessage')
+    return this.#runHook((state, ctx) => hooks.onMessage?.(state, message, ctx))
+  }
+
+  /** Nobody waits for a timer or message, so a failure is left to the member, which reports it. */
+  #runHook(hook: (state: State, ctx: CommandContext) => unknown): unknown {
     let isDone = false
     this.#events = []
     try {
-      const returned: unknown = service.hooks.onTimer?.(
-        this.#root.state,
-        timer,
-        this.#commandContext(),
-      )
+      const returned = hook(this.#root.state, this.#commandContext())
       isDone = !isThenable(returned)
       return returned
     } finally {
@@ -245,7 +251,10 @@ export class FrameRun<State> {
       uuid: () => frame.uuid(),
       publish: (topic, value) => this.#publish(topic, value),
       send: (data, options) => {
-        if (!hooks.deliver) throw new PairError('ERR_HOTPAIR_OUTPUT', 'the service has no deliver')
+        // This must not depend on the connector, which a replay does not have.
+        if (!hooks.deliver && !hooks.onMessage) {
+          throw new PairError('ERR_HOTPAIR_OUTPUT', 'the service has no deliver')
+        }
         frame.send(data, options)
         frame.checkLastChannel()
       },

@@ -2,6 +2,7 @@
 
 export { CallError, type CallOutcome } from '../api/errors.js'
 export type {
+  BrokerMessage,
   Caller,
   CallOptions,
   Command,

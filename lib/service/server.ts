@@ -2,6 +2,7 @@
 
 import { randomBytes } from 'node:crypto'
 import type { Socket } from 'node:net'
+import { ConfigError } from '../api/errors.js'
 import type { Member } from '../api/member.js'
 import type { Caller, Service } from '../api/service.js'
 import { type Dial, LocalLink } from '../calls/link.js'
@@ -93,6 +94,9 @@ class ServiceHost<State> {
       onEvents: () => this.#gateway.onEvents(),
     })
     const config = parseMemberOptions({ ...memberOptions, app })
+    if (config.connector?.hasInput && service.hooks.onMessage === undefined) {
+      throw new ConfigError('onMessage', 'a service needs onMessage to take inputs from a broker')
+    }
     const { inputBytes, queueBytes } = config.limits
     const access = parseAccess({ listen, http, token, tls, maxClients }, config)
     this.#access = access
@@ -104,7 +108,7 @@ class ServiceHost<State> {
     )
     const common = { clock: systemClock, createId }
     const limits = { limits: service.limits, inputBytes, queueBytes }
-    this.#gateway = new Gateway(this.member, { ...common, ...access, ...limits })
+    this.#gateway = new Gateway(this.member, { ...common, ...access, ...limits, pair: config.pair })
     this.client = new ServiceClient({
       ...common,
       random: Math.random,

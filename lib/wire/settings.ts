@@ -30,6 +30,8 @@ export const version2Keys: readonly string[] = ['locale', 'storage']
 
 const migrateKey = 'migrate'
 const observeKey = 'observe'
+/** Set by a member with a connector. A 0.1.0 peer, which cannot read its frames, then refuses it. */
+export const connectorKey = 'connector'
 
 /** Set by a member whose application has `migrate`. */
 export const migrateSetting: Settings = { [migrateKey]: 'yes' }
@@ -59,7 +61,7 @@ export function describeDifferences(local: Sender, peer: Sender): string[] {
 // Versions may differ during an upgrade, and certificates or storage while they are introduced.
 function mayDiffer(key: string, a: Sender, b: Sender): boolean {
   if (versionKeys.some((each) => each === key)) return canMigrate(a) || canMigrate(b)
-  if (key === migrateKey || key === observeKey || key === 'storage') return true
+  if ([migrateKey, observeKey, connectorKey, 'storage'].includes(key)) return true
   if (version2Keys.includes(key))
     return [a, b].some(({ settings }) => !Object.hasOwn(settings, key))
   return key === certificateKey && [a, b].some(({ settings }) => settings[key] === 'offered')

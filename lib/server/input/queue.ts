@@ -9,6 +9,7 @@
 import { InputError } from '../../api/errors.js'
 import type { Received } from '../../api/member.js'
 import { Deque } from '../../util/deque.js'
+import { isForwardable } from '../replica/broker-input.js'
 
 /** Counted for each queued input, so that the number of empty inputs is bounded too. */
 const inputOverheadBytes = 128
@@ -27,6 +28,11 @@ export interface Input {
   readonly answer: InputResolver
   /** The primary has no copy, so a standby forwards it without waiting for its frame. */
   readonly forward?: boolean | undefined
+}
+
+/** The source under which a member that is not primary may buffer `input`, if it may. */
+export function bufferedSourceOf({ source, seq }: Input): string | undefined {
+  return source !== undefined && isForwardable(source, seq) ? source : undefined
 }
 
 /** An input whose answer waits for `frameNo` to commit. */

@@ -13,6 +13,7 @@ import { Arena } from '../../util/arena.js'
 import type { HistoryId } from '../../util/branded.js'
 import { isThenable } from '../../util/thenable.js'
 import type { ProducedOutput } from '../output/ledger.js'
+import { sourceKindOf, unpackMessage } from './broker-input.js'
 import type { LoggedFrame } from './frame-log.js'
 import { maxDelayMs, maxTimerDataBytes, maxTimerNameLength, type Timers } from './timers.js'
 
@@ -97,6 +98,9 @@ export class Application<State> {
     if (current === undefined)
       throw new PairError('ERR_HOTPAIR_INVARIANT', 'cannot process a frame: there is no state')
     const frame = this.#frameOf(logged)
+    if (typeof frame === 'string') {
+      return { outputs: noOutputs, fault: new PairError('ERR_HOTPAIR_MESSAGE', frame) }
+    }
     const context = new FrameContext(frame, history, this.#parts)
     try {
       const app = this.#app
@@ -126,11 +130,20 @@ export class Application<State> {
     const onSkip = this.#app[skipFrame]
     if (onSkip === undefined || this.#current === undefined) return
     const frame = this.#frameOf(logged)
+    if (typeof frame === 'string') return
     onSkip(this.#current.state, frame, new FrameContext(frame, this.history, this.#parts))
   }
 
-  #frameOf({ frameNo, stamp, kind, source, seq, data }: LoggedFrame): Frame {
+  /** Returns the reason instead if a connector has skipped the message. */
+  #frameOf({ frameNo, stamp, kind, source, seq, data }: LoggedFrame): Frame | string {
     const hasIdentity = kind === 'input' && source !== ''
+    if (hasIdentity && sourceKindOf(source) !== 'sender') {
+      const message = unpackMessage(data)
+      if (typeof message === 'string') return message
+      const { topic, isRetained = false, payload } = message
+      const copy = this.#inputArena.copy(payload)
+      return { frameNo, now: stamp, source, seq, timer: undefined, data: copy, topic, isRetained }
+    }
     return {
       frameNo,
       now: stamp,

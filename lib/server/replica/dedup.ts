@@ -6,10 +6,14 @@
  * source), an earlier one is a duplicate, and a later one is a gap. When the table is full, the
  * least recently used source moves to the archive. Both members make the same changes in the same
  * order, so they evict the same source. A circular list in frame order makes eviction O(1).
+ *
+ * The sources of connectors (`broker-input.ts`) have lists of their own, so that they neither evict
+ * a sender nor are evicted by one. A stream stays for good, and an old message ID is forgotten.
  */
 
 import { PairError } from '../../api/errors.js'
 import { Hash64 } from '../../util/hash64.js'
+import { firstSeqOf, type SourceKind, sourceKindOf, withoutFlags } from './broker-input.js'
 import type { LoggedFrame } from './frame-log.js'
 
 /** A checksum covers the input's length and this many bytes at each end. */
@@ -55,6 +59,7 @@ type SourceVerdict =
 /** A node of the circular list. An unlinked node points to itself. */
 class Entry implements SourceEntry {
   readonly source: string
+  readonly kind: SourceKind
   seq: number
   frameNo: number
   checksum: number
@@ -77,9 +82,48 @@ class Entry implements SourceEntry {
     this.firstSeq = firstSeq
     this.firstChecksum = firstChecksum
     this.source = source
+    this.kind = sourceKindOf(source)
     this.seq = seq
     this.frameNo = frameNo
   }
+}
+
+/** The sources of one kind, in the order of their last frames. */
+class EntryList {
+  size = 0
+  /** Its `newer` is the oldest source, and its `older` the newest. */
+  readonly #sentinel = new Entry({ source: '', seq: 0, frameNo: 0 })
+
+  get oldest(): Entry {
+    return this.#sentinel.newer
+  }
+
+  get newest(): Entry {
+    return this.#sentinel.older
+  }
+
+  push(entry: Entry): void {
+    const { older } = this.#sentinel
+    entry.older = older
+    entry.newer = this.#sentinel
+    older.newer = entry
+    this.#sentinel.older = entry
+    this.size += 1
+  }
+
+  remove({ older, newer }: Entry): void {
+    older.newer = newer
+    newer.older = older
+    this.size -= 1
+  }
+
+  *[Symbol.iterator](): Generator<Entry> {
+    for (let entry = this.oldest; entry !== this.#sentinel; entry = entry.newer) yield entry
+  }
+}
+
+function createLists(): Readonly<Record<SourceKind, EntryList>> {
+  return { sender: new EntryList(), stream: new EntryList(), message: new EntryList() }
 }
 
 export class DedupTable {
@@ -87,8 +131,7 @@ export class DedupTable {
   readonly #onFault: (error: PairError) => void
   readonly #pendingChecksums: Entry[] = []
   readonly #entries = new Map<string, Entry>()
-  /** The list's sentinel: `newer` is the oldest source, and `older` the newest. */
-  readonly #sentinel = new Entry({ source: '', seq: 0, frameNo: 0 })
+  #lists = createLists()
   /** Per source, the first sequence number that this member buffered and then discarded. */
   readonly #discarded = new Map<string, number>()
   readonly #maxSources: number
@@ -106,25 +149,50 @@ export class DedupTable {
     return this.#entries.size
   }
 
+  get hasMessages(): boolean {
+    return this.#lists.message.size > 0
+  }
+
+  streams(): string[] {
+    return Array.from(this.#lists.stream, ({ source }) => source)
+  }
+
+  /** The last sequence number of `source`, or undefined if it is unknown. */
+  position(source: string): number | undefined {
+    return (this.#entries.get(source) ?? this.archive.get(source))?.seq
+  }
+
   classify(source: string, seq: number): SourceVerdict {
     const entry = this.#entries.get(source)
     const last = entry ?? this.archive.get(source)
-    if (last === undefined || seq === last.seq + 1) return { type: 'next' }
+    if (last === undefined) {
+      const expected = sourceKindOf(source) === 'stream' ? firstSeqOf(source) : seq
+      return seq === expected ? { type: 'next' } : { type: 'gap', expected }
+    }
+    if (seq === last.seq + 1) return { type: 'next' }
     if (seq > last.seq) return { type: 'gap', expected: last.seq + 1 }
     // An archived source's frame is not kept, but it is no later than that of the newest source.
-    const { frameNo } = entry ?? this.#sentinel.older
+    const { frameNo } = entry ?? this.#lists.sender.newest
     return { type: 'known', frameNo, isNewest: seq === entry?.seq }
   }
 
-  /** Emits a fault if a duplicate of the source's first or last input has different data. */
-  checkDuplicate(source: string, seq: number, data: Uint8Array): void {
+  /** Whether `seq` is the source's first or last input, and is known to have had other data. */
+  differs(source: string, seq: number, data: Uint8Array): boolean {
     this.computeChecksums()
     const entry = this.#entries.get(source)
     const last = entry ?? this.archive.get(source)
     const first = seq === entry?.firstSeq ? entry.firstChecksum : 0
     const expected = seq === last?.seq ? last.checksum : first
-    if (expected === 0 || expected === checksumOf(data)) return
-    const text = `source ${JSON.stringify(source)} sent different data under seq ${seq}; its inputs up to seq ${last?.seq} are dropped as duplicates. A restarted producer needs a new source name`
+    return expected !== 0 && expected !== checksumOf(comparedPart(source, data))
+  }
+
+  /** Emits a fault if a duplicate `differs` from its original. */
+  checkDuplicate(source: string, seq: number, data: Uint8Array): void {
+    if (!this.differs(source, seq, data)) return
+    const text =
+      sourceKindOf(source) === 'message'
+        ? 'a message has the ID of an earlier one on its topic but other data, and is dropped as a duplicate; messageId must return a different ID for each message'
+        : `source ${JSON.stringify(source)} sent different data under seq ${seq}; its inputs up to seq ${this.position(source)} are dropped as duplicates. A restarted producer needs a new source name`
     this.#onFault(new PairError('ERR_HOTPAIR_SEQ_REUSED', text))
   }
 
@@ -140,20 +208,23 @@ export class DedupTable {
   record(source: string, seq: number, frameNo: number, data?: Uint8Array): void {
     const entry = this.#entries.get(source)
     if (entry === undefined) {
-      if (this.#entries.size >= this.#maxSources) this.#evict(this.#sentinel.newer)
-      const checksum = checksumOf(data)
+      const kind = sourceKindOf(source)
+      const list = this.#lists[kind]
+      if (list.size >= this.#maxSources && kind !== 'stream') this.#evict(list.oldest)
+      const checksum = checksumOf(data && comparedPart(source, data))
       this.#add(
         new Entry({ source, seq, frameNo, checksum, firstSeq: seq, firstChecksum: checksum }),
       )
       return
     }
     if (data && entry.data === undefined) this.#pendingChecksums.push(entry)
-    entry.data = data
+    entry.data = entry.kind === 'message' ? data && withoutFlags(data) : data
     entry.seq = seq
     entry.frameNo = frameNo
-    if (entry === this.#sentinel.older) return
-    unlink(entry)
-    this.#link(entry)
+    const list = this.#lists[entry.kind]
+    if (entry === list.newest) return
+    list.remove(entry)
+    list.push(entry)
   }
 
   /**
@@ -184,11 +255,11 @@ export class DedupTable {
     this.reset(this.list())
   }
 
-  /** For a snapshot, ordered by last frame. */
+  /** For a snapshot. The sources of each kind are ordered by their last frame. */
   list(): SourceEntry[] {
     this.computeChecksums()
     const list: SourceEntry[] = []
-    for (let entry = this.#sentinel.newer; entry !== this.#sentinel; entry = entry.newer) {
+    for (const entry of Object.values(this.#lists).flatMap((each) => [...each])) {
       const { source, seq, frameNo, checksum, firstSeq, firstChecksum } = entry
       list.push(
         checksum === 0
@@ -203,37 +274,26 @@ export class DedupTable {
   reset(entries: readonly SourceEntry[]): void {
     this.#entries.clear()
     this.#discarded.clear()
-    this.#sentinel.older = this.#sentinel
-    this.#sentinel.newer = this.#sentinel
+    this.#lists = createLists()
     const inOrder = [...entries].sort((a, b) => a.frameNo - b.frameNo)
     for (const entry of inOrder) this.#add(new Entry(entry))
   }
 
   #add(entry: Entry): void {
     this.#entries.set(entry.source, entry)
-    this.#link(entry)
+    this.#lists[entry.kind].push(entry)
   }
 
   #evict(entry: Entry): void {
     this.#entries.delete(entry.source)
-    unlink(entry)
+    this.#lists[entry.kind].remove(entry)
     if (entry.data) this.computeChecksums()
-    this.archive.set(entry.source, entry)
-  }
-
-  /** Links `entry` as the newest source. */
-  #link(entry: Entry): void {
-    const { older } = this.#sentinel
-    entry.older = older
-    entry.newer = this.#sentinel
-    older.newer = entry
-    this.#sentinel.older = entry
+    if (entry.kind === 'sender') this.archive.set(entry.source, entry)
   }
 }
 
-function unlink({ older, newer }: Entry): void {
-  older.newer = newer
-  newer.older = older
+function comparedPart(source: string, data: Uint8Array): Uint8Array {
+  return sourceKindOf(source) === 'message' ? withoutFlags(data) : data
 }
 
 /** FNV-1a, truncated to a positive small integer. Returns 0 without data. */

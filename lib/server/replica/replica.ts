@@ -89,6 +89,8 @@ export class Replica<State> {
   #epochs: readonly EpochStart[] = []
   /** The history in which `init()` made the state. A 0.1.0 primary does not always tell it. */
   #origin: HistoryId | undefined
+  /** Per channel, the outputs that were sent before the last renumbering. */
+  #formerOutputs = new Map<string, number>()
   #lastFaultFrame = 0
   #endCollections: (() => void) | undefined
   /** The sliced digest in progress, and the index of its next slice. */
@@ -172,6 +174,16 @@ export class Replica<State> {
     return this.#application.history
   }
 
+  /** The history in which `init()` made the state, or else the current one. */
+  get origin(): HistoryId {
+    return this.#origin ?? this.history
+  }
+
+  /** Added to an output's number, this gives a number that continues across histories. */
+  formerOutputs(channel: string): number {
+    return this.#formerOutputs.get(channel) ?? 0
+  }
+
   /** Whether the last snapshot lacks a digest. */
   get hasOmittedDigest(): boolean {
     return this.#stateStore.hasOmittedDigest
@@ -188,6 +200,7 @@ export class Replica<State> {
     this.#formerFrames = 0
     this.#epochs = []
     this.#origin = history
+    this.#formerOutputs.clear()
     this.#skipped = []
     this.#lastFaultFrame = 0
     this.sources.reset([])
@@ -213,6 +226,9 @@ export class Replica<State> {
   /** Numbers the outputs from 1 in a new `series`, starting with the pending ones. */
   renumberOutputs(series: HistoryId): void {
     const pending = [...this.#pendingOutputs((channel) => this.ledger.pending(channel))]
+    for (const { name, sent } of this.ledger.channels) {
+      if (sent > 0) this.#formerOutputs.set(name, this.formerOutputs(name) + sent)
+    }
     this.ledger.reset([], series)
     for (const entry of pending) this.ledger.add(Math.min(entry.frameNo, this.#frameNo), [entry])
     this.#journal?.rename(this.history, this.ledger.channels.numbers())
@@ -319,6 +335,7 @@ export class Replica<State> {
         series: this.ledger.channels.series,
         timers: this.timers.list(),
         ...(this.#origin && this.#origin !== this.history && { origin: this.#origin }),
+        ...(this.#formerOutputs.size > 0 && { formerOutputs: [...this.#formerOutputs] }),
       }
       return this.#stateStore.snapshot(meta, this.current?.state, maxVersion)
     })
@@ -424,6 +441,7 @@ export class Replica<State> {
     this.#formerFrames = meta.formerFrames
     this.#epochs = meta.reigns
     this.#origin = originOf(meta)
+    this.#formerOutputs = new Map(meta.formerOutputs)
     this.#lastFaultFrame = 0
     this.clock.reset(meta.stamp, now)
     this.sources.reset(meta.sources)

@@ -58,6 +58,8 @@ export interface SnapshotMeta {
   readonly repairs?: Repairs
   /** The history in which `init()` made this state, if that is an earlier one. */
   readonly origin?: HistoryId
+  /** Per channel, the outputs that were sent in earlier series. */
+  readonly formerOutputs?: readonly (readonly [channel: string, count: number])[]
   /** The rows of the `SourceArchive`. */
   readonly archivedSources?: Float64Array
   /** In order within each channel. */
@@ -102,6 +104,7 @@ export function unpackMeta(value: unknown): SnapshotMeta {
     pending: withBacklog(asArray(meta['backlog'] ?? [], 'backlog'), unpackBatch(meta['pending'])),
     ...('repairs' in meta && { repairs: unpackRepairs(meta['repairs']) }),
     ...('origin' in meta && { origin: asHistoryId(meta['origin'], 'origin') }),
+    ...('formerOutputs' in meta && { formerOutputs: unpackCounts(meta['formerOutputs']) }),
     ...('archivedSources' in meta && { archivedSources: unpackRows(meta['archivedSources']) }),
   }
 }
@@ -137,6 +140,13 @@ function unpackRepairs(value: unknown): Repairs {
       return [asObject(error, 'error'), cause]
     }),
   }
+}
+
+function unpackCounts(value: unknown): (readonly [string, number])[] {
+  return asArray(value, 'former outputs').map((each) => {
+    const [channel, count] = asArray(each, 'former outputs')
+    return [asString(channel, 'channel name'), asCount(count, 'former outputs')]
+  })
 }
 
 function unpackRows(value: unknown): Float64Array {
