@@ -33,6 +33,8 @@ const assignments = [
   // Cross builds and exhaustive checks.
   ['full', 'package/release', 'tidy/headers', 'core/reach', 'process/demo-faults'],
   ['full', 'process/cold-starts', 'package/git'],
+  // Twenty faults, and three hosts with three brokers.
+  ['full', 'brokers/mqtt-faults', 'partitions/cluster'],
   // A real kill and a real switchover.
   ['quick', 'process/quick-start', 'member/switchover'],
   // Need etcd, Chromium, promtool, openssl, git or the npm registry.
@@ -45,6 +47,8 @@ const assignments = [
     'peer/side-connections',
     'service/tls',
   ],
+  // Need mosquitto or nats-server.
+  ['integration', 'brokers/', 'partitions/hosts'],
   // Start many processes or pairs.
   ['integration', 'process/', 'compat/', 'examples/', 'agree/commands', 'peer/read-out'],
   ['integration', 'native/hang', 'native/teardown', 'native/region-', 'native/snapshot-'],

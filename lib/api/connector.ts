@@ -2,7 +2,7 @@
 
 import type { MemberId } from '../util/branded.js'
 import type { PairError } from './errors.js'
-import type { Output } from './options.js'
+import type { Output } from './output.js'
 
 /**
  * The option `connector`: the result of `nats()` or `mqtt()` (docs/BROKERS.md). Its properties are

@@ -90,7 +90,12 @@ export interface PollRequest {
 export type Request =
   | LoggedRequest
   | PollRequest
-  | { readonly type: 'hello'; readonly protocol: number; readonly token: string; readonly pair: string }
+  | {
+      readonly type: 'hello'
+      readonly protocol: number
+      readonly token: string
+      readonly pair: string
+    }
   | { readonly type: 'unsubscribe'; readonly id: number }
 
 export type Response =

@@ -1,6 +1,6 @@
 /**
  * A member's settings file: the options of `openMember` that JSON can express, plus `secretFile`,
- * `service`, `operator` and `notify`.
+ * `service`, `operator`, `notify`, and `nats` or `mqtt`.
  */
 
 import { ConfigError } from '../api/errors.js'
@@ -9,6 +9,8 @@ import type { Addresses } from '../config/addresses.js'
 import { checkObject, invalidValue } from '../config/check.js'
 import { type Config, parseMemberOptions } from '../config/index.js'
 import { NormalizedSecret } from '../config/secret.js'
+import { type MqttOptions, mqtt } from '../mqtt/index.js'
+import { type NatsOptions, nats } from '../nats/index.js'
 import { hookSettingsOf, type NotifyOptions } from '../operator/notify/index.js'
 import { type OperatorSettings, operatorSettings } from '../operator/options.js'
 import { type AccessOptions, accessKeys, parseAccess } from '../service/options.js'
@@ -30,6 +32,8 @@ export interface MemberSettings {
   readonly service: AccessOptions
   /** Undefined if the member serves no operator endpoint. */
   readonly operatorConfig: OperatorSettings | undefined
+  /** The section from which `options.connector` was made. The module may add `messageId`. */
+  readonly mqtt: MqttOptions | undefined
   /** The hook to run at each role change, if any. */
   readonly notify: NotifyOptions | undefined
 }
@@ -46,15 +50,17 @@ export function memberSettings(path: string, warn?: Warn): MemberSettings {
 
 /** Validates the content of a member's file. Throws ConfigError. */
 export function checkMemberSettings(given: SettingsObject, warn: Warn): MemberSettings {
-  const { secret, secretFile, operator: section, notify: hook, service: access, ...rest } = given
-  for (const key of ['app', 'signal']) {
+  const { secret, secretFile, operator: section, notify: hook, service: access, ...others } = given
+  const { nats: _nats, mqtt: _mqtt, ...rest } = others
+  for (const key of ['app', 'signal', 'connector']) {
     if (key in rest) throw invalidValue(key, 'must be omitted from a settings file', rest[key])
   }
+  const { connector, mqtt } = brokerSection(given, warn)
   const [first, second] = readSecrets('', { secret, secretFile }, warn)
   const both = first && second ? ([first, second] as const) : undefined
   const secrets = both && secretFile !== undefined ? new NormalizedSecret(both) : (both ?? first)
   // `configOf` validates this cast below.
-  const options = { ...rest, secret: secrets } as unknown as MemberSettings['options']
+  const options = { ...rest, secret: secrets, connector } as unknown as MemberSettings['options']
   const operator = operatorSection(section)
   const operatorConfig = operator && operatorSettings(operator)
   const notify = notifySection(hook)
@@ -65,7 +71,21 @@ export function checkMemberSettings(given: SettingsObject, warn: Warn): MemberSe
   if (arbiter.kind === 'etcd') warnIfDubious('arbiter.etcd.password', arbiter.password, warn)
   const service = serviceSection(access, config, operatorConfig)
   warnIfDubious('service.token', service.token, warn)
-  return { options, notify, operatorConfig, service, config }
+  return { options, notify, operatorConfig, service, config, mqtt }
+}
+
+function brokerSection(given: SettingsObject, warn: Warn) {
+  // `nats` and `mqtt` validate this cast.
+  const sections = given as { readonly nats?: NatsOptions; readonly mqtt?: MqttOptions }
+  if (sections.nats !== undefined && sections.mqtt !== undefined) {
+    throw new ConfigError('mqtt', 'set either nats or mqtt, not both')
+  }
+  const fromNats = sections.nats === undefined ? undefined : nats(sections.nats)
+  const connector = sections.mqtt === undefined ? fromNats : mqtt(sections.mqtt)
+  warnIfDubious('nats.password', sections.nats?.password, warn)
+  warnIfDubious('nats.token', sections.nats?.token, warn)
+  warnIfDubious('mqtt.password', sections.mqtt?.password, warn)
+  return { connector, mqtt: sections.mqtt }
 }
 
 function serviceSection(

@@ -19,14 +19,17 @@ import {
 } from '../operator/status.js'
 import { describeCause } from '../operator/text/events.js'
 import { dayAndTime, duration } from '../operator/text/format.js'
+import { type Layout, parseLayout } from '../partitions/layout.js'
 import { type MemberId, peerOf } from '../util/branded.js'
 import { printable } from '../util/printable.js'
-import { operatorSection, readSettings, tokenInFile } from './config-file.js'
+import { operatorSection, readSettings, type SettingsObject, tokenInFile } from './config-file.js'
 import { connectableUrl, formatAddress } from './output.js'
+import { isPartitionsFile, partitionFlag, rejectPartitionFlag } from './partitions/file.js'
 
 export const queryFlags = {
   url: { type: 'string', multiple: true },
   config: { type: 'string', multiple: true },
+  partition: { type: 'string' },
   'token-file': { type: 'string' },
 } as const
 
@@ -34,6 +37,7 @@ export const queryUsage = `\
   --url URL          A member's operator endpoint, e.g. control-a:7480. Repeat it to name both
                      members (default: HOTPAIR_URL, then 127.0.0.1:7480)
   --config FILE      Read both endpoints and the token from a member's settings file
+  --partition N      The pair to use if FILE is a partitions file
   --token-file FILE  Read the token from FILE (default: HOTPAIR_TOKEN_FILE, then HOTPAIR_TOKEN)`
 
 export const unreachableExitCode = 3
@@ -46,6 +50,7 @@ const requeryMs = 300
 interface QueryFlags {
   readonly url?: readonly string[] | undefined
   readonly config?: readonly string[] | undefined
+  readonly partition?: string | undefined
   readonly 'token-file'?: string | undefined
 }
 
@@ -85,7 +90,8 @@ export function createClients(
   const { HOTPAIR_URL: envUrls = '' } = env
   const { config = [], 'token-file': tokenFile } = flags
   const flagToken = tokenFile === undefined ? undefined : tokenInFile('--token-file', tokenFile)
-  const files = config.map((path) => readEndpoints(path, flagToken))
+  if (config.length === 0) rejectPartitionFlag(flags.partition)
+  const files = config.map((path) => readEndpoints(path, flagToken, flags.partition))
   const sources: readonly (readonly [key: string, urls: readonly string[]])[] = [
     ['--url', [...(flags.url ?? []), ...positionals]],
     ['--config', files.flatMap(({ urls }) => urls.slice(0, files.length === 1 ? 2 : 1))],
@@ -102,8 +108,15 @@ export function createClients(
 function readEndpoints(
   path: string,
   flagToken: string | undefined,
+  partition: string | undefined,
 ): { readonly urls: readonly string[]; readonly token: string | undefined } {
-  return readSettings(path, ({ operator }) => {
+  return readSettings(path, (given) => {
+    const { operator } = given
+    if (isPartitionsFile(given)) {
+      const { a, b } = partitionFlag(parseLayout(given), partition)
+      return { urls: [a.operator, b.operator], token: sharedToken(operator, flagToken) }
+    }
+    rejectPartitionFlag(partition)
     if (operator === undefined) {
       throw new ConfigError('operator', 'operator is missing, so this member cannot be queried')
     }
@@ -111,6 +124,29 @@ function readEndpoints(
     const own = connectableUrl(`http://${formatAddress({ host, port })}`)
     return { urls: peer === undefined ? [own] : [own, peer.origin], token }
   })
+}
+
+/** Undefined unless the flags ask for all the partitions of one file. Throws ConfigError. */
+export function allPartitions(
+  flags: QueryFlags,
+  positionals: readonly string[],
+  env: NodeJS.ProcessEnv,
+): { readonly layout: Layout; readonly token: string | undefined } | undefined {
+  const { config: [path, ...others] = [], url = [], partition, 'token-file': tokenFile } = flags
+  const isOnePair = partition !== undefined || [...others, ...url, ...positionals].length > 0
+  if (path === undefined || isOnePair) return undefined
+  const flagToken = tokenFile === undefined ? undefined : tokenInFile('--token-file', tokenFile)
+  const check = (given: SettingsObject) => {
+    if (!isPartitionsFile(given)) return undefined
+    const token = sharedToken(given['operator'], flagToken) ?? tokenFromEnv(env)
+    return { layout: parseLayout(given), token }
+  }
+  // A member's file is read again by `createClients`, which prints its warnings.
+  return readSettings(path, check, () => {})
+}
+
+function sharedToken(section: unknown, flagToken: string | undefined): string | undefined {
+  return operatorSettings(operatorSection(section ?? {}, flagToken)).token
 }
 
 function tokenFromEnv(env: NodeJS.ProcessEnv): string | undefined {

@@ -39,7 +39,13 @@ import type { RemoteHeartbeat } from '../unit/remote-heartbeat.js'
 import { frameNo, type Incarnation, incarnationOf, peerOf } from '../util/branded.js'
 import { packetLimit } from '../wire/limits.js'
 import { decodePresence } from '../wire/presence.js'
-import { connectorKey, migrateSetting, observeSetting, version2Keys, versionKeys } from '../wire/settings.js'
+import {
+  connectorKey,
+  migrateSetting,
+  observeSetting,
+  version2Keys,
+  versionKeys,
+} from '../wire/settings.js'
 import { Arbitration } from './arbitration.js'
 import { DetectionTimes } from './detection-times.js'
 import { PeerResolver, type ResolvedHosts, systemResolve } from './dns.js'
@@ -236,7 +242,10 @@ export class Host<State> {
     if (stateLost) this.fault(stateLost)
   }
 
-  #assemble(region: KeyedRegion | undefined, deliver: App<State>['deliver'] | undefined): Assembly<State> {
+  #assemble(
+    region: KeyedRegion | undefined,
+    deliver: App<State>['deliver'] | undefined,
+  ): Assembly<State> {
     const config = this.#config
     return new Assembly(
       {

@@ -38,7 +38,9 @@ export function propertiesOf(output: Output): Record<string, string> {
 /** The part of the `mqtt` package's publish packet that `envelopeOf` reads. */
 export interface PublishPacket {
   readonly payload: Uint8Array | string
-  readonly properties?: { readonly userProperties?: Readonly<Record<string, unknown>> | undefined } | undefined
+  readonly properties?:
+    | { readonly userProperties?: Readonly<Record<string, unknown>> | undefined }
+    | undefined
 }
 
 /**

@@ -1,7 +1,13 @@
 /** The options of `mqtt()`: defaults and validation. */
 
 import { ConfigError } from '../api/errors.js'
-import { checkBoolean, checkObject, checkOneOf, checkString, invalidValue } from '../config/check.js'
+import {
+  checkBoolean,
+  checkObject,
+  checkOneOf,
+  checkString,
+  invalidValue,
+} from '../config/check.js'
 import {
   type BrokerLogin,
   type Login,

@@ -82,7 +82,9 @@ export class Publisher implements Link {
     const topic = `${target.topic}/${escapeChannel(job.output.channel)}`
     const userProperties = propertiesOf(job.output)
     const isSkipped = this.#isTooLarge(job.output, topic)
-    const output = isSkipped ? { ...job.output, data: noData, digest: checksum(noData) } : job.output
+    const output = isSkipped
+      ? { ...job.output, data: noData, digest: checksum(noData) }
+      : job.output
     if (isSkipped) userProperties[skippedProperty] = 'too-large'
     const { buffer, byteOffset, length } = target.envelope ? encodeEnvelope(output) : output.data
     // An empty retained message would delete the previous one.

@@ -140,7 +140,10 @@ export class Subscriber implements Link {
     try {
       const id: unknown = this.#config.messageId?.(message)
       if ((typeof id === 'string' && id !== '') || Number.isFinite(id)) {
-        return createHash('sha256').update(`${message.topic}\0${id}`).digest('base64url').slice(0, 22)
+        return createHash('sha256')
+          .update(`${message.topic}\0${id}`)
+          .digest('base64url')
+          .slice(0, 22)
       }
       // An unhandled rejection would end the process.
       if (id instanceof Promise) id.catch(() => {})

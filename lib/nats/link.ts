@@ -121,7 +121,9 @@ export class NatsLink implements Link {
     const { replicas = this.connection.info?.cluster ? 3 : 1, maxAgeMs, partition } = this.#config
     return this.manager.streams.add({
       name,
-      description: partition ? `hotpair partition ${partition.index} of ${partition.count}` : 'hotpair',
+      description: partition
+        ? `hotpair partition ${partition.index} of ${partition.count}`
+        : 'hotpair',
       subjects: [...subjects],
       num_replicas: replicas,
       max_age: maxAgeMs * 1e6,
@@ -131,11 +133,17 @@ export class NatsLink implements Link {
   /** The message at `seq` or, if that was removed, the next one. */
   async messageFrom(stream: string, seq: number): Promise<StoredMsg | undefined> {
     const query = { seq, next_by_subj: '>' }
-    return (await unless(apiCodes.noMessage, this.manager.streams.getMessage(stream, query))) ?? undefined
+    return (
+      (await unless(apiCodes.noMessage, this.manager.streams.getMessage(stream, query))) ??
+      undefined
+    )
   }
 
   async messageAt(stream: string, seq: number): Promise<StoredMsg | undefined> {
-    return (await unless(apiCodes.noMessage, this.manager.streams.getMessage(stream, { seq }))) ?? undefined
+    return (
+      (await unless(apiCodes.noMessage, this.manager.streams.getMessage(stream, { seq }))) ??
+      undefined
+    )
   }
 
   async #watchDenials(): Promise<void> {

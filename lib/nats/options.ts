@@ -105,8 +105,10 @@ export function parseNatsOptions(options: NatsOptions): NatsConfig {
     requiresTls: urls.some(({ protocol }) => protocol === 'tls:'),
     input: input === undefined ? undefined : parseInput(input),
     output: output === undefined ? undefined : parseOutput(output),
-    replicas: replicas === undefined ? undefined : checkNumber('nats.replicas', replicas, 1, 5, true),
-    maxAgeMs: maxAgeMs === undefined ? 0 : checkNumber('nats.maxAgeMs', maxAgeMs, 1e3, maxAge, true),
+    replicas:
+      replicas === undefined ? undefined : checkNumber('nats.replicas', replicas, 1, 5, true),
+    maxAgeMs:
+      maxAgeMs === undefined ? 0 : checkNumber('nats.maxAgeMs', maxAgeMs, 1e3, maxAge, true),
     acceptLoss: checkList('nats.acceptLoss', acceptLoss, 0, 10_000).map((each) =>
       checkString('nats.acceptLoss', each, 1, 300),
     ),

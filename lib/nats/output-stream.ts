@@ -81,8 +81,7 @@ export class OutputStream {
     this.#readLineage()
     const total = this.#lineage.former + head.number
     const info =
-      (await link.findStream(this.name)) ??
-      (await link.createStream(this.name, [this.subject]))
+      (await link.findStream(this.name)) ?? (await link.createStream(this.name, [this.subject]))
     const { max_msg_size: maxBytes } = info.config
     this.maxBytes = maxBytes > 0 ? maxBytes : Number.POSITIVE_INFINITY
     const lastSeq = info.state.last_seq

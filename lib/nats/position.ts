@@ -8,7 +8,12 @@
 import type { StoredMsg, StreamInfo } from '@nats-io/jetstream'
 import type { ConnectorHost } from '../api/connector.js'
 import { PairError } from '../api/errors.js'
-import { type BrokerMessage, packMessage, packSkipped, streamSourcePrefix } from '../server/replica/broker-input.js'
+import {
+  type BrokerMessage,
+  packMessage,
+  packSkipped,
+  streamSourcePrefix,
+} from '../server/replica/broker-input.js'
 import type { NatsLink } from './link.js'
 import type { NatsConfig, NatsInput } from './options.js'
 
@@ -62,7 +67,10 @@ export async function findStart(
   const loss = await findLoss(link, info, { source, position }, ({ subject, data, timestamp }) => {
     // A skipped message leaves only a placeholder to compare with.
     if (config.partition?.misrouting(subject) !== undefined) return true
-    const packed = packMessage({ topic: subject, payload: data, tag: tagOf(timestamp) }, host.inputBytes)
+    const packed = packMessage(
+      { topic: subject, payload: data, tag: tagOf(timestamp) },
+      host.inputBytes,
+    )
     return packed === undefined || host.matchesLast(source?.name ?? '', position, packed)
   })
   if (loss !== undefined && !isAccepted) {
@@ -99,7 +107,10 @@ async function findLoss(
   const stored = position === 0 ? undefined : await link.messageAt(name, position)
   if (last < position || (stored !== undefined && !matches(stored))) {
     if (source?.created !== Date.parse(info.created)) {
-      return { cause: `was recreated after the pair read message ${position}`, resumeAt: first || 1 }
+      return {
+        cause: `was recreated after the pair read message ${position}`,
+        resumeAt: first || 1,
+      }
     }
     const cause = `has lost messages up to ${position}, which the pair has read`
     return { cause, resumeAt: Math.min(position, last) + 1 }

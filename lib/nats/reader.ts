@@ -33,7 +33,9 @@ export class Reader {
   readonly #host: ConnectorHost
   readonly #config: NatsConfig
   readonly #input: NatsInput
-  #run: { readonly link: NatsLink; readonly role: string; readonly abort: AbortController } | undefined
+  #run:
+    | { readonly link: NatsLink; readonly role: string; readonly abort: AbortController }
+    | undefined
   #isConsuming = false
 
   constructor(host: ConnectorHost, config: NatsConfig, input: NatsInput) {
@@ -96,7 +98,8 @@ export class Reader {
     } finally {
       if (!signal.aborted) this.#isConsuming = false
       // If this fails, the broker removes the consumer once it is inactive.
-      if (!link.connection.isClosed()) link.connection.publish(`$JS.API.CONSUMER.DELETE.${stream}.${name}`)
+      if (!link.connection.isClosed())
+        link.connection.publish(`$JS.API.CONSUMER.DELETE.${stream}.${name}`)
     }
   }
 
@@ -252,7 +255,8 @@ class Consumer {
       // The state was replaced by an older one, or the primary has begun another source.
       const isRolledBack = ahead > 0 && this.#pendingCount === 0
       const current = currentSource(host, config.input?.stream ?? '')?.name
-      const isSuperseded = position === undefined ? host.role() !== 'primary' : current !== start.source
+      const isSuperseded =
+        position === undefined ? host.role() !== 'primary' : current !== start.source
       if (isRolledBack || isSuperseded || -ahead > maxBehind) this.#end?.()
     })
   }

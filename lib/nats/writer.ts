@@ -82,7 +82,10 @@ export class Writer {
       const index = output.number - (this.#jobs.first?.output.number ?? Number.POSITIVE_INFINITY)
       return index < 0 ? Promise.resolve() : (this.#jobs.at(index)?.done ?? Promise.resolve())
     }
-    if (last !== undefined && (last.history !== output.history || output.number > last.number + 1)) {
+    if (
+      last !== undefined &&
+      (last.history !== output.history || output.number > last.number + 1)
+    ) {
       this.reset(new PairError('ERR_HOTPAIR_DEMOTED', 'the outputs were renumbered'))
     }
     const job = new Job(output)
@@ -164,7 +167,8 @@ export class Writer {
     const { link, inbox, offset } = pipeline
     const { output } = job
     if (link.connection.isClosed()) return
-    if (output.data.length + headerBytes > Math.min(link.maxBytes, this.#stream.maxBytes)) this.#skip(job)
+    if (output.data.length + headerBytes > Math.min(link.maxBytes, this.#stream.maxBytes))
+      this.#skip(job)
     const headers = link.packages.core.headers()
     headers.append('Nats-Expected-Last-Sequence', String(offset + output.number - 1))
     headers.append(outputHeader, this.#stream.headerOf(output))

@@ -54,6 +54,20 @@ export async function openService<
   service: Service<State, CommandMap, QueryMap>,
   options: ServiceOptions,
 ): Promise<ServiceServer<State, CommandMap, QueryMap>> {
+  return await openServiceHost(service, options)
+}
+
+/** `openService` for `hotpair run`, which also uses the member's internal methods. */
+export async function openServiceHost<
+  State,
+  CommandMap extends Commands<State>,
+  QueryMap extends Queries<State>,
+>(
+  service: Service<State, CommandMap, QueryMap>,
+  options: ServiceOptions,
+): Promise<
+  ServiceServer<State, CommandMap, QueryMap> & { member: PairMember<ServiceState<State>, State> }
+> {
   const host = new ServiceHost(parseService<State>(service), options)
   await host.open()
   const client = host.client.typed<{ commands: CommandMap; queries: QueryMap }>()

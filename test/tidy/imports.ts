@@ -95,9 +95,34 @@ const table: Readonly<Record<string, Allowed>> = {
     values: ['runtime/clock', 'wire/packet'],
     packages: /^(@msgpack\/msgpack|node:(net|util))$/,
   },
+  partitions: { values: ['config/addresses', 'config/check'], packages: /^node:net$/ },
+  connectors: { values: ['config', 'peer/backoff', 'runtime/clock'] },
+  // A connector reaches its member only through `ConnectorHost`.
+  nats: {
+    values: ['config/check', 'connectors', 'runtime/clock', 'server/replica/broker-input'],
+    types: ['ports'],
+    packages: /^(@nats-io\/(jetstream|transport-node)|node:crypto)$/,
+  },
+  mqtt: {
+    values: [
+      'config/check',
+      'connectors',
+      'receiver',
+      'runtime/clock',
+      'server/replica/broker-input',
+    ],
+    packages: /^(mqtt|node:(crypto|net))$/,
+  },
   // Nothing here may load the addon.
   client: {
-    values: ['calls', 'config/addresses', 'config/check', 'peer/backoff', 'runtime/clock'],
+    values: [
+      'calls',
+      'partitions',
+      'config/addresses',
+      'config/check',
+      'peer/backoff',
+      'runtime/clock',
+    ],
     types: ['ports'],
     packages: /^node:(crypto|net|tls)$/,
   },
@@ -163,8 +188,11 @@ const table: Readonly<Record<string, Allowed>> = {
       'arbiter',
       'config',
       'member',
+      'mqtt',
       'native',
+      'nats',
       'operator',
+      'partitions',
       'replay',
       'runtime',
       'service',

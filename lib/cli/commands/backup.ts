@@ -11,11 +11,13 @@ import type { StoragePlace } from '../../ports/storage.js'
 import { backUp, restore } from '../../store/backup.js'
 import { incarnationOf } from '../../util/branded.js'
 import { commonFlags, parseFlags, parseOrExit } from '../args.js'
-import { memberSettings } from '../member-config.js'
 import { print, printError, printJson } from '../output.js'
+import { localMemberSettings } from '../partitions/settings.js'
 
 const optionsUsage = `options:
   --config FILE  The settings of a member on this host, with "storage"
+  --partition N  The partition, if FILE is a partitions file
+  --host NAME    This host's name in that file (default: the system's host name)
   --json         Print one line of JSON: { "path", "folder", "frames", "bytes" }`
 
 const backupUsage = `usage: hotpair backup BACKUP --config FILE [--json]
@@ -103,7 +105,12 @@ async function runCopy(args: readonly string[], usage: string, verb: string, cop
 }
 
 function parseOptions(args: readonly string[]): Options | 'help' {
-  const options = { config: { type: 'string' }, ...commonFlags } as const
+  const options = {
+    config: { type: 'string' },
+    partition: { type: 'string' },
+    host: { type: 'string' },
+    ...commonFlags,
+  } as const
   const { values, positionals } = parseFlags({ args: [...args], options, allowPositionals: true })
   if (values.help) return 'help'
   const [path, ...others] = positionals
@@ -111,7 +118,10 @@ function parseOptions(args: readonly string[]): Options | 'help' {
     throw new ConfigError('backup', `expected one backup file, got ${positionals.length}`)
   }
   if (values.config === undefined) throw new ConfigError('--config', 'missing --config FILE')
-  const place = storageOptionsOf(memberSettings(values.config).config, incarnationOf(1n))
+  const place = storageOptionsOf(
+    localMemberSettings(values.config, values).config,
+    incarnationOf(1n),
+  )
   if (place === undefined) throw new ConfigError('storage', `${values.config} has no "storage"`)
   return { path: resolve(path), place, isJson: values.json }
 }

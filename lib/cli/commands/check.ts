@@ -4,8 +4,11 @@ import { ConfigError } from '../../api/errors.js'
 import { type Address, isLoopback } from '../../config/addresses.js'
 import type { Config } from '../../config/index.js'
 import { commonFlags, parseFlags, parseOrExit } from '../args.js'
-import { type MemberSettings, memberSettings } from '../member-config.js'
+import { readSettings, type SettingsObject, type Warn } from '../config-file.js'
+import { checkMemberSettings, type MemberSettings } from '../member-config.js'
 import { formatAddress, print, printJson } from '../output.js'
+import { isPartitionsFile } from '../partitions/file.js'
+import { checkPartitionSettings } from '../partitions/settings.js'
 
 const usage = `usage: hotpair check FILE [FILE] [--json]
 
@@ -29,7 +32,7 @@ export function checkCommand(args: readonly string[]): void {
   const warnings: string[] = []
   const results = options.paths.map((path) => settingsOrError(path, warnings))
   const fileErrors = results.filter((each) => typeof each === 'string')
-  const [one, other] = results.filter((each) => typeof each !== 'string')
+  const [one, other] = results.filter((each) => typeof each === 'object')
   const errors = [...warnings, ...(one && other ? pairErrors([one, other]) : fileErrors)]
   const names = options.paths.join(' and ')
   if (options.isJson) printJson({ isFit: errors.length === 0, misfits: errors })
@@ -51,9 +54,14 @@ function parseOptions(args: readonly string[]) {
   return { paths, isJson: values.json }
 }
 
-function settingsOrError(path: string, warnings: string[]): MemberSettings | string {
+/** Returns undefined for a valid partitions file, which has no peer file to compare with. */
+function settingsOrError(path: string, warnings: string[]): MemberSettings | string | undefined {
+  const check = (given: SettingsObject, warn: Warn) =>
+    isPartitionsFile(given)
+      ? void checkPartitionSettings(given, warn)
+      : checkMemberSettings(given, warn)
   try {
-    return memberSettings(path, (message) => warnings.push(message))
+    return readSettings(path, check, (message) => warnings.push(message))
   } catch (error) {
     if (error instanceof ConfigError) return error.message
     throw error
@@ -74,6 +82,7 @@ export function pairErrors(files: readonly [MemberSettings, MemberSettings]): re
     ...addressErrors(one, other),
     ...credentialErrors(one, other),
     ...differences,
+    ...(one.connector?.broker === other.connector?.broker ? [] : ['the brokers differ']),
     ...storageErrors(one, other),
     ...operatorErrors(...files),
     ...serviceErrors(...files),

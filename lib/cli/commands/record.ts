@@ -15,6 +15,8 @@ import {
 } from '../config-file.js'
 import { checkMemberSettings } from '../member-config.js'
 import { printError, printJson } from '../output.js'
+import { isPartitionsFile, partitionFlag, rejectPartitionFlag } from '../partitions/file.js'
+import { checkPartitionSettings, settingsOfMember } from '../partitions/settings.js'
 
 const usage = `usage: hotpair record --config FILE [--json]
 
@@ -23,6 +25,7 @@ Print the arbiter's record for a pair as one line of JSON, or null if there is n
 options:
   --config FILE  A member's settings file, or a file with only "pair", "arbiter", and "secret" or
                  "secretFile"
+  --partition N  The partition, if FILE is a partitions file
   --json         No effect; the output is always JSON
 
 example:
@@ -59,19 +62,28 @@ export async function recordCommand(args: readonly string[]): Promise<void> {
 }
 
 function recordSettings(args: readonly string[]): RecordSettings | 'help' {
-  const options = { config: { type: 'string' }, ...commonFlags } as const
-  const { config: path, help } = parseFlags({ args: [...args], options }).values
+  const options = {
+    config: { type: 'string' },
+    partition: { type: 'string' },
+    ...commonFlags,
+  } as const
+  const { config: path, partition, help } = parseFlags({ args: [...args], options }).values
   if (help) return 'help'
   if (path === undefined) throw new ConfigError('--config', 'missing --config FILE')
   return readSettings(path, (given, warn) => {
-    const settings =
-      'members' in given ? checkMemberSettings(given, warn).config : checkShortFile(given, warn)
+    const settings = checkFile(given, warn, partition)
     if (settings.arbiter.kind !== 'none') return settings
     throw new ConfigError('arbiter', "arbiter is 'none', so there is no record to read")
   })
 }
 
-function checkShortFile(given: SettingsObject, warn: Warn): RecordSettings {
+function checkFile(given: SettingsObject, warn: Warn, flag: string | undefined): RecordSettings {
+  if (isPartitionsFile(given)) {
+    const file = checkPartitionSettings(given, warn)
+    return settingsOfMember(file, partitionFlag(file.layout, flag), 'a').config
+  }
+  rejectPartitionFlag(flag)
+  if ('members' in given) return checkMemberSettings(given, warn).config
   rejectUnknownKeys(given, shortFileKeys, '')
   const secrets = readSecrets('', given, warn)
   const arbiter = parseArbiter(given['arbiter'], secrets.length > 0)

@@ -2,6 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { styleText } from 'node:util'
+import type { OperatorClient } from '../../operator/client.js'
 import {
   isSeen,
   type MemberStatus,
@@ -16,17 +17,25 @@ import {
   size,
   storageText,
 } from '../../operator/text/format.js'
+import type { Layout } from '../../partitions/layout.js'
 import { peerOf } from '../../util/branded.js'
 import { printable, printableData } from '../../util/printable.js'
 import { commonFlags, parseFlags, parseOrExit } from '../args.js'
 import { alignColumns, exitOnClosedOutput } from '../output.js'
 import {
+  type PartitionState,
+  partitionsJson,
+  partitionsText,
+  queryPartitions,
+  worstState,
+} from '../partitions/status.js'
+import {
+  allPartitions,
   createClients,
   type QueryResult,
   queryFlags,
   queryPair,
   queryUsage,
-  type Summary,
   summarize,
   unreachableExitCode,
   unreachableText,
@@ -36,6 +45,8 @@ const usage = `usage: hotpair status [URL [URL]] [OPTION...]
 
 Show which member is primary and whether the standby can take over. One endpoint is enough, because
 each member queries its peer. Name both to get a reply when one is down.
+
+With a partitions file, show all partitions; the worst one decides the exit code.
 
 options:
 ${queryUsage}
@@ -65,11 +76,12 @@ const expiryWarningMs = 1_209_600_000
 const maxLoopStallMs = 100
 
 /** Colour only repeats what the label says. */
-const labels: Readonly<Record<Summary['state'], readonly [string, 'green' | 'yellow' | 'red']>> = {
+const labels: Readonly<Record<PartitionState, readonly [string, 'green' | 'yellow' | 'red']>> = {
   ok: ['OK', 'green'],
   'at-risk': ['AT RISK', 'yellow'],
   down: ['DOWN', 'red'],
   split: ['SPLIT', 'red'],
+  unreachable: ['UNREACHABLE', 'red'],
 }
 
 type Row = readonly [label: string, cell: (status: MemberStatus) => string]
@@ -92,20 +104,54 @@ const rows: readonly Row[] = [
 export async function statusCommand(args: readonly string[]): Promise<void> {
   const options = parseOrExit(() => parseOptions(args), usage)
   if (options === 'help') return console.log(usage)
-  const { clients, isWatching, isJson } = options
+  const { target, isWatching, isJson } = options
   exitOnClosedOutput()
   const isTerminal = process.stdout.isTTY === true
-  const hasColour = isTerminal && !process.env['NO_COLOR']
+  const style = { isJson, hasColour: isTerminal && !process.env['NO_COLOR'] }
   for (;;) {
-    const result = await queryPair(clients)
-    process.exitCode = exitCodeOf(result)
-    const output = isJson ? renderJson(result) : renderText(result, hasColour)
+    const { output, exitCode, isUnauthorized } = await ('layout' in target
+      ? partitionsReport(target, style)
+      : pairReport(target, style))
+    process.exitCode = exitCode
     // JSON goes to standard output even if no member replied.
-    if (!isWatching || result.isUnauthorized)
-      return result.pair || isJson ? console.log(output) : console.error(output)
+    const isError = exitCode === unreachableExitCode && !isJson
+    if (!isWatching || isUnauthorized) return isError ? console.error(output) : console.log(output)
     console.log(isTerminal && !isJson ? `${clearScreen}${output}` : output)
     await sleep(watchIntervalMs)
   }
+}
+
+interface Style {
+  readonly isJson: boolean
+  readonly hasColour: boolean
+}
+
+async function pairReport(clients: readonly OperatorClient[], { isJson, hasColour }: Style) {
+  const result = await queryPair(clients)
+  return {
+    output: isJson ? renderJson(result) : renderText(result, hasColour),
+    exitCode: exitCodeOf(result.pair?.outlook.state ?? 'unreachable'),
+    isUnauthorized: result.isUnauthorized,
+  }
+}
+
+async function partitionsReport(
+  { layout, token }: { readonly layout: Layout; readonly token: string | undefined },
+  { isJson, hasColour }: Style,
+) {
+  const results = await queryPartitions(layout, token)
+  const label = (state: PartitionState, isHeading: boolean) =>
+    labelOf(state, hasColour && isHeading)
+  return {
+    output: isJson ? partitionsJson(layout, results) : partitionsText(layout, results, label),
+    exitCode: exitCodeOf(worstState(results)),
+    isUnauthorized: results.some(({ isUnauthorized }) => isUnauthorized),
+  }
+}
+
+function labelOf(state: PartitionState, hasColour: boolean): string {
+  const [plain, colour] = labels[state]
+  return hasColour ? styleText(['bold', colour], plain) : plain
 }
 
 function parseOptions(args: readonly string[]) {
@@ -116,13 +162,15 @@ function parseOptions(args: readonly string[]) {
   } as const
   const { values, positionals } = parseFlags({ args: [...args], options, allowPositionals: true })
   if (values.help) return 'help'
-  const clients = createClients(values, positionals, process.env)
-  return { clients, isWatching: values.watch, isJson: values.json }
+  const target =
+    allPartitions(values, positionals, process.env) ??
+    createClients(values, positionals, process.env)
+  return { target, isWatching: values.watch, isJson: values.json }
 }
 
-function exitCodeOf({ pair }: QueryResult): number {
-  if (pair === undefined) return unreachableExitCode
-  return pair.outlook.state === 'ok' ? 0 : 1
+function exitCodeOf(state: PartitionState): number {
+  if (state === 'unreachable') return unreachableExitCode
+  return state === 'ok' ? 0 : 1
 }
 
 function renderJson({ pair, failures }: QueryResult): string {
@@ -140,8 +188,7 @@ export function statusText(
   { failures, hasColour }: { readonly failures: readonly string[]; readonly hasColour: boolean },
 ): string {
   const { state, answer, because, reign: promotion } = summarize(pair)
-  const [plain, colour] = labels[state]
-  const label = hasColour ? styleText(['bold', colour], plain) : plain
+  const label = labelOf(state, hasColour)
   const warnings = [...new Set([...pairWarnings(pair), ...failures])]
   return [
     `${label}  ${pair.pair}: ${answer}${because === undefined ? '' : `: ${because}`}`,

@@ -1,0 +1,212 @@
+/** A member as `hotpair run` keeps it: with its log, its operator server, its hook and its `feed`. */
+
+import { resolve } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { ConfigError, type PairError, reasonOf } from '../api/errors.js'
+import type { Member } from '../api/member.js'
+import { openPairMember } from '../member/member.js'
+import { type MqttOptions, mqtt } from '../mqtt/index.js'
+import { EventLog } from '../operator/event-log.js'
+import { type Operator, serveWithEventLog } from '../operator/http/server.js'
+import { type Notifier, notifyRoles } from '../operator/notify/index.js'
+import { describeCause, eventText } from '../operator/text/events.js'
+import type { AppModule } from '../service/app-module.js'
+import { openServiceHost, type ServiceServer } from '../service/server.js'
+import { printableBlock } from '../util/printable.js'
+import type { MemberSettings } from './member-config.js'
+import { connectableUrl, print, printError, printJson, printWarning } from './output.js'
+
+const handOverPollMs = 250
+
+/** Faults whose cause is an error of the application. */
+const thrownCodes: readonly string[] = [
+  'ERR_HOTPAIR_PROCESS_THREW',
+  'ERR_HOTPAIR_HANDLER',
+  'ERR_HOTPAIR_PRIMARY_TASK',
+]
+
+/** Printed even with `--quiet`. */
+const lossCodes =
+  /^ERR_HOTPAIR_(LAST_COPY|STATE_LOST|STORAGE|SUSPECT|INPUTS_LOST|OUTPUT_CONFLICT|OUTPUTS_REPEATED|MESSAGE|STREAM|BROKER_REFUSED|PARTITIONS)/
+
+type Server = ServiceServer<unknown, object, object>
+type MovableMember = Member<unknown> & { movePeer(host: string): void }
+
+/** Called once the member is open. `signal` aborts just before the member is closed. */
+type Feed = (
+  member: Member<unknown>,
+  context: {
+    readonly signal: AbortSignal
+    readonly server: Server | undefined
+    readonly partition: number | undefined
+  },
+) => Promise<void> | void
+
+export interface RunOptions {
+  /** The path of the application's module. */
+  readonly path: string
+  readonly settings: MemberSettings
+  readonly isQuiet: boolean
+  readonly isJson: boolean
+  /** Begins each line, if this process has several members. */
+  readonly partition?: number
+}
+
+export class RunningMember {
+  readonly member: MovableMember
+  /** Resolves when the member has stopped by itself, or should because its `feed` has failed. */
+  readonly failed: Promise<void>
+  readonly #server: Server | undefined
+  readonly #options: RunOptions
+  readonly #shutdown = new AbortController()
+  #fail: () => void = () => {}
+  #operator: Operator | undefined
+  #notifier: Notifier | undefined
+  /** The message and top stack frame of the error that was printed last. */
+  #lastOrigin: string | undefined
+
+  /** Rejects as `openMember` does. */
+  static async open(module: AppModule, options: RunOptions): Promise<RunningMember> {
+    const { app, service, appVersion, exports } = module
+    const { path, settings } = options
+    const feed = exportedFunction<Feed>(exports, 'feed', path)
+    const messageId = exportedFunction<MqttOptions['messageId']>(exports, 'messageId', path)
+    const { storage } = settings.options
+    const memberOptions = {
+      ...settings.options,
+      ...(appVersion !== undefined && { appVersion }),
+      ...(storage && { storage: { module: resolve(path), ...storage } }),
+      ...(settings.mqtt && { connector: mqtt({ ...settings.mqtt, messageId }) }),
+    }
+    const server =
+      service && (await openServiceHost(service, { ...memberOptions, ...settings.service }))
+    const member = server?.member ?? (await openPairMember({ ...memberOptions, app }))
+    const running = new RunningMember(member, server, options)
+    void running.#run(feed)
+    return running
+  }
+
+  private constructor(member: MovableMember, server: Server | undefined, options: RunOptions) {
+    this.member = member
+    this.#server = server
+    this.#options = options
+    this.failed = new Promise((resolve) => {
+      this.#fail = resolve
+    })
+  }
+
+  /** The peer will start on `host`, with the same ports. Call it while the peer is absent. */
+  movePeer(host: string, operator: string): void {
+    const { operatorConfig } = this.#options.settings
+    this.member.movePeer(host)
+    // The operator server keeps this URL object, and reads it for each request.
+    if (operatorConfig?.peer) operatorConfig.peer.host = operator
+  }
+
+  /** A primary hands over to its standby first. */
+  async close(): Promise<void> {
+    this.#shutdown.abort()
+    await (this.#server ?? this.member).close()
+    await this.#operator?.close()
+    await this.#notifier?.close()
+  }
+
+  /** Must be called in the turn in which the member was opened, so that no event is missed. */
+  async #run(feed: Feed | undefined): Promise<void> {
+    const { isQuiet, settings, partition } = this.#options
+    const { member } = this
+    const events = new EventLog(member, settings.config.member)
+    for (const limit of member.status().limits) {
+      this.#log({ type: 'limit', says: limit }, `limit: ${limit}`)
+    }
+    if (!isQuiet) events.follow((entry) => this.#log(entry, eventText(entry)))
+    if (settings.notify) this.#notifier = notifyRoles(member, settings.notify)
+    let lastFault: PairError | undefined
+    member.on('fault', ({ error }) => {
+      lastFault = error
+      if (thrownCodes.includes(error.code) && !isQuiet) this.#printStack(error)
+      if (isQuiet && lossCodes.test(error.code)) printWarning(this.#named(error.message))
+    })
+    member.on('role', ({ role, cause }) => {
+      if (role !== 'stopped' || this.#shutdown.signal.aborted) return
+      if (lastFault !== undefined) this.#printStack(lastFault)
+      printError(this.#named(`the member stopped unexpectedly: ${describeCause(cause, undefined)}`))
+      this.#fail()
+    })
+    try {
+      if (settings.operatorConfig) {
+        this.#operator = await serveWithEventLog(member, settings.operatorConfig, events)
+        // `url` has the bound port, which matters if port 0 was configured.
+        const url = `${connectableUrl(this.#operator.url)}/`
+        this.#log({ type: 'status-page', url }, `status page: ${url}`)
+      }
+      this.#logAddresses()
+      await feed?.(member, { signal: this.#shutdown.signal, server: this.#server, partition })
+    } catch (error) {
+      if (this.#shutdown.signal.aborted) return
+      printError(this.#named(reasonOf(error)))
+      await this.#untilStateIsSafe()
+      this.#fail()
+    }
+  }
+
+  #logAddresses(): void {
+    const { address, httpAddress } = this.#server ?? {}
+    const scheme = this.#options.settings.service.tls ? 'https' : 'http'
+    const url = httpAddress && connectableUrl(`${scheme}://${httpAddress}`)
+    if (address) this.#log({ type: 'service', address }, `service: ${address}`)
+    if (url) this.#log({ type: 'service-http', url }, `service over HTTP: ${url}/`)
+  }
+
+  #named(text: string): string {
+    const { partition } = this.#options
+    return partition === undefined ? text : `partition ${partition}: ${text}`
+  }
+
+  #log(json: object, text: string): void {
+    const { isQuiet, isJson, partition } = this.#options
+    if (isQuiet) return
+    if (isJson) printJson({ partition, ...json })
+    else print(this.#named(text))
+  }
+
+  /**
+   * A failed `feed` must not lose the state. Both members' feeds may fail together, as when their
+   * broker stops, so a primary hands over first and only a member that follows a primary exits.
+   */
+  async #untilStateIsSafe(): Promise<void> {
+    const { member } = this
+    const isSafe = () =>
+      ['standby', 'loading', 'stopped'].includes(member.role) || member.status().counts.whole === 0
+    if (isSafe()) return
+    const text = 'this member exits once its peer has taken over the state; SIGTERM ends it now'
+    printWarning(this.#named(text))
+    while (!isSafe() && !this.#shutdown.signal.aborted) {
+      // A failed switchover is logged as an event, and the loop retries it.
+      if (member.status().readiness.isReady) await member.switchover().catch(() => {})
+      // Exit without a pause, or a peer whose feed has failed too would hand the state back.
+      if (!isSafe()) await sleep(handOverPollMs)
+    }
+  }
+
+  /** Events carry only the message, but the author of the application needs the stack trace. */
+  #printStack({ cause }: PairError): void {
+    if (!(cause instanceof Error)) return
+    // Every frame may throw at the same place. The callers further down the stack can differ.
+    const origin = cause.stack?.split('\n', 2).join()
+    if (origin === this.#lastOrigin) return
+    this.#lastOrigin = origin
+    console.error(printableBlock(String(cause.stack)))
+  }
+}
+
+function exportedFunction<Type>(
+  exports: AppModule['exports'],
+  name: string,
+  path: string,
+): Type | undefined {
+  const given = exports[name]
+  // A function's signature cannot be checked at run time.
+  if (given === undefined || typeof given === 'function') return given as Type | undefined
+  throw new ConfigError('module', `${path} exports \`${name}\`, which must be a function`)
+}

@@ -1,0 +1,99 @@
+/** Creates clients that reach their members over TCP or TLS. */
+
+import { randomBytes } from 'node:crypto'
+import { connect as connectTcp, isIP } from 'node:net'
+import { type ConnectionOptions, connect as connectTls, createSecureContext } from 'node:tls'
+import { ConfigError, PairError, reasonOf } from '../api/errors.js'
+import type { Dial } from '../calls/link.js'
+import { SocketLink } from '../calls/socket-link.js'
+import { type Address, isLoopback, parseHostPort } from '../config/addresses.js'
+import { checkSecretString, invalidType } from '../config/check.js'
+import { systemClock } from '../runtime/clock.js'
+import { checkTimeout, defaultTimeoutMs, ServiceClient } from './client.js'
+
+/** The options that `connect` and `connectPartitions` share. */
+export interface AccessOptions {
+  /** The service's `token`. Default: none. */
+  readonly token?: string | undefined
+  /**
+   * `true`, or options of `tls.connect` such as `ca`. Required unless all endpoints are loopback.
+   * Default: no TLS.
+   */
+  readonly tls?: boolean | ConnectionOptions | undefined
+  /** The timeout of `connect`, and the default for calls. Default 30,000; `Infinity` is none. */
+  readonly timeoutMs?: number | undefined
+  /** Cancels connecting. */
+  readonly signal?: AbortSignal | undefined
+}
+
+export const accessKeys = ['token', 'tls', 'timeoutMs', 'signal'] as const
+
+/**
+ * Validates `options` for all the `endpoints` that will be used, and returns a function that starts a
+ * client for some of them. Throws ConfigError.
+ */
+export function createClients(
+  { token, timeoutMs, tls: tlsOption }: AccessOptions,
+  endpoints: readonly string[],
+): (endpoints: readonly string[], pair?: string) => ServiceClient {
+  const tls = parseTls(tlsOption)
+  const settings = {
+    clock: systemClock,
+    random: Math.random,
+    createId: () => randomBytes(12).toString('base64url'),
+    token: token === undefined ? '' : checkSecretString('token', token, 16, 1_000),
+    timeoutMs: checkTimeout(timeoutMs ?? defaultTimeoutMs),
+  }
+  for (const name of endpoints) {
+    const { host } = parseHostPort('endpoints', name)
+    if (tls !== undefined || isLoopback(host)) continue
+    throw new ConfigError('tls', `tls is required, because ${host} is not a loopback address`)
+  }
+  const endpointOf = (name: string) => ({
+    name,
+    dial: dialer(parseHostPort('endpoints', name), tls),
+  })
+  return (names, pair) => new ServiceClient({ ...settings, pair, endpoints: names.map(endpointOf) })
+}
+
+function parseTls(tls: AccessOptions['tls']): ConnectionOptions | undefined {
+  if (tls === undefined || tls === false) return undefined
+  if (tls === true) return {}
+  if (typeof tls !== 'object' || tls === null) {
+    throw invalidType('tls', 'must be true or an object', tls)
+  }
+  // Node.js ignores a `ca` that is not PEM, which would then look like an untrusted member.
+  if (typeof tls.ca === 'string' && !tls.ca.includes('-----BEGIN')) {
+    throw new ConfigError('tls.ca', 'tls.ca must be the contents of a PEM file, not its path')
+  }
+  try {
+    return { secureContext: createSecureContext(tls), ...tls }
+  } catch (error) {
+    throw new ConfigError('tls', `tls cannot be used: ${reasonOf(error)}`)
+  }
+}
+
+function dialer({ host, port }: Address, tls: ConnectionOptions | undefined): Dial {
+  const name = isIP(host) === 0 ? { servername: host } : {}
+  const buffer = new Uint8Array(65_536)
+  return (handler) => {
+    // Reading into one buffer bypasses the stream, and an allocation for each read.
+    const callback = (length: number) => {
+      link.receive(buffer.subarray(0, length))
+      return true
+    }
+    const options = { host, port, onread: { buffer, callback } }
+    const socket = tls ? connectTls({ ...name, ...tls, ...options }) : connectTcp(options)
+    const link: SocketLink = new SocketLink(socket)
+    link.handler = {
+      ...handler,
+      onClose: (cause) => {
+        const isUntrusted = cause && 'authorizationError' in socket && socket.authorizationError
+        if (!isUntrusted) return handler.onClose(cause)
+        const text = `its certificate is not trusted (${cause.message})`
+        handler.onClose(new PairError('ERR_HOTPAIR_UNAUTHORIZED', text, { cause }))
+      },
+    }
+    return link
+  }
+}

@@ -1,0 +1,160 @@
+/**
+ * Which partition a key belongs to, and where each partition's members run. Hosts and clients
+ * compute both from the same few settings, so nobody has to coordinate them (docs/PARTITIONS.md).
+ */
+
+import { isIP } from 'node:net'
+import { ConfigError } from '../api/errors.js'
+import { parseHostPort } from '../config/addresses.js'
+import { checkNumber, checkString, invalidType, invalidValue } from '../config/check.js'
+import type { MemberId } from '../util/branded.js'
+
+/** The part of a partitions file that says where the members run. Its other keys are ignored. */
+export interface PartitionLayout {
+  /** 1 to 40 letters, digits and hyphens. It begins the names of the pairs, streams and subjects. */
+  readonly name: string
+  /** The number of partitions, 1 to 10,000. It can never change. */
+  readonly partitions: number
+  /** Two or more hosts by name, each with its address. Their order decides the placement. */
+  readonly hosts: Readonly<Record<string, string>>
+  /** Further hosts, which run only what `placement` gives them. */
+  readonly spareHosts?: Readonly<Record<string, string>> | undefined
+  /** By partition: the hosts of members `a` and `b`, instead of the computed ones. */
+  readonly placement?: Readonly<Record<string, readonly string[]>> | undefined
+  /** The first port; each partition uses four. Default 7400. */
+  readonly port?: number | undefined
+}
+
+export const layoutKeys = [
+  'name',
+  'partitions',
+  'hosts',
+  'spareHosts',
+  'placement',
+  'port',
+] as const
+
+/** Where one member runs. Each address is `host:port`. */
+export interface Seat {
+  /** The host's name in the layout. */
+  readonly hostName: string
+  readonly host: string
+  readonly heartbeat: string
+  readonly operator: string
+  readonly service: string
+}
+
+export interface Partition extends Readonly<Record<MemberId, Seat>> {
+  readonly index: number
+  /** It includes the count, so that members, clients and storage of another count are refused. */
+  readonly pair: string
+}
+
+export interface Layout {
+  readonly name: string
+  readonly port: number
+  readonly hostNames: readonly string[]
+  readonly partitions: readonly Partition[]
+}
+
+const maxPartitions = 10_000
+const portsPerPartition = 4
+
+/**
+ * The partition of `key` among `count`, as `partition()` of a NATS subject mapping computes it: the
+ * 32-bit FNV-1a hash of its UTF-8, modulo `count`. A number counts as its decimal text.
+ *
+ * @throws ConfigError if an argument is invalid.
+ */
+export function partitionOf(key: string | number, count: number): number {
+  if (typeof key !== 'string' && !Number.isSafeInteger(key)) {
+    throw invalidValue('key', 'must be a string or a whole number', key)
+  }
+  checkNumber('partitions', count, 1, maxPartitions, true)
+  let hash = 0x811c_9dc5
+  for (const byte of Buffer.from(String(key))) hash = Math.imul(hash ^ byte, 0x0100_0193)
+  return (hash >>> 0) % count
+}
+
+/** Throws ConfigError. */
+export function parseLayout(given: { readonly [Key in keyof PartitionLayout]?: unknown }): Layout {
+  const name = checkString('name', given.name, 1, 40)
+  if (!/^[A-Za-z\d][A-Za-z\d-]*$/.test(name)) {
+    throw invalidValue('name', 'must consist of letters, digits and hyphens', name)
+  }
+  const count = checkNumber('partitions', given.partitions, 1, maxPartitions, true)
+  const lastPort = 65_535 - portsPerPartition * count
+  const port = checkNumber('port', given.port ?? 7_400, 1, lastPort, true)
+  const regular = parseHosts('hosts', given.hosts)
+  if (regular.length < 2) throw invalidValue('hosts', 'must have at least 2 hosts', regular.length)
+  const all = [...regular, ...parseHosts('spareHosts', given.spareHosts ?? {})]
+  const repeated = [0, 1].flatMap((column) => findRepeated(all.map((host) => host[column] ?? '')))
+  if (repeated.length > 0) throw new ConfigError('hosts', `two hosts have ${repeated[0]} in common`)
+  const addresses = new Map(all)
+  const placement = parsePlacement(given.placement ?? {}, count, addresses)
+  const partitions = Array.from({ length: count }, (_, index): Partition => {
+    const [a = '', b = ''] =
+      placement.get(index) ?? defaultHosts(index, regular.length).map((at) => regular[at]?.[0])
+    const seatOf = (hostName: string) =>
+      createSeat(hostName, addresses.get(hostName) ?? '', port + portsPerPartition * index)
+    return { index, pair: `${name}-${index}of${count}`, a: seatOf(a), b: seatOf(b) }
+  })
+  return { name, port, hostNames: [...addresses.keys()], partitions }
+}
+
+/** Member `a` is the usual primary. The standbys of one host's primaries are on all the others. */
+function defaultHosts(index: number, hosts: number): readonly [a: number, b: number] {
+  const a = index % hosts
+  return [a, (a + 1 + (Math.floor(index / hosts) % (hosts - 1))) % hosts]
+}
+
+function createSeat(hostName: string, host: string, port: number): Seat {
+  const at = (offset: number) => withPort(host, port + offset)
+  return { hostName, host, heartbeat: at(0), operator: at(2), service: at(3) }
+}
+
+function withPort(host: string, port: number): string {
+  return `${isIP(host) === 6 ? `[${host}]` : host}:${port}`
+}
+
+function findRepeated(values: readonly string[]): readonly string[] {
+  return values.filter((value, at) => values.indexOf(value) !== at)
+}
+
+function entriesOf(key: string, given: unknown, example: string): [string, unknown][] {
+  if (typeof given === 'object' && given !== null && !Array.isArray(given)) {
+    return Object.entries(given)
+  }
+  throw invalidType(key, `must be an object such as ${example}`, given)
+}
+
+function parseHosts(key: string, given: unknown): (readonly [name: string, address: string])[] {
+  return entriesOf(key, given, '{ "h1": "10.0.0.1" }').map(([name, address]) => {
+    // An object lists names that are numbers in ascending order, and not as they were written.
+    if (!/^[A-Za-z][\w.-]{0,252}$/.test(name)) {
+      throw invalidValue(key, 'must have names that begin with a letter, without spaces', name)
+    }
+    const host = checkString(`${key}.${name}`, address, 1, 253)
+    if (isIP(host) === 0 && !/^[\w.-]+$/.test(host)) {
+      throw invalidValue(`${key}.${name}`, 'must be a host name or address without a port', host)
+    }
+    return [name, parseHostPort(`${key}.${name}`, withPort(host, 1)).host]
+  })
+}
+
+function parsePlacement(
+  given: unknown,
+  count: number,
+  hosts: ReadonlyMap<string, string>,
+): ReadonlyMap<number, readonly string[]> {
+  const entries = entriesOf('placement', given, '{ "3": ["h1", "h4"] }').map(([index, names]) => {
+    if (!/^(0|[1-9]\d*)$/.test(index) || Number(index) >= count) {
+      throw invalidValue('placement', `must name partitions from 0 to ${count - 1}`, index)
+    }
+    const isPair = Array.isArray(names) && names.length === 2 && names[0] !== names[1]
+    if (isPair && names.every((each) => hosts.has(each))) return [Number(index), names] as const
+    const requirement = 'must be two different names from hosts or spareHosts'
+    throw invalidValue(`placement.${index}`, requirement, names)
+  })
+  return new Map(entries)
+}
