@@ -1,4 +1,4 @@
-/** Starts `mosquitto` and `nats-server` on loopback, for the examples, tests and benchmarks. */
+/** Starts `mosquitto`, `nats-server` and `etcd` on loopback, for the examples, tests and benchmarks. */
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -24,7 +24,7 @@ export class BrokerServer {
   readonly #program: string
   #child: ChildProcess | undefined
 
-  constructor(program: 'mosquitto' | 'nats-server', port: number) {
+  constructor(program: 'mosquitto' | 'nats-server' | 'etcd', port: number) {
     this.#program = program
     this.port = port
     // Started by root, mosquitto switches to a user of its own.
@@ -43,9 +43,10 @@ export class BrokerServer {
   async start(): Promise<this> {
     const path = join(this.folder, 'broker.conf')
     writeFileSync(path, this.config)
-    // Debian installs both programs in /usr/sbin.
+    // Debian installs the brokers in /usr/sbin.
     const env = { ...process.env, PATH: `${process.env['PATH']}:/usr/sbin` }
-    const child = spawn(this.#program, ['-c', path], { env, stdio: ['ignore', 'ignore', 'pipe'] })
+    const flag = this.#program === 'etcd' ? '--config-file' : '-c'
+    const child = spawn(this.#program, [flag, path], { env, stdio: ['ignore', 'ignore', 'pipe'] })
     let log = ''
     child.stderr.on('data', (text) => {
       log = `${log}${text}`.slice(-2_000)
@@ -126,4 +127,19 @@ ${extra}
     return server
   })
   return Promise.all(servers.map((server) => server.start()))
+}
+
+export async function startEtcd(): Promise<BrokerServer> {
+  const server = new BrokerServer('etcd', await freePorts(2, []))
+  const [client, peer] = [`http://${server.address}`, `http://127.0.0.1:${server.port + 1}`]
+  server.config = JSON.stringify({
+    'data-dir': join(server.folder, 'data'),
+    'listen-client-urls': client,
+    'advertise-client-urls': client,
+    'listen-peer-urls': peer,
+    'initial-advertise-peer-urls': peer,
+    'initial-cluster': `default=${peer}`,
+    'enable-grpc-gateway': true,
+  })
+  return server.start()
 }
