@@ -35,6 +35,19 @@ t.test('contents', async (t) => {
   await t.resolves(new Project().run(`${root}node_modules/.bin/publint`, '--strict', tarball))
 })
 
+/** The connectors fail before any port is opened. */
+const withoutPeerPackages = `
+import { openMember } from 'hotpair'
+import { mqtt } from 'hotpair/mqtt'
+import { nats } from 'hotpair/nats'
+const pair = { pair: 'p', member: 'a', members: { a: '127.0.0.1:2', b: '127.0.0.1:4' }, arbiter: 'none' }
+const app = { init: () => ({}), process() {} }
+const [url, output] = ['127.0.0.1:1', 'out']
+for (const connector of [mqtt({ url, output }), nats({ servers: url, output })]) {
+  await openMember({ ...pair, app, connector }).catch(({ code }) => process.stdout.write(code + ' '))
+}
+`
+
 for (const version of ['this', 'the latest']) {
   t.test(`npm install, then npm ci, on ${version} Node.js`, async (t) => {
     const name = `node-linux-${process.arch}`
@@ -46,7 +59,16 @@ for (const version of ['this', 'the latest']) {
     await app.run('npm', 'install', tarball)
     await app.run('npm', 'ci')
     t.notOk(existsSync(app.path('node_modules/hotpair/build')), 'nothing was compiled')
-    for (const entry of ['', '/service', '/client', '/receiver', '/operator', '/testing']) {
+    for (const entry of [
+      '',
+      '/service',
+      '/client',
+      '/receiver',
+      '/operator',
+      '/testing',
+      '/nats',
+      '/mqtt',
+    ]) {
       t.ok(
         Number(await app.run('node', '-p', `Object.keys(require('hotpair${entry}')).length + ''`)) >
           0,
@@ -56,6 +78,8 @@ for (const version of ['this', 'the latest']) {
       await app.run('npx', 'hotpair', 'unit', '--socket', app.path('s'), '--linger', '1'),
       '"waiting"',
     )
+    app.write('connectors.mjs', withoutPeerPackages)
+    t.match(await app.run('node', 'connectors.mjs'), /^(ERR_HOTPAIR_MISSING_PACKAGE\s*){2}$/)
     await assertReadmeSurvivesKill(t, app.folder, node)
     cpSync(`${root}scripts/pack-install-pair.js`, app.path('pair.mjs'))
     t.match(await app.run('node', 'pair.mjs'), '400 outputs')

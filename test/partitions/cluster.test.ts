@@ -63,7 +63,7 @@ t.test('each partition has the output of one uninterrupted process', async (t) =
   site.start('h1', 'h2', 'h3', 'h4')
   await site.untilBalanced()
   t.match((await site.command('status')).out, /primaries: h1 3, h2 3, h3 2, h4 0/)
-  const pace = { pauseMs: 250, sent: [] }
+  const pace = { pauseMs: 400, sent: [] }
   const producing = Promise.all(records.map((own, index) => produce(nats, index, own, pace)))
   await untilFlowing(nats, pace, records)
 
