@@ -22,6 +22,8 @@ import { currentSource } from './position.js'
 
 export const outputHeader = 'Hotpair-Output'
 const noInput = '-'
+/** Messages that are fetched at once. They all share one timeout. */
+const maxCompared = 64
 
 interface Mark {
   readonly history: string
@@ -52,8 +54,8 @@ export class OutputStream {
   readonly #channel: string
   readonly #pair: string
   #lineage = { former: 0, origin: '', input: noInput }
-  /** The last output that the broker acknowledged here, for when it has expired from the stream. */
-  #anchor: { readonly output: Output; readonly seq: number } | undefined
+  /** Sequence number minus output number at the last acknowledgement, for when that has expired. */
+  #anchor: { readonly history: string; readonly offset: number } | undefined
 
   constructor(host: ConnectorHost, config: NatsConfig, channel: string) {
     const token = escapeToken(channel)
@@ -71,8 +73,8 @@ export class OutputStream {
     return `${history} ${number} ${former + number} ${digest} ${origin} ${input} ${this.#pair}`
   }
 
-  onAcknowledged(output: Output, seq: number): void {
-    this.#anchor = { output, seq }
+  onAcknowledged({ history, number }: Output, seq: number): void {
+    this.#anchor = { history, offset: seq - number }
   }
 
   /** `outputs` are consecutive, and start with the first that is not known to be stored. */
@@ -82,19 +84,23 @@ export class OutputStream {
     const total = this.#lineage.former + head.number
     const info =
       (await link.findStream(this.name)) ?? (await link.createStream(this.name, [this.subject]))
-    const { max_msg_size: maxBytes } = info.config
+    const { max_msg_size: maxBytes, subjects = [] } = info.config
+    if (!subjects.some((pattern) => covers(pattern, this.subject))) {
+      const text = `output stream ${this.name} lacks the subject ${this.subject}; add it, or use another nats.output`
+      throw new PairError('ERR_HOTPAIR_STREAM', text)
+    }
     this.maxBytes = maxBytes > 0 ? maxBytes : Number.POSITIVE_INFINITY
     const lastSeq = info.state.last_seq
     const append = { storedCount: 0, lastSeq }
-    if (lastSeq === 0) {
-      return total === 1 ? append : this.#conflict(`lacks outputs 1 to ${total - 1}`, 0, lastSeq)
-    }
+    if (lastSeq === 0) return total === 1 ? append : this.#locateInNew(total)
     const last = await this.#markAt(link, lastSeq)
     if (last === 'foreign') return this.#conflict('has a second writer', lastSeq, lastSeq)
-    if (last === undefined) return this.#locateInEmpty(outputs, lastSeq)
+    if (last === undefined) return this.#locateUnmarked(head, lastSeq)
     const isSameHistory = last.history === head.history
     if (!isSameHistory && !this.#isRelated(last)) {
-      return head.number === 1 ? append : this.#conflict('has a second writer', lastSeq, lastSeq)
+      if (head.number > 1) return this.#conflict('has a second writer', lastSeq, lastSeq)
+      if (this.#config.input) this.#reportRepeats('its messages stem from an unrelated state')
+      return append
     }
     const storedCount = isSameHistory ? last.number - head.number + 1 : last.total - total + 1
     if (storedCount > 0) return this.#compare(link, info, outputs, { storedCount, isSameHistory })
@@ -129,15 +135,17 @@ export class OutputStream {
     const { first_seq: firstSeq, last_seq: lastSeq } = state
     const from = lastSeq - storedCount + 1
     const findings = await Promise.all(
-      outputs.slice(0, storedCount).map(async (output, index): Promise<Finding> => {
-        if (from + index < firstSeq) return 'stored'
-        const mark = await this.#markAt(link, from + index)
-        if (typeof mark !== 'object') return 'foreign'
-        if (mark.digest === output.digest) return 'stored'
-        if (!isSameHistory) return 'different'
-        // This history matched earlier messages up to the point where it began to append.
-        return mark.history !== output.history && this.#isRelated(mark) ? 'stored' : 'foreign'
-      }),
+      outputs
+        .slice(0, Math.min(storedCount, maxCompared))
+        .map(async (output, index): Promise<Finding> => {
+          if (from + index < firstSeq) return 'stored'
+          const mark = await this.#markAt(link, from + index)
+          if (typeof mark !== 'object') return 'foreign'
+          if (mark.digest === output.digest) return 'stored'
+          if (!isSameHistory) return 'different'
+          // This history matched earlier messages up to the point where it began to append.
+          return mark.history !== output.history && this.#isRelated(mark) ? 'stored' : 'foreign'
+        }),
     )
     const at = findings.findIndex((finding) => finding !== 'stored')
     if (at < 0) {
@@ -150,16 +158,24 @@ export class OutputStream {
     return { storedCount: 0, lastSeq }
   }
 
-  /** Every message has expired or was purged, so only the sequence number is left. */
-  #locateInEmpty(outputs: readonly [Output, ...Output[]], lastSeq: number): Continuation {
-    const [{ history, number, isRepeat }] = outputs
+  /** The token names the output, so that it does not also accept a later deletion. */
+  #locateInNew(total: number): Continuation {
+    const problem = `lacks outputs 1 to ${total - 1}, because it is new or was recreated`
+    this.#requireToken(`${this.name}:0:${total}`, problem)
+    return { storedCount: 0, lastSeq: 0 }
+  }
+
+  /**
+   * The last message has expired or was removed, so only its sequence number is left. It may have
+   * been a second writer's, so no output counts as stored.
+   */
+  #locateUnmarked({ history, number, isRepeat }: Output, lastSeq: number): Continuation {
     const anchor = this.#anchor
-    if (anchor?.output.history === history) {
-      const storedCount = anchor.output.number + (lastSeq - anchor.seq) - number + 1
-      if (storedCount >= 0 && storedCount <= outputs.length) return { storedCount, lastSeq }
-    }
-    const mayRepeat = (isRepeat || number === 1) && lastSeq >= this.#lineage.former + number
-    if (mayRepeat) this.#reportRepeats('its messages have expired or were purged')
+    const mayRepeat =
+      anchor?.history === history
+        ? lastSeq >= anchor.offset + number
+        : (isRepeat || number === 1) && lastSeq >= this.#lineage.former + number
+    if (mayRepeat) this.#reportRepeats('its last message has expired or was removed')
     return { storedCount: 0, lastSeq }
   }
 
@@ -175,10 +191,14 @@ export class OutputStream {
 
   /** Throws unless an operator has accepted the conflict at `seq`. */
   #conflict(problem: string, seq: number, lastSeq: number): Continuation {
-    const token = `${this.name}:${seq}`
-    if (this.#config.acceptLoss.includes(token)) return { storedCount: 0, lastSeq }
-    const where = seq === 0 ? ', because it is new or was recreated' : ` at message ${seq}`
-    const text = `output stream ${this.name} ${problem}${where}; remove the cause, and continue with acceptLoss: ["${token}"]`
+    this.#requireToken(`${this.name}:${seq}`, `${problem} at message ${seq}`)
+    if (seq < lastSeq) this.#reportRepeats(`it has some of them after message ${seq}`)
+    return { storedCount: 0, lastSeq }
+  }
+
+  #requireToken(token: string, problem: string): void {
+    if (this.#config.acceptLoss.includes(token)) return
+    const text = `output stream ${this.name} ${problem}; remove the cause, and continue with acceptLoss: ["${token}"]`
     throw new PairError('ERR_HOTPAIR_OUTPUT_CONFLICT', text)
   }
 
@@ -186,6 +206,14 @@ export class OutputStream {
     const text = `output stream ${this.name} may get outputs again, because ${cause}`
     this.#host.report(new PairError('ERR_HOTPAIR_OUTPUTS_REPEATED', text))
   }
+}
+
+/** Whether a stream's subject, which may have wildcards, includes `subject`. */
+function covers(pattern: string, subject: string): boolean {
+  const [wanted, tokens] = [pattern.split('.'), subject.split('.')]
+  const fits =
+    wanted.at(-1) === '>' ? wanted.length <= tokens.length : wanted.length === tokens.length
+  return fits && wanted.every((token, at) => token === tokens[at] || token === '*' || token === '>')
 }
 
 function shortHash(text: string): string {

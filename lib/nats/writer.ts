@@ -27,14 +27,17 @@ const noData = new Uint8Array(0)
 
 class Job {
   readonly output: Output
-  readonly done: Promise<void>
   isTooLarge = false
   resolve: () => void = () => {}
   reject: (error: unknown) => void = () => {}
 
   constructor(output: Output) {
     this.output = output
-    this.done = new Promise((resolve, reject) => {
+  }
+
+  /** Only the newest promise settles. Retries during a long outage would otherwise pile up. */
+  done(): Promise<void> {
+    return new Promise((resolve, reject) => {
       this.resolve = resolve
       this.reject = reject
     })
@@ -68,6 +71,8 @@ export class Writer {
   #timer: Timer | undefined
   /** The newest output that was queued since the last `reset`. */
   #last: Output | undefined
+  /** The number of the oldest one. */
+  #firstNumber = 0
 
   constructor(host: ConnectorHost, config: NatsConfig, channel: string) {
     this.#host = host
@@ -77,23 +82,23 @@ export class Writer {
   /** Resolves when the stream has `output`. It stays queued for as long as that takes. */
   write(output: Output): Promise<void> {
     const last = this.#last
-    if (last?.history === output.history && output.number <= last.number) {
+    const continues = last?.history === output.history && output.number >= this.#firstNumber
+    if (continues && output.number <= last.number) {
       // The member retries a delivery that has timed out.
       const index = output.number - (this.#jobs.first?.output.number ?? Number.POSITIVE_INFINITY)
-      return index < 0 ? Promise.resolve() : (this.#jobs.at(index)?.done ?? Promise.resolve())
+      return index < 0 ? Promise.resolve() : (this.#jobs.at(index)?.done() ?? Promise.resolve())
     }
-    if (
-      last !== undefined &&
-      (last.history !== output.history || output.number > last.number + 1)
-    ) {
+    if (last !== undefined && !(continues && output.number === last.number + 1)) {
       this.reset(new PairError('ERR_HOTPAIR_DEMOTED', 'the outputs were renumbered'))
     }
     const job = new Job(output)
+    const done = job.done()
+    if (this.#last === undefined) this.#firstNumber = output.number
     this.#last = output
     this.#jobs.push(job)
     if (this.#pipeline) this.#send(this.#pipeline, job)
     else this.#locateSoon(false)
-    return job.done
+    return done
   }
 
   setLink(link: NatsLink | undefined): void {
