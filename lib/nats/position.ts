@@ -73,6 +73,9 @@ export async function findStart(
     )
     return packed === undefined || host.matchesLast(source?.name ?? '', position, packed)
   })
+  // The pair may have read the messages, and the broker removed them, during these requests.
+  const hasMoved = source !== undefined && host.position(source.name) !== position
+  if (loss !== undefined && hasMoved) return findStart(link, host, config, input)
   if (loss !== undefined && !isAccepted) {
     const text = `input stream ${stream} ${loss.cause}; restore it, or continue at message ${loss.resumeAt} with acceptLoss: ["${token}"]`
     throw new PairError('ERR_HOTPAIR_INPUTS_LOST', text)

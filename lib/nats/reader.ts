@@ -59,9 +59,13 @@ export class Reader {
 
   async #keepReading(link: NatsLink, signal: AbortSignal): Promise<void> {
     const retry = new Retry()
+    let formerSeq: number | undefined
     while (!signal.aborted) {
       try {
-        if (await this.#read(link, signal)) retry.reset()
+        const start = await this.#read(link, signal)
+        // A consumer that a full queue has ended makes progress only afterwards.
+        if (start === undefined || start.seq !== formerSeq) retry.reset()
+        formerSeq = start?.seq
       } catch (error) {
         if (signal.aborted) return
         this.#host.setProblem('input', link.errorOf(error, `reading ${this.#input.stream}`))
@@ -70,15 +74,15 @@ export class Reader {
     }
   }
 
-  /** Resolves with whether the pair has accepted any message meanwhile. */
-  async #read(link: NatsLink, signal: AbortSignal): Promise<boolean> {
+  /** Runs one consumer. Resolves with where it started, or undefined if there was none. */
+  async #read(link: NatsLink, signal: AbortSignal): Promise<Start | undefined> {
     const [host, { stream }] = [this.#host, this.#input]
     const start = await findStart(link, host, this.#config, this.#input)
-    if (signal.aborted) return false
+    if (signal.aborted) return undefined
     if (start === undefined) {
       host.setProblem('input', undefined)
       await this.#untilSourceBegins(signal)
-      return true
+      return undefined
     }
     const { AckPolicy, DeliverPolicy } = link.packages.jetstream
     const { name } = await link.manager.consumers.add(stream, {
@@ -91,10 +95,11 @@ export class Reader {
       num_replicas: 1,
     })
     try {
-      if (signal.aborted) return false
+      if (signal.aborted) return undefined
       this.#isConsuming = true
       const subject = `$JS.API.CONSUMER.MSG.NEXT.${stream}.${name}`
-      return await new Consumer({ link, host, config: this.#config, subject, start }).run(signal)
+      await new Consumer({ link, host, config: this.#config, subject, start }).run(signal)
+      return start
     } finally {
       if (!signal.aborted) this.#isConsuming = false
       // If this fails, the broker removes the consumer once it is inactive.
@@ -136,7 +141,6 @@ class Consumer {
   #pendingCount = 0
   #pendingBytes = 0
   #silentChecks = 0
-  #hasAccepted = false
   #isHeard = false
   #timer: Timer | undefined
   #end: ((error?: unknown) => void) | undefined
@@ -147,8 +151,8 @@ class Consumer {
     this.#nextSeq = parts.start.seq
   }
 
-  /** Resolves when the consumer is no longer usable, with whether any message was accepted. */
-  run(signal: AbortSignal): Promise<boolean> {
+  /** Resolves when the consumer is no longer usable. */
+  run(signal: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {
       const subscription = this.#parts.link.connection.subscribe(`${this.#inbox}.*`, {
         callback: (error, message) => (error ? this.#end?.(error) : this.#onMessage(message)),
@@ -160,7 +164,7 @@ class Consumer {
         this.#timer?.clear()
         signal.removeEventListener('abort', abort)
         subscription.unsubscribe()
-        if (error === undefined) resolve(this.#hasAccepted)
+        if (error === undefined) resolve()
         else reject(error)
       }
       this.#scheduleCheck()
@@ -214,7 +218,6 @@ class Consumer {
     this.#pendingCount += 1
     this.#pendingBytes += bytes
     const resolve = () => {
-      this.#hasAccepted = true
       this.#pendingCount -= 1
       this.#pendingBytes -= bytes
       this.#pull()
@@ -230,7 +233,10 @@ class Consumer {
     if (code === 100) {
       this.#onHeard()
       const delivered = Number(headers?.get('Nats-Last-Consumer'))
-      if (delivered > this.#nextSeq - this.#parts.start.seq) this.#end?.()
+      // A purge moves the consumer on without a delivery.
+      const passed = Number(headers?.get('Nats-Last-Stream'))
+      if (delivered > this.#nextSeq - this.#parts.start.seq || passed >= this.#nextSeq)
+        this.#end?.()
     } else if (code === 408 || /Exceeds MaxBytes|Batch Completed/.test(description)) {
       this.#requested = 0
       this.#pull()
