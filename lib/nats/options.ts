@@ -96,9 +96,7 @@ export function parseNatsOptions(options: NatsOptions): NatsConfig {
   if ([given.user, token, credentialsFile].filter((each) => each !== undefined).length > 1) {
     throw new ConfigError('nats', 'set only one of nats.user, nats.token and nats.credentialsFile')
   }
-  const urls = checkList('nats.servers', given.servers, 1, maxServers).map((each) =>
-    parseBrokerUrl('nats.servers', each, ['nats', 'tls']),
-  )
+  const urls = checkList('nats.servers', given.servers, 1, maxServers).map(parseServer)
   return {
     ...parseLogin('nats', given),
     servers: urls.map(({ host }) => host),
@@ -123,7 +121,18 @@ function checkList(key: string, given: unknown, min: number, max: number): reado
   throw invalidValue(key, `must have ${min} to ${max} entries`, list.length)
 }
 
+function parseServer(given: unknown): URL {
+  const url = parseBrokerUrl('nats.servers', given, ['nats', 'tls'])
+  if (url.pathname.length <= 1 && url.search + url.hash === '') return url
+  // The value is not shown, because a token with a slash parses as a host and a path.
+  throw new ConfigError('nats.servers', 'nats.servers must have neither a path nor credentials')
+}
+
 function readCredentials(path: unknown): string {
+  if (typeof path === 'string' && path.includes('-----BEGIN')) {
+    const text = 'nats.credentialsFile must be the path of a file, not its content'
+    throw new ConfigError('nats.credentialsFile', text)
+  }
   const text = readText('nats.credentialsFile', path)
   if (text.includes('NATS USER JWT') && text.includes('NKEY SEED')) return `${text}\n`
   throw new ConfigError('nats.credentialsFile', `nats.credentialsFile: ${path} has no JWT and seed`)
