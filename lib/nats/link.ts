@@ -6,6 +6,7 @@ import { PairError, reasonOf } from '../api/errors.js'
 import type { Link } from '../connectors/connection.js'
 import { isCertificateError, loadPackages } from '../connectors/options.js'
 import type { NatsConfig } from './options.js'
+import { orderByAnswer } from './probe.js'
 
 export interface NatsPackages {
   readonly core: typeof import('@nats-io/transport-node')
@@ -45,7 +46,8 @@ export class NatsLink implements Link {
     const pem = Object.entries(tls ?? {}).map(([key, value]) => [key, String(value)])
     try {
       const connection = await core.connect({
-        servers: [...config.servers],
+        servers: await orderByAnswer(config.servers, connectTimeoutMs),
+        noRandomize: true,
         name,
         reconnect: false,
         timeout: connectTimeoutMs,
