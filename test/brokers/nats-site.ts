@@ -1,0 +1,220 @@
+/** One nats-server per test, a client that plays producer and operator, and members that use it. */
+
+import { spawnSync } from 'node:child_process'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { jetstream, jetstreamManager } from '@nats-io/jetstream'
+import { connect } from '@nats-io/transport-node'
+import { openMember } from 'hotpair'
+import { nats } from 'hotpair/nats'
+import t from 'tap'
+import { startNats } from '../../examples/brokers/servers.js'
+import { deadlineMs, eventually, optionsOf, portsOfPair, soon } from '../member/support.js'
+import { patient } from '../process/commands.js'
+import { app, outputsFor } from './nats-app.js'
+
+const env = { PATH: `${process.env['PATH']}:/usr/sbin` }
+const skip = spawnSync('nats-server', ['-v'], { env }).error ? 'apt-get install nats-server' : false
+
+t.setTimeout(300_000)
+t.jobs = 4
+
+export const test = (name, run) => t.test(name, { buffered: true, skip }, run)
+
+export const ids = ['a', 'b']
+export const input = { stream: 'IN', subjects: ['in.>'] }
+export const out = 'out_default'
+
+export class Site {
+  /** The texts of the input messages so far. */
+  sent = []
+  /** The errors of all `fault` events. */
+  faults = []
+  members = {}
+  app = app
+  /** Changes to the options of `nats()`, and to those of the members. */
+  nats = {}
+  options = {}
+
+  /** `config` has further lines of the server's file, and `login` is that of the test's client. */
+  static async create(t, config = '', login = {}) {
+    const site = new Site()
+    const [broker] = await startNats(1, config)
+    t.teardown(async () => {
+      await site.closePair()
+      await site.client?.close()
+      await broker.close()
+    })
+    Object.assign(site, { t, broker, login, ports: await portsOfPair() })
+    await site.connect()
+    await site.createInput()
+    return site
+  }
+
+  async connect() {
+    const [servers, timeout] = [this.broker.address, deadlineMs]
+    this.client = await connect({ servers, reconnect: false, ...this.login })
+    this.manager = await jetstreamManager(this.client, { timeout })
+    this.streams = this.manager.streams
+    this.jetstream = jetstream(this.client, { timeout })
+  }
+
+  async startBroker() {
+    await this.broker.start()
+    await this.connect()
+  }
+
+  createInput(config = {}) {
+    return this.streams.add({ name: input.stream, subjects: input.subjects, ...config })
+  }
+
+  get natsOptions() {
+    return { servers: this.broker.address, input: input.stream, output: 'out', ...this.nats }
+  }
+
+  /** The members' folders are removed with the broker's. */
+  useStorage() {
+    this.storageOf = (id) => ({ storage: { folder: join(this.broker.folder, id) } })
+  }
+
+  async open(id) {
+    const connector = nats(this.natsOptions)
+    const common = { ...patient, warmup: false, connector, ...this.storageOf?.(id) }
+    const options = optionsOf(id, this.ports, this.app, { ...common, ...this.options })
+    const member = await openMember(options)
+    member.on('fault', ({ error }) => this.faults.push(error))
+    this.members[id] = member
+    return member
+  }
+
+  async openPair() {
+    await Promise.all(ids.map((id) => this.open(id)))
+    await this.paired()
+  }
+
+  paired() {
+    return eventually(() => this.primary?.mode === 'paired' && !!this.standby, 'both are paired')
+  }
+
+  /** The standby goes first, so that it does not take over. */
+  async closePair() {
+    await this.standby?.close()
+    await Promise.all(Object.values(this.members).map((member) => member.close()))
+  }
+
+  get primary() {
+    return Object.values(this.members).find(({ role }) => role === 'primary')
+  }
+
+  get standby() {
+    return Object.values(this.members).find(({ role }) => role === 'standby')
+  }
+
+  /** Restarts the standby and then the primary, with the token in the message of `error`. */
+  async acceptLoss(error) {
+    const tokens = JSON.parse(/acceptLoss: (\[.*\])/.exec(error.message)[1])
+    this.nats.acceptLoss = [...(this.nats.acceptLoss ?? []), ...tokens]
+    for (const member of [this.standby, this.primary]) {
+      const id = member.status().member
+      await member.close()
+      await eventually(() => !!this.primary, 'the other member is primary')
+      await this.open(id)
+      await this.paired()
+    }
+  }
+
+  /** Stores `count` more input messages. */
+  send(count) {
+    const from = this.sent.length + 1
+    return this.publish(Array.from({ length: count }, (_, at) => `m${from + at}`))
+  }
+
+  async publish(texts, subject = 'in.x') {
+    this.sent.push(...texts)
+    await Promise.all(texts.map((text) => this.jetstream.publish(subject, text)))
+  }
+
+  /** Sends until the returned function is called. */
+  traffic() {
+    let isOver = false
+    const running = (async () => {
+      while (!isOver) await Promise.all([this.send(5), sleep(10)])
+    })()
+    return () => {
+      isOver = true
+      return running
+    }
+  }
+
+  async lastSeq(stream = out) {
+    const info = await this.streams.info(stream).catch((error) => {
+      if (error.name !== 'StreamNotFoundError') throw error
+    })
+    return info?.state.last_seq ?? 0
+  }
+
+  async untilStored(seq, stream = out) {
+    const end = Date.now() + deadlineMs
+    while ((await this.lastSeq(stream)) < seq) {
+      if (Date.now() > end) throw new Error(`${stream} lacks message ${seq}: ${this.faults}`)
+      await sleep(20)
+    }
+  }
+
+  /** The messages of `stream`, once it has the one at `seq`. */
+  async messages(seq, stream = out) {
+    await this.untilStored(seq, stream)
+    const { first_seq: first, last_seq: last } = (await this.streams.info(stream)).state
+    const read = (_, at) => this.streams.getMessage(stream, { seq: first + at })
+    return (await Promise.all(Array.from({ length: last - first + 1 }, read))).filter(Boolean)
+  }
+
+  async texts(seq, stream = out) {
+    return (await this.messages(seq, stream)).map((message) => message.string())
+  }
+
+  /** Asserts that the output stream is that of one process that has read `texts`. */
+  async assertExact(name, texts = this.sent) {
+    this.t.strictSame(await this.texts(texts.length), outputsFor(texts), name)
+  }
+
+  /** The latest fault with that code, once there is one. */
+  async fault(name) {
+    const find = () => this.faults.findLast(({ code }) => code === `ERR_HOTPAIR_${name}`)
+    await eventually(() => find() !== undefined, `a fault ${name}`)
+    return find()
+  }
+
+  /** The codes of the faults so far, without those that a stalled machine or a restart causes. */
+  get codes() {
+    const names = this.faults.map(({ code }) => code.replace('ERR_HOTPAIR_', ''))
+    const isOwn = (name) =>
+      /^(INPUTS_|OUTPUT|STREAM|MESSAGE|BROKER_REF|SEQ_|PROCESS|INV)/.test(name)
+    return [...new Set(names)].filter(isOwn).sort()
+  }
+
+  problem(kind) {
+    const has = () => this.primary?.status().problems.some((problem) => problem.kind === kind)
+    return eventually(has, `a problem ${kind}`)
+  }
+
+  healthy() {
+    const isHealthy = ({ problems, readiness }) => problems.length === 0 && readiness.isReady
+    const members = Object.values(this.members)
+    return eventually(() => members.every((each) => isHealthy(each.status())), 'both are healthy')
+  }
+
+  switchover() {
+    return soon(this.primary.switchover({ deadlineMs }), 'the switchover')
+  }
+}
+
+/** A site whose pair has processed and published `count` messages. */
+export async function runningSite(t, count, options = {}) {
+  const site = await Site.create(t)
+  site.options = options
+  await site.openPair()
+  await site.send(count)
+  await site.untilStored(count)
+  return site
+}
