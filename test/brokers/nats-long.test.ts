@@ -52,6 +52,7 @@ test('kills and a freeze of the broker during a backlog', async (t) => {
     await site.broker.stop()
     await site.startBroker()
   }
+  await site.healthy()
   await site.send(1_000)
   process.kill(site.broker.pid, 'SIGSTOP')
   site.faults.length = 0

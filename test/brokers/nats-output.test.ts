@@ -7,7 +7,7 @@ import { out, runningSite, Site, test } from './nats-site.js'
 
 /** Resolves once the standby knows of every output that was sent, so that none is in doubt. */
 function settled(site) {
-  const isSettled = (member) => member.status().counts.pending === 0
+  const isSettled = (member) => member.status().counts.unsent === 0
   return eventually(() => Object.values(site.members).every(isSettled), 'no output is pending')
 }
 
