@@ -34,7 +34,7 @@ const assignments = [
   ['full', 'package/release', 'tidy/headers', 'core/reach', 'process/demo-faults'],
   ['full', 'process/cold-starts', 'package/git'],
   // Twenty faults, and three hosts with three brokers.
-  ['full', 'brokers/mqtt-faults', 'partitions/cluster'],
+  ['full', 'brokers/mqtt-faults', 'brokers/nats-long', 'partitions/cluster'],
   // A real kill and a real switchover.
   ['quick', 'process/quick-start', 'member/switchover'],
   // Need etcd, Chromium, promtool, openssl, git or the npm registry.

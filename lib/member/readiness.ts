@@ -23,11 +23,7 @@ interface Conditions {
 }
 
 /** If only the primary has one of these problems, a takeover is the remedy. */
-const blockingOnStandby: readonly Problem['kind'][] = [
-  'arbiter-unreachable',
-  'broker-unreachable',
-  'broker-refused',
-]
+const blockingOnStandby: readonly Problem['kind'][] = ['arbiter-unreachable', 'broker-unreachable']
 
 export function readinessOf(state: State, self: MemberId, conditions: Conditions = {}): Readiness {
   const { isReady, because } = roleReadiness(state, self, conditions)
@@ -40,6 +36,8 @@ export function readinessOf(state: State, self: MemberId, conditions: Conditions
       kind === 'state-not-transferable' ||
       kind === 'storage-blocking' ||
       kind === 'stream-unusable' ||
+      // A standby does not publish, so only the primary may notice a missing permission.
+      kind === 'broker-refused' ||
       (member === standby && blockingOnStandby.includes(kind)),
   )
   // Both members usually report the same cause, so each kind is shown once.
