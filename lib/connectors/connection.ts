@@ -19,8 +19,11 @@ export interface Link {
 }
 
 export interface ConnectionOwner<Open extends Link> {
-  /** Rejects with `ERR_HOTPAIR_BROKER_UNREACHABLE` or `ERR_HOTPAIR_BROKER_REFUSED`. */
-  dial(): Promise<Open>
+  /**
+   * Rejects with `ERR_HOTPAIR_BROKER_UNREACHABLE` or `ERR_HOTPAIR_BROKER_REFUSED`. `signal` aborts
+   * on `close`, which waits for the attempt to end.
+   */
+  dial(signal: AbortSignal): Promise<Open>
   /** `link` has changed. */
   onChange(): void
   setProblem(error: PairError | undefined): void
@@ -79,7 +82,7 @@ export class Connection<Open extends Link> {
 
   async #dial(): Promise<void> {
     try {
-      const link = await this.#owner.dial()
+      const link = await this.#owner.dial(this.#closing.signal)
       if (this.#closing.signal.aborted) return await link.close()
       this.link = link
     } catch (error) {

@@ -55,13 +55,16 @@ export function parseBrokerUrl(key: string, given: unknown, schemes: readonly st
   const text = typeof given === 'string' ? given : ''
   const full = text.includes('://') ? text : `${schemes[0]}://${text}`
   const url = URL.canParse(full) ? new URL(full) : undefined
-  if (url?.username || url?.password) {
+  // A slash in a password moves the rest of the credentials into the path.
+  if (url?.username || url?.password || url?.pathname.includes('@')) {
     throw new ConfigError(key, `${key} must not contain credentials; use user and password`)
   }
   const hasHost = url !== undefined && !/^\d*$/.test(url.hostname)
   if (hasHost && schemes.includes(url.protocol.slice(0, -1))) return url
   const forms = schemes.map((scheme) => `${scheme}://host:port`).join(' or ')
-  const shown = typeof given === 'string' ? JSON.stringify(withoutCredentials(given)) : typeof given
+  // A query may contain a token.
+  const harmless = withoutCredentials(text).replace(/\?.*/s, '?…')
+  const shown = typeof given === 'string' ? JSON.stringify(harmless) : typeof given
   throw new ConfigError(key, `${key} must be like ${forms}, not ${shown}`)
 }
 

@@ -2,7 +2,7 @@
 
 import { PairError } from '../api/errors.js'
 import type { Output } from '../api/options.js'
-import { checksum, type Envelope } from '../receiver/envelope.js'
+import { checkEnvelope, checksum, type Envelope } from '../receiver/envelope.js'
 
 export const propertyNames = {
   pair: 'hotpair-pair',
@@ -14,6 +14,9 @@ export const propertyNames = {
   digest: 'hotpair-digest',
   isRepeat: 'hotpair-repeat',
 } as const
+
+/** Marks an empty message that stands for an output which is too large for the broker. */
+export const skippedProperty = 'hotpair-skipped'
 
 /** MQTT forbids control characters in any text, and wildcards in a topic. */
 export function escapeChannel(channel: string): string {
@@ -58,7 +61,7 @@ export function envelopeOf({ payload, properties }: PublishPacket): Envelope {
   }
   const data = typeof payload === 'string' ? Buffer.from(payload) : payload
   const isSkipped = properties?.userProperties?.[skippedProperty] !== undefined
-  return {
+  const envelope = {
     pair: text('pair'),
     history: text('history'),
     epoch: Number(text('epoch')),
@@ -71,7 +74,6 @@ export function envelopeOf({ payload, properties }: PublishPacket): Envelope {
     data,
     isRepeat: text('isRepeat') === 'true',
   }
+  checkEnvelope(envelope)
+  return envelope
 }
-
-/** Marks an empty message that stands for an output which is too large for the broker. */
-export const skippedProperty = 'hotpair-skipped'

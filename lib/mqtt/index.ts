@@ -3,7 +3,7 @@
 import type { Connector, ConnectorHost, OpenConnector } from '../api/connector.js'
 import { ClosedError } from '../api/errors.js'
 import type { Output } from '../api/options.js'
-import { Connection } from '../connectors/connection.js'
+import { Connection, type Link } from '../connectors/connection.js'
 import { loadPackages } from '../connectors/options.js'
 import type { MqttPackage } from './link.js'
 import { type MqttConfig, type MqttOptions, parseMqttOptions } from './options.js'
@@ -37,6 +37,7 @@ class MqttConnector implements OpenConnector {
   /** Set while this member is primary. */
   #subscription: Connection<Subscriber> | undefined
   #unsubscribed: Promise<unknown> | undefined
+  #hasSubscribed = false
 
   constructor(config: MqttConfig, host: ConnectorHost) {
     this.#config = config
@@ -50,7 +51,7 @@ class MqttConnector implements OpenConnector {
     const clientId = `${this.#clientId}.${host.member}`
     this.#package = loaded
     this.#publishing = new Connection({
-      dial: () => new Publisher(loaded, this.#config, host, clientId).connected(),
+      dial: (signal) => untilReady(new Publisher(loaded, this.#config, host, clientId), signal),
       onChange: () => {},
       setProblem: (error) => host.setProblem('connection', error),
     })
@@ -59,11 +60,20 @@ class MqttConnector implements OpenConnector {
 
   onRole(): void {
     const [host, loaded] = [this.#host, this.#package]
-    if (host.role() !== 'primary' || loaded === undefined) return this.#unsubscribe()
+    if (host.role() !== 'primary' || loaded === undefined) {
+      this.#publishing?.link?.clearRefusals()
+      return this.#unsubscribe()
+    }
     if (this.#subscription || this.#config.topics.length === 0) return
     this.#subscription = new Connection({
-      dial: () => new Subscriber(loaded, this.#config, host, this.#clientId).subscribe(),
-      onChange: () => {},
+      dial: (signal) => {
+        const isExpected = this.#hasSubscribed || host.hasMessages()
+        const session = { clientId: this.#clientId, isExpected }
+        return untilReady(new Subscriber(loaded, this.#config, host, session), signal)
+      },
+      onChange: () => {
+        this.#hasSubscribed = true
+      },
       setProblem: (error) => host.setProblem('subscription', error),
     })
     this.#subscription.start()
@@ -87,5 +97,20 @@ class MqttConnector implements OpenConnector {
     const closed = this.#subscription.close()
     this.#unsubscribed = Promise.all([this.#unsubscribed, closed]).then(() => {})
     this.#subscription = undefined
+  }
+}
+
+/** Closes `link` if `signal` aborts before it is ready. */
+async function untilReady<Open extends Link & { ready(): Promise<void> }>(
+  link: Open,
+  signal: AbortSignal,
+): Promise<Open> {
+  const close = () => void link.close()
+  signal.addEventListener('abort', close)
+  try {
+    await link.ready()
+    return link
+  } finally {
+    signal.removeEventListener('abort', close)
   }
 }

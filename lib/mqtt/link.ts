@@ -13,7 +13,7 @@ export type MqttPackage = Pick<typeof import('mqtt'), 'connect'>
 
 const connectTimeoutMs = 3_000
 /** A silent broker counts as gone after one and a half times this. */
-const keepAliveSeconds = 5
+export const keepAliveSeconds = 5
 /** How long closing waits for the last acknowledgements to leave. */
 const lingerMs = millis(1_000)
 const sessionTakenOver = 0x8e
@@ -75,8 +75,8 @@ export class MqttLink implements Link {
       : new PairError('ERR_HOTPAIR_BROKER_UNREACHABLE', `${this.#name} is unavailable: ${reason}`)
   }
 
-  refusal(reason: string): PairError {
-    const text = `${this.#name} cannot be used: ${reason}; check the credentials and permissions`
+  refusal(reason: string, remedy = 'check the credentials and permissions'): PairError {
+    const text = `${this.#name} cannot be used: ${reason}; ${remedy}`
     return new PairError('ERR_HOTPAIR_BROKER_REFUSED', text)
   }
 
@@ -87,6 +87,8 @@ export class MqttLink implements Link {
   }
 
   async close(): Promise<void> {
+    // A CONNECT that is not yet sent must not take the session from the other member.
+    if (!this.client.connected) this.client.stream.destroy()
     const timer = systemClock.setTimer(lingerMs, () => this.client.stream.destroy())
     // `client.end` would wait for unacknowledged outputs. This is DISCONNECT, which keeps the session.
     if (this.client.stream.writable) this.client.stream.end(Uint8Array.of(0xe0, 0))

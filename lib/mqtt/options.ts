@@ -83,15 +83,26 @@ export function parseMqttOptions(options: MqttOptions): MqttConfig {
   }
   const login = parseLogin('mqtt', given)
   const schemes = login.tls ? ['mqtts', 'wss'] : ['mqtt', 'mqtts', 'ws', 'wss']
+  const url = parseBrokerUrl('mqtt.url', given.url, schemes)
+  // The `mqtt` package would use it for every connection, and each would displace the others.
+  if (url.searchParams.has('clientId')) {
+    throw new ConfigError('mqtt.url', 'mqtt.url must not contain a clientId; use mqtt.clientId')
+  }
   return {
     ...login,
-    url: parseBrokerUrl('mqtt.url', given.url, schemes),
+    url,
     topics: topics === undefined ? [] : parseTopics(topics),
     messageId: options.messageId,
     retained: checkOneOf('mqtt.retained', retained, ['initial', 'ignore']),
     output: output === undefined ? undefined : parseOutput(output),
-    clientId: clientId === undefined ? undefined : checkString('mqtt.clientId', clientId, 1, 200),
+    clientId: clientId === undefined ? undefined : parseClientId(clientId),
   }
+}
+
+function parseClientId(given: unknown): string {
+  const clientId = checkString('mqtt.clientId', given, 1, 200)
+  if (!/\p{Cc}/u.test(clientId)) return clientId
+  throw invalidValue('mqtt.clientId', 'must have no control character', clientId)
 }
 
 function parseTopics(given: unknown): readonly string[] {
