@@ -1,0 +1,192 @@
+/** A broker, a sensor, a subscriber and members for the tests of `hotpair/mqtt`. */
+
+import { spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { envelopeOf, mqtt } from 'hotpair/mqtt'
+import { createReceiver } from 'hotpair/receiver'
+import { connect } from 'mqtt'
+import { startMosquitto } from '../../examples/brokers/servers.js'
+import { deadlineMs, eventually, open, optionsOf, portsOfPair, soon } from '../member/support.js'
+
+const env = { PATH: `${process.env['PATH']}:/usr/sbin` }
+const noMatchingSubscribers = 0x10
+let sites = 0
+
+export const skip = spawnSync('mosquitto', ['-h'], { env }).error && 'apt-get install mosquitto'
+
+export const range = (count) => Array.from({ length: count }, (_, at) => String(at))
+
+export const kindsOf = (member) => [...new Set(member.status().problems.map(({ kind }) => kind))]
+
+export async function startBroker(t, extra = '') {
+  const broker = await startMosquitto(extra)
+  t.teardown(() => broker.close())
+  return broker
+}
+
+/** Records each message in its state, and sends it back. */
+export const recorder = {
+  init: () => ({ messages: [] }),
+  process(state, { topic, isRetained, data }, ctx) {
+    if (topic.endsWith('/probe')) return
+    const text = Buffer.from(data.subarray(0, 100)).toString().trimEnd()
+    if (text === 'throw') throw new Error('cannot decode')
+    state.messages.push({ topic, isRetained, text })
+    ctx.send(data)
+  },
+}
+
+export const messagesOf = (member) => member.read(({ messages }) => [...messages]) ?? []
+
+export const textsOf = (member) => messagesOf(member).map(({ text }) => text)
+
+export const untilText = (member, text) =>
+  eventually(() => textsOf(member).includes(text), `the input ${text}`)
+
+/** One pair's topics on a broker, with a client that publishes inputs and reads outputs. */
+export class Site {
+  name = `site${++sites}`
+  /** Every packet under the output topic. */
+  packets = []
+  /** The envelopes that `hotpair/receiver` has accepted. */
+  outputs = []
+  /** The verdicts other than `new`. */
+  verdicts = []
+  /** The codes of both members' faults, without their prefix. */
+  faults = []
+  decode = envelopeOf
+  #receiver = createReceiver()
+
+  static async create(t, broker, login = {}) {
+    const site = new Site()
+    Object.assign(site, { t, url: `mqtt://${broker.address}`, ports: await portsOfPair() })
+    await site.connect(login)
+    return site
+  }
+
+  async connect(login = {}) {
+    const options = { protocolVersion: 5, reconnectPeriod: 0, ...login }
+    const client = connect(this.url, options)
+    this.client = client
+    this.t.teardown(() => client.endAsync(true))
+    client.stream.setNoDelay(true)
+    // A test may stop the broker.
+    client.on('error', () => {})
+    client.on('message', (_topic, _payload, packet) => {
+      this.packets.push(packet)
+      const envelope = this.decode(packet)
+      const { type } = this.#receiver.take(envelope)
+      if (type === 'new') this.outputs.push(envelope)
+      else this.verdicts.push(type)
+    })
+    await soon(once(client, 'connect'), 'the client has connected')
+    await client.subscribeAsync(`${this.name}/out/#`, { qos: 1, rap: true })
+  }
+
+  /** The option `mqtt`. */
+  get section() {
+    return { url: this.url, topics: `${this.name}/in/#`, output: `${this.name}/out` }
+  }
+
+  get outputTexts() {
+    return this.outputs.map(({ data }) => Buffer.from(data).toString())
+  }
+
+  options(member, { app = recorder, mqtt: section, ...changes } = {}) {
+    const connector = mqtt({ ...this.section, ...section })
+    const common = { pair: this.name, warmup: false, connector }
+    return optionsOf(member, this.ports, app, { ...common, ...changes })
+  }
+
+  async open(id, changes) {
+    const member = await open(this.t, this.options(id, changes))
+    member.on('fault', ({ error }) => this.faults.push(error.code.replace('ERR_HOTPAIR_', '')))
+    return member
+  }
+
+  /** Resolves with the primary and the standby. */
+  async openPair(changes) {
+    const members = await Promise.all(['a', 'b'].map((id) => this.open(id, changes)))
+    const isPaired = () => members.some(({ role }) => role === 'standby')
+    await eventually(isPaired, 'the members are paired')
+    return members[0].role === 'primary' ? members : members.reverse()
+  }
+
+  async openSubscribed(changes) {
+    const members = await this.openPair(changes)
+    await this.untilSubscribed()
+    return members
+  }
+
+  /** A broker keeps messages only from the pair's first subscription on. */
+  async untilSubscribed() {
+    for (const end = Date.now() + deadlineMs; Date.now() < end; await sleep(10)) {
+      const answer = new Promise((resolve) => this.client.once('packetreceive', resolve))
+      await this.publish('', 'probe')
+      const { cmd, reasonCode } = await answer
+      if (cmd === 'puback' && reasonCode !== noMatchingSubscribers) return
+    }
+    throw new Error('the pair has not subscribed')
+  }
+
+  publish(data, topic = 'x', options = {}) {
+    const sent = this.client.publishAsync(`${this.name}/in/${topic}`, data, { qos: 1, ...options })
+    return soon(sent, 'the broker has acknowledged a message')
+  }
+
+  async publishAll(texts) {
+    // Mosquitto's Receive Maximum is 20.
+    for (let at = 0; at < texts.length; at += 20) {
+      await Promise.all(texts.slice(at, at + 20).map((text) => this.publish(text)))
+    }
+  }
+
+  /** Publishes the readings 0, 1, … until `stop`, which resolves with all of them. */
+  startSensor(perTick = 1) {
+    let isStopped = false
+    const run = async () => {
+      for (; !isStopped; await sleep(5)) {
+        await Promise.all(range(perTick).map(() => this.publish(String(sensor.count++))))
+      }
+      return range(sensor.count)
+    }
+    const sensor = {
+      count: 0,
+      stop() {
+        isStopped = true
+        return running
+      },
+    }
+    const running = run()
+    this.t.teardown(() => sensor.stop())
+    return sensor
+  }
+
+  untilOutputs(count) {
+    return eventually(() => this.outputs.length >= count, `${count} outputs`)
+  }
+
+  untilFault(code) {
+    return eventually(() => this.faults.includes(code), `the fault ${code}`)
+  }
+}
+
+/** A pair whose receiver takes nothing until `release`, with more readings than it can hold. */
+export async function openStuck(t, broker, limits = {}) {
+  const site = await Site.create(t, broker)
+  let release = () => {}
+  const released = new Promise((resolve) => {
+    release = resolve
+  })
+  const [primary] = await site.openSubscribed({
+    app: { ...recorder, deliver: () => released },
+    mqtt: { output: undefined },
+    limits: { outboxBytes: 2 * 1_048_576, ...limits },
+    deliverTimeoutMs: 600_000,
+  })
+  t.teardown(release)
+  const readings = range(700)
+  await site.publishAll(readings.map((text) => text.padEnd(4_000)))
+  return { site, primary, readings, release }
+}
