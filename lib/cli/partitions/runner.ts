@@ -123,7 +123,8 @@ export class PartitionRunner {
   async #start(partition: Partition, member: MemberId): Promise<number> {
     const { path, isQuiet, isJson, module } = this.#plan
     const hasInput = module.service === undefined || module.service.onMessage !== undefined
-    const settings = settingsOfMember(this.#plan, partition, member, { hasInput })
+    const given = { ...this.#plan.given, warmup: false }
+    const settings = settingsOfMember({ ...this.#plan, given }, partition, member, { hasInput })
     const token = settings.operatorConfig?.token
     const objection = await objectionOfPeer(partition, member, token)
     if (objection !== undefined) return this.#wait(objection)

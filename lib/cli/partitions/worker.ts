@@ -1,7 +1,9 @@
 /** The entry point of a worker process: it runs the members that the supervisor assigns to it. */
 
 import { ConfigError, isPairError, reasonOf } from '../../api/errors.js'
+import { Warmup } from '../../member/warmup.js'
 import { parseLayout } from '../../partitions/layout.js'
+import { systemClock } from '../../runtime/clock.js'
 import { type AppModule, loadAppModule } from '../../service/app-module.js'
 import { ignoreOutputErrors, printError } from '../output.js'
 import { PartitionRunner } from './runner.js'
@@ -12,6 +14,11 @@ let module: Promise<AppModule> | undefined
 let isStopping = false
 
 async function assign(assignment: Assignment): Promise<void> {
+  const { warmup, unit } = assignment.given
+  // The members share their compiled code, so one warm-up serves them all.
+  if (module === undefined && warmup !== false) {
+    new Warmup(systemClock, () => true, unit === 'process').start()
+  }
   module ??= loadAppModule(assignment.path)
   const plan = { ...assignment, layout: parseLayout(assignment.given), module: await module }
   if (isStopping) return
