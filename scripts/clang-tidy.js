@@ -2,9 +2,12 @@
  * Runs clang-tidy on every C++ file that was added after 0.1.0.
  * The older files are listed in clang-tidy-exempt.txt, so this also works in a shallow clone.
  */
+import { execFile } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
+import { availableParallelism } from 'node:os'
 import { join, resolve } from 'node:path'
-import { main, root, run } from './command.js'
+import { promisify } from 'node:util'
+import { main, root } from './command.js'
 
 const exempt = readFileSync(join(root, 'scripts/clang-tidy-exempt.txt'), 'utf8').split('\n')
 const files = ['native', 'benchmarks', 'examples', 'test']
@@ -24,7 +27,19 @@ const flags = [
   `-isystem${resolve(process.execPath, '../../include/node')}`,
 ]
 
-await main(() => {
-  if (files.length > 0) run('clang-tidy-19', ['--quiet', ...files, '--', ...flags])
+await main(async () => {
+  const remaining = files.values()
+  /** @type {string[]} */
+  const findings = []
+  const work = async () => {
+    for (const file of remaining) {
+      const options = { cwd: root, maxBuffer: 2 ** 28 }
+      await promisify(execFile)('clang-tidy-19', ['--quiet', file, '--', ...flags], options).catch(
+        ({ stdout = '', message }) => findings.push(`${stdout}${message}`),
+      )
+    }
+  }
+  await Promise.all(Array.from({ length: availableParallelism() }, work))
+  if (findings.length > 0) throw new Error(findings.join('\n'))
   console.log(`clang-tidy: no findings in ${files.length} file(s).`)
 })

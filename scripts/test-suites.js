@@ -32,7 +32,7 @@ const assignments = [
   ['full', 'process/former-large-state'],
   // Cross builds and exhaustive checks.
   ['full', 'package/release', 'tidy/headers', 'core/reach', 'process/demo-faults'],
-  ['full', 'process/cold-starts', 'package/git'],
+  ['full', 'process/cold-starts', 'process/demo-upgrade', 'package/git'],
   // Twenty faults, and three hosts with three brokers.
   ['full', 'brokers/mqtt-faults', 'brokers/nats-long', 'partitions/cluster'],
   // A real kill and a real switchover.
@@ -106,16 +106,13 @@ export const suites = {
       ),
     ],
   },
-  integration: {
-    concurrency,
-    jobs: [...filesOf('integration'), command('seeds 21 to 100', `${sim} --seed 21 --seeds 80`)],
-  },
+  integration: { concurrency, jobs: filesOf('integration') },
   full: {
     concurrency: 1,
     failsOnSkip: true,
     jobs: [
       ...filesOf('full'),
-      command('seeds 101 to 1,000', `${sim} --seed 101 --seeds 900`),
+      command('seeds 21 to 1,000', `${sim} --seed 21 --seeds 980`),
       command('canaries', `${sim} --canaries`),
       command('storage seeds 11 to 500', `${sim} --storage --seed 11 --seeds 490`),
       command('C++ without Node.js', 'scripts/ci-native.js plain'),
