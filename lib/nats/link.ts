@@ -1,5 +1,6 @@
 /** One connection to NATS, and the JetStream requests that the reader and the writers make. */
 
+import { checkServerIdentity, type PeerCertificate } from 'node:tls'
 import type { JetStreamManager, StoredMsg, StreamInfo } from '@nats-io/jetstream'
 import type { NatsConnection } from '@nats-io/transport-node'
 import { PairError, reasonOf } from '../api/errors.js'
@@ -55,7 +56,9 @@ export class NatsLink implements Link {
         ...(user !== undefined && { user, pass: password ?? '' }),
         ...(token !== undefined && { token }),
         ...(credentials && { authenticator: core.credsAuthenticator(Buffer.from(credentials)) }),
-        ...((tls || requiresTls) && { tls: Object.fromEntries(pem) }),
+        ...((tls || requiresTls) && {
+          tls: { ...Object.fromEntries(pem), ...identityCheck(config) },
+        }),
       })
       const options = { checkAPI: false, timeout: requestTimeoutMs }
       const manager = await jetstream.jetstreamManager(connection, options)
@@ -155,6 +158,17 @@ export class NatsLink implements Link {
   }
 }
 
+/** For an IP address, the client package would check the certificate for the name localhost. */
+function identityCheck({ servers }: NatsConfig): object {
+  const hosts = servers.map((server) => new URL(`nats://${server}`).hostname.replace(/[[\]]/g, ''))
+  return {
+    checkServerIdentity(_name: string, certificate: PeerCertificate): Error | undefined {
+      const errors = hosts.map((host) => checkServerIdentity(host, certificate))
+      return errors.includes(undefined) ? undefined : errors[0]
+    },
+  }
+}
+
 function apiCodeOf(error: unknown): unknown {
   return error instanceof Error && 'code' in error ? error.code : undefined
 }
@@ -178,7 +192,7 @@ function errorOf({ servers }: NatsConfig, cause: unknown, action: string): PairE
   const reason = reasonOf(cause) || String(code)
   const text = `NATS at ${servers[0]}${servers.length > 1 ? ' and others' : ''}: ${action} failed: ${reason}`
   if (isDenial(cause) || isCertificateError(cause) || /does not support 'tls'/.test(reason)) {
-    const remedy = 'check the credentials and permissions'
+    const remedy = isDenial(cause) ? 'check the credentials and permissions' : 'check nats.tls'
     return new PairError('ERR_HOTPAIR_BROKER_REFUSED', `${text}; ${remedy}`, { cause })
   }
   const isLasting = typeof code === 'number' && !temporaryCodes.includes(code)

@@ -143,6 +143,8 @@ export class OperatorClient {
     if (init.body) headers.set('content-type', 'application/json')
     const timeout = timeoutSignal(timeoutMs)
     const signal = init.signal ? AbortSignal.any([init.signal, timeout]) : timeout
+    // `fetch` may never settle if the server closes at once, and the signal keeps no process alive.
+    const keepAlive = systemClock.setTimer(millis(2 * timeoutMs), () => {})
     let response: Response
     let text: string
     try {
@@ -150,6 +152,8 @@ export class OperatorClient {
       text = await response.text()
     } catch (cause) {
       throw this.#networkError(cause, timeoutMs)
+    } finally {
+      keepAlive.clear()
     }
     const body = parseJson(text)
     // The server is this library, so the body is not validated.

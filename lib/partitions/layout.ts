@@ -54,6 +54,8 @@ export interface Layout {
   readonly name: string
   readonly port: number
   readonly hostNames: readonly string[]
+  /** By host name. */
+  readonly addresses: ReadonlyMap<string, string>
   readonly partitions: readonly Partition[]
 }
 
@@ -88,7 +90,9 @@ export function parseLayout(given: { readonly [Key in keyof PartitionLayout]?: u
   const regular = parseHosts('hosts', given.hosts)
   if (regular.length < 2) throw invalidValue('hosts', 'must have at least 2 hosts', regular.length)
   const all = [...regular, ...parseHosts('spareHosts', given.spareHosts ?? {})]
-  const repeated = [0, 1].flatMap((column) => findRepeated(all.map((host) => host[column] ?? '')))
+  const repeated = [0, 1].flatMap((column) =>
+    findRepeated(all.map((host) => host[column]?.replace(/^localhost$/, '127.0.0.1') ?? '')),
+  )
   if (repeated.length > 0) throw new ConfigError('hosts', `two hosts have ${repeated[0]} in common`)
   const addresses = new Map(all)
   const placement = parsePlacement(given.placement ?? {}, count, addresses)
@@ -99,7 +103,13 @@ export function parseLayout(given: { readonly [Key in keyof PartitionLayout]?: u
       createSeat(hostName, addresses.get(hostName) ?? '', port + portsPerPartition * index)
     return { index, pair: `${name}-${index}of${count}`, a: seatOf(a), b: seatOf(b) }
   })
-  return { name, port, hostNames: [...addresses.keys()], partitions }
+  return { name, port, hostNames: [...addresses.keys()], addresses, partitions }
+}
+
+/** Where a member of partition `index` would be on each host. */
+export function seatsOf({ addresses, port }: Layout, index: number): readonly Seat[] {
+  const first = port + portsPerPartition * index
+  return Array.from(addresses, ([hostName, host]) => createSeat(hostName, host, first))
 }
 
 /** Member `a` is the usual primary. The standbys of one host's primaries are on all the others. */

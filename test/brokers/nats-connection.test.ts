@@ -1,5 +1,7 @@
 /** The connection: a broker that is away, credentials and permissions. */
 
+import { execFileSync } from 'node:child_process'
+import { join } from 'node:path'
 import { codeOf, eventually } from '../member/support.js'
 import { outputsFor } from './nats-app.js'
 import { input, runningSite, Site, test } from './nats-site.js'
@@ -89,3 +91,23 @@ for (const denied of ['$JS.API.CONSUMER.CREATE.IN.*', '$JS.API.CONSUMER.MSG.NEXT
     await site.problem('broker-refused')
   })
 }
+
+test("TLS checks the certificate for the server's IP address", async (t) => {
+  const site = await Site.create(t)
+  const { broker } = site
+  const [cert, key] = ['cert.pem', 'key.pem'].map((name) => join(broker.folder, name))
+  const restartWith = async (name) => {
+    const request = `req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=broker
+      -addext subjectAltName=${name} -out ${cert} -keyout ${key}`
+    execFileSync('openssl', request.split(/\s+/), { stdio: 'pipe' })
+    await broker.stop()
+    await broker.start()
+  }
+  broker.config += `tls { cert_file: "${cert}", key_file: "${key}" }\n`
+  site.nats = { tls: { ca: cert } }
+  await restartWith('DNS:localhost')
+  t.equal(await codeOf(site.open('a')), 'ERR_HOTPAIR_BROKER_REFUSED')
+  await restartWith('IP:127.0.0.1')
+  await site.openPair()
+  t.strictSame(site.primary.status().problems, [])
+})

@@ -2,6 +2,7 @@
 
 import { connectPartitions, partitionOf } from 'hotpair/client'
 import t from 'tap'
+import { startEtcd } from '../../examples/brokers/servers.js'
 import { codeOf, eventually, soon } from '../member/support.js'
 import { openNats, openSite, readStream } from './support.js'
 
@@ -12,8 +13,17 @@ const keysOf = (index) => keys.filter((key) => partitionOf(key, 2) === index)
 
 t.setTimeout(240_000)
 
-const nats = await openNats(t, 1, 2)
-const settings = { partitions: 2, hosts, ...timing, service: {}, storage: { folder: 'data' } }
+const [nats, etcd] = [await openNats(t, 1, 2), await startEtcd()]
+t.teardown(() => etcd.close())
+const arbiter = { etcd: { endpoints: `http://${etcd.address}` } }
+const settings = {
+  partitions: 2,
+  hosts,
+  arbiter,
+  ...timing,
+  service: {},
+  storage: { folder: 'data' },
+}
 const site = await openSite(t, 'accounts', { ...settings, nats: { servers: nats.servers } })
 const original = site.file
 const logged = (name, pattern) =>
@@ -99,6 +109,52 @@ t.test('a worker that dies is restarted, and its member a becomes primary again'
   t.strictSame(await client.partition(1).query('balances'), balancesOf(1, 11))
   await site.untilBalanced()
   t.not(site.pids('h2')[1], worker)
+})
+
+t.test('a move that begins while the peer is down waits for it, and keeps the state', async (t) => {
+  await site.kill('h1')
+  site.file = { ...site.file, placement: { ...site.file.placement, 1: ['h4', 'h1'] } }
+  site.reload('h4', 'h2')
+  await logged('h4', /partition 1: the member waits, because h2 still runs it/)
+  site.start('h1')
+  await site.untilBalanced()
+  t.match((await site.command('status')).out, /primaries: h1 0, h2 0, h4 2/)
+  t.strictSame(await client.partition(1).query('balances'), balancesOf(1, 11))
+})
+
+t.test('status with an outdated file is not OK', async (t) => {
+  const current = site.file
+  site.file = original
+  const { code, out } = await site.command('status')
+  site.file = current
+  t.equal(code, 1)
+  t.match(out, /partition 0: the pair has member a at 127.0.0.14:\d+, but this file on h1/)
+})
+
+t.test('a member from an outdated file stops when its peer returns', async (t) => {
+  const current = site.file
+  await site.kill('h4')
+  // Its file does not know the address at which the real member b runs.
+  const outdated = { hosts: { h1: '127.0.0.11', old: '127.0.0.15' }, nats: undefined }
+  site.file = { ...current, ...outdated, placement: { 0: ['h4', 'old'], 1: ['h4', 'h1'] } }
+  site.start('old')
+  site.file = current
+  await logged('old', /partition 0: status page/)
+  site.start('h4')
+  await logged('old', /partition 0: .*to stopped/)
+  await site.untilBalanced()
+  await site.kill('old')
+  t.strictSame(Object.keys(await client.partition(0).query('balances')).sort(), keysOf(0).sort())
+})
+
+t.test('a host does not start if both members of a stored partition have moved', async (t) => {
+  const current = site.file
+  await site.kill('h1')
+  site.file = { ...current, placement: { 0: ['h4', 'h2'], 1: ['h1', 'h4'] } }
+  site.start('h1')
+  site.file = current
+  t.equal(await soon(site.hosts.get('h1').ended, 'h1 has ended'), 1)
+  t.match(site.hosts.get('h1').log, /both members of partition 1 .*ERR_HOTPAIR_PARTITIONS/)
 })
 
 t.test('a changed count is refused by a peer, the storage and the streams', async (t) => {

@@ -97,7 +97,8 @@ t.test('a mistake in the file names its key', async (t) => {
     ['operator.listen', { operator: { listen: '127.0.0.1:1' } }],
     ['storage.folder', { storage: {} }],
     ['processes', { processes: 0 }],
-    ['heartbeat', { heartbeat: 1 }],
+    ['placment', { placment: {} }],
+    ['hosts', { spareHosts: { other: 'localhost' } }],
   ]
   for (const [key, changes] of mistakes) t.throws(() => check(changes), { key }, key)
   await t.rejects(connectPartitions({ layout: 'partitions.json' }), { key: 'layout' })

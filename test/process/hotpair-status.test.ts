@@ -110,3 +110,11 @@ t.test('invalid arguments are named', async (t) => {
   const none = ['status', '--token-file', '/nowhere']
   t.match(await hotpair(t, none), refused(/--token-file: the file \/nowhere cannot be read/))
 })
+
+t.test('a port that closes each connection at once counts as unreachable', async (t) => {
+  const server = createServer().on('connection', (socket) => socket.destroy())
+  await new Promise((resolve) => server.listen(0, '127.0.0.1', resolve))
+  t.teardown(() => server.close())
+  const { ended } = start(t, ['status', `127.0.0.1:${server.address().port}`])
+  t.match(await soon(ended, 'status has ended'), { code: 3, err: /no member is reachable/ })
+})

@@ -101,7 +101,7 @@ const table: Readonly<Record<string, Allowed>> = {
   nats: {
     values: ['config/check', 'connectors', 'runtime/clock', 'server/replica/broker-input'],
     types: ['ports'],
-    packages: /^(@nats-io\/(jetstream|transport-node)|node:(crypto|dns\/promises|events|net))$/,
+    packages: /^(@nats-io\/(jetstream|transport-node)|node:(crypto|dns\/promises|events|net|tls))$/,
   },
   mqtt: {
     values: [

@@ -2,7 +2,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { existsSync, rmSync, statSync } from 'node:fs'
-import { resolve } from 'node:path'
+import { dirname, resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ConfigError, isPairError, reasonOf } from '../../api/errors.js'
 import { openStorage, storageOptionsOf } from '../../member/storage.js'
@@ -12,6 +12,7 @@ import { backUp, restore } from '../../store/backup.js'
 import { incarnationOf } from '../../util/branded.js'
 import { commonFlags, parseFlags, parseOrExit } from '../args.js'
 import { print, printError, printJson } from '../output.js'
+import { createFolder } from '../partitions/folder.js'
 import { localMemberSettings } from '../partitions/settings.js'
 
 const optionsUsage = `options:
@@ -57,6 +58,7 @@ const progressEveryMs = 100
 interface Options {
   readonly path: string
   readonly place: StoragePlace
+  readonly isPartition: boolean
   readonly isJson: boolean
 }
 
@@ -81,11 +83,17 @@ export function backupCommand(args: readonly string[]): Promise<void> {
 }
 
 export function restoreCommand(args: readonly string[]): Promise<void> {
-  return runCopy(args, restoreUsage, 'restored', async ({ path, place }, onProgress) => {
-    if (!statSync(path).isFile()) throw new Error(`${path} is not a file`)
-    const lock = await openStorage(place, async () => {})
-    return (await restore(place, path, onProgress).finally(() => lock.close())).frames
-  })
+  return runCopy(
+    args,
+    restoreUsage,
+    'restored',
+    async ({ path, place, isPartition }, onProgress) => {
+      if (!statSync(path).isFile()) throw new Error(`${path} is not a file`)
+      if (isPartition) createFolder(dirname(place.folder))
+      const lock = await openStorage(place, async () => {})
+      return (await restore(place, path, onProgress).finally(() => lock.close())).frames
+    },
+  )
 }
 
 async function runCopy(args: readonly string[], usage: string, verb: string, copy: Copy) {
@@ -123,7 +131,12 @@ function parseOptions(args: readonly string[]): Options | 'help' {
     incarnationOf(1n),
   )
   if (place === undefined) throw new ConfigError('storage', `${values.config} has no "storage"`)
-  return { path: resolve(path), place, isJson: values.json }
+  return {
+    path: resolve(path),
+    place,
+    isPartition: values.partition !== undefined,
+    isJson: values.json,
+  }
 }
 
 /** One line on standard error that is rewritten in place, if that is a terminal. */

@@ -3,7 +3,7 @@
  * partitions file. On shutdown a standby takes over before this process exits.
  */
 
-import { ConfigError, reasonOf } from '../../api/errors.js'
+import { ConfigError, isPairError, reasonOf } from '../../api/errors.js'
 import { loadAppModule } from '../../service/app-module.js'
 import { commonFlags, exitWithUsage, parseFlags, parseOrExit } from '../args.js'
 import { readSettings } from '../config-file.js'
@@ -49,7 +49,8 @@ export async function runCommand(args: readonly string[]): Promise<void> {
     process.exit(await ('host' in options ? new Supervisor(options).run() : runMember(options)))
   } catch (error) {
     if (error instanceof ConfigError) exitWithUsage(error.message, usage)
-    printError(reasonOf(error))
+    const isPartitions = 'host' in options && isPairError(error)
+    printError(reasonOf(error) + (isPartitions ? ` (${error.code})` : ''))
     process.exit(1)
   }
 }

@@ -4,15 +4,16 @@
  * any order (docs/PARTITIONS.md#moving-a-member).
  */
 
-import { PairError, reasonOf } from '../../api/errors.js'
+import { reasonOf } from '../../api/errors.js'
 import { OperatorClient } from '../../operator/client.js'
-import type { Layout, Partition } from '../../partitions/layout.js'
+import type { Layout, Partition, Seat } from '../../partitions/layout.js'
 import type { AppModule } from '../../service/app-module.js'
 import { type MemberId, peerOf } from '../../util/branded.js'
 import { printWarning } from '../output.js'
 import { RunningMember } from '../running-member.js'
 import { settingsOfMember } from './settings.js'
 import type { Assignment } from './supervisor.js'
+import { ask, type Candidate, survey } from './survey.js'
 
 export interface Plan extends Assignment {
   readonly layout: Layout
@@ -21,16 +22,18 @@ export interface Plan extends Assignment {
 
 interface Placed {
   readonly running: RunningMember
-  readonly member: MemberId
-  readonly host: string
-  readonly token: string | undefined
-  peerHost: string
+  /** As it was when the member started. */
+  readonly candidate: Candidate
+  peer: Seat
+  /** The peer has confirmed this member's address. */
+  isExpected: boolean
   hasFailed: boolean
   /** How many more times to ask for the primary role. */
   failbacks: number
 }
 
 const pollMs = 250
+const confirmEveryMs = 500
 const retryMs = 2_000
 /** A switchover that cannot finish pauses the inputs for this long, so it is tried only a few times. */
 const deadlineMs = 1_000
@@ -114,25 +117,31 @@ export class PartitionRunner {
     const placed = this.#placed
     if (placed === undefined) return wanted && this.#start(partition, wanted)
     if (placed.hasFailed) return this.#close(placed, retryMs)
-    const followed = this.#followPeer(placed, partition)
-    if (placed.member !== wanted || placed.host !== partition[wanted].host)
+    const { member, partition: former } = placed.candidate
+    const followed = this.#followPeer(placed, partition[peerOf(member)])
+    if (member !== wanted || former[member].host !== partition[member].host) {
       return this.#leave(placed)
-    return followed ?? this.#failBack(placed, partition)
+    }
+    return followed ?? (await this.#confirm(placed)) ?? this.#failBack(placed)
   }
 
-  async #start(partition: Partition, member: MemberId): Promise<number> {
-    const { path, isQuiet, isJson, module } = this.#plan
+  async #start(planned: Partition, member: MemberId): Promise<number> {
+    const { path, isQuiet, isJson, module, layout } = this.#plan
     const hasInput = module.service === undefined || module.service.onMessage !== undefined
-    const given = { ...this.#plan.given, warmup: false }
-    const settings = settingsOfMember({ ...this.#plan, given }, partition, member, { hasInput })
-    const token = settings.operatorConfig?.token
-    const objection = await objectionOfPeer(partition, member, token)
-    if (objection !== undefined) return this.#wait(objection)
+    const file = { layout, given: { ...this.#plan.given, warmup: false } }
+    const token = settingsOfMember(file, planned, member).operatorConfig?.token
+    const candidate = { layout, partition: planned, member, token }
+    const finding = await survey(candidate)
+    if (finding.type === 'objection') return this.#wait(`waits, because ${finding.reason}`)
     if (this.#isStopping) return 0
+    // A peer that has yet to move needs this member to hand over to.
+    const peer = finding.type === 'expected' ? finding.peer : planned[peerOf(member)]
+    const partition = { ...planned, [peerOf(member)]: peer }
+    const settings = settingsOfMember(file, partition, member, { hasInput })
     const options = { path, settings, isQuiet, isJson, partition: partition.index }
     const running = await RunningMember.open(module, options)
-    const [{ host }, { host: peerHost }] = [partition[member], partition[peerOf(member)]]
-    const placed = { running, member, host, peerHost, token, hasFailed: false, failbacks: 0 }
+    const isExpected = finding.type === 'expected'
+    const placed = { running, candidate, peer, isExpected, hasFailed: false, failbacks: 0 }
     this.#placed = placed
     running.member.on('role', ({ role }) => {
       if (role === 'primary') placed.failbacks = 0
@@ -167,27 +176,42 @@ export class PartitionRunner {
     return waitMs
   }
 
-  #followPeer(placed: Placed, partition: Partition): number | undefined {
-    const { host, operator } = partition[peerOf(placed.member)]
-    if (host === placed.peerHost) return undefined
-    const { member } = placed.running
-    if (member.status().peer?.condition === 'alive') {
-      return this.#wait(`waits for its peer to leave ${placed.peerHost}; reload the file there`)
+  #followPeer(placed: Placed, seat: Seat): number | undefined {
+    if (seat.host === placed.peer.host) return undefined
+    const { role, peer } = placed.running.member.status()
+    // A member that has just started has not heard its peer yet.
+    const isAwaited = placed.isExpected && peer === undefined && role === 'starting'
+    if (peer?.condition === 'alive' || isAwaited) {
+      return this.#wait(`waits for its peer to leave ${placed.peer.host}; reload the file there`)
     }
-    placed.running.movePeer(host, operator)
-    placed.peerHost = host
+    placed.running.movePeer(seat.host, seat.operator)
+    placed.peer = seat
     return undefined
   }
 
+  /** A member that started while its peer was down may come from an outdated file. */
+  async #confirm(placed: Placed): Promise<number | undefined> {
+    if (placed.isExpected) return undefined
+    const finding = await ask(placed.candidate, placed.peer)
+    if (finding.type === 'alone') return confirmEveryMs
+    placed.isExpected = finding.type === 'expected'
+    if (finding.type === 'expected') return undefined
+    if (placed.running.member.role !== 'primary') return this.#close(placed, 0)
+    return this.#wait(`is primary here, but ${finding.reason}`)
+  }
+
   /** Member `a` asks for the primary role after it has joined, which spreads the primaries. */
-  async #failBack(placed: Placed, { b }: Partition): Promise<number | undefined> {
+  async #failBack(placed: Placed): Promise<number | undefined> {
     const { role, readiness, mixed } = placed.running.member.status()
     // During an upgrade, the operator decides which version is primary.
     if (mixed !== undefined) placed.failbacks = 0
     if (placed.failbacks === 0 || role !== 'standby') return undefined
     if (!readiness.isReady) return pollMs
     placed.failbacks -= 1
-    const peer = new OperatorClient(new URL(`http://${b.operator}`), placed.token)
+    const peer = new OperatorClient(
+      new URL(`http://${placed.peer.operator}`),
+      placed.candidate.token,
+    )
     const request = { to: 'a', reason: 'member a has rejoined (failback)', deadlineMs } as const
     const failure = await peer.switchover(request, 5 * deadlineMs).then(() => undefined, reasonOf)
     if (failure === undefined) return undefined
@@ -205,26 +229,4 @@ export class PartitionRunner {
     }
     return pollMs
   }
-}
-
-/**
- * Why `member` must not start here yet. Its peer would take a second copy's heartbeats for a restart,
- * as when a replaced host returns with an old file. A peer that does not answer has no objection.
- */
-async function objectionOfPeer(
-  partition: Partition,
-  member: MemberId,
-  token: string | undefined,
-): Promise<string | undefined> {
-  const { operator, hostName } = partition[peerOf(member)]
-  const client = new OperatorClient(new URL(`http://${operator}`), token)
-  const peer = await client.memberStatus().catch(() => undefined)
-  if (peer === undefined) return undefined
-  if (peer.pair !== partition.pair) {
-    const text = `${hostName} runs ${peer.pair} where this file has ${partition.pair}; all hosts need the same name and partition count`
-    throw new PairError('ERR_HOTPAIR_PARTITIONS', text)
-  }
-  const expected = peer.addresses?.[member][0]
-  if (expected === partition[member].heartbeat) return undefined
-  return `waits, because ${hostName} expects it at ${expected}; give all hosts the same file, and reload it`
 }

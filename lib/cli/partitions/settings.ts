@@ -5,7 +5,14 @@
 
 import { dirname, join } from 'node:path'
 import { ConfigError } from '../../api/errors.js'
-import { checkBoolean, checkNumber, checkString, invalidType } from '../../config/check.js'
+import {
+  checkBoolean,
+  checkNumber,
+  checkString,
+  invalidType,
+  rejectUnknownKeys,
+} from '../../config/check.js'
+import { optionKeys } from '../../config/index.js'
 import { natsConnector } from '../../nats/connector.js'
 import { type NatsOptions, parseNatsOptions } from '../../nats/options.js'
 import {
@@ -48,6 +55,13 @@ const derivedKeys = [
   ['nats', 'input'],
 ] as const
 
+const notShared = ['pair', 'member', 'members', 'unitSocket', 'app', 'connector', 'signal']
+const fileKeys: ReadonlySet<string> = new Set([
+  ...ownKeys,
+  ...['nats', 'service', 'operator', 'notify', 'secretFile'],
+  ...[...optionKeys].filter((key) => !notShared.includes(key)),
+])
+
 /** Outputs in doubt cost nothing with NATS, and more of them in flight hide its round trip. */
 const natsInFlight = 1_024
 
@@ -59,6 +73,7 @@ export function checkPartitionSettings(given: SettingsObject, warn: Warn): Parti
     const name = inner === undefined ? key : `${key}.${inner}`
     if (value !== undefined) throw new ConfigError(name, `a partitions file cannot have ${name}`)
   }
+  rejectUnknownKeys(given, fileKeys, '')
   const { processes, failback = true } = given
   const file = {
     given,

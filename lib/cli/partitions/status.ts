@@ -14,6 +14,8 @@ export type PartitionState = Summary['state'] | 'unreachable'
 export interface PartitionResult extends QueryResult {
   readonly partition: Partition
   readonly state: PartitionState
+  /** How the running members differ from the file. */
+  readonly mismatch?: string | undefined
 }
 
 const maxParallelQueries = 32
@@ -39,11 +41,28 @@ async function query(partition: Partition, token: string | undefined): Promise<P
     seats.map(({ operator }) => new OperatorClient(new URL(`http://${operator}`), token)),
   )
   const { pair } = result
-  if (pair === undefined || pair.pair === partition.pair) {
-    return { ...result, partition, state: pair?.outlook.state ?? 'unreachable' }
+  if (pair === undefined) return { ...result, partition, state: 'unreachable' }
+  if (pair.pair === partition.pair) {
+    const { state } = pair.outlook
+    const mismatch = mismatchOf(partition, pair)
+    return { ...result, partition, mismatch, state: mismatch && state === 'ok' ? 'at-risk' : state }
   }
   const failures = [`its hosts run ${pair.pair}, but this file has ${partition.pair}`]
   return { ...result, pair: undefined, failures, partition, state: 'unreachable' }
+}
+
+/** A pair that is not where the file says would fail over to a host that clients do not know. */
+function mismatchOf(partition: Partition, { members, outlook }: PairStatus): string | undefined {
+  for (const id of ['a', 'b'] as const) {
+    const { heartbeat, hostName } = partition[id]
+    const addresses = [members.a, members.b].filter(isSeen).map((each) => each.addresses?.[id][0])
+    const other = addresses.find((address) => address !== heartbeat)
+    if (other !== undefined)
+      return `the pair has member ${id} at ${other}, but this file on ${hostName}`
+    if (outlook.state === 'ok' && !isSeen(members[id]))
+      return `member ${id} does not answer on ${hostName}`
+  }
+  return undefined
 }
 
 /** The state of the worst partition. One that nobody answers for counts as down. */
@@ -54,13 +73,13 @@ export function worstState(results: readonly PartitionResult[]): PartitionState 
 }
 
 export function partitionsJson({ name }: Layout, results: readonly PartitionResult[]): string {
-  const partitions = results.map(({ partition, state, pair, failures }) => ({
+  const partitions = results.map(({ partition, state, pair, failures, mismatch }) => ({
     partition: partition.index,
     hosts: { a: partition.a.hostName, b: partition.b.hostName },
     ...(pair && summarize(pair)),
     ...pair,
     state,
-    failures,
+    failures: mismatch === undefined ? failures : [mismatch, ...failures],
   }))
   return printable(JSON.stringify({ name, state: worstState(results), partitions }))
 }
@@ -107,9 +126,10 @@ function cellsOf({ partition, pair }: PartitionResult): readonly string[] {
   ]
 }
 
-function warningsOf({ pair, failures }: PartitionResult): readonly string[] {
+function warningsOf({ pair, failures, mismatch }: PartitionResult): readonly string[] {
   if (pair === undefined) return failures
-  return pair.outlook.state === 'ok' ? problemsOf(pair) : [pair.outlook.because]
+  const causes = pair.outlook.state === 'ok' ? problemsOf(pair) : [pair.outlook.because]
+  return mismatch === undefined ? causes : [mismatch, ...causes]
 }
 
 function problemsOf({ members }: PairStatus): readonly string[] {

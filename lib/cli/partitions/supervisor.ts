@@ -5,14 +5,13 @@
  */
 
 import { type ChildProcess, fork } from 'node:child_process'
-import { mkdirSync, readdirSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import { isDeepStrictEqual } from 'node:util'
 import { ConfigError, PairError, reasonOf } from '../../api/errors.js'
-import type { Layout } from '../../partitions/layout.js'
 import { readSettings, type SettingsObject } from '../config-file.js'
 import { ignoreOutputErrors, print, printJson, printWarning } from '../output.js'
+import { checkFolder, createFolder, rememberPlacement } from './folder.js'
 import { checkPartitionSettings, membersOn, type PartitionSettings } from './settings.js'
 
 export interface HostOptions {
@@ -64,13 +63,19 @@ export class Supervisor {
 
   /** Resolves with the exit code after a signal. Rejects if a member cannot start. */
   async run(): Promise<number> {
-    for (const folder of this.#file.folders) prepareFolder(folder, this.#file.layout)
+    const { folders, layout } = this.#file
+    for (const folder of folders) {
+      createFolder(folder)
+      checkFolder(folder, layout)
+    }
+    for (const folder of folders) rememberPlacement(folder, layout)
     ignoreOutputErrors()
     // A spare host has nothing else to keep it running.
     const keepAlive = setInterval(() => {}, 2 ** 30)
     const failure = await new Promise<StartFailure | undefined>((resolve) => {
       this.#stop = resolve
-      for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, () => this.#stop())
+      for (const signal of ['SIGTERM', 'SIGINT'] as const)
+        process.on(signal, () => this.#onSignal(signal))
       process.on('SIGHUP', () => this.#reload())
       this.#assign(true)
     })
@@ -79,6 +84,13 @@ export class Supervisor {
     clearInterval(keepAlive)
     if (failure === undefined) return 0
     throw failure.isConfig ? new ConfigError('module', failure.message) : new Error(failure.message)
+  }
+
+  /** A second signal ends everything at once. A hung worker would otherwise keep its ports. */
+  #onSignal(signal: NodeJS.Signals): void {
+    if (!this.#isStopping) return this.#stop()
+    for (const { child } of this.#workers) child?.kill('SIGKILL')
+    process.removeAllListeners(signal).kill(process.pid, signal)
   }
 
   #assign(isFirst: boolean): void {
@@ -148,6 +160,7 @@ export class Supervisor {
     try {
       const next = readSettings(this.#options.config, checkPartitionSettings)
       checkReload(this.#file, next)
+      for (const folder of next.folders) rememberPlacement(folder, next.layout)
       this.#file = next
     } catch (error) {
       return printWarning(`the file was not reloaded: ${reasonOf(error)}`)
@@ -160,21 +173,6 @@ function end(child: ChildProcess): Promise<unknown> {
   const ended = new Promise((resolve) => child.once('exit', resolve).once('error', resolve))
   if (child.connected) child.disconnect()
   return ended
-}
-
-/** Creates the parent of the members' folders, and refuses those of another partition count. */
-function prepareFolder(folder: string, { name, partitions }: Layout): void {
-  try {
-    mkdirSync(folder, { mode: 0o700 })
-  } catch (error) {
-    if (Reflect.get(Object(error), 'code') !== 'EEXIST') throw error
-  }
-  const form = new RegExp(`^${name}-\\d+of(\\d+)-[ab]$`)
-  const counts = readdirSync(folder).flatMap((entry) => form.exec(entry)?.[1] ?? [])
-  const other = counts.find((count) => Number(count) !== partitions.length)
-  if (other === undefined) return
-  const text = `${folder} holds the state of ${other} partitions, not ${partitions.length}; the count cannot change, so restore it or use a new name (ERR_HOTPAIR_PARTITIONS)`
-  throw new PairError('ERR_HOTPAIR_PARTITIONS', text)
 }
 
 /** One member of each partition must stay where it is, to hand the state on. */

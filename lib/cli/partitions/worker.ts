@@ -33,7 +33,8 @@ function reportStartFailure(error: unknown): void {
   const isConfig = error instanceof ConfigError
   const code = isPairError(error) && !isConfig ? ` (${error.code})` : ''
   const startFailure: StartFailure = { message: reasonOf(error) + code, isConfig }
-  if (process.connected) process.send?.({ startFailure })
+  // The supervisor disconnects after the first report.
+  if (process.connected) process.send?.({ startFailure }, undefined, undefined, () => {})
 }
 
 async function stop(): Promise<void> {
