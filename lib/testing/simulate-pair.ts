@@ -10,10 +10,11 @@
 import { AssertionError } from 'node:assert'
 import type { PairError } from '../api/errors.js'
 import type { App, InDoubtPolicy, Limits, Output, PlainApp, SharedApp } from '../api/options.js'
-import { invalidValue } from '../config/check.js'
+import { checkString, invalidValue } from '../config/check.js'
 import { parseLimits } from '../config/index.js'
 import type { UntimedEvent } from '../ports/runtime.js'
 import { type SkipAware, skipFrame } from '../server/replica/application.js'
+import { packMessage, streamSourcePrefix } from '../server/replica/broker-input.js'
 import { digestOf } from '../server/replica/digest.js'
 import { VirtualClock } from '../sim/clock.js'
 import type { SimMember, SimOptions } from '../sim/member.js'
@@ -333,6 +334,31 @@ export class PairSimulation<State> {
     return this.#pair.member(id)?.server.current?.state
   }
 
+  /**
+   * Sends a message as a connector would, so that its frame has a `topic`. Each is processed once.
+   *
+   * @throws ConfigError if `topic` is invalid.
+   */
+  publish(
+    topic: string,
+    data: Uint8Array | string,
+    { isRetained = false }: { readonly isRetained?: boolean } = {},
+  ): void {
+    checkString('topic', topic, 1, 10_000)
+    const payload = typeof data === 'string' ? Buffer.from(data) : data
+    const packed = packMessage({ topic, payload, isRetained }, Number.POSITIVE_INFINITY)
+    if (packed) this.enqueue(packed, `${streamSourcePrefix}1/test`)
+  }
+
+  /** Returns the input's sequence number within `source`. */
+  protected enqueue(data: Uint8Array, source: string): number {
+    const sender = this.senders.get(source) ?? new Sender(source)
+    this.senders.set(source, sender)
+    const seq = sender.add(data)
+    this.sendInputs()
+    return seq
+  }
+
   protected sendInputs(): void {
     for (const member of this.#pair.members) {
       for (const sender of this.senders.values()) sender.sendTo(member)
@@ -378,15 +404,10 @@ export class SimulatedPair<State> extends PairSimulation<State> {
    * number within `source` (default `'test'`), starting at 1.
    */
   feed(data: Uint8Array | string, source = 'test'): number {
-    const bytes = typeof data === 'string' ? Buffer.from(data) : Uint8Array.from(data)
-    let sender = this.senders.get(source)
-    if (sender === undefined) {
-      sender = new Sender(source)
-      this.senders.set(source, sender)
-    }
-    const seq = sender.add(bytes)
-    this.sendInputs()
-    return seq
+    return this.enqueue(
+      typeof data === 'string' ? Buffer.from(data) : Uint8Array.from(data),
+      source,
+    )
   }
 
   /** Whether the pair has confirmed input `seq` of `source` to its sender. */

@@ -240,3 +240,36 @@ t.test('receivers detect gaps, conflicting outputs and unmarked repeats', async 
   )
   t.equal(receivers.delivered.length, 5)
 })
+
+t.test(
+  "a connector's stream survives any fault at its start, and outlasts other sources",
+  async (t) => {
+    const app = {
+      init: () => ({}),
+      process(_state, { topic, data, isRetained }, ctx) {
+        if (topic !== undefined)
+          ctx.send(Buffer.from(`${topic} ${Buffer.from(data)} ${isRetained}`))
+      },
+    }
+    const faults = {
+      kill: (pair) => pair.restart(pair.primary),
+      stop: (pair) => pair.stop(pair.primary, 300),
+      switchover: (pair) => pair.switchover(),
+    }
+    for (const [name, fault] of Object.entries(faults)) {
+      for (const delayMs of [0, 0.1, 0.3, 1]) {
+        const pair = await simulatePair({ app, limits: { sources: 2 } })
+        pair.publish('tanks/1', 'first', { isRetained: true })
+        pair.publish('tanks/2', 'second')
+        await pair.advance(delayMs)
+        fault(pair)
+        for (const source of ['x', 'y', 'z']) pair.feed('other', source)
+        pair.publish('tanks/1', 'third')
+        await pair.advance(500)
+        await pair.assertWhole()
+        const expected = ['tanks/1 first true', 'tanks/2 second false', 'tanks/1 third false']
+        t.strictSame(texts(pair), expected, `${name} after ${delayMs} ms`)
+      }
+    }
+  },
+)
