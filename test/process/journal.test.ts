@@ -6,6 +6,7 @@
 import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
 import { replayJournals } from '#lib/replay/replay.js'
@@ -23,6 +24,11 @@ t.test('journals replay identically across a takeover and a resync', async (t) =
   const outside = await Outside.open(t, { journal: { folder }, digestEvery: 50, ...times })
   const { primary, standby } = await outside.startPair()
   await outside.feedThrough(500)
+  // A journal is written in the background, and a kill discards what is still buffered.
+  const [written] = readdirSync(folder).sort()
+  const framesWritten = async () =>
+    (await replayJournals([join(folder, written)], [app])).journals[0]?.frames ?? 0
+  for (let tries = 0; tries < 20 && (await framesWritten()) < 500; tries += 1) await sleep(100)
   // Killed while busy, so its journal ends abruptly.
   outside.feed(200)
   primary.child.kill('SIGKILL')
