@@ -1,5 +1,6 @@
 /** `hotpair run`, `status` and the client with a partitions file, on real processes and one broker. */
 
+import { execFileSync } from 'node:child_process'
 import { connectPartitions, partitionOf } from 'hotpair/client'
 import t from 'tap'
 import { startEtcd } from '../../examples/brokers/servers.js'
@@ -103,9 +104,16 @@ t.test('a primary moves to a new host while calls go on', async (t) => {
 })
 
 t.test('a worker that dies is restarted, and its member a becomes primary again', async (t) => {
-  const [, worker] = site.pids('h2')
+  const [supervisor, worker] = site.pids('h2')
+  const prlimit = (...args) => execFileSync('prlimit', [`--pid=${supervisor}`, ...args]).toString()
+  const limit = prlimit('--nofile', '--output=SOFT', '--noheadings').trim()
+  // Without file descriptors the first restart fails. The supervisor must outlive that, because
+  // its other workers would end with it.
+  prlimit('--nofile=3:')
   process.kill(worker, 'SIGKILL')
   await logged('h2', /ended with SIGKILL; restarting it/)
+  await logged('h2', /failed: .*EMFILE; restarting it/)
+  prlimit(`--nofile=${limit}:`)
   t.strictSame(await client.partition(1).query('balances'), balancesOf(1, 11))
   await site.untilBalanced()
   t.not(site.pids('h2')[1], worker)

@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { mqtt } from 'hotpair/mqtt'
 import t from 'tap'
 import { Witness } from '#lib/arbiter/witness/witness.js'
 import { type WitnessSettings, witnessSettings } from '#lib/cli/commands/witness.js'
@@ -7,7 +8,7 @@ import { memberSettings } from '#lib/cli/member-config.js'
 import { systemClock } from '#lib/runtime/clock.js'
 import { systemFiles } from '#lib/store/atomic-file.js'
 import { freePort } from '../free-port.js'
-import { echo, open, portsOfPair, soon } from '../member/support.js'
+import { echo, nextEvent, open, optionsOf, portsOfPair, soon } from '../member/support.js'
 import { fileSaver, savedForms } from '../saved-files.js'
 import { patient } from './commands.js'
 import { installFormer, releases, skip } from './former.js'
@@ -124,3 +125,19 @@ for (const { first, second, form, unit, isWitnessOld } of [
 }
 
 // 0.1.0 knows neither digest slices nor snapshots without a digest.
+
+t.test('0.1.0 does not pair with a member that has a connector', { skip }, async (t) => {
+  const folder = join(installFormer(t, '0.1.0', releases['0.1.0']), '../..')
+  const former = await import(join(folder, 'node_modules/hotpair/dist/index.js'))
+  const ports = await portsOfPair()
+  // No broker listens there; the setting alone decides.
+  const connector = mqtt({ url: `127.0.0.1:${await freePort()}`, topics: 'in' })
+  const current = await open(t, optionsOf('a', ports, echo([]), { ...patient, connector }))
+  const refused = nextEvent(
+    current.on('fault', () => {}),
+    'refused',
+  )
+  const old = await former.openMember(optionsOf('b', ports, echo([]), patient))
+  t.teardown(() => old.close())
+  t.match(await refused, { code: 'ERR_HOTPAIR_PEER_SETTINGS', message: /connector/ })
+})

@@ -130,21 +130,27 @@ export class Supervisor {
       partitions,
       isFirst,
     }
-    worker.child ??= this.#spawn(worker)
-    // If the worker has ended, its successor gets the current assignment.
-    worker.child.send(assignment, () => {})
+    try {
+      worker.child ??= this.#spawn(worker)
+      // If the worker has ended, its successor gets the current assignment.
+      if (worker.child.connected) worker.child.send(assignment, () => {})
+    } catch (error) {
+      // `fork` throws when memory is short. Ending this process would stop the other workers too.
+      this.#restart(worker, `failed: ${reasonOf(error)}`)
+    }
+  }
+
+  #restart(worker: Worker, cause: string): void {
+    worker.child = undefined
+    if (this.#isStopping) return
+    printWarning(`the worker of partitions ${worker.partitions.join(', ')} ${cause}; restarting it`)
+    setTimeout(() => this.#isStopping || this.#instruct(worker, false), restartMs)
   }
 
   #spawn(worker: Worker): ChildProcess {
     const child = fork(fileURLToPath(new URL('./worker.js', import.meta.url)))
     const onEnd = (cause: string) => {
-      if (worker.child !== child) return
-      worker.child = undefined
-      if (this.#isStopping) return
-      printWarning(
-        `the worker of partitions ${worker.partitions.join(', ')} ${cause}; restarting it`,
-      )
-      setTimeout(() => this.#isStopping || this.#instruct(worker, false), restartMs)
+      if (worker.child === child) this.#restart(worker, cause)
     }
     child.on('message', (message: { readonly startFailure?: StartFailure } | null) => {
       // The application may send messages of its own, as it would to a process manager.
