@@ -95,11 +95,13 @@ function namesSelf({ inSync }: PairRecord, { self, incarnation }: CoreConfig): b
 }
 
 /**
- * Whether the record names only the peer, and the peer has stepped down from its epoch, as a member
- * does when a grant comes too late.
+ * Whether the record names only the peer, and the peer has stepped down from its epoch without
+ * entering it, as a member does when a grant comes too late. A primary that closes steps down too,
+ * but it announces an epoch before it accepts anything in it.
  */
 export function isAbandoned({ inSync, epoch }: PairRecord, peer: PeerView | undefined): boolean {
   if (peer === undefined || peer.presence.renounced < epoch) return false
+  if (peer.presence.epoch >= epoch) return false
   return inSync.every((holder) => holder.incarnation === peer.incarnation)
 }
 

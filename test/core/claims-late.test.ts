@@ -366,3 +366,19 @@ t.test('a primary does what the record was missing for', async (t) => {
   const left = decide(primary({ mode: 'paired', peer: lost() }), kept(both), asA)
   t.equal(left.state.claim?.purpose.type, 'go-solo')
 })
+
+t.test('a peer that closes after using its grant has not abandoned it', async (t) => {
+  const epoch = epochOf(baseEpoch + 3)
+  const taken: ArbiterRecord = { history, epoch, primary: 'b', claim: 8n, inSync: [ofB] }
+  const closed = presence({ role: 'stopped', epoch, renounced: epoch })
+  const orders = [
+    [heard(closed), gone, refused(taken)],
+    [heard(closed), kept(taken), gone],
+    [kept(taken), heard(closed), gone],
+  ]
+  for (const inputs of orders) {
+    let state: State = primary({ mode: 'paired', kept: both, distrustsBefore: 3n })
+    for (const input of inputs) state = decide(state, input, asA).state
+    t.hasStrict(state, { role: 'fenced', claim: undefined })
+  }
+})
