@@ -8,14 +8,9 @@ import { PairError } from '../api/errors.js'
 import type { FileReader, StoragePlace } from '../ports/storage.js'
 import type { LogPosition } from '../wire/storage-entries.js'
 import { bodyOf } from './log-file.js'
+import { type FileBlock, readSnapshotFile } from './read-blocks.js'
 import { writeSnapshotFile } from './snapshot-file.js'
-import {
-  checkOwner,
-  type FileBlock,
-  readSnapshotFile,
-  StorageFolder,
-  sizeOf,
-} from './storage-folder.js'
+import { checkOwner, StorageFolder, sizeOf } from './storage-folder.js'
 import { noFlags } from './storage-log.js'
 
 type OnProgress = (bytes: number, totalBytes: number) => void

@@ -8,24 +8,26 @@
  */
 
 import { join } from 'node:path'
-import { PairError, reasonOf } from '../api/errors.js'
+import { PairError } from '../api/errors.js'
 import type { FileReader, StoragePlace } from '../ports/storage.js'
 import type { JournalHead } from '../wire/journal.js'
-import type { Block } from '../wire/read-journal.js'
 import {
   findLastMark,
   type LinkEntry,
   type LogFlags,
   type MarkEntry,
-  type StorageEntry,
   storageBlocks,
   storageStart,
-  storageVersion,
-  storageVersionOf,
 } from '../wire/storage-entries.js'
 import { bodyOf, LogFile } from './log-file.js'
+import {
+  checkVersion,
+  damageError,
+  type FileBlock,
+  readBlocks,
+  readSnapshotFile,
+} from './read-blocks.js'
 
-const readBytes = 1_048_576
 /** Enough for the head and the link at the start of a file, or the mark at its end. */
 const edgeBytes = 16_384
 const namePattern = /^(\d{10})\.(snapshot|log)$/
@@ -47,17 +49,6 @@ export interface StorageFile {
 export interface Segment extends StorageFile {
   /** Undefined if the start of the file is damaged. */
   readonly link: LinkEntry | undefined
-}
-
-export interface FileBlock extends Block<StorageEntry> {
-  readonly path: string
-}
-
-export function damageError(path: string, offset: number, what: string): PairError {
-  return new PairError(
-    'ERR_HOTPAIR_STORAGE_DAMAGED',
-    `${path} is damaged at offset ${offset}: ${what}`,
-  )
 }
 
 export class StorageFolder {
@@ -309,52 +300,6 @@ export async function createStorageFile(place: StoragePlace, path: string): Prom
 
 export function headOf({ head }: StoragePlace): Uint8Array {
   return bodyOf({ type: 'head', ...head })
-}
-
-/** Yields the blocks of a snapshot or a backup. Returns whether it has a mark. */
-export async function* readSnapshotFile(
-  place: Pick<StoragePlace, 'disk' | 'crc32c'>,
-  file: Omit<StorageFile, 'no'>,
-): AsyncGenerator<FileBlock, boolean> {
-  const { end, hasMark, isEnded } = yield* readBlocks(place, file)
-  if (isEnded) return hasMark
-  throw damageError(file.path, end, 'a block is missing or fails its checksum')
-}
-
-/** Yields the blocks up to the first that is not intact, and returns where that begins. */
-async function* readBlocks(
-  { disk, crc32c }: Pick<StoragePlace, 'disk' | 'crc32c'>,
-  { path, bytes }: Omit<StorageFile, 'no'>,
-): AsyncGenerator<FileBlock, { end: number; hasMark: boolean; isEnded: boolean }> {
-  const blocks = storageBlocks(crc32c)
-  const unreadable = (cause: unknown) => {
-    throw damageError(path, blocks.offset, `it cannot be read (${reasonOf(cause)})`)
-  }
-  const reader = await disk.open(path).catch(unreadable)
-  let [hasMark, isEnded] = [false, false]
-  try {
-    const start = await reader.read(0, storageStart.length).catch(unreadable)
-    checkVersion(path, start)
-    if (storageVersionOf(start) !== storageVersion) return { end: 0, hasMark, isEnded }
-    for (let at = storageStart.length; at < bytes && !blocks.isDamaged; at += readBytes) {
-      blocks.push(await reader.read(at, Math.min(readBytes, bytes - at)).catch(unreadable))
-      for (let block = blocks.next(); block; block = blocks.next()) {
-        hasMark ||= block.entries[0]?.type === 'mark'
-        isEnded = block.entries[0]?.type === 'end'
-        yield { path, ...block }
-      }
-    }
-    return { end: blocks.offset, hasMark, isEnded }
-  } finally {
-    await reader.close()
-  }
-}
-
-function checkVersion(path: string, start: Uint8Array): void {
-  const version = storageVersionOf(start) ?? 0
-  if (version <= storageVersion) return
-  const text = `${path} has format version ${version}, but this release reads only version ${storageVersion}; upgrade hotpair`
-  throw new PairError('ERR_HOTPAIR_STORAGE_FORMAT', text)
 }
 
 /** Throws `ERR_HOTPAIR_STORAGE_FOREIGN` unless `found` names the expected pair and member. */

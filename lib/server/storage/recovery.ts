@@ -11,12 +11,8 @@ import { asPairError, PairError } from '../../api/errors.js'
 import type { RecoveryProgress } from '../../api/status.js'
 import type { ClockPort } from '../../ports/clock.js'
 import type { NoteWriter } from '../../ports/storage.js'
-import {
-  damageError,
-  type FileBlock,
-  type StorageFolder,
-  sizeOf,
-} from '../../store/storage-folder.js'
+import { damageError, type FileBlock } from '../../store/read-blocks.js'
+import { type StorageFolder, sizeOf } from '../../store/storage-folder.js'
 import { noFlags } from '../../store/storage-log.js'
 import { blockHeaderBytes } from '../../wire/journal.js'
 import type { LogFlags } from '../../wire/storage-entries.js'

@@ -1,0 +1,77 @@
+/** Reads and verifies the blocks of one snapshot, log or backup (docs/STORAGE.md#framing). */
+
+import { PairError, reasonOf } from '../api/errors.js'
+import type { StoragePlace } from '../ports/storage.js'
+import type { Block } from '../wire/read-journal.js'
+import {
+  type StorageEntry,
+  storageBlocks,
+  storageStart,
+  storageVersion,
+  storageVersionOf,
+} from '../wire/storage-entries.js'
+
+const readBytes = 1_048_576
+
+/** The first `bytes` of a file. */
+interface FilePart {
+  readonly path: string
+  readonly bytes: number
+}
+
+export interface FileBlock extends Block<StorageEntry> {
+  readonly path: string
+}
+
+export function damageError(path: string, offset: number, what: string): PairError {
+  return new PairError(
+    'ERR_HOTPAIR_STORAGE_DAMAGED',
+    `${path} is damaged at offset ${offset}: ${what}`,
+  )
+}
+
+/** Yields the blocks of a snapshot or a backup. Returns whether it has a mark. */
+export async function* readSnapshotFile(
+  place: Pick<StoragePlace, 'disk' | 'crc32c'>,
+  file: FilePart,
+): AsyncGenerator<FileBlock, boolean> {
+  const { end, hasMark, isEnded } = yield* readBlocks(place, file)
+  if (isEnded) return hasMark
+  throw damageError(file.path, end, 'a block is missing or fails its checksum')
+}
+
+/** Yields the blocks up to the first that is not intact, and returns where that begins. */
+export async function* readBlocks(
+  { disk, crc32c }: Pick<StoragePlace, 'disk' | 'crc32c'>,
+  { path, bytes }: FilePart,
+): AsyncGenerator<FileBlock, { end: number; hasMark: boolean; isEnded: boolean }> {
+  const blocks = storageBlocks(crc32c)
+  const unreadable = (cause: unknown) => {
+    throw damageError(path, blocks.offset, `it cannot be read (${reasonOf(cause)})`)
+  }
+  const reader = await disk.open(path).catch(unreadable)
+  let [hasMark, isEnded] = [false, false]
+  try {
+    const start = await reader.read(0, storageStart.length).catch(unreadable)
+    checkVersion(path, start)
+    if (storageVersionOf(start) !== storageVersion) return { end: 0, hasMark, isEnded }
+    for (let at = storageStart.length; at < bytes && !blocks.isDamaged; at += readBytes) {
+      blocks.push(await reader.read(at, Math.min(readBytes, bytes - at)).catch(unreadable))
+      for (let block = blocks.next(); block; block = blocks.next()) {
+        hasMark ||= block.entries[0]?.type === 'mark'
+        isEnded = block.entries[0]?.type === 'end'
+        yield { path, ...block }
+      }
+    }
+    return { end: blocks.offset, hasMark, isEnded }
+  } finally {
+    await reader.close()
+  }
+}
+
+export function checkVersion(path: string, start: Uint8Array): void {
+  const version = storageVersionOf(start) ?? 0
+  if (version <= storageVersion) return
+  const text = `${path} has format version ${version}, but this release reads only version ${storageVersion}; upgrade hotpair`
+  throw new PairError('ERR_HOTPAIR_STORAGE_FORMAT', text)
+}
