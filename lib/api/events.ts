@@ -71,6 +71,7 @@ export type Verdict = 'process-gone' | 'unreachable' | 'hung'
  * - `renounced`: this member stepped down on request.
  * - `higher-epoch`: a newer epoch exists.
  * - `deliver-stuck`: deliveries stalled (`onStuckDeliver: 'switch'`).
+ * - `disk-failed`: this member's disk blocked all input (`sync: 'always'`).
  * - `suspect`: this member halted before a suspect frame (`onSuspect: 'halt'`).
  * - `reunion`: split-brain resolution.
  * - `invariant`: an internal check failed.
@@ -88,6 +89,7 @@ export type RoleCause =
   | 'higher-epoch'
   | 'peer-lost'
   | 'deliver-stuck'
+  | 'disk-failed'
   | 'closed'
   | 'invariant'
   | 'suspect'

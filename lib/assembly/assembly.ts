@@ -183,7 +183,7 @@ export class Assembly<State> implements LoopPort {
     const { emit, trace, entropy, fault, ended } = this.#owner
     const store: StorePort = {
       save: (record) => this.store?.save(record),
-      note: (record, highest) => this.store?.note(record, highest),
+      note: (...args) => this.store?.note(...args),
     }
     return {
       clock: this.#clock,

@@ -25,6 +25,8 @@ export function coreInputsFromServer(
     ackTimeout: () => post({ type: 'ack-timeout' }),
     deliveryStuck: (hasDelivered) => post({ type: 'stuck', hasDelivered }),
     recovered: (stored) => post({ type: 'recovered', stored }),
+    stored: (epoch) => post({ type: 'stored', epoch }),
+    diskFailed: () => post({ type: 'disk-failed' }),
     drained: () => post({ type: 'drained' }),
     workCounted: (work) => post({ type: 'weighed', ...work }),
     handedOver: (incarnation, former, epoch, isExact) =>

@@ -8,6 +8,7 @@
  */
 
 import { type Epoch, epochOf, type Millis, millis } from '../util/branded.js'
+import { claimId } from '../util/claim-id.js'
 import type { Transition } from './effect.js'
 import type { EventContext } from './event.js'
 import type {
@@ -36,13 +37,23 @@ export function claim<Of extends State>(
   const { kept } = state
   if (state.claim !== undefined || kept === undefined || kept === 'lost')
     return { state, effects: [] }
-  const next: ArbiterRecord = { ...record, claim: BigInt.asUintN(128, context.entropy) }
+  const next: ArbiterRecord = {
+    ...record,
+    claim: claimId(context.entropy, claimedDiskEpoch(state)),
+  }
   const highest = epochOf(Math.max(state.highest, record.epoch))
   const expected = arbiterRecord(state)
   return {
     state: { ...state, claim: { purpose, record: next, expected }, highest },
     effects: [{ type: 'claim', expected, next, delay }],
   }
+}
+
+/** A member that is forced from an outdated or empty disk gives up the epochs that it has lost. */
+function claimedDiskEpoch(state: State): Epoch | undefined {
+  if (state.role !== 'starting') return state.diskEpoch
+  const own = state.outdated ?? state.stored
+  return own?.kind === 'recovered' ? own.epoch : undefined
 }
 
 /** Reads the arbiter's record if it is still unknown. The reply makes the member decide again. */
@@ -107,7 +118,7 @@ export function isAbandoned({ inSync, epoch }: PairRecord, peer: PeerView | unde
 
 /** Whether a claim with this purpose starts a new epoch with the claimant as primary. */
 export function startsEpoch({ type }: ClaimPurpose): boolean {
-  return type !== 'pair' && type !== 'hand-over'
+  return type !== 'pair' && type !== 'hand-over' && type !== 'record-solo'
 }
 
 /** Whether the claim was caused by losing the peer, which a heartbeat can still disprove. */

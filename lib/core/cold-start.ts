@@ -5,9 +5,13 @@
  * A member needs proof that its state is the newest: the peer's own report, or a log which says
  * that the peer was not in sync. The history continues only if nothing that was accepted or sent can
  * be missing. Otherwise a new one begins, so that no output number is used twice.
+ *
+ * A disk may also be missing or an old copy. The records of the arbiter and of the members' folders
+ * can show that, and the members then wait for the newer disk or an operator.
  */
 
-import { type MemberId, nextEpoch } from '../util/branded.js'
+import { epochOf, type MemberId, nextEpoch, peerOf } from '../util/branded.js'
+import { diskEpochOf } from '../util/claim-id.js'
 import { arbiterRecord, isAbandoned } from './claims.js'
 import { isFromObserver } from './presence.js'
 import type {
@@ -30,14 +34,34 @@ export type Comparison = 'wins' | 'loses' | 'tie' | 'pending' | 'stuck'
 /** A member without `storage` counts as empty. */
 const empty: StoredState = { kind: 'empty' }
 
+/** What a member reports of `stored`, given what its folder says that its disk has held. */
+export function checkAgainstFolder(
+  { record, diskEpoch }: StartingState,
+  stored: StoredState,
+  { self, onLoss }: CoreConfig,
+): Pick<StartingState, 'stored' | 'outdated'> {
+  if (record === undefined || onLoss === 'go') return { stored }
+  // A state that the peer loaded in an epoch in which this member ran alone is not enough.
+  const wasAlone = record.inSync.every(({ member }) => member === self)
+  const lostEpoch = epochOf(Math.max(diskEpoch ?? 0, wasAlone ? record.epoch + 1 : 0))
+  if (stored.kind === 'empty') return { stored: { kind: 'empty', lostEpoch } }
+  const isOld = stored.kind === 'recovered' && !stored.isRestored && stored.epoch < (diskEpoch ?? 0)
+  return isOld ? { stored: { kind: 'empty', lostEpoch }, outdated: stored } : { stored }
+}
+
 /** Compares the disks of two starting members. At most one of them wins. */
 export function compareStored(state: StartingState, config: CoreConfig): Comparison {
+  const comparison = compareDisks(state, config)
+  const isDecided = comparison !== 'pending' && comparison !== 'stuck'
+  return isDecided && isNewerStateMissing(state, config) ? 'stuck' : comparison
+}
+
+function compareDisks(state: StartingState, config: CoreConfig): Comparison {
   const [own, other] = [state.stored ?? empty, state.peer?.presence.stored ?? empty]
   if (own.kind === 'recovering' || other.kind === 'recovering') return 'pending'
   if (own.kind === 'recovered' && other.kind === 'recovered') {
     return compareRecovered(own, other, config)
   }
-  if (isNewerDiskGone(state, config.self)) return 'stuck'
   if (own.kind === 'recovered') return covers(own, other) ? 'wins' : 'stuck'
   if (other.kind === 'recovered') return covers(other, own) ? 'loses' : 'stuck'
   return own.kind === 'empty' && other.kind === 'empty' ? 'tie' : 'stuck'
@@ -61,15 +85,62 @@ function compareRecovered(
   return lead > 0 ? 'wins' : 'loses'
 }
 
-/** Whether the peer has restarted empty, although the arbiter shows that it ran without this member. */
-export function isNewerDiskGone(state: StartingState, self: MemberId): boolean {
+/** Whether the records show a newer state than either of two starting members has. */
+export function isNewerStateMissing(state: StartingState, config: CoreConfig): boolean {
+  const [own, other] = [state.stored, state.peer?.presence.stored]
+  const comparison = compareDisks(state, config)
+  if (comparison === 'tie') return hasEarlierHistory(state, config)
+  const [winner, loser] = comparison === 'wins' ? [own, other] : [other, own]
+  if (winner?.kind !== 'recovered' || winner.isRestored) return false
+  if (areDisksBehindRecords(state)) return true
+  if (loser !== undefined && loser.kind !== 'empty') return false
+  // Its peer needed no claim to continue, and the arbiter may have been unreachable since.
+  if (config.hasArbiter && loser !== undefined && winner.isClosed && !winner.isSolo) return true
+  const loserId = comparison === 'wins' ? peerOf(config.self) : config.self
+  const record = earlierArbiterRecord(state, config)
+  if (record === undefined || record.epoch < winner.epoch) return false
+  return record.inSync.every(({ member }) => member === loserId)
+}
+
+/** Whether two members without a usable state must wait instead of starting from `init()`. */
+function hasEarlierHistory(state: StartingState, config: CoreConfig): boolean {
   const { stored, peer } = state
+  const other = peer?.presence.stored
+  if (other !== undefined && peer?.presence.isBlank === false) return true
+  if (config.onLoss === 'go' || (stored === undefined && other === undefined)) return false
+  const isInPeerFolder = other !== undefined && 'lostEpoch' in other
+  return isInPeerFolder || (state.record ?? earlierArbiterRecord(state, config)) !== undefined
+}
+
+/** The arbiter's record, unless it is a grant to one of the running members. */
+function earlierArbiterRecord(state: StartingState, config: CoreConfig): PairRecord | undefined {
   const record = arbiterRecord(state)
-  if (stored?.kind !== 'recovered' || peer?.presence.isBlank !== true) return false
-  if (record === undefined || record.epoch <= stored.epoch) return false
-  return record.inSync.every(
-    ({ member, incarnation }) => member !== self && incarnation !== peer.incarnation,
-  )
+  const running = [config.incarnation, state.peer?.incarnation]
+  return record?.inSync.every(({ incarnation }) => running.includes(incarnation))
+    ? undefined
+    : record
+}
+
+/** Whether a record names an epoch that was on a disk, and no disk that is present reaches it. */
+export function areDisksBehindRecords(state: StartingState): boolean {
+  const disks = [state.stored ?? empty, storedOfPeer(state)]
+  const reached = disks.map((disk) => ('epoch' in disk ? disk.epoch : 0))
+  const lost = disks.map((disk) => (disk.kind === 'empty' ? (disk.lostEpoch ?? 0) : 0))
+  const recorded = diskEpochOf(arbiterRecord(state)?.claim ?? 0n) ?? 0
+  return Math.max(recorded, ...lost) > Math.max(...reached)
+}
+
+/** Whether a policy lets this member continue even if its peer has frames that it lacks. */
+export function isOverriding(state: StartingState, config: CoreConfig): boolean {
+  const [own, other] = [state.stored, storedOfPeer(state)]
+  const isSplit =
+    own?.kind === 'recovered' && other.kind === 'recovered' && isSplitBrain(own, other)
+  return isSplit || config.onLoss === 'go'
+}
+
+/** As `isNewerStateMissing`, for a caller without the configuration. */
+export function isNewerDiskGone(state: StartingState, self: MemberId): boolean {
+  return isNewerStateMissing(state, { self } as CoreConfig)
 }
 
 function isSplitBrain(own: RecoveredState, other: RecoveredState): boolean {
@@ -88,14 +159,16 @@ function wasPrimary({ epoch }: RecoveredState, member: MemberId): boolean {
 
 /**
  * Whether `force()` may prefer this member's state to that of its starting peer, which will not
- * continue by itself: it is unusable, or waits for an operator too.
+ * continue by itself: it is unusable or outdated, or waits for an operator too.
  */
 export function mayOverrulePeer(state: State): boolean {
   const other = state.peer?.presence.stored
   if (state.role !== 'starting') return true
-  const own = state.stored ?? empty
-  if (other?.kind === 'unusable') return own.kind !== 'empty'
+  const own = state.outdated ?? state.stored ?? empty
+  // A peer that reports an empty disk here has an outdated state.
+  if (other?.kind === 'unusable' || other?.kind === 'empty') return own.kind !== 'empty'
   if (other?.kind !== 'recovered') return false
+  if (own.kind !== 'empty' && areDisksBehindRecords(state)) return true
   return own.kind === 'recovered' ? isSplitBrain(own, other) : !covers(other, own)
 }
 
@@ -109,14 +182,18 @@ export function mayResumeAlone(
   return isProvenAlone(state, own, config)
 }
 
-/** A later epoch without this member, wherever it is recorded, outdates the claim of its log. */
+/**
+ * A later epoch without this member, wherever it is recorded, outdates the claim of its log. So does
+ * a later epoch that was on its disk, which must then be an old copy.
+ */
 function isProvenAlone(state: StartingState, own: RecoveredState, { self }: CoreConfig): boolean {
   const agrees = (record: PairRecord | undefined) =>
     record === undefined ||
     record.epoch < own.epoch ||
     record.inSync.every(({ member }) => member === self)
   const isPeerOlder = (state.peer?.presence.epoch ?? 0) <= own.epoch
-  return own.isSolo && isPeerOlder && agrees(state.record) && agrees(arbiterRecord(state))
+  if (!own.isSolo || !isPeerOlder || areDisksBehindRecords(state)) return false
+  return agrees(state.record) && agrees(arbiterRecord(state))
 }
 
 /**
@@ -125,7 +202,9 @@ function isProvenAlone(state: StartingState, own: RecoveredState, { self }: Core
  */
 export function mayBeginEmpty(state: StartingState, config: CoreConfig): boolean {
   const { peer, record } = state
-  if (peer?.condition === 'alive' && isFromObserver(peer.presence)) return true
+  if (peer?.condition === 'alive' && isFromObserver(peer.presence)) {
+    return !hasEarlierHistory(state, config)
+  }
   if (!config.hasArbiter) return config.onLoss === 'go'
   return record === undefined && typeof state.kept !== 'object'
 }
@@ -146,7 +225,10 @@ export function hasEverything(
 ): boolean {
   const other = storedOfPeer(state)
   if (!own.isComplete || (other.kind === 'recovered' && other.isSolo)) return false
-  return isProvenAlone(state, own, config) || ('isComplete' in other && other.isComplete)
+  if (isProvenAlone(state, own, config)) return true
+  // A peer that was closed before this member's epoch began cannot vouch for what followed it.
+  const isOldCopy = other.kind === 'recovered' && other.isClosed && other.epoch < own.epoch
+  return 'isComplete' in other && other.isComplete && !isOldCopy
 }
 
 /** Whether this member was the last primary, so that its peer sent nothing afterwards. */

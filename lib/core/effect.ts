@@ -37,6 +37,8 @@ export interface HistoryStart {
   readonly over: 'nothing' | 'state' | 'stored'
   /** With `stored`: the peer has sent no output since this member's log ended. */
   readonly wasLastPrimary?: boolean
+  /** With `stored`: an operator or a policy has chosen this state, whatever the peer holds. */
+  readonly isOverriding?: true
   /** A buffered frame to skip. */
   readonly skip?: number
 }

@@ -29,6 +29,10 @@ export type CoreInput =
   | { readonly type: 'opened'; readonly remembered?: PersistedState }
   /** The answer to the effect `recover`. */
   | { readonly type: 'recovered'; readonly stored: StoredState }
+  /** `epoch` has reached this member's disk. */
+  | { readonly type: 'stored'; readonly epoch: Epoch }
+  /** This primary's disk blocks all input, and the standby's has every frame. */
+  | { readonly type: 'disk-failed' }
   /** A heartbeat of the peer changed something or ended a silence. See `PeerView`. */
   | {
       readonly type: 'heard'
@@ -157,5 +161,5 @@ export type ArbiterEvent = Extract<Event, { type: 'kept' | 'granted' | 'refused'
 /** The events that the handler of the current role receives. */
 export type RoleEvent = Exclude<
   Event,
-  ArbiterEvent | { type: 'force-asked' | 'force-cancelled' | 'recovered' }
+  ArbiterEvent | { type: 'force-asked' | 'force-cancelled' | 'recovered' | 'stored' }
 >

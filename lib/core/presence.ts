@@ -71,7 +71,7 @@ function storedPresence(state: StartingState, config: CoreConfig): Partial<Prese
   return {
     stored,
     renounced,
-    isBlank: stored.kind === 'empty',
+    isBlank: stored.kind === 'empty' && state.outdated === undefined,
     epoch: 'epoch' in stored ? stored.epoch : none,
     history: 'history' in stored ? stored.history : undefined,
   }

@@ -58,9 +58,19 @@ export interface Presence {
 /** What a starting member has on its disk (docs/PROTOCOL.md#26). */
 export type StoredState =
   | { readonly kind: 'recovering' }
-  | { readonly kind: 'empty' }
+  | EmptyState
   | RecoveredState
   | UnusableState
+
+/** A disk without a state, or with one that the member knows to be outdated. */
+export interface EmptyState {
+  readonly kind: 'empty'
+  /**
+   * Set if the member's folder shows an earlier history. The peer's state replaces the lost one
+   * only if it reaches this epoch.
+   */
+  readonly lostEpoch?: Epoch
+}
 
 interface LogEnd {
   /** The last epoch in the log. */
@@ -77,6 +87,10 @@ export interface RecoveredState extends LogEnd {
   readonly history: HistoryId
   /** The member was solo primary, and has not let its peer pair since. */
   readonly isSolo: boolean
+  /** The log ends with a clean close. */
+  readonly isClosed?: true
+  /** An operator has restored it from a backup, and so knows that it is old. */
+  readonly isRestored?: true
 }
 
 /** A log that is damaged, of another version or halted before a suspect frame. */
@@ -111,12 +125,14 @@ export interface PersistedState {
   readonly record: PairRecord | undefined
   /** This member has never used an epoch above this one. */
   readonly highest: Epoch
+  readonly diskEpoch?: Epoch
 }
 
 /** The record as stored by an arbiter. */
 export interface ArbiterRecord extends PairRecord {
   /**
-   * The 128-bit random ID of the claim that wrote it. It reveals the outcome if a reply is lost.
+   * The ID of the claim that wrote it (`util/claim-id.ts`). It reveals the outcome if a reply is
+   * lost.
    */
   readonly claim: bigint
 }
@@ -145,6 +161,8 @@ export type ClaimPurpose =
   | { readonly type: 'take-back' }
   /** Continue without a standby, in a new epoch. */
   | { readonly type: 'go-solo' }
+  /** Bring the record up to date with the epoch in which this member already runs solo. */
+  | { readonly type: 'record-solo' }
   /** Record the follower (`mirror`) as in sync. */
   | { readonly type: 'pair'; readonly mirror: Incarnation }
   /** Record the peer as primary, for a switchover. */
@@ -201,6 +219,8 @@ export interface CommonState {
   readonly kept: ArbiterRecord | 'nothing' | 'lost' | undefined
   /** The pending claim, at most one. It may be granted at any time, so it never times out. */
   readonly claim: Claim | undefined
+  /** The last epoch that this member's storage is known to have held, also before a restart. */
+  readonly diskEpoch?: Epoch
 }
 
 /** The fields of the roles to which `force()` can apply. */
@@ -222,6 +242,8 @@ export interface StartingState extends ForceableState {
   readonly draw: bigint
   /** Set if the member has `storage`. */
   readonly stored?: StoredState
+  /** A state older than `diskEpoch`. It counts as an empty disk, except for `force()`. */
+  readonly outdated?: RecoveredState
   /** The epoch from which a member with `storage` stepped down before it returned to this role. */
   readonly renounced?: Epoch
 }

@@ -13,10 +13,10 @@ import type { ArbiterEvent, Event } from './event.js'
 import { extendStepDownToClaim, presenceOf } from './presence.js'
 import { emitResync, newResync } from './resync.js'
 import { onArbiterEvent } from './roles/arbiter-replies.js'
-import { onFenced } from './roles/fenced.js'
+import { compareIfPeerRestarted, onFenced } from './roles/fenced.js'
 import { cancelForce, onForceAsked, resumeForce } from './roles/force.js'
 import { onLoading } from './roles/loading.js'
-import { onPrimary } from './roles/primary.js'
+import { onPrimary, recordSolo } from './roles/primary.js'
 import { onStandby } from './roles/standby.js'
 import { onRecovered, onStarting } from './roles/starting.js'
 import { endSwitchover } from './roles/switchover.js'
@@ -62,13 +62,23 @@ export function step(state: State, received: Event, config: CoreConfig): Transit
   const observed = updatePeer(state, event, config)
   if (observed === undefined) return stay(state)
   const decided = chain(observed, (updated) => decide(updated, event, config))
-  return announceChanges(state, endSwitchover(state, decided, event), config)
+  const settled = chain(decided, (next) => followUp(next, event, config))
+  return announceChanges(state, endSwitchover(state, settled, event), config)
+}
+
+/** Actions that depend only on the state, whichever event has led to it. */
+function followUp(state: State, event: Event, config: CoreConfig): Transition<State> {
+  if (state.role === 'primary') return recordSolo(state, event, config)
+  return state.role === 'fenced' ? compareIfPeerRestarted(state, event, config) : stay(state)
 }
 
 function decide(state: State, event: Event, config: CoreConfig): Transition<State> {
   if (isArbiterEvent(event)) return onArbiterEvent(state, event, config)
   if (event.type === 'force-asked') return onForceAsked(state, event, config)
   if (event.type === 'force-cancelled') return cancelForce(state)
+  if (event.type === 'stored') {
+    return stay(state.role === 'stopped' ? state : { ...state, diskEpoch: event.epoch })
+  }
   if (event.type === 'recovered') {
     return chain(onRecovered(state, event, config), (next) => resumeForce(next, event, config))
   }

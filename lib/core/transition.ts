@@ -88,8 +88,8 @@ export function newHistory(context: EventContext): HistoryId {
 
 /** The fields that carry over into any new role. */
 export function commonFields(state: State): CommonState {
-  const { peer, link, record, highest, highestAtAsk, kept, claim } = state
-  return { peer, link, record, highest, highestAtAsk, kept, claim }
+  const { peer, link, record, highest, highestAtAsk, kept, claim, diskEpoch } = state
+  return { peer, link, record, highest, highestAtAsk, kept, claim, ...(diskEpoch && { diskEpoch }) }
 }
 
 /**

@@ -31,8 +31,8 @@ export interface StorePort {
    * that already holds.
    */
   save(record: PairRecord): Promise<void> | undefined
-  /** Stores the newest record and the highest known epoch in the background. */
-  note(record: PairRecord | undefined, highest: Epoch): void
+  /** Stores the newest record, the highest known epoch and `State.diskEpoch` in the background. */
+  note(record: PairRecord | undefined, highest: Epoch, diskEpoch?: Epoch): void
 }
 
 /** A `PairEvent` without its timestamp. */

@@ -101,6 +101,10 @@ export interface ServerEvents {
   handedOver(from: Incarnation, former: Epoch, epoch: Epoch, isExact: boolean): void
   /** Answers `ServerPort.recover`. */
   recovered(stored: StoredState): void
+  /** `epoch` has reached the disk. */
+  stored(epoch: Epoch): void
+  /** This primary's disk has blocked input for some time, and the standby's disk works. */
+  diskFailed(): void
   fault(error: PairError, frameNo?: number, channel?: string): void
   takeover(report: TakeoverReport): void
   /** A suspect frame was skipped. */

@@ -119,7 +119,7 @@ export class Runtime {
     this.#effects.push(...effects)
     if (state !== from) {
       trace(from, input, state)
-      store.note(state.record, state.highest)
+      store.note(state.record, state.highest, state.diskEpoch)
     }
     unit.watch('distrustsBefore' in state && state.distrustsBefore !== undefined)
   }

@@ -19,6 +19,7 @@ import { Sequencer } from './input/sequencer.js'
 import { releaseData } from './output/channel-queue.js'
 import type { Channel, OutputItem } from './output/channels.js'
 import { Delivery } from './output/delivery.js'
+import type { EpochCause } from './replica/epoch-history.js'
 import type { LoggedFrame } from './replica/frame-log.js'
 import type { Replica } from './replica/replica.js'
 import type { SoloLog } from './replica/solo-log.js'
@@ -113,11 +114,11 @@ export class Primary<State> {
   }
 
   /** Becomes primary, or continues in a new epoch, after the last frame processed. */
-  beginEpoch(epoch: Epoch, mode: 'solo' | 'paired'): void {
+  beginEpoch(epoch: Epoch, mode: 'solo' | 'paired', cause: EpochCause | undefined): void {
     this.#epoch = epoch
     this.#lastNumbered = this.#replica.frameNo
     this.delivery.isBoundByNotices = mode === 'paired'
-    this.#replica.beginEpoch(epoch)
+    this.#replica.beginEpoch(epoch, cause)
     this.#storage?.beginEpoch(mode)
     if (mode === 'paired') this.#replica.endExpectedCollections()
     const { epochHistory, formerFrames, ledger } = this.#replica

@@ -28,6 +28,7 @@ import type { ServerEvents, ServerOptions, ServerPort } from '../ports/server.js
 import { type Epoch, type Incarnation, millis } from '../util/branded.js'
 import type { Message } from '../wire/message.js'
 import { readMessage } from '../wire/read-message.js'
+import { DiskWatch } from './disk-watch.js'
 import { bufferedSourceOf, type Input } from './input/queue.js'
 import { VersionComparison } from './mixed-version.js'
 import { Primary } from './primary.js'
@@ -58,6 +59,7 @@ export class Server<State> implements ServerPort {
   readonly #soloLog: SoloLog
   readonly #versions: VersionComparison
   readonly #primary: Primary<State>
+  readonly #diskWatch: DiskWatch<State>
   #link: PeerLink | undefined
   /** The problems that this member has reported over the current link, as JSON. */
   #sentCauses = '{}'
@@ -98,6 +100,8 @@ export class Server<State> implements ServerPort {
     this.standby = new Standby(context)
     this.switchover = new Switchover(context, this.#primary, this.replicator, this.standby)
     this.takeover = new Takeover(context, this.#primary, this.standby)
+
+    this.#diskWatch = new DiskWatch(context)
 
     this.#scheduleTimeoutCheck()
   }
@@ -186,9 +190,16 @@ export class Server<State> implements ServerPort {
     this.#primary.onDurable()
     this.replicator.beginPairingIfStored()
     this.standby.onDurable()
+    this.#diskWatch.onWritten()
   }
 
-  /** Periodically forwards overdue inputs and reports a follower that has stopped acknowledging. */
+  get #isStandbyHealthy(): boolean {
+    const { isSolo, outbound } = this.#primary
+    const diskProblem = this.peerCauses['storage-blocking'] ?? this.peerCauses['storage-failing']
+    return !isSolo && outbound?.unacknowledgedCount === 0 && diskProblem === undefined
+  }
+
+  /** Periodically forwards overdue inputs, and reports a follower or a disk that has stopped working. */
   #scheduleTimeoutCheck(): void {
     const { clock, windowMs, ackTimeoutMs } = this.#options
     const periodMs = Math.min(windowMs, ackTimeoutMs) / 4
@@ -201,6 +212,7 @@ export class Server<State> implements ServerPort {
       // If this timer fired late, acknowledgements may be unread in the socket buffer. Skip the
       // timeout check this round.
       if (isOverdue && now - dueAt < periodMs) this.#events.ackTimeout()
+      this.#diskWatch.check(this.#isStandbyHealthy, () => this.isPrimary)
       this.#scheduleTimeoutCheck()
     })
   }
@@ -221,7 +233,7 @@ export class Server<State> implements ServerPort {
   }
 
   goSolo(epoch: Epoch): void {
-    this.#primary.beginEpoch(epoch, 'solo')
+    this.#primary.beginEpoch(epoch, 'solo', 'failover')
     this.#primary.commit()
   }
 

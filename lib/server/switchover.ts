@@ -131,7 +131,7 @@ export class Switchover<State> implements SwitchoverPort {
 
   acceptHandOver(epoch: Epoch, formerPrimary: Incarnation): void {
     this.#standby.finish()
-    this.#primary.beginEpoch(epoch, 'paired')
+    this.#primary.beginEpoch(epoch, 'paired', 'failover')
     const start = { requestNo: this.#peerRequestNo, epoch, frameNo: this.#replica.frameNo }
     this.#replicator.replicateToFormerPrimary(formerPrimary, start)
     for (const input of this.#standby.takeBufferedInputs()) this.#primary.receive(input)

@@ -17,6 +17,7 @@ import { deriveSeries, type MixedOutputTracker } from './mixed-version.js'
 import type { Delivery } from './output/delivery.js'
 import type { Ledger } from './output/ledger.js'
 import type { Primary } from './primary.js'
+import type { EpochCause } from './replica/epoch-history.js'
 import type { Standby } from './standby.js'
 import { renumber } from './storage/player.js'
 
@@ -81,7 +82,7 @@ export class Takeover<State> {
     })
     const reconciledAt = clock.now()
 
-    this.#becomePrimary(epoch)
+    this.#becomePrimary(epoch, 'failover')
     const doneAt = clock.now()
     events.takeover({
       epoch,
@@ -100,7 +101,8 @@ export class Takeover<State> {
   }
 
   /** Starts a history from the application's `init()` or from the existing state. */
-  beginHistory({ history, epoch, over, skip, wasLastPrimary = false }: HistoryStart): void {
+  beginHistory(start: HistoryStart): void {
+    const { history, epoch, over, skip, wasLastPrimary = false } = start
     const { replica, storage, options } = this.#context
     if (over === 'nothing') {
       replica.init(history)
@@ -112,7 +114,7 @@ export class Takeover<State> {
       const isExact = wasLastPrimary && storage?.wasClosed
       this.#carryStateInto(history, isExact ? options.inFlight : Number.POSITIVE_INFINITY)
     }
-    this.#becomePrimary(epoch)
+    this.#becomePrimary(epoch, over === 'state' || start.isOverriding ? 'override' : undefined)
   }
 
   /**
@@ -170,8 +172,8 @@ export class Takeover<State> {
     return this.#standby.epoch === undefined ? this.#context.replica.frameNo : this.#standby.acked
   }
 
-  #becomePrimary(epoch: Epoch): void {
-    this.#primary.beginEpoch(epoch, 'solo')
+  #becomePrimary(epoch: Epoch, cause: EpochCause | undefined): void {
+    this.#primary.beginEpoch(epoch, 'solo', cause)
     this.#primary.flushOutputs()
     for (const input of this.#standby.takeBufferedInputs()) this.#primary.receive(input)
     this.#primary.commit()

@@ -15,6 +15,7 @@ import type { PairRecord, PersistedState } from '../core/state.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import type { StorePort } from '../ports/runtime.js'
 import { type Epoch, epochOf, type MemberId, millis } from '../util/branded.js'
+import { claimId, diskEpochOf } from '../util/claim-id.js'
 import { decodeRecord, encodeRecord } from '../wire/record.js'
 import { decodeRecordFile, encodeRecordFile } from '../wire/record-file.js'
 import { AtomicFile, type Files } from './atomic-file.js'
@@ -38,6 +39,8 @@ interface StoredRecord {
   readonly reserved: Epoch
   /** Undefined until the member knows of an epoch. */
   readonly record: PairRecord | undefined
+  /** The last epoch that the member's storage has held. It is stored only with a record. */
+  readonly diskEpoch?: Epoch | undefined
 }
 
 /** A caller of `save` that waits until `record` is durable. */
@@ -68,6 +71,7 @@ export class RecordStore implements StorePort {
   /** The latest record, which may not be on disk yet. */
   #record: PairRecord | undefined
   #highest: Epoch
+  #diskEpoch: Epoch | undefined
   #waiters: Waiter[] = []
   #writing: Promise<void> | undefined
   #retryMs = 0
@@ -81,6 +85,7 @@ export class RecordStore implements StorePort {
     this.#durable = stored
     this.#record = stored.record
     this.#highest = stored.reserved
+    this.#diskEpoch = stored.diskEpoch
     this.path = file.path
   }
 
@@ -108,7 +113,8 @@ export class RecordStore implements StorePort {
   }
 
   get remembered(): PersistedState {
-    return { record: this.#durable.record, highest: this.#durable.reserved }
+    const { record, reserved: highest, diskEpoch } = this.#durable
+    return { record, highest, ...(diskEpoch && { diskEpoch }) }
   }
 
   /** The file is out of date because a write has failed or stalled. */
@@ -134,7 +140,8 @@ export class RecordStore implements StorePort {
     })
   }
 
-  note(record: PairRecord | undefined, highest: Epoch): void {
+  note(record: PairRecord | undefined, highest: Epoch, diskEpoch?: Epoch): void {
+    this.#diskEpoch = diskEpoch ?? this.#diskEpoch
     this.#record = record ?? this.#record
     this.#highest = epochOf(Math.max(this.#highest, highest))
     if (this.#retryTimer === undefined) this.#write()
@@ -159,8 +166,9 @@ export class RecordStore implements StorePort {
 
   /** True if the record has changed, a caller waits, or half of the reserved epochs are used. */
   get #needsWrite(): boolean {
-    const { record, reserved } = this.#durable
+    const { record, reserved, diskEpoch } = this.#durable
     if (this.#waiters.length > 0 || this.#record !== record) return true
+    if (this.#diskEpoch !== diskEpoch) return true
     return this.#highest + epochsAhead / 2 > reserved
   }
 
@@ -203,7 +211,7 @@ export class RecordStore implements StorePort {
   async #writeOnce(): Promise<void> {
     const { pair, member } = this.#options
     const reserved = epochOf(this.#highest + epochsAhead)
-    const next: StoredRecord = { reserved, record: this.#recordToWrite }
+    const next: StoredRecord = { reserved, record: this.#recordToWrite, diskEpoch: this.#diskEpoch }
     try {
       await this.#file.save(encodeMemberFile(pair, member, next))
     } catch (error) {
@@ -253,9 +261,10 @@ function folderError(message: string, cause?: unknown): PairError {
 export function encodeMemberFile(
   pair: string,
   member: MemberId,
-  { reserved, record }: StoredRecord,
+  { reserved, record, diskEpoch }: StoredRecord,
 ): Uint8Array {
-  const tail = record === undefined ? new Uint8Array(0) : encodeRecord({ ...record, claim: 0n })
+  const claim = claimId(0n, diskEpoch)
+  const tail = record === undefined ? new Uint8Array(0) : encodeRecord({ ...record, claim })
   const content = Buffer.alloc(headerBytes + tail.length)
   content.writeUInt8(members.indexOf(member))
   content.writeBigUInt64LE(BigInt(reserved), 8)
@@ -284,5 +293,7 @@ export function decodeMemberFile(
   const record = decodeRecord(content.subarray(headerBytes))
   if (record === undefined) return unsupported
   const { history, epoch, primary, inSync } = record
-  return { reserved: highest, record: { history, epoch, primary, inSync } }
+  const diskEpoch = diskEpochOf(record.claim)
+  const stored = { reserved: highest, record: { history, epoch, primary, inSync } }
+  return { ...stored, ...(diskEpoch && { diskEpoch }) }
 }

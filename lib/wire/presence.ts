@@ -16,7 +16,8 @@
  * A starting member with `storage` uses fields that 0.1.0 ignores in that role:
  *
  *      48 u48 stored frames   54 u8 kind of stored state (from 1)
- *      55 u8 flags (1: complete, 2: solo or salvageable)
+ *      55 u8 flags (1: complete, 2: solo or salvageable, 4: closed, 8: restored)
+ *      48 u48 lost epoch, if the disk is empty and flag 1 is set
  *      16 u48 epoch of the last frame, if the state is unusable
  *
  * Little-endian. Reserved bytes must be zero, so that a later version can use them.
@@ -26,6 +27,7 @@ import type { Mode, ResyncReason, Role, SplitBrainWork } from '../api/events.js'
 import type { Presence, ResyncInfo, StoredState } from '../core/state.js'
 import { type Epoch, epochOf, incarnationOf, millis } from '../util/branded.js'
 import { epochAt, historyFromBytes, historyToBytes, safeIntegerAt } from './fields.js'
+import { maxU48 } from './packet.js'
 
 /** A test compares this with the addon's `facts.presenceBytes`. */
 export const presenceBytes = 128
@@ -83,17 +85,28 @@ export function encodePresence(presence: Presence): Uint8Array {
 
 function writeStored(bytes: Buffer, stored: StoredState): void {
   bytes.writeUInt8(storedKinds.indexOf(stored.kind), 54)
+  if (stored.kind === 'empty' && stored.lostEpoch !== undefined) {
+    bytes.writeUIntLE(Math.min(stored.lostEpoch, maxU48), 48, 6)
+    bytes.writeUInt8(1, 55)
+  }
   if (!('frames' in stored)) return
-  const hasFlag = stored.kind === 'recovered' ? stored.isSolo : stored.isSalvageable
+  const flags =
+    stored.kind === 'recovered'
+      ? [stored.isComplete, stored.isSolo, stored.isClosed, stored.isRestored]
+      : [stored.isComplete, stored.isSalvageable]
   bytes.writeUIntLE(stored.frames, 48, 6)
-  bytes.writeUInt8(Number(stored.isComplete) | (Number(hasFlag) << 1), 55)
+  bytes.writeUInt8(
+    flags.reduce((bits, isSet, at) => (isSet ? bits | (1 << at) : bits), 0),
+    55,
+  )
   if (stored.kind === 'unusable') bytes.writeUIntLE(stored.frameEpoch, 16, 6)
 }
 
 /** The fields of a starting member with `storage`; none if there are no valid ones. */
 function storedAt(bytes: Buffer, epoch: Epoch): Partial<Presence> {
   const kind = storedKinds[bytes.readUInt8(54)]
-  const [isComplete, hasFlag] = [(bytes.readUInt8(55) & 1) > 0, (bytes.readUInt8(55) & 2) > 0]
+  const has = (bit: number) => (bytes.readUInt8(55) & bit) > 0
+  const [isComplete, hasFlag] = [has(1), has(2)]
   const end = { epoch, frames: bytes.readUIntLE(48, 6), isComplete }
   const history = historyFromBytes(bytes.subarray(16, 32))
   if (kind === 'unusable') {
@@ -101,9 +114,16 @@ function storedAt(bytes: Buffer, epoch: Epoch): Partial<Presence> {
     const stored = { kind, ...end, frameEpoch, isSalvageable: hasFlag }
     return { stored, inSync: undefined, history: undefined }
   }
+  if (kind === 'empty' && has(1)) {
+    return { stored: { kind, lostEpoch: epochOf(end.frames) }, inSync: undefined }
+  }
   if (kind === 'recovering' || kind === 'empty') return { stored: { kind }, inSync: undefined }
   if (kind === undefined || history === undefined) return {}
-  return { stored: { kind, ...end, history, isSolo: hasFlag }, inSync: undefined }
+  const notes = {
+    ...(has(4) && { isClosed: true as const }),
+    ...(has(8) && { isRestored: true as const }),
+  }
+  return { stored: { kind, ...end, history, isSolo: hasFlag, ...notes }, inSync: undefined }
 }
 
 /** Returns undefined if `bytes` is not a valid presence of this version. */

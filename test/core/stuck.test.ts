@@ -1,4 +1,4 @@
-/** When a primary with stuck deliveries steps down, and when it stays. */
+/** When a primary with stuck deliveries or a failed disk steps down, and when it stays. */
 
 import t from 'tap'
 import type { CoreInput } from '#lib/core/event.js'
@@ -27,10 +27,16 @@ import {
 const switches: CoreConfig = { ...a, onStuckDeliver: 'switch' }
 const stuck: CoreInput = { type: 'stuck', hasDelivered: false }
 const stuckAgain: CoreInput = { type: 'stuck', hasDelivered: true }
+const diskFailed: CoreInput = { type: 'disk-failed' }
 const paired = primary({ mode: 'paired' })
 const given = primary({ mode: 'paired', isGiven: true })
 
-function givesAway(name: string, from: PrimaryState, event: CoreInput): void {
+function givesAway(
+  name: string,
+  from: PrimaryState,
+  event: CoreInput,
+  cause = 'deliver-stuck',
+): void {
   const { peer: view, link, record, highest } = from
   const to = fenced({ peer: view, link, record, highest })
   transition(name, {
@@ -44,7 +50,7 @@ function givesAway(name: string, from: PrimaryState, event: CoreInput): void {
       { type: 'demote' },
       { type: 'drop-stream' },
       announce(to, switches),
-      roleEmitted(from, to, 'deliver-stuck'),
+      roleEmitted(from, to, cause),
     ],
   })
 }
@@ -55,6 +61,7 @@ givesAway(
   given,
   stuckAgain,
 )
+givesAway('a primary whose disk blocks input steps down', given, diskFailed, 'disk-failed')
 ignored('and not before: roles do not go to and fro', given, stuck, switches)
 ignored('by default it tries again', paired, stuck, a)
 
@@ -73,8 +80,10 @@ const keeps: Readonly<Record<string, PrimaryState>> = {
   'the other is hung': primary({ mode: 'paired', peer: hung }),
   'the other has not heard that it is in sync': primary({ mode: 'paired', peer: unpaired }),
 }
-for (const [why, from] of Object.entries(keeps))
+for (const [why, from] of Object.entries(keeps)) {
   ignored(`it stays primary while ${why}`, from, stuck, switches)
+  ignored(`it stays primary with a failed disk while ${why}`, from, diskFailed, a)
+}
 
 for (const from of [standby(), loading(), fenced()]) {
   ignored(`in role ${from.role} nothing is delivered`, from, stuck, { ...switches, self: 'b' })

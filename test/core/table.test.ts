@@ -53,6 +53,7 @@ const incarnations = [self, other, newborn, incarnationOf(2n ** 64n - 1n)]
 
 const disks: readonly StoredState[] = [
   empty,
+  { kind: 'empty', lostEpoch: baseEpoch },
   recovered({ isSolo: true }),
   recovered({ epoch: epochOf(2 ** 48), frames: 0, history: otherHistory }),
   unusable(),
@@ -96,6 +97,8 @@ const inputs: readonly CoreInput[] = [
   { type: 'force-cancelled' },
   { type: 'load-failed' },
   { type: 'ack-timeout' },
+  { type: 'disk-failed' },
+  { type: 'stored', epoch: baseEpoch },
   { type: 'stuck', hasDelivered: true },
   { type: 'stuck', hasDelivered: false },
   { type: 'switchover-asked', deadline: millis(0) },

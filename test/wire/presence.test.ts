@@ -175,7 +175,10 @@ t.test('a stored state has fixed bytes', async (t) => {
   const golden: readonly (readonly [StoredState, string, string])[] = [
     [{ kind: 'recovering' }, zeros, '0000000000000100'],
     [{ kind: 'empty' }, zeros, '0000000000000200'],
+    [{ kind: 'empty', lostEpoch: frameEpoch }, zeros, '6300000000000201'],
     [recovered, storedHistory, '0102030405060301'],
+    [{ ...recovered, isClosed: true }, storedHistory, '0102030405060305'],
+    [{ ...recovered, isRestored: true }, storedHistory, '0102030405060309'],
     [{ ...recovered, isComplete: false, isSolo: true }, storedHistory, '0102030405060302'],
     [
       { kind: 'unusable', ...storedEnd, frameEpoch, isSalvageable: true },
@@ -186,6 +189,7 @@ t.test('a stored state has fixed bytes', async (t) => {
   for (const [stored, ...expected] of golden) {
     const bytes = Buffer.from(encodePresence(startingWith(stored)))
     t.strictSame([bytes.toString('hex', 16, 32), bytes.toString('hex', 48, 56)], expected)
+    t.strictSame(decodePresence(bytes)?.stored, stored)
   }
 })
 

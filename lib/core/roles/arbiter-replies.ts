@@ -17,7 +17,7 @@ import type { Transition } from '../effect.js'
 import type { ArbiterEvent } from '../event.js'
 import type { Claim, CoreConfig, PrimaryState, StandbyState, State } from '../state.js'
 import { chain, go, hasSteppedDown, stay } from '../transition.js'
-import { beginFromState, mayBeginOnLoss, mayResume, mustCompareStates, resume } from './fenced.js'
+import { beginFromState, mayBeginOnLoss, mayResume, resume } from './fenced.js'
 import { beginForced, claimForced, isDiskInTheWay, isWaiting, mayBeForced } from './force.js'
 import { claimPair, pair } from './pairing.js'
 import { claimSolo, goSolo, onStandbyLost, reopen, stepDownAndFence } from './primary.js'
@@ -27,7 +27,7 @@ import {
   onSuperseded,
   takeOverAfterStepDown,
 } from './standby.js'
-import { beginAsFirst, decideFromPeer, startAgain, startTimer } from './starting.js'
+import { beginAsFirst, decideFromPeer, startTimer } from './starting.js'
 import { onDrained, onHandoverGranted } from './switchover.js'
 import { resumeAsPrimary, takeOver } from './takeover.js'
 
@@ -64,7 +64,7 @@ export function onArbiterEvent(
 /** Acts on a granted claim. Returns undefined if the grant came too late to be used. */
 function useGrant(
   state: State,
-  { purpose, record }: Claim,
+  { purpose, record, expected }: Claim,
   config: CoreConfig,
 ): Transition<State> | undefined {
   // A higher epoch has been seen since, so the member must claim again above it.
@@ -72,10 +72,11 @@ function useGrant(
   if ('renounced' in state && record.epoch <= state.renounced) return undefined
   switch (purpose.type) {
     case 'begin':
-      if (purpose.cause === 'forced')
-        return isWaiting(state) && mayBeForced(state)
-          ? beginForced(state, record, config)
-          : undefined
+      if (purpose.cause === 'forced') {
+        // The replaced record may be the reason why both members were waiting.
+        const isDue = isWaiting(state) && mayBeForced({ ...state, kept: expected })
+        return isDue ? beginForced(state, record, config) : undefined
+      }
       if (state.role === 'fenced') return beginFromState(state, record, config)
       if (state.role !== 'starting' || purpose.cause === 'peer-lost') return undefined
       return beginAsFirst(state, record, config, purpose.cause)
@@ -90,6 +91,8 @@ function useGrant(
       if (state.role !== 'primary') return undefined
       if (state.mode === 'paired') return chain(goSolo(state, config, record.epoch), reopen)
       return record.epoch > state.epoch ? goSolo(state, config, record.epoch) : undefined
+    case 'record-solo':
+      return undefined
     case 'pair':
       if (!isPairing(state, purpose.mirror) || state.epoch !== record.epoch) return undefined
       return pair(state, purpose.mirror, config)
@@ -142,7 +145,6 @@ function reconsider(state: State, event: ArbiterEvent, config: CoreConfig): Tran
       return reconsiderAsPrimary(state, event, config)
     case 'fenced':
       if (mayResume(state, config)) return resume(state, event, config)
-      if (mustCompareStates(state, config)) return startAgain(state, event, config)
       return mayBeginOnLoss(state, config) ? go(state, startTimer(config)) : stay(state)
     case 'loading':
     case 'stopped':

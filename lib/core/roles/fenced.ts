@@ -41,7 +41,6 @@ export function onFenced(
       const livePrimary = primaryPeer(state, config)
       if (livePrimary) return loadFrom(state, livePrimary, config, 'heard-primary', state.renounced)
       if (mayResume(state, config)) return resume(state, event, config)
-      if (mustCompareStates(state, config)) return startAgain(state, event, config)
       const offered = offeredEpoch(state.peer, state.renounced, config)
       return offered === undefined ? stay(state) : go({ ...state, renounced: offered })
     }
@@ -76,6 +75,7 @@ export function onFenced(
     case 'out-of-step':
     case 'ack-timeout':
     case 'stuck':
+    case 'disk-failed':
     case 'vouched':
     case 'fenced':
     case 'stalled':
@@ -89,11 +89,19 @@ export function onFenced(
   }
 }
 
-/** Whether the peer has restarted from its disk, so that the rules of a cold start decide. */
-export function mustCompareStates(state: FencedState, config: CoreConfig): boolean {
+/**
+ * Returns to `starting` if the peer has restarted from its disk, so that the rules of a cold start
+ * decide. Call it after every event: the peer's heartbeats may not change again.
+ */
+export function compareIfPeerRestarted(
+  state: FencedState,
+  event: Event,
+  config: CoreConfig,
+): Transition<State> {
   const { peer, isHalted, claim: pending } = state
   const hasPeerRestarted = peer?.condition === 'alive' && peer.presence.stored !== undefined
-  return config.hasStorage === true && hasPeerRestarted && !isHalted && pending === undefined
+  const isDue = config.hasStorage && hasPeerRestarted && !isHalted && pending === undefined
+  return isDue ? startAgain(state, event, config) : stay(state)
 }
 
 /**

@@ -75,6 +75,7 @@ export function onLoading(
     case 'covered':
     case 'ack-timeout':
     case 'stuck':
+    case 'disk-failed':
     case 'fenced':
     case 'switchover-cancelled':
     case 'drained':

@@ -8,7 +8,8 @@
 
 import type { RoleCause } from '../../api/events.js'
 import type { Epoch, Incarnation } from '../../util/branded.js'
-import { claim, isSuperseded, mayClaim, readIfUnknown } from '../claims.js'
+import { diskEpochOf } from '../../util/claim-id.js'
+import { arbiterRecord, claim, isSuperseded, mayClaim, readIfUnknown } from '../claims.js'
 import type { Effect, Transition } from '../effect.js'
 import type { Event, RoleEvent } from '../event.js'
 import type { CoreConfig, PrimaryState, State } from '../state.js'
@@ -74,6 +75,10 @@ export function onPrimary(
     case 'stuck':
       return maySwitchWhenStuck(state, event.hasDelivered, config)
         ? stepDownAndFence(state, config, 'deliver-stuck')
+        : stay(state)
+    case 'disk-failed':
+      return mayStandbyTakeOver(state)
+        ? stepDownAndFence(state, config, 'disk-failed')
         : stay(state)
     case 'fenced':
       return event.epoch === state.epoch
@@ -162,8 +167,12 @@ function maySwitchWhenStuck(
   hasDelivered: boolean,
   config: CoreConfig,
 ): boolean {
-  const { peer, mirror, link, mode, distrustsBefore } = state
   if (config.onStuckDeliver !== 'switch' || (state.isGiven && !hasDelivered)) return false
+  return mayStandbyTakeOver(state)
+}
+
+function mayStandbyTakeOver(state: PrimaryState): boolean {
+  const { peer, mirror, link, mode, distrustsBefore } = state
   if (mode !== 'paired' || distrustsBefore !== undefined || mirror === undefined) return false
   if (link !== mirror || peer?.incarnation !== mirror || peer.condition !== 'alive') return false
   const { role, epoch } = peer.presence
@@ -265,6 +274,30 @@ export function claimSolo(
   if (!mayClaim(state, config)) return readIfUnknown(state)
   const record = recordOf(state.history, nextOwnEpoch(state, config), config)
   return claim(state, { type: 'go-solo' }, record, event)
+}
+
+/**
+ * Tells the arbiter what a solo primary did without a claim: that it continued after its peer
+ * stepped down, and that its epoch is on its disk. Nothing waits for the reply. A later cold start
+ * needs the record to recognize an outdated disk (docs/PROTOCOL.md#21).
+ */
+export function recordSolo(
+  state: PrimaryState,
+  event: Event,
+  config: CoreConfig,
+): Transition<State> {
+  const kept = arbiterRecord(state)
+  const { mode, epoch, history, diskEpoch } = state
+  if (mode !== 'solo' || kept === undefined || kept.epoch > epoch) return stay(state)
+  if (!mayClaim(state, config)) return stay(state)
+  // Pairing was granted too late. Only a new epoch removes a member from the record.
+  if (kept.epoch === epoch && kept.inSync.length > 1) {
+    const isOver = config.hasStorage && state.mirror === undefined
+    return isOver ? claimSolo(state, event, config) : stay(state)
+  }
+  const isBehind = kept.epoch < epoch || (diskEpoch === epoch && diskEpochOf(kept.claim) !== epoch)
+  if (!isBehind) return stay(state)
+  return claim(state, { type: 'record-solo' }, recordOf(history, epoch, config), event)
 }
 
 /**

@@ -94,6 +94,7 @@ export function onStandby(
     case 'covered':
     case 'ack-timeout':
     case 'stuck':
+    case 'disk-failed':
     case 'weighed':
     case 'close-asked':
     case 'broken':

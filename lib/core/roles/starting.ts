@@ -13,8 +13,10 @@
 import { epochOf, nextEpoch } from '../../util/branded.js'
 import { arbiterRecord, claim, readIfUnknown } from '../claims.js'
 import {
+  checkAgainstFolder,
   compareStored,
   hasEverything,
+  isOverriding,
   isPeerGranted,
   mayBeginEmpty,
   mayResumeAlone,
@@ -89,6 +91,7 @@ export function onStarting(
     case 'out-of-step':
     case 'ack-timeout':
     case 'stuck':
+    case 'disk-failed':
     case 'hung':
     case 'vouched':
     case 'fenced':
@@ -135,7 +138,10 @@ export function onRecovered(
   if (state.role !== 'starting' || state.stored?.kind !== 'recovering') return stay(state)
   const { stored } = event
   const highest = epochOf(Math.max(state.highest, 'epoch' in stored ? stored.epoch : 0))
-  const listening = listen({ ...state, stored, highest }, config)
+  const listening = listen(
+    { ...state, ...checkAgainstFolder(state, stored, config), highest },
+    config,
+  )
   return chain(listening, (next) => decideFromPeer(next, event, config))
 }
 
@@ -301,10 +307,12 @@ export function beginAsFirst(
   cause: 'draw-won' | 'first-up' | 'forced' | 'recovered',
 ): Transition<State> {
   const { history, epoch } = record
-  const { stored } = state
-  const origin: Pick<HistoryStart, 'over' | 'wasLastPrimary'> =
+  const stored = state.outdated ?? state.stored
+  const override =
+    cause === 'forced' || isOverriding(state, config) ? ({ isOverriding: true } as const) : {}
+  const origin: Pick<HistoryStart, 'over' | 'wasLastPrimary' | 'isOverriding'> =
     stored?.kind === 'recovered'
-      ? { over: 'stored', wasLastPrimary: wasLastPrimary(state, stored, config) }
+      ? { over: 'stored', wasLastPrimary: wasLastPrimary(state, stored, config), ...override }
       : { over: 'nothing' }
   const next = soloPrimary(state, history, epoch, config)
   return go(

@@ -7,11 +7,19 @@
  * Kafka's leader epochs (KIP-101) work the same way.
  */
 
+/**
+ * - `failover`: a member that was in sync continued from its memory.
+ * - `override`: an operator or a policy chose this state over any other.
+ */
+export type EpochCause = 'failover' | 'override'
+
 /** Serialized in snapshots. */
 export interface EpochStart {
   readonly epoch: number
   /** The number of frames before the epoch's first frame. */
   readonly at: number
+  /** Missing after a cold start, and wherever it is unknown: the log does not store it. */
+  readonly cause?: EpochCause
 }
 
 export interface EpochHistory {
@@ -25,12 +33,16 @@ export interface EpochHistory {
  * Epochs to remember. Few start during a split brain. Two states without a remembered epoch in
  * common are treated as different from their first frame.
  */
-const maxEpochs = 64
+export const maxEpochs = 64
 
 /** Returns `epochs` with `epoch` appended, starting after `frames` frames. */
-export function withEpoch({ epochs, frames }: EpochHistory, epoch: number): readonly EpochStart[] {
+export function withEpoch(
+  { epochs, frames }: EpochHistory,
+  epoch: number,
+  cause?: EpochCause,
+): readonly EpochStart[] {
   if (epochs.at(-1)?.epoch === epoch) return epochs
-  return [...epochs, { epoch, at: frames }].slice(-maxEpochs)
+  return [...epochs, { epoch, at: frames, ...(cause && { cause }) }].slice(-maxEpochs)
 }
 
 /** The length of the common prefix of both frame sequences. */

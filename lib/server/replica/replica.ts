@@ -20,8 +20,9 @@ import type { Channel, ChannelEntry } from '../output/channels.js'
 import { Ledger, type ProducedOutput } from '../output/ledger.js'
 import { Application, type FrameResult } from './application.js'
 import { DedupTable } from './dedup.js'
-import { type EpochHistory, type EpochStart, withEpoch } from './epoch-history.js'
+import { type EpochCause, type EpochHistory, type EpochStart, withEpoch } from './epoch-history.js'
 import type { LoggedFrame } from './frame-log.js'
+import type { FrameLine } from './lost-frames.js'
 import { PairClock } from './pair-clock.js'
 import { SlicedDigest } from './sliced-digest.js'
 import {
@@ -77,6 +78,8 @@ export class Replica<State> {
   isMuted = false
   /** Refuses a snapshot that does not descend from the same `init()` as the current state. */
   isOriginProtected = false
+  /** May throw to refuse a snapshot with these frames. */
+  checkSuccessor: ((next: FrameLine) => void) | undefined
   readonly #application: Application<State>
   readonly #limits: ReplicaLimits
   readonly #loop: LoopPort
@@ -241,8 +244,8 @@ export class Replica<State> {
   }
 
   /** Records that the following frames belong to `epoch`. */
-  beginEpoch(epoch: Epoch): void {
-    this.#epochs = withEpoch(this.epochHistory, epoch)
+  beginEpoch(epoch: Epoch, cause?: EpochCause): void {
+    this.#epochs = withEpoch(this.epochHistory, epoch, cause)
   }
 
   /** Records that both members have the same state as of the last frame, in `epoch`. */
@@ -358,6 +361,8 @@ export class Replica<State> {
         throw snapshotRejected('its history or frame is not the announced one')
       }
       this.#checkOrigin(meta)
+      const { history, reigns: epochs } = meta
+      this.checkSuccessor?.({ history, epochs, frames: meta.formerFrames + meta.frameNo })
     }
     const store = this.#stateStore
     const restored = this.runBlocking(() => store.restore(snapshot, check, pages, fromVersion))

@@ -157,7 +157,12 @@ function unpackRows(value: unknown): Float64Array {
 
 function unpackEpochStart(value: unknown): EpochStart {
   const entry = asObject(value, 'epoch start')
-  return { epoch: asCount(entry['epoch'], 'epoch'), at: asCount(entry['at'], 'epoch position') }
+  const start = {
+    epoch: asCount(entry['epoch'], 'epoch'),
+    at: asCount(entry['at'], 'epoch position'),
+  }
+  const { cause } = entry
+  return cause === 'failover' || cause === 'override' ? { ...start, cause } : start
 }
 
 function unpackSource(value: unknown): SourceEntry {

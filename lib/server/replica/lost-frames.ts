@@ -1,0 +1,53 @@
+/**
+ * Finds the frames that a member would lose by loading its primary's state, and whether it may give
+ * them up without an operator (docs/PROTOCOL.md#26). Pure.
+ */
+
+import { epochOf, type MemberId, nextEpoch } from '../../util/branded.js'
+import { commonFrames, type EpochHistory, maxEpochs } from './epoch-history.js'
+
+/** A sequence of frames, and the history at its end. */
+export interface FrameLine extends EpochHistory {
+  readonly history: string | undefined
+}
+
+/** What a member with `storage` holds, in memory or in its files. */
+export interface HeldFrames extends FrameLine {
+  readonly member: MemberId
+  /**
+   * The pair has accepted all of them. Otherwise the last ones may only have been in transit, from
+   * a paired primary or to a loading member.
+   */
+  readonly areAccepted: boolean
+}
+
+export interface LostFrames {
+  readonly count: number
+  /** The primary has started from an older state, and nobody has chosen that. */
+  readonly needsOperator: boolean
+}
+
+/** Returns undefined if the primary has every frame of `own` that may have been accepted. */
+export function findLostFrames(own: HeldFrames, primary: FrameLine): LostFrames | undefined {
+  const count = own.frames - commonFrames(own, primary)
+  const last = own.epochs.findLast(({ at }) => at < own.frames) ?? own.epochs[0]
+  if (count <= 0 || last === undefined || isForgotten(own, primary)) return undefined
+  const isShared = (epoch: number) => own.epochs.some((start) => start.epoch === epoch)
+  const since = primary.epochs.slice(
+    primary.epochs.findLastIndex(({ epoch }) => isShared(epoch)) + 1,
+  )
+  const isFailover = since.length < primary.epochs.length && since[0]?.cause === 'failover'
+  const isTail = !own.areAccepted && primary.epochs.some(({ epoch }) => epoch === last.epoch)
+  // A paired primary accepts only what its standby has, and a cold start keeps the history only then.
+  const wasPrimary = nextEpoch(epochOf(last.epoch), own.member) === last.epoch + 2
+  if (isTail && wasPrimary && (isFailover || own.history === primary.history)) return undefined
+  const isChosen = isFailover || since.some(({ cause }) => cause === 'override')
+  return { count, needsOperator: !isTail && !isChosen }
+}
+
+/** Whether `own` ends before everything that the primary remembers of its epochs. */
+function isForgotten(own: EpochHistory, { epochs }: EpochHistory): boolean {
+  const [oldest] = epochs
+  if (oldest === undefined || epochs.length < maxEpochs) return false
+  return own.frames <= oldest.at && own.epochs.every(({ epoch }) => epoch < oldest.epoch)
+}
