@@ -2,7 +2,7 @@
 
 import { PairError, reasonOf } from '../api/errors.js'
 import type { StoragePlace } from '../ports/storage.js'
-import type { Block } from '../wire/read-journal.js'
+import type { Block, LongBlock } from '../wire/read-journal.js'
 import {
   type StorageEntry,
   storageBlocks,
@@ -50,6 +50,13 @@ export async function* readBlocks(
     throw damageError(path, blocks.offset, `it cannot be read (${reasonOf(cause)})`)
   }
   const reader = await disk.open(path).catch(unreadable)
+  const isIntact = async (block: LongBlock) => {
+    if (block.end > bytes) return false
+    for (const { at, length } of block.pieces()) {
+      block.add(await reader.read(at, length).catch(unreadable))
+    }
+    return block.isIntact
+  }
   let [hasMark, isEnded] = [false, false]
   try {
     const start = await reader.read(0, storageStart.length).catch(unreadable)
@@ -62,6 +69,8 @@ export async function* readBlocks(
         isEnded = block.entries[0]?.type === 'end'
         yield { path, ...block }
       }
+      const long = blocks.takeLongBlock()
+      if (long !== undefined && !(await isIntact(long))) break
     }
     return { end: blocks.offset, hasMark, isEnded }
   } finally {

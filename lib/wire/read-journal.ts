@@ -27,6 +27,12 @@ const maxTextBytes = 0xffff
 
 const readBytes = 262_144
 
+/**
+ * A longer block is verified before it is buffered, because its length may be damaged. That reads it
+ * twice, so the limit is well above any block under the default `limits.inputBytes`.
+ */
+export const maxUnverifiedBytes = 4_194_304
+
 const sharedReader = new BodyReader()
 
 /** Reads up to `length` bytes at offset `at`. The returned bytes must not be overwritten later. */
@@ -56,8 +62,50 @@ export function* readJournalEntries(read: ReadAt): Generator<JournalEntry, numbe
     at += bytes.length
     blocks.push(bytes)
     for (let block = blocks.next(); block; block = blocks.next()) yield* block.entries
+    const long = blocks.takeLongBlock()
+    if (long !== undefined && !isIntact(long, read)) break
   }
   return blocks.offset
+}
+
+function isIntact(block: LongBlock, read: ReadAt): boolean {
+  if (read(block.end - 1, 1).length === 0) return false
+  for (const { at, length } of block.pieces()) block.add(read(at, length))
+  return block.isIntact
+}
+
+/** Verifies the checksum of a block piece by piece, without keeping its body in memory. */
+export class LongBlock {
+  /** The offset after the block, according to its header. */
+  readonly end: number
+  readonly #start: number
+  readonly #digest: number
+  #crc = 0
+
+  constructor(offset: number, { length, digest }: BlockHeader) {
+    this.#start = offset + blockHeaderBytes
+    this.end = this.#start + length
+    this.#digest = digest
+  }
+
+  /** The parts of the file to pass to `add`, in order. */
+  *pieces(): Generator<{ readonly at: number; readonly length: number }> {
+    for (let at = this.#start; at < this.end; at += readBytes)
+      yield { at, length: Math.min(readBytes, this.end - at) }
+  }
+
+  add(piece: Uint8Array): void {
+    this.#crc = crc32c(piece, this.#crc)
+  }
+
+  get isIntact(): boolean {
+    return this.#crc === this.#digest
+  }
+}
+
+interface BlockHeader {
+  readonly length: number
+  readonly digest: number
 }
 
 /** An intact block. Its entries are views of `body`. */
@@ -79,6 +127,8 @@ export class BlockReader<Entry> {
   readonly #crc32c: (data: Uint8Array) => number
   #chunks: Uint8Array[] = []
   #bufferedBytes = 0
+  /** The offset of the block that `takeLongBlock` last returned. */
+  #longOffset = -1
 
   constructor(readFields: ReadFields<Entry>, crc: (data: Uint8Array) => number, offset: number) {
     this.#readFields = readFields
@@ -94,9 +144,9 @@ export class BlockReader<Entry> {
 
   /** Returns undefined if the next block is incomplete or damaged. */
   next(): Block<Entry> | undefined {
-    const header = this.#peek(blockHeaderBytes)
+    const header = this.#header()
     if (header === undefined) return undefined
-    const [length, digest] = [sharedReader.of(header).u32(), sharedReader.u32()]
+    const { length, digest } = header
     const end = blockHeaderBytes + length
     const bytes = this.#peek(end)
     if (bytes === undefined) return undefined
@@ -108,6 +158,22 @@ export class BlockReader<Entry> {
     this.#bufferedBytes -= end
     this.offset += end
     return { offset: this.offset - end, body, entries }
+  }
+
+  /**
+   * Returns the next block, once, if it is longer than `maxUnverifiedBytes`. A reader of a file calls
+   * this when `next` has returned undefined, and pushes more only if that block is intact.
+   */
+  takeLongBlock(): LongBlock | undefined {
+    const header = this.#longOffset === this.offset ? undefined : this.#header()
+    if (header === undefined || header.length <= maxUnverifiedBytes) return undefined
+    this.#longOffset = this.offset
+    return new LongBlock(this.offset, header)
+  }
+
+  #header(): BlockHeader | undefined {
+    const bytes = this.#peek(blockHeaderBytes)
+    return bytes && { length: sharedReader.of(bytes).u32(), digest: sharedReader.u32() }
   }
 
   /** The buffered bytes in one piece of at least `length`, if there are that many. */
