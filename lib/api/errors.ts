@@ -33,6 +33,10 @@ export const errorCodes = {
     'the pair continues from disk under a new history, because the last inputs may be lost',
   ERR_HOTPAIR_STORAGE_WAITING:
     'the member cannot prove that it has the newest state, and waits for its peer or `force()`',
+  ERR_HOTPAIR_NOT_A_BACKUP:
+    'the file given to `hotpair restore` is missing or is no backup; nothing was changed',
+  ERR_HOTPAIR_BACKUP_NOT_CURRENT:
+    '`hotpair backup --require-current` cannot confirm that the member is in sync; no file was written',
   ERR_HOTPAIR_UNIT: 'the unit process is missing or incompatible, or it hung and was killed',
   ERR_HOTPAIR_CLOSED: 'the member is closed or closing, and accepts no inputs',
   ERR_HOTPAIR_NOT_PRIMARY:

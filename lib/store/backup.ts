@@ -3,30 +3,48 @@
  * after it. Its mark makes no claim, because the pair has moved on since.
  */
 
-import { dirname } from 'node:path'
+import { dirname, join } from 'node:path'
 import { PairError } from '../api/errors.js'
 import type { FileReader, StoragePlace } from '../ports/storage.js'
 import type { LogPosition } from '../wire/storage-entries.js'
+import { type BackupFile, readBackup } from './backup-file.js'
+import { DataTime } from './data-time.js'
 import { bodyOf } from './log-file.js'
-import { type FileBlock, readSnapshotFile } from './read-blocks.js'
+import type { FileBlock } from './read-blocks.js'
 import { writeSnapshotFile } from './snapshot-file.js'
-import { checkOwner, StorageFolder, sizeOf } from './storage-folder.js'
+import { StorageFolder, sizeOf } from './storage-folder.js'
 import { noFlags } from './storage-log.js'
 
 type OnProgress = (bytes: number, totalBytes: number) => void
+
+/** An empty file of this name says that `restore` has put the state into the storage folder. */
+export const restoredName = 'restored'
+
+/** What a backup holds. */
+export interface Contents extends LogPosition {
+  /** The time of the data, in Unix milliseconds; see `DataTime`. */
+  readonly dataAt: number
+}
+
+interface Target {
+  readonly path: string
+  readonly temporary: string
+  /** Called before the copy gets its name. It may throw to discard the copy. */
+  readonly check?: (contents: Contents) => void
+}
 
 /** A compaction may remove a file between its listing and its opening. */
 const attempts = 3
 
 /**
  * Copies the folder of a member, which may be running, through `temporary` to `path`. Every block is
- * verified. Resolves with the position of the copy.
+ * verified.
  */
 export async function backUp(
   place: StoragePlace,
-  { path, temporary }: { readonly path: string; readonly temporary: string },
+  { path, temporary, check }: Target,
   onProgress: OnProgress,
-): Promise<LogPosition> {
+): Promise<Contents> {
   const { disk } = place
   const readers = new Map<string, FileReader>()
   // Open files stay readable after a compaction has removed them.
@@ -41,12 +59,13 @@ export async function backUp(
       throw new PairError('ERR_HOTPAIR_STORAGE', `${place.folder} holds no state to back up`)
     }
     const totalBytes = sizeOf(folder.chain) + (folder.snapshot?.bytes ?? 0)
-    const end = await copy(place, folder.read(), temporary, (bytes) =>
+    const contents = await copy(place, folder.read(), temporary, (bytes) =>
       onProgress(bytes, totalBytes),
     )
+    check?.(contents)
     await disk.rename(temporary, path)
     await disk.sync(dirname(path))
-    return end
+    return contents
   } finally {
     await disk.remove(temporary).catch(() => {})
     for (const reader of readers.values()) await reader.close()
@@ -64,25 +83,47 @@ async function openFolder(place: StoragePlace, attemptsLeft: number): Promise<St
   }
 }
 
-/** Makes the backup at `path` the state of the empty folder of `place`, which must be locked. */
+/**
+ * Makes `file` the state of the empty folder of `place`, which must be locked. If it rejects, the
+ * folder is as it was.
+ */
 export async function restore(
   place: StoragePlace,
-  path: string,
+  file: BackupFile,
   onProgress: OnProgress,
-): Promise<LogPosition> {
+): Promise<Contents & { readonly isSnapshot: boolean }> {
+  const { disk } = place
   const folder = await openFolder(place, 1)
   if (!folder.isEmpty) {
     const text = `${place.folder} already holds a state; move its files away first`
     throw new PairError('ERR_HOTPAIR_STORAGE', text)
   }
-  const reader = await place.disk.open(path)
-  await reader.close()
-  const blocks = readSnapshotFile(place, { path, bytes: reader.size })
-  let end: LogPosition = { epoch: 0, frameEpoch: 0, frames: 0 }
-  await folder.addSnapshot(folder.reserveNo(), async (temporary) => {
-    end = await copy(place, blocks, temporary, (bytes) => onProgress(bytes, reader.size))
-  })
-  return end
+  const no = folder.reserveNo()
+  const marker = join(place.folder, restoredName)
+  let contents: Contents = { epoch: 0, frameEpoch: 0, frames: 0, dataAt: 0 }
+  let isSnapshot = false
+  let created: readonly string[] = []
+  async function* blocks(): AsyncGenerator<FileBlock> {
+    isSnapshot = (yield* readBackup(place, file)) === 'snapshot'
+  }
+  try {
+    await folder.addSnapshot(no, async (temporary) => {
+      contents = await copy(place, blocks(), temporary, (bytes) => onProgress(bytes, file.bytes))
+      // No crash may leave the snapshot without the marker: it comes first, and is removed last.
+      created = [folder.pathOf(no, 'snapshot'), marker]
+      await (await disk.createSynced(marker)).close()
+      await disk.sync(marker)
+      await disk.sync(place.folder)
+    })
+  } catch (error) {
+    await removeInOrder(place, created).catch(() => {})
+    throw error
+  }
+  return { ...contents, isSnapshot }
+}
+
+async function removeInOrder({ disk }: StoragePlace, paths: readonly string[]): Promise<void> {
+  for (const path of paths) await disk.remove(path)
 }
 
 /** Writes `blocks` as one snapshot file of the member of `place`. */
@@ -91,15 +132,17 @@ async function copy(
   blocks: AsyncIterable<FileBlock>,
   path: string,
   onProgress: (bytes: number) => void,
-): Promise<LogPosition> {
-  const { pair, member } = place.head
+): Promise<Contents> {
+  const { member } = place.head
+  const time = new DataTime()
   const end = { epoch: 0, frameEpoch: 0, frames: 0 }
   async function* bodies(): AsyncGenerator<Uint8Array> {
     let bytes = 0
-    for await (const { entries, body, path: from } of blocks) {
+    for await (const { entries, body } of blocks) {
       bytes += body.length
       onProgress(bytes)
       for (const entry of entries) {
+        time.note(entry)
         const { epoch, frameEpoch, frames } =
           entry.type === 'link' || entry.type === 'mark' ? entry : end
         Object.assign(end, {
@@ -112,7 +155,6 @@ async function copy(
       }
       const [first] = entries
       if (first?.type === 'head') {
-        checkOwner(from, first, { pair, member: first.member })
         yield bodyOf({ ...first, member })
       } else if (first?.type !== 'link' && first?.type !== 'mark' && first?.type !== 'end') {
         yield body
@@ -120,5 +162,5 @@ async function copy(
     }
   }
   await writeSnapshotFile(place, path, bodies(), { mark: () => ({ ...end, ...noFlags }) })
-  return end
+  return { ...end, dataAt: time.at }
 }

@@ -3,43 +3,55 @@
 import { randomBytes } from 'node:crypto'
 import { existsSync, rmSync, statSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
-import { ConfigError, isPairError, reasonOf } from '../../api/errors.js'
+import { ConfigError, isPairError, PairError, reasonOf } from '../../api/errors.js'
 import { openStorage, storageOptionsOf } from '../../member/storage.js'
-import { counted, percent, size } from '../../operator/text/format.js'
+import { counted, dayAndTime, duration, percent, size } from '../../operator/text/format.js'
 import type { StoragePlace } from '../../ports/storage.js'
-import { backUp, restore } from '../../store/backup.js'
+import { backUp, type Contents, restore } from '../../store/backup.js'
+import { openBackup } from '../../store/backup-file.js'
 import { incarnationOf } from '../../util/branded.js'
+import { printable } from '../../util/printable.js'
 import { commonFlags, parseFlags, parseOrExit } from '../args.js'
-import { print, printError, printJson } from '../output.js'
+import { lastWrittenAt } from '../backup/folder-holder.js'
+import { probeMember } from '../backup/probe.js'
+import { missingFrames, type Warning } from '../backup/sync-check.js'
+import type { MemberSettings } from '../member-config.js'
+import { print, printError, printJson, printWarning } from '../output.js'
 import { createFolder } from '../partitions/folder.js'
 import { localMemberSettings } from '../partitions/settings.js'
 
 const optionsUsage = `options:
-  --config FILE  The settings of a member on this host, with "storage"
-  --partition N  The partition, if FILE is a partitions file
-  --host NAME    This host's name in that file (default: the system's host name)
-  --json         Print one line of JSON: { "path", "folder", "frames", "bytes" }`
+  --config FILE      The settings of a member on this host, with "storage"
+  --partition N      The partition, if FILE is a partitions file
+  --host NAME        This host's name in that file (default: the system's host name)
+  --json             Print one line of JSON: { "path", "folder", "frames", "bytes", "dataAt",
+                     "ageMs", "warnings", ... }`
 
-const backupUsage = `usage: hotpair backup BACKUP --config FILE [--json]
+const backupUsage = `usage: hotpair backup BACKUP --config FILE [--require-current] [--json]
 
-Copy a member's stored state to the new file BACKUP, and verify every checksum. The pair may be
-running, and does not pause.
+Copy a member's stored state to the new file BACKUP, verify every checksum, and print the time of
+the data. The pair may be running, and does not pause. There is a warning unless the member is
+running as primary or in-sync standby, with a disk that keeps up.
 
 ${optionsUsage}
+  --require-current  Fail instead of warning, and write no file; for scheduled backups
 
 example:
   hotpair backup /backups/line-4.hotpair --config a.jsonc
 
 exit codes:
-  0  the backup is complete
-  1  BACKUP exists or cannot be written, or the stored state is missing or damaged
+  0  the backup is complete, with or without a warning
+  1  BACKUP exists or cannot be written, the stored state is missing or damaged, or
+     --require-current is not met
   2  invalid arguments or settings`
 
 const restoreUsage = `usage: hotpair restore BACKUP --config FILE [--json]
 
 Copy BACKUP into the empty storage folder of a stopped member. The pair continues from it under a new
 history, unless the peer has a newer state. To go back in time, empty both folders first.
+
+If the members then wait because the arbiter or a record folder shows that the other member ran
+last, force the restored member X: hotpair switchover --to X --force
 
 ${optionsUsage}
 
@@ -48,94 +60,149 @@ example:
 
 exit codes:
   0  the state is restored
-  1  the folder is not empty or is in use, or BACKUP is missing, damaged or of another pair
+  1  the folder is not empty or is in use, or BACKUP is missing, no backup, truncated, damaged, of a
+     later format or of another pair
   2  invalid arguments or settings`
 
-/** Lets a running member write what it had accepted when the command began. */
-const flushWaitMs = 250
 const progressEveryMs = 100
 
 interface Options {
   readonly path: string
+  readonly settings: MemberSettings
   readonly place: StoragePlace
   readonly isPartition: boolean
   readonly isJson: boolean
+  readonly requiresCurrent: boolean
 }
 
-type Copy = (
-  options: Options,
-  onProgress: (bytes: number, total: number) => void,
-) => Promise<number>
+interface Outcome {
+  readonly contents: Contents
+  readonly warnings: readonly (Warning | { readonly kind: 'snapshot'; readonly message: string })[]
+  /** Further keys of the JSON output. */
+  readonly details?: { readonly writtenAt: number | null; readonly role: string | null }
+  /** Follows the time of the data. */
+  readonly remark?: string | undefined
+}
+
+type OnProgress = (bytes: number, total: number) => void
+
+const commands = {
+  backup: { usage: backupUsage, verb: 'backed up', copy: copyToBackup },
+  restore: { usage: restoreUsage, verb: 'restored', copy: copyToFolder },
+} as const
 
 export function backupCommand(args: readonly string[]): Promise<void> {
-  return runCopy(args, backupUsage, 'backed up', async ({ path, place }, onProgress) => {
-    if (existsSync(path)) throw new Error(`${path} already exists; nothing was written`)
-    const temporary = `${path}.${randomBytes(4).toString('hex')}.tmp`
-    for (const signal of ['SIGINT', 'SIGTERM'] as const) {
-      process.once(signal, () => {
-        rmSync(temporary, { force: true })
-        process.kill(process.pid, signal)
-      })
-    }
-    await sleep(flushWaitMs)
-    return (await backUp(place, { path, temporary }, onProgress)).frames
-  })
+  return runCopy('backup', args)
 }
 
 export function restoreCommand(args: readonly string[]): Promise<void> {
-  return runCopy(
-    args,
-    restoreUsage,
-    'restored',
-    async ({ path, place, isPartition }, onProgress) => {
-      if (!statSync(path).isFile()) throw new Error(`${path} is not a file`)
-      if (isPartition) createFolder(dirname(place.folder))
-      const lock = await openStorage(place, async () => {})
-      return (await restore(place, path, onProgress).finally(() => lock.close())).frames
-    },
-  )
+  return runCopy('restore', args)
 }
 
-async function runCopy(args: readonly string[], usage: string, verb: string, copy: Copy) {
-  const options = parseOrExit(() => parseOptions(args), usage)
+async function copyToBackup(options: Options, onProgress: OnProgress): Promise<Outcome> {
+  const { path, place, settings, requiresCurrent } = options
+  const { member } = place.head
+  if (existsSync(path)) throw new Error(`${path} already exists; nothing was written`)
+  const temporary = `${path}.${randomBytes(4).toString('hex')}.tmp`
+  for (const signal of ['SIGINT', 'SIGTERM'] as const) {
+    process.once(signal, () => {
+      rmSync(temporary, { force: true })
+      process.kill(process.pid, signal)
+    })
+  }
+  const { warning, status } = await probeMember(settings, place.folder)
+  const writtenAt = lastWrittenAt(place.folder)
+  const lastWrite = writtenAt === undefined ? undefined : `last written ${timeAndAge(writtenAt)}`
+  const warnings: Warning[] = []
+  const warn = (found: Warning) => {
+    warnings.push(found)
+    if (!requiresCurrent) return
+    const text = `no backup was written: ${found.message}`
+    throw new PairError('ERR_HOTPAIR_BACKUP_NOT_CURRENT', text)
+  }
+  if (warning !== undefined) warn(warning)
+  const check = ({ frames }: Contents) => {
+    const missing = (status?.counts.whole ?? 0) - frames
+    if (warning === undefined && missing > 0) warn(missingFrames(member, missing))
+  }
+  const contents = await backUp(place, { path, temporary, check }, onProgress)
+  const role = status?.role ?? null
+  const remark = warnings.length > 0 ? lastWrite : `member ${member} is ${role ?? 'running'}`
+  return { contents, warnings, details: { writtenAt: writtenAt ?? null, role }, remark }
+}
+
+async function copyToFolder(options: Options, onProgress: OnProgress): Promise<Outcome> {
+  const { path, place, isPartition } = options
+  const file = await openBackup(place, path)
+  if (isPartition) createFolder(dirname(place.folder))
+  const lock = await openStorage(place, async () => {})
+  const contents = await restore(place, file, onProgress).finally(() => lock.close())
+  const message = `${path} is a snapshot of a storage folder and not a backup, so any logs that follow it were not restored; to include them, run hotpair backup on that folder and restore the result`
+  return { contents, warnings: contents.isSnapshot ? [{ kind: 'snapshot', message }] : [] }
+}
+
+async function runCopy(name: keyof typeof commands, args: readonly string[]): Promise<void> {
+  const { usage, verb, copy } = commands[name]
+  const options = parseOrExit(() => parseOptions(name, args), usage)
   if (options === 'help') return console.log(usage)
   const { path, place, isJson } = options
   const progress = new ProgressLine()
   try {
-    const frames = await copy(options, progress.show).finally(() => progress.clear())
+    const outcome = await copy(options, progress.show).finally(() => progress.clear())
+    const { contents, warnings, details, remark } = outcome
+    const { frames, dataAt } = contents
     const { size: bytes } = statSync(path)
-    if (isJson) printJson({ path, folder: place.folder, frames, bytes })
-    else print(`${verb} a state of ${counted(frames, 'frame')}: ${path} (${size(bytes)})`)
+    for (const { message } of warnings) printWarning(message)
+    const facts = { path, folder: place.folder, frames, bytes, dataAt, ageMs: ageOf(dataAt) }
+    if (isJson) return printJson({ ...facts, ...details, warnings })
+    print(
+      `${verb} a state of ${counted(frames, 'frame')}: ${path} (${size(bytes)})`,
+      `data as of ${timeAndAge(dataAt)}${remark === undefined ? '' : `; ${remark}`}`,
+    )
   } catch (error) {
-    printError(`${reasonOf(error)}${isPairError(error) ? ` (${error.code})` : ''}`)
+    printError(printable(`${reasonOf(error)}${isPairError(error) ? ` (${error.code})` : ''}`))
     process.exitCode = 1
   }
 }
 
-function parseOptions(args: readonly string[]): Options | 'help' {
+/** Pair time may be ahead of this host's clock. */
+function ageOf(at: number): number {
+  return Math.max(0, Date.now() - at)
+}
+
+function timeAndAge(at: number): string {
+  return `${dayAndTime(at)} (${duration(ageOf(at))} ago)`
+}
+
+function parseOptions(name: keyof typeof commands, args: readonly string[]): Options | 'help' {
   const options = {
     config: { type: 'string' },
     partition: { type: 'string' },
     host: { type: 'string' },
+    'require-current': { type: 'boolean', default: false },
     ...commonFlags,
   } as const
   const { values, positionals } = parseFlags({ args: [...args], options, allowPositionals: true })
   if (values.help) return 'help'
+  const requiresCurrent = values['require-current']
+  if (requiresCurrent && name === 'restore') {
+    throw new ConfigError('--require-current', '--require-current applies only to hotpair backup')
+  }
   const [path, ...others] = positionals
   if (path === undefined || others.length > 0) {
     throw new ConfigError('backup', `expected one backup file, got ${positionals.length}`)
   }
   if (values.config === undefined) throw new ConfigError('--config', 'missing --config FILE')
-  const place = storageOptionsOf(
-    localMemberSettings(values.config, values).config,
-    incarnationOf(1n),
-  )
+  const settings = localMemberSettings(values.config, values)
+  const place = storageOptionsOf(settings.config, incarnationOf(1n))
   if (place === undefined) throw new ConfigError('storage', `${values.config} has no "storage"`)
   return {
     path: resolve(path),
+    settings,
     place,
     isPartition: values.partition !== undefined,
     isJson: values.json,
+    requiresCurrent,
   }
 }
 
