@@ -18,7 +18,7 @@ import type { UntimedEvent } from '../ports/runtime.js'
 import type { ArbiterClaims } from '../runtime/arbiter-claims.js'
 import { systemClock } from '../runtime/clock.js'
 import { systemFiles } from '../store/atomic-file.js'
-import { ensureFolder } from '../store/own-folder.js'
+import { ensureDurableFolder } from '../store/own-folder.js'
 import { RecordStore } from '../store/record-store.js'
 
 interface ArbitrationOwner {
@@ -164,7 +164,7 @@ export class Arbitration<State> {
 }
 
 async function prepareFolder(folder: string): Promise<void> {
-  await ensureFolder(folder).catch((cause: unknown) => {
+  await ensureDurableFolder(folder).catch((cause: unknown) => {
     const message = `the folder ${folder} cannot be used: ${reasonOf(cause)}`
     throw new PairError('ERR_HOTPAIR_FOLDER', message, { cause })
   })

@@ -5,7 +5,7 @@
 import { constants, type Stats } from 'node:fs'
 import { type FileHandle, mkdir, open, stat } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { isAbsolute, join } from 'node:path'
+import { dirname, isAbsolute, join } from 'node:path'
 
 /**
  * The default folder, shared by this user's processes: under `XDG_RUNTIME_DIR` if that is set,
@@ -41,6 +41,15 @@ export async function ensureFolder(folder: string): Promise<void> {
     const remedy = isDefault ? 'run chmod go-w on it' : 'run chmod o-w on it, or use a subfolder'
     throw new Error(`other users can write to it: ${remedy}`)
   }
+}
+
+/** `ensureFolder` for a folder whose files must survive a power cut, as its own name then must. */
+export async function ensureDurableFolder(folder: string): Promise<void> {
+  await ensureFolder(folder)
+  // Also if it existed, because its creator may have been killed. The parent may not be readable.
+  const parent = await open(dirname(folder), 'r').catch(() => undefined)
+  await parent?.sync().catch(() => {})
+  await parent?.close()
 }
 
 function isWritableThroughGroup({ mode, gid }: Stats): boolean {

@@ -13,7 +13,7 @@ import { chmod, link, rename, rm } from 'node:fs/promises'
 import { connect, createServer, type Server } from 'node:net'
 import { join } from 'node:path'
 import { NativeError, reasonOf } from '../../api/errors.js'
-import { ensureFolder } from '../../store/own-folder.js'
+import { ensureDurableFolder } from '../../store/own-folder.js'
 
 /** The lock on a witness's folder. */
 export interface FolderLock {
@@ -31,7 +31,7 @@ const maxPathBytes = 107 - '/lock.1234567.old'.length
  */
 export async function lockFolder(folder: string): Promise<FolderLock> {
   try {
-    await ensureFolder(folder)
+    await ensureDurableFolder(folder)
     if (Buffer.byteLength(folder) > maxPathBytes)
       throw new Error(`its path is longer than ${maxPathBytes} bytes; choose a shorter one`)
   } catch (cause) {

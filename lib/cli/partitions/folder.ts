@@ -4,14 +4,17 @@
  */
 
 import {
+  closeSync,
   existsSync,
+  fsyncSync,
   mkdirSync,
+  openSync,
   readdirSync,
   readFileSync,
   renameSync,
   writeFileSync,
 } from 'node:fs'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { PairError, reasonOf } from '../../api/errors.js'
 import type { Layout, Seat } from '../../partitions/layout.js'
 
@@ -25,6 +28,20 @@ export function createFolder(folder: string): void {
   } catch (cause) {
     const text = `the folder ${folder} cannot be created; its parent must exist: ${reasonOf(cause)}`
     throw new PairError('ERR_HOTPAIR_FOLDER', text, { cause })
+  }
+  syncFolder(dirname(folder))
+}
+
+/** Makes the names in `folder` survive a power cut, if this user may read it. */
+function syncFolder(folder: string): void {
+  let fd: number | undefined
+  try {
+    fd = openSync(folder, 'r')
+    fsyncSync(fd)
+  } catch {
+    // A failing disk is reported by the members that write to it.
+  } finally {
+    if (fd !== undefined) closeSync(fd)
   }
 }
 
@@ -59,6 +76,7 @@ export function rememberPlacement(folder: string, layout: Layout): void {
   const temporary = `${path}.${process.pid}.tmp`
   writeFileSync(temporary, JSON.stringify(remembered), { mode: 0o600, flush: true })
   renameSync(temporary, path)
+  syncFolder(folder)
 }
 
 function pathOf(folder: string, { name }: Layout): string {
