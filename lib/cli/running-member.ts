@@ -56,6 +56,8 @@ export class RunningMember {
   readonly member: MovableMember
   /** Resolves when the member has stopped by itself, or should because its `feed` has failed. */
   readonly failed: Promise<void>
+  /** The member has `storage`, but closed with input that neither its disk nor its peer has. */
+  hasLostInput = false
   readonly #server: Server | undefined
   readonly #options: RunOptions
   readonly #shutdown = new AbortController()
@@ -124,6 +126,8 @@ export class RunningMember {
     let lastFault: PairError | undefined
     member.on('fault', ({ error }) => {
       lastFault = error
+      if (error.code === 'ERR_HOTPAIR_LAST_COPY' && settings.config.storage)
+        this.hasLostInput = true
       if (thrownCodes.includes(error.code) && !isQuiet) this.#printStack(error)
       if (isQuiet && lossCodes.test(error.code)) printWarning(this.#named(error.message))
     })

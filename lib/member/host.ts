@@ -199,12 +199,19 @@ export class Host<State> {
     this.#assembly.close(this.#config.closeTimeoutMs, {
       isHopeless: () => this.server.replicator.isStuck || this.health.has('peer-refused'),
       closing: () => {
-        if (!holdsLastCopy(this.state)) this.#expectsTakeover = this.state.role === 'primary'
+        if (this.server.storage && this.#isStartingAlone) this.#needsStorage = true
+        else if (!holdsLastCopy(this.state)) this.#expectsTakeover = this.state.role === 'primary'
         else if (this.server.storage) this.#needsStorage = true
         else this.#reportLastCopy()
       },
     })
     return this.#closed
+  }
+
+  /** No primary has taken over the state that this member may have recovered. */
+  get #isStartingAlone(): boolean {
+    const { role, peer } = this.state
+    return role === 'starting' && !(peer?.condition === 'alive' && peer.presence.role === 'primary')
   }
 
   /** Passes a user's request to the core. */

@@ -39,7 +39,8 @@ examples:
 
 exit codes:
   0  stopped by SIGTERM or SIGINT
-  1  the member could not start or stopped on its own, or feed threw
+  1  the member could not start or stopped on its own, feed threw, or a member with "storage"
+     stopped with input that neither its disk nor its peer has
   2  invalid arguments, settings or module`
 
 export async function runCommand(args: readonly string[]): Promise<void> {
@@ -65,7 +66,7 @@ async function runMember(options: RunOptions): Promise<number> {
     void running.failed.then(() => resolve(1))
   })
   await running.close()
-  return code
+  return running.hasLostInput ? 1 : code
 }
 
 function parseOptions(args: readonly string[]): RunOptions | HostOptions | 'help' {

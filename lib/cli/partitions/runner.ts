@@ -44,7 +44,7 @@ const warnAfterMs = 5_000
 export class PartitionRunner {
   readonly #index: number
   readonly #onStartFailure: (error: unknown) => void
-  readonly #done: Promise<void>
+  readonly #done: Promise<boolean>
   #plan: Plan
   #placed: Placed | undefined
   #isFirstAttempt: boolean
@@ -66,7 +66,8 @@ export class PartitionRunner {
     this.#notify()
   }
 
-  stop(): Promise<void> {
+  /** Resolves with whether the stop has lost input. */
+  stop(): Promise<boolean> {
     this.#isStopping = true
     this.#notify()
     return this.#done
@@ -77,7 +78,7 @@ export class PartitionRunner {
     this.#wake?.()
   }
 
-  async #run(): Promise<void> {
+  async #run(): Promise<boolean> {
     while (!this.#isStopping) {
       this.#hasNews = false
       const waitMs = await this.#step().catch((error) => this.#onError(error))
@@ -91,6 +92,7 @@ export class PartitionRunner {
       await running.member.switchover().catch(() => {})
     }
     await running?.close()
+    return running?.hasLostInput === true
   }
 
   #sleep(ms: number | undefined): Promise<void> {

@@ -43,7 +43,12 @@ export interface StartFailure {
 interface Worker {
   readonly partitions: number[]
   child?: ChildProcess | undefined
+  /** Of its latest process, which a signal to the whole group may end before this one stops. */
+  exitCode?: number | null
 }
+
+/** A worker's exit code if its stop has lost input. Node.js itself does not use it. */
+export const lostInputCode = 74
 
 const restartMs = 1_000
 /** The keys that a reload may change. */
@@ -82,7 +87,8 @@ export class Supervisor {
     this.#isStopping = true
     await Promise.all(this.#workers.map(({ child }) => child && end(child)))
     clearInterval(keepAlive)
-    if (failure === undefined) return 0
+    const hasLostInput = this.#workers.some(({ exitCode }) => exitCode === lostInputCode)
+    if (failure === undefined) return hasLostInput ? 1 : 0
     throw failure.isConfig ? new ConfigError('module', failure.message) : new Error(failure.message)
   }
 
@@ -149,6 +155,7 @@ export class Supervisor {
 
   #spawn(worker: Worker): ChildProcess {
     const child = fork(fileURLToPath(new URL('./worker.js', import.meta.url)))
+    worker.exitCode = null
     const onEnd = (cause: string) => {
       if (worker.child === child) this.#restart(worker, cause)
     }
@@ -157,7 +164,10 @@ export class Supervisor {
       if (message?.startFailure) this.#stop(message.startFailure)
     })
     child.on('error', (error) => onEnd(`failed: ${error.message}`))
-    child.on('exit', (code, signal) => onEnd(`ended with ${signal ?? `code ${code}`}`))
+    child.on('exit', (code, signal) => {
+      worker.exitCode = code
+      onEnd(`ended with ${signal ?? `code ${code}`}`)
+    })
     return child
   }
 

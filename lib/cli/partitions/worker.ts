@@ -7,7 +7,7 @@ import { systemClock } from '../../runtime/clock.js'
 import { type AppModule, loadAppModule } from '../../service/app-module.js'
 import { ignoreOutputErrors, printError } from '../output.js'
 import { PartitionRunner } from './runner.js'
-import type { Assignment, StartFailure } from './supervisor.js'
+import { type Assignment, lostInputCode, type StartFailure } from './supervisor.js'
 
 const runners = new Map<number, PartitionRunner>()
 let module: Promise<AppModule> | undefined
@@ -40,8 +40,8 @@ function reportStartFailure(error: unknown): void {
 async function stop(): Promise<void> {
   if (isStopping) return
   isStopping = true
-  await Promise.all(Array.from(runners.values(), (runner) => runner.stop()))
-  process.exit(0)
+  const losses = await Promise.all(Array.from(runners.values(), (runner) => runner.stop()))
+  process.exit(losses.includes(true) ? lostInputCode : 0)
 }
 
 ignoreOutputErrors()
