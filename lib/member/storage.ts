@@ -1,11 +1,7 @@
 /** The production environment of `storage`: the real disk, its lock and the compaction process. */
 
 import { fork } from 'node:child_process'
-import { open } from 'node:fs/promises'
-import { constants } from 'node:os'
-import { dirname } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { getSystemErrorName } from 'node:util'
 import { PairError, reasonOf } from '../api/errors.js'
 import type { Config } from '../config/index.js'
 import { isNewerDiskGone } from '../core/cold-start.js'
@@ -16,6 +12,7 @@ import { type CodeOrigin, codeOriginOf } from '../replay/code-changes.js'
 import { systemClock } from '../runtime/clock.js'
 import { systemDisk } from '../store/disk.js'
 import type { Incarnation, MemberId } from '../util/branded.js'
+import { SystemStorageLock } from './storage-lock.js'
 
 const MiB = 1_048_576
 
@@ -49,6 +46,7 @@ export function storageOptionsOf<State>(
   return {
     disk: systemDisk,
     folder,
+    lock: new SystemStorageLock(folder),
     head,
     crc32c: loadBinding().crc32c,
     sync,
@@ -62,32 +60,17 @@ export function storageOptionsOf<State>(
   }
 }
 
-/**
- * Creates and locks the folder, then calls `inspect`. If that rejects, the lock is released.
- *
- * The lock is flock(2) on the folder itself. It needs no file, holds across containers, and ends with
- * the process.
- */
+/** Creates and locks the folder, then calls `inspect`. If that rejects, the lock is released. */
 export async function openStorage(
-  { folder }: Pick<StoragePlace, 'folder'>,
+  { folder, lock = new SystemStorageLock(folder) }: Pick<StoragePlace, 'folder' | 'lock'>,
   inspect: () => Promise<void>,
 ): Promise<FolderLock> {
-  let lock: Awaited<ReturnType<typeof open>> | undefined
   try {
-    await systemDisk.ensureFolder(folder)
-    // A new folder must itself survive a power cut. Its parent may not be readable.
-    await systemDisk.sync(dirname(folder)).catch(() => {})
-    lock = await open(folder, 'r')
-    const errno = loadBinding().tryLock(lock.fd)
-    if (errno === constants.errno.EWOULDBLOCK) {
-      const text = `the storage folder ${folder} is in use by another member or command; each member needs its own`
-      throw new PairError('ERR_HOTPAIR_STORAGE_IN_USE', text)
-    }
-    if (errno !== 0) throw new Error(`it cannot be locked (${getSystemErrorName(-errno)})`)
+    await lock.acquire()
     await inspect()
     return lock
   } catch (cause) {
-    await lock?.close()
+    await lock.close()
     if (cause instanceof PairError) throw cause
     const text = `the storage folder ${folder} cannot be used: ${reasonOf(cause)}`
     throw new PairError('ERR_HOTPAIR_STORAGE', text, { cause })

@@ -10,9 +10,14 @@ export interface JournalWriter {
   close(): Promise<void>
 }
 
-export interface FileReader {
-  /** As of when the file was opened. */
+export interface FileStats {
+  /** Tells the file from another that has taken its name: the device and inode. */
+  readonly id: string
   readonly size: number
+}
+
+/** The stats are as of when the file was opened. */
+export interface FileReader extends FileStats {
   /** Resolves with new memory, which is shorter than `length` only at the end of the file. */
   read(at: number, length: number): Promise<Uint8Array>
   close(): Promise<void>
@@ -41,15 +46,27 @@ export interface StorageDisk extends Pick<JournalDisk, 'list' | 'remove'> {
   createSynced(path: string): Promise<JournalWriter>
   createNote(path: string): Promise<NoteWriter>
   open(path: string): Promise<FileReader>
+  /** Resolves with undefined if nothing has that name. */
+  stat(path: string): Promise<FileStats | undefined>
   rename(from: string, to: string): Promise<void>
   /** Calls fsync on a file or folder. */
   sync(path: string): Promise<void>
+}
+
+/** Keeps other processes out of a storage folder. */
+export interface StorageLock {
+  /** Whether the folder's path still leads to the folder that is locked. */
+  isHeld(): Promise<boolean>
+  /** Locks the folder that is at the path now, and creates it if its parent exists. */
+  acquire(): Promise<void>
+  close(): Promise<void>
 }
 
 /** Where a member's files are, and whose they are. */
 export interface StoragePlace {
   readonly disk: StorageDisk
   readonly folder: string
+  readonly lock?: StorageLock | undefined
   readonly head: Omit<JournalHead, 'type'>
   readonly crc32c: (data: Uint8Array) => number
 }

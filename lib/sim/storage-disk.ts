@@ -11,25 +11,35 @@ import type { JournalWriter, StorageDisk } from '../ports/storage.js'
 import { type Millis, millis } from '../util/branded.js'
 
 interface Content {
+  readonly id: string
   /** The file is the first `length` bytes. */
   bytes: Buffer
   length: number
   syncedLength: number
+  /** The ranges whose write has failed. They can be read until the power is cut. */
+  holes: (readonly [from: number, to: number])[]
 }
 
 type Names = Map<string, Content>
+
+/** The files of a disk at one moment, by path. */
+export type DiskImage = ReadonlyMap<string, Uint8Array>
 
 /** How often a stalled operation checks whether the disk is back. */
 const stallPollMs = millis(20)
 
 export class SimStorageDisk {
-  /** `full` fails writes part-way, `broken` fails everything, and `stalled` delays everything. */
-  fault: 'full' | 'broken' | 'stalled' | undefined
+  /**
+   * `full` fails writes part-way, `broken` fails everything, and `stalled` delays everything.
+   * `writeback` fails writes as Linux does: they stay readable, and no later sync stores them.
+   */
+  fault: 'full' | 'broken' | 'stalled' | 'writeback' | undefined
   /** A planted bug: appends after a file's first resolve without reaching the disk. */
   skipsSync = false
   readonly #latency: () => Millis
   readonly #random: () => number
   #names: Names = new Map()
+  #createdFiles = 0
   /** The folder as of its last sync, and after each change since. */
   #unsyncedNames: Names[] = [new Map()]
 
@@ -52,6 +62,7 @@ export class SimStorageDisk {
     this.#names = new Map(this.#unsyncedNames[below(this.#unsyncedNames.length)])
     this.#unsyncedNames = [new Map(this.#names)]
     for (const file of this.#names.values()) {
+      for (const [from, to] of file.holes.splice(0)) file.bytes.fill(0, from, to)
       const { syncedLength } = file
       if (file.length === syncedLength) continue
       if (this.#random() < 0.7) file.length = syncedLength + below(file.length - syncedLength + 1)
@@ -62,10 +73,25 @@ export class SimStorageDisk {
     }
   }
 
-  /** Replaces the disk with an empty one. */
+  /** Deletes all files. As with `delete` and `revert`, a process can still write to its open ones. */
   wipe(): void {
-    this.#names = new Map()
-    this.#unsyncedNames = [new Map()]
+    this.revert(new Map())
+  }
+
+  /** Deletes one file, for good. */
+  delete(path: string): void {
+    for (const names of [this.#names, ...this.#unsyncedNames]) names.delete(path)
+  }
+
+  /** Copies the files as a process would read them now. */
+  image(): DiskImage {
+    return new Map([...this.files].map(([path, bytes]) => [path, new Uint8Array(bytes)]))
+  }
+
+  /** Replaces all files with synced copies of those in `image`. */
+  revert(image: DiskImage): void {
+    this.#names = new Map([...image].map(([path, bytes]) => [path, this.#contentOf(bytes)]))
+    this.#unsyncedNames = [new Map(this.#names)]
   }
 
   /** The file system as seen by the process that owns `clock`. */
@@ -81,6 +107,11 @@ export class SimStorageDisk {
       list: (folder) =>
         step(() => [...this.#names.keys()].map((path) => path.slice(folder.length + 1))),
       remove: (path) => step(() => this.#changeNames((names) => names.delete(path))),
+      stat: (path) =>
+        step(() => {
+          const file = this.#names.get(path)
+          return file && { id: file.id, size: file.length }
+        }),
       rename: (from, to) =>
         step(() => {
           const file = this.#find(from)
@@ -106,7 +137,7 @@ export class SimStorageDisk {
           const file = this.#find(path)
           const read = (at: number, length: number) =>
             step(() => new Uint8Array(file.bytes.subarray(at, Math.min(file.length, at + length))))
-          return { size: file.length, read, close: async () => {} }
+          return { id: file.id, size: file.length, read, close: async () => {} }
         }),
     }
   }
@@ -119,6 +150,9 @@ export class SimStorageDisk {
           const isFull = this.fault === 'full'
           write(file, isFull ? bytes.subarray(0, this.#random() * bytes.length) : bytes)
           if (isFull) throw new Error('ENOSPC: no space left on the simulated disk')
+          if (this.fault !== 'writeback') return
+          file.holes.push([file.length - bytes.length, file.length])
+          throw new Error('EIO: simulated writeback failure')
         })
         await step(() => {
           if (!this.skipsSync || file.syncedLength === 0) file.syncedLength = file.length
@@ -129,8 +163,15 @@ export class SimStorageDisk {
     }
   }
 
+  #contentOf(bytes: Uint8Array): Content {
+    const { length } = bytes
+    this.#createdFiles += 1
+    const id = String(this.#createdFiles)
+    return { id, bytes: Buffer.from(bytes), length, syncedLength: length, holes: [] }
+  }
+
   #create(path: string): Content {
-    const file = { bytes: Buffer.alloc(0), length: 0, syncedLength: 0 }
+    const file = this.#contentOf(new Uint8Array())
     this.#changeNames((names) => names.set(path, file))
     return file
   }

@@ -1,10 +1,13 @@
 /** The real file system, for journals and `storage`. */
 
-import { constants, writeSync } from 'node:fs'
-import { type FileHandle, open, readdir, rename, rm } from 'node:fs/promises'
-import type { JournalDisk, JournalWriter, StorageDisk } from '../ports/storage.js'
+import { type BigIntStats, constants, writeSync } from 'node:fs'
+import { type FileHandle, open, readdir, rename, rm, stat } from 'node:fs/promises'
+import type { FileStats, JournalDisk, JournalWriter, StorageDisk } from '../ports/storage.js'
 import { systemFiles } from './atomic-file.js'
 import { createFile, ensureFolder } from './own-folder.js'
+
+/** NFS answers ESTALE for a file that another host has deleted. */
+const missingCodes: readonly unknown[] = ['ENOENT', 'ENOTDIR', 'ESTALE']
 
 export const systemDisk: JournalDisk & StorageDisk = {
   ensureFolder,
@@ -14,8 +17,15 @@ export const systemDisk: JournalDisk & StorageDisk = {
   sync: systemFiles.sync,
   // Append mode, so that this process and any other writer cannot overwrite each other.
   create: async (path) => writerOf(await open(path, 'ax', 0o600)),
-  // With O_DSYNC, a write and its fdatasync take one trip to the thread pool.
-  createSynced: async (path) => writerOf(await createFile(path, constants.O_DSYNC)),
+  // With O_DSYNC, a write and its fdatasync take one trip to the thread pool. With O_APPEND, a
+  // file that was truncated stays too short, instead of regaining its size around a hole.
+  createSynced: async (path) =>
+    writerOf(await createFile(path, constants.O_DSYNC | constants.O_APPEND)),
+  stat: (path) =>
+    stat(path, { bigint: true }).then(statsOf, (error: NodeJS.ErrnoException) => {
+      if (!missingCodes.includes(error.code)) throw error
+      return undefined
+    }),
   async createNote(path) {
     const file = await createFile(path)
     return {
@@ -25,12 +35,20 @@ export const systemDisk: JournalDisk & StorageDisk = {
   },
   async open(path) {
     const file = await open(path, 'r')
-    const { size } = await file.stat().catch(async (error: unknown) => {
+    const stats = await file.stat({ bigint: true }).catch(async (error: unknown) => {
       await file.close()
       throw error
     })
-    return { size, read: (at, length) => readAt(file, at, length), close: () => file.close() }
+    return {
+      ...statsOf(stats),
+      read: (at, length) => readAt(file, at, length),
+      close: () => file.close(),
+    }
   },
+}
+
+export function statsOf({ dev, ino, size }: BigIntStats): FileStats {
+  return { id: `${dev}:${ino}`, size: Number(size) }
 }
 
 function writerOf(file: FileHandle): JournalWriter {

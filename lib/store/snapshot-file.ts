@@ -2,7 +2,7 @@
 
 import type { StoragePlace } from '../ports/storage.js'
 import type { HistoryId } from '../util/branded.js'
-import type { LogFlags, LogPosition, StorageEntry } from '../wire/storage-entries.js'
+import type { LogFlags, LogPosition, MarkEntry, StorageEntry } from '../wire/storage-entries.js'
 import { bodyOf, partsOf } from './log-file.js'
 import { createStorageFile, headOf } from './storage-folder.js'
 
@@ -31,7 +31,7 @@ export function* blocksOf(place: StoragePlace, image: StateImage): Generator<Uin
 
 interface SnapshotFileOptions {
   /** Makes the file usable without a log after it. Called after the last block. */
-  readonly mark?: () => LogPosition & LogFlags
+  readonly mark?: () => LogPosition & LogFlags & Pick<MarkEntry, 'isProcessed'>
   /** Called after each write. It may throw to give up. */
   readonly onProgress?: () => void
 }

@@ -5,11 +5,14 @@
  *
  * A file gets its name only once its first write is on the disk. So the only thing that a crash can
  * leave behind is a torn tail in the last log, and anything else is damage.
+ *
+ * Someone else may delete or replace the files at any time. So each change by name begins with a
+ * `check`, and after a *loss* nothing is changed until the folder has been locked and inspected again.
  */
 
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { PairError } from '../api/errors.js'
-import type { FileReader, StoragePlace } from '../ports/storage.js'
+import type { FileReader, FileStats, StoragePlace } from '../ports/storage.js'
 import type { JournalHead } from '../wire/journal.js'
 import {
   findLastMark,
@@ -19,7 +22,9 @@ import {
   storageBlocks,
   storageStart,
 } from '../wire/storage-entries.js'
+import { type CheckScope, FolderWatch } from './folder-watch.js'
 import { bodyOf, LogFile } from './log-file.js'
+import { LogTail } from './log-tail.js'
 import {
   checkVersion,
   damageError,
@@ -42,6 +47,8 @@ export type Claim = keyof typeof revocations
 export interface StorageFile {
   readonly no: number
   readonly path: string
+  /** See `FileStats`. */
+  readonly id: string
   /** For a log, up to the end of its last intact block once that is known. */
   bytes: number
 }
@@ -62,9 +69,41 @@ export class StorageFolder {
   readonly #revoked = new Set<string>()
   /** The highest number that a file has or may have. */
   #lastNo = 0
+  readonly #watch: FolderWatch
+  readonly #onLoss: (change: string) => void
+  /** What recovery found at the end of the last log, until the next log has repeated it. */
+  #tail: LogTail | undefined
+  /** The change that was found, until the folder is reclaimed. */
+  #loss: string | undefined
+  /** Work that began before a loss must not end after it. */
+  #losses = 0
+  #reclaiming: Promise<void> | undefined
+  /** The snapshots and logs that were found after a loss, and that this process did not know. */
+  #unknown = new Set<string>()
 
-  constructor(place: StoragePlace) {
+  /** `onLoss` is called when the files no longer hold the state. Only a new snapshot helps then. */
+  constructor(place: StoragePlace, onLoss: (change: string) => void = () => {}) {
     this.place = place
+    this.#onLoss = onLoss
+    this.#watch = new FolderWatch(place, {
+      needed: () => (this.snapshot ? [this.snapshot, ...this.chain] : []),
+      isUnexpected: (name) => Number(namePattern.exec(name)?.[1]) > this.#lastNo,
+    })
+  }
+
+  get hasHadLoss(): boolean {
+    return this.#losses > 0
+  }
+
+  /** Whether recovered entries have yet to be written again; see `LogTail`. */
+  get hasUnprovenEntries(): boolean {
+    return (this.#tail?.bodies.length ?? 0) > 0
+  }
+
+  /** What the recovered log would claim if its last write turned out not to be on the disk. */
+  get provenClaims(): LogFlags | undefined {
+    const mark = this.#tail?.proven?.mark
+    return mark && this.validClaims(mark)
   }
 
   get isEmpty(): boolean {
@@ -104,8 +143,9 @@ export class StorageFolder {
       if (link && previous?.no === no - 1 && link.previousBytes > 0) {
         previous.bytes = link.previousBytes
       }
-      if (kind === 'log') this.segments.push({ no, path, bytes: reader.size, link })
-      else this.snapshot = { no, path, bytes: reader.size }
+      const file = { no, path, id: reader.id, bytes: reader.size }
+      if (kind === 'log') this.segments.push({ ...file, link })
+      else this.snapshot = file
       this.#lastNo = no
     }
   }
@@ -150,6 +190,14 @@ export class StorageFolder {
     segment.bytes = end
   }
 
+  /** Call with each block that a recovery takes from `read`, so that the next log can continue it. */
+  onRecovered(block: FileBlock): void {
+    const last = this.segments.at(-1)
+    if (block.path !== last?.path) return
+    this.#tail ??= new LogTail(last.no)
+    this.#tail.add(block)
+  }
+
   /** Removes the revoked claims from those of a mark. */
   validClaims({ isSolo, isComplete, isClosed }: LogFlags): LogFlags {
     const isWhole = !this.#revoked.has(revocations.isComplete)
@@ -174,6 +222,63 @@ export class StorageFolder {
     return findLastMark(tail, at, this.place.crc32c)
   }
 
+  // Changes by others
+
+  /** Looks for a loss. Rejects if the disk fails. */
+  async check(scope: CheckScope): Promise<void> {
+    const losses = this.#losses
+    if (this.#loss !== undefined) return
+    const change = await this.#watch.findChange(scope)
+    if (change === undefined || losses !== this.#losses) return
+    this.#loss = change
+    this.#losses += 1
+    this.#tail = undefined
+    this.#onLoss(change)
+  }
+
+  /** Rejects if there is a loss, or if there was one since `#losses` was `losses`. */
+  async #verify(losses = this.#losses): Promise<void> {
+    await this.check('ends')
+    this.#throwIfLost(losses)
+  }
+
+  #throwIfLost(losses: number): void {
+    if (this.#loss === undefined && losses === this.#losses) return
+    throw new Error(this.#loss ?? 'its files were deleted or replaced')
+  }
+
+  /** After a loss, makes the folder usable for a new snapshot. Rejects if it is someone else's. */
+  async reclaim(): Promise<void> {
+    if (this.#loss === undefined) return
+    this.#reclaiming ??= this.#reclaim().finally(() => {
+      this.#reclaiming = undefined
+    })
+    await this.#reclaiming
+  }
+
+  async #reclaim(): Promise<void> {
+    const { disk, folder, lock } = this.place
+    await lock?.acquire()
+    const known = new Map([this.snapshot, ...this.segments].map((file) => [file?.path, file]))
+    const unknown = new Set<string>()
+    const names = await disk.list(folder)
+    for (const name of names) {
+      const digits = namePattern.exec(name)?.[1]
+      if (digits === undefined) continue
+      const path = join(folder, name)
+      const reader = await disk.open(path)
+      await this.#readLink(path, reader).finally(() => reader.close())
+      const file = known.get(path)
+      if (file?.id !== reader.id || reader.size < file.bytes) unknown.add(name)
+      this.#lastNo = Math.max(this.#lastNo, Number(digits))
+    }
+    for (const name of Object.values(revocations)) if (names.includes(name)) this.#revoked.add(name)
+    this.#unknown = unknown
+    this.snapshot = undefined
+    this.segments = []
+    this.#loss = undefined
+  }
+
   // Writing
 
   /** Starts the next log with `bodies` and a mark. The caller closes the file. */
@@ -182,24 +287,34 @@ export class StorageFolder {
     bodies: readonly Uint8Array[],
     mark: (at: number) => Uint8Array,
   ): Promise<LogFile> {
+    const losses = this.#losses
+    await this.#verify()
     const previous = this.chain.at(-1)
     const no = previous === undefined ? (this.snapshot?.no ?? 0) : previous.no + 1
     const path = this.pathOf(no, 'log')
-    const link: LinkEntry = { ...start, type: 'link', previousBytes: previous?.bytes ?? 0 }
+    const tail = this.#tail?.no === previous?.no ? this.#tail : undefined
+    const { epoch, frameEpoch, frames } = tail?.proven?.mark ?? start
+    const previousBytes = tail?.proven?.bytes ?? previous?.bytes ?? 0
+    const link: LinkEntry = { type: 'link', epoch, frameEpoch, frames, previousBytes }
     this.#lastNo = Math.max(this.#lastNo, no)
-    // A killed process may have left the end of the previous log in the page cache.
-    if (previous) await this.place.disk.sync(previous.path)
+    // The recovered log may be a copy that nobody has synced.
+    if (previous && tail) await this.place.disk.sync(previous.path)
     const file = await createStorageFile(this.place, `${path}.tmp`)
     try {
-      await file.append([headOf(this.place), bodyOf(link), ...bodies], mark)
-      await this.#rename(`${path}.tmp`, path)
+      await file.append(
+        [headOf(this.place), bodyOf(link), ...(tail?.bodies ?? []), ...bodies],
+        mark,
+      )
+      const { id } = await this.#publish(`${path}.tmp`, path, losses)
+      if (previous) previous.bytes = previousBytes
+      this.#tail = undefined
+      this.segments.push({ no, path, id, bytes: file.bytes, link })
+      return file
     } catch (error) {
       await file.close().catch(() => {})
       await this.place.disk.remove(`${path}.tmp`).catch(() => {})
       throw error
     }
-    this.segments.push({ no, path, bytes: file.bytes, link })
-    return file
   }
 
   /** A number for a snapshot that no existing log continues. */
@@ -214,12 +329,14 @@ export class StorageFolder {
     const path = this.pathOf(no, 'snapshot')
     // A compaction process of a killed member may still be writing its own file.
     const temporary = `${path}.${head.incarnation.toString(36)}.tmp`
+    const losses = this.#losses
+    await this.#verify()
     try {
       await write(temporary)
-      const reader = await disk.open(temporary)
-      await reader.close()
-      await this.#rename(temporary, path)
-      if (no > (this.snapshot?.no ?? 0)) this.snapshot = { no, path, bytes: reader.size }
+      await this.#verify(losses)
+      const { id, size } = await this.#publish(temporary, path, losses)
+      if (no > (this.snapshot?.no ?? 0)) this.snapshot = { no, path, id, bytes: size }
+      if (no > (this.#tail?.no ?? 0)) this.#tail = undefined
     } catch (error) {
       await disk.remove(temporary).catch(() => {})
       throw error
@@ -228,10 +345,12 @@ export class StorageFolder {
 
   /**
    * Removes what the newest snapshot has made obsolete, except the last `keptBytes` of logs. With
-   * `setsAside`, the files are renamed instead, replacing those that were set aside before.
+   * `setsAside`, the files are renamed instead, replacing those that were set aside before. Files
+   * that someone else has put here are always renamed.
    */
   async prune(keptBytes: number, setsAside = false): Promise<void> {
     const { disk, folder } = this.place
+    await this.#verify()
     const base = this.snapshot?.no ?? 0
     const earlier = this.segments.filter(({ no }) => no < base)
     while (earlier.length > 0 && sizeOf(earlier) > keptBytes) earlier.shift()
@@ -245,7 +364,10 @@ export class StorageFolder {
       const path = join(folder, name)
       const isKept = kind === 'log' && earlier.some(({ no }) => no === Number(digits))
       if (Number(digits) >= base || isKept) continue
-      await (setsAside ? disk.rename(path, `${path}.replaced`) : disk.remove(path))
+      const isTaken = !setsAside && names.includes(`${name}.replaced`)
+      const aside = isTaken ? `${path}.${base}.replaced` : `${path}.replaced`
+      await (setsAside || this.#unknown.has(name) ? disk.rename(path, aside) : disk.remove(path))
+      this.#unknown.delete(name)
     }
   }
 
@@ -256,9 +378,16 @@ export class StorageFolder {
     for (const name of leftovers) await disk.remove(join(folder, name))
   }
 
+  /** Call once a snapshot has replaced the frames that the note of a recovery refers to. */
+  async removeNote(): Promise<void> {
+    if (this.#loss === undefined) await this.place.disk.remove(this.notePath).catch(() => {})
+  }
+
   /** Works on a full disk, which takes no new mark. */
   async revoke(claim: Claim): Promise<void> {
     const { disk, folder } = this.place
+    await this.reclaim()
+    await this.#verify()
     this.#revoked.add(revocations[claim])
     await (await disk.createSynced(join(folder, revocations[claim]))).close()
     await disk.sync(folder)
@@ -274,6 +403,8 @@ export class StorageFolder {
 
   /** Resolves if the disk takes `bytes` more. */
   async probe(bytes: number): Promise<void> {
+    await this.reclaim()
+    await this.#verify()
     const path = `${this.pathOf(0, 'log')}.tmp`
     const file = await this.place.disk.createSynced(path)
     try {
@@ -284,9 +415,15 @@ export class StorageFolder {
     }
   }
 
-  async #rename(from: string, to: string): Promise<void> {
-    await this.place.disk.rename(from, to)
-    await this.place.disk.sync(this.place.folder)
+  /** Gives a complete file its name. */
+  async #publish(from: string, to: string, losses: number): Promise<FileStats> {
+    const { disk, folder } = this.place
+    const stats = await disk.stat(from)
+    if (stats === undefined) throw new Error(`${basename(from)} was deleted`)
+    await disk.rename(from, to)
+    await disk.sync(folder)
+    this.#throwIfLost(losses)
+    return stats
   }
 }
 

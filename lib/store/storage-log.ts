@@ -42,6 +42,8 @@ interface Batch {
   readonly bodies: readonly Uint8Array[]
   readonly end: LogPosition
   readonly flags: LogFlags
+  /** The last frame that the log proves to have completed, once it has this write. */
+  readonly completed: number
   readonly startsFile: boolean
   /** Called once: when it is written, or with undefined when that has failed or stalled. */
   settle: ((offset: LogOffset | undefined) => void) | undefined
@@ -51,9 +53,12 @@ interface Rebase {
   readonly image: StateImage
   readonly end: LogPosition
   readonly flags: LogFlags
+  readonly completed: number
 }
 
 interface LogOwner {
+  /** Whether every frame so far has run to its end. */
+  isProcessed(): boolean
   /** What the log may claim, given all entries so far. */
   flags(): LogFlags
   /** A batch is about to end: the last chance to append to it. */
@@ -65,6 +70,8 @@ interface LogOwner {
 export class StorageLog {
   /** What is on the disk. */
   durable: LogPosition = nowhere
+  /** The last frame that the disk proves to have completed (`server/storage/completed-frames.ts`). */
+  completedFrames = 0
   /** What the disk may claim: the last flags written, and those of any write since. */
   claimed: LogFlags = noFlags
   /** This process has written since it started, or since the state was last replaced. */
@@ -85,6 +92,9 @@ export class StorageLog {
   #epoch = 0
   #frameEpoch = 0
   #frames = 0
+  /** The timestamp of the last frame, and the last frame that the entries prove to have completed. */
+  #stamp = Number.POSITIVE_INFINITY
+  #completed = 0
   #bodies: Uint8Array[] = []
   #batches: Batch[] = []
   #rebase: Rebase | undefined
@@ -96,6 +106,7 @@ export class StorageLog {
   #isUnsealed = false
   #isWriting = false
   #isFlushWanted = false
+  #isProofWanted = false
   #isAbandoned = false
   #error: string | undefined
   #ticks = 0
@@ -143,6 +154,8 @@ export class StorageLog {
     if (position <= this.#frames) return
     this.#frames = position
     this.#frameEpoch = this.#epoch
+    if (frame.stamp > this.#stamp) this.#completed = position - 1
+    this.#stamp = frame.stamp
     if (this.hasGap) return
     writeInput(this.#entries.writer, frame, position, isMixed)
     if (this.#entries.isFull) this.#onBlockFull()
@@ -159,11 +172,17 @@ export class StorageLog {
     this.#run()
   }
 
+  /** As `flush`, but also writes if the only news is that the last frames have completed. */
+  flushProof(): void {
+    this.#isProofWanted = true
+    this.flush()
+  }
+
   /** Call at the interval of the writes. */
   tick(): void {
     this.#ticks += 1
     if (this.#isUnsealed && !this.#isWriting && this.#error === undefined) this.#seal()
-    this.flush()
+    this.flushProof()
     if (this.failure !== undefined) this.#onFailure()
   }
 
@@ -185,7 +204,8 @@ export class StorageLog {
     this.#dropQueue()
     this.#moveTo(end)
     this.hasGap = false
-    this.#rebase = { image, end, flags: this.#owner.flags() }
+    this.#completed = end.frames - image.after.length
+    this.#rebase = { image, end, flags: this.#owner.flags(), completed: this.#completed }
     this.flush()
   }
 
@@ -214,6 +234,8 @@ export class StorageLog {
     this.#epoch = epoch
     this.#frameEpoch = frameEpoch
     this.#frames = frames
+    this.#stamp = Number.POSITIVE_INFINITY
+    this.#completed = 0
   }
 
   #onBlockFull(): void {
@@ -238,7 +260,9 @@ export class StorageLog {
     this.#owner.beforeWrite()
     this.#endBlock()
     const bodies = this.#bodies.splice(0)
-    this.#batches.push({ bodies, end: this.end, flags: this.#owner.flags(), startsFile, settle })
+    if (this.#owner.isProcessed()) this.#completed = this.#frames
+    const [flags, completed] = [this.#owner.flags(), this.#completed]
+    this.#batches.push({ bodies, end: this.end, flags, completed, startsFile, settle })
   }
 
   /** The batch that is being written stays in memory that nothing else will use. */
@@ -253,6 +277,7 @@ export class StorageLog {
     this.#generation += 1
     this.queuedBytes = 0
     this.durable = nowhere
+    this.completedFrames = 0
     this.hasWritten = false
     this.#isUnsealed = false
   }
@@ -276,6 +301,7 @@ export class StorageLog {
     if (this.#batches.length === 0 && this.#isFlushWanted) {
       this.#isFlushWanted = false
       if (this.#hasNews()) this.#seal()
+      this.#isProofWanted = false
     }
     const [batch] = this.#batches
     return batch && (() => this.#writeBatch(batch))
@@ -284,21 +310,25 @@ export class StorageLog {
   #hasNews(): boolean {
     this.#owner.beforeWrite()
     if (this.#bodies.length > 0 || this.#entries.writer.byteLength > 0) return true
+    const lacksProof = this.#isProofWanted && this.completedFrames < this.#frames
+    if (lacksProof && this.#owner.isProcessed()) return true
     const [flags, last] = [this.#owner.flags(), this.#written]
     return flags.isSolo !== last?.isSolo || flags.isComplete !== last.isComplete
   }
 
   async #writeAll(first: () => Promise<void>): Promise<void> {
+    let generation = this.#generation
     try {
       for (let write: typeof first | undefined = first; write; write = this.#nextWrite()) {
         const startedAt = this.#ticks
+        generation = this.#generation
         await write()
         this.#behindSince = Math.max(this.#behindSince, startedAt)
         this.#clock.defer(this.#owner.changed)
       }
     } catch (error) {
       await this.#closeFile()
-      if (!(error instanceof Superseded)) {
+      if (generation === this.#generation) {
         this.#error = reasonOf(error)
         // A snapshot fills the disk anew with each attempt.
         this.#retryAt = this.#ticks + retryTicks * (this.#rebase ? 4 : 1)
@@ -323,8 +353,9 @@ export class StorageLog {
   async #writeBatch(batch: Batch): Promise<void> {
     const generation = this.#generation
     const flags = this.#flagsOf(batch)
+    const isProcessed = batch.completed === batch.end.frames
     const markAt = (syncedBytes: number) => (at: number) =>
-      bodyOf({ type: 'mark', ...batch.end, ...flags, at, syncedBytes })
+      bodyOf({ type: 'mark', ...batch.end, ...flags, isProcessed, at, syncedBytes })
     const start = this.durable
     if (batch.startsFile || (this.#file?.bytes ?? 0) >= this.#options.segmentBytes) {
       await this.#closeFile()
@@ -340,7 +371,7 @@ export class StorageLog {
     this.#batches.shift()
     for (const { length } of batch.bodies) this.queuedBytes -= length
     this.#isUnsealed = batch.bodies.length > 0
-    this.#onWritten(batch.end, flags)
+    this.#onWritten(batch, flags)
     batch.settle?.(segment && { no: segment.no, bytes: segment.bytes })
   }
 
@@ -349,11 +380,13 @@ export class StorageLog {
     const onProgress = () => {
       this.writes += 1
       this.#behindSince = this.#ticks
-      if (rebase !== this.#rebase) throw new Superseded()
+      if (rebase !== this.#rebase) throw new Error('the state was replaced again')
     }
     await this.#closeFile()
+    await this.#folder.reclaim()
     const flags = this.#flagsOf(rebase)
-    const options = { mark: () => ({ ...rebase.end, ...flags }), onProgress }
+    const isProcessed = rebase.completed === rebase.end.frames
+    const options = { mark: () => ({ ...rebase.end, ...flags, isProcessed }), onProgress }
     await this.#folder.addSnapshot(this.#folder.reserveNo(), (path) =>
       writeSnapshotFile(place, path, blocksOf(place, rebase.image), options),
     )
@@ -361,11 +394,11 @@ export class StorageLog {
     await this.#folder.trustMarks()
     // Files that remain are removed with the next snapshot.
     await this.#folder.prune(0, this.setsAside).catch(() => {})
-    await place.disk.remove(this.#folder.notePath).catch(() => {})
+    await this.#folder.removeNote()
     this.setsAside = false
     if (rebase !== this.#rebase) return
     this.#rebase = undefined
-    this.#onWritten(rebase.end, flags)
+    this.#onWritten(rebase, flags)
   }
 
   #staleClaim(): Claim | undefined {
@@ -390,7 +423,8 @@ export class StorageLog {
     return { isSolo, isComplete: flags.isComplete && now.isComplete, isClosed: flags.isClosed }
   }
 
-  #onWritten(end: LogPosition, flags: LogFlags): void {
+  #onWritten({ end, completed }: Batch | Rebase, flags: LogFlags): void {
+    this.completedFrames = completed
     this.durable = end
     this.#written = flags
     this.writes += 1
@@ -404,6 +438,3 @@ export class StorageLog {
     await file?.close().catch(() => {})
   }
 }
-
-/** The state was replaced again while its snapshot was being written. */
-class Superseded extends Error {}

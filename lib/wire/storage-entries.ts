@@ -57,6 +57,8 @@ export interface MarkEntry extends LogPosition, LogFlags {
   readonly at: number
   /** The file was on the disk up to here before this write began. */
   readonly syncedBytes: number
+  /** Every frame up to here had run to its end before this write began. */
+  readonly isProcessed?: boolean
 }
 
 /** Follows the head of a log, with the position at which that begins. */
@@ -131,7 +133,7 @@ export function writeStorageEntry(writer: PacketWriter, entry: StorageEntry): vo
       break
     case 'mark':
       writePosition(writer.begin(entryType.mark), entry).u48(entry.at).u48(entry.syncedBytes)
-      writer.u8(Number(entry.isSolo) + 2 * Number(entry.isComplete) + 4 * Number(entry.isClosed))
+      writer.u8(flagBitsOf(entry))
       break
     case 'pages':
       writer.begin(entryType.pages).u48(entry.offset).raw(entry.bytes)
@@ -152,6 +154,10 @@ export function writeInput(
   writer.begin(entryType.input).u48(position).f64(frame.stamp)
   writer.u8(frameKinds.indexOf(frame.kind)).u8(Number(isMixed))
   writer.string(frame.source).u48(frame.seq).raw(frame.data).end()
+}
+
+function flagBitsOf({ isSolo, isComplete, isClosed, isProcessed = false }: MarkEntry): number {
+  return Number(isSolo) + 2 * Number(isComplete) + 4 * Number(isClosed) + 16 * Number(isProcessed)
 }
 
 function writePosition(writer: PacketWriter, position: LogPosition): PacketWriter {
@@ -216,7 +222,8 @@ function readMark(reader: BodyReader): MarkEntry {
   const place = { ...readPosition(reader), at: reader.u48(), syncedBytes: reader.u48() }
   const flags = reader.u8()
   const has = (bit: number) => (flags & bit) > 0
-  return { type: 'mark', ...place, isSolo: has(1), isComplete: has(2), isClosed: has(4) }
+  const claims = { isSolo: has(1), isComplete: has(2), isClosed: has(4) }
+  return { type: 'mark', ...place, ...claims, ...(has(16) && { isProcessed: true }) }
 }
 
 /** The body of a mark's block starts with the length and type of its entry. */

@@ -6,7 +6,9 @@ import {
   mkdtempSync,
   readdirSync,
   readFileSync,
+  renameSync,
   rmSync,
+  truncateSync,
   writeFileSync,
 } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -218,4 +220,55 @@ test('closing the last member with storage reports no loss', async (t) => {
   await send(primary, 1)
   await close()
   t.same(faults, [])
+})
+
+const changes = {
+  deleted: (folder) => rmSync(folder, { recursive: true }),
+  'replaced by a copy': (folder) => {
+    renameSync(folder, `${folder}-old`)
+    cpSync(`${folder}-old`, folder, { recursive: true })
+  },
+  'left with a truncated log': (folder) => truncateSync(lastOf(folder, '.log'), 20),
+}
+
+for (const [name, change] of Object.entries(changes)) {
+  test(`a folder that is ${name} is written and locked again`, async (t) => {
+    const { startBoth, folders, options } = await site(t, 'always')
+    const { primary, standby, close } = await startBoth()
+    const { member: id } = primary.status()
+    const faults = collect(primary, 'fault')
+    await send(primary, 1)
+    change(folders[id])
+    // So many inputs that a file with a hole would regain its size.
+    for (let seq = 2; seq <= 20; seq += 1) await send(primary, seq)
+    await eventually(() => faults.length > 0, 'the change is noticed')
+    t.equal(faults[0].error.code, 'ERR_HOTPAIR_STORAGE')
+    await send(primary, 21)
+    const other = id === 'a' ? 'b' : 'a'
+    await standby.close()
+    const storage = { folder: folders[id] }
+    t.equal(await codeOf(open(t, options(other, { storage }))), 'ERR_HOTPAIR_STORAGE_IN_USE')
+    await close()
+    rmSync(folders[other], { recursive: true })
+    t.equal(
+      (await startBoth()).primary.read(({ count }) => count),
+      21,
+    )
+  })
+}
+
+test('another member’s files in place of its own are left alone', async (t) => {
+  const { startBoth, folders } = await site(t)
+  const { primary, standby } = await startBoth()
+  const [own, other] = [primary, standby].map((member) => folders[member.status().member])
+  const faults = collect(primary, 'fault')
+  await send(primary, 1)
+  await standby.close()
+  renameSync(own, `${own}-old`)
+  renameSync(other, own)
+  const before = contentsOf(own)
+  await eventually(() => primary.status().storage.state === 'failing', 'the change is noticed')
+  await primary.close()
+  t.same(contentsOf(own), before)
+  t.equal(faults.at(-1).error.code, 'ERR_HOTPAIR_LAST_COPY')
 })

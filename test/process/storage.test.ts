@@ -1,6 +1,6 @@
 /** `storage` under `hotpair run`: cold starts, compaction by replay, suspect frames and backups. */
 
-import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { eventually, soon } from '../member/support.js'
@@ -54,14 +54,15 @@ t.test('a backup of a running pair restores into empty folders', async (t) => {
   t.not(lines.began[from].history, lines.began[0].history)
 })
 
-t.test('a frame that crashes the recovery causes no restart loop', async (t) => {
+t.test('a frame that crashes every run causes no restart loop', async (t) => {
   const pair = await StoredPair.create(t, 'always', { onSuspect: 'halt' })
-  for (const id of ids) pair.start(id)
-  await pair.work(2)
-  await pair.stop('SIGKILL')
   const env = { POISON: join(pair.root, 'poison') }
-  const { id } = pair.lines.began[0]
   writeFileSync(env.POISON, '')
+  for (const id of ids) pair.start(id, env)
+  await eventually(() => pair.lines.began.length > 0, 'a member is primary')
+  const { id } = pair.lines.began[0]
+  await soon(pair.running[id].ended, 'the frame has killed the primary')
+  await pair.stop('SIGKILL')
   for (const _ of [1, 2]) {
     t.equal((await soon(pair.start(id, env).ended, 'the frame has killed it')).code, null)
   }
@@ -92,3 +93,19 @@ t.test('compaction does not replay through code that a deployment has replaced',
   await eventually(() => pair.highest('compactions') > before, 'the member compacts by itself')
   t.match(pair.lines.fault[0], { error: { code: 'ERR_HOTPAIR_STORAGE' } })
 })
+
+for (const order of ['one after the other', 'at once']) {
+  t.test(`a stop ${order} that loses input exits with 1`, async (t) => {
+    const pair = await StoredPair.create(t, 'interval')
+    for (const id of ids) pair.start(id)
+    await pair.work()
+    rmSync(pair.root, { recursive: true, maxRetries: 5 })
+    const { id: primary } = pair.lines.began[0]
+    if (order !== 'at once') await pair.stop('SIGTERM', [primary === 'a' ? 'b' : 'a'])
+    await pair.stop('SIGTERM')
+    mkdirSync(pair.root)
+    const codes = await Promise.all(ids.map(async (id) => (await pair.running[id].ended).code))
+    if (order === 'at once') t.ok(codes.includes(1))
+    else t.same(codes, primary === 'a' ? [1, 0] : [0, 1])
+  })
+}

@@ -52,6 +52,7 @@ const table: Readonly<Record<string, Allowed>> = {
   server: inServer(),
   'server/storage': inServer(
     'server',
+    'store/folder-watch',
     'store/read-blocks',
     'store/storage-folder',
     'store/storage-log',

@@ -4,13 +4,13 @@
  *
  * A frame may crash the process or hang it until it is killed. A note in the folder therefore names
  * the frames being replayed. A process can die in any frame for other reasons, so one death only
- * makes the next attempt note these frames one by one. A second death there makes a frame *suspect*.
+ * makes the next attempt note these frames one by one. A second death there makes a frame *suspect*,
+ * unless the log or the note proves that it has once run to its end.
  */
 
 import { asPairError, PairError } from '../../api/errors.js'
 import type { RecoveryProgress } from '../../api/status.js'
 import type { ClockPort } from '../../ports/clock.js'
-import type { NoteWriter } from '../../ports/storage.js'
 import { damageError, type FileBlock } from '../../store/read-blocks.js'
 import { type StorageFolder, sizeOf } from '../../store/storage-folder.js'
 import { noFlags } from '../../store/storage-log.js'
@@ -18,7 +18,9 @@ import { blockHeaderBytes } from '../../wire/journal.js'
 import type { LogFlags } from '../../wire/storage-entries.js'
 import { turnMs } from '../input/flow-control.js'
 import type { Replica } from '../replica/replica.js'
+import { CompletedFrames, findCompletedFrames } from './completed-frames.js'
 import type { LogPlayer } from './player.js'
+import { ReplayNote } from './replay-note.js'
 
 interface RecoveryOptions {
   readonly clock: ClockPort
@@ -40,6 +42,7 @@ export class Recovery<State> {
   readonly #player: LogPlayer<State>
   readonly #options: RecoveryOptions
   readonly #note: ReplayNote
+  readonly #completed = new CompletedFrames()
   readonly #totalBytes: number
   #readBytes = 0
   #frames = 0
@@ -66,6 +69,8 @@ export class Recovery<State> {
   /** Resolves with false if it was cancelled. While blocked, only `onBlocked` can end the wait. */
   async run(): Promise<boolean> {
     await this.#note.open()
+    // The proof comes after the frame, so it takes a pass of its own.
+    if (this.#note.hasSuspects) this.#note.acquit(await findCompletedFrames(this.#folder))
     try {
       await this.#replay()
     } catch (error) {
@@ -73,7 +78,9 @@ export class Recovery<State> {
       const isDamage = problem.code === 'ERR_HOTPAIR_STORAGE_DAMAGED'
       await this.#block(problem, isDamage && this.#replica.current !== undefined)
     }
-    await this.#note.close()
+    const isWhole = !this.#isCancelled && !this.isSalvaged
+    if (isWhole) this.#note.completed = this.#replica.frames
+    await this.#note.close(this.#completed.frames)
     if (this.isSalvaged || this.#player.mismatch !== undefined) {
       this.flags = { ...this.flags, isComplete: false, isClosed: false }
     }
@@ -100,6 +107,7 @@ export class Recovery<State> {
         turnStartedAt = clock.now()
       }
       if (this.#isCancelled) return
+      this.#folder.onRecovered(block)
       await this.#play(block).catch((error: unknown) => {
         throw placed(error, block)
       })
@@ -112,6 +120,7 @@ export class Recovery<State> {
     const last = entries.findLast((entry) => entry.type === 'input')?.position ?? 0
     const isCareful = last > replica.frames && note.beginFrames(replica.frames + 1, last)
     for (const entry of entries) {
+      this.#completed.add(entry)
       if (entry.type === 'mark') this.flags = entry
       const position = player.isNew(entry) ? entry.position : 0
       if (position > 0) this.#frames += 1
@@ -126,6 +135,7 @@ export class Recovery<State> {
       } finally {
         replica.isMuted = false
       }
+      note.completed = Math.max(note.completed, position)
     }
     if (isCareful) note.beginFrames(0, 0)
     replica.sources.computeChecksums()
@@ -150,67 +160,4 @@ function placed(error: unknown, { path, offset }: FileBlock): PairError {
   const { code, message } = asPairError(error, 'ERR_HOTPAIR_STORAGE_DAMAGED')
   if (code === 'ERR_HOTPAIR_STORAGE_DAMAGED') return damageError(path, offset, message)
   return new PairError(code, `${path} cannot be used: ${message}`, { cause: error })
-}
-
-/**
- * The note is an array of doubles: the first and last frame being replayed, whether a process has
- * died in them before, and the frames that are skipped. A disk that takes no note does not prevent
- * the recovery.
- */
-class ReplayNote {
-  /** The frame in which a second process died, or 0. */
-  suspect = 0
-  skipped: number[] = []
-  readonly #folder: StorageFolder
-  #writer: NoteWriter | undefined
-  /** The frames in which the previous process died. */
-  #previous = { from: 0, to: 0 }
-
-  constructor(folder: StorageFolder) {
-    this.#folder = folder
-  }
-
-  async open(): Promise<void> {
-    const { place, notePath } = this.#folder
-    const [from = 0, to = 0, isRepeat, ...skipped] = await this.#read().catch(() => [])
-    this.#previous = { from, to }
-    this.suspect = isRepeat === 1 ? from : 0
-    this.skipped = skipped.filter((position) => position > 0)
-    this.#writer = await place.disk.createNote(notePath).catch(() => undefined)
-    this.#write(from, to, isRepeat === 1)
-  }
-
-  /** Returns true, instead of noting them, if these frames must be noted one by one. */
-  beginFrames(from: number, to: number): boolean {
-    if (from > 0 && from <= this.#previous.to && to >= this.#previous.from) return true
-    this.#write(from, to, false)
-    return false
-  }
-
-  beginFrame(position: number): void {
-    this.#write(position, position, true)
-  }
-
-  /** Skipped frames stay noted until a snapshot replaces the log. */
-  async close(): Promise<void> {
-    const { place, notePath } = this.#folder
-    this.#write(0, 0, false)
-    await this.#writer?.close().catch(() => {})
-    if (this.skipped.length === 0) await place.disk.remove(notePath).catch(() => {})
-  }
-
-  async #read(): Promise<number[]> {
-    const reader = await this.#folder.place.disk.open(this.#folder.notePath)
-    const bytes = await reader.read(0, reader.size - (reader.size % 8)).finally(reader.close)
-    return [...new Float64Array(bytes.slice().buffer)]
-  }
-
-  #write(from: number, to: number, isRepeat: boolean): void {
-    try {
-      const { buffer } = Float64Array.of(from, to, Number(isRepeat), ...this.skipped)
-      this.#writer?.write(new Uint8Array(buffer))
-    } catch {
-      // See the class comment.
-    }
-  }
 }

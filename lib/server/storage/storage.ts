@@ -13,6 +13,7 @@ import type { StoredState } from '../../core/state.js'
 import type { Timer } from '../../ports/clock.js'
 import type { ServerEvents, ServerOptions } from '../../ports/server.js'
 import type { StorageOptions } from '../../ports/storage.js'
+import type { CheckScope } from '../../store/folder-watch.js'
 import type { StateImage } from '../../store/snapshot-file.js'
 import { StorageFolder } from '../../store/storage-folder.js'
 import { StorageLog } from '../../store/storage-log.js'
@@ -33,6 +34,8 @@ const closeTicks = 50
 /** The wait between attempts to close a gap, in intervals. It doubles while they fail. */
 const minGapTicks = 10
 const maxGapTicks = 600
+/** Between two checks that the files are still there. */
+const checkEveryMs = millis(500)
 
 interface StorageContext<State> {
   readonly options: ServerOptions<State>
@@ -63,6 +66,11 @@ export class Storage<State> {
   readonly #soloLog: SoloLog
   readonly #owner: StorageOwner
   readonly #compaction: Compaction
+  /**
+   * A frame counts as durable only once the disk proves that it has completed, so that no recovery
+   * can skip a frame that was accepted. That takes a second write.
+   */
+  readonly #awaitsProof: boolean
   #recovery: Recovery<State> | undefined
   #hasRecovered = false
   #blocked: { stored: StoredState; error: PairError; proceed: () => void } | undefined
@@ -74,12 +82,15 @@ export class Storage<State> {
   #isSolo = false
   #isMixed = false
   #isClosing = false
+  /** The member has only recovered, and has neither been primary nor followed one. */
+  #isDormant = false
   /** The newest snapshot has at least this many frames. */
   #snapshotFrames = 0
   /** Per channel, the last delivery that the log has. */
   #loggedSent: number[] = []
   /** Set while the log is being written. */
   #timer: Timer | undefined
+  #checkTimer: Timer | undefined
   #gap = { ticks: 0, waitTicks: minGapTicks, isProbing: false }
 
   constructor(context: StorageContext<State>, options: StorageOptions, owner: StorageOwner) {
@@ -91,13 +102,15 @@ export class Storage<State> {
     this.#owner = owner
     context.replica.isOriginProtected = true
     this.isAlways = options.sync === 'always'
-    this.folder = new StorageFolder(options)
+    this.#awaitsProof = this.isAlways && context.options.onSuspect === 'skip'
+    this.folder = new StorageFolder(options, (change) => this.#onFilesLost(change))
     this.log = new StorageLog(this.folder, options, context.options.clock, {
       flags: () => ({
         isSolo: this.#isSolo,
         isComplete: this.#isComplete && (this.isAlways || this.#isClosing),
-        isClosed: this.#isClosing,
+        isClosed: this.#isClosing && (!this.#isDormant || this.wasClosed),
       }),
+      isProcessed: () => this.#isInStep,
       beforeWrite: () => this.#logDeliveries(),
       changed: () => this.#isClosing || owner.changed(),
     })
@@ -112,6 +125,8 @@ export class Storage<State> {
   /** Checks the folder's files. Rejects if they are foreign, too new or unreadable. */
   async open(): Promise<void> {
     await this.folder.open()
+    // The previous process may have died before it synced a name that this one will rely on.
+    await this.#options.disk.sync(this.#options.folder).catch(() => {})
     await this.folder.removeLeftovers().catch(() => {})
   }
 
@@ -151,7 +166,13 @@ export class Storage<State> {
     this.#isSolo = isSolo
     this.#isComplete = isComplete
     this.wasClosed = isClosed
-    this.log.claimed = { isSolo, isComplete, isClosed }
+    this.#isDormant = true
+    const proven = this.folder.provenClaims
+    this.log.claimed = {
+      isSolo: isSolo || proven?.isSolo === true,
+      isComplete: isComplete || proven?.isComplete === true,
+      isClosed,
+    }
     this.log.setsAside = recovery.isSalvaged || player.mismatch !== undefined
     this.log.resume({ epoch: replica.epoch, frameEpoch: player.frameEpoch, frames: replica.frames })
     this.#forgetDeliveries()
@@ -163,6 +184,7 @@ export class Storage<State> {
       const text = `the replay of ${this.#options.folder} gave other results: ${player.mismatch}. Was the application changed without a new appVersion?`
       this.#events.fault(new PairError('ERR_HOTPAIR_DIVERGED', text))
     }
+    this.#watchFiles()
     this.#reportState()
   }
 
@@ -222,7 +244,9 @@ export class Storage<State> {
 
   /** Call after a batch of frames. */
   flush(): void {
-    if (this.isAlways && this.#timer) this.log.flush()
+    if (!this.isAlways || this.#timer === undefined) return
+    this.log.flush()
+    if (this.#awaitsProof) this.#server.clock.defer(() => this.log.flushProof())
   }
 
   /** Call before the change. */
@@ -239,6 +263,7 @@ export class Storage<State> {
 
   /** The replica has begun an epoch. `isMixed`: it follows a primary of another version. */
   beginEpoch(as: 'solo' | 'paired' | 'follower', isMixed = false): void {
+    this.#isDormant = false
     this.#isSolo = as === 'solo'
     this.#isComplete = !isMixed
     this.#isMixed = isMixed
@@ -257,6 +282,7 @@ export class Storage<State> {
   /** The replica was replaced by a transfer. `snapshot` is given if it can be stored as it is. */
   onInstalled(snapshot: Uint8Array | undefined, isMixed: boolean, hasOrphans: boolean): void {
     this.#cancelRecovery()
+    this.#isDormant = false
     this.#isSolo = false
     this.#isComplete = !isMixed
     this.#isMixed = isMixed
@@ -329,6 +355,7 @@ export class Storage<State> {
   }
 
   #activate(): void {
+    this.#watchFiles()
     this.#timer ??= this.#server.clock.setTimer(intervalMs, () => {
       this.#timer = undefined
       this.#activate()
@@ -339,6 +366,31 @@ export class Storage<State> {
     })
   }
 
+  #watchFiles(): void {
+    if (this.#isClosing) return
+    this.#checkTimer ??= this.#server.clock.setTimer(checkEveryMs, () => {
+      void this.#checkFiles('some').then(() => {
+        this.#checkTimer = undefined
+        this.#watchFiles()
+      })
+    })
+  }
+
+  /** An error is no loss. The writes report a failing disk. */
+  #checkFiles(scope: CheckScope): Promise<void> {
+    return this.folder.check(scope).catch(() => {})
+  }
+
+  /** The state is in memory only, as after a gap, and a snapshot is due at once. */
+  #onFilesLost(change: string): void {
+    void this.#compaction.cancel()
+    this.log.openGap(change)
+    this.#gap.ticks = this.#gap.waitTicks
+    if (!this.#isClosing) this.#activate()
+    const text = `the storage folder ${this.#options.folder} has lost the state: ${change}; this member writes it again from memory`
+    this.#server.clock.defer(() => this.#events.fault(new PairError('ERR_HOTPAIR_STORAGE', text)))
+  }
+
   /** A snapshot pauses the member, so it is taken only if the disk has room for the last one. */
   #tryToCloseGap(): void {
     const gap = this.#gap
@@ -346,8 +398,10 @@ export class Storage<State> {
     if (gap.ticks < gap.waitTicks || gap.isProbing || this.log.isWriting) return
     gap.isProbing = true
     void this.#compaction.cancel()
-    const done = (hasRoom: boolean) =>
+    const done = (failure?: string) =>
       this.#server.clock.defer(() => {
+        const hasRoom = failure === undefined
+        if (!hasRoom && this.log.hasGap) this.log.openGap(failure)
         if (hasRoom && this.log.hasGap && !this.#isClosing) {
           this.#tryRebase(() => this.#capture(), this.log.end)
         }
@@ -356,8 +410,8 @@ export class Storage<State> {
         this.#gap = { ticks: 0, waitTicks, isProbing: false }
       })
     this.folder.probe(Math.min(this.#options.segmentBytes, this.folder.snapshot?.bytes ?? 1)).then(
-      () => done(true),
-      () => done(false),
+      () => done(),
+      (error: unknown) => done(reasonOf(error)),
     )
   }
 
@@ -366,7 +420,8 @@ export class Storage<State> {
   /** The last frame that may be accepted or acknowledged. */
   get durableFrameNo(): number {
     if (!this.isAlways) return Number.POSITIVE_INFINITY
-    return Math.max(0, this.log.durable.frames - this.#replica.formerFrames)
+    const frames = this.#awaitsProof ? this.log.completedFrames : this.log.durable.frames
+    return Math.max(0, frames - this.#replica.formerFrames)
   }
 
   /**
@@ -446,35 +501,55 @@ export class Storage<State> {
 
   /**
    * Writes the rest of the log and a last snapshot, which a restart reads faster and another version
-   * can migrate. Resolves with whether the disk has everything. After an internal failure, nothing
+   * can migrate. Resolves with whether the disk has every frame. After an internal failure, nothing
    * vouches for the replica, so `isClean` is false.
    */
   async close(isClean: boolean): Promise<boolean> {
     const wasActive = this.#timer !== undefined
+    const isWatched = this.#checkTimer !== undefined
+    const isUntouched = () => !wasActive && !this.folder.hasHadLoss
     this.#cancelRecovery()
     this.#isComplete &&= isClean
     this.#isClosing = true
-    let isSaved = !wasActive
+    this.#checkTimer?.clear()
     const save = async () => {
       await this.#compaction.cancel()
-      this.log.retryNow()
-      if (this.log.hasGap && isClean) {
-        this.#owner.finishBacklog()
-        this.#tryRebase(() => this.#capture(), this.log.end)
-      }
-      isSaved = (await this.log.checkpoint()) !== undefined
-      // Only now, because a frame may crash the process.
-      if (isSaved && isClean) this.#owner.finishBacklog()
-      const hasNewFrames = this.log.frames > this.#snapshotFrames
-      if (isSaved && isClean && hasNewFrames) await this.#compaction.run(false)
-      if (isSaved) await this.log.checkpoint()
+      await this.#checkFiles('all')
+      if (isUntouched()) return
+      await this.#writeRest(isClean)
+      await this.#checkFiles('all')
+      if (!this.log.hasGap) return
+      // The files were lost meanwhile.
+      await this.#writeRest(isClean)
+      await this.#checkFiles('all')
     }
-    if (wasActive) await this.#untilStalled(save())
+    if (isWatched) await this.#untilStalled(save())
+    const isSaved = isUntouched() || this.#hasEveryFrame
     void this.#compaction.cancel()
     this.#timer?.clear()
     this.#timer = undefined
     await this.log.close()
     return isSaved
+  }
+
+  /** It does not matter whether the last mark or snapshot could be written. */
+  get #hasEveryFrame(): boolean {
+    const { hasGap, durable, frames } = this.log
+    return !hasGap && durable.frames === frames && !this.folder.hasUnprovenEntries
+  }
+
+  async #writeRest(isClean: boolean): Promise<void> {
+    this.log.retryNow()
+    if (this.log.hasGap && isClean) {
+      this.#owner.finishBacklog()
+      this.#tryRebase(() => this.#capture(), this.log.end)
+      this.#snapshotFrames = this.log.frames
+    }
+    if ((await this.log.checkpoint()) === undefined) return
+    // Only now, because a frame may crash the process.
+    if (isClean) this.#owner.finishBacklog()
+    if (isClean && this.log.frames > this.#snapshotFrames) await this.#compaction.run(false)
+    await this.log.checkpoint()
   }
 
   #untilStalled(work: Promise<void>): Promise<void> {

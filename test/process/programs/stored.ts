@@ -30,7 +30,11 @@ function say(line: object): void {
 export const app: PlainApp<State> = {
   init: () => ({ count: 0, hash: 0 }),
   process(state, frame, ctx) {
-    if (poison && frame.seq === 30 && existsSync(poison)) process.kill(process.pid, 'SIGKILL')
+    if (poison && frame.seq === 30 && existsSync(poison)) {
+      // The frame's write runs on another thread, and should reach the log first.
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 300)
+      process.kill(process.pid, 'SIGKILL')
+    }
     state.count = frame.seq ?? 0
     state.hash = (Math.imul(state.hash, 31) + ctx.random() * 2 ** 32 + ctx.now) >>> 0
     ctx.send(Buffer.from(JSON.stringify(state)))
