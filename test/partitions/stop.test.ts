@@ -1,0 +1,33 @@
+/** The exit code of `hotpair run` with a partitions file. */
+
+import { rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { connectPartitions } from 'hotpair/client'
+import t from 'tap'
+import { openSite } from './support.js'
+
+t.setTimeout(240_000)
+
+t.test('a host whose stop loses input exits with 1', async (t) => {
+  const site = await openSite(t, 'accounts', {
+    partitions: 1,
+    hosts: { h1: '127.0.0.11', h2: '127.0.0.12' },
+    windowMs: 2_500,
+    warmup: false,
+    service: {},
+    storage: { folder: 'data' },
+  })
+  const stop = (name) => {
+    const { child, ended } = site.hosts.get(name)
+    child.kill('SIGTERM')
+    return ended
+  }
+  site.start('h1', 'h2')
+  await site.untilBalanced()
+  const client = await connectPartitions({ layout: site.file })
+  await client.for('a').call('deposit', { key: 'a', amount: 1 })
+  await client.close()
+  t.equal(await stop('h2'), 0)
+  rmSync(join(site.folder, 'h1', 'data'), { recursive: true, maxRetries: 5 })
+  t.equal(await stop('h1'), 1)
+})
