@@ -50,6 +50,7 @@ export function storageOptionsOf<State>(
     head,
     crc32c: loadBinding().crc32c,
     sync,
+    onSuspect: config.onSuspect,
     compactBytes,
     segmentBytes: Math.min(maxSegmentBytes, compactBytes / 4),
     // Above what a paired primary may send without an acknowledgement.

@@ -73,6 +73,8 @@ export interface StoragePlace {
 
 export interface StorageOptions extends StoragePlace {
   readonly sync: 'interval' | 'always'
+  /** What becomes of a frame in which recovery dies twice. Default: `'retry'`. */
+  readonly onSuspect?: 'retry' | 'skip' | 'halt'
   readonly compactBytes: number
   /** The size at which the log continues in a new file. */
   readonly segmentBytes: number

@@ -102,7 +102,7 @@ export class Storage<State> {
     this.#owner = owner
     context.replica.isOriginProtected = true
     this.isAlways = options.sync === 'always'
-    this.#awaitsProof = this.isAlways && context.options.onSuspect === 'skip'
+    this.#awaitsProof = this.isAlways && options.onSuspect === 'skip'
     this.folder = new StorageFolder(options, (change) => this.#onFilesLost(change))
     this.log = new StorageLog(this.folder, options, context.options.clock, {
       flags: () => ({
@@ -139,7 +139,8 @@ export class Storage<State> {
     this.#blocked = undefined
     if (blocked) return blocked.proceed()
     if (this.#hasRecovered || this.folder.isEmpty) return this.#reportState()
-    const { clock, onSuspect = 'retry' } = this.#server
+    const { clock } = this.#server
+    const { onSuspect = 'retry' } = this.#options
     const player = this.createPlayer()
     const recovery = new Recovery(this.folder, this.#replica, player, {
       clock,

@@ -10,6 +10,9 @@ const notePath = '/data/recovery.note'
 
 async function running(settings = {}) {
   const world = new World(settings)
+  const { options } = world.pair
+  const { storage } = options
+  options.storage = (id) => ({ ...storage(id), onSuspect: world.settings.onSuspect })
   world.start(...ids)
   if (!(await world.until(() => world.pair.isPaired))) throw new Error(world.describe())
   await world.run(600)
@@ -59,8 +62,11 @@ for (const sync of ['interval', 'always']) {
   t.test(`with '${sync}', files that are deleted just before a close are written`, async (t) => {
     const { world, primary, standby } = await running({ sync })
     await world.close(standby)
+    const { server } = world.pair.member(primary)
     world.disks[primary].wipe()
     await world.close(primary)
+    t.equal(await server.closeStorage(true), true)
+    t.same(codesOf(world), ['ERR_HOTPAIR_STORAGE'])
     await assertNothingLost(t, world)
   })
 }
@@ -136,7 +142,8 @@ for (const stop of ['kill', 'close']) {
     await world[stop](primary)
     world.disks[primary].fault = undefined
     world.start(primary)
-    await world.run(1_500)
+    t.ok(await world.until(() => world.pair.primary !== undefined))
+    await world.run(300)
     world.cutPower(primary)
     await assertNothingLost(t, world)
     t.same(codesOf(world), [])
@@ -152,7 +159,9 @@ function leaveNote(disk, numbers) {
 /** Resolves with whether the member skips a frame when it recovers. */
 async function skipsAtStart(world, id) {
   world.start(id)
-  await world.until(() => storageOf(world, id).status.state === 'ok')
+  if (!(await world.until(() => storageOf(world, id).status.state === 'ok'))) {
+    throw new Error(world.describe())
+  }
   const { isContinuable } = storageOf(world, id)
   world.kill(id)
   return !isContinuable
@@ -161,9 +170,11 @@ async function skipsAtStart(world, id) {
 for (const role of ['primary', 'standby']) {
   t.test(`a ${role} that is killed right after an answer never skips that frame`, async (t) => {
     const { world, ...members } = await running({ sync: 'always', onSuspect: 'skip' })
-    const { acceptedCount } = world.judge
-    while (world.judge.acceptedCount === acceptedCount) await world.run(0.01)
-    const frame = storageOf(world, members.primary).durableFrameNo
+    const { server } = world.pair.primary
+    const isAnswered = () => server.counts.committed === server.counts.frameNo
+    while (isAnswered()) await world.run(0.01)
+    while (!isAnswered()) await world.run(0.01)
+    const frame = server.counts.committed
     for (const id of ids) world.cutPower(id)
     const id = members[role]
     leaveNote(world.disks[id], [frame, frame, 1])
