@@ -13,6 +13,7 @@ import { join } from 'node:path'
 import { whyNoNamespaces } from '../process/netns/namespaces.js'
 import { detailsJson, outcomeJson, outcomeSummary } from './report.js'
 import { runNemesis } from './run.js'
+import { runServiceNemesis } from './service/run.js'
 import { commandOf, parseSettings, usage } from './settings.js'
 
 function print(line: string): void {
@@ -37,7 +38,8 @@ async function main(): Promise<number> {
     if (!settings.json) print(line)
   }
   try {
-    const outcome = await runNemesis(settings, show, interrupt.signal)
+    const run = settings.storage === undefined ? runNemesis : runServiceNemesis
+    const outcome = await run(settings, show, interrupt.signal)
     print(outcomeSummary(outcome))
     const isClean = outcome.violations.length === 0
     if (!isClean) {

@@ -19,13 +19,24 @@ export function outcomeJson(minutes: number, outcome: Outcome): string {
 }
 
 /** The details, printed before the summary. */
-export function detailsJson({ splits, missed, unjudged }: Outcome): string {
-  return JSON.stringify({ splits, missed, unjudged })
+export function detailsJson({ splits, missed, unjudged, excused }: Outcome): string {
+  return JSON.stringify({ splits, missed, unjudged, excused })
 }
 
 export function outcomeSummary(outcome: Outcome): string {
-  const { faults, outputs, violations, splits, longestSilenceMs, missed, unjudged } = outcome
+  const { faults, violations } = outcome
   const names = [...new Set(faults.map(({ name }) => name))].sort()
+  return [
+    ...(outcome.excused === undefined ? streamTotals(outcome) : serviceTotals(outcome)),
+    'fault              n    gap p50   gap max  sync p50  sync max (ms)',
+    ...names.map((name) => row(name, faults)),
+    violations.length === 0 ? 'No violations.' : `${violations.length} VIOLATIONS:`,
+    ...violations.slice(0, maxListed).map((violation) => `  ${violation}`),
+  ].join('\n')
+}
+
+function streamTotals(outcome: Outcome): string[] {
+  const { faults, outputs, splits, longestSilenceMs, missed, unjudged } = outcome
   const orphans = splits.reduce((sum, split) => sum + split.orphans, 0)
   const splitBrains = splits.filter(({ bothRuled }) => bothRuled).length
   return [
@@ -34,11 +45,15 @@ export function outcomeSummary(outcome: Outcome): string {
     `${orphans} frames discarded and reported in split-brain resolution`,
     `${missed} faults not counted because the standby was out of sync`,
     `${unjudged} network faults during CPU overload, for which only the output was checked`,
-    'fault              n    gap p50   gap max  sync p50  sync max (ms)',
-    ...names.map((name) => row(name, faults)),
-    violations.length === 0 ? 'No violations.' : `${violations.length} VIOLATIONS:`,
-    ...violations.slice(0, maxListed).map((violation) => `  ${violation}`),
-  ].join('\n')
+  ]
+}
+
+function serviceTotals({ faults, outputs, longestSilenceMs, missed, excused }: Outcome): string[] {
+  return [
+    `${faults.length} rounds, ${outputs} answers; longest gap between answers ${longestSilenceMs} ms`,
+    `${excused} answered calls undone by reported crashes, as sync 'interval' allows`,
+    `${missed} switchovers refused without another fault`,
+  ]
 }
 
 function row(name: NemesisFault, faults: readonly FaultResult[]): string {

@@ -15,16 +15,20 @@ import type { Print } from '../../examples/demo/timeline.js'
 import { links, Namespaces, type Weather } from '../process/netns/namespaces.js'
 import type { ArbiterKind } from './arbiters.js'
 import { runStorm, type StormResult } from './passage.js'
+import type { ServiceFault } from './service/faults.js'
+import type { SyncMode } from './service/pair.js'
 import { Stage } from './stage.js'
 import { isStormName, needsArbiter, type StormName, stormNames, storms } from './storms.js'
 
-export type NemesisFault = FaultName | StormName
+export type NemesisFault = FaultName | StormName | ServiceFault
 
 export interface NemesisSettings {
   readonly minutes: number
   readonly seed: number
   readonly unit: 'embedded' | 'process'
-  /** Records a second. */
+  /** The sync mode of a run with `--service`. Undefined selects the demo, without storage. */
+  readonly storage: SyncMode | undefined
+  /** Records, or calls and queries, a second. */
   readonly rate: number
   /** Options of the members. Undefined selects hotpair's default. */
   readonly hangAfterMs: number | undefined
@@ -58,6 +62,7 @@ export interface FaultResult {
 export interface Outcome {
   readonly faults: readonly FaultResult[]
   readonly takeovers: number
+  /** With `--service`, answered calls and queries. */
   readonly outputs: number
   readonly lost: number
   readonly duplicated: number
@@ -68,6 +73,8 @@ export interface Outcome {
   readonly missed: number
   /** Network faults during CPU overload, for which only the output stream is checked. */
   readonly unjudged: number
+  /** Only with `--service`: answered calls that a crash undid, as `sync: 'interval'` allows. */
+  readonly excused?: number
   readonly violations: readonly string[]
 }
 
@@ -88,7 +95,7 @@ const quietEndMs = 4_000
 const graceMs = 60_000
 /** A storm's length in detection windows. One that ends within a window cannot cause a verdict. */
 const stormWindows = [1.4, 6] as const
-const defaultWindowMs = 500
+export const defaultWindowMs = 500
 /** hotpair's default. */
 const defaultHangAfterMs = 500
 /** One process fault in three runs under one of these impairments, which must be harmless. */

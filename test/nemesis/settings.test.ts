@@ -12,7 +12,14 @@ const root = { clock: 4_711, why: undefined }
 const unprivileged = { clock: 4_711, why: 'network namespaces need root' }
 
 t.test('by default, all available faults run for one minute', async (t) => {
-  const wanted = { minutes: 1, seed: 4_711, unit: 'embedded', arbiter: 'none', rate: 2000 } as const
+  const wanted = {
+    minutes: 1,
+    seed: 4_711,
+    unit: 'embedded',
+    arbiter: 'none',
+    rate: 2000,
+    storage: undefined,
+  } as const
   const all = {
     hangAfterMs: undefined,
     windowMs: undefined,
@@ -54,6 +61,31 @@ t.test('the printed command repeats the run', async (t) => {
   const command = commandOf(settings).split(' ').slice('npm run nemesis --'.split(' ').length)
   t.same(parseSettings(command, root), settings)
 })
+
+t.test(
+  '--service defaults to storage and a witness, and uses namespaces only for partitions',
+  async (t) => {
+    const settings = parseSettings(['--service'], root)
+    t.hasStrict(settings, { storage: 'always', arbiter: 'witness', hasNetwork: true })
+    t.equal(parseSettings(['--service'], unprivileged).hasNetwork, false)
+    const chosen = parseSettings(
+      '--service --storage interval --faults kill,stop,overlap'.split(' '),
+      root,
+    )
+    t.hasStrict(chosen, { storage: 'interval', hasNetwork: false })
+    t.same(parseSettings(commandOf(chosen).split(' ').slice(4), root), chosen)
+    for (const [args, message] of [
+      ['--storage always', /--storage needs --service/],
+      ['--service --storage never', /--storage must be always or interval/],
+      ['--service --arbiter none', /--service needs --arbiter/],
+      ['--service --unit process', /--service needs --unit/],
+      ['--service --faults poison', /not poison/],
+      ['--service --faults kill,overlap', /overlap needs two other faults/],
+    ]) {
+      t.throws(() => parseSettings(args.split(' '), root), { message })
+    }
+  },
+)
 
 t.test('the last line has exactly these fields and at most 50 violations', async (t) => {
   const outcome: Outcome = {

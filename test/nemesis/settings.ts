@@ -3,6 +3,8 @@
 import { parseArgs } from 'node:util'
 import { whyNoArbiter } from './arbiters.js'
 import { type NemesisFault, type NemesisSettings, nemesisFaults } from './run.js'
+import { isPartition, serviceFaults } from './service/faults.js'
+import type { SyncMode } from './service/pair.js'
 
 export interface Settings extends NemesisSettings {
   readonly json: boolean
@@ -10,22 +12,28 @@ export interface Settings extends NemesisSettings {
 
 export const usage = `Usage: npm run nemesis -- [options]
 
-Injects process and network faults into a running pair and checks its roles and outputs.
+Injects process and network faults into a running pair and checks its roles and outputs. With
+--service, it runs a service with storage instead, and checks the clients' records.
 
   --minutes N      duration of the stream, 0.1 to 120 (default 1)
   --seed N         seed for the fault schedule (default: from the clock)
   --unit WHERE     embedded (default), or process to run each unit as a separate process
-  --arbiter WHICH  none (default), witness or etcd
-  --rate N         records per second, 500 to 10,000 (default 2000)
+  --service        run a service with storage and real clients; requires an arbiter
+  --storage SYNC   the sync mode with --service: always (default) or interval
+  --arbiter WHICH  none (default), witness (default with --service) or etcd
+  --rate N         records or calls per second, 500 to 10,000 (default 2000; with --service 500)
   --hang-after MS  time after which a blocked event loop counts as hung, 500 to 10,000
                    (default: 500, or the window if that is longer); raise it on a busy machine
   --window MS      silence after which the peer is unreachable, 300 to 10,000 (default 500)
   --faults LIST    comma-separated faults (default: all that this machine and the options allow):
                    ${nemesisFaults('process', true, 'witness').join(', ')}
+                   with --service (stop is SIGSTOP, close is SIGTERM, overlap combines the others):
+                   ${serviceFaults(true).join(', ')}
   --json           print only the report and the JSON lines, without the timeline
   --help           show this help
 
-Network faults need root, ip, nft, g++ and /dev/net/tun. Without them, only process faults run.`
+Network faults need root, ip, nft, g++ and /dev/net/tun. Without them, only process faults run.
+With --service, they also need openssl.`
 
 /** The current time, and the reason why network faults are unavailable, if they are. */
 export interface Machine {
@@ -42,8 +50,10 @@ export function parseSettings(args: readonly string[], machine: Machine): Settin
       minutes: { type: 'string', default: '1' },
       seed: { type: 'string', default: String(machine.clock % 2 ** 31) },
       unit: { type: 'string', default: 'embedded' },
-      arbiter: { type: 'string', default: 'none' },
-      rate: { type: 'string', default: '2000' },
+      service: { type: 'boolean', default: false },
+      storage: { type: 'string' },
+      arbiter: { type: 'string' },
+      rate: { type: 'string' },
       'hang-after': { type: 'string' },
       window: { type: 'string' },
       faults: { type: 'string' },
@@ -52,7 +62,7 @@ export function parseSettings(args: readonly string[], machine: Machine): Settin
     },
   })
   if (values.help) return undefined
-  const { unit, arbiter } = values
+  const { unit, service, arbiter = service ? 'witness' : 'none' } = values
   if (unit !== 'embedded' && unit !== 'process') {
     throw new Error(`--unit must be embedded or process, not ${unit}`)
   }
@@ -61,15 +71,22 @@ export function parseSettings(args: readonly string[], machine: Machine): Settin
   }
   const missing = arbiter === 'none' ? undefined : whyNoArbiter(arbiter)
   if (missing !== undefined) throw new Error(`--arbiter ${arbiter}: ${missing}`)
-  const hasNetwork = machine.why === undefined
-  const faults = parseFaults(values.faults, nemesisFaults(unit, hasNetwork, arbiter))
+  const storage = parseStorage({ ...values, arbiter })
+  const isAllowed = machine.why === undefined
+  const known = service ? serviceFaults(isAllowed) : nemesisFaults(unit, isAllowed, arbiter)
+  const faults = parseFaults(values.faults, known)
+  if (faults.includes('overlap') && new Set(faults).size < 3) {
+    throw new Error('--faults overlap needs two other faults to combine')
+  }
+  const hasNetwork = service ? faults.some(isPartition) : isAllowed
   return {
     minutes: bounded('minutes', values.minutes, [0.1, 120]),
     seed: integer('seed', values.seed, [0, 2 ** 32 - 1]),
-    rate: integer('rate', values.rate, [500, 10_000]),
+    rate: integer('rate', values.rate ?? (service ? '500' : '2000'), [500, 10_000]),
     hangAfterMs: optional('hang-after', values['hang-after'], [500, 10_000]),
     windowMs: optional('window', values.window, [300, 10_000]),
     unit,
+    storage,
     arbiter,
     faults,
     hasNetwork,
@@ -84,7 +101,27 @@ export function commandOf(settings: Settings): string {
   const flags = Object.entries(options)
     .filter(([, value]) => value !== undefined)
     .map(([name, value]) => `--${name} ${value}`)
+  if (settings.storage !== undefined) flags.push(`--service --storage ${settings.storage}`)
   return `npm run nemesis -- ${flags.join(' ')} --faults ${faults.join(',')}`
+}
+
+/** Returns undefined without `--service`. */
+function parseStorage(values: {
+  readonly service: boolean
+  readonly storage?: string
+  readonly arbiter: string
+  readonly unit: string
+}): SyncMode | undefined {
+  if (!values.service) {
+    if (values.storage !== undefined) throw new Error('--storage needs --service')
+    return undefined
+  }
+  // Without an arbiter, a pause or a partition may rightly lose answered calls.
+  if (values.arbiter === 'none') throw new Error('--service needs --arbiter witness or etcd')
+  if (values.unit !== 'embedded') throw new Error('--service needs --unit embedded')
+  const { storage = 'always' } = values
+  if (storage === 'always' || storage === 'interval') return storage
+  throw new Error(`--storage must be always or interval, not ${storage}`)
 }
 
 function parseFaults(list: string | undefined, known: readonly NemesisFault[]): NemesisFault[] {

@@ -54,6 +54,14 @@ function opensslTime(fromNow: number): string {
   return `${text.slice(0, 19).replace(/[-:T]/g, '')}Z`
 }
 
+/** Writes a self-signed certificate for these IP addresses, and its key, into `folder`. */
+export function selfSigned(folder: string, addresses: readonly string[]): Omit<Paths, 'ca'> {
+  const [cert, key] = [join(folder, 'cert.pem'), join(folder, 'key.pem')]
+  const addext = `subjectAltName=${addresses.map((address) => `IP:${address}`).join()}`
+  openssl(`req -x509 ${newKey}`, { subj: '/CN=test', addext, keyout: key, out: cert })
+  return { cert, key }
+}
+
 export class Authority {
   readonly folder: string
   /** The trust root: this authority or its parent. */

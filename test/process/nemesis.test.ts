@@ -4,27 +4,9 @@
  * `npm run nemesis` is for long runs, and `test/nemesis` tests the checks themselves.
  */
 
-import { execFile } from 'node:child_process'
-import { fileURLToPath } from 'node:url'
 import t from 'tap'
+import { nemesis } from '../nemesis/command.js'
 import { whyNoNamespaces } from './netns/namespaces.js'
-
-const main = fileURLToPath(new URL('../nemesis/main.js', import.meta.url))
-
-interface Ended {
-  readonly code: number | string
-  readonly output: string
-}
-
-function nemesis(args: readonly string[]): Promise<Ended> {
-  return new Promise((resolve) => {
-    const env = { ...process.env, NODE_OPTIONS: '' }
-    const options = { timeout: 100_000, env }
-    execFile(process.execPath, [main, ...args], options, (error, stdout, stderr) =>
-      resolve({ code: error === null ? 0 : (error.code ?? 'killed'), output: stdout + stderr }),
-    )
-  })
-}
 
 t.setTimeout(300_000)
 
