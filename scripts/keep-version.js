@@ -1,40 +1,62 @@
 /**
- * Adds the present version to test/kept. test/process/former-version pairs later ones with it.
+ * Adds a release to test/kept, where the tests in test/process/former* pair it with later versions.
  *
- * Run once for each release, after `npm run release`. It is what a user installs, without
- * what only people and compilers read or the commands need, and with the binary of one platform.
+ *   node scripts/keep-version.js [COMMIT]
+ *
+ * Run once for each release, after a build. The archive is what a user installs from COMMIT (default
+ * HEAD), without comments, types and the status page, and with the addon for linux-x64 only.
  */
-import { spawnSync } from 'node:child_process'
-import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import {
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { main, root, run } from './command.js'
 
-const root = fileURLToPath(new URL('..', import.meta.url))
-const kept = join(root, 'test', 'kept')
-const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
-const stage = mkdtempSync(join(tmpdir(), 'hotpair-kept-'))
-const folder = join(stage, 'hotpair')
-
-function run(command, ...args) {
-  const { status, stdout, stderr } = spawnSync(command, args, { cwd: root, encoding: 'utf8' })
-  if (status === 0) return stdout
-  console.error(`keep-version: ${command} ended with ${status}: ${stdout}${stderr}`)
-  process.exit(1)
-}
-
-for (const path of ['package.json', 'LICENSE', 'prebuilds/linux-x64/hotpair.glibc.node']) {
-  cpSync(join(root, path), join(folder, path), { recursive: true })
-}
+const addon = 'prebuilds/linux-x64/hotpair.glibc.node'
 const bare = ['--removeComments', '--declarationMap', 'false', '--sourceMap', 'false']
-run('npx', 'tsc', '-p', '.', '--outDir', `${folder}/dist`, ...bare)
-for (const room of ['cli', 'operator', 'replay']) {
-  rmSync(join(folder, 'dist', room), { recursive: true })
-}
-writeFileSync(join(folder, 'COMMIT'), run('git', 'rev-parse', 'HEAD'))
-const archive = join(kept, `hotpair-${version}.tgz`)
-// Equal contents make equal archives, whoever packs them and when.
+/** Equal contents make equal archives, whoever packs them and when. */
 const plain = ['--sort=name', '--owner=0', '--group=0', '--numeric-owner', '--mtime=2000-01-01']
-run('tar', '-czf', archive, ...plain, '--mode=go=rX', '--exclude=*.d.ts', '-C', stage, 'hotpair')
-rmSync(stage, { recursive: true })
-console.log(`keep-version: ${archive}`)
+/** With gzip or xz's defaults, the archive would exceed the project's limit for one file. */
+const compressor = 'xz --x86 --lzma2=preset=9e'
+
+/**
+ * @param {string} commit
+ * @param {string} stage An empty folder.
+ * @returns {string} The archive's path.
+ */
+function keep(commit, stage) {
+  if (run('git', ['diff', '--name-only', commit, '--', 'native', 'binding.gyp']) !== '') {
+    throw new Error(`the addon's sources differ from those of ${commit}; check it out and build`)
+  }
+  const [source, folder] = [join(stage, 'source'), join(stage, 'hotpair')]
+  mkdirSync(source)
+  run('git', ['archive', '-o', `${source}.tar`, commit])
+  run('tar', ['-xf', `${source}.tar`, '-C', source])
+  symlinkSync(join(root, 'node_modules'), join(source, 'node_modules'))
+  run('tsc', ['-p', source, '--outDir', join(folder, 'dist'), ...bare])
+  for (const name of ['package.json', 'LICENSE']) cpSync(join(source, name), join(folder, name))
+  cpSync(join(root, addon), join(folder, addon))
+  writeFileSync(join(folder, 'COMMIT'), run('git', ['rev-parse', `${commit}^{commit}`]))
+
+  const { version } = JSON.parse(readFileSync(join(source, 'package.json'), 'utf8'))
+  const archive = join(root, `test/kept/hotpair-${version}.tar.xz`)
+  const contents = ['--mode=go=rX', '--exclude=*.d.ts', '-C', stage, 'hotpair']
+  run('tar', ['-cf', archive, '-I', compressor, ...plain, ...contents])
+  return archive
+}
+
+await main(() => {
+  const stage = mkdtempSync(join(tmpdir(), 'hotpair-kept-'))
+  try {
+    console.log(keep(process.argv[2] ?? 'HEAD', stage))
+  } finally {
+    rmSync(stage, { recursive: true })
+  }
+})

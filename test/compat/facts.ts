@@ -1,10 +1,32 @@
-/** Collects what the probes observe, in the line format of test/kept/0.1.0/surface.json. */
+/** Collects what the probes observe, in the line format of a release's surface.json. */
+import { readFileSync } from 'node:fs'
 import { eventually, open } from '../member/support.js'
 import { hotpair, patient } from '../process/commands.js'
 import { app } from './ledger.js'
-import { jsonLines } from './support.js'
+import { enterScratchFolder, jsonLines, keptFolder } from './support.js'
 
 export const facts = new Set()
+
+/**
+ * Each line of a release's surface.json is a name, type, default or code observed in that release,
+ * and a probe must observe it again. Additions are fine. The groups of probes run concurrently.
+ */
+export function assertFacts(t, version, groups) {
+  t.setTimeout(300_000)
+  enterScratchFolder()
+  const released = JSON.parse(readFileSync(`${keptFolder(version)}surface.json`, 'utf8'))
+  t.test(`all ${released.length} facts of ${version} hold`, { timeout: 300_000 }, async (t) => {
+    const runAll = async (probes) => {
+      for (const probe of Object.values(probes)) await probe(t, released)
+    }
+    await Promise.all(groups.map(runAll))
+    t.same(
+      released.filter((fact) => !facts.has(fact)),
+      [],
+      'none is missing',
+    )
+  })
+}
 
 /** Records the type of a value and of everything in it. Member names become `*`. */
 export function recordShape(path, value) {
@@ -33,16 +55,33 @@ export async function recordErrorCode(label, call) {
   try {
     await call()
     facts.add(`${label}: no error`)
-  } catch (error) {
-    facts.add(`${label}: ${error.code}`)
+  } catch ({ code, outcome }) {
+    facts.add(outcome === undefined ? `${label}: ${code}` : `${label}: ${code} ${outcome}`)
   }
 }
 
-/** Records a command's exit code and the shape of its JSON output. */
+/** Records the code of each fault from now on. Returns the member. */
+export const recordFaults = (member) =>
+  member.on('fault', ({ error }) => facts.add(`fault ${error.code}`))
+
+/** Records the types and labels in a response of `/metrics`. */
+export function recordMetrics(text) {
+  for (const line of text.split('\n')) {
+    if (line.startsWith('# TYPE ')) facts.add(line.replace(/# TYPE (\w+)/, 'metric $1:'))
+    const [name] = line.split('{')
+    for (const [, label, value] of line.matchAll(/(\w+)="([^"]*)"/g)) {
+      facts.add(`metric ${name} ${label}`).add(`metric ${name} ${label}=${value}`)
+    }
+  }
+}
+
+/** Records a command's exit code and the shape of its JSON lines, and returns them. */
 export async function recordCommand(t, label, commandLine) {
   const { code, out } = await hotpair(t, commandLine.split(' '))
   facts.add(`hotpair ${label}: exit ${code}`)
-  for (const line of jsonLines(out)) recordShape(`hotpair ${label}`, line)
+  const lines = jsonLines(out)
+  for (const line of lines) recordShape(`hotpair ${label}`, line)
+  return lines
 }
 
 const events = `role mode verdict takeover skipped refused switchover reunion observed orphaned

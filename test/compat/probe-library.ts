@@ -10,8 +10,9 @@ import { facts, recordErrorCode, recordProperties, recordShape } from './facts.j
 import { app } from './ledger.js'
 import { freeAddress, freeMembers, secret } from './support.js'
 
-export async function entryPoints(t) {
-  for (const entry of ['.', './receiver', './operator', './testing']) {
+export async function entryPoints(t, released) {
+  const entries = released.flatMap((fact) => /(?<=^(?:export|declared) )\S+/.exec(fact) ?? [])
+  for (const entry of new Set(entries)) {
     const url = import.meta.resolve(entry.replace('.', 'hotpair'))
     for (const [name, value] of Object.entries(await import(url))) {
       facts.add(`export ${entry} ${name}: ${typeof value}`)

@@ -9,19 +9,23 @@ import {
   facts,
   openRecorded,
   recordCommand,
+  recordMetrics,
   recordProperties,
   recordShape,
   untilFact,
 } from './facts.js'
 import { freeAddress, jsonLines, ledger, secret, writeJson } from './support.js'
 
-export async function offlineCommands(t, released) {
+export async function helpCommands(t, released) {
   // An unknown flag fails even beside --help, so exit code 0 shows that each flag is known.
   await recordCommand(t, 'an unknown flag beside --help', 'check --unknown --help')
   for (const fact of released) {
     const [, commandLine] = /^hotpair (.*--(help|version)): exit 0$/.exec(fact) ?? []
     if (commandLine) await recordCommand(t, commandLine, commandLine)
   }
+}
+
+export async function offlineCommands(t) {
   await recordCommand(t, 'init', 'init surface --folder new --json')
   for (const name of readdirSync('new')) facts.add(`hotpair init writes ${name}`)
   await recordCommand(t, 'check', 'check new/a.jsonc new/b.jsonc --json')
@@ -141,13 +145,7 @@ async function routes(operator) {
   const post = { method: 'POST', headers: { 'content-type': 'application/json' }, body }
   recordShape('/switchover', await (await request('/switchover', post)).json())
 
-  for (const line of (await (await request('/metrics')).text()).split('\n')) {
-    if (line.startsWith('# TYPE ')) facts.add(line.replace(/# TYPE (\w+)/, 'metric $1:'))
-    const [name] = line.split('{')
-    for (const [, label, value] of line.matchAll(/(\w+)="([^"]*)"/g)) {
-      facts.add(`metric ${name} ${label}`).add(`metric ${name} ${label}=${value}`)
-    }
-  }
+  recordMetrics(await (await request('/metrics')).text())
   recordProperties('Operator', operator)
   recordProperties('OperatorClient', new OperatorClient(new URL(operator.url), token))
 }

@@ -1,5 +1,5 @@
 /** Files written by release 0.1.0, and by each format of `storage`, open with all their content. */
-import { chmodSync, cpSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { createReceiver, decodeEnvelope, envelopeBytes } from 'hotpair/receiver'
@@ -8,26 +8,26 @@ import { collect, eventually, open } from '../member/support.js'
 import { until } from '../operator/support.js'
 import { hotpair, patient, start } from '../process/commands.js'
 import { app } from './ledger.js'
-import { enterScratchFolder, freeAddress, freeMembers, ledger, release, secret } from './support.js'
+import {
+  copyPrivate,
+  enterScratchFolder,
+  freeAddress,
+  freeMembers,
+  keptFolder,
+  ledger,
+  outputOf,
+  secret,
+} from './support.js'
 
+const release = keptFolder('0.1.0')
 enterScratchFolder()
-cpSync(`${release}data`, '.', { recursive: true })
-// Git does not keep the private modes that hotpair requires.
-for (const path of ['.', ...readdirSync('.', { recursive: true })]) {
-  chmodSync(path, statSync(path).isDirectory() ? 0o700 : 0o600)
-}
+copyPrivate(`${release}data`, '.')
 
 const read = (name) => readFileSync(name, 'utf8')
 const expected = JSON.parse(read('expected.json'))
 
 function replaceIn(names, from, to) {
   for (const name of names) writeFileSync(name, read(name).replaceAll(from, to))
-}
-
-async function outputOf(t, ...args) {
-  const { code, out, err } = await hotpair(t, args)
-  t.equal(code, 0, `hotpair ${args[0]}`, { err })
-  return out
 }
 
 t.test('envelopes', async (t) => {
@@ -106,9 +106,7 @@ t.test('member settings, secret and token', async (t) => {
 // Copied from a running member: a snapshot, and a log with frames, timers and deliveries.
 t.test('a storage folder of format 1', async (t) => {
   const folder = resolve('storage')
-  cpSync(`${release}../storage-1`, folder, { recursive: true })
-  chmodSync(folder, 0o700)
-  for (const name of readdirSync(folder)) chmodSync(`${folder}/${name}`, 0o600)
+  copyPrivate(keptFolder('storage-1'), folder)
   const pair = { pair: 'ledger', members: await freeMembers(), arbiter: 'none', app }
   const member = await open(t, { ...pair, ...patient, member: 'a', storage: { folder } })
   const faults = collect(member, 'fault')

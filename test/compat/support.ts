@@ -1,10 +1,21 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import {
+  chmodSync,
+  cpSync,
+  mkdtempSync,
+  readdirSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { freePort } from '../free-port.js'
+import { hotpair } from '../process/commands.js'
 
-export const release = fileURLToPath(new URL('../../../test/kept/0.1.0/', import.meta.url))
+/** The path of a folder in test/kept, with a trailing slash. */
+export const keptFolder = (name) =>
+  fileURLToPath(new URL(`../../../test/kept/${name}/`, import.meta.url))
 export const ledger = fileURLToPath(new URL('./ledger.js', import.meta.url))
 export const secret = 'fake-secret-for-tests-only'
 
@@ -17,6 +28,22 @@ export function enterScratchFolder() {
   process.chdir(folder)
   process.env['XDG_RUNTIME_DIR'] = folder
   process.on('exit', () => rmSync(folder, { recursive: true, force: true, maxRetries: 3 }))
+}
+
+/** Copies a folder and sets the private modes that hotpair requires, which git does not keep. */
+export function copyPrivate(from, to) {
+  cpSync(from, to, { recursive: true })
+  for (const name of ['.', ...readdirSync(to, { recursive: true })]) {
+    const path = join(to, name)
+    chmodSync(path, statSync(path).isDirectory() ? 0o700 : 0o600)
+  }
+}
+
+/** Runs a command that must succeed, and returns its output. */
+export async function outputOf(t, ...args) {
+  const { code, out, err } = await hotpair(t, args)
+  t.equal(code, 0, `hotpair ${args[0]}`, { err })
+  return out
 }
 
 export function writeJson(name, value) {
