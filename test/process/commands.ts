@@ -30,6 +30,11 @@ export function start(t: Test, args: readonly string[], env: NodeJS.ProcessEnv =
   return follow(t, spawn(process.execPath, [program, ...args], { env: { ...bare, ...env } }))
 }
 
+/** Like `start`, with the command line of another installation. */
+export function startProgram(t: Test, path: string, args: readonly string[]): Running {
+  return follow(t, spawn(process.execPath, [path, ...args], { env: bare }))
+}
+
 /** Runs a command in a pseudo-terminal and exits with its exit code. */
 const terminal = 'import os, pty, sys; sys.exit(os.waitstatus_to_exitcode(pty.spawn(sys.argv[1:])))'
 

@@ -9,7 +9,9 @@ import { program } from './outside.js'
 
 const root = fileURLToPath(new URL('../../..', import.meta.url))
 const kept = join(root, 'test', 'kept')
-export const releases = { '0.1.0': '38a80e2' }
+export const releases = { '0.1.0': '38a80e2', '0.2.0': 'f4b3d43' }
+/** What the releases import at run time. */
+const dependencies = ['node-gyp-build', '@msgpack', 'jsonc-parser']
 
 const report = process.report.getReport()
 const isGlibc = 'header' in report && 'glibcVersionRuntime' in Object(report.header)
@@ -18,15 +20,16 @@ export const skip = isKeptFor ? false : 'the former version is kept for linux-x6
 
 /** Unpacks a former version and returns a member program that imports it. */
 export function installFormer(t, version, commit): string {
-  const archive = `hotpair-${version}.tgz`
+  const archive = `hotpair-${version}.${version === '0.1.0' ? 'tgz' : 'tar.xz'}`
   const folder = mkdtempSync(join(tmpdir(), 'hotpair-former-'))
   t.teardown(() => rmSync(folder, { recursive: true, force: true }))
   const modules = join(folder, 'node_modules')
   mkdirSync(modules)
-  const { status, stderr } = spawnSync('tar', ['-xzf', join(kept, archive), '-C', modules])
+  const { status, stderr } = spawnSync('tar', ['-xf', join(kept, archive), '-C', modules])
   if (status !== 0) throw new Error(`${archive} cannot be opened: ${stderr}`)
   t.equal(readFileSync(join(modules, 'hotpair/COMMIT'), 'utf8').slice(0, 7), commit)
-  symlinkSync(join(root, 'node_modules', 'node-gyp-build'), join(modules, 'node-gyp-build'))
+  for (const name of dependencies)
+    symlinkSync(join(root, 'node_modules', name), join(modules, name))
   cpSync(dirname(program), join(folder, 'programs'), { recursive: true })
   return join(folder, 'programs', 'member.js')
 }
