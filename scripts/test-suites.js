@@ -32,7 +32,7 @@ const assignments = [
   ['full', 'process/former-large-state'],
   // Cross builds and exhaustive checks.
   ['full', 'package/release', 'tidy/headers', 'core/reach', 'process/demo-faults'],
-  ['full', 'process/cold-starts', 'process/demo-upgrade', 'package/git'],
+  ['full', 'process/cold-starts'],
   // Twenty faults, and three hosts with three brokers.
   ['full', 'brokers/mqtt-faults', 'brokers/nats-long', 'partitions/cluster'],
   // A real kill and a real switchover.
@@ -51,19 +51,26 @@ const assignments = [
   ['integration', 'brokers/', 'partitions/hosts'],
   // Start many processes or pairs.
   ['integration', 'process/', 'compat/', 'examples/', 'agree/commands', 'peer/read-out'],
-  ['integration', 'native/hang', 'native/teardown', 'native/region-', 'native/snapshot-'],
+  ['integration', 'native/hang', 'native/teardown', 'native/region', 'native/snapshot-'],
   ['integration', 'member/rotation', 'member/rejections', 'member/lifecycle', 'member/folder'],
-  ['integration', 'member/problems', 'member/large-state', 'native/keeper'],
+  ['integration', 'member/problems', 'member/large-state', 'native/keeper', 'nemesis/service/run'],
+  ['integration', 'member/shared-state', 'member/refused', 'cli/commands/doctor-advice', 'runner.'],
+  // Thousands of generated cases.
+  ['integration', 'server/replica/digest.', 'replay/player'],
   // Long simulations.
   ['integration', 'sim/scenarios-arbiter', 'sim/repeatable', 'sim/handover', 'sim/mixed'],
-  ['integration', 'sim/storage/'],
+  ['integration', 'sim/storage/', 'sim/scenarios-sweeps', 'sim/hang', 'sim/observer'],
+  ['integration', 'sim/journal', 'sim/bounds', 'sim/limits', 'sim/timers'],
 ]
 
 /** Started first, so that no long job is left running alone at the end. */
-const longest = /^(sim\/(scenarios|swarm)|package\/|compat\/|process\/(demo|service|storage))/
+const longest =
+  /^(sim\/(scenarios|swarm)|package\/|compat\/|process\/(demo|former|service|storage))/
 /** Tests whose coverage counts. Collecting it slows a test down, so the others run without. */
 const covering = /^(core|wire)\//
 export const coverageFolder = join(root, '.cache/coverage')
+/** With extra certificates, Node.js parses its whole trust store at each start: 0.1 s a process. */
+const offline = { NODE_EXTRA_CA_CERTS: undefined }
 /** Many tests wait for timeouts most of the time. */
 const concurrency = 2 * Math.min(availableParallelism(), 8) + 1
 
@@ -93,9 +100,10 @@ export const suites = {
   lint: { concurrency, jobs: filesOf('lint') },
   quick: {
     concurrency,
-    jobs: filesOf('quick').map((job) =>
-      covering.test(job.name) ? { ...job, env: { NODE_V8_COVERAGE: coverageFolder } } : job,
-    ),
+    jobs: filesOf('quick').map((job) => ({
+      ...job,
+      env: { ...offline, ...(covering.test(job.name) && { NODE_V8_COVERAGE: coverageFolder }) },
+    })),
     after: [
       // The two excluded modules hold only types.
       command(
@@ -106,13 +114,16 @@ export const suites = {
       ),
     ],
   },
-  integration: { concurrency, jobs: filesOf('integration') },
+  integration: {
+    concurrency,
+    jobs: [command('seeds 21 to 100', `${sim} --seed 21 --seeds 80`), ...filesOf('integration')],
+  },
   full: {
     concurrency: 1,
     failsOnSkip: true,
     jobs: [
       ...filesOf('full'),
-      command('seeds 21 to 1,000', `${sim} --seed 21 --seeds 980`),
+      command('seeds 101 to 1,000', `${sim} --seed 101 --seeds 900`),
       command('canaries', `${sim} --canaries`),
       command('storage seeds 11 to 500', `${sim} --storage --seed 11 --seeds 490`),
       command('C++ without Node.js', 'scripts/ci-native.js plain'),

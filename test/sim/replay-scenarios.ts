@@ -9,9 +9,12 @@ import type { Replayed, Replaying } from './swarm/scenario-thread.js'
 export const paths = scenarioNames().map((name) => `${scenarioFolder}/${name}.json`)
 
 /** Replays them; returns those that were. */
-export async function replay(t: Test, hasArbiter: boolean): Promise<readonly string[]> {
+export async function replay(
+  t: Test,
+  { hasArbiter = false, isSample = false } = {},
+): Promise<readonly string[]> {
   const url = new URL('./swarm/scenario-thread.js', import.meta.url)
-  const workerData: Replaying = { paths, hasArbiter }
+  const workerData: Replaying = { paths, hasArbiter, isSample }
   const worker = new Worker(url, { workerData })
   const seen: string[] = []
   worker.on('message', ({ path, runs, violations }: Replayed) => {

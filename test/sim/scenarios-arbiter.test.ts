@@ -4,6 +4,6 @@ import { paths, replay } from './replay-scenarios.js'
 t.setTimeout(480_000)
 
 t.test('every scenario without an arbiter also passes with one', async (t) => {
-  const seen = await replay(t, true)
+  const seen = await replay(t, { hasArbiter: true })
   t.ok(seen.length > paths.length / 2, `${seen.length} were replayed`)
 })

@@ -14,6 +14,8 @@ import { Trial } from './trial.js'
 export interface Replaying {
   readonly paths: readonly string[]
   readonly hasArbiter: boolean
+  /** Runs only the first, middle and last value of a sweep. */
+  readonly isSample: boolean
 }
 
 /** What became of one scenario. */
@@ -27,9 +29,9 @@ export interface Replayed {
 Error.stackTraceLimit = 0
 
 // Whoever starts this thread gives it that.
-const { paths, hasArbiter } = workerData as Replaying
+const { paths, hasArbiter, isSample } = workerData as Replaying
 for (const path of paths) {
-  const written = readScenario(path)
+  const written = isSample ? sampleOf(readScenario(path)) : readScenario(path)
   if (hasArbiter && written.some(({ settings }) => settings.hasArbiter)) continue
   const scripts = hasArbiter ? written.map(arbitrated) : written
   const violations: (Violation & { readonly seed: number })[] = []
@@ -40,6 +42,11 @@ for (const path of paths) {
   }
   const replayed: Replayed = { path, runs: scripts.length, violations }
   parentPort?.postMessage(replayed)
+}
+
+function sampleOf(scripts: readonly Script[]): readonly Script[] {
+  const indexes = [0, scripts.length >> 1, scripts.length - 1]
+  return scripts.filter((_, index) => indexes.includes(index))
 }
 
 function arbitrated(script: Script): Script {
