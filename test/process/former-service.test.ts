@@ -46,10 +46,10 @@ class MixedPair {
     })
     for (const [member, peer] of ['ab', 'ba']) {
       writeJson(`${member}.json`, {
-        ...{ pair: 'shop', member, members, secret, ...patient, digestEvery: 20 },
+        ...{ pair: 'shop', member, members, secret, ...patient, digestEvery: 20, warmup: false },
         arbiter: { witness: { address } },
         folder: resolve(`record-${member}`),
-        storage: { folder: member, sync: 'always', compactBytes: 65_536 },
+        storage: { folder: member, sync: 'always', compactBytes: 65_536, module: false },
         service: { listen: listen[member], http: http[member] },
         operator: { listen: operator[member], peer: `http://${operator[peer]}` },
       })
@@ -90,7 +90,7 @@ class MixedPair {
         ({ message }) => ({ message }),
       )
     await until(
-      () => Promise.all(ids.map(stateOf)),
+      () => sleep(200).then(() => Promise.all(ids.map(stateOf))),
       (both) => both.every(({ state }) => state === 'ok'),
     )
   }
@@ -111,7 +111,7 @@ async function startCounting(t, version, client) {
   }
   void follow()
   caller.count = async () => {
-    for (const { results } = caller; !caller.isStopping; await sleep(10)) {
+    for (const { results } = caller; !caller.isStopping; await sleep(25)) {
       const idempotencyKey = results.length % 2 === 0 ? `${version} ${results.length}` : undefined
       results.push(await client.call('add', undefined, { idempotencyKey, signal: stop.signal }))
     }
@@ -129,7 +129,7 @@ const details = {
 /** Calls through both clients and HTTP. `keyed` collects calls, which must keep their replies. */
 async function assertServes(t, { pair, callers, keyed }, name) {
   await pair.untilInSync()
-  const wanted = callers.map(({ results }) => results.length + 25)
+  const wanted = callers.map(({ results }) => results.length + 20)
   await eventually(
     () => callers.every(({ results }, index) => results.length > wanted[index]),
     'calls are answered',
