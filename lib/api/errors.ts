@@ -31,6 +31,8 @@ export const errorCodes = {
     'another version of the application has written the stored log, which is not replayed',
   ERR_HOTPAIR_STORAGE_LOSS:
     'the pair continues from disk under a new history, because the last inputs may be lost',
+  ERR_HOTPAIR_STORAGE_NEWER:
+    'the member has accepted frames that its primary lacks; it keeps them and waits for an operator',
   ERR_HOTPAIR_STORAGE_WAITING:
     'the member cannot prove that it has the newest state, and waits for its peer or `force()`',
   ERR_HOTPAIR_NOT_A_BACKUP:

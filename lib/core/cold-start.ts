@@ -51,9 +51,7 @@ export function checkAgainstFolder(
 
 /** Compares the disks of two starting members. At most one of them wins. */
 export function compareStored(state: StartingState, config: CoreConfig): Comparison {
-  const comparison = compareDisks(state, config)
-  const isDecided = comparison !== 'pending' && comparison !== 'stuck'
-  return isDecided && isNewerStateMissing(state, config) ? 'stuck' : comparison
+  return isNewerStateMissing(state, config) ? 'stuck' : compareDisks(state, config)
 }
 
 function compareDisks(state: StartingState, config: CoreConfig): Comparison {
@@ -85,10 +83,21 @@ function compareRecovered(
   return lead > 0 ? 'wins' : 'loses'
 }
 
+/** Whether a starting member waits because the records show a newer state than any disk has. */
+export function lacksRecordedState(state: State, config: CoreConfig): boolean {
+  if (state.role !== 'starting' || state.stored === undefined) return false
+  const { stored, peer } = state
+  const hasPeer = peer?.condition === 'alive' && peer.presence.role === 'starting'
+  if (hasPeer && !isFromObserver(peer.presence)) return isNewerStateMissing(state, config)
+  if (stored.kind === 'empty') return hasEarlierHistory(state, config)
+  return stored.kind === 'recovered' && areDisksBehindRecords(state)
+}
+
 /** Whether the records show a newer state than either of two starting members has. */
-export function isNewerStateMissing(state: StartingState, config: CoreConfig): boolean {
+function isNewerStateMissing(state: StartingState, config: CoreConfig): boolean {
   const [own, other] = [state.stored, state.peer?.presence.stored]
   const comparison = compareDisks(state, config)
+  if (comparison === 'pending' || comparison === 'stuck') return false
   if (comparison === 'tie') return hasEarlierHistory(state, config)
   const [winner, loser] = comparison === 'wins' ? [own, other] : [other, own]
   if (winner?.kind !== 'recovered' || winner.isRestored) return false
@@ -106,7 +115,8 @@ export function isNewerStateMissing(state: StartingState, config: CoreConfig): b
 function hasEarlierHistory(state: StartingState, config: CoreConfig): boolean {
   const { stored, peer } = state
   const other = peer?.presence.stored
-  if (other !== undefined && peer?.presence.isBlank === false) return true
+  const isPeerOutdated = other?.kind === 'empty' && peer?.presence.isBlank === false
+  if (isPeerOutdated || state.outdated !== undefined) return true
   if (config.onLoss === 'go' || (stored === undefined && other === undefined)) return false
   const isInPeerFolder = other !== undefined && 'lostEpoch' in other
   return isInPeerFolder || (state.record ?? earlierArbiterRecord(state, config)) !== undefined
@@ -122,7 +132,7 @@ function earlierArbiterRecord(state: StartingState, config: CoreConfig): PairRec
 }
 
 /** Whether a record names an epoch that was on a disk, and no disk that is present reaches it. */
-export function areDisksBehindRecords(state: StartingState): boolean {
+function areDisksBehindRecords(state: StartingState): boolean {
   const disks = [state.stored ?? empty, storedOfPeer(state)]
   const reached = disks.map((disk) => ('epoch' in disk ? disk.epoch : 0))
   const lost = disks.map((disk) => (disk.kind === 'empty' ? (disk.lostEpoch ?? 0) : 0))
@@ -136,11 +146,6 @@ export function isOverriding(state: StartingState, config: CoreConfig): boolean 
   const isSplit =
     own?.kind === 'recovered' && other.kind === 'recovered' && isSplitBrain(own, other)
   return isSplit || config.onLoss === 'go'
-}
-
-/** As `isNewerStateMissing`, for a caller without the configuration. */
-export function isNewerDiskGone(state: StartingState, self: MemberId): boolean {
-  return isNewerStateMissing(state, { self } as CoreConfig)
 }
 
 function isSplitBrain(own: RecoveredState, other: RecoveredState): boolean {

@@ -14,6 +14,7 @@ import type { BeatStatistics } from '../api/status.js'
 import { Assembly, type CoreSettings } from '../assembly/assembly.js'
 import type { Address } from '../config/addresses.js'
 import type { Config } from '../config/index.js'
+import { lacksRecordedState } from '../core/cold-start.js'
 import type { CoreInput } from '../core/event.js'
 import { holdsLastCopy } from '../core/last-copy.js'
 import type { State as CoreState, StartingState } from '../core/state.js'
@@ -147,6 +148,10 @@ export class Host<State> {
 
   get state(): CoreState {
     return this.#assembly.runtime.state
+  }
+
+  get lacksRecordedState(): boolean {
+    return lacksRecordedState(this.state, this.#assembly.runtime.config)
   }
 
   /** What the heartbeat thread knows of the peer. Undefined until it runs. */
@@ -284,7 +289,8 @@ export class Host<State> {
           traceTransition(from, input, to)
           this.arbitration.onTransition(to)
           this.stateLoss.onTransition(to)
-          if (!config.observe && hasBegunToWait(from, to, config.member)) this.#reportWaiting(to)
+          if (!config.observe && hasBegunToWait(from, to, this.#assembly.runtime.config))
+            this.#reportWaiting(to)
         },
         ended: () => void this.#onCoreStopped(),
       },
@@ -293,7 +299,7 @@ export class Host<State> {
 
   /** Deferred, because the core is in the middle of a transition. */
   #reportWaiting(state: StartingState): void {
-    const text = coldStartReason(state, this.#config.member)
+    const text = coldStartReason(state, this.#config.member, this.lacksRecordedState)
     systemClock.defer(() => this.fault(new PairError('ERR_HOTPAIR_STORAGE_WAITING', text)))
   }
 

@@ -5,7 +5,6 @@
 
 import type { Problem } from '../api/problems.js'
 import type { Readiness } from '../api/status.js'
-import { isNewerDiskGone } from '../core/cold-start.js'
 import { mayBeForced } from '../core/roles/force.js'
 import type { StartingState, State } from '../core/state.js'
 import { type MemberId, peerOf } from '../util/branded.js'
@@ -19,6 +18,8 @@ interface Conditions {
   readonly isArbiterUnreachable?: boolean
   /** The arbiter returned an older record than this member knows. */
   readonly isRecordLost?: boolean
+  /** The records show a newer state than any disk has. */
+  readonly lacksRecordedState?: boolean
   readonly problems?: readonly Problem[]
 }
 
@@ -61,7 +62,7 @@ export function isWarning({ kind }: Problem): boolean {
 function roleReadiness(
   state: State,
   self: MemberId,
-  { observer, isArbiterUnreachable = false, isRecordLost = false }: Conditions,
+  { observer, isArbiterUnreachable = false, isRecordLost = false, lacksRecordedState }: Conditions,
 ): Readiness {
   const peerId = peerOf(self)
   if (observer !== undefined) {
@@ -88,7 +89,7 @@ function roleReadiness(
     case 'fenced':
       return notReady(`member ${self} is fenced with possibly outdated state and sees no primary`)
     case 'starting':
-      if (state.stored) return notReady(coldStartReason(state, self))
+      if (state.stored) return notReady(coldStartReason(state, self, lacksRecordedState))
       return notReady(`member ${self} has no state and ${waitReason(state, peerId)}`)
     case 'stopped':
       return notReady(`member ${self} is closed`)
@@ -133,7 +134,11 @@ function waitReason({ record, kept, peer }: State, peerId: MemberId): string {
 }
 
 /** What a starting member with `storage` is doing, or what it waits for. */
-export function coldStartReason(state: StartingState, self: MemberId): string {
+export function coldStartReason(
+  state: StartingState,
+  self: MemberId,
+  lacksRecordedState = false,
+): string {
   const { stored, peer, phase } = state
   const [subject, other] = [`member ${self}`, `member ${peerOf(self)}`]
   const theirs = peer?.condition === 'alive' ? peer.presence : undefined
@@ -141,8 +146,8 @@ export function coldStartReason(state: StartingState, self: MemberId): string {
   if (stored?.kind === 'unusable') {
     return `${subject} cannot use its stored state, and waits for ${other} or an operator`
   }
-  const has =
-    stored?.kind === 'recovered' ? `has recovered ${stored.frames} frames` : 'has an empty disk'
+  const own = state.outdated ?? stored
+  const has = own?.kind === 'recovered' ? `has recovered ${own.frames} frames` : 'has an empty disk'
   if (theirs?.stored?.kind === 'recovering')
     return `${subject} ${has}, and ${other} is still recovering`
   if (theirs?.stored?.kind === 'unusable') {
@@ -156,8 +161,8 @@ export function coldStartReason(state: StartingState, self: MemberId): string {
   ) {
     return `${subject} ${has}, but both members ran solo (split brain); force the one to keep`
   }
-  if (theirs?.role === 'starting' && isNewerDiskGone(state, self)) {
-    return `${subject} ${has}, but ${other} ran without it and now has an empty disk; restore that disk, or force ${subject}`
+  if (lacksRecordedState && (theirs?.role === 'starting' || phase === 'waiting')) {
+    return `${subject} ${has}, but ${missingStateReason(state, self)}`
   }
   if (theirs && theirs.role !== 'stopped')
     return `${subject} ${has}, and waits for ${other}, which is ${theirs.role}`
@@ -166,6 +171,28 @@ export function coldStartReason(state: StartingState, self: MemberId): string {
     return `${subject} ${has}, and only ${other} can tell whether the pair is new; start ${other}`
   }
   return `${subject} ${has}, but ${other} may have a newer state; start ${other}, or force ${subject}`
+}
+
+/** The cause and the remedy when the records show a newer state than any disk has. */
+function missingStateReason({ stored, outdated, peer }: StartingState, self: MemberId): string {
+  const other = `member ${peerOf(self)}`
+  const theirs = peer?.condition === 'alive' ? peer.presence : undefined
+  const isEmpty = (outdated ?? stored)?.kind === 'empty'
+  const mount = 'mount or restore the newer disk'
+  if (theirs?.role !== 'starting') {
+    const cause = isEmpty
+      ? 'the pair has run before'
+      : 'a record shows that this disk is an old copy'
+    return `${cause}; ${mount}, or start ${other}`
+  }
+  if (isEmpty && theirs.isBlank) {
+    return `the pair has run before and ${other} has no state either; mount or restore the disks, or force a member to start from init()`
+  }
+  if (isEmpty) return `the state of ${other} may be outdated; ${mount}, or force ${other}`
+  const cause = theirs.isBlank
+    ? `${other} may have run without it and now has an empty disk`
+    : 'a record shows a later state than either disk has'
+  return `${cause}; ${mount}, or force the member whose state you want to keep`
 }
 
 /** The pair may have changed while this member's heartbeat thread was stalled. */

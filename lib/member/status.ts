@@ -38,6 +38,7 @@ export function statusOf<State>(
       observer: observerOf(config, host),
       isArbiterUnreachable: arbitration.isArbiterUnreachable,
       isRecordLost: arbitration.isRecordLost,
+      lacksRecordedState: host.lacksRecordedState,
       problems,
     }),
     problems,

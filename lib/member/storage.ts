@@ -4,14 +4,14 @@ import { fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { PairError, reasonOf } from '../api/errors.js'
 import type { Config } from '../config/index.js'
-import { isNewerDiskGone } from '../core/cold-start.js'
-import type { StartingState, State } from '../core/state.js'
+import { lacksRecordedState } from '../core/cold-start.js'
+import type { CoreConfig, StartingState, State } from '../core/state.js'
 import { loadBinding } from '../native/load.js'
 import type { StorageOptions, StoragePlace } from '../ports/storage.js'
 import { type CodeOrigin, codeOriginOf } from '../replay/code-changes.js'
 import { systemClock } from '../runtime/clock.js'
 import { systemDisk } from '../store/disk.js'
-import type { Incarnation, MemberId } from '../util/branded.js'
+import type { Incarnation } from '../util/branded.js'
 import { SystemStorageLock } from './storage-lock.js'
 
 const MiB = 1_048_576
@@ -112,15 +112,15 @@ function compact(job: CompactionJob, signal: AbortSignal): Promise<void> {
 }
 
 /** Whether a member with `storage` has just found that only its peer or an operator can help. */
-export function hasBegunToWait(from: State, to: State, self: MemberId): to is StartingState {
-  return isStranded(to, self) && !isStranded(from, self)
+export function hasBegunToWait(from: State, to: State, config: CoreConfig): to is StartingState {
+  return isStranded(to, config) && !isStranded(from, config)
 }
 
-function isStranded(state: State, self: MemberId): boolean {
+function isStranded(state: State, config: CoreConfig): boolean {
   if (state.role !== 'starting' || state.phase !== 'waiting') return false
   const { stored, peer } = state
   const theirs = peer?.condition === 'alive' ? peer.presence : undefined
   const isPeerNoHelp = !theirs || theirs.role === 'stopped' || theirs.stored?.kind === 'unusable'
-  if (theirs?.role === 'starting' && isNewerDiskGone(state, self)) return true
+  if (theirs?.role === 'starting' && lacksRecordedState(state, config)) return true
   return isPeerNoHelp && (stored?.kind === 'empty' || stored?.kind === 'recovered')
 }

@@ -169,6 +169,7 @@ export class Server<State> implements ServerPort {
         this.peerCauses = message.causes
         return true
       case 'in-sync':
+        if (message.epoch === this.standby.epoch) this.storage?.markInSync()
         events.inSyncReceived(message.incarnation, from, message.epoch)
         return true
       case 'durable':

@@ -47,7 +47,11 @@ const maxForwardBytes = 1_048_576
 /** Frames between clock reads, as long as that many take less than a quarter of a turn. */
 const framesPerClockRead = 16
 
-const lastingCodes: readonly string[] = ['ERR_HOTPAIR_NO_MEMORY', 'ERR_HOTPAIR_STORAGE_FOREIGN']
+const lastingCodes: readonly string[] = [
+  'ERR_HOTPAIR_NO_MEMORY',
+  'ERR_HOTPAIR_STORAGE_FOREIGN',
+  'ERR_HOTPAIR_STORAGE_NEWER',
+]
 
 const divergenceAdvice =
   'the standby will resynchronize. Look for a clock, randomness or I/O in process().'
@@ -312,7 +316,7 @@ export class Standby<State> implements StandbyPort {
     const pages = this.#pages?.arrivalFor(header.requestNo)
     const { peerAppVersion } = this.#versions
     const restore = () => this.#replica.restore(snapshot, header, startedAt, pages, peerAppVersion)
-    const orphans = replaceState(this.#replica, this.#soloLog, restore)
+    const orphans = replaceState(this.#replica, this.#soloLog, restore, this.#storage?.held)
     const isMixed = this.#versions.differences !== undefined
     const isUnchanged = pages === undefined && peerAppVersion === undefined
     this.#logReceiver = undefined
@@ -437,6 +441,7 @@ export class Standby<State> implements StandbyPort {
     this.#soloLog.markReplicated()
     this.#replica.beginEpoch(epoch)
     this.#storage?.beginEpoch('follower', this.#versions.differences !== undefined)
+    this.#storage?.markInSync()
     this.#beginStream(true)
     this.#inbound.followFrom(epoch, frameNo)
     return this.#inbound.latestRequestNo

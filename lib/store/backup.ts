@@ -12,13 +12,10 @@ import { DataTime } from './data-time.js'
 import { bodyOf } from './log-file.js'
 import type { FileBlock } from './read-blocks.js'
 import { writeSnapshotFile } from './snapshot-file.js'
-import { StorageFolder, sizeOf } from './storage-folder.js'
+import { restoredName, StorageFolder, sizeOf } from './storage-folder.js'
 import { noFlags } from './storage-log.js'
 
 type OnProgress = (bytes: number, totalBytes: number) => void
-
-/** An empty file of this name says that `restore` has put the state into the storage folder. */
-export const restoredName = 'restored'
 
 /** What a backup holds. */
 export interface Contents extends LogPosition {

@@ -37,10 +37,14 @@ import {
 const edgeBytes = 16_384
 const namePattern = /^(\d{10})\.(snapshot|log)$/
 const leftoverPattern = /^\d{10}\.\w+(\.\w+)?\.tmp$/
-const replacedPattern = /^\d{10}\.(snapshot|log)\.replaced$/
 const noteName = 'recovery.note'
 /** An empty file of such a name overrides that claim of the last mark. */
 const revocations = { isSolo: 'not-solo', isComplete: 'not-complete' } as const
+
+/** An empty file of this name says that the state is a restored backup, until the next write. */
+export const restoredName = 'restored'
+/** An empty file of this name says that the files before the newest snapshot must be set aside. */
+const setAsideName = 'set-aside'
 
 export type Claim = keyof typeof revocations
 
@@ -65,7 +69,7 @@ export class StorageFolder {
   segments: Segment[] = []
   /** What `read` has cut off the last log. */
   tornBytes = 0
-  /** The names of the files that revoke a claim. */
+  /** The names of the empty files that qualify the last mark, until the next. */
   readonly #revoked = new Set<string>()
   /** The highest number that a file has or may have. */
   #lastNo = 0
@@ -78,8 +82,9 @@ export class StorageFolder {
   /** Work that began before a loss must not end after it. */
   #losses = 0
   #reclaiming: Promise<void> | undefined
-  /** The snapshots and logs that were found after a loss, and that this process did not know. */
-  #unknown = new Set<string>()
+  /** The snapshots and logs that `prune` renames instead of removing them. */
+  readonly #precious = new Set<string>()
+  #hasSetAsideFile = false
 
   /** `onLoss` is called when the files no longer hold the state. Only a new snapshot helps then. */
   constructor(place: StoragePlace, onLoss: (change: string) => void = () => {}) {
@@ -110,6 +115,10 @@ export class StorageFolder {
     return this.snapshot === undefined && this.segments.length === 0
   }
 
+  get isRestored(): boolean {
+    return this.#revoked.has(restoredName) && this.chain.length === 0
+  }
+
   /** The logs that follow the snapshot. */
   get chain(): readonly Segment[] {
     return this.segments.filter(({ no }) => no >= (this.snapshot?.no ?? 0))
@@ -132,9 +141,10 @@ export class StorageFolder {
   /** Lists the files and checks whose they are. Writes nothing. */
   async open(): Promise<void> {
     const { disk, folder } = this.place
-    for (const name of [...(await disk.list(folder))].sort()) {
+    const names = [...(await disk.list(folder))].sort()
+    this.#noteEmptyFiles(names)
+    for (const name of names) {
       const [, digits, kind] = namePattern.exec(name) ?? []
-      if (name === revocations.isSolo || name === revocations.isComplete) this.#revoked.add(name)
       if (digits === undefined) continue
       const [no, path] = [Number(digits), join(folder, name)]
       const reader = await disk.open(path)
@@ -148,6 +158,16 @@ export class StorageFolder {
       else this.snapshot = file
       this.#lastNo = no
     }
+    for (const name of this.#hasSetAsideFile ? names : []) {
+      if (Number(namePattern.exec(name)?.[1]) < (this.snapshot?.no ?? 0)) this.#precious.add(name)
+    }
+  }
+
+  #noteEmptyFiles(names: readonly string[]): void {
+    for (const name of [...Object.values(revocations), restoredName]) {
+      if (names.includes(name)) this.#revoked.add(name)
+    }
+    this.#hasSetAsideFile = names.includes(setAsideName)
   }
 
   async #readLink(path: string, reader: FileReader): Promise<LinkEntry | undefined> {
@@ -199,12 +219,13 @@ export class StorageFolder {
   }
 
   /** Removes the revoked claims from those of a mark. */
-  validClaims({ isSolo, isComplete, isClosed }: LogFlags): LogFlags {
+  validClaims({ isSolo, isComplete, isClosed, areAccepted }: LogFlags): LogFlags {
     const isWhole = !this.#revoked.has(revocations.isComplete)
     return {
       isSolo: isSolo && !this.#revoked.has(revocations.isSolo),
       isComplete: isComplete && isWhole,
       isClosed: isClosed && isWhole,
+      ...(areAccepted && { areAccepted }),
     }
   }
 
@@ -260,7 +281,6 @@ export class StorageFolder {
     const { disk, folder, lock } = this.place
     await lock?.acquire()
     const known = new Map([this.snapshot, ...this.segments].map((file) => [file?.path, file]))
-    const unknown = new Set<string>()
     const names = await disk.list(folder)
     for (const name of names) {
       const digits = namePattern.exec(name)?.[1]
@@ -269,11 +289,10 @@ export class StorageFolder {
       const reader = await disk.open(path)
       await this.#readLink(path, reader).finally(() => reader.close())
       const file = known.get(path)
-      if (file?.id !== reader.id || reader.size < file.bytes) unknown.add(name)
+      if (file?.id !== reader.id || reader.size < file.bytes) this.#precious.add(name)
       this.#lastNo = Math.max(this.#lastNo, Number(digits))
     }
-    for (const name of Object.values(revocations)) if (names.includes(name)) this.#revoked.add(name)
-    this.#unknown = unknown
+    this.#noteEmptyFiles(names)
     this.snapshot = undefined
     this.segments = []
     this.#loss = undefined
@@ -343,12 +362,19 @@ export class StorageFolder {
     }
   }
 
+  /** Call before a snapshot replaces files that must be kept. That also holds after a crash. */
+  async setAside(): Promise<void> {
+    for (const file of [this.snapshot, ...this.chain])
+      if (file) this.#precious.add(basename(file.path))
+    await this.#createEmptyFile(setAsideName)
+    this.#hasSetAsideFile = true
+  }
+
   /**
-   * Removes what the newest snapshot has made obsolete, except the last `keptBytes` of logs. With
-   * `setsAside`, the files are renamed instead, replacing those that were set aside before. Files
-   * that someone else has put here are always renamed.
+   * Removes what the newest snapshot has made obsolete, except the last `keptBytes` of logs. Files
+   * that were set aside, or that someone else has put here, are renamed and never removed.
    */
-  async prune(keptBytes: number, setsAside = false): Promise<void> {
+  async prune(keptBytes: number): Promise<void> {
     const { disk, folder } = this.place
     await this.#verify()
     const base = this.snapshot?.no ?? 0
@@ -356,19 +382,19 @@ export class StorageFolder {
     while (earlier.length > 0 && sizeOf(earlier) > keptBytes) earlier.shift()
     this.segments = [...earlier, ...this.chain]
     const names = await disk.list(folder)
-    for (const name of setsAside ? names : []) {
-      if (replacedPattern.test(name)) await disk.remove(join(folder, name))
-    }
     for (const name of [...names].sort()) {
       const [, digits = base, kind] = namePattern.exec(name) ?? []
       const path = join(folder, name)
       const isKept = kind === 'log' && earlier.some(({ no }) => no === Number(digits))
       if (Number(digits) >= base || isKept) continue
-      const isTaken = !setsAside && names.includes(`${name}.replaced`)
+      const isTaken = names.includes(`${name}.replaced`)
       const aside = isTaken ? `${path}.${base}.replaced` : `${path}.replaced`
-      await (setsAside || this.#unknown.has(name) ? disk.rename(path, aside) : disk.remove(path))
-      this.#unknown.delete(name)
+      await (this.#precious.has(name) ? disk.rename(path, aside) : disk.remove(path))
+      this.#precious.delete(name)
     }
+    if (!this.#hasSetAsideFile || this.#precious.size > 0) return
+    await disk.remove(join(folder, setAsideName))
+    this.#hasSetAsideFile = false
   }
 
   /** Removes the temporary files of an earlier run. Nothing may be being written. */
@@ -385,11 +411,15 @@ export class StorageFolder {
 
   /** Works on a full disk, which takes no new mark. */
   async revoke(claim: Claim): Promise<void> {
-    const { disk, folder } = this.place
     await this.reclaim()
-    await this.#verify()
     this.#revoked.add(revocations[claim])
-    await (await disk.createSynced(join(folder, revocations[claim]))).close()
+    await this.#createEmptyFile(revocations[claim])
+  }
+
+  async #createEmptyFile(name: string): Promise<void> {
+    const { disk, folder } = this.place
+    await this.#verify()
+    await (await disk.createSynced(join(folder, name))).close()
     await disk.sync(folder)
   }
 

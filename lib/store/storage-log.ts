@@ -313,7 +313,9 @@ export class StorageLog {
     const lacksProof = this.#isProofWanted && this.completedFrames < this.#frames
     if (lacksProof && this.#owner.isProcessed()) return true
     const [flags, last] = [this.#owner.flags(), this.#written]
-    return flags.isSolo !== last?.isSolo || flags.isComplete !== last.isComplete
+    return (['isSolo', 'isComplete', 'areAccepted'] as const).some(
+      (key) => flags[key] !== last?.[key],
+    )
   }
 
   async #writeAll(first: () => Promise<void>): Promise<void> {
@@ -384,6 +386,7 @@ export class StorageLog {
     }
     await this.#closeFile()
     await this.#folder.reclaim()
+    if (this.setsAside) await this.#folder.setAside()
     const flags = this.#flagsOf(rebase)
     const isProcessed = rebase.completed === rebase.end.frames
     const options = { mark: () => ({ ...rebase.end, ...flags, isProcessed }), onProgress }
@@ -393,7 +396,7 @@ export class StorageLog {
     this.claimed = flags
     await this.#folder.trustMarks()
     // Files that remain are removed with the next snapshot.
-    await this.#folder.prune(0, this.setsAside).catch(() => {})
+    await this.#folder.prune(0).catch(() => {})
     await this.#folder.removeNote()
     this.setsAside = false
     if (rebase !== this.#rebase) return
@@ -420,7 +423,7 @@ export class StorageLog {
     const now = this.#owner.flags()
     const isSolo = flags.isSolo && now.isSolo && (this.#error === undefined || this.claimed.isSolo)
     if (isSolo) this.claimed = { ...this.claimed, isSolo }
-    return { isSolo, isComplete: flags.isComplete && now.isComplete, isClosed: flags.isClosed }
+    return { ...flags, isSolo, isComplete: flags.isComplete && now.isComplete }
   }
 
   #onWritten({ end, completed }: Batch | Rebase, flags: LogFlags): void {

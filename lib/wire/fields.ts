@@ -50,3 +50,8 @@ export function epochAt(view: DataView, offset: number): Epoch | undefined {
   const value = safeIntegerAt(view, offset)
   return value === undefined ? undefined : epochOf(value)
 }
+
+/** Packs flags into a number, the first into the lowest bit. */
+export function bitsOf(flags: readonly (boolean | undefined)[]): number {
+  return flags.reduce((bits, isSet, at) => (isSet ? bits | (1 << at) : bits), 0)
+}

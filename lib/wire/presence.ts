@@ -26,7 +26,7 @@
 import type { Mode, ResyncReason, Role, SplitBrainWork } from '../api/events.js'
 import type { Presence, ResyncInfo, StoredState } from '../core/state.js'
 import { type Epoch, epochOf, incarnationOf, millis } from '../util/branded.js'
-import { epochAt, historyFromBytes, historyToBytes, safeIntegerAt } from './fields.js'
+import { bitsOf, epochAt, historyFromBytes, historyToBytes, safeIntegerAt } from './fields.js'
 import { maxU48 } from './packet.js'
 
 /** A test compares this with the addon's `facts.presenceBytes`. */
@@ -95,10 +95,7 @@ function writeStored(bytes: Buffer, stored: StoredState): void {
       ? [stored.isComplete, stored.isSolo, stored.isClosed, stored.isRestored]
       : [stored.isComplete, stored.isSalvageable]
   bytes.writeUIntLE(stored.frames, 48, 6)
-  bytes.writeUInt8(
-    flags.reduce((bits, isSet, at) => (isSet ? bits | (1 << at) : bits), 0),
-    55,
-  )
+  bytes.writeUInt8(bitsOf(flags), 55)
   if (stored.kind === 'unusable') bytes.writeUIntLE(stored.frameEpoch, 16, 6)
 }
 

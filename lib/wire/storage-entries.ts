@@ -8,7 +8,7 @@
 
 import type { HistoryId } from '../util/branded.js'
 import type { BodyReader } from './body.js'
-import { historyToBytes, readHistory } from './fields.js'
+import { bitsOf, historyToBytes, readHistory } from './fields.js'
 import { blockHeaderBytes, type JournalEntry, type JournalFrame, writeEntry } from './journal.js'
 import { maxSourceNameBytes } from './limits.js'
 import { frameKinds } from './message.js'
@@ -48,6 +48,8 @@ export interface LogFlags {
   readonly isComplete: boolean
   /** The member was closed, so the log also has every delivery that was confirmed. */
   readonly isClosed: boolean
+  /** The member was a standby, or a primary that had committed every frame. */
+  readonly areAccepted?: boolean
 }
 
 /** Ends each write, in a block of its own. */
@@ -156,8 +158,8 @@ export function writeInput(
   writer.string(frame.source).u48(frame.seq).raw(frame.data).end()
 }
 
-function flagBitsOf({ isSolo, isComplete, isClosed, isProcessed = false }: MarkEntry): number {
-  return Number(isSolo) + 2 * Number(isComplete) + 4 * Number(isClosed) + 16 * Number(isProcessed)
+function flagBitsOf(mark: MarkEntry): number {
+  return bitsOf([mark.isSolo, mark.isComplete, mark.isClosed, mark.areAccepted, mark.isProcessed])
 }
 
 function writePosition(writer: PacketWriter, position: LogPosition): PacketWriter {
@@ -223,7 +225,13 @@ function readMark(reader: BodyReader): MarkEntry {
   const flags = reader.u8()
   const has = (bit: number) => (flags & bit) > 0
   const claims = { isSolo: has(1), isComplete: has(2), isClosed: has(4) }
-  return { type: 'mark', ...place, ...claims, ...(has(16) && { isProcessed: true }) }
+  return {
+    type: 'mark',
+    ...place,
+    ...claims,
+    ...(has(8) && { areAccepted: true }),
+    ...(has(16) && { isProcessed: true }),
+  }
 }
 
 /** The body of a mark's block starts with the length and type of its entry. */

@@ -50,9 +50,6 @@ const restoreUsage = `usage: hotpair restore BACKUP --config FILE [--json]
 Copy BACKUP into the empty storage folder of a stopped member. The pair continues from it under a new
 history, unless the peer has a newer state. To go back in time, empty both folders first.
 
-If the members then wait because the arbiter or a record folder shows that the other member ran
-last, force the restored member X: hotpair switchover --to X --force
-
 ${optionsUsage}
 
 example:

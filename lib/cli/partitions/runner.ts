@@ -145,9 +145,12 @@ export class PartitionRunner {
     const isExpected = finding.type === 'expected'
     const placed = { running, candidate, peer, isExpected, hasFailed: false, failbacks: 0 }
     this.#placed = placed
-    running.member.on('role', ({ role }) => {
+    // Taking the role back to a disk that has failed could make the roles flap.
+    let hasDiskFailed = false
+    running.member.on('role', ({ role, cause }) => {
+      hasDiskFailed ||= cause === 'disk-failed'
       if (role === 'primary') placed.failbacks = 0
-      if (role === 'loading' && member === 'a' && this.#plan.failback)
+      if (role === 'loading' && member === 'a' && this.#plan.failback && !hasDiskFailed)
         placed.failbacks = maxFailbacks
       this.#notify()
     })

@@ -4,7 +4,7 @@
  */
 
 import { epochOf, type MemberId, nextEpoch } from '../../util/branded.js'
-import { commonFrames, type EpochHistory, maxEpochs } from './epoch-history.js'
+import { commonFrames, type EpochHistory, type EpochStart, maxEpochs } from './epoch-history.js'
 
 /** A sequence of frames, and the history at its end. */
 export interface FrameLine extends EpochHistory {
@@ -19,6 +19,8 @@ export interface HeldFrames extends FrameLine {
    * a paired primary or to a loading member.
    */
   readonly areAccepted: boolean
+  /** Only the end of the files is known. */
+  readonly isUnread?: boolean
 }
 
 export interface LostFrames {
@@ -29,15 +31,21 @@ export interface LostFrames {
 
 /** Returns undefined if the primary has every frame of `own` that may have been accepted. */
 export function findLostFrames(own: HeldFrames, primary: FrameLine): LostFrames | undefined {
-  const count = own.frames - commonFrames(own, primary)
+  // Files that cannot be replayed do not tell where their last epoch began.
+  const startOf = (start: EpochStart) =>
+    primary.epochs.find(({ epoch }) => epoch === start.epoch) ?? start
+  const epochs = own.isUnread ? own.epochs.map(startOf) : own.epochs
+  const count = own.frames - commonFrames({ epochs, frames: own.frames }, primary)
   const last = own.epochs.findLast(({ at }) => at < own.frames) ?? own.epochs[0]
   if (count <= 0 || last === undefined || isForgotten(own, primary)) return undefined
   const isShared = (epoch: number) => own.epochs.some((start) => start.epoch === epoch)
   const since = primary.epochs.slice(
     primary.epochs.findLastIndex(({ epoch }) => isShared(epoch)) + 1,
   )
-  const isFailover = since.length < primary.epochs.length && since[0]?.cause === 'failover'
-  const isTail = !own.areAccepted && primary.epochs.some(({ epoch }) => epoch === last.epoch)
+  const isLastKnown = primary.epochs.some(({ epoch }) => epoch === last.epoch)
+  const isForkKnown = own.isUnread ? isLastKnown : since.length < primary.epochs.length
+  const isFailover = isForkKnown && since[0]?.cause === 'failover'
+  const isTail = !own.areAccepted && isLastKnown
   // A paired primary accepts only what its standby has, and a cold start keeps the history only then.
   const wasPrimary = nextEpoch(epochOf(last.epoch), own.member) === last.epoch + 2
   if (isTail && wasPrimary && (isFailover || own.history === primary.history)) return undefined

@@ -13,6 +13,7 @@ import { Deque } from '../../util/deque.js'
 import type { OutputItem } from '../output/channels.js'
 import { commonFrames } from './epoch-history.js'
 import type { LoggedFrame } from './frame-log.js'
+import { findLostFrames, type HeldFrames } from './lost-frames.js'
 import type { Replica } from './replica.js'
 
 /** Estimated memory per frame or output in addition to its data. */
@@ -162,29 +163,33 @@ function sizeOf({ data, source }: LoggedFrame): number {
  * work in it was abandoned. Frames still in the log are listed with their outputs, and the rest are
  * counted.
  *
- * Returns undefined if nothing was lost. If `restore` throws, nothing has changed.
+ * Returns undefined if nothing was lost. If `restore` throws, nothing has changed. `held` replaces
+ * the replica's own frames for a member with `storage`, whose files may have more.
  */
 export function replaceState<State>(
   replica: Replica<State>,
   soloLog: SoloLog,
   restore: () => void,
+  held?: HeldFrames,
 ): Orphans | undefined {
-  const isEmpty = replica.current === undefined
-  const former = replica.epochHistory
-  const history = isEmpty ? undefined : replica.history
+  const former = held ?? replica.epochHistory
+  const history = replica.current && replica.history
   const sent = new Map(
     Array.from(replica.ledger.channels, ({ name, sent }) => [name, sent] as const),
   )
   restore()
+  const next = { ...replica.epochHistory, history: replica.history }
   const accepted = Math.min(former.frames, soloLog.acceptedFrames)
   const logged = soloLog.list()
   soloLog.markReplicated()
-  const common = commonFrames(former, replica.epochHistory)
+  const common = held
+    ? held.frames - (findLostFrames(held, next)?.count ?? 0)
+    : commonFrames(former, next)
   const epoch = former.epochs.at(-1)?.epoch
-  if (history === undefined || epoch === undefined || common >= accepted) return undefined
+  if (epoch === undefined || common >= accepted) return undefined
   const frames = logged.filter(({ position }) => position >= common && position < accepted)
   return {
-    history,
+    history: history ?? next.history,
     epoch,
     frameCount: accepted - common,
     frames: frames.map(({ frame, outputs }) => ({

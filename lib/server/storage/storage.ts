@@ -19,8 +19,9 @@ import { StorageFolder } from '../../store/storage-folder.js'
 import { StorageLog } from '../../store/storage-log.js'
 import { epochOf, millis } from '../../util/branded.js'
 import { maxU48 } from '../../wire/packet.js'
-import type { LogPosition, RenumberEntry, SentMark } from '../../wire/storage-entries.js'
+import type { LogFlags, LogPosition, RenumberEntry, SentMark } from '../../wire/storage-entries.js'
 import type { LoggedFrame } from '../replica/frame-log.js'
+import { type FrameLine, findLostFrames, type HeldFrames } from '../replica/lost-frames.js'
 import type { Replica } from '../replica/replica.js'
 import type { SoloLog } from '../replica/solo-log.js'
 import { Compaction } from './compaction.js'
@@ -53,6 +54,15 @@ interface StorageOwner {
   changed(): void
 }
 
+/** A recovery that cannot continue. */
+interface Blocked {
+  readonly stored: StoredState
+  readonly error: PairError
+  /** The last mark of the files, if they have one. */
+  readonly mark: (LogPosition & LogFlags) | undefined
+  readonly proceed: () => void
+}
+
 export class Storage<State> {
   readonly isAlways: boolean
   readonly folder: StorageFolder
@@ -73,7 +83,7 @@ export class Storage<State> {
   readonly #awaitsProof: boolean
   #recovery: Recovery<State> | undefined
   #hasRecovered = false
-  #blocked: { stored: StoredState; error: PairError; proceed: () => void } | undefined
+  #blocked: Blocked | undefined
   #loss: StorageStatus['loss']
   /** The log does not reproduce the replica, or the replica may differ from the peer's. */
   #isAltered = false
@@ -81,6 +91,8 @@ export class Storage<State> {
   #isComplete = false
   #isSolo = false
   #isMixed = false
+  /** The pair has accepted every frame in the log, or any successor of its primary must have it. */
+  #isInSync = false
   #isClosing = false
   /** The member has only recovered, and has neither been primary nor followed one. */
   #isDormant = false
@@ -101,6 +113,7 @@ export class Storage<State> {
     this.#soloLog = context.soloLog
     this.#owner = owner
     context.replica.isOriginProtected = true
+    context.replica.checkSuccessor = (next) => this.#refuseOlderState(next)
     this.isAlways = options.sync === 'always'
     this.#awaitsProof = this.isAlways && options.onSuspect === 'skip'
     this.folder = new StorageFolder(options, (change) => this.#onFilesLost(change))
@@ -109,6 +122,7 @@ export class Storage<State> {
         isSolo: this.#isSolo,
         isComplete: this.#isComplete && (this.isAlways || this.#isClosing),
         isClosed: this.#isClosing && (!this.#isDormant || this.wasClosed),
+        areAccepted: this.#isInSync || this.#committedFrames === this.log.frames,
       }),
       isProcessed: () => this.#isInStep,
       beforeWrite: () => this.#logDeliveries(),
@@ -161,7 +175,7 @@ export class Storage<State> {
   #onRecovered(recovery: Recovery<State>, player: LogPlayer<State>): void {
     if (recovery !== this.#recovery) return
     const replica = this.#replica
-    const { isSolo, isComplete, isClosed } = this.folder.validClaims(recovery.flags)
+    const { isSolo, isComplete, isClosed, areAccepted } = this.folder.validClaims(recovery.flags)
     this.#recovery = undefined
     this.#isAltered = player.isAltered || recovery.isSalvaged
     this.#isSolo = isSolo
@@ -179,8 +193,7 @@ export class Storage<State> {
     this.#forgetDeliveries()
     replica.ledger.store()
     this.#snapshotFrames = replica.frames - recovery.progress.frames
-    // The last frames of a paired member may never have been accepted, so they are no orphans.
-    this.#soloLog.endEpoch(isSolo ? replica.frames : 0)
+    this.#isInSync = areAccepted === true
     if (player.mismatch !== undefined) {
       const text = `the replay of ${this.#options.folder} gave other results: ${player.mismatch}. Was the application changed without a new appVersion?`
       this.#events.fault(new PairError('ERR_HOTPAIR_DIVERGED', text))
@@ -193,7 +206,12 @@ export class Storage<State> {
     const { current, epoch, frames } = this.#replica
     this.#hasRecovered = true
     if (current === undefined) return this.#events.recovered({ kind: 'empty' })
-    const claims = { isSolo: this.#isSolo, isComplete: this.#isComplete }
+    const claims = {
+      isSolo: this.#isSolo,
+      isComplete: this.#isComplete,
+      ...(this.wasClosed && { isClosed: true as const }),
+      ...(this.#isDormant && this.folder.isRestored && { isRestored: true as const }),
+    }
     const { history } = this.#replica
     this.#events.recovered({ kind: 'recovered', history, epoch, frames, ...claims })
   }
@@ -209,8 +227,7 @@ export class Storage<State> {
     await new Promise<void>((proceed) => {
       this.#server.clock.defer(() => {
         if (recovery !== this.#recovery) return proceed()
-        this.#blocked = { stored, error, proceed }
-        this.#soloLog.endEpoch(0)
+        this.#blocked = { stored, error, mark, proceed }
         this.log.claimed = mark ?? { isSolo: true, isComplete: true, isClosed: false }
         this.log.setsAside = error.code === 'ERR_HOTPAIR_STORAGE_DAMAGED'
         this.#events.fault(error)
@@ -235,6 +252,44 @@ export class Storage<State> {
       `the pair continues from frame ${frameNo} of history ${history} under a new history, ` +
       'because inputs that were accepted after that frame may be lost'
     this.#events.fault(new PairError('ERR_HOTPAIR_STORAGE_LOSS', text))
+  }
+
+  // The frames that a transfer would replace
+
+  /** Undefined if the member holds nothing, or cannot tell where its files end. */
+  get held(): HeldFrames | undefined {
+    const { current, epochHistory } = this.#replica
+    const { epochs } = epochHistory
+    const own = { member: this.#options.head.member, history: current && this.#replica.history }
+    if (this.#blocked?.mark) {
+      const { frameEpoch: epoch, frames, isSolo, areAccepted = false } = this.#blocked.mark
+      const unread = epoch > this.#replica.epoch ? [{ epoch, at: epochHistory.frames }] : []
+      const end = { epochs: [...epochs, ...unread], frames, isUnread: true }
+      return { ...own, ...end, areAccepted: isSolo || areAccepted }
+    }
+    if (current === undefined) return undefined
+    const committed = this.#committedFrames
+    const frames = committed ?? Math.max(epochHistory.frames, this.log.frames)
+    const areAccepted = committed !== undefined || this.#isSolo || this.#isInSync
+    return { ...own, epochs, frames, areAccepted }
+  }
+
+  /** Known only to a former primary that has not restarted since. */
+  get #committedFrames(): number | undefined {
+    const { acceptedFrames } = this.#soloLog
+    return Number.isFinite(acceptedFrames) ? acceptedFrames : undefined
+  }
+
+  #refuseOlderState(next: FrameLine): void {
+    const { held } = this
+    const lost = held && findLostFrames(held, next)
+    if (!lost?.needsOperator) return
+    const { folder, head } = this.#options
+    const text =
+      `the primary started from an older state, and lacks ${lost.count} frames that member ` +
+      `${head.member} has stored; to keep them, stop the primary and force member ${head.member}; ` +
+      `to give them up, stop member ${head.member} and move the files out of ${folder}`
+    throw new PairError('ERR_HOTPAIR_STORAGE_NEWER', text)
   }
 
   // Logging
@@ -266,6 +321,7 @@ export class Storage<State> {
   beginEpoch(as: 'solo' | 'paired' | 'follower', isMixed = false): void {
     this.#isDormant = false
     this.#isSolo = as === 'solo'
+    this.#isInSync = false
     this.#isComplete = !isMixed
     this.#isMixed = isMixed
     this.wasClosed = false
@@ -285,12 +341,18 @@ export class Storage<State> {
     this.#cancelRecovery()
     this.#isDormant = false
     this.#isSolo = false
+    this.#isInSync = false
     this.#isComplete = !isMixed
     this.#isMixed = isMixed
     this.wasClosed = false
     this.log.setsAside ||= hasOrphans
     this.#rebase(snapshot)
     this.#activate()
+  }
+
+  /** The member has become the standby. */
+  markInSync(): void {
+    this.#isInSync = true
   }
 
   /** Whether this member may start alone after a stop. Only a solo primary may set it. */
