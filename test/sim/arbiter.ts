@@ -29,6 +29,8 @@ export interface SimArbiterOptions {
   readonly timeoutMs: number
   /** Whether who watches is told of a change when it is made. */
   readonly pushesChanges: boolean
+  /** A paused member neither polls nor reconnects. Default: always true. */
+  readonly isRunning?: (id: MemberId) => boolean
 }
 
 /** How the arbiter's network does to one member. */
@@ -38,14 +40,16 @@ interface Way {
   cutAt: Instant
   /** What is asked meanwhile arrives this much later. */
   heldMs: number
+  /** False from a restart of the arbiter until the member's next poll. It gets no pushes then. */
+  isConnected: boolean
 }
 
 export class SimArbiter {
   readonly #options: SimArbiterOptions
   readonly #reference = new ReferenceArbiter()
   readonly #ways: Readonly<Record<MemberId, Way>> = {
-    a: { isCut: false, cutAt: instant(0), heldMs: 0 },
-    b: { isCut: false, cutAt: instant(0), heldMs: 0 },
+    a: { isCut: false, cutAt: instant(0), heldMs: 0, isConnected: true },
+    b: { isCut: false, cutAt: instant(0), heldMs: 0, isConnected: true },
   }
   /** Changes that were done. */
   swaps = 0
@@ -59,6 +63,15 @@ export class SimArbiter {
     const way = this.#ways[id]
     if (isCut && !way.isCut) way.cutAt = this.#options.clock.now()
     way.isCut = isCut
+  }
+
+  /** It is down for `ms`, and keeps its record but not its connections. */
+  restart(ms: number): void {
+    for (const id of ['a', 'b'] as const) {
+      this.cut(id, true)
+      this.#ways[id].isConnected = false
+      this.#options.clock.setTimer(millis(ms), () => this.cut(id, false))
+    }
   }
 
   /** It has lost what it kept. */
@@ -84,7 +97,7 @@ export class SimArbiter {
           if (outcome.isSwapped) this.swaps += 1
           return outcome
         }),
-      watch: (listener) => this.#watch(way, listener),
+      watch: (listener) => this.#watch(id, listener),
       close: async () => {},
     }
   }
@@ -123,8 +136,9 @@ export class SimArbiter {
     })
   }
 
-  #watch(way: Way, listener: (notice: ArbiterNotice) => void): () => void {
-    const { clock, delay, timeoutMs, pushesChanges } = this.#options
+  #watch(id: MemberId, listener: (notice: ArbiterNotice) => void): () => void {
+    const { clock, delay, timeoutMs, pushesChanges, isRunning } = this.#options
+    const way = this.#ways[id]
     let last: { readonly is: ArbiterRecord | undefined } | undefined
     let isOver = false
     const notify = (record: ArbiterRecord | undefined) => {
@@ -133,13 +147,16 @@ export class SimArbiter {
       listener({ kind: 'record', record })
     }
     const poll = () => {
-      if (way.isCut) return
+      if (way.isCut || !way.isConnected) return
       const record = this.#reference.read()
       clock.setTimer(delay(), () => notify(record))
     }
     const lookAround = () => {
       if (isOver) return
-      poll()
+      if (isRunning?.(id) !== false) {
+        way.isConnected ||= !way.isCut
+        poll()
+      }
       clock.setTimer(millis(timeoutMs / 2), lookAround)
     }
     const ignore = pushesChanges ? this.#reference.onChange(poll) : () => {}

@@ -77,7 +77,7 @@ t.test('a member that waits for its peer writes its deleted files again', async 
   world.start('a')
   await world.until(() => storageOf(world, 'a').status.state === 'ok')
   for (const id of ids) world.disks[id].wipe()
-  world.judge.onDiskLost(false)
+  world.judge.excuses.isInDoubt = true
   await world.close('a')
   await assertNothingLost(t, world)
 })

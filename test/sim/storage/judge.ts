@@ -1,8 +1,11 @@
-/** Checks what `storage` promises (docs/STORAGE.md), from what sources and receivers can see. */
+/** Checks what `storage` promises (docs/STORAGE.md), from what clients and receivers can see. */
 
 import type { Output } from '#lib/api/options.js'
+import type { TakeoverReport } from '#lib/ports/server.js'
 import type { VirtualClock } from '#lib/sim/clock.js'
+import type { MemberId } from '#lib/util/branded.js'
 import { Findings, type Violation } from '../check/violation.js'
+import { type Acceptance, Excuses } from './excuses.js'
 
 export interface State {
   count: number
@@ -14,45 +17,47 @@ export interface State {
 
 type Link = Pick<State, 'count' | 'hash'>
 
+/** A member that has just become primary. */
+interface Promotion {
+  readonly name: string
+  readonly state: Link
+  readonly history: string
+  readonly cause: string
+}
+
 const keyOf = ({ count, hash }: Link) => `${count}:${hash}`
 
-/** The interval, and the steps of the write that is running and of the next. */
-const lossMsOf = (diskMs: number) => 100 + 40 * diskMs
-
 export class Judge {
+  readonly excuses: Excuses
+  /** The members that have whatever is accepted now. */
+  holders: readonly MemberId[] = []
   isLossReported = false
   outputs = 0
   repeats = 0
   /** Cold starts that changed the history, and accepted inputs that they lost. */
   newHistories = 0
   lostInputs = 0
+  /** Those of them that only a lost disk explains. */
+  lostWithDisk = 0
   readonly #findings: Findings
   readonly #clock: VirtualClock
-  readonly #isAlways: boolean
-  readonly #lossMs: number
-  readonly #hasArbiter: boolean
   /** For each state that was ever computed: the one before, and the input that led to it. */
   readonly #links = new Map<string, { before: string; input: string | undefined }>()
-  /** When each input was accepted. */
-  readonly #accepted = new Map<string, number>()
-  /** By history, channel and number. */
-  readonly #firsts = new Map<string, Pick<Output, 'digest' | 'epoch' | 'isRepeat'>>()
+  /** When each unanswered input was first sent. */
+  readonly #offered = new Map<string, number>()
+  readonly #accepted = new Map<string, Acceptance>()
+  /** The digests of all outputs, by history, channel and number. */
+  readonly #digests = new Map<string, number>()
   readonly #received = new Set<string>()
-  /** Inputs accepted in these periods may be lost. */
-  readonly #lossPeriods: { from: number; to: number }[] = []
+  /** Per replaced incarnation, the outputs that its successor listed as in doubt. */
+  readonly #inDoubt = new Map<string, ReadonlySet<string>>()
+  #primary: string | undefined
   #history: string | undefined
-  /** Until then, the members may be unable to tell that nothing is lost. */
-  #isInDoubt = false
 
-  constructor(
-    clock: VirtualClock,
-    { sync, diskMs, hasArbiter }: { sync: string; diskMs: number; hasArbiter: boolean },
-  ) {
+  constructor(clock: VirtualClock, settings: { sync: string; diskMs: number }) {
     this.#clock = clock
     this.#findings = new Findings(() => clock.now())
-    this.#isAlways = sync === 'always'
-    this.#lossMs = lossMsOf(diskMs)
-    this.#hasArbiter = hasArbiter
+    this.excuses = new Excuses(clock, settings)
   }
 
   get violations(): readonly Violation[] {
@@ -67,23 +72,10 @@ export class Judge {
     this.#findings.report(...args)
   }
 
-  /** A process was killed or frozen, or a disk fails for `ms`. */
-  onCrash(ms = 0): void {
-    if (this.#isAlways) return
-    this.#isInDoubt = true
-    this.#lossPeriods.push({ from: this.#clock.now() - this.#lossMs, to: this.#clock.now() + ms })
-  }
-
-  /** A disk was wiped or damaged. With `losesAll`, nothing that was accepted so far is promised. */
-  onDiskLost(losesAll: boolean): void {
-    this.#isInDoubt = true
-    if (losesAll) this.#lossPeriods.push({ from: 0, to: this.#clock.now() })
-  }
-
-  /** Both members have closed cleanly, after they were paired and had sound disks. */
-  onCleanStop(): void {
-    this.#isInDoubt = false
-    this.#lossPeriods.length = 0
+  /** The members have been paired with working disks for some time, so both have everything. */
+  onSound(): void {
+    this.excuses.clear()
+    for (const acceptance of this.#accepted.values()) acceptance.holders = this.holders
   }
 
   /** Returns the output of the frame. */
@@ -92,69 +84,102 @@ export class Judge {
     return keyOf(after)
   }
 
+  offered(input: string): void {
+    if (!this.#offered.has(input)) this.#offered.set(input, this.#clock.now())
+  }
+
   accepted(input: string): void {
-    if (!this.#accepted.has(input)) this.#accepted.set(input, this.#clock.now())
+    const [to, from = to] = [this.#clock.now(), this.#offered.get(input)]
+    this.#offered.delete(input)
+    if (!this.#accepted.has(input)) this.#accepted.set(input, { from, to, holders: this.holders })
   }
 
   isAccepted(input: string): boolean {
     return this.#accepted.has(input)
   }
 
-  began({ history, channel, number, digest, epoch, isRepeat }: Output): void {
+  /** Call before `becamePrimary`. */
+  takenOver({ inDoubt }: TakeoverReport): void {
+    const listed = inDoubt.map(({ channel, number }) => `${channel} ${number}`)
+    if (this.#primary !== undefined) this.#inDoubt.set(this.#primary, new Set(listed))
+  }
+
+  /** The incarnation `by` begins to deliver. */
+  began(by: string, isReplaced: boolean, output: Output): void {
+    const { history, channel, number, digest, isRepeat } = output
     const key = `${history} ${channel} ${number}`
-    const first = this.#firsts.get(key)
+    const first = this.#digests.get(key)
     this.outputs += 1
-    if (first === undefined) return void this.#firsts.set(key, { digest, epoch, isRepeat })
+    if (isReplaced && !this.#inDoubt.get(by)?.has(`${channel} ${number}`)) {
+      this.report('S1', `the replaced primary ${by} sent output ${key}, which was not in doubt`)
+    }
+    if (first === undefined) return void this.#digests.set(key, digest)
     this.repeats += 1
-    if (first.digest !== digest) this.report('S3', `output ${key} was reused for other bytes`)
-    // As in `../check/outputs.ts`: a primary that the arbiter has replaced may still send what its
-    // successor holds to be in doubt.
-    const isLate = this.#hasArbiter && epoch < first.epoch && first.isRepeat
-    if (!isRepeat && !isLate) this.report('S3', `output ${key} was resent without a repeat mark`)
+    if (first !== digest) this.report('S3', `output ${key} was reused for other bytes`)
+    if (!isRepeat && !isReplaced)
+      this.report('S3', `output ${key} was resent without a repeat mark`)
   }
 
   received({ data }: Output): void {
     this.#received.add(Buffer.from(data).toString())
   }
 
-  becamePrimary(state: Link, history: string): void {
-    const held = new Set(this.#lineOf(state).map(({ input }) => input))
+  /** Returns whether a new history has begun. */
+  becamePrimary({ name, state, history, cause }: Promotion): boolean {
+    const held = new Set(this.inputsOf(state))
     const lost = [...this.#accepted].filter(([input]) => !held.has(input))
     const isNew = this.#history !== undefined && history !== this.#history
-    for (const [input, at] of lost) {
-      const isAllowed = this.#lossPeriods.some(({ from, to }) => from <= at && at <= to)
-      if (!isAllowed) this.report('S2', `${input}, accepted at ${at.toFixed(1)} ms, is lost`)
+    for (const [input, acceptance] of lost) {
+      const excuse = this.excuses.find(acceptance)
+      const what = `${input}, accepted at ${acceptance.to.toFixed(1)} ms, is lost`
+      if (excuse === undefined) this.report('S2', what)
+      if (excuse === 'recorded-disk' && cause !== 'forced') {
+        this.report('S2', `${what} without an operator, although a record shows the lost disk`)
+      }
+      this.lostWithDisk += Number(excuse === 'disk')
       this.#accepted.delete(input)
     }
     if (lost.length > 0 && !(isNew && this.isLossReported)) {
       this.report('S2', `${lost.length} inputs are lost without a report and a new history`)
     }
-    const isUsed = this.#accepted.size > 0
-    if (isNew && isUsed && !this.#isInDoubt) this.report('S2', 'a new history began without cause')
+    if (isNew && this.#accepted.size > 0 && !this.excuses.isInDoubt) {
+      this.report('S2', 'a new history began without cause')
+    }
     this.newHistories += Number(isNew)
     this.lostInputs += lost.length
+    this.#primary = name
     this.#history = history
     this.isLossReported = false
+    return isNew
   }
 
-  /** `states` are those of both members. */
-  atEnd(states: readonly State[]): void {
+  /** `states` are those of both members. With `mayFail`, a processed input may stay unanswered. */
+  atEnd(states: readonly State[], mayFail: boolean): void {
     const [state, other] = states
     if (state === undefined || other === undefined || keyOf(state) !== keyOf(other)) {
       return this.report('S5', 'the members have different states')
     }
     if (state.timersFired !== state.timersSet) this.report('S5', 'a timer fired twice')
-    const line = this.#lineOf(state)
-    const inputs = line.flatMap(({ input }) => input ?? [])
-    if (new Set(inputs).size < inputs.length) this.report('S2', 'an input was processed twice')
-    if (inputs.length !== this.#accepted.size) {
+    const inputs = this.inputsOf(state)
+    const held = new Set(inputs)
+    if (held.size < inputs.length) this.report('S2', 'an input was processed twice')
+    const lost = [...this.#accepted.keys()].find((input) => !held.has(input))
+    if (lost !== undefined) this.report('S2', `${lost} was accepted and is lost`)
+    if (!mayFail && inputs.length !== this.#accepted.size) {
       this.report(
         'S2',
         `${inputs.length} inputs were processed and ${this.#accepted.size} accepted`,
       )
     }
-    const missing = line.find(({ key }) => !this.#received.has(key))
+    const missing = this.#lineOf(state).find(({ key }) => !this.#received.has(key))
     if (missing) this.report('S4', `the output of frame ${missing.key} never arrived`)
+  }
+
+  /** The inputs that led to `state`, in order. */
+  inputsOf(state: Link): string[] {
+    return this.#lineOf(state)
+      .flatMap(({ input }) => input ?? [])
+      .reverse()
   }
 
   /** The frames that led to `state`, last first. */

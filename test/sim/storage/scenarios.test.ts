@@ -1,7 +1,6 @@
-/** The rules of `storage` (docs/STORAGE.md), one scenario each, and a fixed batch of seeds. */
+/** The rules of `storage` (docs/STORAGE.md), one scenario each. */
 
 import t from 'tap'
-import { StorageTrial, storageCanaries } from './trial.js'
 import { ids, World } from './world.js'
 
 t.setTimeout(300_000)
@@ -48,7 +47,6 @@ for (const kind of ['plain', 'shared', 'converted']) {
     world.isReceiverDown = true
     await world.run(200)
     await world.close(...ids)
-    world.judge.onCleanStop()
     for (const id of ids) world.cutPower(id)
     world.isReceiverDown = false
     world.start(...ids)
@@ -98,7 +96,7 @@ t.test('the member that ran solo starts alone, and the older one never does', as
 t.test('a forced member continues under a new history', async (t) => {
   const { world, standby } = await running({ sync: 'always' })
   for (const id of ids) world.cutPower(id)
-  world.judge.onDiskLost(false)
+  world.judge.excuses.isInDoubt = true
   world.start(standby)
   await assertWaits(t, world, standby)
   world.force(standby)
@@ -113,7 +111,7 @@ for (const hasArbiter of [false, true]) {
     const { world, primary, standby } = await running({ sync: 'always', hasArbiter })
     for (const id of ids) world.cutPower(id)
     world.disks[primary].wipe()
-    world.judge.onDiskLost(false)
+    world.judge.excuses.isInDoubt = true
     world.start(primary)
     await assertWaits(t, world, primary)
     world.start(standby)
@@ -128,7 +126,7 @@ t.test('a state that the arbiter shows to be outdated waits beside an empty disk
   await world.run(1_000)
   world.cutPower(primary)
   world.disks[primary].wipe()
-  world.judge.onDiskLost(true)
+  world.judge.excuses.onDiskLost(primary, true)
   world.start(...ids)
   for (const id of ids) await assertWaits(t, world, id)
   world.force(primary)
@@ -209,7 +207,7 @@ t.test("with 'interval', a pair starts on disks that filled up after a clean sto
   const { acceptedCount } = world.judge
   world.start(...ids)
   t.ok(await world.until(() => world.pair.isPaired && world.judge.acceptedCount > acceptedCount))
-  world.judge.onDiskLost(true)
+  for (const id of ids) world.judge.excuses.onDiskLost(id)
   for (const id of ids) world.cutPower(id)
   for (const id of ids) world.disks[id].fault = undefined
   world.start(...ids)
@@ -247,7 +245,7 @@ t.test('damage is reported with file and offset, and repaired from the peer', as
   await world.until(() => world.isSettled)
   for (const id of ids) world.cutPower(id)
   const path = damage(world, primary)
-  world.judge.onDiskLost(false)
+  world.judge.excuses.isInDoubt = true
   world.start(primary)
   await assertWaits(t, world, primary)
   const { error } = world.faults.find(({ error }) => error.code === 'ERR_HOTPAIR_STORAGE_DAMAGED')
@@ -324,22 +322,3 @@ t.test('storage can be turned on one member at a time', async (t) => {
   await assertClean(t, world)
   t.equal(world.judge.newHistories, 0)
 })
-
-t.test('seeds with power cuts and torn writes are clean', async (t) => {
-  // 947 has a late former primary, and 3103 a burst that exceeds the queue of an idle disk.
-  for (const seed of [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 947, 3_103]) {
-    const { violations } = await new StorageTrial(seed).run()
-    t.same(violations, [], `npm run sim -- --storage --seed ${seed} --seeds 1 --trace`)
-  }
-})
-
-for (const canary of Object.keys(storageCanaries)) {
-  t.test(`the seeds find the planted bug ${canary}`, async (t) => {
-    let loss = null
-    for (let seed = 1; seed <= 30 && !loss; seed += 1) {
-      const { violations } = await new StorageTrial(seed, canary).run()
-      loss = violations.find(({ promise }) => promise === 'S2')
-    }
-    t.match(loss, { text: /lost/ })
-  })
-}

@@ -175,7 +175,7 @@ export class StorageTrial {
     const isSound = await this.#untilSound()
     if (this.#random() < 0.5) await world.close(first)
     await world.close(...ids)
-    if (isSound) world.judge.onCleanStop()
+    if (isSound) world.judge.excuses.isInDoubt = false
     if (this.#random() < 0.5) for (const id of ids) world.cutPower(id)
     await this.#startBoth()
   }
@@ -188,7 +188,7 @@ export class StorageTrial {
     // The tail of the last log cannot be told from a torn one.
     const files = [...world.disks[id].files].filter(([path]) => /\.(log|snapshot)$/.test(path))
     const [path, bytes] = files[Math.floor(this.#random() * files.length)] ?? []
-    world.judge.onDiskLost(false)
+    world.judge.excuses.onDiskLost(id)
     if (bytes === undefined || this.#random() < 0.4) {
       world.note(`wipe the disk of ${id}`)
       world.disks[id].wipe()
@@ -218,7 +218,7 @@ export class StorageTrial {
         this.#expected.add(`ERR_HOTPAIR_${code}`)
     }
     // The retry and, after a gap, the next snapshot come later.
-    world.judge.onCrash(ms + 3_500)
+    world.judge.excuses.onDiskFault(id, ms)
     this.#soundFrom = Math.max(this.#soundFrom, world.clock.now() + ms + 200)
     world.clock.setTimer(millis(ms), () => {
       const wasBroken = disk.fault === 'broken'
@@ -242,7 +242,7 @@ export class StorageTrial {
     if (what === 'switchover') pair.primary?.switchover(500)
     if (what === 'link') pair.breakLink()
     if (what === 'stall' || what === 'block') {
-      world.judge.onCrash()
+      world.judge.excuses.onStall(id, ms)
       pair[what](id, ms)
     }
     if (what === 'receiver') {

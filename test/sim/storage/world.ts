@@ -1,15 +1,16 @@
 /**
- * A simulated pair with `storage`, its application, sources and receiver. Seeds (`trial.ts`) and
+ * A simulated pair with `storage`, its application or service, clients and receiver. Seeds (`trial.ts`) and
  * scenario tests drive it.
  *
  * The state is a hash chain over all frames. `Judge` remembers every link that any member has
  * computed, so it can list the inputs in a state without trusting that member.
  */
 
-import { InputError, type PairError } from '#lib/api/errors.js'
-import type { App, Frame, Output, ProcessContext } from '#lib/api/options.js'
+import type { PairError } from '#lib/api/errors.js'
+import type { App, Output, ProcessContext } from '#lib/api/options.js'
 import { parseLimits } from '#lib/config/index.js'
 import { createReceiver } from '#lib/receiver/index.js'
+import { parseService } from '#lib/service/definition.js'
 import { VirtualClock } from '#lib/sim/clock.js'
 import { SimDisk } from '#lib/sim/disk.js'
 import type { SimMember, SimOptions, SimWraps } from '#lib/sim/member.js'
@@ -17,16 +18,22 @@ import { SimPair } from '#lib/sim/pair.js'
 import { referenceSnapshot } from '#lib/sim/snapshot.js'
 import { SimStorageDisk } from '#lib/sim/storage-disk.js'
 import { sharedState } from '#lib/state/shared-state.js'
+import { ClientNetwork } from '#lib/testing/client-network.js'
 import { type MemberId, millis } from '#lib/util/branded.js'
 import { SimArbiter } from '../arbiter.js'
 import { streamOf } from '../swarm/random.js'
+import { type Load, ServiceClients, Source } from './clients.js'
 import { Judge, type State } from './judge.js'
 
 export interface Settings {
   readonly seed: number
   readonly sync: 'interval' | 'always'
-  readonly kind: 'plain' | 'shared' | 'converted'
+  readonly kind: 'plain' | 'shared' | 'converted' | 'service'
+  /** The service's tables and some timeouts are so small that calls fail. */
+  readonly isTight: boolean
   readonly hasArbiter: boolean
+  /** The arbiter is a witness. Otherwise it is polled, like etcd. */
+  readonly pushesChanges: boolean
   readonly hasFolder: boolean
   readonly diskMs: number
   readonly compactBytes: number
@@ -41,7 +48,9 @@ const calm: Settings = {
   seed: 1,
   sync: 'interval',
   kind: 'plain',
+  isTight: false,
   hasArbiter: false,
+  pushesChanges: true,
   hasFolder: false,
   diskMs: 0.3,
   compactBytes: 1_048_576,
@@ -52,8 +61,6 @@ const calm: Settings = {
 }
 
 export const ids = ['a', 'b'] as const
-/** Inputs that a source sends beyond the last one that is accepted. */
-const ahead = 30
 const numbers = { count: 0, hash: 0, now: 0, timersSet: 0, timersFired: 0 }
 const layout = sharedState({
   count: 'u32',
@@ -71,6 +78,8 @@ export class World {
   readonly disks: Readonly<Record<MemberId, SimStorageDisk>>
   readonly recordDisks: Readonly<Record<MemberId, SimDisk>>
   readonly arbiter: SimArbiter | undefined
+  readonly network: ClientNetwork<State>
+  readonly orphans: { readonly id: MemberId; readonly frameCount: number }[] = []
   readonly faults: { readonly id: MemberId; readonly error: PairError }[] = []
   readonly trail: string[] = []
   /** Read whenever a member starts. */
@@ -81,12 +90,19 @@ export class World {
   /** Snapshots that primaries have sent. */
   snapshotsSent = 0
   takeovers = 0
+  promotions = 0
+  lastPrimary: MemberId = 'a'
+  onPromotion: (member: SimMember<State>) => void = () => {}
   isFeeding = true
   isReceiverDown = false
+  /** The latest primary, and the epoch in which it took the role. */
+  #primary = ''
   #epoch = 0
   readonly #random: () => number
   readonly #receiver = createReceiver()
-  readonly #sources = [0, 1].map((index) => new Source(this, index))
+  readonly #loads: readonly Load[]
+  /** The member whose exit is a kill, during that call. */
+  readonly #killed = new Set<MemberId>()
 
   constructor(given: Partial<Settings> = {}, wraps: SimWraps<State> = {}) {
     const settings = { ...calm, ...given }
@@ -99,22 +115,34 @@ export class World {
     this.judge = new Judge(clock, settings)
     this.disks = { a: disk(), b: disk() }
     this.recordDisks = { a: recordDisk(), b: recordDisk() }
+    const { seed, pushesChanges, kind } = settings
+    const isRunning = (id: MemberId) => this.pair.member(id)?.isRunning !== false
     this.arbiter = settings.hasArbiter
-      ? new SimArbiter({ clock, delay: around(0.3), timeoutMs: 500, pushesChanges: true })
+      ? new SimArbiter({ clock, delay: around(0.3), timeoutMs: 500, pushesChanges, isRunning })
       : undefined
+    this.network = new ClientNetwork(this.#service(), { seed })
     this.pair = new SimPair({ ...this.#pairOptions(around(0.2)), ...this.#callbacks(), wraps })
+    this.#loads =
+      kind === 'service'
+        ? [new ServiceClients(this, streamOf(seed, 'clients'))]
+        : [0, 1].map((index) => new Source(this, index))
     this.#feed()
   }
 
   /** The members are paired, and everything is accepted, fired and delivered. */
   get isSettled(): boolean {
     const { isPaired, primary, members } = this.pair
-    const state = primary?.server.current?.state
+    const state = primary && this.stateOf(primary)
     if (!isPaired || state === undefined || state.timersFired < state.timersSet) return false
     const isDelivered = members.every(
       ({ server }) => server.counts.unsent + server.counts.lag === 0,
     )
-    return isDelivered && this.#sources.every((source) => source.isDone)
+    return isDelivered && this.#loads.every((load) => load.isDone)
+  }
+
+  stateOf({ server }: SimMember<State>): State | undefined {
+    const state = server.current?.state
+    return this.settings.kind === 'service' ? state?.state : state
   }
 
   note(text: string): void {
@@ -141,8 +169,23 @@ export class World {
 
   kill(id: MemberId): void {
     this.note(`kill ${id}`)
-    if (this.pair.member(id)) this.judge.onCrash()
+    this.#killed.add(id)
     this.pair.kill(id)
+    this.#killed.delete(id)
+  }
+
+  /** Pauses the process, or only blocks its event loop. */
+  pause(id: MemberId, ms: number, how: 'stall' | 'block' = 'stall'): void {
+    this.note(`${how} ${id} for ${ms.toFixed(0)} ms`)
+    this.judge.excuses.onStall(id, ms)
+    this.pair[how](id, ms)
+  }
+
+  /** `undefined` repairs the disk. `ms` is how long the fault may last. */
+  failDisk(id: MemberId, fault: SimStorageDisk['fault'], ms = 0): void {
+    this.note(`the disk of ${id} is ${fault ?? 'repaired'}`)
+    this.disks[id].fault = fault
+    this.judge.excuses.onDiskFault(id, ms)
   }
 
   cutPower(id: MemberId): void {
@@ -152,14 +195,19 @@ export class World {
     this.recordDisks[id].cutPower()
   }
 
+  beginClose(id: MemberId): void {
+    const member = this.pair.member(id)
+    this.note(`close ${id}`)
+    if (!member?.isBegun) return this.pair.kill(id)
+    member.act(() => {
+      this.network.onClosing(id)
+      member.close()
+    })
+  }
+
   /** Resolves once the processes have exited. */
   async close(...which: MemberId[]): Promise<void> {
-    this.note(`close ${which}`)
-    for (const id of which) {
-      const member = this.pair.member(id)
-      if (member?.isBegun) member.act(() => member.close())
-      else this.pair.kill(id)
-    }
+    for (const id of which) this.beginClose(id)
     await this.until(() => which.every((id) => this.pair.member(id) === undefined), 60_000)
   }
 
@@ -169,13 +217,18 @@ export class World {
     member?.act(() => member.runtime.post({ type: 'force-asked' }))
   }
 
-  /** Stops the sources, waits until the pair has settled, and judges the result. */
+  /** Stops the load, waits until the pair has settled, and judges the result. */
   async finish(): Promise<void> {
     this.isFeeding = false
     const isSettled = await this.until(() => this.isSettled, 60_000)
-    const states = this.pair.members.flatMap(({ server }) => server.current?.state ?? [])
-    if (isSettled) return this.judge.atEnd(states)
-    this.judge.report('S6', `the pair has not settled: ${this.describe()}`)
+    const { judge, settings } = this
+    if (!isSettled) return judge.report('S6', `the pair has not settled: ${this.describe()}`)
+    // The subscriber's last poll is answered.
+    if (settings.kind === 'service') await this.run(2_500)
+    const states = this.pair.members.flatMap((member) => this.stateOf(member) ?? [])
+    judge.atEnd(states, settings.kind === 'service')
+    const inputs = judge.inputsOf(states[0])
+    for (const text of this.#loads.flatMap((load) => load.check(inputs))) judge.report('S2', text)
   }
 
   describe(): string {
@@ -187,16 +240,18 @@ export class World {
 
   #feed(): void {
     this.clock.setTimer(millis(this.settings.paceMs * 2 * this.#random()), () => {
-      for (const source of this.#sources) source.feed()
+      for (const load of this.#loads) load.feed()
       this.#feed()
     })
   }
 
   #app(member: SimMember<State>): App<State> {
+    const deliver = (output: Output) => this.#deliver(output, member)
+    if (this.settings.kind === 'service') return { ...this.network.appOf(member), deliver }
     const common = {
-      process: (state: State, frame: Frame, ctx: ProcessContext) =>
-        this.#process(state, frame, ctx),
-      deliver: (output: Output) => this.#deliver(output, member),
+      process: (state: State, { timer, source, seq }, ctx: ProcessContext) =>
+        this.#process(state, timer === undefined ? `${source} ${seq}` : undefined, ctx),
+      deliver,
     }
     const init = () => ({ ...numbers })
     const converted = {
@@ -208,16 +263,36 @@ export class World {
     return { ...common, init, ...(kind === 'converted' && converted) }
   }
 
-  #process(state: State, frame: Frame, ctx: ProcessContext): void {
+  /** The calls of `../../service/ledger.ts`, with timers and outputs. */
+  #service() {
+    return parseService({
+      init: () => ({ ...numbers, calls: 0 }),
+      commands: {
+        append: (state, id, ctx) => {
+          this.#process(state, id, ctx)
+          ctx.publish('ids', id)
+          return ++state.calls
+        },
+      },
+      queries: { length: ({ calls }) => calls },
+      onTimer: (state, _timer, ctx) => this.#process(state, undefined, ctx),
+      // `#app` replaces it with that of each member.
+      deliver: () => {},
+      limits: this.settings.isTight ? { sessions: 5, replyBytes: 1_024 } : {},
+    })
+  }
+
+  /** `input` is undefined for a timer. */
+  #process(state: State, input: string | undefined, ctx: ProcessContext): void {
     const before = { count: state.count, hash: state.hash }
-    const input = frame.timer === undefined ? `${frame.source} ${frame.seq}` : undefined
     if (ctx.now < state.now) this.judge.report('S5', 'pair time went back')
     if (ctx.now > this.clock.wall() + 3_000) this.judge.report('S5', 'pair time jumped ahead')
     state.count += 1
     state.now = ctx.now
-    state.hash = (Math.imul(state.hash, 31) + ctx.random() * 2 ** 32 + (frame.seq ?? 0)) >>> 0
-    state.hash = (state.hash + Number(frame.source?.at(-1) ?? 7) * 1_000_003 + ctx.now) >>> 0
-    if (frame.timer !== undefined) state.timersFired += 1
+    state.hash = (Math.imul(state.hash, 31) + ctx.random() * 2 ** 32 + ctx.now) >>> 0
+    for (const letter of input ?? '')
+      state.hash = (Math.imul(state.hash, 31) + letter.charCodeAt(0)) >>> 0
+    if (input === undefined) state.timersFired += 1
     else if (state.count % 16 === 0) {
       state.timersSet += 1
       ctx.setTimer(`timer ${state.count}`, state.hash % 400)
@@ -229,7 +304,11 @@ export class World {
 
   #deliver(output: Output, member: SimMember<State>): Promise<void> {
     const after = (run: () => void) => this.clock.setTimer(millis(0.3), run)
-    this.judge.began(output)
+    this.judge.began(
+      member.name,
+      output.epoch < this.#epoch && member.name !== this.#primary,
+      output,
+    )
     return new Promise((resolve, reject) => {
       after(() => {
         const verdict = this.isReceiverDown ? 'down' : this.#receiver.take(output).type
@@ -284,87 +363,60 @@ export class World {
     }
   }
 
-  #callbacks(): Pick<SimOptions<State>, 'onFault' | 'onEvent' | 'onTakeover'> {
+  #callbacks(): Pick<
+    SimOptions<State>,
+    'onFault' | 'onEvent' | 'onTakeover' | 'onExit' | 'onOrphaned'
+  > {
     return {
       onFault: ({ id }, error) => {
         if (error.code !== 'ERR_HOTPAIR_DELIVER') this.note(`${id} ${error.code} ${error.message}`)
         this.faults.push({ id, error })
         if (error.code === 'ERR_HOTPAIR_STORAGE_LOSS') this.judge.isLossReported = true
       },
-      onTakeover: () => {
+      onTakeover: (_member, report) => {
         this.takeovers += 1
+        this.judge.takenOver(report)
+      },
+      onOrphaned: ({ id }, { frameCount }) => {
+        this.note(`${id} reports ${frameCount} orphaned frames`)
+        this.orphans.push({ id, frameCount })
+      },
+      onExit: (id) => {
+        this.judge.excuses.onExit(id, !this.#killed.has(id))
+        this.network.onExit(id)
       },
       onEvent: (member, event) => {
-        if (event.type === 'mode') this.note(`${member.id} is ${event.mode}`)
-        if (event.type !== 'role') return
-        const { current } = member.server
-        const where = `${event.history?.slice(0, 4)} ${event.epoch} at ${current?.state.count}`
-        this.note(`${member.id} is ${event.role} (${event.cause}) in ${where}`)
-        if (event.role !== 'primary' || current === undefined) return
-        // A hand-over can reach a stalled member after its sender has taken the role back. That
-        // primary is paired, so it commits nothing before it learns of the later epoch.
-        if (event.cause === 'switchover' && event.epoch < this.#epoch) return
-        this.#epoch = event.epoch
-        this.judge.becamePrimary(current.state, String(event.history))
-        for (const source of this.#sources) source.rewind()
+        this.network.onEvent(member, event)
+        if (event.type === 'mode') this.#onMode(member, event)
+        if (event.type === 'role') this.#onRole(member, event)
       },
     }
   }
-}
 
-/** Source 0 feeds both members, and source 1 only the standby if there is one. */
-class Source {
-  readonly #world: World
-  readonly #index: number
-  readonly #name: string
-  readonly #next = new WeakMap<SimMember<State>, number>()
-  #produced = 0
-  #accepted = 0
-
-  constructor(world: World, index: number) {
-    this.#world = world
-    this.#index = index
-    this.#name = `source ${index}`
-  }
-
-  get isDone(): boolean {
-    return this.#accepted === this.#produced
-  }
-
-  /** Sends again what the judge has found to be lost. */
-  rewind(): void {
-    this.#accepted = 0
-    this.#advance()
-    for (const member of this.#world.pair.members) this.#next.delete(member)
-  }
-
-  feed(): void {
-    const { members } = this.#world.pair
-    if (this.#world.isFeeding && this.#produced < this.#accepted + ahead) this.#produced += 1
-    const standby = members.filter(({ role }) => role === 'standby')
-    // A new source may start with any number, so the first input goes alone.
-    const last = Math.min(this.#produced, this.#accepted === 0 ? 1 : this.#accepted + ahead)
-    for (const member of this.#index === 1 && standby.length > 0 ? standby : members) {
-      const first = Math.max(this.#accepted + 1, this.#next.get(member) ?? 0)
-      this.#next.set(member, last + 1)
-      for (let seq = first; seq <= last; seq += 1) this.#send(member, seq)
+  #onMode(member: SimMember<State>, { mode, epoch }): void {
+    const { id, name, state } = member
+    this.note(`${id} is ${mode}`)
+    // A replaced primary that goes solo has taken the role back.
+    if (mode === 'solo' && name !== this.#primary && epoch > this.#epoch) {
+      this.#onRole(member, { role: 'primary', cause: 'solo', epoch, history: state.history })
     }
+    if (name === this.#primary) this.judge.holders = mode === 'solo' ? [id] : ids
   }
 
-  #send(member: SimMember<State>, seq: number): void {
-    member.receive(new Uint8Array(seq % 200), this.#name, seq, this.#index === 1).then(
-      () => {
-        this.#world.judge.accepted(`${this.#name} ${seq}`)
-        this.#advance()
-      },
-      (error: unknown) => {
-        const expected = error instanceof InputError ? error.expectedSeq : undefined
-        this.#next.set(member, Math.min(this.#next.get(member) ?? seq, expected ?? seq))
-      },
-    )
-  }
-
-  #advance(): void {
-    while (this.#world.judge.isAccepted(`${this.#name} ${this.#accepted + 1}`)) this.#accepted += 1
+  #onRole(member: SimMember<State>, { role, cause, epoch, history }): void {
+    const { id, name } = member
+    const state = this.stateOf(member)
+    this.note(`${id} is ${role} (${cause}) in ${history?.slice(0, 4)} ${epoch} at ${state?.count}`)
+    if (role !== 'primary' || state === undefined) return
+    // A hand-over can reach a stalled member after its sender has taken the role back. That
+    // primary is paired, so it commits nothing before it learns of the later epoch.
+    if (cause === 'switchover' && epoch < this.#epoch) return
+    this.#epoch = epoch
+    this.#primary = name
+    this.promotions += 1
+    this.lastPrimary = id
+    this.onPromotion(member)
+    const isNew = this.judge.becamePrimary({ name, state, history, cause })
+    for (const load of this.#loads) load.onPromotion(() => this.judge.inputsOf(state), isNew)
   }
 }

@@ -1,0 +1,161 @@
+/** The load on a simulated pair: senders of numbered inputs, or the clients of a service. */
+
+import { InputError } from '#lib/api/errors.js'
+import type { SimMember } from '#lib/sim/member.js'
+import { Records, violations } from '../../service/ledger.js'
+import type { State } from './judge.js'
+import type { World } from './world.js'
+
+/** Inputs or calls that may be unanswered at once. */
+const ahead = 30
+
+export interface Load {
+  readonly isDone: boolean
+  /** Sends what is due. */
+  feed(): void
+  /** A member has become primary with `inputs`. */
+  onPromotion(inputs: () => readonly string[], isNewHistory: boolean): void
+  /** What is wrong with the clients' records, given the inputs of the final state. */
+  check(inputs: readonly string[]): readonly string[]
+}
+
+/** Source 0 feeds both members, and source 1 only the standby if there is one. */
+export class Source implements Load {
+  readonly #world: World
+  readonly #index: number
+  readonly #name: string
+  readonly #next = new WeakMap<SimMember<State>, number>()
+  #produced = 0
+  #accepted = 0
+
+  constructor(world: World, index: number) {
+    this.#world = world
+    this.#index = index
+    this.#name = `source ${index}`
+  }
+
+  get isDone(): boolean {
+    return this.#accepted === this.#produced
+  }
+
+  /** Sends again what the judge has found to be lost. */
+  onPromotion(): void {
+    this.#accepted = 0
+    this.#advance()
+    for (const member of this.#world.pair.members) this.#next.delete(member)
+  }
+
+  feed(): void {
+    const { members } = this.#world.pair
+    if (this.#world.isFeeding && this.#produced < this.#accepted + ahead) this.#produced += 1
+    const standby = members.filter(({ role }) => role === 'standby')
+    // A new source may start with any number, so the first input goes alone.
+    const last = Math.min(this.#produced, this.#accepted === 0 ? 1 : this.#accepted + ahead)
+    for (const member of this.#index === 1 && standby.length > 0 ? standby : members) {
+      const first = Math.max(this.#accepted + 1, this.#next.get(member) ?? 0)
+      this.#next.set(member, last + 1)
+      for (let seq = first; seq <= last; seq += 1) this.#send(member, seq)
+    }
+  }
+
+  check(inputs: readonly string[]): readonly string[] {
+    const own = inputs.filter((input) => input.startsWith(`${this.#name} `))
+    const misplaced = own.find((input, at) => input !== `${this.#name} ${at + 1}`)
+    return misplaced === undefined ? [] : [`${misplaced} is out of order`]
+  }
+
+  #send(member: SimMember<State>, seq: number): void {
+    const { judge } = this.#world
+    judge.offered(`${this.#name} ${seq}`)
+    member.receive(new Uint8Array(seq % 200), this.#name, seq, this.#index === 1).then(
+      () => {
+        judge.accepted(`${this.#name} ${seq}`)
+        this.#advance()
+      },
+      (error: unknown) => {
+        const expected = error instanceof InputError ? error.expectedSeq : undefined
+        this.#next.set(member, Math.min(this.#next.get(member) ?? seq, expected ?? seq))
+      },
+    )
+  }
+
+  #advance(): void {
+    while (this.#world.judge.isAccepted(`${this.#name} ${this.#accepted + 1}`)) this.#accepted += 1
+  }
+}
+
+/**
+ * Production clients that call, query and subscribe. Their records must be linearizable. After a
+ * reported loss, which the judge checks, the answers that were lost count as unknown outcomes.
+ */
+export class ServiceClients implements Load {
+  readonly #world: World
+  readonly #random: () => number
+  readonly #clients
+  readonly #records = new Records()
+  readonly #events: string[] = []
+  #isSubscribed = false
+  #hasLostState = false
+  #unanswered = 0
+
+  constructor(world: World, random: () => number) {
+    const connect = () => world.network.connect(world.clock, 120_000)
+    this.#world = world
+    this.#random = random
+    this.#clients = Array.from({ length: 6 }, connect)
+    // A new history ends the subscription.
+    this.#subscribe(connect()).catch(() => {})
+  }
+
+  get isDone(): boolean {
+    return this.#unanswered === 0
+  }
+
+  feed(): void {
+    if (!this.#world.isFeeding || !this.#isSubscribed || this.#unanswered >= ahead) return
+    const below = (bound: number) => Math.floor(this.#random() * bound)
+    const client = this.#clients[below(this.#clients.length)]
+    for (let burst = 1 + below(3); burst > 0; burst -= 1) {
+      const isHasty = this.#world.settings.isTight && below(5) === 0
+      void this.#call(client, below(10) < 3, isHasty ? 1 + below(100) : undefined, below(5) === 0)
+    }
+  }
+
+  onPromotion(inputs: () => readonly string[], isNewHistory: boolean): void {
+    if (!isNewHistory) return
+    this.#hasLostState = true
+    const ids = inputs()
+    const answered = this.#records.operations.filter(({ value }) => value !== undefined)
+    const kept = answered.filter(({ id, value }) => id !== undefined && ids[value - 1] === id)
+    const length = Math.max(0, ...kept.map(({ value }) => value))
+    for (const operation of answered) {
+      if (operation.value > length) Object.assign(operation, { value: undefined, code: 'lost' })
+    }
+  }
+
+  check(inputs: readonly string[]): readonly string[] {
+    const mayFail = this.#world.settings.isTight || this.#hasLostState
+    const found = violations(this.#records.operations, inputs, { mayFail })
+    if (this.#hasLostState || this.#events.join() === inputs.join()) return found
+    return [...found, 'the subscriber did not get each event once, in order']
+  }
+
+  async #call(client, isQuery: boolean, timeoutMs: number | undefined, hasKey: boolean) {
+    const { judge } = this.#world
+    const { operations } = this.#records
+    const [at, id] = [operations.length, `call ${operations.length}`]
+    const options = { timeoutMs, idempotencyKey: hasKey ? id : undefined }
+    this.#unanswered += 1
+    if (!isQuery) judge.offered(id)
+    await (isQuery ? this.#records.query(client) : this.#records.append(client, id, options))
+    if (!isQuery && operations[at].value !== undefined) judge.accepted(id)
+    this.#unanswered -= 1
+  }
+
+  async #subscribe(client): Promise<void> {
+    const subscription = client.subscribe('ids')
+    await client.query('length')
+    this.#isSubscribed = true
+    for await (const id of subscription) this.#events.push(id)
+  }
+}
