@@ -7,8 +7,10 @@
 
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
-import { StorageTrial, storageCanaries } from '../storage/trial.js'
+import { storageCanaries } from '../storage/canaries.js'
+import { StorageTrial } from '../storage/trial.js'
 import { canaries } from './canaries.js'
+import { isCaught } from './caught.js'
 import { scriptOf } from './generate.js'
 import { type Report, runSeeds } from './pool.js'
 import { readScenario, writeScenario } from './scenario-file.js'
@@ -22,7 +24,7 @@ const usage = `npm run sim -- [options]
   --seed S         first seed (default 1)
   --seconds X      start no new seed after X seconds
   --workers W      worker threads (default: one per core, at most 4)
-  --storage        simulate power cuts and disk faults of a pair with storage
+  --storage        simulate a pair with storage and a service, under overlapping faults
   --json           print the result as JSON on the last line
   --trace          print every step and event (with --seeds 1 or --replay)
   --canary NAME    inject a known bug and stop when it is found
@@ -188,9 +190,9 @@ async function runCanaries(): Promise<number> {
     const work = { first, count, threads, seconds: undefined, isFirstEnough: true, isStorage }
     const { sums, failures } = await runSeeds({ ...work, canary: name })
     const took = ((performance.now() - began) / 1_000).toFixed(1)
-    const [found] = failures
+    const found = failures.find(({ violations }) => isCaught(violations, name, isStorage))
     if (found === undefined) missed += 1
-    const promise = found?.violations[0]?.promise
+    const promise = found?.violations.find((each) => isCaught([each], name, isStorage))?.promise
     const what = found ? `found by seed ${found.seed} (${promise})` : `NOT FOUND`
     print(`${name.padEnd(34)} ${what}, ${sums.seeds} seeds, ${took} s`)
   }

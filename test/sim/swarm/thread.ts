@@ -6,6 +6,7 @@
 import { parentPort, workerData } from 'node:worker_threads'
 import { StorageTrial } from '../storage/trial.js'
 import { canaries } from './canaries.js'
+import { isCaught } from './caught.js'
 import { scriptOf } from './generate.js'
 import type { Report, ThreadData } from './pool.js'
 import { type Outcome, Trial } from './trial.js'
@@ -29,7 +30,8 @@ for (;;) {
       : new Trial(scriptOf(seed), canary ? canaries[canary]?.() : {})
     const outcome = await trial.run()
     parentPort?.postMessage(reportOf(seed, outcome))
-    if (isFirstEnough && outcome.violations.length > 0) Atomics.store(shared, 1, 1)
+    if (isFirstEnough && isCaught(outcome.violations, canary, isStorage))
+      Atomics.store(shared, 1, 1)
   }
 }
 

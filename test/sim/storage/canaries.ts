@@ -1,0 +1,77 @@
+/** Known bugs, which the seeds of `trial.ts` must find. */
+
+import type { Presence, StoredState } from '#lib/core/state.js'
+import type { step } from '#lib/core/step.js'
+import type { SimWraps } from '#lib/sim/member.js'
+import { epochOf } from '#lib/util/branded.js'
+import type { Promised } from '../check/violation.js'
+import type { State } from './judge.js'
+import { ids, type World } from './world.js'
+
+interface Canary {
+  /** The property that the bug must be seen to break. */
+  readonly breaks: Promised
+  readonly wraps?: SimWraps<State>
+  readonly plant?: (world: World) => void
+}
+
+type Step = typeof step
+
+/** Reflects the peer's position at the member's own, so that the newer state seems to be the older. */
+function mirrored(presence: Presence, own: StoredState | undefined): Presence {
+  const { stored } = presence
+  if (own?.kind !== 'recovered' || stored?.kind !== 'recovered') return presence
+  const epoch = epochOf(Math.max(0, 2 * own.epoch - stored.epoch))
+  return { ...presence, stored: { ...stored, epoch, frames: 2 * own.frames - stored.frames } }
+}
+
+const olderWins =
+  (own: Step): Step =>
+  (state, event, config) => {
+    if (state.role === 'starting' && event.type === 'heard') {
+      return own(state, { ...event, presence: mirrored(event.presence, state.stored) }, config)
+    }
+    if (state.peer === undefined || event.type !== 'recovered') return own(state, event, config)
+    const peer = { ...state.peer, presence: mirrored(state.peer.presence, event.stored) }
+    return own({ ...state, peer }, event, config)
+  }
+
+/** The peer's last heartbeat hides the epoch that it has used, so that its grant seems unused. */
+const closedLooksAbandoned =
+  (own: Step): Step =>
+  (state, event, config) => {
+    const isClosed = event.type === 'heard' && event.presence.role === 'stopped'
+    if (!isClosed || state.role !== 'primary') return own(state, event, config)
+    return own(state, { ...event, presence: { ...event.presence, epoch: epochOf(0) } }, config)
+  }
+
+/** The claims of a primary that is solo already never leave the member. */
+const soloUnrecorded =
+  (own: Step): Step =>
+  (state, event, config) => {
+    const next = own(state, event, config)
+    if (next.state.claim?.purpose.type !== 'record-solo') return next
+    const effects = next.effects.filter(({ type }) => type !== 'claim')
+    return { state: { ...next.state, claim: undefined }, effects }
+  }
+
+/** A replaced primary takes frames for acknowledged that are not, and sends their outputs. */
+function acknowledgeAll(world: World): void {
+  world.onPromotion = (promoted) => {
+    const former = world.pair.members.find((each) => each !== promoted && each.mode === 'paired')
+    former?.act(() => former.server.replicator.cancelPairing())
+  }
+}
+
+export const storageCanaries: Readonly<Record<string, Canary>> = {
+  'fsync-skipped': {
+    breaks: 'S2',
+    plant: ({ disks }) => {
+      for (const id of ids) disks[id].skipsSync = true
+    },
+  },
+  'older-member-wins': { breaks: 'S2', wraps: { step: olderWins } },
+  'used-grant-taken-for-abandoned': { breaks: 'S2', wraps: { step: closedLooksAbandoned } },
+  'arbiter-not-told-of-solo': { breaks: 'S2', wraps: { step: soloUnrecorded } },
+  'replaced-primary-keeps-sending': { breaks: 'S1', plant: acknowledgeAll },
+}

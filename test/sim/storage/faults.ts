@@ -1,0 +1,161 @@
+/**
+ * The faults of a seed after which the pair must recover by itself. Each is started by a timer and
+ * ends by one, so that any of them can overlap.
+ */
+
+import { type MemberId, millis, peerOf } from '#lib/util/branded.js'
+import type { Dice } from './dice.js'
+import { ids, type World } from './world.js'
+
+type Fault = (id: MemberId, ms: number) => void
+
+const stopKinds = ['beginClose', 'beginClose', 'kill', 'cutPower'] as const
+
+export class Faults {
+  readonly #world: World
+  readonly #dice: Dice
+  readonly #chosen: readonly Fault[]
+  /** The faults that have not ended, or not even begun. */
+  #running = 0
+
+  constructor(world: World, dice: Dice) {
+    this.#world = world
+    this.#dice = dice
+    this.#chosen = this.#choose()
+  }
+
+  get areOver(): boolean {
+    return this.#running === 0
+  }
+
+  /** Starts up to four faults in a row. Most of them last until after the last one has begun. */
+  overlap(): number {
+    const dice = this.#dice
+    const starts = [0]
+    // A takeover after silence takes about 150 ms.
+    for (let more = dice.oneOf(0, 1, 1, 2, 2, 3); more > 0; more -= 1) {
+      starts.push(starts.at(-1) + dice.oneOf(dice.upTo(3, 150), 150 + dice.upTo(100)))
+    }
+    for (const at of starts) {
+      const ms = dice.oneOf(0, 1, 1, 1) * (starts.at(-1) - at) + dice.upTo(30, 150, 700, 1_500)
+      this.#after(at, () => dice.oneOf(...this.#chosen)(this.#victim(), ms))
+    }
+    return starts.length
+  }
+
+  /** The second member may outlive the first, and take over meanwhile. */
+  stopBoth(): number {
+    const dice = this.#dice
+    const first = dice.oneOf(...ids)
+    const how = dice.oneOf('cutPower', 'cutPower', 'kill', undefined)
+    const gapMs = dice.upTo(0, 0, 3, 100, 500)
+    this.#stop(first, gapMs + 20 + dice.upTo(100, 900), how)
+    this.#after(gapMs, () => this.#stop(peerOf(first), 20 + dice.upTo(100, 900), how))
+    return 2
+  }
+
+  /** Starts one fault soon, which stops no member and fails no disk. */
+  disturb(): void {
+    const [fault, ms] = [this.#dice.oneOf(...this.#disturbances()), this.#dice.upTo(30, 150, 700)]
+    this.#after(this.#dice.upTo(5, 100), () => fault(this.#victim(), ms))
+  }
+
+  #victim(): MemberId {
+    const { lastPrimary } = this.#world
+    return this.#dice.oneOf(lastPrimary, lastPrimary, peerOf(lastPrimary))
+  }
+
+  /** A seed with few kinds of fault tries many of their combinations. */
+  #choose(): readonly Fault[] {
+    const dice = this.#dice
+    const stops = stopKinds.map(
+      (how): Fault =>
+        (id, ms) =>
+          this.#stop(id, ms, how),
+    )
+    const failDisk: Fault = (id, ms) => this.#failDisk(id, 3 * ms)
+    const others = [failDisk, failDisk, ...this.#disturbances()]
+    const some = (from: readonly Fault[], length: number) =>
+      Array.from({ length }, () => dice.oneOf(...from))
+    if (dice.oneOf(false, false, true)) return [...stops, ...others]
+    return [
+      ...some(stops, 2),
+      ...some([this.#stall], dice.oneOf(0, 2)),
+      ...some(others, dice.oneOf(1, 2)),
+    ]
+  }
+
+  readonly #stall: Fault = (id, ms) => this.#during(ms, () => this.#world.pause(id, ms))
+
+  #disturbances(): readonly Fault[] {
+    const world = this.#world
+    const { pair, arbiter } = world
+    const common: Fault[] = [
+      ...[this.#stall, this.#stall],
+      (id, ms) => this.#during(ms, () => world.pause(id, ms, 'block')),
+      () => this.#once('switchover', () => pair.primary?.switchover(500)),
+      (id) => this.#once('break the links', () => [pair.breakLink(), world.network.disconnect(id)]),
+      (_, ms) => this.#toggle('the receiver is down', ms, (isOn) => (world.isReceiverDown = isOn)),
+    ]
+    // Without an arbiter, a partition is a split brain, which loses inputs by design.
+    if (arbiter === undefined) return common
+    const cut = (isOn: boolean, ...from: MemberId[]) => {
+      for (const id of from) pair[isOn ? 'cutFrom' : 'heal'](id)
+    }
+    return [
+      ...common,
+      (_, ms) => this.#toggle('partition', ms, (isOn) => cut(isOn, ...ids)),
+      (id, ms) => this.#toggle(`${id} is not heard`, ms, (isOn) => cut(isOn, id)),
+      (id, ms) => this.#toggle(`${id} lacks the arbiter`, ms, (isOn) => arbiter.cut(id, isOn)),
+      (id, ms) => this.#toggle(`${id} claims late`, ms, (isOn) => arbiter.hold(id, isOn ? ms : 0)),
+      (_, ms) => this.#toggle('the arbiter restarts', ms, (isOn) => isOn && arbiter.restart(ms)),
+    ]
+  }
+
+  /** Restarts the member `ms` after it has exited. */
+  #stop(id: MemberId, ms: number, how = this.#dice.oneOf(...stopKinds)): void {
+    const world = this.#world
+    const member = world.pair.member(id)
+    const restart = () =>
+      member?.isAlive ? this.#after(10, restart) : this.#after(ms, () => world.start(id))
+    if (member === undefined) return
+    world[how](id)
+    restart()
+  }
+
+  #failDisk(id: MemberId, ms: number): void {
+    const world = this.#world
+    const fault = this.#dice.oneOf('full', 'full', 'stalled', 'broken', 'writeback')
+    world.failDisk(id, fault, ms)
+    this.#after(ms, () => world.failDisk(id, undefined))
+    // An operator restarts a member that could not read its disk.
+    this.#after(ms + 110, () => {
+      const state = world.pair.member(id)?.server.storage?.status.state
+      if (fault === 'broken' && state === 'unusable') world.kill(id)
+      if (fault === 'broken') world.start(id)
+    })
+  }
+
+  #once(what: string, run: () => unknown): void {
+    this.#world.note(what)
+    run()
+  }
+
+  #toggle(what: string, ms: number, set: (isOn: boolean) => unknown): void {
+    this.#once(`${what} for ${ms.toFixed(0)} ms`, () => set(true))
+    this.#after(ms, () => set(false))
+  }
+
+  #during(ms: number, start: () => void): void {
+    start()
+    this.#after(ms, () => {})
+  }
+
+  #after(ms: number, run: () => unknown): void {
+    this.#running += 1
+    this.#world.clock.setTimer(millis(ms), () => {
+      this.#running -= 1
+      run()
+    })
+  }
+}

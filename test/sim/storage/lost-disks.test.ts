@@ -1,0 +1,239 @@
+/** Disks that are missing, outdated or failing, together with clean stops and an arbiter. */
+
+import t from 'tap'
+import { peerOf } from '#lib/util/branded.js'
+import { ids, World } from './world.js'
+
+t.setTimeout(300_000)
+
+const records = [{ hasArbiter: true }, { hasFolder: true }]
+const codesOf = (world) => world.faults.map(({ error }) => error.code)
+const setAside = (world, id) =>
+  [...world.disks[id].files.keys()].filter((path) => path.endsWith('.replaced'))
+
+async function started(world) {
+  world.start(...ids)
+  if (!(await world.until(() => world.pair.isPaired))) throw new Error(world.describe())
+  await world.run(600)
+  const primary = world.pair.primary.id
+  return { world, primary, standby: peerOf(primary) }
+}
+
+const running = (settings) => started(new World({ sync: 'always', ...settings }))
+
+/** `last` runs alone for a while, and is closed too. */
+async function closeInTurn(world, last) {
+  await world.close(peerOf(last))
+  await world.run(500)
+  await world.close(last)
+}
+
+async function assertWaits(t, world) {
+  await world.run(3_000)
+  t.same(
+    world.pair.members.filter(({ role }) => role !== 'starting').map(({ id }) => id),
+    [],
+  )
+}
+
+async function assertWhole(t, world) {
+  await world.finish()
+  t.same(world.judge.violations, [])
+  t.equal(world.judge.lostInputs, 0)
+}
+
+t.test('a paused primary does not return after its successor has closed', async (t) => {
+  const { world, primary, standby } = await running({ kind: 'service', hasArbiter: true })
+  world.pause(primary, 1_500)
+  world.arbiter.restart(10)
+  await world.run(1_000)
+  t.equal(world.pair.member(standby).role, 'primary')
+  await world.close(standby)
+  await world.run(2_000)
+  t.equal(world.pair.member(primary).role, 'fenced')
+  world.start(standby)
+  await assertWhole(t, world)
+})
+
+for (const settings of records) {
+  const name = Object.keys(settings)[0]
+
+  for (const role of ['primary', 'standby']) {
+    t.test(`${name}: both wait for the volume of the ${role}, which ran last`, async (t) => {
+      const { world, [role]: last } = await running({ kind: 'service', ...settings })
+      await closeInTurn(world, last)
+      const volume = world.disks[last].image()
+      world.disks[last].wipe()
+      world.start(...ids)
+      await assertWaits(t, world)
+      await world.close(last)
+      world.disks[last].revert(volume)
+      world.start(last)
+      await assertWhole(t, world)
+    })
+  }
+
+  t.test(`${name}: two empty disks wait for force, unless onLoss is 'go'`, async (t) => {
+    for (const onLoss of ['wait', 'go']) {
+      const { world } = await running({ onLoss, ...settings })
+      await world.close(...ids)
+      for (const id of ids) world.disks[id].wipe()
+      world.start(...ids)
+      if (onLoss === 'wait') await assertWaits(t, world)
+      if (onLoss === 'wait') world.force('b')
+      t.ok(await world.until(() => world.pair.isPaired), onLoss)
+    }
+  })
+
+  t.test(`${name}: an old copy neither starts alone nor lets an outdated peer start`, async (t) => {
+    const { world } = await running(settings)
+    await closeInTurn(world, 'a')
+    const image = world.disks.a.image()
+    await started(world)
+    await closeInTurn(world, 'a')
+    world.disks.a.revert(image)
+    world.start('a')
+    await assertWaits(t, world)
+    world.start('b')
+    await assertWaits(t, world)
+  })
+}
+
+/** Without a record, a's old copy starts alone. b was stopped by `stop` with later frames. */
+async function afterOldCopy(stop, settings = {}, prepare = (_) => {}) {
+  const { world } = await running(settings)
+  await closeInTurn(world, 'a')
+  const image = world.disks.a.image()
+  await started(world)
+  const { count } = world.stateOf(world.pair.member('b'))
+  await stop(world)
+  world.disks.a.revert(image)
+  world.start('a')
+  await world.until(() => world.pair.primary?.id === 'a')
+  prepare(world)
+  world.start('b')
+  await world.run(3_000)
+  return { world, count }
+}
+
+const stops = {
+  'closed as standby': (world) => closeInTurn(world, 'a'),
+  'closed as solo primary': (world) => closeInTurn(world, 'b'),
+  'lost power with its peer': (world) => ids.map((id) => world.cutPower(id)),
+}
+
+for (const [name, stop] of Object.entries(stops)) {
+  t.test(`a member that ${name} waits beside a primary with an older state`, async (t) => {
+    const { world, count } = await afterOldCopy(stop)
+    t.equal(world.pair.member('b').role, 'loading')
+    t.ok(codesOf(world).includes('ERR_HOTPAIR_STORAGE_NEWER'))
+    t.match(world.pair.primary.server.causes['transfer-failing'], /older state/)
+    await world.close('a')
+    await world.run(100)
+    world.force('b')
+    await world.until(() => world.pair.primary?.id === 'b')
+    t.ok(world.stateOf(world.pair.primary).count >= count, 'the newer state is intact')
+    world.start('a')
+    t.ok(await world.until(() => world.pair.isPaired && setAside(world, 'a').length > 0))
+    t.match(world.orphans, [{ id: 'a' }])
+  })
+}
+
+t.test('so does one whose log another version wrote', async (t) => {
+  const { world } = await afterOldCopy(stops['lost power with its peer'], {}, (each) => {
+    each.versions.b = '2'
+    each.changeApp = (app) => ({ ...app, migrate: (state) => state })
+  })
+  t.ok(codesOf(world).includes('ERR_HOTPAIR_STORAGE_VERSION'))
+  t.ok(codesOf(world).includes('ERR_HOTPAIR_STORAGE_NEWER'))
+  t.equal(world.pair.member('b').role, 'loading')
+})
+
+t.test('so does one whose later frames are in the epoch of the old copy', async (t) => {
+  const { world, primary, standby } = await running()
+  await world.close(standby)
+  await world.run(300)
+  const image = world.disks[primary].image()
+  await started(world)
+  for (const id of ids) world.cutPower(id)
+  world.disks[primary].revert(image)
+  world.start(primary)
+  await world.until(() => world.pair.primary !== undefined)
+  world.start(standby)
+  t.ok(await world.until(() => codesOf(world).includes('ERR_HOTPAIR_STORAGE_NEWER')))
+})
+
+t.test("with onLoss 'go', it keeps its files, reports the frames and joins", async (t) => {
+  const { world } = await afterOldCopy(stops['closed as standby'], { onLoss: 'go' })
+  t.ok(world.pair.isPaired)
+  t.match(world.orphans, [{ id: 'b' }])
+  t.ok(setAside(world, 'b').length > 0)
+})
+
+t.test('the loser of a split brain joins after a restart, and keeps its files', async (t) => {
+  const { world, primary, standby } = await running()
+  for (const id of ids) world.pair.cutFrom(id)
+  await world.run(1_000)
+  world.kill(primary)
+  for (const id of ids) world.pair.heal(id)
+  world.start(primary)
+  t.ok(await world.until(() => world.pair.isPaired && setAside(world, primary).length > 0))
+  t.equal(world.pair.primary.id, standby)
+  t.match(world.orphans, [{ id: primary }])
+})
+
+t.test('frames that a killed primary never had accepted are no orphans', async (t) => {
+  const { world, primary } = await running({ paceMs: 1 })
+  world.pair.cutFrom(primary)
+  await world.run(30)
+  world.kill(primary)
+  world.pair.heal(primary)
+  await world.run(500)
+  const { snapshotsSent } = world
+  world.start(primary)
+  await assertWhole(t, world)
+  t.equal(world.snapshotsSent, snapshotsSent + 1, 'it had frames that its successor lacks')
+  t.same([world.orphans, setAside(world, primary)], [[], []])
+})
+
+for (const fault of ['full', 'stalled', 'broken']) {
+  t.test(`with 'always', a primary whose disk is ${fault} hands over, once`, async (t) => {
+    const { world, primary, standby } = await running({ kind: 'service', hasArbiter: true })
+    const { promotions } = world
+    world.failDisk(primary, fault)
+    t.ok(await world.until(() => world.pair.primary?.id === standby, 2_500))
+    const { acceptedCount } = world.judge
+    await world.run(5_000)
+    t.ok(world.judge.acceptedCount > acceptedCount)
+    world.failDisk(primary, undefined)
+    await assertWhole(t, world)
+    t.equal(world.promotions, promotions + 1)
+  })
+}
+
+t.test('the roles stay if both disks fail', async (t) => {
+  const { world } = await running()
+  const { promotions } = world
+  for (const id of ids) world.failDisk(id, 'full')
+  await world.run(10_000)
+  for (const id of ids) world.failDisk(id, undefined)
+  await assertWhole(t, world)
+  t.equal(world.promotions, promotions)
+})
+
+t.test(
+  'disks that fail whenever their member is primary change the roles ever more rarely',
+  async (t) => {
+    const { world } = await running({ paceMs: 200 })
+    const { promotions } = world
+    for (const end = world.clock.now() + 120_000; world.clock.now() < end; await world.run(100)) {
+      const { primary, isPaired } = world.pair
+      for (const id of ids) {
+        if (id !== primary?.id) world.disks[id].fault = undefined
+        else if (isPaired) world.disks[id].fault = 'full'
+      }
+    }
+    const count = world.promotions - promotions
+    t.ok(count >= 4 && count <= 12, `${count} hand-overs`)
+  },
+)
