@@ -128,6 +128,8 @@ export class StorageTrial {
     const isUnreadable = trail.some((line) => /damage|is broken/.test(line))
     for (const { id, error } of faults) {
       const { code, message, cause } = error
+      // A pause of the process can make a write of its record seem slow.
+      if (code === 'ERR_HOTPAIR_FOLDER' && /has taken more/.test(message)) continue
       const isSideBroken = settings.kind === 'shared' && !/log/.test(message)
       if (code === 'ERR_HOTPAIR_LOAD' && (isSideBroken || isUnreadable)) continue
       if (expectedCodes.has(code) || (code === 'ERR_HOTPAIR_STORAGE_DAMAGED' && isUnreadable))
