@@ -335,6 +335,11 @@ export interface PrimaryState extends ForceableState {
   readonly hasAsked: boolean
   /** This member took over because the peer stepped down, perhaps over stuck deliveries. */
   readonly isGiven: boolean
+  /**
+   * The epoch in which this member was standby, if it took over before the heartbeats showed that.
+   * One that still says `solo` may arrive late.
+   */
+  readonly followed?: Epoch
   /** When the running switchover began. Input is paused while it is set. Only in `paired`. */
   readonly switchingSince: Instant | undefined
   /**

@@ -382,3 +382,15 @@ t.test('a peer that closes after using its grant has not abandoned it', async (t
     t.hasStrict(state, { role: 'fenced', claim: undefined })
   }
 })
+
+t.test(
+  'a starting member does not take a later process of its peer for a replaced one',
+  async (t) => {
+    const later: ArbiterRecord = { ...outrun, inSync: [{ member: 'a', incarnation: newborn }] }
+    const from = starting({ peer: peer(presence({ drawEcho: 7n })), kept: 'nothing' })
+    const { state } = decide(from, kept(later), asB)
+    t.hasStrict(state, { role: 'starting', phase: 'drawing', claim: undefined })
+    const closing = starting({ peer: peer(presence({ role: 'stopped' })), kept: later })
+    t.equal(decide(closing, { type: 'timer', name: 'start' }, asB).state.claim, undefined)
+  },
+)

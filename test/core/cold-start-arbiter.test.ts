@@ -33,6 +33,8 @@ t.test('the winner reads the record, claims, and begins only after the grant', a
   const { a, b } = meet([recovered({ frames: 51 }), recovered()], { hasArbiter })
   t.equal(a.last('claim'), undefined)
   for (const core of [a, b]) core.apply(read(paired))
+  t.equal(a.last('claim'), undefined, 'the record may name a later process than the one heard')
+  exchange(a, b)
   t.match(a.last('claim'), { expected: paired, next: { history, primary: 'a' } })
   t.strictSame([a.last('begin'), b.last('claim')], [undefined, undefined])
   const { epoch } = a.grant()

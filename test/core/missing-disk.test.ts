@@ -1,7 +1,7 @@
 /** A cold start with disks that are empty or old copies: the records decide whether to wait. */
 
 import t from 'tap'
-import { compareStored } from '#lib/core/cold-start.js'
+import { compareStored, lacksRecordedState } from '#lib/core/cold-start.js'
 import { observerDraw } from '#lib/core/presence.js'
 import { mayBeForced } from '#lib/core/roles/force.js'
 import { epochOf } from '#lib/util/branded.js'
@@ -39,6 +39,8 @@ function start(member, stored, { kept, folder, onLoss = 'wait' } = {}) {
 function meet([onA, onB], { folders = [], ...options } = {}) {
   const a = start('a', onA, { ...options, folder: folders[0] })
   const b = start('b', onB, { ...options, folder: folders[1] })
+  // Both have drawn again from the same entropy.
+  b.state = { ...b.state, draw: 5n }
   exchange(a, b)
   return { a, b }
 }
@@ -83,6 +85,7 @@ for (const [name, [disks, options]] of Object.entries(waiting)) {
     for (const core of Object.values(meet(disks, options))) {
       t.hasStrict(core.state, { role: 'starting', phase: 'waiting', claim: undefined })
       t.equal(compareStored(core.state, core.config), 'stuck')
+      t.ok(lacksRecordedState(core.state, core.config))
     }
   })
 }
@@ -123,6 +126,16 @@ t.test('an old copy of a solo primary does not start alone', async (t) => {
   t.ok(alone({ kept: storedAlone('a', 101), folder: folderOf(soloRecord('a', 101), 101) }))
   t.notOk(alone({ kept: storedAlone('a', 105) }))
   t.notOk(alone({ folder: folderOf(soloRecord('a', 105), 105) }))
+})
+
+t.test('a member knows without its peer that its disk is behind a record', async (t) => {
+  const lacks = ({ state, config }) => lacksRecordedState(state, config)
+  const kept = storedAlone('a', 105)
+  t.strictSame([empty, solo, unusable()].map((disk) => lacks(start('a', disk, { kept }))), [true, true, false])
+  t.ok(lacks(start('b', recovered(), { folder: aloneOnB })))
+  t.notOk(lacks(start('a', empty)))
+  t.notOk(lacks(new Core(withStorage('b'), standby())))
+  t.notOk(lacks(new Core(withStorage('b'), starting())))
 })
 
 t.test('an empty disk waits beside an observer if its folder has a record', async (t) => {

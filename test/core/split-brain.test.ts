@@ -28,6 +28,7 @@ import {
   recordOf,
   roleEmitted,
   self,
+  standby,
   transition,
 } from './states.js'
 
@@ -379,4 +380,13 @@ t.test('if one dies before the decision, the survivor becomes primary', (t) => {
   }
   t.ok(ends.has('dead primary') && ends.has('primary dead'), [...ends.keys()].join())
   t.end()
+})
+
+t.test('a late heartbeat from before the pairing starts no split brain', async (t) => {
+  const solo = primaryPresence({ mode: 'solo', inSync: undefined })
+  const silent: CoreInput = { type: 'found', incarnation: other, verdict: 'unreachable' }
+  const { state } = decide(standby({ peer: peer(solo) }), silent, configOf('b'))
+  const after = (late: Presence) => decide(state, heard(late), configOf('b')).state.role
+  t.equal(after(solo), 'primary')
+  t.equal(after({ ...solo, epoch: epochOf(baseEpoch + 2) }), 'fenced')
 })

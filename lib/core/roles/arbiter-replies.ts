@@ -16,7 +16,7 @@ import {
 import type { Transition } from '../effect.js'
 import type { ArbiterEvent } from '../event.js'
 import type { Claim, CoreConfig, PrimaryState, StandbyState, State } from '../state.js'
-import { chain, go, hasSteppedDown, stay } from '../transition.js'
+import { chain, drawFrom, go, hasSteppedDown, stay } from '../transition.js'
 import { beginFromState, mayBeginOnLoss, mayResume, resume } from './fenced.js'
 import { beginForced, claimForced, isDiskInTheWay, isWaiting, mayBeForced } from './force.js'
 import { claimPair, pair } from './pairing.js'
@@ -41,7 +41,8 @@ export function onArbiterEvent(
     // force again.
     const isForced = 'isForced' in state && state.isForced === true && mayBeForced(state)
     const before = isForced ? { ...state, kept: undefined } : state
-    return reconsider(applyRead(before, event.kept, config), event, config)
+    const read = applyRead(before, event.kept, config)
+    return reconsider(drawAgain(state, read, event, config), event, config)
   }
   const { claim } = state
   if (claim?.record.claim !== event.claim) return stay(state)
@@ -57,8 +58,23 @@ export function onArbiterEvent(
   // Retry through `onDrained`, which checks that the switchover is still running: it may have ended
   // meanwhile, for example because the peer did.
   const isHandingOver = refused.role === 'primary' && claim.purpose.type === 'hand-over'
-  const next = isHandingOver ? onDrained(refused, event, config) : stay(refused)
+  const next = isHandingOver
+    ? onDrained(refused, event, config)
+    : stay(drawAgain(state, refused, event, config))
   return chain(next, (current) => reconsider(current, event, config))
+}
+
+/**
+ * A new record may name a later incarnation of the peer than the one last heard. Only the echo of a
+ * new draw proves that the one heard has outlived it.
+ */
+function drawAgain(before: State, state: State, event: ArbiterEvent, config: CoreConfig): State {
+  const record = arbiterRecord(state)
+  if (state.role !== 'starting' || record?.claim === arbiterRecord(before)?.claim) return state
+  const namesUnknown = record?.inSync.some(
+    ({ member, incarnation }) => member !== config.self && incarnation !== state.peer?.incarnation,
+  )
+  return namesUnknown ? { ...state, draw: drawFrom(event, config) } : state
 }
 
 /** Acts on a granted claim. Returns undefined if the grant came too late to be used. */

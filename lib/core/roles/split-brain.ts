@@ -27,6 +27,9 @@ export function rivalOf(state: PrimaryState, config: CoreConfig): PeerView | und
   if (config.hasArbiter || mode === 'paired' || peer?.condition !== 'alive') return undefined
   const { presence } = peer
   if (presence.settings !== config.settings) return undefined
+  // The peer has paired since, and could go solo again only in a later epoch.
+  if (presence.history === state.history && presence.epoch <= (state.followed ?? 0))
+    return undefined
   const isSoloPrimary = presence.role === 'primary' && presence.mode === 'solo'
   return isSoloPrimary || presence.weight?.against === epoch ? peer : undefined
 }

@@ -277,7 +277,8 @@ export function mayBegin(
     if (peer === undefined) return false
     if (peer.incarnation === holder.incarnation) return isGone
     // The arbiter may name an incarnation that started after the peer's last heartbeat.
-    return peer.condition === 'alive' || state.role !== 'starting' || !config.hasArbiter
+    const isCurrent = peer.condition === 'alive' && peer.presence.role !== 'stopped'
+    return isCurrent || state.role !== 'starting' || !config.hasArbiter
   })
 }
 

@@ -31,7 +31,9 @@ export function takeOver(
   if (suspect && config.onSuspect === 'halt') return halt(state, suspect.frameNo, config)
   const epoch = granted ?? nextOwnEpoch(state, config)
   const isGiven = verdict === 'renounced'
-  const next = { ...soloPrimary(state, state.history, epoch, config), isGiven }
+  const mayHearSolo = verdict === 'unreachable' && state.peer?.presence.mode !== 'paired'
+  const followed = mayHearSolo && { followed: state.epoch }
+  const next = { ...soloPrimary(state, state.history, epoch, config), isGiven, ...followed }
   return go(
     next,
     { type: 'stop-acknowledging' },
