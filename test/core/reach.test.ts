@@ -1,7 +1,7 @@
 /**
  * Explores breadth first, with the real `step`, every state that two members can reach.
  *
- * `world.ts` and `laws.ts` define the model: one input, at most four packets each way, two transfer
+ * `world.ts` and `transitions.ts` define the model: one input, at most four packets each way, two transfer
  * requests per link, accurate verdicts, and every ordering. In every state the invariants hold, at
  * most one member may send unacknowledged outputs, the primary and any standby that may take over
  * hold everything accepted or released, and no history begins while a member holds the old one.
@@ -19,8 +19,8 @@
 import { env } from 'node:process'
 import t from 'tap'
 import { step } from '#lib/core/step.js'
-import { walk } from './walk.js'
-import type { Bounds } from './world.js'
+import { walk } from './reach/walk.js'
+import type { Bounds } from './reach/world.js'
 
 // A guard: the walk takes longer than a test usually may.
 t.setTimeout(300_000)

@@ -17,15 +17,21 @@ import { armedEpoch } from '#lib/core/presence.js'
 import type { CoreConfig, State } from '#lib/core/state.js'
 import { initialState, step } from '#lib/core/step.js'
 import { epochOf, type Incarnation, incarnationOf, instant, millis } from '#lib/util/branded.js'
-import { demote, handedOver, handOver, mayMissHandover, succeed } from './handing.js'
+import { type Action, actionsOfHung, addMiseries, addVerdicts, type May, names } from './faults.js'
 import {
-  type Action,
-  actionsOfHung,
-  addMiseries,
-  addVerdicts,
-  type May,
-  names,
-} from './misfortunes.js'
+  begin,
+  brokenStandby,
+  commit,
+  hasNews,
+  heartbeatOf,
+  isEnded,
+  isUp,
+  mayGiveUp,
+  mayStartWindowEnd,
+  promote,
+  without,
+} from './properties.js'
+import { demote, handedOver, handOver, mayMissHandover, succeed } from './switchover.js'
 import {
   acknowledge,
   type Bounds,
@@ -45,19 +51,6 @@ import {
   textOf,
   type World,
 } from './world.js'
-import {
-  begin,
-  brokenStandby,
-  commit,
-  hasNews,
-  heartbeatOf,
-  isEnded,
-  isUp,
-  mayGiveUp,
-  mayStartWindowEnd,
-  promote,
-  without,
-} from './world-rules.js'
 
 /** The actions that are possible in a world, and their results. */
 export class Laws {

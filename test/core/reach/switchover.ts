@@ -3,8 +3,8 @@
 import type { Effect } from '#lib/core/effect.js'
 import type { CoreInput } from '#lib/core/event.js'
 import { epochOf, type Incarnation } from '#lib/util/branded.js'
+import { promote } from './properties.js'
 import { type Packet, push, type Side, sideOf, type World } from './world.js'
-import { promote } from './world-rules.js'
 
 export function demote(side: Side): void {
   side.primaryEpoch = undefined

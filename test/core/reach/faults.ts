@@ -4,9 +4,9 @@
  */
 
 import { millis } from '#lib/util/branded.js'
-import type { Laws } from './laws.js'
+import { hasNews, heartbeatOf, isEnded } from './properties.js'
+import type { Laws } from './transitions.js'
 import { other, sideOf, type World } from './world.js'
-import { hasNews, heartbeatOf, isEnded } from './world-rules.js'
 
 /** One thing that may happen next. */
 export interface Action {

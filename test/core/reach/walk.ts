@@ -1,15 +1,15 @@
 /**
  * Explores breadth first every state that two members can reach, then checks from which of them the
- * pair can recover if no further fault occurs. `laws.ts` defines the transitions.
+ * pair can recover if no further fault occurs. `transitions.ts` defines the transitions.
  *
  * States are stored as text with a number, and edges as pairs of numbers, so that several hundred
  * thousand fit in memory.
  */
 
 import { step } from '#lib/core/step.js'
-import { Laws } from './laws.js'
+import { isHeld, isWhole } from './properties.js'
+import { Laws } from './transitions.js'
 import { type Bounds, Broken, copyOf, firstWorld, isBeyond, keyOf, type World } from './world.js'
-import { isHeld, isWhole } from './world-rules.js'
 
 export interface Walk {
   readonly states: number

@@ -1,6 +1,6 @@
 /**
  * A model of two members, small enough to explore exhaustively: its contents, and when two worlds
- * are equal. `laws.ts` defines the transitions.
+ * are equal. `transitions.ts` defines the transitions.
  *
  * A member is its core state plus what its server and heartbeat thread hold: a log with one letter
  * per frame, a replication stream, a transfer request, one heartbeat in transit and a queue of
