@@ -1,142 +1,91 @@
-/**
- * The faults of the two-member model: a member dies, stalls, hangs, is closed or loses sync. Its
- * peer's verdicts are accurate.
- */
+/** The faults of the model. Each may happen in any state in which it applies. */
 
+import type { CoreInput } from '#lib/core/event.js'
 import { millis } from '#lib/util/branded.js'
-import { hasNews, heartbeatOf, isEnded } from './properties.js'
-import type { Laws } from './transitions.js'
-import { other, sideOf, type World } from './world.js'
+import { Queue } from './link.js'
+import type { Member } from './member.js'
+import type { Model, Transition } from './model.js'
+import { endings, finding } from './transitions.js'
+import { breakLink, type Side } from './world.js'
 
-/** One thing that may happen next. */
-export interface Action {
-  readonly name: string
-  readonly run: (world: World) => void
-  /** A misfortune: it need not happen. */
-  readonly isFault: boolean
+export function faultTransitions(model: Model): Transition[] {
+  return [...memberFaults(model), ...cuts, partition(model)]
 }
 
-export type May = (name: string, run: Action['run'], isFault?: boolean) => void
-
-export const names = ['a', 'b'] as const
-
-/** The actions of a member whose event loop hangs: its heartbeat thread keeps running. */
-export function actionsOfHung(laws: Laws, world: World, index: number): Action[] {
-  const actions: Action[] = []
-  const may: May = (name, run, isFault = false) =>
-    actions.push({ name: `${names[index]} ${name}`, run, isFault })
-  may('answers again', (next) => {
-    sideOf(next, index).isHung = false
-  })
-  if (hasNews(sideOf(world, index), sideOf(world, other(index)))) {
-    may('sends a heartbeat', (next) => {
-      sideOf(next, other(index)).heartbeat = heartbeatOf(sideOf(next, index))
-    })
-  }
-  if (world.deaths < laws.bounds.deaths) {
-    may('dies', (next) => laws.die(next, index, true), true)
-  }
-  return actions
-}
-
-export function addMiseries(laws: Laws, world: World, index: number, may: May): void {
-  const { state } = sideOf(world, index)
-  const { bounds } = laws
-  const isStopped = isEnded(sideOf(world, index))
-  if (isStopped || world.deaths < bounds.deaths) {
-    may('dies', (next) => laws.die(next, index, true), !isStopped)
-    if (sideOf(world, other(index)).inbound.length > 0) {
-      may('dies, and what it had sent with it', (next) => laws.die(next, index, false), !isStopped)
-    }
-  }
-  if (isStopped) return
-  if (world.stalls < bounds.stalls) {
-    may(
-      'stands still',
-      (next) => {
-        next.stalls += 1
-        sideOf(next, index).life = 'still'
-      },
-      true,
-    )
-  }
-  if (world.hangs < bounds.hangs && (state.role === 'primary' || state.role === 'standby')) {
-    may(
-      'hangs',
-      (next) => {
-        next.hangs += 1
-        sideOf(next, index).isHung = true
-      },
-      true,
-    )
-  }
-  if (world.closes < bounds.closes) {
-    may(
-      'is closed',
-      (next) => {
-        next.closes += 1
-        laws.post(next, index, { type: 'close-asked' })
-      },
-      true,
-    )
-  }
-  if (world.switchovers < bounds.switchovers && state.role === 'primary') {
-    may(
-      'is asked to switch over',
-      (next) => {
-        next.switchovers += 1
-        laws.post(next, index, { type: 'switchover-asked', deadline: millis(1) })
-      },
-      true,
-    )
-  }
-  if (world.renouncements >= bounds.renouncements) return
-  const isFollowing = state.role === 'standby' || state.role === 'loading'
-  const isPaired = state.role === 'primary' && state.mode === 'paired'
-  if (!isFollowing && !isPaired) return
-  may(
-    isPaired ? 'misses an acknowledgement' : 'is out of step',
-    (next) => {
-      next.renouncements += 1
-      laws.post(
-        next,
-        index,
-        isPaired ? { type: 'ack-timeout' } : { type: 'out-of-step', reason: 'gap' },
-      )
+function memberFaults(model: Model): Transition[] {
+  const posting = (input: CoreInput) => model.applying({ type: 'core', input })
+  const isRunning = ({ member }: Side) => member.isRunning
+  const deaths = endings(model, 'dies', ({ member }) => member.isLive && member.data.life === 'up')
+  return [
+    ...deaths.map((death): Transition => ({ ...death, fault: 'deaths' })),
+    { name: 'stalls', fault: 'stalls', when: isRunning, run: model.applying({ type: 'stall' }) },
+    { name: 'is closed', fault: 'closes', when: isRunning, run: posting({ type: 'close-asked' }) },
+    {
+      name: 'hangs',
+      fault: 'hangs',
+      when: ({ member: { isRunning, role } }) =>
+        isRunning && (role === 'primary' || role === 'standby'),
+      run: model.applying({ type: 'hang' }),
     },
-    true,
-  )
+    {
+      name: 'is asked to switch over',
+      fault: 'switchovers',
+      when: ({ member }) => member.isRunning && member.role === 'primary',
+      run: posting({ type: 'switchover-asked', deadline: millis(1) }),
+    },
+    {
+      name: 'misses an acknowledgement',
+      fault: 'stepDowns',
+      when: ({ member }) => member.isRunning && member.isPaired,
+      run: posting({ type: 'ack-timeout' }),
+    },
+    {
+      name: 'loses sync',
+      fault: 'stepDowns',
+      when: ({ member }, peer) => member.isRunning && isFollowing(member, peer.member),
+      run: posting({ type: 'out-of-step', reason: 'gap' }),
+    },
+  ]
 }
 
-export function addVerdicts(laws: Laws, world: World, index: number, may: May): void {
-  const { peer } = sideOf(world, index).state
-  const twin = sideOf(world, other(index))
-  if (peer === undefined || peer.condition === 'process-gone') return
-  const { incarnation } = peer
-  addFindings(laws, world, index, may)
-  const isGone = twin.incarnation !== incarnation || twin.life === 'dead'
-  const verdict = isGone ? 'process-gone' : twin.life === 'still' ? 'unreachable' : undefined
-  if (verdict === undefined || peer.condition === verdict) return
-  may(`finds the other ${verdict}`, (next) =>
-    laws.post(next, index, { type: 'found', incarnation, verdict }),
-  )
+/** After a hand-over there is no stream to lose sync with until the peer becomes primary. */
+function isFollowing({ data: { state } }: Member, peer: Member): boolean {
+  if (state.role !== 'standby') return state.role === 'loading'
+  return state.handover === undefined || peer.role === 'primary'
 }
 
-/** Heartbeats reveal both a hung loop and its recovery. */
-function addFindings(laws: Laws, world: World, index: number, may: May): void {
-  const { peer } = sideOf(world, index).state
-  const twin = sideOf(world, other(index))
-  if (peer?.condition !== 'alive' || peer.incarnation !== twin.incarnation) return
-  const { incarnation } = peer
-  const isReported = twin.life === 'up' && twin.isHung
-  if (isReported && peer.hungIn === undefined) {
-    may('finds the other hung', (next) =>
-      laws.post(next, index, { type: 'hung', incarnation, frameNo: 0 }),
-    )
-  }
-  if (twin.life === 'up' && !twin.isHung && peer.hungIn !== undefined) {
-    may('finds that the other answers', (next) =>
-      laws.post(next, index, { type: 'vouched', incarnation }),
-    )
+const cuts: readonly Transition[] = [
+  {
+    name: 'the link is cut',
+    isGlobal: true,
+    fault: 'cuts',
+    when: (_a, _b, world) => !world.isLinkBroken,
+    run: (_, world) => breakLink(world, 'kept'),
+  },
+  {
+    name: 'the link is cut, and its packets are lost',
+    isGlobal: true,
+    fault: 'cuts',
+    when: (a, b, world) =>
+      !world.isLinkBroken && (a.inbound !== Queue.empty || b.inbound !== Queue.empty),
+    run: (_, world) => breakLink(world, 'lost'),
+  },
+]
+
+/**
+ * A partition between the members is a mere delay until one finds the other unreachable, so it
+ * begins with that verdict. It ends when anything passes between them. Until then the other may
+ * reach the same verdict. Both still reach the arbiter, with any delay.
+ */
+function partition(model: Model): Transition {
+  const find = finding(model, 'unreachable')
+  return {
+    name: 'finds its peer unreachable in a partition',
+    fault: 'partitions',
+    when: ({ member }) => member.isRunning && member.peer?.condition === 'alive',
+    run: (side, world) => {
+      world.isPartitioned = true
+      find(side, world)
+    },
   }
 }

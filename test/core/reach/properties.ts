@@ -1,144 +1,141 @@
-/**
- * The parts of the two-member model that do not call `step`: an epoch's guarantees, the content of
- * heartbeats, hangs, and step-downs by the heartbeat thread.
- */
+/** The safety properties, which throw `Violation`, and the terms of the liveness property. */
 
-import { armedEpoch } from '#lib/core/presence.js'
-import { epochOf } from '#lib/util/branded.js'
-import { Broken, type Heartbeat, numberOf, other, type Side, sideOf, type World } from './world.js'
+import type { Member } from './member.js'
+import { type Log, type Swap, Violation } from './server.js'
+import { countOf, unitOf, type World } from './world.js'
 
-export function brokenStandby(world: World, side: Side, twin: Side): string | undefined {
-  const { state } = side
-  if (side.life !== 'up' || side.gaveUp !== 0 || state.role !== 'standby') return undefined
-  const isFollowed =
-    twin.life === 'up' && twin.state.role === 'primary' && twin.state.mode === 'paired'
-  const isOurs =
-    isFollowed && twin.state.role === 'primary' && twin.state.mirror === side.incarnation
-  if (isOurs && twin.state.role === 'primary' && twin.state.epoch !== state.epoch) {
-    return 'a paired primary and its standby disagree about the epoch'
+/** Checks what must hold in every state. */
+export function checkWorld(world: World): void {
+  const a = world.a.member
+  const b = world.b.member
+  if (isServing(a) && isServing(b) && a.data.release === 'all' && b.data.release === 'all') {
+    throw new Violation('two members may send unacknowledged outputs')
   }
-  if (state.distrustsBefore !== undefined || side.log.startsWith(world.promised)) return undefined
-  return 'a standby that may take over lacks what was accepted or released'
+  checkMember(a, b, world)
+  checkMember(b, a, world)
 }
 
-/** No member is deaf at its start: the window ends only when the other is down or was heard. */
-export function mayStartWindowEnd(side: Side, twin: Side): boolean {
-  const { peer } = side.state
-  const isHeard =
-    peer?.incarnation === twin.incarnation &&
-    twin.presence !== undefined &&
-    numberOf(peer.presence) === numberOf(twin.presence)
-  return twin.life === 'dead' || isHeard
+function checkMember(member: Member, peer: Member, world: World): void {
+  const { state, log, life, steppedDown, primaryEpoch = 0 } = member.data
+  const isComplete = log.startsWith(world.committed.frames)
+  if (isServing(member) && !isComplete && !isDeposed(member, world)) {
+    const isNewest = !isServing(peer) || (peer.data.primaryEpoch ?? 0) <= primaryEpoch
+    if (isNewest) throw new Violation('the primary lacks what was accepted or released')
+  }
+  if (member.role !== 'standby' || life !== 'up' || steppedDown !== 0) return
+  if (!isComplete && mayTakeOver(member, world)) {
+    throw new Violation('a standby that may take over lacks what was accepted or released')
+  }
+  const other = peer.data.state
+  if (!peer.isPaired || peer.data.life !== 'up' || other.role !== 'primary') return
+  if (other.mirror === member.data.incarnation && 'epoch' in state && other.epoch !== state.epoch) {
+    throw new Violation('a paired primary and its standby disagree about the epoch')
+  }
 }
 
-export function begin(world: World, index: number, epoch: number, over: 'nothing' | 'state'): void {
-  const side = sideOf(world, index)
-  const twin = sideOf(world, other(index))
-  const { role } = twin.state
-  const isTwinInSync =
-    role === 'primary' || (role === 'standby' && twin.state.distrustsBefore === undefined)
-  if (twin.life !== 'dead' && isTwinInSync) {
-    throw new Broken(
-      `${index === 0 ? 'a' : 'b'} begins a history though the peer holds all of the former`,
+function isServing({ data }: Member): boolean {
+  return data.life === 'up' && data.primaryEpoch !== undefined && data.isGateOpen
+}
+
+function isRecorded({ data }: Member, { stored }: World): boolean {
+  return stored.record?.inSync.some(({ incarnation }) => incarnation === data.incarnation) ?? false
+}
+
+/**
+ * Whether the arbiter has replaced a paired primary, which may not know that yet. It does no harm,
+ * because it commits only what its standby acknowledges, and `commit` checks that.
+ */
+function isDeposed(member: Member, world: World): boolean {
+  return member.isPaired && world.stored.record !== undefined && !isRecorded(member, world)
+}
+
+/** With an arbiter the record decides, even after a stall. */
+function mayTakeOver(standby: Member, world: World): boolean {
+  return world.stored.record === undefined ? !standby.isInDoubt : isRecorded(standby, world)
+}
+
+/**
+ * Checks a member that becomes solo primary, whether or not its gate is open. A hand-over can
+ * arrive after its sender has taken the role back. Its receiver is then a paired primary that was
+ * replaced, which `checkWorld` and `commit` cover.
+ */
+export function checkPromotion({ history, frames }: Log, { committed }: World): void {
+  if (history !== committed.history || !frames.startsWith(committed.frames)) {
+    throw new Violation('a new primary lacks what was accepted or released')
+  }
+}
+
+const prematureHistory = 'a history begins although a member holds the former one'
+
+/** Checks the start of a history against the peer of the member that begins it. */
+export function checkBegin(peer: Member, world: World): void {
+  const holds =
+    peer.role === 'primary'
+      ? !isDeposed(peer, world)
+      : peer.role === 'standby' && mayTakeOver(peer, world)
+  if (holds) throw new Violation(prematureHistory)
+}
+
+/** The record of a new history may replace only one whose other members have all ended. */
+export function checkSwap({ expected, next }: Swap, world: World): void {
+  if (expected?.history === next.history) return
+  for (const { member } of [world.a, world.b]) {
+    const isClaimant = next.inSync.some(
+      ({ incarnation }) => incarnation === member.data.incarnation,
     )
+    if (member.isLive && !isClaimant && isRecorded(member, world)) {
+      throw new Violation(prematureHistory)
+    }
   }
-  world.histories += 1
-  if (over === 'nothing') side.log = ''
-  world.promised = ''
-  promote(world, side, epoch)
 }
 
-/** Makes `side` the primary. */
-export function promote(
-  world: World,
-  side: Side,
-  epoch: number,
-  release: Side['release'] = 'all',
-): void {
-  side.primaryEpoch = epoch
-  side.release = release
-  side.follow = undefined
-  commit(world, side)
-}
-
-/** What is committed is promised; two letters under one number are two histories under one name. */
-export function commit(world: World, side: Side): void {
-  if (side.primaryEpoch === undefined) return
-  const count = side.release === 'all' ? side.log.length : (side.feed?.acked ?? 0)
-  const committed = side.log.slice(0, count)
-  const shared = Math.min(committed.length, world.promised.length)
-  if (committed.slice(0, shared) !== world.promised.slice(0, shared)) {
-    throw new Broken('two inputs were accepted under one frame number')
+/** Records that the frames of `log` were accepted or released. */
+export function commit(world: World, log: Log, isAlone: boolean): void {
+  const { history, frames } = world.committed
+  if (log.history !== history) {
+    if (isAlone) throw new Violation('a solo primary continues a history that was replaced')
+    return
   }
-  if (committed.length > world.promised.length) world.promised = committed
+  if (frames.startsWith(log.frames)) return
+  if (!log.frames.startsWith(frames)) {
+    throw new Violation('two inputs were accepted under one frame number')
+  }
+  world.committed = log
 }
 
-export function isEnded(side: Side): boolean {
-  return side.state.role === 'stopped'
+/** Whether a running primary and its standby are in sync, and the arbiter, if any, agrees. */
+export function isRecovered(world: World): boolean {
+  const { a, b } = world
+  const primary = a.member.isPaired ? a.member : b.member
+  const standby = a.member.isPaired ? b.member : a.member
+  if (!primary.isPaired || !primary.isRunning || !primary.data.isGateOpen) return false
+  const { state } = standby.data
+  if (!standby.isRunning || state.role !== 'standby') return false
+  if (state.epoch !== primary.data.primaryEpoch) return false
+  return (
+    world.stored.record === undefined || (isRecorded(primary, world) && isRecorded(standby, world))
+  )
 }
 
-export function heartbeatOf(side: Side): Heartbeat | undefined {
-  const { incarnation, seq, heard, gaveUp } = side
-  const presence =
-    side.presence && gaveUp !== 0 ? { ...side.presence, renounced: epochOf(gaveUp) } : side.presence
-  return presence && { incarnation, presence, seq, answered: heard }
-}
-
-/** Whether a heartbeat of `side` would be news to `twin`, even after the one in transit. */
-export function hasNews(side: Side, twin: Side): boolean {
-  const heartbeat = heartbeatOf(side)
-  if (heartbeat === undefined || twin.life === 'dead') return false
-  if (twin.heartbeat) return numberOf(twin.heartbeat) !== numberOf(heartbeat)
-  const { peer } = twin.state
-  const isKnown =
-    peer?.incarnation === heartbeat.incarnation &&
-    peer.condition === 'alive' &&
-    numberOf(peer.presence) === numberOf(heartbeat.presence) &&
-    peer.answered === heartbeat.answered &&
-    twin.heard === heartbeat.seq
-  return !isKnown
-}
-
-export function without(timers: string, name: string): string {
-  return timers.replace(`${name} `, '')
-}
+const deaths = unitOf('deaths')
+const closes = unitOf('closes')
 
 /**
- * Whether the heartbeat thread of `side` steps down on request: a standby's always does, a
- * primary's only while its event loop hangs (docs/PROTOCOL.md#8).
+ * Whether the pair must be able to recover without an operator. It must unless a process has ended
+ * and the survivor holds a state that it cannot prove to be the newest.
  */
-export function mayGiveUp(side: Side): boolean {
-  const { state, isHung, heartbeat, gaveUp } = side
-  const armed = armedEpoch(state)
-  const announced = heartbeat?.presence ?? state.peer?.presence
-  if (armed === 0 || gaveUp !== 0 || announced === undefined) return false
-  if (announced.askRenounce !== armed || announced.renounced === armed) return false
-  return state.role === 'standby' || isHung
+export function mustRecover(world: World): boolean {
+  if (countOf(world, deaths) + countOf(world, closes) === 0) return true
+  const a = world.a.member
+  const b = world.b.member
+  const isEmpty = ({ isLive, role }: Member) => !isLive || role === 'starting'
+  return (isEmpty(a) && isEmpty(b)) || mayContinue(a, world) || mayContinue(b, world)
 }
 
-/** Its event loop runs, and it has not ended. */
-export function isUp(side: Side): boolean {
-  return side.life === 'up' && !side.isHung && !isEnded(side)
-}
-
-/** A pair in sync that both know of, and nothing stands in its way. */
-export function isWhole({ sides }: World): boolean {
-  return sides.some((side, index) => {
-    const twin = sides[other(index)]
-    const { state } = side
-    if (!isUp(side) || !isUp(twin) || state.role !== 'primary' || state.mode !== 'paired')
-      return false
-    const follower = twin.state
-    return follower.role === 'standby' && follower.epoch === state.epoch && side.isGateOpen
-  })
-}
-
-/**
- * Somebody who holds all of the history may still act on it, or there is no history to lose: then
- * the pair can be whole again without an operator.
- */
-export function isHeld({ sides }: World): boolean {
-  const living = sides.filter(({ life }) => life !== 'dead')
-  const holds = ({ state }: Side) => state.role === 'primary' || state.role === 'standby'
-  return living.some(holds) || living.every(({ state }) => state.role === 'starting')
+/** Whether the member may continue the history without its peer. */
+function mayContinue(member: Member, world: World): boolean {
+  const { role, isPaired, data } = member
+  if (role === 'primary' && !isPaired) return true
+  if ((role !== 'primary' && role !== 'standby') || data.steppedDown !== 0) return false
+  return mayTakeOver(member, world)
 }

@@ -1,517 +1,321 @@
 /**
- * The transitions of the two-member model, around the real `step`.
+ * What the two members and their network do without a new fault.
  *
- * A model of the server executes the effects. Heartbeats have one slot each way, in which a newer
- * one replaces an older one, which models loss. The data link is an ordered queue each way, and can
- * break with or without losing its contents. Verdicts are accurate: `process-gone` only for a dead
- * incarnation, and `unreachable` only for one that stalls beyond its window, which its heartbeat
- * thread notices on waking before it sends anything. Any primary accepts inputs.
- *
- * A violated guarantee throws `Broken`. The model makes none of the core's decisions.
+ * Heartbeats have one slot each way, in which a newer one may replace an older one, which models
+ * loss. The data link is an ordered queue each way. Outside a partition, verdicts are accurate:
+ * `process-gone` only for a dead incarnation, and `unreachable` only for one that stalls beyond its
+ * window, which its heartbeat thread notices on waking before it sends anything. Any primary
+ * accepts inputs, and a member that has ended is restarted.
  */
 
-import type { Effect, Transition } from '#lib/core/effect.js'
 import type { CoreInput, TimerName } from '#lib/core/event.js'
-import { brokenInvariant } from '#lib/core/invariants.js'
-import { armedEpoch } from '#lib/core/presence.js'
-import type { CoreConfig, State } from '#lib/core/state.js'
-import { initialState, step } from '#lib/core/step.js'
-import { epochOf, type Incarnation, incarnationOf, instant, millis } from '#lib/util/branded.js'
-import { type Action, actionsOfHung, addMiseries, addVerdicts, type May, names } from './faults.js'
-import {
-  begin,
-  brokenStandby,
-  commit,
-  hasNews,
-  heartbeatOf,
-  isEnded,
-  isUp,
-  mayGiveUp,
-  mayStartWindowEnd,
-  promote,
-  without,
-} from './properties.js'
-import { demote, handedOver, handOver, mayMissHandover, succeed } from './switchover.js'
-import {
-  acknowledge,
-  type Bounds,
-  Broken,
-  blankSide,
-  breakLink,
-  drawOf,
-  dropFeed,
-  numberOf,
-  other,
-  type Packet,
-  postpone,
-  pump,
-  push,
-  type Side,
-  sideOf,
-  textOf,
-  type World,
-} from './world.js'
+import type { Incarnation } from '#lib/util/branded.js'
+import { isNews, isPassive } from './arbiter.js'
+import { intern, memoize, numberOf } from './intern.js'
+import { Queue } from './link.js'
+import { requestedStepDown } from './member.js'
+import { coreInput, type Deferred, isReceiving, type Model, type Transition } from './model.js'
+import { type Bounds, peerOf, type Side, type World } from './world.js'
 
-/** The actions that are possible in a world, and their results. */
-export class Laws {
-  readonly bounds: Bounds
-  readonly #decide: typeof step
-  readonly #answers = new Map<string, Transition<State>>()
+const input = memoize((letter: string) => intern({ type: 'input', letter }))
 
-  /** `decide`: another `step`, to see that a wrong one is found out. */
-  constructor(bounds: Bounds, decide: typeof step = step) {
-    this.bounds = bounds
-    this.#decide = decide
-  }
+/** A new input differs from all that exist. Reusing the other letters keeps equal states equal. */
+function unusedLetter({ a, b, committed }: World): string {
+  const packets = [...a.inbound.packets, ...b.inbound.packets]
+  const inTransit = packets.map((each) =>
+    'letter' in each ? each.letter : 'log' in each ? each.log : '',
+  )
+  const used = [committed.frames, a.member.data.log, b.member.data.log, ...inTransit].join('')
+  return [...'xyzuvwrst'].find((letter) => !used.includes(letter)) ?? ''
+}
 
-  /** Everything that may happen next. */
-  actions(world: World): Action[] {
-    return [...this.#ofSide(world, 0), ...this.#ofSide(world, 1), ...this.#ofLink(world)]
-  }
+export function memberTransitions(model: Model, bounds: Bounds): Transition[] {
+  const { frames = 1, restartsLate = false } = bounds
+  return [
+    ...lifeCycle(model, restartsLate),
+    ...heartbeats(model),
+    ...(bounds.isStartUpOnly ? [] : dataLink(model)),
+    ...verdicts(model),
+    ...timers(model),
+    {
+      name: 'takes an input',
+      isOptional: true,
+      when: ({ member: { isRunning, role, data } }) =>
+        isRunning &&
+        role === 'primary' &&
+        data.primaryEpoch !== undefined &&
+        !data.isPaused &&
+        data.log.length < frames,
+      run: (side, world) => model.apply(side, world, input(unusedLetter(world))),
+    },
+  ]
+}
 
-  /** A sentence for what does not hold in `world`. */
-  brokenPromise(world: World): string | undefined {
-    const [a, b] = world.sides
-    const primaries = [a, b].filter(
-      (side) => side.life === 'up' && side.primaryEpoch !== undefined && side.isGateOpen,
-    )
-    if (primaries.length === 2 && primaries.every(({ release }) => release === 'all')) {
-      return 'two members may send unacknowledged'
-    }
-    for (const side of primaries) {
-      const isHighest = primaries.every(
-        ({ primaryEpoch }) => (primaryEpoch ?? 0) <= (side.primaryEpoch ?? 0),
-      )
-      if (isHighest && !side.log.startsWith(world.promised)) {
-        return 'what was accepted or released is missing in the primary'
-      }
-    }
-    return brokenStandby(world, a, b) ?? brokenStandby(world, b, a)
-  }
+function lifeCycle(model: Model, restartsLate: boolean): Transition[] {
+  return [
+    {
+      name: 'starts',
+      when: ({ member }, peer, world) =>
+        member.data.life === 'dead' &&
+        (!restartsLate || world.faults === 0 || hasSettled(peer, world)),
+      run: model.applying({ type: 'start' }),
+    },
+    ...endings(model, 'exits', ({ member }) => member.role === 'stopped'),
+    {
+      name: 'wakes',
+      when: ({ member }) => member.data.life === 'stalled',
+      run: model.applying({ type: 'wake' }),
+    },
+    {
+      name: 'notices its stall',
+      when: ({ member }) => member.data.life === 'waking',
+      run: model.applying({ type: 'notice-stall' }),
+    },
+    {
+      name: 'stops hanging',
+      when: ({ member }) => member.data.isHung,
+      run: model.applying({ type: 'unhang' }),
+    },
+  ]
+}
 
-  #ofSide(world: World, index: number): Action[] {
-    const side = sideOf(world, index)
-    const twin = sideOf(world, other(index))
-    const actions: Action[] = []
-    const may: May = (name, run, isFault = false) =>
-      actions.push({ name: `${names[index]} ${name}`, run, isFault })
-    if (side.life === 'dead') {
-      may('starts', (next) => this.#start(next, index))
-      return actions
-    }
-    if (side.life === 'still') {
-      may('wakes', (next) => {
-        const waking = sideOf(next, index)
-        waking.life = 'waking'
-        waking.isGateOpen = false
-      })
-      return actions
-    }
-    if (mayGiveUp(side)) {
-      may('steps down on its heartbeat thread', (next) => {
-        const giving = sideOf(next, index)
-        giving.gaveUp = armedEpoch(giving.state)
-        giving.isGateOpen = false
-      })
-    }
-    if (side.isHung) return [...actions, ...actionsOfHung(this, world, index)]
-    if (side.inbound.length > 0)
-      may(`reads ${side.inbound[0]?.type}`, (next) => this.#read(next, index))
-    if (side.life === 'waking') {
-      may('notices its stall', (next) => this.#notice(next, index))
-      return actions
-    }
-    addMiseries(this, world, index, may)
-    if (hasNews(side, twin)) {
-      may('sends a heartbeat', (next) => {
-        sideOf(next, other(index)).heartbeat = heartbeatOf(sideOf(next, index))
-      })
-    }
-    if (side.heartbeat) may('hears', (next) => this.#hear(next, index))
-    addVerdicts(this, world, index, may)
-    for (const name of side.timers.split(' ').filter((name) => name !== '')) {
-      if (name === 'start' && !mayStartWindowEnd(side, twin)) continue
-      if (name === 'handover' && !mayMissHandover(side, twin)) continue
-      may(`timer ${name}`, (next) => {
-        const due = sideOf(next, index)
-        due.timers = without(due.timers, name)
-        this.post(next, index, { type: 'timer', name: name as TimerName })
-      })
-    }
-    const { primaryEpoch, log, state } = side
-    const isOpen = log.length < this.bounds.frames && !side.isHolding
-    if (primaryEpoch !== undefined && isOpen && state.role === 'primary') {
-      may('takes an input', (next) => this.#input(next, index))
-    }
-    if (side.link !== undefined && world.isLinkBroken && side.inbound.length === 0) {
-      may('sees the link down', (next) => this.#linkDown(next, index))
-    }
-    return actions
-  }
+/** Whether a member whose peer is down has ended too, or has nothing left to receive or to find. */
+function hasSettled(side: Side, world: World): boolean {
+  const { member, heartbeat, request, reply } = side
+  if (member.data.life === 'dead') return true
+  if (!member.isRunning || member.data.link !== undefined) return false
+  if ((heartbeat ?? request ?? reply) !== undefined) return false
+  const hasVerdict = member.peer === undefined || member.peer.condition === 'process-gone'
+  return hasVerdict && (isPassive(member) || !isNews(side, world))
+}
 
-  #ofLink(world: World): Action[] {
-    const [a, b] = world.sides
-    const isDown = a.link === undefined && b.link === undefined
-    if (isDown && isUp(a) && isUp(b)) {
-      return [{ name: 'link up', run: (next) => this.#linkUp(next), isFault: false }]
-    }
-    if (world.isLinkBroken || world.cuts >= this.bounds.cuts) return []
-    const cut = (isKept: boolean) => (next: World) => {
-      next.cuts += 1
-      breakLink(next, isKept)
-    }
-    const actions: Action[] = [{ name: 'link cut', run: cut(true), isFault: true }]
-    if (a.inbound.length + b.inbound.length === 0) return actions
-    return [...actions, { name: 'link cut, and what was on it', run: cut(false), isFault: true }]
-  }
-
-  /** Posts an input to one side's core. A step-down by its heartbeat thread is handled first. */
-  post(world: World, index: number, input: CoreInput): void {
-    const side = sideOf(world, index)
-    const { gaveUp } = side
-    side.gaveUp = 0
-    if (gaveUp !== 0) this.#decideOn(world, index, { type: 'fenced', epoch: epochOf(gaveUp) })
-    this.#decideOn(world, index, input)
-  }
-
-  #decideOn(world: World, index: number, input: CoreInput): void {
-    const side = sideOf(world, index)
-    const { state, effects } = this.#step(side, index, input, world.histories)
-    if (state.role === 'starting' && state.draw !== drawOf(side)) side.draws += 1n
-    side.state = state
-    for (const effect of effects) this.#do(world, index, effect)
-  }
-
-  /** `step` is pure: asked once for each state and event. */
-  #step(side: Side, index: number, input: CoreInput, histories: number): Transition<State> {
-    const { incarnation, state: from } = side
-    const asker = `${incarnation} ${side.draws} ${histories} ${numberOf(from)}`
-    const question = `${asker} ${textOf(input)}`
-    const known = this.#answers.get(question)
-    if (known) return known
-    const config = this.#configOf(side, index)
-    const entropy = (BigInt(histories + 1) << 64n) | (drawOf(side) + 1n)
-    const event = { ...input, now: instant(0), wall: 0, entropy }
-    const { state, effects } = this.#decide(from, event, config)
-    const broken = brokenInvariant(from, state, config)
-    if (broken) throw new Broken(`${names[index]}: ${broken}`)
-    const answer = { state, effects }
-    this.#answers.set(question, answer)
-    return answer
-  }
-
-  #configOf(side: Side, index: number): CoreConfig {
-    return {
-      self: index === 0 ? 'a' : 'b',
-      incarnation: side.incarnation,
-      settings: 1n,
-      startWindow: millis(1),
-      window: millis(1),
-      hasArbiter: false,
-      headStart: millis(0),
-      onLoss: this.bounds.onLoss,
-      onSuspect: 'retry',
-      onStuckDeliver: 'retry',
-      reunion: 'more-work',
-    }
-  }
-
-  #start(world: World, index: number): void {
-    const former = sideOf(world, index)
-    const { heartbeat } = former
-    const incarnation = incarnationOf(former.incarnation + 1n)
-    Object.assign(former, blankSide(incarnation), { life: 'up', heartbeat })
-    former.state = initialState(drawOf(former))
-    this.post(world, index, { type: 'opened' })
-  }
-
-  die(world: World, index: number, isKept: boolean): void {
-    const side = sideOf(world, index)
-    if (!isEnded(side)) world.deaths += 1
-    const { incarnation, heartbeat } = side
-    const outbound = sideOf(world, other(index)).inbound
-    Object.assign(side, blankSide(incarnation), { heartbeat })
-    world.isLinkBroken = true
-    if (!isKept) outbound.length = 0
-  }
-
-  #notice(world: World, index: number): void {
-    const side = sideOf(world, index)
-    side.life = 'up'
-    side.seq += 1n
-    this.post(world, index, { type: 'stalled', seq: side.seq })
-  }
-
-  #hear(world: World, index: number): void {
-    const side = sideOf(world, index)
-    const { heartbeat } = side
+/** The end of a process, with and without the loss of the packets that it had sent. */
+export function endings(model: Model, name: string, when: (side: Side) => boolean): Transition[] {
+  const die = model.applying({ type: 'die' })
+  const run: Transition['run'] = (side, world) => {
+    die(side, world)
+    // A heartbeat counts only for the incarnation that it echoes.
     side.heartbeat = undefined
-    if (heartbeat === undefined) return
-    side.heard = heartbeat.seq
-    const { incarnation, presence, answered } = heartbeat
-    this.post(world, index, { type: 'heard', incarnation, presence, answered })
+    world.isLinkBroken = true
   }
+  return [
+    { name, when, run },
+    {
+      name: `${name}, and its packets are lost`,
+      when: (side, peer) => peer.inbound !== Queue.empty && when(side),
+      run: (side, world) => {
+        run(side, world)
+        peerOf(world, side).inbound = Queue.empty
+      },
+    },
+  ]
+}
 
-  #linkUp(world: World): void {
-    const [a, b] = world.sides
-    world.isLinkBroken = false
-    for (const side of world.sides)
-      Object.assign(side, { asked: 0, awaited: undefined, askedBy: 0, inbound: [] })
-    a.link = b.incarnation
-    b.link = a.incarnation
-    this.post(world, 0, { type: 'link-up', incarnation: b.incarnation })
-    this.post(world, 1, { type: 'link-up', incarnation: a.incarnation })
+/** What follows every transition, to merge states that have the same future. */
+export function settling(model: Model): (world: World) => void {
+  const forgetRequests = model.applying({ type: 'forget-requests' })
+  return (world) => {
+    const { a, b } = world
+    // An empty slot is filled at once, since a heartbeat can still be delayed or replaced.
+    a.heartbeat ??= newsFor(a, b)
+    b.heartbeat ??= newsFor(b, a)
+    if (areRequestsOver(a, b)) forgetRequests(a, world)
+    if (areRequestsOver(b, a)) forgetRequests(b, world)
+    world.isPartitioned &&=
+      a.member.peer?.condition === 'alive' || b.member.peer?.condition === 'alive'
   }
+}
 
-  #linkDown(world: World, index: number): void {
-    const side = sideOf(world, index)
-    const { link } = side
-    side.link = undefined
-    if (link !== undefined) this.post(world, index, { type: 'link-down', incarnation: link })
-  }
+/** Whether nothing refers to the numbers of the member's transfer requests any longer. */
+function areRequestsOver({ member: { data }, inbound }: Side, peer: Side): boolean {
+  if (data.asked === 0 || data.awaited !== undefined) return false
+  const { feed, askedBy } = peer.member.data
+  return !feed && askedBy === 0 && inbound === Queue.empty && peer.inbound === Queue.empty
+}
 
-  #input(world: World, index: number): void {
-    const side = sideOf(world, index)
-    side.log += String.fromCharCode(64 + (side.primaryEpoch ?? 0))
-    pump(world, index)
-    commit(world, side)
-  }
+function newsFor({ member }: Side, sender: Side): Side['heartbeat'] {
+  const { heartbeat } = sender.member
+  const { life, heard, lastHeard } = member.data
+  if (life === 'dead') return undefined
+  const isKnown = member.isLive ? heartbeat === lastHeard : heartbeat?.seq === heard
+  return isKnown ? undefined : heartbeat
+}
 
-  #do(world: World, index: number, effect: Effect): void {
-    const side = sideOf(world, index)
-    switch (effect.type) {
-      case 'announce':
-        side.presence = effect.presence
-        return
-      case 'set-timer':
-        side.timers = `${without(side.timers, effect.name)}${effect.name} `
-        return
-      case 'clear-timer':
-        side.timers = without(side.timers, effect.name)
-        return
-      case 'open-gate':
-      case 'close-gate':
-        side.isGateOpen = effect.type === 'open-gate'
-        return
-      case 'store-record':
-      case 'settle':
-      case 'stop-input':
-      case 'stop':
-      case 'emit-role':
-      case 'emit-mode':
-      case 'emit-resync':
-      case 'emit-split-brain':
-      case 'emit-switchover':
-        return
-      default:
-        this.#serve(world, index, effect)
-    }
-  }
+/** Until the sender's heartbeat changes, the receiver can get it without the slot. */
+export const replaceHeartbeat: Deferred = {
+  name: 'sends a newer heartbeat',
+  when: isOvertaking,
+  isDue: (before, after) => before.heartbeat !== after.heartbeat,
+  run: (side, world) => {
+    peerOf(world, side).heartbeat = side.member.heartbeat
+  },
+}
 
-  #serve(world: World, index: number, effect: Effect): void {
-    const side = sideOf(world, index)
-    switch (effect.type) {
-      case 'begin':
-        return begin(world, index, effect.epoch, effect.over)
-      case 'take-over':
-      case 'go-solo':
-        return promote(world, side, effect.epoch)
-      case 'demote':
-        return demote(side)
-      case 'count-work': {
-        const { length } = side.log
-        return this.post(world, index, {
-          type: 'weighed',
-          alone: length,
-          from: 0,
-          whole: length,
-        })
-      }
-      case 'pause-input':
-        side.isHolding = true
-        return this.#checkDrained(world, index)
-      case 'resume-input':
-        side.isHolding = false
-        return
-      case 'hand-over':
-        return handOver(world, index, effect)
-      case 'accept-hand-over':
-        return succeed(world, index, effect)
-      case 'read-out':
-        while (side.inbound.length > 0) this.#read(world, index)
-        breakLink(world, true)
-        return this.#linkDown(world, index)
-      case 'ask-load':
-        side.follow = undefined
-        side.asked += 1
-        side.awaited = side.asked
-        return push(world, index, { type: 'ask-load', ask: side.asked })
-      case 'drop-load':
-        side.follow = undefined
-        side.awaited = undefined
-        return
-      case 'stop-acknowledging':
-        side.awaited = undefined
-        if (side.follow) side.follow = { ...side.follow, mayAcknowledge: false }
-        return
-      case 'ask-resume': {
-        const { state, log } = side
-        if (state.role !== 'standby') return
-        const { epoch, history } = state
-        return push(world, index, { type: 'ask-resume', epoch, history, frames: log.length })
-      }
-      default:
-        return this.#feed(world, index, effect)
-    }
-  }
+function isOvertaking({ member: { heartbeat } }: Side, receiver: Side): boolean {
+  const older = receiver.heartbeat
+  return heartbeat !== undefined && older !== undefined && older !== heartbeat
+}
 
-  #feed(world: World, index: number, effect: Effect): void {
-    const side = sideOf(world, index)
-    switch (effect.type) {
-      case 'send-load':
-        return this.#sendLoad(world, index, effect.to)
-      case 'postpone-load':
-        return postpone(world, index)
-      case 'refuse-resume':
-        return push(world, index, { type: 'refuse-resume' })
-      case 'resume-stream':
-        return this.#resumeFeed(world, index, effect.to)
-      case 'drop-stream':
-        return dropFeed(world, index)
-      case 'hold-outputs':
-        side.release = 'acknowledged'
-        if (side.feed) side.feed.barrier = side.log.length
-        return this.#checkBarrier(world, index)
-      case 'release-outputs':
-        side.release = 'all'
-        return commit(world, side)
-      case 'send-in-sync':
-        if (side.feed === undefined) return
-        return push(world, index, {
-          type: 'in-sync',
-          epoch: effect.epoch,
-          incarnation: side.feed.to,
-        })
-      default:
-        throw new Broken(`no such effect: ${effect.type}`)
-    }
+function heartbeats(model: Model): Transition[] {
+  const isListening = ({ member: { data } }: Side) => data.life === 'up' && !data.isHung
+  const receive = (side: Side, world: World, heartbeat: Side['heartbeat']) => {
+    side.heartbeat = undefined
+    world.isPartitioned = false
+    if (heartbeat) model.apply(side, world, heartbeat)
   }
+  const requested = (heartbeat: Side['heartbeat']) =>
+    heartbeat ? requestedStepDown(heartbeat.presence) : 0
+  return [
+    {
+      name: 'receives a heartbeat',
+      when: (side) => side.heartbeat !== undefined && isListening(side),
+      run: (side, world) => receive(side, world, side.heartbeat),
+    },
+    {
+      name: 'receives the newest heartbeat',
+      when: (side, peer) => isOvertaking(peer, side) && isListening(side),
+      run: (side, world) => receive(side, world, peerOf(world, side).member.heartbeat),
+    },
+    {
+      name: 'steps down on its heartbeat thread',
+      when: ({ member: { armed, askedToStepDown }, heartbeat }, peer) =>
+        armed !== 0 &&
+        (armed === askedToStepDown ||
+          armed === requested(heartbeat) ||
+          armed === requested(peer.member.heartbeat)),
+      run: model.applying({ type: 'step-down' }),
+    },
+  ]
+}
 
-  #sendLoad(world: World, index: number, to: Incarnation): void {
-    const side = sideOf(world, index)
-    const { log, primaryEpoch, state } = side
-    const ask = side.askedBy
-    if (side.link !== to || primaryEpoch === undefined || state.role !== 'primary' || ask === 0)
-      return
-    side.askedBy = 0
-    side.feed = {
-      to,
-      ask,
-      epoch: primaryEpoch,
-      sent: log.length,
-      acked: log.length,
-      isNear: false,
-      barrier: undefined,
-    }
-    push(world, index, { type: 'load', ask, epoch: primaryEpoch, history: state.history, log })
-  }
+function dataLink(model: Model): Transition[] {
+  const linkUp = memoize((incarnation: Incarnation) => intern({ type: 'link-up', incarnation }))
+  const isReady = ({ member }: Side) => member.isRunning && member.data.link === undefined
+  return [
+    {
+      name: 'reads a packet',
+      when: (side) => side.inbound !== Queue.empty && isReceiving(side),
+      run: (side, world) => {
+        const [packet] = side.inbound.packets
+        side.inbound = side.inbound.rest
+        world.isPartitioned = false
+        if (packet) model.apply(side, world, packet)
+      },
+    },
+    {
+      name: 'sees the link down',
+      when: ({ member, inbound }, _, { isLinkBroken }) =>
+        isLinkBroken &&
+        member.isRunning &&
+        member.data.link !== undefined &&
+        inbound === Queue.empty,
+      run: model.applying({ type: 'link-down' }),
+    },
+    {
+      name: 'the link comes up',
+      isGlobal: true,
+      when: (a, b) => isReady(a) && isReady(b),
+      run: (a, world) => {
+        const { b } = world
+        world.isLinkBroken = false
+        world.isPartitioned = false
+        model.apply(a, world, linkUp(b.member.data.incarnation))
+        model.apply(b, world, linkUp(a.member.data.incarnation))
+      },
+    },
+  ]
+}
 
-  #resumeFeed(world: World, index: number, to: Incarnation): void {
-    const side = sideOf(world, index)
-    const { feed, resumeFrom, primaryEpoch } = side
-    if (feed?.to !== to || primaryEpoch === undefined) return
-    if (resumeFrom < feed.acked || resumeFrom > side.log.length) {
-      return push(world, index, { type: 'refuse-resume' })
-    }
-    feed.sent = resumeFrom
-    push(world, index, { type: 'resume', epoch: primaryEpoch, frames: resumeFrom })
-    pump(world, index)
+/** A `run` that posts an input about the incarnation that the member knows as its peer. */
+function aboutPeer(model: Model, inputOf: (peer: Incarnation) => CoreInput): Transition['run'] {
+  const stimulusOf = memoize((incarnation: Incarnation) => coreInput(inputOf(incarnation)))
+  return (side, world) => {
+    const { peer } = side.member
+    if (peer) model.apply(side, world, stimulusOf(peer.incarnation))
   }
+}
 
-  /** Whether all that was numbered is acknowledged; deliveries are none of this world. */
-  #checkDrained(world: World, index: number): void {
-    const { isHolding, feed, log } = sideOf(world, index)
-    if (isHolding && feed?.acked === log.length) this.post(world, index, { type: 'drained' })
-  }
+export function finding(model: Model, verdict: 'process-gone' | 'unreachable'): Transition['run'] {
+  return aboutPeer(model, (incarnation) => ({ type: 'found', incarnation, verdict }))
+}
 
-  #checkBarrier(world: World, index: number): void {
-    const { feed } = sideOf(world, index)
-    if (feed?.barrier === undefined || feed.acked < feed.barrier) return
-    feed.barrier = undefined
-    this.post(world, index, { type: 'covered', incarnation: feed.to })
-  }
+function verdicts(model: Model): Transition[] {
+  const isGone = ({ member }: Side, { member: { data } }: Side) =>
+    data.life === 'dead' || data.incarnation !== member.peer?.incarnation
+  /** Heartbeats reveal both a hung event loop and its recovery. */
+  const isHeard = (side: Side, peer: Side, world: World) =>
+    side.member.isRunning &&
+    side.member.peer?.condition === 'alive' &&
+    peer.member.data.life === 'up' &&
+    !isGone(side, peer) &&
+    !world.isPartitioned
+  return [
+    {
+      name: 'finds its peer gone',
+      when: (side, peer) =>
+        side.member.isRunning &&
+        (side.member.peer?.condition ?? 'process-gone') !== 'process-gone' &&
+        isGone(side, peer),
+      run: finding(model, 'process-gone'),
+    },
+    {
+      name: 'finds its peer unreachable',
+      isOptional: true,
+      when: (side, peer, world) =>
+        side.member.isRunning &&
+        side.member.peer?.condition === 'alive' &&
+        (world.isPartitioned || (peer.member.data.life === 'stalled' && !isGone(side, peer))),
+      run: finding(model, 'unreachable'),
+    },
+    {
+      name: 'finds its peer hung',
+      when: (side, peer, world) =>
+        peer.member.data.isHung &&
+        side.member.peer?.hungIn === undefined &&
+        isHeard(side, peer, world),
+      run: aboutPeer(model, (incarnation) => ({ type: 'hung', incarnation, frameNo: 0 })),
+    },
+    {
+      name: 'finds that its peer no longer hangs',
+      when: (side, peer, world) =>
+        side.member.peer?.hungIn !== undefined &&
+        !peer.member.data.isHung &&
+        isHeard(side, peer, world),
+      run: aboutPeer(model, (incarnation) => ({ type: 'vouched', incarnation })),
+    },
+  ]
+}
 
-  #read(world: World, index: number): void {
-    const side = sideOf(world, index)
-    const packet = side.inbound.shift()
-    const from = side.link
-    if (packet === undefined || from === undefined) return
-    switch (packet.type) {
-      case 'ask-load':
-        side.askedBy = packet.ask
-        return this.post(world, index, { type: 'load-asked', incarnation: from })
-      case 'ask-resume': {
-        side.resumeFrom = packet.frames
-        const { history } = packet
-        const epoch = epochOf(packet.epoch)
-        return this.post(world, index, { type: 'resume-asked', incarnation: from, epoch, history })
-      }
-      case 'acknowledge':
-        return this.#acknowledged(world, index, packet.epoch, packet.frames)
-      case 'refuse-load':
-        if (packet.ask === side.asked) this.post(world, index, { type: 'load-failed' })
-        return
-      case 'refuse-resume':
-        return this.post(world, index, { type: 'resume-refused', incarnation: from })
-      case 'in-sync': {
-        if (packet.incarnation !== side.incarnation) return
-        const epoch = epochOf(packet.epoch)
-        return this.post(world, index, { type: 'told-in-sync', incarnation: from, epoch })
-      }
-      case 'load': {
-        if (packet.ask !== side.awaited) return
-        side.awaited = undefined
-        side.follow = { epoch: packet.epoch, mayAcknowledge: true }
-        side.log = packet.log
-        const { history } = packet
-        this.post(world, index, { type: 'load-installed', epoch: epochOf(packet.epoch), history })
-        return acknowledge(world, index)
-      }
-      case 'frame':
-        return this.#frame(world, index, packet)
-      case 'hand-over':
-        return this.post(world, index, handedOver(side, from, packet))
-      case 'resume':
-        if (side.follow?.epoch !== packet.epoch || packet.frames !== side.log.length) {
-          return breakLink(world, false)
-        }
-        return acknowledge(world, index)
-    }
+function timers(model: Model): Transition[] {
+  const always = () => true
+  const mayFire: Record<TimerName, (side: Side, peer: Side) => boolean> = {
+    start: model.hasArbiter ? always : mayStartWindowEnd,
+    handover: mayMissHandover,
+    ask: always,
+    reopen: always,
+    steady: always,
+    drain: always,
   }
+  return (Object.keys(mayFire) as TimerName[]).map((name) => ({
+    name: `has its timer '${name}' fire`,
+    when: (side, peer) =>
+      side.member.isRunning && side.member.data.timers.includes(name) && mayFire[name](side, peer),
+    run: model.applying({ type: 'timer', name }),
+  }))
+}
 
-  #frame(world: World, index: number, packet: Extract<Packet, { type: 'frame' }>): void {
-    const side = sideOf(world, index)
-    const { follow } = side
-    if (follow === undefined || packet.epoch < follow.epoch) return
-    if (packet.epoch > follow.epoch) throw new Broken('a frame of an epoch that was not announced')
-    if (packet.frameNo !== side.log.length + 1) {
-      return this.post(world, index, { type: 'out-of-step', reason: 'gap' })
-    }
-    side.log += packet.letter
-    acknowledge(world, index)
-  }
+/** Without an arbiter, the start window must suffice to hear a peer that is not down. */
+function mayStartWindowEnd({ member }: Side, { member: { data } }: Side): boolean {
+  if (data.life === 'dead') return true
+  if (member.peer?.incarnation !== data.incarnation || data.presence === undefined) return false
+  return numberOf(member.peer.presence) === numberOf(data.presence)
+}
 
-  #acknowledged(world: World, index: number, epoch: number, frames: number): void {
-    const side = sideOf(world, index)
-    const { feed } = side
-    if (feed === undefined || feed.epoch !== epoch) return
-    feed.acked = Math.max(feed.acked, frames)
-    commit(world, side)
-    if (!feed.isNear) {
-      feed.isNear = true
-      this.post(world, index, { type: 'near', incarnation: feed.to })
-    }
-    this.#checkBarrier(world, index)
-    this.#checkDrained(world, index)
-  }
+/**
+ * A former primary uses the `handover` timer to request a step-down. For the receiver of an offer,
+ * the verdict on a dead sender comes first.
+ */
+function mayMissHandover({ member }: Side, peer: Side): boolean {
+  const { state } = member.data
+  return peer.member.data.life !== 'dead' || (state.role === 'standby' && !!state.handover)
 }

@@ -1,166 +1,187 @@
 /**
- * Explores breadth first every state that two members can reach, then checks from which of them the
- * pair can recover if no further fault occurs. `transitions.ts` defines the transitions.
- *
- * States are stored as text with a number, and edges as pairs of numbers, so that several hundred
- * thousand fit in memory.
+ * Explores breadth first every state that the model can reach, and then checks from which of them
+ * the pair can recover if no further fault occurs.
  */
 
 import { step } from '#lib/core/step.js'
-import { isHeld, isWhole } from './properties.js'
-import { Laws } from './transitions.js'
-import { type Bounds, Broken, copyOf, firstWorld, isBeyond, keyOf, type World } from './world.js'
+import { Graph } from './graph.js'
+import { isEnabled, type Move, movesOf, successor } from './moves.js'
+import { checkWorld, isRecovered, mustRecover } from './properties.js'
+import { Violation } from './server.js'
+import {
+  type Bounds,
+  firstWorld,
+  hashOf,
+  isOutOfBounds,
+  peerOf,
+  type Side,
+  type World,
+} from './world.js'
 
 export interface Walk {
   readonly states: number
-  /** Steps that led to more than this world looks at. */
-  readonly cutShort: number
-  readonly broken: string | undefined
-  /** States in which the pair is whole. */
-  readonly whole: number
-  /** States from which it cannot be whole again without a new misfortune, or an operator. */
+  /** Transitions to a state with more packets or transfer requests than are explored. */
+  readonly outOfBounds: number
+  /** States that may recover only through such a transition. */
+  readonly undecided: number
+  /** States from which only an operator or a new fault leads to a pair in sync. */
   readonly stuck: number
-  /** The way to one of them in which a member still holds all: there must be none. */
-  readonly deadEnd: string | undefined
+  /**
+   * A violated safety property, or a stuck state from which the pair must recover, with a shortest
+   * trace.
+   */
+  readonly failure: string | undefined
 }
 
-/** Where a state was reached from, and by what. */
-interface Way {
-  readonly from: Way | undefined
-  readonly name: string
-}
-
-interface Found {
-  readonly world: World
-  readonly number: number
-  readonly way: Way | undefined
-}
-
-/** A world that grows past this is wrong, or too large for a test. */
-const maxStates = 4_000_000
-
-export function walk(bounds: Bounds, decide: typeof step = step): Walk {
-  const walker = new Walker(new Laws(bounds, decide))
-  return walker.walk()
+/** Throws if there are more than `maxStates`, which fill about 4 GB. `decide` replaces `step`. */
+export function walk(bounds: Bounds, decide: typeof step = step, maxStates = 15_000_000): Walk {
+  return new Walker(bounds, decide).walk(maxStates)
 }
 
 class Walker {
-  readonly #laws: Laws
-  readonly #numbers = new Map<string, number>()
-  /** Steps that are no misfortune: from, to, from, to ... */
-  readonly #steps: number[] = []
-  readonly #whole: number[] = []
-  /** States with a step beyond the bounds, where nothing is known: that counts as a way on. */
-  readonly #beyond: number[] = []
-  readonly #held = new Map<number, Way | undefined>()
-  #cutShort = 0
-  #edge: Found[] = []
+  readonly #moves: readonly Move[]
+  readonly #movesById: readonly Move[]
+  readonly #maxRequests: number
+  readonly #isStartUpOnly: boolean
+  readonly #first: World
+  readonly #graph = new Graph()
+  readonly #recovered: number[] = []
+  /** States with a transition out of bounds. Nothing is known beyond it, so it is no dead end. */
+  readonly #atBounds: number[] = []
+  readonly #mustRecover: boolean[] = []
+  #frontier: World[] = []
+  #outOfBounds = 0
+  #lastMove = 0
 
-  constructor(laws: Laws) {
-    this.#laws = laws
+  constructor(bounds: Bounds, decide: typeof step) {
+    const { basic, all } = movesOf(bounds, decide)
+    this.#moves = basic
+    this.#isStartUpOnly = bounds.isStartUpOnly ?? false
+    this.#maxRequests = bounds.requests ?? 2
+    this.#movesById = all
+    this.#first = bounds.isEstablished ? establish(this.#moves) : firstWorld()
   }
 
-  walk(): Walk {
-    this.#add(firstWorld(), undefined)
-    while (this.#edge.length > 0 && this.#numbers.size < maxStates) {
-      const edge = this.#edge
-      this.#edge = []
-      for (const found of edge) {
-        const broken = this.#expand(found)
-        if (broken !== undefined) return this.#result(broken)
+  walk(maxStates: number): Walk {
+    this.#add(this.#first, 0, 0)
+    let number = 0
+    while (this.#frontier.length > 0) {
+      if (this.#graph.size > maxStates) throw new Error(`more than ${maxStates} states`)
+      const level = this.#frontier
+      this.#frontier = []
+      for (const world of level) {
+        const violation = this.#expand(world, number++)
+        if (violation) return { ...this.#counts(), undecided: 0, stuck: 0, failure: violation }
       }
     }
-    return this.#result(this.#edge.length > 0 ? `more than ${maxStates} states` : undefined)
+    return this.#checkRecovery()
   }
 
-  /** Everything that may happen in a state; a sentence with the way to it when a promise breaks. */
-  #expand({ world, number, way: from }: Found): string | undefined {
-    for (const { name, run, isFault } of this.#laws.actions(world)) {
-      const next = copyOf(world)
-      const broken = outcome(() => run(next)) ?? this.#laws.brokenPromise(next)
-      const way = { from, name }
-      if (broken !== undefined) return story(broken, way)
-      if (isBeyond(next)) {
-        this.#cutShort += 1
-        if (!isFault) this.#beyond.push(number)
-        continue
+  #checkRecovery(): Walk {
+    const graph = this.#graph
+    const count = (flags: Uint8Array) => flags.reduce((sum, each) => sum + each, 0)
+    const mayRecover = new Uint8Array(graph.size)
+    graph.markReaching(this.#recovered, mayRecover)
+    const recovering = count(mayRecover)
+    graph.markReaching(this.#atBounds, mayRecover)
+    const stuck = graph.size - count(mayRecover)
+    const first = mayRecover.findIndex((each, state) => each === 0 && this.#mustRecover[state])
+    const failure =
+      first < 0 ? undefined : this.#trace('the pair cannot recover', graph.pathTo(first))
+    return { ...this.#counts(), undecided: graph.size - stuck - recovering, stuck, failure }
+  }
+
+  #counts(): Pick<Walk, 'states' | 'outOfBounds'> {
+    return { states: this.#graph.size, outOfBounds: this.#outOfBounds }
+  }
+
+  /** Adds the successors of a state. Returns a trace if a safety property is violated. */
+  #expand(world: World, number: number): string | undefined {
+    this.#graph.expand()
+    if (this.#isLast(world)) return undefined
+    try {
+      for (const move of this.#moves) {
+        if (isEnabled(move, world)) this.#follow(move, world, number)
       }
-      const to = this.#add(next, way)
-      if (!isFault) this.#steps.push(number, to)
+      return undefined
+    } catch (error) {
+      const path = [...this.#graph.pathTo(number), this.#lastMove]
+      if (error instanceof Violation) return this.#trace(error.message, path)
+      throw new Error(this.#trace(String(error), path), { cause: error })
     }
-    return undefined
   }
 
-  #add(world: World, way: Way | undefined): number {
-    const key = keyOf(world)
-    const known = this.#numbers.get(key)
-    if (known !== undefined) return known
-    const number = this.#numbers.size
-    this.#numbers.set(key, number)
-    if (isWhole(world)) this.#whole.push(number)
-    if (isHeld(world)) this.#held.set(number, way)
-    this.#edge.push({ world, number, way })
+  #isLast({ a, b }: World): boolean {
+    return this.#isStartUpOnly && (a.member.role === 'loading' || b.member.role === 'loading')
+  }
+
+  #follow(move: Move, world: World, number: number): void {
+    this.#lastMove = move.id
+    const next = successor(move, world)
+    if (isOutOfBounds(next, this.#maxRequests)) {
+      checkWorld(next)
+      this.#outOfBounds += 1
+      if (!move.isOptional) this.#atBounds.push(number)
+    } else {
+      const target = this.#add(next, number, move.id)
+      if (!move.isOptional) this.#graph.addEdge(target)
+    }
+    const side = move.isOfA ? world.a : world.b
+    const after = (move.isOfA ? next.a : next.b).member
+    for (const { deferred, combined } of move.variants) {
+      const isDue = deferred.isDue(side.member, after)
+      if (isDue && deferred.when(side, peerOf(world, side), world)) {
+        this.#follow(combined, world, number)
+      }
+    }
+  }
+
+  #add(world: World, parent: number, move: number): number {
+    const graph = this.#graph
+    const number = graph.numberOf(hashOf(world, 0x85eb_ca6b | 0), hashOf(world, 0x27d4_eb2f))
+    if (number < graph.size) return number
+    graph.add(parent, move)
+    checkWorld(world)
+    if (this.#isLast(world) || isRecovered(world)) this.#recovered.push(number)
+    this.#mustRecover.push(mustRecover(world))
+    this.#frontier.push(world)
     return number
   }
 
-  #result(broken: string | undefined): Walk {
-    const states = this.#numbers.size
-    const whole = this.#whole.length
-    const base = { states, cutShort: this.#cutShort, broken, whole }
-    if (broken !== undefined) return { ...base, stuck: 0, deadEnd: undefined }
-    const live = reachableBackwards(states, this.#steps, [...this.#whole, ...this.#beyond])
-    let stuck = 0
-    let deadEnd: string | undefined
-    for (let number = 0; number < states; number += 1) {
-      if (live[number] === 1) continue
-      stuck += 1
-      const way = this.#held.get(number)
-      if (way !== undefined) deadEnd ??= story('the pair cannot be whole again', way)
+  /** Replays `path`, and shows beside each transition the state in which it happens. */
+  #trace(title: string, path: readonly number[]): string {
+    const lines = [title]
+    let world = this.#first
+    for (const [position, index] of path.entries()) {
+      const move = this.#movesById[index]
+      if (move === undefined) break
+      const [packet] = (move.isOfA ? world.a : world.b).inbound.packets
+      lines.push(`${summaryOf(world)}: ${move.name.replace('a packet', packet?.type ?? '')}`)
+      // The last one may throw.
+      if (position < path.length - 1) world = successor(move, world)
     }
-    return { ...base, stuck, deadEnd }
+    return lines.join('\n  ')
   }
 }
 
-/** 1 for every state from which one of `goals` can be reached by `steps`. */
-function reachableBackwards(
-  states: number,
-  steps: readonly number[],
-  goals: readonly number[],
-): Uint8Array {
-  // For each state, the last step that leads to it, and for each step the one before: a list each.
-  const last = new Int32Array(states).fill(-1)
-  const before = new Int32Array(steps.length / 2)
-  for (let index = 0; index < before.length; index += 1) {
-    const to = steps[2 * index + 1] ?? 0
-    before[index] = last[to] ?? -1
-    last[to] = index
+/** Runs two new members without faults or inputs until they are paired and idle. */
+function establish(moves: readonly Move[]): World {
+  let world = firstWorld()
+  for (let count = 0; count < 1000; count += 1) {
+    const move = moves.find((each) => !each.isOptional && isEnabled(each, world))
+    if (move === undefined && isRecovered(world)) return world
+    if (move !== undefined) world = successor(move, world)
   }
-  const seen = new Uint8Array(states)
-  const queue = [...new Set(goals)]
-  for (const goal of queue) seen[goal] = 1
-  for (let next = queue.pop(); next !== undefined; next = queue.pop()) {
-    for (let index = last[next] ?? -1; index >= 0; index = before[index] ?? -1) {
-      const from = steps[2 * index] ?? 0
-      if (seen[from] === 1) continue
-      seen[from] = 1
-      queue.push(from)
-    }
-  }
-  return seen
+  throw new Error(`the members do not pair: ${summaryOf(world)}`)
 }
 
-function outcome(run: () => void): string | undefined {
-  try {
-    run()
-    return undefined
-  } catch (error) {
-    if (error instanceof Broken) return error.message
-    throw error
+function summaryOf({ a, b, stored: { record } }: World): string {
+  const describe = ({ member: { data } }: Side) => {
+    const { self, life, state, log } = data
+    if (life === 'dead') return `${self} down`
+    const role = state.role === 'primary' ? state.mode : state.role
+    return `${self} ${role}${'epoch' in state ? ` ${state.epoch}` : ''} [${log}]`
   }
-}
-
-function story(broken: string, last: Way): string {
-  const names: string[] = []
-  for (let way: Way | undefined = last; way; way = way.from) names.unshift(way.name)
-  return [broken, ...names].join('\n  ')
+  const inSync = record?.inSync.map(({ member }) => member).join('+')
+  return `${describe(a)}, ${describe(b)}${record ? `, record ${record.epoch} ${inSync}` : ''}`
 }

@@ -1,320 +1,161 @@
 /**
- * A model of two members, small enough to explore exhaustively: its contents, and when two worlds
- * are equal. `transitions.ts` defines the transitions.
- *
- * A member is its core state plus what its server and heartbeat thread hold: a log with one letter
- * per frame, a replication stream, a transfer request, one heartbeat in transit and a queue of
- * packets. The model has no time.
+ * The state of the model: two members, the messages between them, and an optional arbiter. The
+ * model has no time. All parts are immutable and interned, so a world is cheap to copy and to hash.
  */
 
-import type { Presence, State } from '#lib/core/state.js'
-import { initialState } from '#lib/core/step.js'
-import { type HistoryId, type Incarnation, incarnationOf } from '#lib/util/branded.js'
+import type { ArbiterRecord } from '#lib/core/state.js'
+import { incarnationOf } from '#lib/util/branded.js'
+import { type Interned, intern } from './intern.js'
+import { Queue } from './link.js'
+import { deadMember, type Heartbeat, type Member, memberOf } from './member.js'
+import type { Log, Stimulus, Swap } from './server.js'
 
-/** How often what may happen at all. */
-export interface Bounds {
-  readonly frames: number
-  readonly deaths: number
-  readonly stalls: number
-  readonly cuts: number
-  readonly closes: number
-  readonly switchovers: number
-  /** An event loop that hangs, for as long as it likes. */
-  readonly hangs: number
-  /** A follower loses sync, or is asked to step down because it acknowledges too late. */
-  readonly renouncements: number
-  readonly onLoss: 'wait' | 'go'
+export const faults = [
+  'deaths',
+  'stalls',
+  'closes',
+  'cuts',
+  'hangs',
+  'stepDowns',
+  'switchovers',
+  'partitions',
+] as const
+
+export type Fault = (typeof faults)[number]
+
+/** What one search covers. Each fault happens at most as often as given, up to 7 times. */
+export interface Bounds extends Readonly<Partial<Record<Fault, number>>> {
+  readonly hasArbiter?: boolean
+  /** Start from an idle pair in sync, instead of two members that are down. */
+  readonly isEstablished?: boolean
+  /** A member that has ended restarts only once its peer has finished reacting to that. */
+  readonly restartsLate?: boolean
+  /** There is no data link, and the search ends as soon as a member follows the other. */
+  readonly isStartUpOnly?: boolean
+  /** The longest log. Default: 1. */
+  readonly frames?: number
+  /** Transfer requests in a row on one link, counting the one that paired. Default: 2. */
+  readonly requests?: number
+  /** Default: `'wait'`. */
+  readonly onLoss?: 'wait' | 'go'
 }
 
-/** A promise of the pair is broken in this world. */
-export class Broken extends Error {}
+/** The arbiter's record, if it has one. */
+export type Stored = Interned<{ record: ArbiterRecord | undefined }>
 
-export type Packet =
-  | { readonly type: 'refuse-resume' }
-  | { readonly type: 'ask-load' | 'refuse-load'; readonly ask: number }
-  | {
-      readonly type: 'ask-resume'
-      readonly epoch: number
-      readonly history: HistoryId
-      readonly frames: number
-    }
-  | {
-      readonly type: 'load'
-      readonly ask: number
-      readonly epoch: number
-      readonly history: HistoryId
-      readonly log: string
-    }
-  | {
-      readonly type: 'frame'
-      readonly epoch: number
-      readonly frameNo: number
-      readonly letter: string
-    }
-  | { readonly type: 'acknowledge' | 'resume'; readonly epoch: number; readonly frames: number }
-  | { readonly type: 'in-sync'; readonly epoch: number; readonly incarnation: Incarnation }
-  | {
-      readonly type: 'hand-over'
-      readonly former: number
-      readonly epoch: number
-      readonly frames: number
-      readonly ask: number
-    }
-
-export interface Heartbeat {
-  readonly incarnation: Incarnation
-  readonly presence: Presence
-  readonly seq: bigint
-  readonly answered: bigint
-}
-
-export interface Feed {
-  readonly to: Incarnation
-  /** The ask that its load answers. */
-  readonly ask: number
-  readonly epoch: number
-  sent: number
-  acked: number
-  isNear: boolean
-  barrier: number | undefined
-}
-
-/** One member: its core state, and what its server and heartbeat thread hold. */
+/** One member, and the messages in transit that concern it. */
 export interface Side {
-  life: 'up' | 'still' | 'waking' | 'dead'
-  incarnation: Incarnation
-  state: State
-  presence: Presence | undefined
-  /** Heartbeats are numbered by the stalls before them. `heard`: the peer's newest. */
-  seq: bigint
-  heard: bigint
-  /** Numbers for the draw that were used up: no two are alike. */
-  draws: bigint
-  isGateOpen: boolean
-  isHung: boolean
-  /** The epoch from which the heartbeat thread stepped down, until the core learns of it; or 0. */
-  gaveUp: number
-  timers: string
-  log: string
-  primaryEpoch: number | undefined
-  release: 'all' | 'acknowledged'
-  /** Intake is held for a switchover. */
-  isHolding: boolean
-  /** The newest request number of the member that handed over. */
-  askOfFormer: number
-  feed: Feed | undefined
-  follow: { readonly epoch: number; readonly mayAcknowledge: boolean } | undefined
-  /** Transfer requests so far on this link. `awaited`: the one that is still pending. */
-  asked: number
-  awaited: number | undefined
-  /** The newest ask of the other that is not answered; 0: none. */
-  askedBy: number
-  resumeFrom: number
-  /** The incarnation at the other end, while this side takes the link for up. */
-  link: Incarnation | undefined
-  /** The peer's latest heartbeat, not received yet. */
+  member: Member
+  /** A heartbeat of the peer. */
   heartbeat: Heartbeat | undefined
-  /** Packets on their way to this side. */
-  inbound: Packet[]
+  inbound: Queue
+  /** Its claim, on the way to the arbiter. */
+  request: Swap | undefined
+  isWithdrawn: boolean
+  /** The arbiter's answer to that claim. */
+  reply: Interned<Stimulus> | undefined
+  /** A notification or a reply to a read, with a record that has been replaced since. */
+  outdated: Stored | undefined
 }
 
 export interface World {
-  readonly sides: readonly [Side, Side]
+  readonly a: Side
+  readonly b: Side
   isLinkBroken: boolean
-  /** The letter of each frame that was accepted or released in this history. */
-  promised: string
-  histories: number
-  deaths: number
-  stalls: number
-  cuts: number
-  closes: number
-  switchovers: number
-  hangs: number
-  renouncements: number
+  isPartitioned: boolean
+  stored: Stored
+  /** Claims in transit whose senders have died or stopped. */
+  orphans: Interned<{ swaps: readonly Swap[] }> | undefined
+  /** The frames that were accepted or released in the newest history. */
+  committed: Log
+  /** How often each fault has happened, in three bits each. */
+  faults: number
 }
 
-const longestQueue = 4
-const maxRequests = 2
-
-export function other(side: number): 0 | 1 {
-  return side === 0 ? 1 : 0
-}
-
-export function sideOf(world: World, side: number): Side {
-  return side === 0 ? world.sides[0] : world.sides[1]
-}
-
-export function blankSide(incarnation: Incarnation): Side {
-  return {
-    life: 'dead',
-    incarnation,
-    state: initialState(1n),
-    presence: undefined,
-    seq: 0n,
-    heard: 0n,
-    draws: 0n,
-    isGateOpen: false,
-    isHung: false,
-    gaveUp: 0,
-    timers: '',
-    log: '',
-    primaryEpoch: undefined,
-    release: 'all',
-    isHolding: false,
-    askOfFormer: 0,
-    feed: undefined,
-    follow: undefined,
-    asked: 0,
-    awaited: undefined,
-    askedBy: 0,
-    resumeFrom: 0,
-    link: undefined,
-    heartbeat: undefined,
-    inbound: [],
-  }
-}
-
-export function drawOf({ incarnation, draws }: Side): bigint {
-  return incarnation * 16n + draws
-}
-
-/** Both members are down; nothing was ever promised. */
+/** Both members are down, and no history has begun. */
 export function firstWorld(): World {
+  const side = (member: Member): Side => ({
+    member,
+    heartbeat: undefined,
+    inbound: Queue.empty,
+    request: undefined,
+    isWithdrawn: false,
+    reply: undefined,
+    outdated: undefined,
+  })
   return {
-    sides: [blankSide(incarnationOf(10n)), blankSide(incarnationOf(20n))],
+    a: side(memberOf(deadMember('a', incarnationOf(10n)))),
+    b: side(memberOf(deadMember('b', incarnationOf(20n)))),
     isLinkBroken: true,
-    promised: '',
-    histories: 0,
-    deaths: 0,
-    stalls: 0,
-    cuts: 0,
-    closes: 0,
-    switchovers: 0,
-    hangs: 0,
-    renouncements: 0,
+    isPartitioned: false,
+    stored: intern({ record: undefined }),
+    orphans: undefined,
+    committed: intern({ history: undefined, frames: '' }),
+    faults: 0,
   }
 }
 
-/** A copy that can be changed without touching `world`. */
+/** Spelled out, because this is several times faster than spreading. */
 export function copyOf(world: World): World {
-  const [a, b] = world.sides
-  return { ...world, sides: [copyOfSide(a), copyOfSide(b)] }
+  const { isLinkBroken, isPartitioned, stored, orphans, committed, faults } = world
+  const a = copyOfSide(world.a)
+  const b = copyOfSide(world.b)
+  return { a, b, isLinkBroken, isPartitioned, stored, orphans, committed, faults }
 }
 
 function copyOfSide(side: Side): Side {
-  const feed = side.feed && { ...side.feed }
-  return { ...side, feed, inbound: [...side.inbound] }
+  const { member, heartbeat, inbound, request, isWithdrawn, reply, outdated } = side
+  return { member, heartbeat, inbound, request, isWithdrawn, reply, outdated }
 }
 
-export function acknowledge(world: World, index: number): void {
-  const { follow, log } = sideOf(world, index)
-  if (!follow?.mayAcknowledge) return
-  push(world, index, { type: 'acknowledge', epoch: follow.epoch, frames: log.length })
+export function peerOf(world: World, side: Side): Side {
+  return side === world.a ? world.b : world.a
 }
 
-export function pump(world: World, index: number): void {
-  const side = sideOf(world, index)
-  const { feed, log } = side
-  if (feed === undefined || side.link !== feed.to) return
-  for (; feed.sent < log.length; feed.sent += 1) {
-    const letter = log.charAt(feed.sent)
-    push(world, index, { type: 'frame', epoch: feed.epoch, frameNo: feed.sent + 1, letter })
-  }
+/** What one occurrence of `fault` adds to `World.faults`. */
+export function unitOf(fault: Fault): number {
+  return 8 ** faults.indexOf(fault)
 }
 
-export function push(world: World, from: number, packet: Packet): void {
-  if (sideOf(world, from).link === undefined || world.isLinkBroken) return
-  const { inbound } = sideOf(world, other(from))
-  inbound.push(packet)
+export function countOf(world: World, unit: number): number {
+  return (world.faults / unit) & 7
 }
 
-export function postpone(world: World, index: number): void {
-  const side = sideOf(world, index)
-  if (side.askedBy !== 0) push(world, index, { type: 'refuse-load', ask: side.askedBy })
-  side.askedBy = 0
-}
-
-export function dropFeed(world: World, index: number): void {
-  const side = sideOf(world, index)
-  const { feed } = side
-  side.feed = undefined
-  if (feed && side.link === feed.to) push(world, index, { type: 'refuse-load', ask: feed.ask })
-}
-
-export function breakLink(world: World, isKept: boolean): void {
+export function breakLink(world: World, contents: 'kept' | 'lost'): void {
   world.isLinkBroken = true
-  if (isKept) return
-  for (const side of world.sides) side.inbound.length = 0
+  if (contents === 'kept') return
+  world.a.inbound = Queue.empty
+  world.b.inbound = Queue.empty
 }
 
-/** Whether more stands on the link than this world looks at. */
-export function isBeyond(world: World): boolean {
-  return world.sides.some(
-    ({ inbound, asked }) => inbound.length > longestQueue || asked > maxRequests,
-  )
+const maxQueued = 4
+
+/** Whether the link holds more packets, or has seen more transfer requests, than are explored. */
+export function isOutOfBounds({ a, b }: World, maxRequests: number): boolean {
+  const queued = Math.max(a.inbound.packets.length, b.inbound.packets.length)
+  return queued > maxQueued || Math.max(a.member.data.asked, b.member.data.asked) > maxRequests
 }
 
-const numbers = new WeakMap<object, number>()
-const numbersByText = new Map<string, number>()
-
-/** The same number for equal values. */
-export function numberOf(value: object): number {
-  const known = numbers.get(value)
-  if (known !== undefined) return known
-  const text = textOf(value)
-  const number = numbersByText.get(text) ?? numbersByText.size
-  numbersByText.set(text, number)
-  numbers.set(value, number)
-  return number
+/** A 32-bit hash of everything in `world`. Different odd multipliers give independent hashes. */
+export function hashOf(world: World, multiplier: number): number {
+  const flags = world.faults * 4 + (world.isLinkBroken ? 2 : 0) + (world.isPartitioned ? 1 : 0)
+  let hash = mix(multiplier, flags, multiplier)
+  hash = mix(hash, world.stored.id, multiplier)
+  hash = mix(hash, world.orphans?.id ?? 0, multiplier)
+  hash = mix(hash, world.committed.id, multiplier)
+  return mixSide(mixSide(hash, world.a, multiplier), world.b, multiplier)
 }
 
-/**
- * The same text for equal values: fields in the order in which they were made, the same for one
- * type.
- */
-export function textOf(value: object): string {
-  let text = ''
-  for (const [name, part] of Object.entries(value)) {
-    // The count of failed loads sets a delay and nothing else; here it would only count up.
-    if (name === 'failures' || part === undefined) continue
-    const isPlain = typeof part !== 'object' || part === null
-    text += `${name}:${isPlain ? part : numberOf(part)} `
-  }
-  return text
+function mixSide(seed: number, side: Side, multiplier: number): number {
+  let hash = mix(seed, side.member.id, multiplier)
+  hash = mix(hash, side.heartbeat?.id ?? 0, multiplier)
+  hash = mix(hash, side.inbound.id, multiplier)
+  hash = mix(hash, (side.request?.id ?? 0) * 2 + (side.isWithdrawn ? 1 : 0), multiplier)
+  hash = mix(hash, side.reply?.id ?? 0, multiplier)
+  return mix(hash, side.outdated?.id ?? 0, multiplier)
 }
 
-/** The same text for equal worlds. */
-export function keyOf(world: World): string {
-  const { sides, isLinkBroken, promised, histories } = world
-  const { deaths, stalls, cuts, closes, switchovers, hangs, renouncements } = world
-  const happened = `${deaths}${stalls}${cuts}${closes}${switchovers}${hangs}${renouncements}`
-  const counts = `${happened}${isLinkBroken ? '-' : '+'}`
-  return `${counts}${promised} ${histories}|${keyOfSide(sides[0])}|${keyOfSide(sides[1])}`
-}
-
-function keyOfSide(side: Side): string {
-  const {
-    life,
-    incarnation,
-    state,
-    presence,
-    seq,
-    heard,
-    draws,
-    isGateOpen,
-    isHung,
-    gaveUp,
-    timers,
-    log,
-  } = side
-  const { primaryEpoch, release, feed, follow, asked, awaited, askedBy } = side
-  const { resumeFrom, link, heartbeat, inbound } = side
-  const own = `${life} ${incarnation} ${seq} ${heard} ${draws} ${numberOf(state)} ${log}`
-  const gate = `${isGateOpen ? '+' : '-'}${isHung ? '!' : ''}${gaveUp || ''}${side.isHolding ? 'h' : ''}${side.askOfFormer} `
-  const requests = `${resumeFrom} ${asked} ${awaited} ${askedBy}`
-  const duties = `${gate}${timers}${primaryEpoch} ${release} ${requests}`
-  const ends = `${feed ? numberOf({ ...feed }) : ''} ${follow ? numberOf(follow) : ''} ${link}`
-  const announced = `${presence ? numberOf(presence) : ''} ${heartbeat ? numberOf(heartbeat) : ''}`
-  const moving = `${announced} ${inbound.map(numberOf)}`
-  return `${own},${duties},${ends},${moving}`
+function mix(hash: number, value: number, multiplier: number): number {
+  const product = Math.imul(hash ^ value, multiplier)
+  return product ^ (product >>> 15)
 }

@@ -1,0 +1,93 @@
+/** Wrong versions of `step`. A search that misses them would prove nothing. */
+
+import { step } from '#lib/core/step.js'
+import { epochOf } from '#lib/util/branded.js'
+import type { Bounds } from './world.js'
+
+export interface Mutation {
+  readonly bounds: Bounds
+  readonly decide: typeof step
+  /** The property that must fail. */
+  readonly expected: RegExp
+}
+
+const lostInput = /^(the|a) .* lacks what was accepted|^two inputs|^two members may send/
+const arbitrated = { hasArbiter: true, isEstablished: true, restartsLate: true }
+
+export const mutations: Readonly<Record<string, Mutation>> = {
+  'a stalled follower believes an old "in sync"': {
+    bounds: { stalls: 1 },
+    expected: lostInput,
+    decide: (state, event, config) =>
+      state.role === 'loading' && event.type === 'stalled'
+        ? { state, effects: [] }
+        : step(state, event, config),
+  },
+  'a primary continues without a standby that is late': {
+    bounds: { stepDowns: 1 },
+    expected: lostInput,
+    decide: (state, event, config) => {
+      if (event.type !== 'ack-timeout' || !state.peer) return step(state, event, config)
+      const { incarnation } = state.peer
+      return step(state, { ...event, type: 'found', incarnation, verdict: 'unreachable' }, config)
+    },
+  },
+  'a member forgets that its heartbeat thread stepped down': {
+    bounds: { stepDowns: 1, hangs: 1 },
+    expected: lostInput,
+    decide: (state, event, config) =>
+      event.type === 'fenced' ? { state, effects: [] } : step(state, event, config),
+  },
+  'a follower becomes standby before in-sync': {
+    bounds: { deaths: 1 },
+    expected: lostInput,
+    decide: (state, event, config) => {
+      const next = step(state, event, config)
+      if (event.type !== 'load-installed' || next.state.role !== 'loading') return next
+      const { incarnation } = next.state.peer ?? config
+      return step(next.state, { ...event, type: 'told-in-sync', incarnation }, config)
+    },
+  },
+  'two empty members do not echo the draw': {
+    bounds: { frames: 0, deaths: 1 },
+    expected: /^the pair cannot recover/,
+    decide: (state, event, config) => {
+      const next = step(state, event, config)
+      if (next.state.role !== 'starting' || event.type !== 'heard') return next
+      return { ...next, effects: next.effects.filter(({ type }) => type !== 'announce') }
+    },
+  },
+  'a grant that a closed peer has used counts as abandoned': {
+    bounds: { ...arbitrated, stalls: 1, closes: 1 },
+    expected: /^a new primary lacks what was accepted/,
+    decide: (state, event, config) => {
+      if (event.type !== 'heard' || event.presence.role !== 'stopped' || state.role !== 'primary') {
+        return step(state, event, config)
+      }
+      const epoch = epochOf(Math.min(event.presence.epoch, state.epoch))
+      return step(state, { ...event, presence: { ...event.presence, epoch } }, config)
+    },
+  },
+  'a verdict replaces the claim': {
+    bounds: { ...arbitrated, partitions: 1 },
+    expected: lostInput,
+    decide: (state, event, config) =>
+      step(state, event, { ...config, hasArbiter: event.type !== 'found' }),
+  },
+  'a restarted member ignores who is in sync in the record': {
+    bounds: { hasArbiter: true, isEstablished: true, deaths: 1 },
+    expected: /^a history begins/,
+    decide: (state, event, config) =>
+      state.role === 'starting' && event.type === 'kept' && event.kept
+        ? step(state, { ...event, kept: { ...event.kept, inSync: [] } }, config)
+        : step(state, event, config),
+  },
+  'a standby ignores the grant of its claim': {
+    bounds: { ...arbitrated, deaths: 1 },
+    expected: /^the pair cannot recover/,
+    decide: (state, event, config) =>
+      state.role === 'standby' && event.type === 'granted'
+        ? { state, effects: [] }
+        : step(state, event, config),
+  },
+}

@@ -1,0 +1,548 @@
+/**
+ * How one member reacts to a stimulus: the real `step` decides, and a model of the server executes
+ * the effects. It makes none of the core's decisions.
+ *
+ * A reaction depends only on the member, so each is computed once and used in many worlds.
+ */
+
+import type { Effect, Transition } from '#lib/core/effect.js'
+import type { CoreInput, TimerName } from '#lib/core/event.js'
+import { brokenInvariant } from '#lib/core/invariants.js'
+import type { ArbiterRecord, CoreConfig, State } from '#lib/core/state.js'
+import { initialState, type step } from '#lib/core/step.js'
+import {
+  epochOf,
+  type HistoryId,
+  type Incarnation,
+  incarnationOf,
+  instant,
+  millis,
+} from '#lib/util/branded.js'
+import { type Interned, intern, numberOf } from './intern.js'
+import type { Packet, Queue } from './link.js'
+import { deadMember, type Heartbeat, type Member, type MemberData, memberOf } from './member.js'
+
+/** A safety property does not hold. */
+export class Violation extends Error {}
+
+export type Stimulus =
+  | Packet
+  | Heartbeat
+  | { readonly type: 'core'; readonly input: CoreInput }
+  | { readonly type: 'timer'; readonly name: TimerName }
+  | { readonly type: 'link-up'; readonly incarnation: Incarnation }
+  | { readonly type: 'input'; readonly letter: string }
+  | { readonly type: 'start' | 'die' | 'stall' | 'wake' | 'notice-stall' | 'hang' | 'unhang' }
+  | { readonly type: 'step-down' | 'link-down' | 'forget-requests' }
+
+/** The first frames of a history. */
+export type Log = Interned<{ history: HistoryId | undefined; frames: string }>
+
+export type Swap = Interned<{ expected: ArbiterRecord | undefined; next: ArbiterRecord }>
+
+/** What a reaction does to the rest of the world. */
+export type Output =
+  | { readonly type: 'send'; readonly packet: Interned<Packet> }
+  | { readonly type: 'claim'; readonly swap: Swap }
+  | { readonly type: 'begin' | 'promote' | 'commit-alone' | 'commit'; readonly log: Log }
+  | { readonly type: 'withdraw-claim' | 'read-out' | 'reset-link' }
+
+export interface Reaction {
+  readonly member: Member
+  readonly outputs: readonly Output[]
+  /** The inbound queue that it depends on, if it read all of it. */
+  readonly readOut: Queue | undefined
+}
+
+export interface Setup {
+  readonly decide: typeof step
+  readonly hasArbiter: boolean
+  readonly hasSwitchovers: boolean
+  readonly onLoss: CoreConfig['onLoss']
+}
+
+/** Computes and caches reactions. */
+export class Reactions {
+  readonly #setup: Setup
+  /** By member ID and stimulus ID. There are several only if they depend on the inbound queue. */
+  readonly #known: Map<number, Reaction[]>[] = []
+  readonly #steps = new Map<string, Transition<State>>()
+
+  constructor(setup: Setup) {
+    this.#setup = setup
+  }
+
+  of(member: Member, stimulus: Interned<Stimulus>, inbound: Queue): Reaction {
+    while (this.#known.length <= member.id) this.#known.push(new Map())
+    const byStimulus = this.#known[member.id]
+    const known = byStimulus?.get(stimulus.id) ?? []
+    for (const reaction of known) {
+      if (reaction.readOut === undefined || reaction.readOut === inbound) return reaction
+    }
+    const server = new Server(member, inbound, (data, input) => this.#step(data, input))
+    const reaction = server.react(stimulus)
+    byStimulus?.set(stimulus.id, [...known, reaction])
+    return reaction
+  }
+
+  #step(data: MemberData, input: CoreInput): Transition<State> {
+    const key = `${data.incarnation} ${data.draws} ${numberOf(data.state)} ${numberOf(input)}`
+    const transition = this.#steps.get(key) ?? decide(this.#setup, data, input)
+    this.#steps.set(key, transition)
+    return transition
+  }
+}
+
+/**
+ * Calls `step`. Random IDs must be distinct, but a counter would make states differ by the way to
+ * them. A step that claims or begins a history is therefore repeated with entropy that is derived
+ * from what it writes.
+ */
+function decide(setup: Setup, data: MemberData, input: CoreInput): Transition<State> {
+  const { self, incarnation, state } = data
+  const config: CoreConfig = {
+    self,
+    incarnation,
+    settings: 1n,
+    startWindow: millis(1),
+    window: millis(1),
+    hasArbiter: setup.hasArbiter,
+    headStart: millis(0),
+    onLoss: setup.onLoss,
+    onSuspect: 'retry',
+    onStuckDeliver: 'retry',
+    reunion: 'more-work',
+  }
+  const draw = drawOf(data) + 1n
+  const run = (entropy: bigint) =>
+    setup.decide(state, { ...input, now: instant(0), wall: 0, entropy }, config)
+  const first = run(draw)
+  const id = first.effects.map(idOf).findLast((each) => each !== undefined)
+  const transition = id === undefined ? first : run((id << 64n) | (incarnation * 16n))
+  const broken = brokenInvariant(state, transition.state, config)
+  if (broken) throw new Violation(`${self}: ${broken}`)
+  return { state: simplify(transition.state, setup), effects: transition.effects }
+}
+
+/** Forgets the peer's past claims where they cannot raise the epoch of a hand-over. */
+function simplify(state: State, { hasSwitchovers }: Setup): State {
+  const { peer, highest } = state
+  if (peer === undefined || (hasSwitchovers && peer.claimed > highest)) return state
+  return { ...state, peer: { ...peer, claimed: epochOf(0) } }
+}
+
+/**
+ * The epoch, and in the low byte the number of earlier records of that epoch. No two records that
+ * the arbiter stores get the same ID. A member reuses one only after its claim has failed for good.
+ */
+function idOf(effect: Effect): bigint | undefined {
+  if (effect.type === 'begin') return BigInt(effect.epoch) << 8n
+  if (effect.type !== 'claim') return undefined
+  const { expected, next } = effect
+  return expected?.epoch === next.epoch ? (expected.claim >> 64n) + 1n : BigInt(next.epoch) << 8n
+}
+
+function drawOf({ incarnation, draws }: MemberData): bigint {
+  return incarnation * 16n + draws
+}
+
+/** Computes one reaction on a copy of the member. */
+class Server {
+  #data: MemberData
+  readonly #inbound: Queue
+  readonly #step: (data: MemberData, input: CoreInput) => Transition<State>
+  readonly #outputs: Output[] = []
+  #hasReadOut = false
+  /** From the `ask-resume` or `hand-over` that is being handled. */
+  #resumeFrom = 0
+  #askOfFormer = 0
+
+  constructor(
+    member: Member,
+    inbound: Queue,
+    step: (data: MemberData, input: CoreInput) => Transition<State>,
+  ) {
+    this.#data = { ...member.data }
+    this.#inbound = inbound
+    this.#step = step
+  }
+
+  react(stimulus: Stimulus): Reaction {
+    this.#handle(stimulus)
+    const data = this.#data
+    // Resyncs never follow each other closely enough for a back-off.
+    if (data.timers.includes('steady')) this.#handle({ type: 'timer', name: 'steady' })
+    if (data.state.peer?.condition !== 'alive') data.lastHeard = undefined
+    if (data.state.kept !== undefined) data.isReading = false
+    const readOut = this.#hasReadOut ? this.#inbound : undefined
+    return { member: memberOf(data), outputs: this.#outputs, readOut }
+  }
+
+  #handle(stimulus: Stimulus): void {
+    const data = this.#data
+    switch (stimulus.type) {
+      case 'core':
+        return this.#post(stimulus.input)
+      case 'timer':
+        data.timers = data.timers.filter((name) => name !== stimulus.name)
+        return this.#post({ type: 'timer', name: stimulus.name })
+      case 'heartbeat': {
+        const { incarnation, presence, seq, answered } = stimulus
+        data.heard = seq
+        data.lastHeard = stimulus
+        return this.#post({ type: 'heard', incarnation, presence, answered })
+      }
+      case 'start':
+        data.incarnation = incarnationOf(data.incarnation + 1n)
+        data.life = 'up'
+        data.state = initialState(drawOf(data))
+        return this.#post({ type: 'opened' })
+      case 'die':
+        this.#data = deadMember(data.self, data.incarnation)
+        return
+      case 'stall':
+      case 'wake':
+        data.life = stimulus.type === 'stall' ? 'stalled' : 'waking'
+        data.isGateOpen = false
+        return
+      case 'notice-stall':
+        data.life = 'up'
+        data.seq += 1n
+        return this.#post({ type: 'stalled', seq: data.seq })
+      case 'hang':
+      case 'unhang':
+        data.isHung = stimulus.type === 'hang'
+        return
+      case 'step-down':
+        data.steppedDown = 'epoch' in data.state ? data.state.epoch : 0
+        data.isGateOpen = false
+        return
+      case 'input':
+        data.log += stimulus.letter
+        this.#pump()
+        return this.#commit()
+      case 'link-up':
+        data.link = stimulus.incarnation
+        return this.#post({ type: 'link-up', incarnation: stimulus.incarnation })
+      case 'link-down':
+        return this.#linkDown()
+      case 'forget-requests':
+        data.asked = 0
+        return
+      default:
+        return this.#read(stimulus)
+    }
+  }
+
+  /** Posts an input to the core. A step-down by the heartbeat thread is handled first. */
+  #post(input: CoreInput): void {
+    const data = this.#data
+    const { steppedDown } = data
+    data.steppedDown = 0
+    if (steppedDown !== 0) this.#post({ type: 'fenced', epoch: epochOf(steppedDown) })
+    const { state, effects } = this.#step(data, input)
+    if (state.role === 'starting' && state.draw !== drawOf(data)) data.draws += 1n
+    data.state = state
+    for (const effect of effects) this.#execute(effect)
+  }
+
+  #execute(effect: Effect): void {
+    const data = this.#data
+    switch (effect.type) {
+      case 'announce':
+        data.presence = effect.presence
+        return
+      case 'set-timer':
+        data.timers = [...new Set([...data.timers, effect.name])].sort()
+        return
+      case 'clear-timer':
+        data.timers = data.timers.filter((name) => name !== effect.name)
+        return
+      case 'open-gate':
+      case 'close-gate':
+        data.isGateOpen = effect.type === 'open-gate'
+        return
+      case 'read-arbiter':
+        data.isReading = true
+        return
+      case 'claim': {
+        const { expected, next } = effect
+        return this.#output({ type: 'claim', swap: intern({ expected, next }) })
+      }
+      case 'withdraw-claim':
+        return this.#output({ type: 'withdraw-claim' })
+      case 'store-record':
+      case 'settle':
+      case 'stop-input':
+      case 'stop':
+        return
+      default:
+        if (!effect.type.startsWith('emit-')) this.#changeRole(effect)
+    }
+  }
+
+  #changeRole(effect: Effect): void {
+    const data = this.#data
+    switch (effect.type) {
+      case 'begin':
+        if (effect.over === 'nothing') data.log = ''
+        this.#output({ type: 'begin', log: this.#log(0) })
+        return this.#promote(effect.epoch, 'all')
+      case 'take-over':
+      case 'go-solo':
+        return this.#promote(effect.epoch, 'all')
+      case 'demote':
+        return this.#demote()
+      case 'count-work':
+        return this.#post({
+          type: 'weighed',
+          alone: data.log.length,
+          from: 0,
+          whole: data.log.length,
+        })
+      case 'pause-input':
+      case 'resume-input':
+        data.isPaused = effect.type === 'pause-input'
+        return this.#checkDrained()
+      case 'hand-over': {
+        const { former, epoch } = effect
+        this.#demote()
+        data.follow = { epoch, mayAcknowledge: true }
+        data.awaited = undefined
+        const frames = data.log.length
+        return this.#send({ type: 'hand-over', former, epoch, frames, ask: data.asked })
+      }
+      case 'accept-hand-over': {
+        const { epoch, standby: to } = effect
+        const frames = data.log.length
+        const progress = { sent: frames, acked: frames, isNear: true, barrier: undefined }
+        data.feed = { to, ask: this.#askOfFormer, epoch, ...progress }
+        this.#promote(epoch, 'acknowledged')
+        if (data.link === to) this.#send({ type: 'resume', epoch, frames })
+        return
+      }
+      default:
+        return this.#follow(effect)
+    }
+  }
+
+  #follow(effect: Effect): void {
+    const data = this.#data
+    switch (effect.type) {
+      case 'read-out':
+        this.#hasReadOut = true
+        for (const packet of this.#inbound.packets) this.#read(packet)
+        this.#output({ type: 'read-out' })
+        return this.#linkDown()
+      case 'ask-load':
+        data.follow = undefined
+        data.asked += 1
+        data.awaited = data.asked
+        return this.#send({ type: 'ask-load', ask: data.asked })
+      case 'drop-load':
+        data.follow = undefined
+        data.awaited = undefined
+        return
+      case 'stop-acknowledging':
+        data.awaited = undefined
+        data.follow &&= { ...data.follow, mayAcknowledge: false }
+        return
+      case 'ask-resume': {
+        if (data.state.role !== 'standby') return
+        const { epoch, history } = data.state
+        return this.#send({ type: 'ask-resume', epoch, history, frames: data.log.length })
+      }
+      default:
+        return this.#stream(effect)
+    }
+  }
+
+  #stream(effect: Effect): void {
+    const data = this.#data
+    const { feed } = data
+    switch (effect.type) {
+      case 'send-load':
+        return this.#sendLoad(effect.to)
+      case 'postpone-load':
+        if (data.askedBy !== 0) this.#send({ type: 'refuse-load', ask: data.askedBy })
+        data.askedBy = 0
+        return
+      case 'refuse-resume':
+        return this.#send({ type: 'refuse-resume' })
+      case 'resume-stream':
+        return this.#resumeFeed(effect.to)
+      case 'drop-stream':
+        data.feed = undefined
+        if (feed && data.link === feed.to) this.#send({ type: 'refuse-load', ask: feed.ask })
+        return
+      case 'hold-outputs':
+        data.release = 'acknowledged'
+        data.feed &&= { ...data.feed, barrier: data.log.length }
+        return this.#checkBarrier()
+      case 'release-outputs':
+        data.release = 'all'
+        return this.#commit()
+      case 'send-in-sync':
+        if (feed) this.#send({ type: 'in-sync', epoch: effect.epoch, incarnation: feed.to })
+        return
+      default:
+        throw new Error(`the model lacks the effect ${effect.type}`)
+    }
+  }
+
+  #read(packet: Packet): void {
+    const data = this.#data
+    const { link: incarnation, follow, log } = data
+    if (incarnation === undefined) return
+    switch (packet.type) {
+      case 'ask-load':
+        data.askedBy = packet.ask
+        return this.#post({ type: 'load-asked', incarnation })
+      case 'ask-resume': {
+        this.#resumeFrom = packet.frames
+        const { history, epoch } = packet
+        return this.#post({ type: 'resume-asked', incarnation, epoch: epochOf(epoch), history })
+      }
+      case 'acknowledge':
+        return this.#onAcknowledged(packet)
+      case 'refuse-load':
+        if (packet.ask === data.asked) this.#post({ type: 'load-failed' })
+        return
+      case 'refuse-resume':
+        return this.#post({ type: 'resume-refused', incarnation })
+      case 'in-sync':
+        if (packet.incarnation !== data.incarnation) return
+        return this.#post({ type: 'told-in-sync', incarnation, epoch: epochOf(packet.epoch) })
+      case 'load': {
+        if (packet.ask !== data.awaited) return
+        const { epoch, history } = packet
+        data.awaited = undefined
+        data.follow = { epoch, mayAcknowledge: true }
+        data.log = packet.log
+        this.#post({ type: 'load-installed', epoch: epochOf(epoch), history })
+        return this.#acknowledge()
+      }
+      case 'frame':
+        return this.#onFrame(packet)
+      case 'hand-over': {
+        this.#askOfFormer = packet.ask
+        const isExact = follow?.epoch === packet.former && log.length === packet.frames
+        const epochs = { former: epochOf(packet.former), epoch: epochOf(packet.epoch) }
+        return this.#post({ type: 'handed-over', incarnation, ...epochs, isExact })
+      }
+      case 'resume':
+        return follow?.epoch === packet.epoch && packet.frames === log.length
+          ? this.#acknowledge()
+          : this.#output({ type: 'reset-link' })
+    }
+  }
+
+  #onFrame({ epoch, frameNo, letter }: Extract<Packet, { type: 'frame' }>): void {
+    const { follow, log } = this.#data
+    if (follow === undefined || epoch < follow.epoch) return
+    if (epoch > follow.epoch) throw new Violation('a frame of an epoch that was not announced')
+    if (frameNo !== log.length + 1) return this.#post({ type: 'out-of-step', reason: 'gap' })
+    this.#data.log += letter
+    this.#acknowledge()
+  }
+
+  #onAcknowledged({ epoch, frames }: { readonly epoch: number; readonly frames: number }): void {
+    const { feed } = this.#data
+    if (feed?.epoch !== epoch) return
+    this.#data.feed = { ...feed, acked: Math.max(feed.acked, frames), isNear: true }
+    this.#commit()
+    if (!feed.isNear) this.#post({ type: 'near', incarnation: feed.to })
+    this.#checkBarrier()
+    this.#checkDrained()
+  }
+
+  /** Request numbers are valid for one link. */
+  #linkDown(): void {
+    const { link } = this.#data
+    Object.assign(this.#data, { link: undefined, asked: 0, awaited: undefined, askedBy: 0 })
+    if (link !== undefined) this.#post({ type: 'link-down', incarnation: link })
+  }
+
+  #sendLoad(to: Incarnation): void {
+    const data = this.#data
+    const { log, primaryEpoch: epoch, state, askedBy: ask } = data
+    if (data.link !== to || epoch === undefined || state.role !== 'primary' || ask === 0) return
+    data.askedBy = 0
+    const frames = log.length
+    data.feed = { to, ask, epoch, sent: frames, acked: frames, isNear: false, barrier: undefined }
+    this.#send({ type: 'load', ask, epoch, history: state.history, log })
+  }
+
+  #resumeFeed(to: Incarnation): void {
+    const { feed, primaryEpoch: epoch, log } = this.#data
+    const frames = this.#resumeFrom
+    if (feed?.to !== to || epoch === undefined) return
+    if (frames < feed.acked || frames > log.length) return this.#send({ type: 'refuse-resume' })
+    this.#data.feed = { ...feed, sent: frames }
+    this.#send({ type: 'resume', epoch, frames })
+    this.#pump()
+  }
+
+  #pump(): void {
+    const { feed, log, link } = this.#data
+    if (feed === undefined || link !== feed.to) return
+    const { epoch } = feed
+    for (let sent = feed.sent; sent < log.length; sent += 1) {
+      this.#send({ type: 'frame', epoch, frameNo: sent + 1, letter: log.charAt(sent) })
+    }
+    this.#data.feed = { ...feed, sent: log.length }
+  }
+
+  #acknowledge(): void {
+    const { follow, log } = this.#data
+    if (!follow?.mayAcknowledge) return
+    this.#send({ type: 'acknowledge', epoch: follow.epoch, frames: log.length })
+  }
+
+  /** Deliveries are not modelled, so a primary has drained once all frames are acknowledged. */
+  #checkDrained(): void {
+    const { isPaused, feed, log } = this.#data
+    if (isPaused && feed?.acked === log.length) this.#post({ type: 'drained' })
+  }
+
+  #checkBarrier(): void {
+    const { feed } = this.#data
+    if (feed?.barrier === undefined || feed.acked < feed.barrier) return
+    this.#data.feed = { ...feed, barrier: undefined }
+    this.#post({ type: 'covered', incarnation: feed.to })
+  }
+
+  #promote(epoch: number, release: MemberData['release']): void {
+    Object.assign(this.#data, { primaryEpoch: epoch, release, follow: undefined })
+    const log = this.#log(this.#data.log.length)
+    if (release === 'all') this.#output({ type: 'promote', log })
+    this.#commit()
+  }
+
+  #demote(): void {
+    const idle = { primaryEpoch: undefined, feed: undefined, isPaused: false, release: 'all' }
+    Object.assign(this.#data, idle)
+  }
+
+  /** Accepts the inputs, and releases the outputs, of all frames that need no acknowledgement. */
+  #commit(): void {
+    const { primaryEpoch, release, log, feed } = this.#data
+    if (primaryEpoch === undefined) return
+    if (release === 'all') this.#output({ type: 'commit-alone', log: this.#log(log.length) })
+    else this.#output({ type: 'commit', log: this.#log(feed?.acked ?? 0) })
+  }
+
+  #log(length: number): Log {
+    const { state, log } = this.#data
+    const history = 'history' in state ? state.history : undefined
+    return intern({ history, frames: log.slice(0, length) })
+  }
+
+  #send(packet: Packet): void {
+    if (this.#data.link !== undefined) this.#output({ type: 'send', packet: intern(packet) })
+  }
+
+  #output(output: Output): void {
+    this.#outputs.push(output)
+  }
+}
