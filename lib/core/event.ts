@@ -31,7 +31,7 @@ export type CoreInput =
   | { readonly type: 'recovered'; readonly stored: StoredState }
   /** `epoch` has reached this member's disk. */
   | { readonly type: 'stored'; readonly epoch: Epoch }
-  /** This primary's disk blocks all input, and the standby's has every frame. */
+  /** This primary's disk blocks all input, and the standby's disk works. */
   | { readonly type: 'disk-failed' }
   /** A heartbeat of the peer changed something or ended a silence. See `PeerView`. */
   | {

@@ -3,8 +3,10 @@
  * with `sync: 'always'` should step down (docs/PROTOCOL.md#26).
  */
 
+import type { ProblemMessages } from '../api/problems.js'
 import { type Epoch, epochOf, type Instant } from '../util/branded.js'
 import type { ServerContext } from './context.js'
+import type { Primary } from './primary.js'
 
 /** A write that fails is retried twice within this time. A stall has already lasted a second. */
 const firstPatienceMs = 1_000
@@ -15,13 +17,15 @@ const forgetMs = 600_000
 
 export class DiskWatch<State> {
   readonly #context: ServerContext<State>
+  readonly #primary: Primary<State>
   #storedEpoch: Epoch = epochOf(0)
   #blockedSince: Instant | undefined
   #patienceMs = firstPatienceMs
   #steppedDownAt = Number.NEGATIVE_INFINITY
 
-  constructor(context: ServerContext<State>) {
+  constructor(context: ServerContext<State>, primary: Primary<State>) {
     this.#context = context
+    this.#primary = primary
   }
 
   /** Call after each write. */
@@ -32,20 +36,21 @@ export class DiskWatch<State> {
     events.stored(this.#storedEpoch)
   }
 
-  /**
-   * Call periodically. `isStandbyHealthy`: this member is a paired primary, and its standby has
-   * acknowledged every frame and reports no problem with its disk. `isPrimary` is read again after
-   * the core has decided.
-   */
-  check(isStandbyHealthy: boolean, isPrimary: () => boolean): void {
+  /** Call periodically, with the problems that the peer has reported. */
+  check(peerProblems: ProblemMessages): void {
     const { storage, events, options } = this.#context
     const now = options.clock.now()
     const isBlocked = storage?.isAlways === true && storage.log.failure !== undefined
     this.#blockedSince = isBlocked ? (this.#blockedSince ?? now) : undefined
     if (now - this.#steppedDownAt > forgetMs) this.#patienceMs = firstPatienceMs
-    if (!isStandbyHealthy || now - (this.#blockedSince ?? now) < this.#patienceMs) return
+    const since = this.#blockedSince
+    if (since === undefined || now - since < this.#patienceMs) return
+    const { isSolo, outbound } = this.#primary
+    // The standby must have acknowledged the frames that this disk has refused.
+    if (isSolo || outbound === undefined || (outbound.waitingSince ?? now) <= since) return
+    if (peerProblems['storage-blocking'] ?? peerProblems['storage-failing']) return
     events.diskFailed()
-    if (isPrimary()) return
+    if (this.#primary.isActive) return
     this.#steppedDownAt = now
     this.#patienceMs = Math.min(maxPatienceMs, 2 * this.#patienceMs)
   }

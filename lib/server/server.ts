@@ -101,7 +101,7 @@ export class Server<State> implements ServerPort {
     this.switchover = new Switchover(context, this.#primary, this.replicator, this.standby)
     this.takeover = new Takeover(context, this.#primary, this.standby)
 
-    this.#diskWatch = new DiskWatch(context)
+    this.#diskWatch = new DiskWatch(context, this.#primary)
 
     this.#scheduleTimeoutCheck()
   }
@@ -194,12 +194,6 @@ export class Server<State> implements ServerPort {
     this.#diskWatch.onWritten()
   }
 
-  get #isStandbyHealthy(): boolean {
-    const { isSolo, outbound } = this.#primary
-    const diskProblem = this.peerCauses['storage-blocking'] ?? this.peerCauses['storage-failing']
-    return !isSolo && outbound?.unacknowledgedCount === 0 && diskProblem === undefined
-  }
-
   /** Periodically forwards overdue inputs, and reports a follower or a disk that has stopped working. */
   #scheduleTimeoutCheck(): void {
     const { clock, windowMs, ackTimeoutMs } = this.#options
@@ -213,7 +207,7 @@ export class Server<State> implements ServerPort {
       // If this timer fired late, acknowledgements may be unread in the socket buffer. Skip the
       // timeout check this round.
       if (isOverdue && now - dueAt < periodMs) this.#events.ackTimeout()
-      this.#diskWatch.check(this.#isStandbyHealthy, () => this.isPrimary)
+      this.#diskWatch.check(this.peerCauses)
       this.#scheduleTimeoutCheck()
     })
   }

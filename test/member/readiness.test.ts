@@ -5,6 +5,7 @@
 import t from 'tap'
 import type { State } from '#lib/core/state.js'
 import { readinessOf } from '#lib/member/readiness.js'
+import { empty, recovered, reporting } from '../core/disks.js'
 import {
   baseEpoch,
   fenced,
@@ -83,4 +84,16 @@ t.test('an observer is never ready', async (t) => {
     isReady: false,
     because: /^member a is an observer/,
   })
+})
+
+t.test('a member that waits for a missing disk names the remedy', async (t) => {
+  const reason = (stored, theirs) => {
+    const state = starting({ phase: 'waiting', stored, peer: theirs && peer(reporting(theirs)) })
+    return readinessOf(state, 'a', { lacksRecordedState: true }).because
+  }
+  t.match(reason(empty, empty), /has run before.*force a member to start from init/)
+  t.match(reason(empty, recovered()), /mount or restore the newer disk, or force member b/)
+  t.match(reason(recovered(), empty), /member b may have run without it/)
+  t.match(reason(recovered(), recovered()), /a later state than either disk has/)
+  t.match(reason(recovered(), undefined), /an old copy/)
 })

@@ -58,6 +58,8 @@ const golden: readonly (readonly [StorageEntry, string])[] = [
   [{ ...mark, isSolo: true }, `${markHex} 01`],
   [{ ...mark, isComplete: true }, `${markHex} 02`],
   [{ ...mark, isClosed: true }, `${markHex} 04`],
+  [{ ...mark, areAccepted: true }, `${markHex} 08`],
+  [{ ...mark, isProcessed: true }, `${markHex} 10`],
   [{ type: 'pages', offset: 4_096, bytes: Uint8Array.of(0xaa, 0xbb) }, '26 001000000000 aabb'],
   [{ type: 'end', reason: 'x' }, '09 010078'],
 ]

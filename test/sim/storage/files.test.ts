@@ -99,7 +99,8 @@ t.test("with 'always', nothing is accepted until the files are written again", a
   world.disks[primary].fault = 'full'
   await world.run(10)
   const { acceptedCount } = world.judge
-  await world.run(2_000)
+  // Later, the standby would take over.
+  await world.run(800)
   t.equal(world.judge.acceptedCount, acceptedCount)
   world.disks[primary].fault = undefined
   await assertNothingLost(t, world)
