@@ -3,6 +3,7 @@
  * Both are optional, and a healthy pair waits for neither.
  */
 
+import { dirname } from 'node:path'
 import { PairError, reasonOf } from '../api/errors.js'
 import type { Status } from '../api/member.js'
 import type { ProblemMessages } from '../api/problems.js'
@@ -14,12 +15,28 @@ import type { Config } from '../config/index.js'
 import { arbiterRecord } from '../core/claims.js'
 import type { State as CoreState } from '../core/state.js'
 import type { ArbiterPort } from '../ports/arbiter.js'
+import type { Timer } from '../ports/clock.js'
 import type { UntimedEvent } from '../ports/runtime.js'
 import type { ArbiterClaims } from '../runtime/arbiter-claims.js'
 import { systemClock } from '../runtime/clock.js'
-import { systemFiles } from '../store/atomic-file.js'
+import { type Files, systemFiles } from '../store/atomic-file.js'
 import { ensureDurableFolder } from '../store/own-folder.js'
 import { RecordStore } from '../store/record-store.js'
+import { millis } from '../util/branded.js'
+
+/** Between two checks that the record file is still there. */
+const verifyEveryMs = millis(1_000)
+
+/** Someone may have deleted the folder along with the file. */
+const recordFiles: Files = {
+  ...systemFiles,
+  create: (path) =>
+    systemFiles.create(path).catch(async (error: NodeJS.ErrnoException) => {
+      if (error.code !== 'ENOENT') throw error
+      await ensureDurableFolder(dirname(path))
+      return systemFiles.create(path)
+    }),
+}
 
 interface ArbitrationOwner {
   readonly emit: (event: UntimedEvent) => void
@@ -34,6 +51,8 @@ export class Arbitration<State> {
   #claims: ArbiterClaims | undefined
   #audit: RecordAudit | undefined
   #writeCheck: WriteCheck | undefined
+  #verifyTimer: Timer | undefined
+  #isClosed = false
   #isReachable = false
   #whyUnreachable: string | undefined
   /** The highest epoch that the core has seen in the arbiter's record; 0 before the first. */
@@ -84,7 +103,7 @@ export class Arbitration<State> {
     if (folder !== undefined) {
       await prepareFolder(folder)
       this.#assembly.store = await RecordStore.open({
-        files: systemFiles,
+        files: recordFiles,
         clock,
         folder,
         pair,
@@ -108,8 +127,9 @@ export class Arbitration<State> {
     })
   }
 
-  /** Starts the background checks of the arbiter. */
+  /** Starts the background checks of the record file and the arbiter. */
   start(): void {
+    this.#verifyLater()
     const arbiter = this.#arbiter
     if (arbiter === undefined) return
     this.#audit = new RecordAudit({
@@ -136,11 +156,21 @@ export class Arbitration<State> {
 
   /** Idempotent. */
   async close(): Promise<void> {
+    this.#isClosed = true
+    this.#verifyTimer?.clear()
     this.#claims?.close()
     this.#audit?.close()
     this.#writeCheck?.close()
     await this.#arbiter?.close()
     await this.#assembly.store?.close()
+  }
+
+  #verifyLater(): void {
+    const { store } = this.#assembly
+    if (store === undefined || this.#isClosed) return
+    this.#verifyTimer = systemClock.setTimer(verifyEveryMs, () => {
+      void store.verify().then(() => this.#verifyLater())
+    })
   }
 
   /** Emits one fault per loss, whichever check finds it first. */

@@ -16,7 +16,7 @@ import type { ClockPort, Timer } from '../ports/clock.js'
 import type { StorePort } from '../ports/runtime.js'
 import { type Epoch, epochOf, type MemberId, millis } from '../util/branded.js'
 import { claimId, diskEpochOf } from '../util/claim-id.js'
-import { decodeRecord, encodeRecord } from '../wire/record.js'
+import { areSameBytes, decodeRecord, encodeRecord } from '../wire/record.js'
 import { decodeRecordFile, encodeRecordFile } from '../wire/record-file.js'
 import { AtomicFile, type Files } from './atomic-file.js'
 import { recordFileName } from './file-name.js'
@@ -49,6 +49,7 @@ interface Waiter {
   readonly done: () => void
 }
 
+const nothingStored: StoredRecord = { reserved: epochOf(0), record: undefined }
 const headerBytes = 16
 const members: readonly MemberId[] = ['a', 'b']
 /** How many epochs each write reserves above the highest known one. */
@@ -105,8 +106,7 @@ export class RecordStore implements StorePort {
     const bytes = await file.load().catch((cause: unknown) => {
       throw folderError(`${file.path} cannot be read: ${reasonOf(cause)}`, cause)
     })
-    const none = { reserved: epochOf(0), record: undefined }
-    const stored = bytes === undefined ? none : decodeMemberFile(pair, member, bytes)
+    const stored = bytes === undefined ? nothingStored : decodeMemberFile(pair, member, bytes)
     if (typeof stored !== 'string') return new RecordStore(options, file, stored)
     const remedy = 'Move it away while the peer is running, or while both members are stopped'
     throw folderError(`${file.path} cannot be used: ${stored}. ${remedy}`)
@@ -145,6 +145,24 @@ export class RecordStore implements StorePort {
     this.#record = record ?? this.#record
     this.#highest = epochOf(Math.max(this.#highest, highest))
     if (this.#retryTimer === undefined) this.#write()
+  }
+
+  /** Writes the file again if someone has deleted or replaced it. Calls must not overlap. */
+  async verify(): Promise<void> {
+    const { pair, member, onError } = this.#options
+    const durable = this.#durable
+    const isIdle = () => this.#writing === undefined && this.#durable === durable && !this.#isClosed
+    if (durable.record === undefined || this.#isFailing || !isIdle()) return
+    const expected = encodeMemberFile(pair, member, durable)
+    // An error is no loss. The writes report a failing disk.
+    const found = await this.#file.peek().catch(() => expected)
+    if (!isIdle() || (found !== undefined && areSameBytes(found, expected))) return
+    this.#durable = nothingStored
+    this.#write()
+    await this.#writing
+    // A write that has failed is reported already.
+    if (this.#isFailing) return
+    onError(folderError(`${this.path} was deleted or replaced; this member has written it again`))
   }
 
   /** Resolves when the running write has finished, or after the disk timeout. */

@@ -131,7 +131,10 @@ t.test('an old copy of a solo primary does not start alone', async (t) => {
 t.test('a member knows without its peer that its disk is behind a record', async (t) => {
   const lacks = ({ state, config }) => lacksRecordedState(state, config)
   const kept = storedAlone('a', 105)
-  t.strictSame([empty, solo, unusable()].map((disk) => lacks(start('a', disk, { kept }))), [true, true, false])
+  t.strictSame(
+    [empty, solo, unusable()].map((disk) => lacks(start('a', disk, { kept }))),
+    [true, true, false],
+  )
   t.ok(lacks(start('b', recovered(), { folder: aloneOnB })))
   t.notOk(lacks(start('a', empty)))
   t.notOk(lacks(new Core(withStorage('b'), standby())))

@@ -12,6 +12,7 @@ import {
   mkdtempSync,
   openSync,
   readdirSync,
+  readFileSync,
   rmSync,
   writeFileSync,
 } from 'node:fs'
@@ -19,6 +20,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { openMember } from 'hotpair'
 import t, { type Test } from 'tap'
+import { decodeMemberFile } from '#lib/store/record-store.js'
 import {
   collect,
   echo,
@@ -50,6 +52,25 @@ t.test('a member that calls itself a primary takes inputs: its record is written
   while (member.role !== 'primary') await new Promise(setImmediate)
   t.match(shows, [{ role: 'primary' }], 'seen no sooner than told')
   await soon(member.receive(Buffer.from('first')), 'the first input is accepted')
+})
+
+t.test('a record that is deleted with its folder, or replaced, is written again', async (t) => {
+  const folder = join(homeOf(t), 'records')
+  const { first } = await openPair(t, echo, { folder })
+  const { path } = first.status().record
+  const faults = collect(first, 'fault')
+  for (const harm of [
+    () => rmSync(folder, { recursive: true }),
+    () => writeFileSync(path, 'other'),
+  ]) {
+    harm()
+    const isBack = () =>
+      existsSync(path) && typeof decodeMemberFile('test', 'a', readFileSync(path)) === 'object'
+    await eventually(isBack, 'the record is written again')
+  }
+  await eventually(() => faults.length > 0, 'it is reported')
+  t.match(faults, [{ error: { code: 'ERR_HOTPAIR_FOLDER' } }])
+  t.equal(first.status().record.isFailing, false)
 })
 
 t.test('a member that was in sync waits for the peer when it starts alone', async (t) => {
@@ -145,14 +166,15 @@ t.test('what cannot be used is refused before anything is opened', async (t) => 
   await refused(shared, /other users can write to it/)
 })
 
-t.test('a folder that is gone stops nobody, and is reported once', async (t) => {
-  const folder = join(homeOf(t), 'records')
+t.test('a folder that cannot be recreated stops nobody, and is reported once', async (t) => {
+  const parent = mkdtempSync(join(homeOf(t), 'parent-'))
+  const folder = join(parent, 'records')
   const ports = await portsOfPair()
   const first = await open(t, optionsOf('a', ports, echo([]), { folder }))
   const told: string[] = []
   first.on('fault', ({ error }) => told.push(error.code))
   await soon(first.until('primary'), 'it is primary')
-  rmSync(folder, { recursive: true })
+  rmSync(parent, { recursive: true })
   const second = await open(t, optionsOf('b', ports, echo([])))
   await soon(Promise.all([first.until('paired'), second.until('standby')]), 'both are paired')
   await eventually(() => first.status().record?.isFailing === true, 'it says so')
