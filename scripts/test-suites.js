@@ -65,7 +65,7 @@ const assignments = [
 
 /** Started first, so that no long job is left running alone at the end. */
 const longest =
-  /^(sim\/(scenarios|swarm)|package\/|compat\/|process\/(demo|former|service|storage))/
+  /^(sim\/(scenarios|swarm|storage\/seeds)|package\/|compat\/|process\/(demo|former|service|storage))/
 /** Tests whose coverage counts. Collecting it slows a test down, so the others run without. */
 const covering = /^(core|wire)\//
 export const coverageFolder = join(root, '.cache/coverage')
@@ -125,7 +125,7 @@ export const suites = {
       ...filesOf('full'),
       command('seeds 101 to 1,000', `${sim} --seed 101 --seeds 900`),
       command('canaries', `${sim} --canaries`),
-      command('storage seeds 11 to 500', `${sim} --storage --seed 11 --seeds 490`),
+      command('storage seeds 31 to 500', `${sim} --storage --seed 31 --seeds 470`),
       command('C++ without Node.js', 'scripts/ci-native.js plain'),
       command('ThreadSanitizer', 'scripts/ci-native.js thread'),
       command('fuzzers', 'scripts/fuzz.js --seconds 2'),

@@ -551,7 +551,7 @@ export class Storage<State> {
     const { failure } = this.log
     const isBlocking = this.isAlways || !this.mayCommit
     const effect = isBlocking
-      ? '; as primary this member accepts no input, so repair the disk, or stop the member to fail over'
+      ? '; as primary this member accepts no input, and hands over if its standby is healthy; repair the disk'
       : ''
     const failing = failure && `${this.#options.folder} cannot be written: ${failure}${effect}`
     const compaction = this.#compaction.failure

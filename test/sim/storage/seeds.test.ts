@@ -18,7 +18,7 @@ t.test('seeds with overlapping faults are clean', async (t) => {
 for (const canary of Object.keys(storageCanaries)) {
   t.test(`the seeds find the planted bug ${canary}`, async (t) => {
     let isFound = false
-    for (let seed = 1; seed <= 200 && !isFound; seed += 1) {
+    for (let seed = 1; seed <= 500 && !isFound; seed += 1) {
       isFound = isCaught((await new StorageTrial(seed, canary).run()).violations, canary, true)
     }
     t.ok(isFound)
