@@ -79,6 +79,11 @@ export class Standby<State> implements StandbyPort {
   #isDedupCurrent = false
   #isClosed = false
   #unfinished: Drained | undefined
+  /**
+   * With storage, the backlog of an abandoned stream. Its frames are in the log and may have been
+   * accepted, so they count if the primary is lost before another transfer has replaced them.
+   */
+  #discarded: LoggedFrame[] = []
   /** Whether answers wait for a disk, and what the primary's has if that is one of them. */
   #waitsForDisk = false
   #primaryDurable = Number.POSITIVE_INFINITY
@@ -330,6 +335,7 @@ export class Standby<State> implements StandbyPort {
 
   #onInstalled({ epoch, history }: SnapshotHeader): void {
     const { sources, frameNo: awaits } = this.#replica
+    this.#discarded = []
     this.#beginStream(false)
     this.#pages?.resetFailures()
     // A replay is not known to give the primary's state until a digest shows it.
@@ -381,7 +387,10 @@ export class Standby<State> implements StandbyPort {
           this.#deferred.add({ source, seq, frameNo, epoch, awaits: frameNo })
         }
       },
-      framesDiscarded: (frames) => this.#replica.sources.markDiscarded(frames),
+      framesDiscarded: (frames) => {
+        this.#replica.sources.markDiscarded(frames)
+        if (this.#storage) this.#discarded = [...frames]
+      },
       process: (frame) => {
         this.#replica.apply(this.divergence.toLocalFrame(frame))
         // The application may have closed the member from `process`.
@@ -458,7 +467,20 @@ export class Standby<State> implements StandbyPort {
    */
   finish({ skip, before }: { readonly skip?: number; readonly before?: number } = {}): void {
     this.#endStream()
+    this.#processDiscarded(skip)
     this.#process(this.#inbound.drain(before), skip)
+  }
+
+  #processDiscarded(skip: number | undefined): void {
+    const { sources, frameNo: last } = this.#replica
+    // The primary's log may have brought some of them again.
+    const frames = this.#discarded.splice(0).filter(({ frameNo }) => frameNo > last)
+    if (frames.length === 0) return
+    sources.rollBackDiscarded(last)
+    for (const { kind, source, seq, frameNo, data } of frames) {
+      if (kind !== 'timer' && source !== '') sources.record(source, seq, frameNo, data)
+    }
+    this.#process({ frames, reports: [] }, skip)
   }
 
   #process({ frames, reports }: Drained, skip?: number): void {

@@ -237,3 +237,18 @@ t.test(
     t.ok(count >= 4 && count <= 12, `${count} hand-overs`)
   },
 )
+
+t.test('a standby that has stepped down keeps the frames that it had not processed', async (t) => {
+  const { world, primary, standby } = await running({ paceMs: 2, hasArbiter: true })
+  const member = world.pair.member(standby)
+  while (member.server.counts.lag === 0) await world.run(0.05)
+  const { frames } = member.server.storage.log
+  world.kill(primary)
+  world.disks[primary].wipe()
+  world.judge.excuses.onDiskLost(primary)
+  member.runtime.post({ type: 'out-of-step', reason: 'lag' })
+  world.start(primary)
+  await world.until(() => member.role === 'primary')
+  t.ok(member.server.storage.status.loss.frameNo >= frames)
+  await assertWhole(t, world)
+})
