@@ -241,8 +241,17 @@ export class World {
   #feed(): void {
     this.clock.setTimer(millis(this.settings.paceMs * 2 * this.#random()), () => {
       for (const load of this.#loads) load.feed()
+      this.#noteOverflows()
       this.#feed()
     })
+  }
+
+  /** A burst can overflow the small queue of a working disk, which then counts as failing. */
+  #noteOverflows(): void {
+    for (const { id, server } of this.pair.members) {
+      const isOverflowing = server.storage?.log.failure === 'the disk is too slow'
+      if (isOverflowing) this.judge.excuses.onDiskFault(id, 0)
+    }
   }
 
   #app(member: SimMember<State>): App<State> {
