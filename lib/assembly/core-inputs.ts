@@ -26,6 +26,7 @@ export function coreInputsFromServer(
     deliveryStuck: (hasDelivered) => post({ type: 'stuck', hasDelivered }),
     recovered: (stored) => post({ type: 'recovered', stored }),
     stored: (epoch) => post({ type: 'stored', epoch }),
+    diskChanged: () => post({ type: 'disk-changed' }),
     diskFailed: () => post({ type: 'disk-failed' }),
     drained: () => post({ type: 'drained' }),
     workCounted: (work) => post({ type: 'weighed', ...work }),

@@ -13,6 +13,7 @@ import { describeCause, eventText } from '../operator/text/events.js'
 import type { AppModule } from '../service/app-module.js'
 import { openServiceHost, type ServiceServer } from '../service/server.js'
 import { printableBlock } from '../util/printable.js'
+import { noteFailingDisk } from './exit.js'
 import type { MemberSettings } from './member-config.js'
 import { connectableUrl, print, printError, printJson, printWarning } from './output.js'
 
@@ -109,6 +110,7 @@ export class RunningMember {
   async close(): Promise<void> {
     this.#shutdown.abort()
     await (this.#server ?? this.member).close()
+    if (this.member.status().storage?.state === 'failing') noteFailingDisk()
     await this.#operator?.close()
     await this.#notifier?.close()
   }

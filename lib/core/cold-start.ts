@@ -76,6 +76,7 @@ function compareRecovered(
   const lead =
     (isSplitBrain(own, other) ? own.frames - other.frames : 0) ||
     own.epoch - other.epoch ||
+    Number(isOldCopy(other, own)) - Number(isOldCopy(own, other)) ||
     Number(own.isSolo) - Number(other.isSolo) ||
     own.frames - other.frames ||
     Number(own.isComplete) - Number(other.isComplete) ||
@@ -146,6 +147,12 @@ export function isOverriding(state: StartingState, config: CoreConfig): boolean 
   const isSplit =
     own?.kind === 'recovered' && other.kind === 'recovered' && isSplitBrain(own, other)
   return isSplit || config.onLoss === 'go'
+}
+
+/** A primary gives up its solo claim before it pairs, so a standby of the same epoch refutes it. */
+function isOldCopy(one: RecoveredState, standby: RecoveredState): boolean {
+  const isRefuted = one.isSolo && !standby.isSolo && one.frames <= standby.frames
+  return isRefuted && one.areAccepted === true && standby.areAccepted === true
 }
 
 function isSplitBrain(own: RecoveredState, other: RecoveredState): boolean {
@@ -232,8 +239,8 @@ export function hasEverything(
   if (!own.isComplete || (other.kind === 'recovered' && other.isSolo)) return false
   if (isProvenAlone(state, own, config)) return true
   // A peer that was closed before this member's epoch began cannot vouch for what followed it.
-  const isOldCopy = other.kind === 'recovered' && other.isClosed && other.epoch < own.epoch
-  return 'isComplete' in other && other.isComplete && !isOldCopy
+  const isEarlier = other.kind === 'recovered' && other.isClosed && other.epoch < own.epoch
+  return 'isComplete' in other && other.isComplete && !isEarlier
 }
 
 /** Whether this member was the last primary, so that its peer sent nothing afterwards. */

@@ -29,6 +29,8 @@ export type CoreInput =
   | { readonly type: 'opened'; readonly remembered?: PersistedState }
   /** The answer to the effect `recover`. */
   | { readonly type: 'recovered'; readonly stored: StoredState }
+  /** A newer state than the recovered one has appeared on the disk, as when a volume is mounted. */
+  | { readonly type: 'disk-changed' }
   /** `epoch` has reached this member's disk. */
   | { readonly type: 'stored'; readonly epoch: Epoch }
   /** This primary's disk blocks all input, and the standby's disk works. */

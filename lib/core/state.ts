@@ -87,6 +87,8 @@ export interface RecoveredState extends LogEnd {
   readonly history: HistoryId
   /** The member was solo primary, and has not let its peer pair since. */
   readonly isSolo: boolean
+  /** The member was solo or in sync at the end. Release 0.2.0 never reports this. */
+  readonly areAccepted?: true
   /** The log ends with a clean close. */
   readonly isClosed?: true
   /** An operator has restored it from a backup, and so knows that it is old. */

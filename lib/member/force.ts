@@ -81,5 +81,8 @@ function refusalReason(state: CoreState, isRecordLost: boolean): string {
   if (isStranded) {
     return 'it does not need the arbiter yet; restart the standby, then force the primary'
   }
+  if (state.peer?.presence.stored?.kind === 'recovered') {
+    return 'its peer has a better stored state; force that member, or stop it and move its files away'
+  }
   return `its peer is reachable (role ${state.peer?.presence.role}) and is or may become primary`
 }

@@ -110,6 +110,10 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
     this.#switchovers = new Switchovers({
       request: (ms) => this.#host.request({ type: 'switchover-asked', deadline: millis(ms) }),
       cancel: () => this.#host.request({ type: 'switchover-cancelled' }),
+      stepDownForDisk: (signal) =>
+        this.#host.server.stepDownForDisk()
+          ? this.#waitFor(() => this.role === 'loading', signal).then(() => this.epoch)
+          : undefined,
       isArbiterUnavailable: () =>
         this.#host.arbitration.isArbiterUnreachable || this.#host.health.has('arbiter-unwritable'),
     })

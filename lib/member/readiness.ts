@@ -180,10 +180,8 @@ function missingStateReason({ stored, outdated, peer }: StartingState, self: Mem
   const isEmpty = (outdated ?? stored)?.kind === 'empty'
   const mount = 'mount or restore the newer disk'
   if (theirs?.role !== 'starting') {
-    const cause = isEmpty
-      ? 'the pair has run before'
-      : 'a record shows that this disk is an old copy'
-    return `${cause}; ${mount}, or start ${other}`
+    const cause = isEmpty ? 'the pair has run before' : 'a record shows a later state'
+    return `${cause}; ${mount}, start ${other} if it has that state, or force member ${self}`
   }
   if (isEmpty && theirs.isBlank) {
     return `the pair has run before and ${other} has no state either; mount or restore the disks, or force a member to start from init()`

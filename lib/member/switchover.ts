@@ -7,6 +7,7 @@ import { ClosedError, type ErrorCode, PairError } from '../api/errors.js'
 import type { SwitchoverEvent, SwitchoverOutcome } from '../api/events.js'
 import type { SwitchoverOptions, SwitchoverResult } from '../api/member.js'
 import { checkNumber } from '../config/check.js'
+import { systemClock } from '../runtime/clock.js'
 
 const defaultDeadlineMs = 5_000
 const maxDeadlineMs = 600_000
@@ -52,6 +53,11 @@ interface SwitchoverOwner {
   request(deadlineMs: number): void
   /** Has no effect after the handover. */
   cancel(): void
+  /**
+   * Steps down at once if this primary's disk blocks its frames, which could then never drain.
+   * Resolves with the peer's epoch once that is primary.
+   */
+  stepDownForDisk(signal: AbortSignal): Promise<number> | undefined
   /** The arbiter is unreachable or cannot write. */
   isArbiterUnavailable(): boolean
 }
@@ -75,6 +81,14 @@ export class Switchovers {
     checkNumber('deadlineMs', deadlineMs, 1, maxDeadlineMs, false)
     signal?.throwIfAborted()
     const isFirst = this.#callers.length === 0
+    const startedAt = systemClock.now()
+    const taken = isFirst
+      ? this.#owner.stepDownForDisk(AbortSignal.timeout(Math.ceil(deadlineMs)))
+      : undefined
+    if (taken !== undefined) {
+      const epoch = await taken.catch(() => Promise.reject(this.#errorFor('unknown')))
+      return { epoch, tookMs: systemClock.now() - startedAt }
+    }
     // Fail at once, or the primary would pause intake until the deadline for nothing.
     if (isFirst && this.#owner.isArbiterUnavailable()) throw this.#errorFor('not-possible')
     const result = new Promise<SwitchoverResult>((resolve, reject) => {

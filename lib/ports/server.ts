@@ -101,6 +101,8 @@ export interface ServerEvents {
   handedOver(from: Incarnation, former: Epoch, epoch: Epoch, isExact: boolean): void
   /** Answers `ServerPort.recover`. */
   recovered(stored: StoredState): void
+  /** A newer state has appeared in the folder of a member that has only recovered so far. */
+  diskChanged(): void
   /** `epoch` has reached the disk. */
   stored(epoch: Epoch): void
   /** This primary's disk has blocked input for some time, and the standby's disk works. */

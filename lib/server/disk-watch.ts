@@ -38,20 +38,31 @@ export class DiskWatch<State> {
 
   /** Call periodically, with the problems that the peer has reported. */
   check(peerProblems: ProblemMessages): void {
-    const { storage, events, options } = this.#context
-    const now = options.clock.now()
-    const isBlocked = storage?.isAlways === true && storage.log.failure !== undefined
-    this.#blockedSince = isBlocked ? (this.#blockedSince ?? now) : undefined
+    const now = this.#context.options.clock.now()
+    const since = this.#noteBlock()
     if (now - this.#steppedDownAt > forgetMs) this.#patienceMs = firstPatienceMs
-    const since = this.#blockedSince
-    if (since === undefined || now - since < this.#patienceMs) return
-    const { isSolo, outbound } = this.#primary
-    // The standby must have acknowledged the frames that this disk has refused.
-    if (isSolo || outbound === undefined || (outbound.waitingSince ?? now) <= since) return
-    if (peerProblems['storage-blocking'] ?? peerProblems['storage-failing']) return
-    events.diskFailed()
-    if (this.#primary.isActive) return
+    if (now - (since ?? now) < this.#patienceMs || !this.stepDown(peerProblems)) return
     this.#steppedDownAt = now
     this.#patienceMs = Math.min(maxPatienceMs, 2 * this.#patienceMs)
+  }
+
+  /** Returns whether this primary has stepped down, because only its standby's disk works. */
+  stepDown(peerProblems: ProblemMessages): boolean {
+    const since = this.#noteBlock()
+    const { isSolo, outbound } = this.#primary
+    if (since === undefined || isSolo || outbound === undefined) return false
+    // The standby must have acknowledged the frames that this disk has refused.
+    if ((outbound.waitingSince ?? Number.POSITIVE_INFINITY) <= since) return false
+    if (peerProblems['storage-blocking'] ?? peerProblems['storage-failing']) return false
+    this.#context.events.diskFailed()
+    return !this.#primary.isActive
+  }
+
+  /** Since when the disk has blocked all input, as far as this class has seen. */
+  #noteBlock(): Instant | undefined {
+    const { storage, options } = this.#context
+    const isBlocked = storage?.isAlways === true && storage.log.failure !== undefined
+    this.#blockedSince = isBlocked ? (this.#blockedSince ?? options.clock.now()) : undefined
+    return this.#blockedSince
   }
 }

@@ -194,6 +194,11 @@ export class Server<State> implements ServerPort {
     this.#diskWatch.onWritten()
   }
 
+  /** See `DiskWatch.stepDown`. */
+  stepDownForDisk(): boolean {
+    return this.#diskWatch.stepDown(this.peerCauses)
+  }
+
   /** Periodically forwards overdue inputs, and reports a follower or a disk that has stopped working. */
   #scheduleTimeoutCheck(): void {
     const { clock, windowMs, ackTimeoutMs } = this.#options

@@ -286,7 +286,6 @@ export class Standby<State> implements StandbyPort {
       end: (message) => {
         receive((receiver) => receiver.end(message))
         replica.clock.observe(message.stamp, this.#options.clock.now())
-        this.#soloLog.markReplicated()
         return { ...message, requestNo: message.ask, history: replica.history }
       },
     }

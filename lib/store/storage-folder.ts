@@ -96,8 +96,9 @@ export class StorageFolder {
     })
   }
 
-  get hasHadLoss(): boolean {
-    return this.#losses > 0
+  /** Someone has changed the files, and the folder has not been reclaimed or reopened since. */
+  get hasLoss(): boolean {
+    return this.#loss !== undefined
   }
 
   /** Whether recovered entries have yet to be written again; see `LogTail`. */
@@ -156,11 +157,22 @@ export class StorageFolder {
       const file = { no, path, id: reader.id, bytes: reader.size }
       if (kind === 'log') this.segments.push({ ...file, link })
       else this.snapshot = file
-      this.#lastNo = no
+      this.#lastNo = Math.max(this.#lastNo, no)
     }
     for (const name of this.#hasSetAsideFile ? names : []) {
       if (Number(namePattern.exec(name)?.[1]) < (this.snapshot?.no ?? 0)) this.#precious.add(name)
     }
+  }
+
+  /** After a loss, takes the files that are there now for this member's own. */
+  async reopen(): Promise<void> {
+    await this.place.lock?.acquire()
+    this.snapshot = undefined
+    this.segments = []
+    this.#revoked.clear()
+    await this.open()
+    await this.place.disk.sync(this.place.folder)
+    this.#loss = undefined
   }
 
   #noteEmptyFiles(names: readonly string[]): void {

@@ -143,6 +143,13 @@ export class StorageLog {
     return this.#error ?? (isStalled ? 'the disk is stalled or too slow' : undefined)
   }
 
+  /** Forgets a log to which nothing was written, because another is being recovered. */
+  reset(): void {
+    this.resume(nowhere)
+    this.hasGap = false
+    this.#error = undefined
+  }
+
   /** Continues the recovered log. */
   resume(end: LogPosition): void {
     this.#moveTo(end)

@@ -16,7 +16,8 @@
  * A starting member with `storage` uses fields that 0.1.0 ignores in that role:
  *
  *      48 u48 stored frames   54 u8 kind of stored state (from 1)
- *      55 u8 flags (1: complete, 2: solo or salvageable, 4: closed, 8: restored)
+ *      55 u8 flags (1: complete, 2: solo or salvageable, 4: closed, 8: restored,
+ *                  16: solo or in sync)
  *      48 u48 lost epoch, if the disk is empty and flag 1 is set
  *      16 u48 epoch of the last frame, if the state is unusable
  *
@@ -92,7 +93,7 @@ function writeStored(bytes: Buffer, stored: StoredState): void {
   if (!('frames' in stored)) return
   const flags =
     stored.kind === 'recovered'
-      ? [stored.isComplete, stored.isSolo, stored.isClosed, stored.isRestored]
+      ? [stored.isComplete, stored.isSolo, stored.isClosed, stored.isRestored, stored.areAccepted]
       : [stored.isComplete, stored.isSalvageable]
   bytes.writeUIntLE(stored.frames, 48, 6)
   bytes.writeUInt8(bitsOf(flags), 55)
@@ -119,6 +120,7 @@ function storedAt(bytes: Buffer, epoch: Epoch): Partial<Presence> {
   const notes = {
     ...(has(4) && { isClosed: true as const }),
     ...(has(8) && { isRestored: true as const }),
+    ...(has(16) && { areAccepted: true as const }),
   }
   return { stored: { kind, ...end, history, isSolo: hasFlag, ...notes }, inSync: undefined }
 }

@@ -185,3 +185,34 @@ t.test('a member without storage that ties with one that has lost its disk waits
   const from = starting({ peer: peer(reporting({ kind: 'empty', lostEpoch: epochOf(0) })) })
   t.equal(compareStored(from, { ...withStorage('a'), hasStorage: false }), 'stuck')
 })
+
+t.test('a standby of the same epoch beats an old copy of its solo primary', async (t) => {
+  const areAccepted = true
+  const later = recovered({ frames: 60, areAccepted })
+  const winners = (...disks) =>
+    Object.values(meet(disks))
+      .filter(continues)
+      .map(({ config }) => config.self)
+  t.strictSame(winners({ ...solo, areAccepted }, later), ['b'])
+  t.strictSame(
+    winners({ ...solo, areAccepted }, recovered({ frames: 60 })),
+    ['a'],
+    'not a loading member',
+  )
+  t.strictSame(winners(solo, later), ['a'], 'release 0.2.0 would not agree')
+})
+
+t.test(
+  'a waiting member recovers again when its disk changes, unless it has claimed',
+  async (t) => {
+    const b = start('b', recovered(), { folder: aloneOnB }).apply({ type: 'disk-changed' })
+    t.strictSame([b.state.stored.kind, b.state.outdated], ['recovering', undefined])
+    t.ok(
+      continues(
+        b.apply({ type: 'recovered', stored: { ...solo, epoch: epochOf(104) } }, windowEnd),
+      ),
+    )
+    const claiming = start('a', solo, { kept: storedAlone('a', 101) }).apply(windowEnd)
+    t.equal(claiming.apply({ type: 'disk-changed' }).state.stored, solo)
+  },
+)

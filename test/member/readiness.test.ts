@@ -95,5 +95,5 @@ t.test('a member that waits for a missing disk names the remedy', async (t) => {
   t.match(reason(empty, recovered()), /mount or restore the newer disk, or force member b/)
   t.match(reason(recovered(), empty), /member b may have run without it/)
   t.match(reason(recovered(), recovered()), /a later state than either disk has/)
-  t.match(reason(recovered(), undefined), /an old copy/)
+  t.match(reason(recovered(), undefined), /start member b if it has that state, or force member a/)
 })

@@ -272,3 +272,19 @@ test('another member’s files in place of its own are left alone', async (t) =>
   t.same(contentsOf(own), before)
   t.equal(faults.at(-1).error.code, 'ERR_HOTPAIR_LAST_COPY')
 })
+
+test("with 'always', a switchover away from a failed disk does not wait for it", async (t) => {
+  const { folders, startBoth } = await site(t, 'always')
+  const { primary, standby } = await startBoth()
+  await send(primary, 1)
+  const folder = folders[primary.status().member]
+  const failed = nextEvent(primary, 'fault')
+  const steppedDown = nextEvent(primary, 'role')
+  renameSync(folder, `${folder}.gone`)
+  writeFileSync(folder, 'no folder')
+  await failed
+  const { epoch } = await primary.switchover()
+  t.equal((await steppedDown).cause, 'disk-failed')
+  t.equal(standby.epoch, epoch)
+  await soon(send(standby, 2), 'the standby accepts inputs')
+})

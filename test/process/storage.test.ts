@@ -1,5 +1,6 @@
 /** `storage` under `hotpair run`: cold starts, compaction by replay, suspect frames and backups. */
 
+import { spawnSync } from 'node:child_process'
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
@@ -109,3 +110,19 @@ for (const order of ['one after the other', 'at once']) {
     else t.same(codes, primary === 'a' ? [1, 0] : [0, 1])
   })
 }
+
+t.test('a member whose disk is stalled still ends at SIGTERM', async (t) => {
+  const pair = await StoredPair.create(t, 'interval')
+  for (const id of ids) pair.start(id)
+  await pair.work()
+  // Opening a pipe for writing waits for a reader, as a call to a stalled disk waits.
+  const folder = join(pair.root, 'a')
+  const last = Math.max(...readdirSync(folder).map((name) => Number.parseInt(name, 10) || 0))
+  const pipes = Array.from(
+    { length: 50 },
+    (_, at) => `${String(last + 1 + at).padStart(10, '0')}.log.tmp`,
+  )
+  spawnSync('mkfifo', pipes, { cwd: folder })
+  await pair.stop('SIGTERM', ['a'])
+  t.equal(pair.running.a.child.signalCode, 'SIGKILL')
+})

@@ -178,6 +178,7 @@ t.test('a stored state has fixed bytes', async (t) => {
     [{ kind: 'empty', lostEpoch: frameEpoch }, zeros, '6300000000000201'],
     [recovered, storedHistory, '0102030405060301'],
     [{ ...recovered, isClosed: true }, storedHistory, '0102030405060305'],
+    [{ ...recovered, areAccepted: true }, storedHistory, '0102030405060311'],
     [{ ...recovered, isRestored: true }, storedHistory, '0102030405060309'],
     [{ ...recovered, isComplete: false, isSolo: true }, storedHistory, '0102030405060302'],
     [

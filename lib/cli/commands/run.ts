@@ -7,6 +7,7 @@ import { ConfigError, isPairError, reasonOf } from '../../api/errors.js'
 import { loadAppModule } from '../../service/app-module.js'
 import { commonFlags, exitWithUsage, parseFlags, parseOrExit } from '../args.js'
 import { readSettings } from '../config-file.js'
+import { exitAfterClose } from '../exit.js'
 import { checkMemberSettings } from '../member-config.js'
 import { ignoreOutputErrors, printError, printWarning } from '../output.js'
 import { hostNameOf, isPartitionsFile } from '../partitions/file.js'
@@ -47,7 +48,9 @@ export async function runCommand(args: readonly string[]): Promise<void> {
   const options = parseOrExit(() => parseOptions(args), usage)
   if (options === 'help') return console.log(usage)
   try {
-    process.exit(await ('host' in options ? new Supervisor(options).run() : runMember(options)))
+    await exitAfterClose(
+      await ('host' in options ? new Supervisor(options).run() : runMember(options)),
+    )
   } catch (error) {
     if (error instanceof ConfigError) exitWithUsage(error.message, usage)
     const isPartitions = 'host' in options && isPairError(error)

@@ -228,6 +228,9 @@ function lossWarning({ members }: PairStatus, to: MemberId): readonly string[] {
   }
   const frames = peer.counts.whole
   if (peer.storage?.state === 'unusable') return [`${id} cannot use its stored state. ${loss}`]
+  if (peer.storage?.state === 'empty') {
+    return [`${id} has an empty disk. If its volume is not mounted, mount it instead. ${loss}`]
+  }
   if (frames === 0) return [`${id} has no data to lose.`]
   if (isSeen(target) && frames <= target.counts.whole) return [loss]
   const versus = isSeen(target) ? ` against ${count(target.counts.whole)} on ${to}` : ''

@@ -5,6 +5,7 @@ import { Warmup } from '../../member/warmup.js'
 import { parseLayout } from '../../partitions/layout.js'
 import { systemClock } from '../../runtime/clock.js'
 import { type AppModule, loadAppModule } from '../../service/app-module.js'
+import { exitAfterClose } from '../exit.js'
 import { ignoreOutputErrors, printError } from '../output.js'
 import { PartitionRunner } from './runner.js'
 import { type Assignment, lostInputCode, type StartFailure } from './supervisor.js'
@@ -41,7 +42,7 @@ async function stop(): Promise<void> {
   if (isStopping) return
   isStopping = true
   const losses = await Promise.all(Array.from(runners.values(), (runner) => runner.stop()))
-  process.exit(losses.includes(true) ? lostInputCode : 0)
+  await exitAfterClose(losses.includes(true) ? lostInputCode : 0)
 }
 
 ignoreOutputErrors()

@@ -84,6 +84,7 @@ export function onPrimary(
       return event.epoch === state.epoch
         ? stepDownAndFence(state, config, 'renounced')
         : stay(state)
+    case 'disk-changed':
     case 'hung':
     case 'vouched':
     case 'opened':

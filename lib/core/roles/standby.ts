@@ -95,6 +95,7 @@ export function onStandby(
     case 'ack-timeout':
     case 'stuck':
     case 'disk-failed':
+    case 'disk-changed':
     case 'weighed':
     case 'close-asked':
     case 'broken':

@@ -73,6 +73,8 @@ export function onStarting(
       return go({ ...state, draw: drawFrom(event, config) })
     case 'timer':
       return event.name === 'start' ? onStartWindow(state, event, config) : stay(state)
+    case 'disk-changed':
+      return recoverAgain(state)
     case 'switchover-asked':
       return refuseSwitchover(state)
     case 'switchover-cancelled':
@@ -127,6 +129,13 @@ export function startAgain(
   const reread: Effect[] = next.kept === 'lost' ? [{ type: 'read-arbiter' }] : []
   const kept = next.kept === 'lost' ? undefined : next.kept
   return go({ ...next, kept }, ...effects, ...reread, { type: 'recover', ...skip })
+}
+
+/** A `force()` that is under way was meant for the former state, and lapses. */
+function recoverAgain(from: StartingState): Transition<State> {
+  if (from.claim !== undefined || from.stored?.kind === 'recovering') return stay(from)
+  const { outdated: _, isForced: __, ...state } = from
+  return go({ ...state, stored: recovering }, { type: 'recover' })
 }
 
 /** The start window begins anew, because it may have passed during the recovery. */

@@ -4,6 +4,7 @@
  */
 
 import { PairError, reasonOf } from '../../api/errors.js'
+import type { Status } from '../../api/member.js'
 import { type Instant, peerOf } from '../../util/branded.js'
 import type { SwitchoverAnswer, SwitchoverRequest } from '../client.js'
 import { counted } from '../text/format.js'
@@ -43,8 +44,10 @@ export class SwitchoverHandler {
     }
     if (request.force === true) return this.#force({ ...request, deadlineMs }, by)
     if (!isPrimary) return this.#forward(request, deadlineMs)
-    if (!readiness.isReady) throw refused(`the peer cannot take over: ${readiness.because}`)
-    if (arbiter?.isReachable === false) {
+    const isRemedy = hasOnlyOwnDiskFailed(status)
+    if (!readiness.isReady && !isRemedy)
+      throw refused(`the peer cannot take over: ${readiness.because}`)
+    if (arbiter?.isReachable === false && !isRemedy) {
       throw refused('the arbiter, which must record the new primary, is unreachable')
     }
     if (request.isDryRun !== true) return this.#handOver({ ...request, deadlineMs }, by)
@@ -135,6 +138,15 @@ export function parseSwitchoverRequest(body: unknown): SwitchoverRequest | strin
   if (force !== undefined && typeof force !== 'boolean') return 'force must be true or false'
   if (force === true && to === undefined) return "force needs to: 'a' or 'b', the member to promote"
   return { to, reason, deadlineMs: isInRange ? deadlineMs : undefined, isDryRun, force }
+}
+
+/** The pair is not ready then, but a switchover is the remedy. */
+function hasOnlyOwnDiskFailed({ member, mode, problems }: Status): boolean {
+  const onDisk = problems.filter(
+    ({ kind }) => kind === 'storage-blocking' || kind === 'storage-failing',
+  )
+  const isOwn = onDisk.every((each) => each.member === member && each.kind === 'storage-blocking')
+  return mode === 'paired' && onDisk.length > 0 && isOwn
 }
 
 function describeRequest({ reason }: SwitchoverRequest, by: string | undefined): string {

@@ -92,9 +92,10 @@ const descriptions: Descriptions = {
     `switchover ${lookUp(switchoverOutcomes, outcome)} (${duration(tookMs)}, epoch ${epoch})`,
   reunion: ({ outcome, epoch }) =>
     `split brain ended epoch ${epoch}: this member ${lookUp(splitBrainOutcomes, outcome)}`,
-  orphaned: ({ frameCount, lostCount, path }) =>
+  orphaned: ({ frameCount, listedCount, lostCount, path }) =>
     `discarded ${counted(frameCount, 'frame')} of a superseded state, ` +
-    `${counted(lostCount, 'input')} lost; ${path === undefined ? 'no report' : `see ${path}`}`,
+    `${listedCount < frameCount ? `up to ${counted(lostCount + frameCount - listedCount, 'input')}` : counted(lostCount, 'input')} lost; ` +
+    `${path === undefined ? 'no report' : `see ${path}`}`,
   refused: ({ code, message, address }) => `refused ${address}: ${message} (${code})`,
   fault: ({ error, frameNo, channel }) =>
     error.message +

@@ -185,7 +185,7 @@ export class LogReceiver<State> {
     this.#blocks = storageBlocks(storage.folder.place.crc32c, 0)
     // Frames that this member received and discarded are about to arrive again.
     replica.sources.rollBackDiscarded(replica.frameNo)
-    storage.setSolo(false)
+    storage.beginCatchUp()
   }
 
   /** Copies `bytes`. Throws if they cannot be used; only a snapshot helps then. */

@@ -103,6 +103,9 @@ export class Storage<State> {
   /** Set while the log is being written. */
   #timer: Timer | undefined
   #checkTimer: Timer | undefined
+  #isReopening = false
+  /** The last result of `#findNewerFiles`. */
+  #newerBytes: number | undefined
   #gap = { ticks: 0, waitTicks: minGapTicks, isProbing: false }
 
   constructor(context: StorageContext<State>, options: StorageOptions, owner: StorageOwner) {
@@ -122,7 +125,7 @@ export class Storage<State> {
         isSolo: this.#isSolo,
         isComplete: this.#isComplete && (this.isAlways || this.#isClosing),
         isClosed: this.#isClosing && (!this.#isDormant || this.wasClosed),
-        areAccepted: this.#isInSync || this.#committedFrames === this.log.frames,
+        areAccepted: this.#areAccepted,
       }),
       isProcessed: () => this.#isInStep,
       beforeWrite: () => this.#logDeliveries(),
@@ -148,11 +151,36 @@ export class Storage<State> {
 
   /** Applies the effect `recover`. The caller has processed the backlog. */
   recover(isSalvaging: boolean): void {
+    if (this.#newerBytes !== undefined && this.#isIdle) return void this.#recoverAgain()
     const blocked = this.#blocked
     if (blocked && !isSalvaging) return this.#events.recovered(blocked.stored)
     this.#blocked = undefined
     if (blocked) return blocked.proceed()
     if (this.#hasRecovered || this.folder.isEmpty) return this.#reportState()
+    this.#startRecovery()
+  }
+
+  /** If the new files cannot be opened, the member keeps the state that it has. */
+  async #recoverAgain(): Promise<void> {
+    this.#newerBytes = undefined
+    this.#isReopening = true
+    const isOpen = await this.folder.reopen().then(
+      () => true,
+      () => false,
+    )
+    this.#server.clock.defer(() => {
+      this.#isReopening = false
+      if (this.#isClosing) return
+      if (!isOpen) return this.#reportState()
+      this.#hasRecovered = false
+      this.log.reset()
+      // A snapshot omits the pages that are zero.
+      new Uint8Array(this.#server.region?.buffer ?? new ArrayBuffer(0)).fill(0)
+      this.#startRecovery()
+    })
+  }
+
+  #startRecovery(): void {
     const { clock } = this.#server
     const { onSuspect = 'retry' } = this.#options
     const player = this.createPlayer()
@@ -198,17 +226,18 @@ export class Storage<State> {
       const text = `the replay of ${this.#options.folder} gave other results: ${player.mismatch}. Was the application changed without a new appVersion?`
       this.#events.fault(new PairError('ERR_HOTPAIR_DIVERGED', text))
     }
-    this.#watchFiles()
     this.#reportState()
   }
 
   #reportState(): void {
     const { current, epoch, frames } = this.#replica
     this.#hasRecovered = true
+    this.#watchFiles()
     if (current === undefined) return this.#events.recovered({ kind: 'empty' })
     const claims = {
       isSolo: this.#isSolo,
       isComplete: this.#isComplete,
+      ...(this.#isSolo || this.#areAccepted ? { areAccepted: true as const } : {}),
       ...(this.wasClosed && { isClosed: true as const }),
       ...(this.#isDormant && this.folder.isRestored && { isRestored: true as const }),
     }
@@ -274,6 +303,10 @@ export class Storage<State> {
     return { ...own, epochs, frames, areAccepted }
   }
 
+  get #areAccepted(): boolean {
+    return this.#isInSync || this.#committedFrames === this.log.frames
+  }
+
   /** Known only to a former primary that has not restarted since. */
   get #committedFrames(): number | undefined {
     const { acceptedFrames } = this.#soloLog
@@ -282,7 +315,8 @@ export class Storage<State> {
 
   #refuseOlderState(next: FrameLine): void {
     const { held } = this
-    const lost = held && findLostFrames(held, next)
+    const isOwnSnapshot = this.#recovery !== undefined && this.#blocked === undefined
+    const lost = held && !isOwnSnapshot ? findLostFrames(held, next) : undefined
     if (!lost?.needsOperator) return
     const { folder, head } = this.#options
     const text =
@@ -348,6 +382,14 @@ export class Storage<State> {
     this.log.setsAside ||= hasOrphans
     this.#rebase(snapshot)
     this.#activate()
+  }
+
+  /** The primary has every frame of this member, and continues them with its log. */
+  beginCatchUp(): void {
+    this.#isDormant = false
+    this.#isInSync = false
+    this.#soloLog.markReplicated()
+    this.setSolo(false)
   }
 
   /** The member has become the standby. */
@@ -432,11 +474,40 @@ export class Storage<State> {
   #watchFiles(): void {
     if (this.#isClosing) return
     this.#checkTimer ??= this.#server.clock.setTimer(checkEveryMs, () => {
-      void this.#checkFiles('some').then(() => {
-        this.#checkTimer = undefined
-        this.#watchFiles()
-      })
+      void this.#checkFiles('some')
+        .then(() => this.#readNewerFiles())
+        .then(() => {
+          this.#checkTimer = undefined
+          this.#watchFiles()
+        })
     })
+  }
+
+  /** Nothing is being recovered, and nothing has been logged since the member started. */
+  get #isIdle(): boolean {
+    return this.#timer === undefined && this.#recovery === undefined && !this.#isReopening
+  }
+
+  /** Starts the recovery over if a newer state has appeared, and has stopped growing. */
+  async #readNewerFiles(): Promise<void> {
+    const before = this.#newerBytes
+    this.#newerBytes = await this.#findNewerFiles()
+    if (this.#newerBytes === undefined || this.#newerBytes !== before) return
+    this.#server.clock.defer(() => {
+      if (this.#isIdle && !this.#isClosing) this.#events.diskChanged()
+    })
+  }
+
+  /** The size of the files that someone has put into the folder, if their state is the newer. */
+  async #findNewerFiles(): Promise<number | undefined> {
+    if (!this.#isIdle || !this.folder.hasLoss) return undefined
+    const found = new StorageFolder(this.#options)
+    const mark = await found
+      .open()
+      .then(() => found.lastMark())
+      .catch(() => undefined)
+    const { epoch, frames } = this.#replica
+    return mark && (mark.epoch - epoch || mark.frames - frames) > 0 ? found.bytes : undefined
   }
 
   /** An error is no loss. The writes report a failing disk. */
@@ -444,13 +515,19 @@ export class Storage<State> {
     return this.folder.check(scope).catch(() => {})
   }
 
-  /** The state is in memory only, as after a gap, and a snapshot is due at once. */
+  /**
+   * The state is in memory only, as after a gap, and a snapshot is due at once. A member that is
+   * still waiting writes nothing yet, because an operator may be bringing back a newer disk.
+   */
   #onFilesLost(change: string): void {
+    if (this.#replica.current === undefined) return
     void this.#compaction.cancel()
     this.log.openGap(change)
     this.#gap.ticks = this.#gap.waitTicks
-    if (!this.#isClosing) this.#activate()
-    const text = `the storage folder ${this.#options.folder} has lost the state: ${change}; this member writes it again from memory`
+    const remedy = this.#isIdle
+      ? 'this member reads a newer state from there, and otherwise writes its own when it continues or closes'
+      : 'this member writes it again from memory'
+    const text = `the storage folder ${this.#options.folder} has lost the state: ${change}; ${remedy}`
     this.#server.clock.defer(() => this.#events.fault(new PairError('ERR_HOTPAIR_STORAGE', text)))
   }
 
@@ -570,7 +647,8 @@ export class Storage<State> {
   async close(isClean: boolean): Promise<boolean> {
     const wasActive = this.#timer !== undefined
     const isWatched = this.#checkTimer !== undefined
-    const isUntouched = () => !wasActive && !this.folder.hasHadLoss
+    let isUntouched = !wasActive
+    const isReplaceable = this.#isIdle && this.#replica.current !== undefined
     this.#cancelRecovery()
     this.#isComplete &&= isClean
     this.#isClosing = true
@@ -578,7 +656,10 @@ export class Storage<State> {
     const save = async () => {
       await this.#compaction.cancel()
       await this.#checkFiles('all')
-      if (isUntouched()) return
+      const isLost =
+        isReplaceable && this.log.hasGap && (await this.#findNewerFiles()) === undefined
+      if (isLost) isUntouched = false
+      if (isUntouched) return
       await this.#writeRest(isClean)
       await this.#checkFiles('all')
       if (!this.log.hasGap) return
@@ -587,7 +668,7 @@ export class Storage<State> {
       await this.#checkFiles('all')
     }
     if (isWatched) await this.#untilStalled(save())
-    const isSaved = isUntouched() || this.#hasEveryFrame
+    const isSaved = isUntouched || this.#hasEveryFrame
     void this.#compaction.cancel()
     this.#timer?.clear()
     this.#timer = undefined

@@ -72,6 +72,11 @@ const descriptions: readonly (readonly [Entry['type'], object, string])[] = [
     'discarded 5 frames of a superseded state, 2 inputs lost; see /var/x',
   ],
   [
+    'orphaned',
+    { frameCount: 5, listedCount: 1, lostCount: 0, path: '/var/x' },
+    'discarded 5 frames of a superseded state, up to 4 inputs lost; see /var/x',
+  ],
+  [
     'refused',
     { address: '10.0.0.9', message: 'no', code: 'ERR_HOTPAIR_STRANGERS' },
     'refused 10.0.0.9: no (ERR_HOTPAIR_STRANGERS)',

@@ -32,7 +32,7 @@ export const app: PlainApp<State> = {
   process(state, frame, ctx) {
     if (poison && frame.seq === 30 && existsSync(poison)) {
       // The frame's write runs on another thread, and should reach the log first.
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 300)
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_000)
       process.kill(process.pid, 'SIGKILL')
     }
     state.count = frame.seq ?? 0
@@ -48,7 +48,11 @@ export function feed(member: Member<State>): void {
   member.whilePrimary(async (signal) => {
     const state = member.read((current) => ({ ...current }))
     say({ type: 'began', history: member.history, ...state })
+    if (poison) await member.until('paired')
     for (let count = state?.count ?? 0; !signal.aborted; count += batch) {
+      // Both disks must be idle, so that the fatal frame is written at once.
+      const isFatal = poison && count < 30 && count + batch >= 30
+      if (isFatal) await new Promise((resolve) => setTimeout(resolve, 450))
       const send = (_: unknown, index: number) =>
         member.receive(data, { source: 'self', seq: count + index + 1 })
       const results = await Promise.allSettled(Array.from({ length: batch }, send))

@@ -100,7 +100,8 @@ export class DiskLoss {
     const isOlderServed = judge.lostWithDisk > lostWithDisk
     if (!isBack || (!isWaiting && which.length > 1)) return
     for (const [index, id] of which.entries()) {
-      await world.close(id)
+      // A waiting member notices the mount by itself.
+      if (!isWaiting || dice.oneOf(false, true)) await world.close(id)
       world.note(`the volume of ${id} is back`)
       disks[id].revert(volumes[index])
       // It had joined with the other disk, which the pair may have relied on.

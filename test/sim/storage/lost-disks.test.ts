@@ -252,3 +252,62 @@ t.test('a standby that has stepped down keeps the frames that it had not process
   t.ok(member.server.storage.status.loss.frameNo >= frames)
   await assertWhole(t, world)
 })
+
+/** Both wait, because a has an old copy of its disk or an empty one. */
+async function waitingForVolume(settings, isEmpty = false) {
+  const { world } = await running(settings)
+  await closeInTurn(world, 'a')
+  const images = ids.map((id) => world.disks[id].image())
+  await started(world)
+  await closeInTurn(world, 'a')
+  const volume = world.disks.a.image()
+  world.disks.a.revert(isEmpty ? new Map() : images[0])
+  world.start(...ids)
+  await world.run(1_500)
+  return { world, volume, images }
+}
+
+for (const kind of ['service', 'shared']) {
+  for (const isEmpty of [false, true]) {
+    t.test(
+      `a waiting member reads a ${kind} state that is mounted over ${isEmpty ? 'nothing' : 'an old copy'}`,
+      async (t) => {
+        const { world, volume } = await waitingForVolume({ kind, hasArbiter: true }, isEmpty)
+        t.equal(world.pair.primary, undefined)
+        world.disks.a.revert(volume)
+        await assertWhole(t, world)
+        t.same(setAside(world, 'a'), [])
+      },
+    )
+  }
+}
+
+t.test('a waiting member that closes leaves a newer state untouched', async (t) => {
+  const { world, volume } = await waitingForVolume({ hasFolder: true })
+  world.disks.a.revert(volume)
+  await world.close('a')
+  t.same(world.disks.a.image(), volume)
+})
+
+t.test('a waiting member saves deleted files when it closes, and they stay outdated', async (t) => {
+  const { world } = await waitingForVolume({ hasFolder: true })
+  for (const id of ids) world.disks[id].wipe()
+  await world.run(2_000)
+  await world.close(...ids)
+  world.start(...ids)
+  await assertWaits(t, world)
+  for (const member of world.pair.members) t.ok(world.stateOf(member).count > 0)
+})
+
+t.test('a standby beats an old copy from before it joined, if both start', async (t) => {
+  const { world, primary, standby } = await running({ hasArbiter: true })
+  await world.close(standby)
+  await world.run(300)
+  const image = world.disks[primary].image()
+  await started(world)
+  for (const id of ids) world.cutPower(id)
+  world.disks[primary].revert(image)
+  world.judge.excuses.onDiskLost(primary, true)
+  world.start(...ids)
+  await assertWhole(t, world)
+})
