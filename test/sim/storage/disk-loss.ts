@@ -108,17 +108,20 @@ export class DiskLoss {
       if (!isWaiting) judge.excuses.onDiskLost(id)
     }
     world.start(...which)
-    if (!isWaiting) await this.#rejoin(which[0], isOlderServed)
+    if (!isWaiting) await this.#rejoin([which[0]], isOlderServed)
+    // Without an arbiter, the first of two volumes can let its member continue.
+    else if (which.length > 1) await this.#rejoin(which, false)
   }
 
   /** A member that is back with frames which the primary lacks must wait, or else report them. */
-  async #rejoin(id: MemberId, hasLostInputs: boolean): Promise<void> {
+  async #rejoin(back: readonly MemberId[], hasLostInputs: boolean): Promise<void> {
     const world = this.#world
-    const isRefusing = () =>
+    const isRefusing = (id) =>
       /older state/.test(world.pair.member(id)?.server.standby.transferFailure)
-    await world.until(() => world.pair.isPaired || isRefusing())
-    if (world.pair.isPaired) {
-      if (hasLostInputs) world.judge.report('S2', `${id} has discarded accepted inputs`)
+    await world.until(() => world.pair.isPaired || back.some(isRefusing))
+    const id = back.find(isRefusing)
+    if (world.pair.isPaired || id === undefined) {
+      if (hasLostInputs) world.judge.report('S2', `${back[0]} has discarded accepted inputs`)
       return
     }
     await world.close(peerOf(id))
