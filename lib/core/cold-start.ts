@@ -238,9 +238,10 @@ export function hasEverything(
   const other = storedOfPeer(state)
   if (!own.isComplete || (other.kind === 'recovered' && other.isSolo)) return false
   if (isProvenAlone(state, own, config)) return true
-  // A peer that was closed before this member's epoch began cannot vouch for what followed it.
+  // A peer that was closed before an epoch in which it was primary is an old copy.
   const isEarlier = other.kind === 'recovered' && other.isClosed && other.epoch < own.epoch
-  return 'isComplete' in other && other.isComplete && !isEarlier
+  const isOld = isEarlier && !wasPrimary(own, config.self)
+  return 'isComplete' in other && other.isComplete && !isOld
 }
 
 /** Whether this member was the last primary, so that its peer sent nothing afterwards. */

@@ -162,8 +162,10 @@ t.test('either of two outdated members can be forced, and the record follows', a
 })
 
 t.test('without a record, an old copy of the peer does not vouch for the history', async (t) => {
-  const { a } = meet([recovered({ epoch: epochOf(103) }), closed])
-  t.not(a.last('begin').history, history)
+  const historyIn = (epoch) =>
+    meet([recovered({ epoch: epochOf(epoch) }), closed]).a.last('begin').history
+  t.not(historyIn(104), history)
+  t.equal(historyIn(103), history, 'the peer may have closed before its successor took over')
 })
 
 t.test("a split brain and onLoss 'go' override the frames of the loser", async (t) => {

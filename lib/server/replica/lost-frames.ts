@@ -38,11 +38,12 @@ export function findLostFrames(own: HeldFrames, primary: FrameLine): LostFrames 
   const count = own.frames - commonFrames({ epochs, frames: own.frames }, primary)
   const last = own.epochs.findLast(({ at }) => at < own.frames) ?? own.epochs[0]
   if (count <= 0 || last === undefined || isForgotten(own, primary)) return undefined
-  const isShared = (epoch: number) => own.epochs.some((start) => start.epoch === epoch)
-  const since = primary.epochs.slice(
-    primary.epochs.findLastIndex(({ epoch }) => isShared(epoch)) + 1,
-  )
-  const isLastKnown = primary.epochs.some(({ epoch }) => epoch === last.epoch)
+  // A pair that has lost a disk may use the number of an epoch again.
+  const isSame = (one: EpochStart) => (other: EpochStart) =>
+    one.epoch === other.epoch && (own.isUnread === true || one.at === other.at)
+  const lastShared = primary.epochs.findLastIndex((start) => own.epochs.some(isSame(start)))
+  const since = primary.epochs.slice(lastShared + 1)
+  const isLastKnown = primary.epochs.some(isSame(last))
   const isForkKnown = own.isUnread ? isLastKnown : since.length < primary.epochs.length
   const isFailover = isForkKnown && since[0]?.cause === 'failover'
   const isTail = !own.areAccepted && isLastKnown

@@ -580,9 +580,10 @@ export class Storage<State> {
     return this.mayCommit && !this.log.claimed.isSolo
   }
 
-  /** The recovered history continues in an epoch that a crash could erase and then reuse. */
+  /** The recovered state continues in an epoch that a crash could erase and then reuse. */
   get isResuming(): boolean {
-    return !this.log.hasWritten && this.log.claimed.isComplete
+    const { hasWritten, claimed, failure } = this.log
+    return !hasWritten && (claimed.isComplete || (claimed.isSolo && failure === undefined))
   }
 
   /** Whether inputs must wait for the disk. */
