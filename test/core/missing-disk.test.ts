@@ -218,3 +218,10 @@ t.test(
     t.equal(claiming.apply({ type: 'disk-changed' }).state.stored, solo)
   },
 )
+
+t.test('a grant to a running member is no earlier history', async (t) => {
+  const { state, config } = meet([empty, empty], { kept: paired }).a
+  const kept = { ...paired, inSync: [{ member: 'a', incarnation: config.incarnation }] }
+  t.equal(compareStored(state, config), 'stuck')
+  t.equal(compareStored({ ...state, kept }, config), 'tie')
+})
