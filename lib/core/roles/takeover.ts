@@ -31,7 +31,9 @@ export function takeOver(
   if (suspect && config.onSuspect === 'halt') return halt(state, suspect.frameNo, config)
   const epoch = granted ?? nextOwnEpoch(state, config)
   const isGiven = verdict === 'renounced'
-  const mayHearSolo = verdict === 'unreachable' && state.peer?.presence.mode !== 'paired'
+  const heard = state.peer?.presence
+  const hasHeardPaired = heard?.mode === 'paired' && heard.epoch >= state.epoch
+  const mayHearSolo = verdict === 'unreachable' && !hasHeardPaired
   const followed = mayHearSolo && { followed: state.epoch }
   const next = { ...soloPrimary(state, state.history, epoch, config), isGiven, ...followed }
   return go(
