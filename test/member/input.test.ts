@@ -142,18 +142,20 @@ t.test('a deliver that hangs stops the intake within its bound', async (t) => {
   const { first, outputs } = await openPair(t, app, { limits })
   const give = (seq: number) => codeOf(first.receive(Buffer.alloc(16_384), { source: 's', seq }))
   const given: Promise<unknown>[] = []
-  // An input that still waits in the next turn is one that the intake does not take.
-  while (first.status().counts.waiting === 0) {
-    await given.at(-1)
+  // The intake waits once the outbox is more than half full.
+  while (first.status().counts.outboxBytes <= limits.outboxBytes / 2) {
     given.push(give(given.length + 1))
-    await new Promise((turn) => setImmediate(turn))
+    await soon(Promise.all(given), 'the input is answered')
   }
-  const accepted = given.length - 1
+  const accepted = given.length
   const { outboxBytes } = first.status().counts
   t.ok(outboxBytes <= limits.outboxBytes, `the outbox holds ${outboxBytes} bytes`)
   t.ok(accepted > 16, `${accepted} inputs were accepted before the intake waited`)
   for (let more = 0; more < 8; more += 1) given.push(give(given.length + 1))
   t.equal(await given.at(-1), 'ERR_HOTPAIR_QUEUE_FULL', 'and then the queue is full')
+  // A whole round of the event loop gives the primary its turn.
+  for (const _ of [1, 2]) await new Promise((turn) => setImmediate(turn))
+  t.equal(first.status().counts.waiting, 3, 'and the intake takes nothing from it')
   open()
   const answers = await soon(Promise.all(given), 'those that waited are answered')
   const taken = answers.filter((answer) => typeof answer === 'object').length
