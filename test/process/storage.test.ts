@@ -57,13 +57,13 @@ t.test('a backup of a running pair restores into empty folders', async (t) => {
 
 t.test('a frame that crashes every run causes no restart loop', async (t) => {
   const pair = await StoredPair.create(t, 'always', { onSuspect: 'halt' })
-  const env = { POISON: join(pair.root, 'poison') }
-  writeFileSync(env.POISON, '')
-  for (const id of ids) pair.start(id, env)
-  await eventually(() => pair.lines.began.length > 0, 'a member is primary')
-  const { id } = pair.lines.began[0]
-  await soon(pair.running[id].ended, 'the frame has killed the primary')
+  for (const id of ids) pair.start(id, { POISON: 'block' })
+  // The blocked primary may never write the frame, but the standby logs it without running it.
+  const findLogged = () => pair.lines.logged.find(({ frameNo }) => frameNo >= 30)
+  await eventually(findLogged, 'the standby has the frame on its disk')
   await pair.stop('SIGKILL')
+  const { id } = findLogged()
+  const env = { POISON: 'kill' }
   for (const _ of [1, 2]) {
     t.equal((await soon(pair.start(id, env).ended, 'the frame has killed it')).code, null)
   }

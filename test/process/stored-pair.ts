@@ -14,7 +14,7 @@ export const ids = ['a', 'b']
 
 export class StoredPair {
   /** What both members have printed, by type. */
-  lines = { began: [], accepted: [], output: [], fault: [], role: [] }
+  lines = { began: [], accepted: [], output: [], logged: [], fault: [], role: [] }
   running = {}
   program = program
 

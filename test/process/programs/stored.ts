@@ -3,7 +3,7 @@
  * accepts and delivers, so that a test can tell what a stop has lost.
  */
 
-import { existsSync, writeSync } from 'node:fs'
+import { writeSync } from 'node:fs'
 import type { Member, PlainApp } from 'hotpair'
 
 interface State {
@@ -13,7 +13,7 @@ interface State {
 
 const batch = 20
 const data = Buffer.alloc(200)
-/** While this file exists, frame 30 kills the process. */
+/** What frame 30 does to the process: `block` or `kill`. */
 const poison = process.env['POISON']
 
 /** Synchronous, so that a kill loses no line. */
@@ -30,11 +30,10 @@ function say(line: object): void {
 export const app: PlainApp<State> = {
   init: () => ({ count: 0, hash: 0 }),
   process(state, frame, ctx) {
-    if (poison && frame.seq === 30 && existsSync(poison)) {
-      // The frame's write runs on another thread, and should reach the log first.
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_000)
-      process.kill(process.pid, 'SIGKILL')
+    if (poison === 'block' && frame.seq === 30) {
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)
     }
+    if (poison === 'kill' && frame.seq === 30) process.kill(process.pid, 'SIGKILL')
     state.count = frame.seq ?? 0
     state.hash = (Math.imul(state.hash, 31) + ctx.random() * 2 ** 32 + ctx.now) >>> 0
     ctx.send(Buffer.from(JSON.stringify(state)))
@@ -45,14 +44,13 @@ export const app: PlainApp<State> = {
 }
 
 export function feed(member: Member<State>): void {
+  const sayLogged = () => say({ type: 'logged', frameNo: member.status().storage?.durableFrameNo })
+  if (poison === 'block') setInterval(sayLogged, 20).unref()
   member.whilePrimary(async (signal) => {
     const state = member.read((current) => ({ ...current }))
     say({ type: 'began', history: member.history, ...state })
     if (poison) await member.until('paired')
     for (let count = state?.count ?? 0; !signal.aborted; count += batch) {
-      // Both disks must be idle, so that the fatal frame is written at once.
-      const isFatal = poison && count < 30 && count + batch >= 30
-      if (isFatal) await new Promise((resolve) => setTimeout(resolve, 450))
       const send = (_: unknown, index: number) =>
         member.receive(data, { source: 'self', seq: count + index + 1 })
       const results = await Promise.allSettled(Array.from({ length: batch }, send))
