@@ -5,6 +5,7 @@ import { resolve } from 'node:path'
 import { partitionOf } from 'hotpair/client'
 import { openService } from 'hotpair/service'
 import t from 'tap'
+import { freePorts } from '../../../examples/demo/ports.js'
 import { eventually } from '../../member/support.js'
 import { until } from '../../operator/support.js'
 import { patient, start } from '../../process/commands.js'
@@ -138,7 +139,10 @@ t.test('a partitions file and its placement file', async (t) => {
 
 t.test('the folder of a partition', async (t) => {
   const folder = 'partitions/shop-3of7-b'
-  const flags = '--config partitions.jsonc --partition 3 --host h4 --json'.split(' ')
+  // The command asks the member for its status, so partition 3 gets ports that this test owns.
+  const port = `${(await freePorts(4, [])) - 3 * 4}`
+  writeFileSync('own.jsonc', readFileSync('partitions.jsonc', 'utf8').replace('25900', port))
+  const flags = '--config own.jsonc --partition 3 --host h4 --json'.split(' ')
   const report = JSON.parse(await outputOf(t, 'backup', 'three.hotpair', ...flags))
   t.ok(report.folder.endsWith(folder), 'it has the same name')
   const { servers } = await openOn(t, { a: 'empty-3', b: folder }, 'shop-3of7')
