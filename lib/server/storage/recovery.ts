@@ -93,6 +93,8 @@ export class Recovery<State> {
   }
 
   async #block(error: PairError, isSalvageable: boolean): Promise<void> {
+    // A stop during the wait is no death in a frame: the next start may bring a fixed application.
+    this.#note.beginFrames(0, 0)
     if (!this.#isCancelled) await this.#options.onBlocked(error, isSalvageable)
     this.isSalvaged = true
     if (error.code !== 'ERR_HOTPAIR_SUSPECT') this.flags = noFlags
@@ -143,7 +145,6 @@ export class Recovery<State> {
 
   async #onSuspect(position: number): Promise<void> {
     const { onSuspect } = this.#options
-    this.#note.beginFrame(position)
     if (onSuspect !== 'skip') {
       const text =
         `recovery has crashed or hung twice in frame ${this.#replica.frameNo + 1}, and stops ` +

@@ -186,8 +186,8 @@ for (const role of ['primary', 'standby']) {
 }
 
 /** Kills both members when the standby's disk has a frame that nothing proves to have completed. */
-async function withUnprovenFrame() {
-  const { world, standby } = await running({ sync: 'always', onSuspect: 'skip' })
+async function withUnprovenFrame(onSuspect = 'skip') {
+  const { world, standby } = await running({ sync: 'always', onSuspect })
   const { log } = storageOf(world, standby)
   while (log.isWriting) await world.run(0.01)
   while (log.durable.frames <= log.completedFrames) await world.run(0.01)
@@ -200,6 +200,20 @@ t.test('a frame that is not known to have completed is subject to onSuspect', as
   leaveNote(world.disks[standby], [frame, frame, 1])
   t.equal(await skipsAtStart(world, standby), true)
 })
+
+for (const stop of ['kill', 'close']) {
+  t.test(
+    `after a ${stop} of a halted recovery, the next start tries the frame again`,
+    async (t) => {
+      const { world, standby, frame } = await withUnprovenFrame('halt')
+      leaveNote(world.disks[standby], [frame, frame, 1])
+      world.start(standby)
+      t.ok(await world.until(() => codesOf(world).includes('ERR_HOTPAIR_SUSPECT')))
+      await world[stop](standby)
+      t.equal(await skipsAtStart(world, standby), false)
+    },
+  )
+}
 
 t.test('a frame that an earlier recovery has completed is not skipped', async (t) => {
   const { world, standby, frame } = await withUnprovenFrame()
