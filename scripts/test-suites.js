@@ -71,6 +71,7 @@ const covering = /^(core|wire)\//
 export const coverageFolder = join(root, '.cache/coverage')
 /** With extra certificates, Node.js parses its whole trust store at each start: 0.1 s a process. */
 const offline = { NODE_EXTRA_CA_CERTS: undefined }
+const needsRegistry = /^package\//
 /** Many tests wait for timeouts most of the time. */
 const concurrency = 2 * Math.min(availableParallelism(), 8) + 1
 
@@ -87,7 +88,12 @@ const files = readdirSync(join(root, 'build-dev/test'), { recursive: true, encod
   .filter((name) => name.endsWith('.test.js'))
   .sort()
   .sort((a, b) => Number(longest.test(b)) - Number(longest.test(a)))
-  .map((name) => ({ name, args: [`build-dev/test/${name}`], needsSummary: true }))
+  .map((name) => ({
+    name,
+    args: [`build-dev/test/${name}`],
+    env: needsRegistry.test(name) ? {} : offline,
+    needsSummary: true,
+  }))
 
 /** @type {(suite: string) => Job[]} */
 const filesOf = (suite) => files.filter((job) => suiteOf(job) === suite)
@@ -102,7 +108,7 @@ export const suites = {
     concurrency,
     jobs: filesOf('quick').map((job) => ({
       ...job,
-      env: { ...offline, ...(covering.test(job.name) && { NODE_V8_COVERAGE: coverageFolder }) },
+      env: { ...job.env, ...(covering.test(job.name) && { NODE_V8_COVERAGE: coverageFolder }) },
     })),
     after: [
       // The two excluded modules hold only types.
