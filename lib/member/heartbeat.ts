@@ -9,7 +9,12 @@ import { fileURLToPath } from 'node:url'
 import { isPairError, NativeError, reasonOf } from '../api/errors.js'
 import { childEnvironment } from '../config/environment.js'
 import type { Config } from '../config/index.js'
-import { type Heartbeat, type HeartbeatOptions, openHeartbeat } from '../native/heartbeat.js'
+import {
+  type Heartbeat,
+  type HeartbeatOptions,
+  openHeartbeat,
+  timingOptions,
+} from '../native/heartbeat.js'
 import type { MarksPort } from '../ports/heartbeat.js'
 import { systemClock } from '../runtime/clock.js'
 import { heartbeatKeys, pairDigest } from '../unit/keys.js'
@@ -26,9 +31,6 @@ type HeartbeatOwner = Pick<RemoteHeartbeatOptions, 'ring' | 'moved' | 'stuck'>
 
 /** Stands in for the peer's address while its name does not resolve. */
 const unspecifiedAddress = { 4: '0.0.0.0', 6: '::' } as const
-
-/** The start of a new incarnation, which has sent and received nothing. */
-const freshStart: HeartbeatStart = { firstSeq: 0n, knownPeer: 0n }
 
 /** How long a newly started unit may take to listen, and how often its socket is tried. */
 const unitStartTimeoutMs = 5_000
@@ -52,6 +54,10 @@ export async function openMemberHeartbeat<State>(
   hosts: ResolvedHosts,
   owner: HeartbeatOwner,
 ): Promise<Heartbeat | RemoteHeartbeat> {
+  const { heartbeatMs, windowMs, hangAfterMs } = config
+  const timing = { heartbeatMs, windowMs, hangAfterMs }
+  // A new incarnation has sent and received nothing.
+  const freshStart: HeartbeatStart = { firstSeq: 0n, knownPeer: 0n, timing }
   const options = (start: HeartbeatStart) => heartbeatOptions(config, incarnation, hosts, start)
   if (config.unit === 'embedded') return openHeartbeat(options(freshStart), () => owner.ring())
   const path = config.unitSocket ?? unitSocketPath(config.pair, config.member)
@@ -63,7 +69,7 @@ export async function openMemberHeartbeat<State>(
   remote = new RemoteHeartbeat(
     {
       clock: systemClock,
-      heartbeatMs: config.heartbeatMs,
+      timing,
       places: {
         here: (start) => openHeartbeat(options(start), onChange),
         atUnit: attach,
@@ -128,9 +134,9 @@ function heartbeatOptions<State>(
   config: Config<State>,
   incarnation: Incarnation,
   hosts: ResolvedHosts,
-  { firstSeq, knownPeer }: HeartbeatStart,
+  { firstSeq, knownPeer, timing }: HeartbeatStart,
 ): HeartbeatOptions {
-  const { pair, member, secrets, heartbeatMs, windowMs, hangAfterMs, onHang, addresses } = config
+  const { pair, member, secrets, onHang, addresses } = config
   return {
     pair: pairDigest(pair),
     self: member === 'a' ? 0 : 1,
@@ -139,9 +145,7 @@ function heartbeatOptions<State>(
     known: knownPeer,
     keys: heartbeatKeys(pair, secrets),
     followsPeerKeys: config.hasRawSecret,
-    intervalMicros: Math.round(heartbeatMs * 1_000),
-    windowMicros: Math.round(windowMs * 1_000),
-    hangAfterMs: Math.round(hangAfterMs),
+    ...timingOptions(timing),
     dials: member === 'b',
     killsHung: onHang === 'kill',
     reportsCrashes: config.onSuspect !== 'retry',

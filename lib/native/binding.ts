@@ -18,7 +18,7 @@
  */
 
 /** The required `Binding.abi`. Raise it, here and in C++, with every incompatible change. */
-export const bindingAbi = 12
+export const bindingAbi = 13
 
 /**
  * The addon's exports. Methods of the handles that it returns throw a TypeError if `this` is not
@@ -218,6 +218,10 @@ export interface HeartbeatHandle {
   probe(): void
   /** Updates the peer's address on link `index` after a DNS lookup. */
   setPeerHost(index: number, host: string): void
+  /** False if the unit process is from 0.2.0 or earlier, and after `close()`. */
+  canRetime(): boolean
+  /** See `HeartbeatPort.retime`. Throws `ERR_HOTPAIR_UNIT` if the unit cannot retime. */
+  retime(timing: TimingOptions): void
   /** Opens the gate. The heartbeat thread renews it for as long as that thread runs on time. */
   openGate(): void
   /** Closes the gate until the next `openGate()`. */
@@ -243,6 +247,11 @@ export interface HeartbeatHandle {
   /** Stops this pair's heartbeats, closes its sockets and detaches the board. Idempotent. */
   close(): void
 }
+
+export type TimingOptions = Pick<
+  HeartbeatOptions,
+  'intervalMicros' | 'windowMicros' | 'hangAfterMs'
+>
 
 /** Byte offsets into the board. u32 and u64 fields are little-endian and naturally aligned. */
 export interface BoardFacts {

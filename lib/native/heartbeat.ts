@@ -9,10 +9,21 @@
 import { NativeError } from '../api/errors.js'
 import type { BeatStatistics } from '../api/status.js'
 import type { Timer } from '../ports/clock.js'
-import type { HeartbeatPort, HeartbeatState, PeerMarks } from '../ports/heartbeat.js'
+import type {
+  HeartbeatPort,
+  HeartbeatState,
+  HeartbeatTiming,
+  PeerMarks,
+} from '../ports/heartbeat.js'
 import { systemClock } from '../runtime/clock.js'
 import { millis } from '../util/branded.js'
-import type { Binding, BoardFacts, HeartbeatHandle, HeartbeatOptions } from './binding.js'
+import type {
+  Binding,
+  BoardFacts,
+  HeartbeatHandle,
+  HeartbeatOptions,
+  TimingOptions,
+} from './binding.js'
 import { callNative } from './failure.js'
 import { noStatistics, readStatistics, statisticsBetween } from './heartbeat-statistics.js'
 import { loadBinding } from './load.js'
@@ -39,6 +50,8 @@ export interface Heartbeat extends HeartbeatPort {
   isLost(): boolean
   /** Whether the unit killed the previous server because it hung. May be absent without a unit. */
   readonly hasKilledFormer?: boolean
+  /** False if the unit is from 0.2.0 or earlier, so that `retime` throws `ERR_HOTPAIR_UNIT`. */
+  readonly canRetime: boolean
   /** Statistics per link since opening, or since the earlier result `since`. */
   statistics(since?: BeatStatistics): BeatStatistics
 }
@@ -101,6 +114,15 @@ export function openHeartbeat(options: HeartbeatOptions, onChange: () => void): 
     crashWatchers.add(handle)
   }
   return new NativeHeartbeat(binding, handle, { linkCount: options.links.length, onChange })
+}
+
+/** Converts a timing to the addon's units. */
+export function timingOptions(timing: HeartbeatTiming): TimingOptions {
+  return {
+    intervalMicros: Math.round(timing.heartbeatMs * 1_000),
+    windowMicros: Math.round(timing.windowMs * 1_000),
+    hangAfterMs: Math.round(timing.hangAfterMs),
+  }
 }
 
 function reportExit(): void {
@@ -192,6 +214,14 @@ class NativeHeartbeat implements Heartbeat {
 
   setPeerHost(link: number, host: string): void {
     this.#call(() => this.#handle.setPeerHost(link, host))
+  }
+
+  get canRetime(): boolean {
+    return this.#handle.canRetime()
+  }
+
+  retime(timing: HeartbeatTiming): void {
+    this.#call(() => this.#handle.retime(timingOptions(timing)))
   }
 
   openGate(): void {

@@ -75,6 +75,16 @@ export interface MarksPort {
   end(): void
 }
 
+/**
+ * The three times of a heartbeat thread: `heartbeatMs` from 1 to 10,000, `windowMs` from three
+ * intervals to 600,000, and `hangAfterMs` from 10 to 600,000.
+ */
+export interface HeartbeatTiming {
+  readonly heartbeatMs: number
+  readonly windowMs: number
+  readonly hangAfterMs: number
+}
+
 export interface HeartbeatPort {
   view(): HeartbeatState
   /** Undefined until the peer's unit has sent marks. */
@@ -82,6 +92,13 @@ export interface HeartbeatPort {
   announce(presence: Uint8Array): void
   probe(): void
   setPeerHost(link: number, host: string): void
+  /**
+   * Changes the timing and, from the first `announce` on, sends a heartbeat at once. The gate and
+   * the arming are kept. A silence or stall that is under way becomes a verdict when it reaches the
+   * previous limit or has lasted for a lower new limit after this call, whichever is first. Does
+   * nothing if the values are the current ones.
+   */
+  retime(timing: HeartbeatTiming): void
   openGate(): void
   closeGate(): void
   isGateOpen(): boolean

@@ -7,7 +7,7 @@
  */
 
 import type { HeartbeatView } from '../native/heartbeat.js'
-import type { HeartbeatState, PeerMarks } from '../ports/heartbeat.js'
+import type { HeartbeatState, HeartbeatTiming, PeerMarks } from '../ports/heartbeat.js'
 import type { Incarnation } from '../util/branded.js'
 
 /** Offsets and role codes of the presence blob; see `lib/wire/presence.ts`. */
@@ -29,6 +29,8 @@ export interface SimPacket {
   readonly loopStallMs: number
   readonly isBusy: boolean
   readonly frameNo: number
+  /** The sender's interval. Not in a native packet: it stands in for probes; see `receive`. */
+  readonly intervalMs: number
   /** The sender's unit has seen its server die. */
   readonly isGone: boolean
   /** If set, this packet is not a heartbeat: it carries the delivery marks of a dead server. */
@@ -45,8 +47,9 @@ interface SimDetectorOptions {
    * Outlives the detector, so that replays are still rejected after the heartbeat has moved.
    */
   readonly highestSeq: Map<Incarnation, number>
-  readonly windowMs: number
-  readonly hangAfterMs: number
+  /** The timing at the start. */
+  readonly timing: HeartbeatTiming
+  readonly hangLimit: SimHangLimit
   /**
    * Sends a heartbeat at once. `echo` challenges a sender that has not yet proved freshness, and
    * applies to this one heartbeat only.
@@ -61,8 +64,40 @@ type PeerView = Omit<HeartbeatView, 'ownSeq' | 'stallCount' | 'gateLapses' | 'st
 
 const nothing = new Uint8Array(0)
 
+/** The stall that counts as a hang. A lower limit applies after its own length (hang_limit.hpp). */
+export class SimHangLimit {
+  readonly #now: () => number
+  #limitMs: number
+  /** Applies before `#interimUntil`. Never below `#limitMs`. */
+  #interimMs: number
+  #interimUntil = 0
+
+  constructor(limitMs: number, now: () => number) {
+    this.#now = now
+    this.#limitMs = limitMs
+    this.#interimMs = limitMs
+  }
+
+  get ms(): number {
+    return this.#now() < this.#interimUntil ? this.#interimMs : this.#limitMs
+  }
+
+  change(limitMs: number): void {
+    if (limitMs === this.#limitMs) return
+    this.#interimMs = Math.max(this.ms, limitMs)
+    this.#interimUntil = this.#now() + limitMs
+    this.#limitMs = limitMs
+  }
+
+  /** When a stall that began at `since` becomes a hang. */
+  reachedAt(since: number): number {
+    return Math.max(since + this.#limitMs, Math.min(since + this.#interimMs, this.#interimUntil))
+  }
+}
+
 export class SimDetector {
   readonly #options: SimDetectorOptions
+  #timing: HeartbeatTiming
   /** The peer incarnation that has echoed one of this member's heartbeats. */
   known: Incarnation | undefined
   presence: Uint8Array = nothing
@@ -83,6 +118,7 @@ export class SimDetector {
 
   constructor(options: SimDetectorOptions) {
     this.#options = options
+    this.#timing = options.timing
     this.known = options.known
     this.echo = { of: options.known, seq: 0 }
     this.#silentSince = options.now()
@@ -124,6 +160,12 @@ export class SimDetector {
     this.#silentSince = Math.min(this.#options.now(), this.#silentSince + ms)
   }
 
+  /** A shorter window ends when the previous one would, or one new window from now if earlier. */
+  retime(timing: HeartbeatTiming): void {
+    this.discountStall(Math.max(0, this.#timing.windowMs - timing.windowMs))
+    this.#timing = timing
+  }
+
   /** All connections to `incarnation` are refused. True if the verdict changed. */
   onRefused(incarnation: Incarnation): boolean {
     if (this.known === incarnation) this.#isRejected = false
@@ -144,7 +186,7 @@ export class SimDetector {
   checkSilence(): boolean {
     const isUndecided = this.verdict === 'none' || this.verdict === 'hung'
     if (this.known === undefined || !isUndecided) return false
-    if (this.#options.now() - this.#silentSince < this.#options.windowMs) return false
+    if (this.#options.now() - this.#silentSince < this.#timing.windowMs) return false
     this.#setVerdict('unreachable')
     return true
   }
@@ -164,7 +206,7 @@ export class SimDetector {
     if (isKnown && this.verdict === 'process-gone' && !this.#isRejected) return 'ignored'
     this.#isRejected = false
     this.echo = { of: packet.from, seq: packet.seq }
-    const verdict = verdictOf(packet, this.#options.hangAfterMs)
+    const verdict = verdictOf(packet, this.#options.hangLimit.ms)
     const hasChanged =
       !isKnown ||
       this.verdict !== verdict ||
@@ -181,7 +223,8 @@ export class SimDetector {
     this.#loopStallMs = packet.loopStallMs
     this.#isBusy = packet.isBusy
     this.#inFrame = packet.frameNo
-    if (!isKnown) reply()
+    // A native peer with a shorter interval would find this member late, probe it and be answered.
+    if (!isKnown || packet.intervalMs < this.#timing.heartbeatMs) reply()
     if (verdict === 'none') this.verdict = 'none'
     else if (this.verdict !== verdict) this.#setVerdict(verdict)
     return hasChanged ? 'changed' : 'fresh'
@@ -205,7 +248,7 @@ export class SimDetector {
  * complies at once and a primary only if its loop hangs (docs/PROTOCOL.md, section 8).
  */
 export class SimLoopWatch {
-  readonly hangAfterMs: number
+  readonly #hangLimit: SimHangLimit
   readonly #now: () => number
   #stalledSince: number | undefined
   #blockUntil = 0
@@ -217,8 +260,8 @@ export class SimLoopWatch {
   /** The frame that was being processed when the loop stalled. */
   #stalledInFrame = 0
 
-  constructor(hangAfterMs: number, now: () => number) {
-    this.hangAfterMs = hangAfterMs
+  constructor(hangLimit: SimHangLimit, now: () => number) {
+    this.#hangLimit = hangLimit
     this.#now = now
   }
 
@@ -244,7 +287,7 @@ export class SimLoopWatch {
   }
 
   get isHung(): boolean {
-    return this.stallMs >= this.hangAfterMs
+    return this.stallMs >= this.#hangLimit.ms
   }
 
   /** The gate stays closed until the event loop has collected the step-down. */
@@ -255,7 +298,9 @@ export class SimLoopWatch {
   /** When the current stall will count as a hang. Undefined while the loop runs. */
   get hungAt(): number | undefined {
     const since = this.#stalledSince
-    return since === undefined ? undefined : Math.max(since, this.#blockUntil) + this.hangAfterMs
+    return since === undefined
+      ? undefined
+      : this.#hangLimit.reachedAt(Math.max(since, this.#blockUntil))
   }
 
   /** The event loop stalls now, but the stall time only starts `unnoticedMs` later. */

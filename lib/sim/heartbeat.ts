@@ -12,11 +12,12 @@ import type { SentMarksFacts } from '../native/binding.js'
 import type { Heartbeat, HeartbeatView } from '../native/heartbeat.js'
 import { noStatistics } from '../native/heartbeat-statistics.js'
 import { SentMarks } from '../native/sent-marks.js'
-import type { PeerMarks } from '../ports/heartbeat.js'
+import type { HeartbeatTiming, PeerMarks } from '../ports/heartbeat.js'
+import { isSameTiming } from '../unit/timing.js'
 import { crashAgeMs } from '../unit/unit.js'
 import { type Incarnation, millis } from '../util/branded.js'
 import type { SimTime } from './clock.js'
-import { SimDetector, SimLoopWatch, type SimPacket } from './detector.js'
+import { SimDetector, SimHangLimit, SimLoopWatch, type SimPacket } from './detector.js'
 
 /** The layout of the delivery marks, as in `native/heartbeat/sent_marks.hpp`. */
 const layout: SentMarksFacts = {
@@ -34,9 +35,8 @@ export interface SimHeartbeatOptions {
   /** The host's clock. */
   readonly time: SimTime
   readonly self: Incarnation
-  readonly intervalMs: number
-  readonly windowMs: number
-  readonly hangAfterMs: number
+  /** The timing at the start. */
+  readonly timing: HeartbeatTiming
   /** At least the sequence number of every packet sent before. */
   readonly firstSeq: number
   /** The peer's incarnation, if it was heard before the heartbeat moved here. */
@@ -60,11 +60,18 @@ export interface SimHeartbeatOptions {
 export class SimHeartbeat implements Heartbeat {
   readonly marks: SentMarks = new SentMarks(new ArrayBuffer(marksBytes), layout)
   readonly unitPid: number
+  readonly canRetime = true
   readonly #options: SimHeartbeatOptions
+  readonly #hangLimit: SimHangLimit
   readonly #loopWatch: SimLoopWatch
   readonly #detector: SimDetector
   readonly #gate: SimGate
   readonly #inbox: SimPacket[] = []
+  #timing: HeartbeatTiming
+  /** Replaces `#timing` as soon as the thread runs. */
+  #requested: HeartbeatTiming | undefined
+  /** The number of ticks scheduled. Only the last of them runs. */
+  #ticks = 0
   #presence: Uint8Array | undefined
   #isStopped = false
   #isClosed = false
@@ -82,30 +89,33 @@ export class SimHeartbeat implements Heartbeat {
   #refused: Incarnation | undefined
 
   constructor(options: SimHeartbeatOptions) {
-    const { self, known, highestSeq, windowMs, intervalMs, hangAfterMs, startsInMs, time } = options
+    const { self, known, highestSeq, timing, startsInMs, time } = options
     this.#options = options
     const now = () => this.#now
     this.unitPid = options.unitPid
     this.#ownSeq = options.firstSeq
-    this.#loopWatch = new SimLoopWatch(hangAfterMs, now)
+    this.#timing = timing
+    this.#hangLimit = new SimHangLimit(timing.hangAfterMs, now)
+    this.#loopWatch = new SimLoopWatch(this.#hangLimit, now)
     this.#detector = new SimDetector({
       now,
       self,
       known,
       highestSeq,
-      windowMs,
-      hangAfterMs,
+      timing,
+      hangLimit: this.#hangLimit,
       reply: (echo) => this.#sendHeartbeat(echo),
       ownSeq: () => this.#ownSeq,
     })
     this.#due = this.#now + startsInMs
     this.#lastWork = this.#due
-    this.#gate = new SimGate(now, windowMs - intervalMs, this.#due)
+    this.#gate = new SimGate(now, timing, this.#due)
     this.#isStopped = startsInMs > 0
     if (!this.#isStopped) this.#tick()
     else
       time.setQuietTimer(millis(startsInMs), () => {
         this.#isStopped = false
+        if (this.#requested !== undefined) return this.#work()
         if (this.#read()) options.ring()
         this.#sendHeartbeat()
         this.#tick()
@@ -114,6 +124,11 @@ export class SimHeartbeat implements Heartbeat {
 
   get self(): Incarnation {
     return this.#options.self
+  }
+
+  /** The timing that the thread uses now. */
+  get timing(): HeartbeatTiming {
+    return this.#timing
   }
 
   get isSending(): boolean {
@@ -145,6 +160,11 @@ export class SimHeartbeat implements Heartbeat {
   announce(presence: Uint8Array): void {
     this.#presence = presence
     this.#sendHeartbeat()
+  }
+
+  retime(timing: HeartbeatTiming): void {
+    this.#requested = isSameTiming(timing, this.#timing) ? undefined : timing
+    if (this.#requested !== undefined && !this.#isStopped) this.#work()
   }
 
   probe(): void {}
@@ -260,9 +280,10 @@ export class SimHeartbeat implements Heartbeat {
   }
 
   #tick(): void {
-    const { time, intervalMs } = this.#options
-    time.setQuietTimer(millis(intervalMs), () => {
-      if (this.#isClosed) return
+    this.#ticks += 1
+    const tick = this.#ticks
+    this.#options.time.setQuietTimer(millis(this.#timing.heartbeatMs), () => {
+      if (this.#isClosed || tick !== this.#ticks) return
       if (!this.#isStopped) this.#work()
       this.#tick()
     })
@@ -270,20 +291,35 @@ export class SimHeartbeat implements Heartbeat {
 
   #work(): void {
     if (this.#isClosed) return
-    const { intervalMs, windowMs, ring } = this.#options
+    const { ring } = this.#options
+    const { heartbeatMs: intervalMs, windowMs } = this.#timing
     const now = this.#now
     const lateness = now - this.#due
     const stalls = this.#stallCount + this.#gate.lapses
     if (lateness > intervalMs / 2) this.#detector.discountStall(lateness - intervalMs / 2)
     if (now - this.#lastWork >= windowMs) this.#stallCount += 1
     if (lateness > intervalMs / 2) this.#loopWatch.discountStall(lateness)
+    // The time before a change is judged by the previous timing.
+    this.#applyTiming()
     const hasChanged = this.#read()
     const isSilent = this.#detector.checkSilence()
     this.#gate.renew()
     this.#lastWork = now
-    this.#due = now + intervalMs
+    this.#due = now + this.#timing.heartbeatMs
     this.#sendHeartbeat()
     if (hasChanged || isSilent || stalls !== this.#stallCount + this.#gate.lapses) ring()
+  }
+
+  #applyTiming(): void {
+    const timing = this.#requested
+    if (timing === undefined) return
+    this.#requested = undefined
+    this.#timing = timing
+    this.#gate.retime(timing)
+    this.#hangLimit.change(timing.hangAfterMs)
+    this.#detector.retime(timing)
+    this.#tick()
+    this.#watchLoop()
   }
 
   /** Sends a heartbeat at the moment when the stall becomes a hang. */
@@ -350,6 +386,7 @@ export class SimHeartbeat implements Heartbeat {
       loopStallMs: this.#loopWatch.stallMs,
       isBusy: this.#loopWatch.isBusy,
       frameNo: this.#loopWatch.frameNo,
+      intervalMs: this.#timing.heartbeatMs,
       isGone: this.#isGone,
       marks,
       ...this.#crash,
@@ -363,7 +400,7 @@ export class SimHeartbeat implements Heartbeat {
  */
 class SimGate {
   readonly #now: () => number
-  readonly #spanMs: number
+  #spanMs = 0
   /** The host time until which the gate is open; 0 if it is closed. */
   #until = 0
   #renewedAt: number
@@ -371,9 +408,9 @@ class SimGate {
   lapses = 0
 
   /** `openedAt` counts as the time of the first heartbeat. */
-  constructor(now: () => number, spanMs: number, openedAt: number) {
+  constructor(now: () => number, timing: HeartbeatTiming, openedAt: number) {
     this.#now = now
-    this.#spanMs = spanMs
+    this.retime(timing)
     this.#renewedAt = openedAt
   }
 
@@ -387,6 +424,11 @@ class SimGate {
 
   close(): void {
     this.#until = 0
+  }
+
+  /** Call `renew` next. */
+  retime({ heartbeatMs, windowMs }: HeartbeatTiming): void {
+    this.#spanMs = windowMs - heartbeatMs
   }
 
   renew(): void {

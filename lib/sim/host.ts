@@ -4,6 +4,7 @@
  */
 
 import { NativeError } from '../api/errors.js'
+import type { HeartbeatTiming } from '../ports/heartbeat.js'
 import { type Incarnation, millis } from '../util/branded.js'
 import type { SimTime } from './clock.js'
 import type { SimPacket } from './detector.js'
@@ -28,10 +29,12 @@ export interface SimUnitOptions {
 }
 
 /** The heartbeat options shared by all processes of a host. */
-export type HostHeartbeatOptions = Pick<
-  SimHeartbeatOptions,
-  'time' | 'intervalMs' | 'windowMs' | 'hangAfterMs' | 'send'
->
+export interface HostHeartbeatOptions extends Pick<SimHeartbeatOptions, 'time' | 'send'> {
+  /** The times with which each incarnation starts. */
+  readonly intervalMs: number
+  readonly windowMs: number
+  readonly hangAfterMs: number
+}
 
 interface SimHostOptions {
   readonly heartbeat: HostHeartbeatOptions
@@ -47,6 +50,7 @@ interface JoinRequest {
   readonly incarnation: Incarnation
   readonly firstSeq: number
   readonly known: Incarnation | undefined
+  readonly timing: HeartbeatTiming
   /** How long joining takes. No heartbeat is sent until then. */
   readonly startsInMs: number
   readonly ring: () => void
@@ -81,6 +85,12 @@ export class SimHost {
     return this.options.heartbeat.time
   }
 
+  /** The timing with which each incarnation starts. */
+  get timing(): HeartbeatTiming {
+    const { intervalMs, windowMs, hangAfterMs } = this.options.heartbeat
+    return { heartbeatMs: intervalMs, windowMs, hangAfterMs }
+  }
+
   /** The thread that holds the port, if it serves `incarnation`. It may be suspended. */
   heartbeatOf(incarnation: Incarnation): SimHeartbeat | undefined {
     return this.#holder?.self === incarnation ? this.#holder : undefined
@@ -104,7 +114,8 @@ export class SimHost {
     }
     if (this.#heard.by !== options.self) this.#heard = { by: options.self, highestSeq: new Map() }
     const heartbeat: SimHeartbeat = new SimHeartbeat({
-      ...this.options.heartbeat,
+      time: this.time,
+      send: this.options.heartbeat.send,
       ...options,
       highestSeq: this.#heard.highestSeq,
       closed: () => {
@@ -192,7 +203,7 @@ export class SimUnit {
    *
    * @throws NativeError `ERR_HOTPAIR_ADDRESS_IN_USE` while another live server is attached.
    */
-  join({ incarnation, firstSeq, known, startsInMs, ring }: JoinRequest): SimHeartbeat {
+  join({ incarnation, firstSeq, known, timing, startsInMs, ring }: JoinRequest): SimHeartbeat {
     // A restarted server never joins before the unit has noticed its predecessor's death.
     if (this.#dying !== undefined) this.#noticeDeath(this.#dying)
     if (this.#session && !this.#session.isGone) {
@@ -203,6 +214,7 @@ export class SimUnit {
       self: incarnation,
       firstSeq,
       known,
+      timing,
       startsInMs,
       unitPid: this.pid,
       ring,

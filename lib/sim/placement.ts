@@ -72,6 +72,7 @@ class EmbeddedPlacement implements SimPlacement {
       self: incarnation,
       firstSeq: 0,
       known: undefined,
+      timing: host.timing,
       startsInMs: 0,
       unitPid: 0,
       ring: () => nextTurn(() => act(onChange)),
@@ -130,10 +131,10 @@ class UnitPlacement implements SimPlacement {
     const places = wraps?.places?.(own) ?? own
     // A starting server waits for a unit, and is invisible to the peer until then.
     host.ensureUnit()
-    const first = places.atUnit({ firstSeq: 0n, knownPeer: 0n })
-    const heartbeatMs = host.options.heartbeat.intervalMs
+    const { timing } = host
+    const first = places.atUnit({ firstSeq: 0n, knownPeer: 0n, timing })
     this.heartbeat = new RemoteHeartbeat(
-      { clock, heartbeatMs, places, moved, stuck, ring: onChange },
+      { clock, timing, places, moved, stuck, ring: onChange },
       first,
     )
     this.#isOpening = false
@@ -180,7 +181,7 @@ class UnitPlacement implements SimPlacement {
 
   /** How long a loop may be idle before the unit wakes it to check for a hang. */
   get #idleProbeMs(): number {
-    return this.#options.host.options.heartbeat.hangAfterMs / 4
+    return (this.#current ?? this.#options.host).timing.hangAfterMs / 4
   }
 
   #openHere(start: HeartbeatStart): Heartbeat {
@@ -239,8 +240,9 @@ class UnitPlacement implements SimPlacement {
   }
 }
 
-function startOf({ firstSeq, knownPeer }: HeartbeatStart) {
+function startOf({ firstSeq, knownPeer, timing }: HeartbeatStart) {
   return {
+    timing,
     firstSeq: Number(firstSeq),
     known: knownPeer === 0n ? undefined : incarnationOf(knownPeer),
   }

@@ -12,8 +12,9 @@ import type { BeatStatistics } from '../api/status.js'
 import type { Heartbeat, HeartbeatView } from '../native/heartbeat.js'
 import { addStatistics, noStatistics, statisticsBetween } from '../native/heartbeat-statistics.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
-import type { HeartbeatPort, MarksPort, PeerMarks } from '../ports/heartbeat.js'
+import type { HeartbeatPort, HeartbeatTiming, MarksPort, PeerMarks } from '../ports/heartbeat.js'
 import { type Millis, millis } from '../util/branded.js'
+import { isSameTiming } from './timing.js'
 
 /** Exponential backoff for binding the ports while an exiting unit still holds them. */
 const minBindMs = 2
@@ -48,6 +49,7 @@ export interface HeartbeatStart {
    * not detect the death of a peer that it has not yet heard.
    */
   readonly knownPeer: bigint
+  readonly timing: HeartbeatTiming
 }
 
 /** Opens the heartbeat in this process or in the unit, and manages the unit process. */
@@ -62,7 +64,8 @@ export interface HeartbeatPlaces {
 
 export interface RemoteHeartbeatOptions {
   readonly clock: ClockPort
-  readonly heartbeatMs: number
+  /** The timing with which the first place was opened. */
+  readonly timing: HeartbeatTiming
   readonly places: HeartbeatPlaces
   /** The heartbeat has moved to `place`, or has to stay there. */
   readonly moved: (place: 'embedded' | 'process', reason: string) => void
@@ -77,7 +80,7 @@ export interface RemoteHeartbeatOptions {
 
 /** The state carried from one place to the next. */
 interface Carried {
-  readonly start: HeartbeatStart
+  readonly view: HeartbeatView
   /** The gate was still open when the previous place closed. */
   readonly isOpen: boolean
   readonly marks: Float64Array
@@ -101,6 +104,7 @@ export class RemoteHeartbeat implements HeartbeatPort {
   #current: Heartbeat | undefined
   #previousView: HeartbeatView
   #peerMarks: PeerMarks | undefined
+  #timing: HeartbeatTiming
   #isAtUnit = true
   #isClosed = false
   #presence: Uint8Array | undefined
@@ -125,7 +129,9 @@ export class RemoteHeartbeat implements HeartbeatPort {
     this.#options = options
     this.#current = current
     this.#previousView = current.view()
-    const { clock, heartbeatMs } = options
+    this.#timing = options.timing
+    const { clock } = options
+    const { heartbeatMs } = options.timing
     const onStall = (pid: number, forMs: number) => this.#killStalledUnit(pid, forMs)
     this.#watchdog = new UnitWatchdog(clock, heartbeatMs, () => this.#sampleUnit(), onStall)
   }
@@ -177,6 +183,19 @@ export class RemoteHeartbeat implements HeartbeatPort {
   setPeerHost(link: number, host: string): void {
     this.#peerHosts.set(link, host)
     this.#current?.setPeerHost(link, host)
+  }
+
+  retime(timing: HeartbeatTiming): void {
+    const previous = this.#timing
+    if (this.#isClosed || isSameTiming(timing, previous)) return
+    this.#timing = timing
+    this.#watchdog.retime(timing.heartbeatMs)
+    const current = this.#current
+    // Without a working place, the next one is opened with the new timing.
+    if (current === undefined || current.isLost()) return
+    if (current.canRetime) current.retime(timing)
+    // An older unit takes its timing only from a server that attaches.
+    else this.#moveToUnit(previous, 'attached again to change the timing of an older unit')
   }
 
   openGate(): void {
@@ -249,7 +268,7 @@ export class RemoteHeartbeat implements HeartbeatPort {
     const previous = this.#current
     if (previous === undefined) return
     this.#openHere(
-      () => this.#options.places.here(startAfter(this.#merged(previous.view()))),
+      () => this.#options.places.here(startAfter(this.#merged(previous.view()), this.#timing)),
       // Leave only once the ports are bound. Until then the old gate runs to its deadline.
       () => this.#leave(previous),
       'the unit has exited or its connection has closed',
@@ -265,7 +284,7 @@ export class RemoteHeartbeat implements HeartbeatPort {
         failure = reason
       })
       this.#retry = clock.setTimer(millis(startupMs), () => {
-        if (failure === undefined) return this.#moveToUnit()
+        if (failure === undefined) return this.#moveToUnit(this.#timing, 'a new unit was started')
         // Keep the ports: without free descriptors they could not be opened again.
         this.#restart()
         moved('embedded', `no unit could be started: ${failure}`)
@@ -273,8 +292,11 @@ export class RemoteHeartbeat implements HeartbeatPort {
     })
   }
 
-  /** Moves the heartbeat to the new unit, first releasing the ports that it has to bind. */
-  #moveToUnit(): void {
+  /**
+   * Moves the heartbeat to the unit, first releasing the ports that it has to bind. `timing` is
+   * that of the current place.
+   */
+  #moveToUnit(timing: HeartbeatTiming, cause: string): void {
     const { clock, places, moved, ring } = this.#options
     this.#retry = undefined
     if (this.#current === undefined) return
@@ -285,16 +307,17 @@ export class RemoteHeartbeat implements HeartbeatPort {
     // and the last heartbeat was less than one ago. After a slower move it counts as expired.
     const carry = () => ({
       ...carried,
-      isOpen: carried.isOpen && clock.now() - leftAt < this.#options.heartbeatMs,
+      isOpen: carried.isOpen && clock.now() - leftAt < timing.heartbeatMs,
     })
+    const start = () => startAfter(carried.view, this.#timing)
     try {
-      this.#arrive(places.atUnit(carried.start), carry)
+      this.#arrive(places.atUnit(start()), carry)
       this.#isAtUnit = true
       this.#restartMs = minRestartMs
-      moved('process', 'a new unit was started')
+      moved('process', cause)
     } catch (error) {
       const reason = `no unit could be joined: ${reasonOf(error)}`
-      this.#openHere(() => places.here(carried.start), carry, reason)
+      this.#openHere(() => places.here(start()), carry, reason)
     }
     ring()
   }
@@ -336,7 +359,7 @@ export class RemoteHeartbeat implements HeartbeatPort {
     previous.close()
     // Read after `close`, so that these are the final figures.
     this.#statistics = addStatistics(this.#statistics, previous.statistics())
-    return { start: startAfter(view), isOpen, marks }
+    return { view, isOpen, marks }
   }
 
   /** Continues at `next` with the state of the previous place. */
@@ -354,9 +377,12 @@ export class RemoteHeartbeat implements HeartbeatPort {
 }
 
 /** The starting state for the successor of a place with the given last view. */
-function startAfter({ ownSeq, peerIncarnation, verdict }: HeartbeatView): HeartbeatStart {
+function startAfter(
+  { ownSeq, peerIncarnation, verdict }: HeartbeatView,
+  timing: HeartbeatTiming,
+): HeartbeatStart {
   const isLost = verdict === 'process-gone' || verdict === 'unreachable'
-  return { firstSeq: ownSeq + seqMargin, knownPeer: isLost ? 0n : peerIncarnation }
+  return { firstSeq: ownSeq + seqMargin, knownPeer: isLost ? 0n : peerIncarnation, timing }
 }
 
 /**
@@ -382,6 +408,10 @@ function mergeViews(view: HeartbeatView, last: HeartbeatView): HeartbeatView {
   }
 }
 
+function checkInterval(heartbeatMs: number): Millis {
+  return millis(Math.max(minCheckMs, heartbeatsPerCheck * heartbeatMs))
+}
+
 /**
  * Detects a unit that is alive but sends no heartbeats.
  *
@@ -391,7 +421,7 @@ function mergeViews(view: HeartbeatView, last: HeartbeatView): HeartbeatView {
  */
 class UnitWatchdog {
   readonly #clock: ClockPort
-  readonly #everyMs: Millis
+  #everyMs: Millis
   readonly #sample: () => UnitSample | undefined
   readonly #onStall: (pid: number, forMs: number) => void
   #timer: Timer | undefined
@@ -406,9 +436,19 @@ class UnitWatchdog {
     onStall: (pid: number, forMs: number) => void,
   ) {
     this.#clock = clock
-    this.#everyMs = millis(Math.max(minCheckMs, heartbeatsPerCheck * heartbeatMs))
+    this.#everyMs = checkInterval(heartbeatMs)
     this.#sample = sample
     this.#onStall = onStall
+    this.#schedule()
+  }
+
+  /** Starts over, because earlier checks expected another heartbeat rate. */
+  retime(heartbeatMs: number): void {
+    const everyMs = checkInterval(heartbeatMs)
+    if (everyMs === this.#everyMs) return
+    this.#everyMs = everyMs
+    this.#silentChecks = 0
+    this.#timer?.clear()
     this.#schedule()
   }
 

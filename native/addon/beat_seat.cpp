@@ -11,8 +11,9 @@ namespace {
 
 class LocalSeat final : public BeatSeat {
  public:
-  LocalSeat(HeartbeatThread& thread, std::unique_ptr<heartbeat::BeatPair> pair) noexcept
-      : thread_(thread), pair_(std::move(pair)) {
+  LocalSeat(HeartbeatThread& thread, std::unique_ptr<heartbeat::TimingRequest> request,
+            std::unique_ptr<heartbeat::BeatPair> pair) noexcept
+      : thread_(thread), request_(std::move(request)), pair_(std::move(pair)) {
     thread_.loop().add(*pair_);
   }
   ~LocalSeat() override { leave(false); }
@@ -20,6 +21,7 @@ class LocalSeat final : public BeatSeat {
   void post(heartbeat::Commands commands) noexcept override {
     if (pair_ != nullptr) thread_.loop().post(*pair_, commands);
   }
+  heartbeat::TimingRequest* timing_request() noexcept override { return request_.get(); }
   std::int64_t unit_pid() const noexcept override { return 0; }
   bool is_lost() const noexcept override { return false; }
   bool has_killed_former() const noexcept override { return false; }
@@ -32,6 +34,8 @@ class LocalSeat final : public BeatSeat {
 
  private:
   HeartbeatThread& thread_;
+  // Outlives the pair, which reads it.
+  std::unique_ptr<heartbeat::TimingRequest> request_;
   std::unique_ptr<heartbeat::BeatPair> pair_;
 };
 
@@ -46,6 +50,7 @@ class UnitSeat final : public BeatSeat {
   ~UnitSeat() override { leave(false); }
 
   void post(heartbeat::Commands commands) noexcept override { client_->post(commands); }
+  heartbeat::TimingRequest* timing_request() noexcept override { return client_->timing_request(); }
   std::int64_t unit_pid() const noexcept override { return client_->unit_pid(); }
   bool is_lost() const noexcept override { return client_->is_lost(); }
   bool has_killed_former() const noexcept override { return client_->has_killed_former(); }
@@ -72,9 +77,12 @@ class UnitSeat final : public BeatSeat {
 
 Result<Seated> sit_here(HeartbeatThread& thread, const heartbeat::PairConfig& config) {
   WordsUse words(std::make_unique<SharedWords>().release());
-  auto pair = heartbeat::BeatPair::open(config, words->words(), monotonic_now());
+  auto request = std::make_unique<heartbeat::TimingRequest>();
+  heartbeat::PairConfig own = config;
+  own.timing_request = request.get();
+  auto pair = heartbeat::BeatPair::open(own, words->words(), monotonic_now());
   if (!pair.ok()) return pair.error();
-  auto seat = std::make_unique<LocalSeat>(thread, std::move(pair).value());
+  auto seat = std::make_unique<LocalSeat>(thread, std::move(request), std::move(pair).value());
   return Seated{std::move(words), std::move(seat)};
 }
 

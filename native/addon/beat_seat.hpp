@@ -17,6 +17,8 @@ class BeatSeat {
   virtual ~BeatSeat() = default;
   // What was written into the words is to be looked at.
   virtual void post(heartbeat::Commands commands) noexcept = 0;
+  // What command::kRetime reads. Null if the unit is too old to change its timing.
+  virtual heartbeat::TimingRequest* timing_request() noexcept = 0;
   // The process of the unit, 0 where there is none.
   virtual std::int64_t unit_pid() const noexcept = 0;
   // Whoever sent the beats has ended; nobody sends them any more.

@@ -181,6 +181,24 @@ class HeartbeatObject final : public Listener {
     return {};
   }
 
+  Napi::Value can_retime(const Napi::CallbackInfo& info) {
+    return Napi::Boolean::New(info.Env(), seat_ != nullptr && seat_->timing_request() != nullptr);
+  }
+
+  Napi::Value retime(const Napi::CallbackInfo& info) {
+    // Reading the argument can run a getter that closes this handle, so it comes first.
+    const auto timing = timing_options(info.Env(), info[0]);
+    if (!timing || is_closed(info)) return {};
+    heartbeat::TimingRequest* request = seat_->timing_request();
+    if (request == nullptr) {
+      throw_error(info.Env(), {ErrorCode::kUnit, "changing the timing of an older unit"});
+      return {};
+    }
+    request->write(*timing);
+    post(heartbeat::command::kRetime);
+    return {};
+  }
+
   Napi::Value open_gate(const Napi::CallbackInfo& info) {
     if (!is_closed(info)) gate_.open();
     return {};
@@ -371,6 +389,8 @@ void register_heartbeat(Napi::Env env, Napi::Object exports, Napi::Object facts)
                              Class::method<&HeartbeatObject::set_counters>("setCounters"),
                              Class::method<&HeartbeatObject::probe>("probe"),
                              Class::method<&HeartbeatObject::set_peer_host>("setPeerHost"),
+                             Class::method<&HeartbeatObject::can_retime>("canRetime"),
+                             Class::method<&HeartbeatObject::retime>("retime"),
                              Class::method<&HeartbeatObject::open_gate>("openGate"),
                              Class::method<&HeartbeatObject::close_gate>("closeGate"),
                              Class::method<&HeartbeatObject::gate_question>("gateQuestion"),

@@ -113,6 +113,20 @@ std::optional<heartbeat::LinkConfig> link_of(Napi::Env env, Napi::Value value) {
   return heartbeat::LinkConfig{*self, {*peer, *data}};
 }
 
+heartbeat::Timing read_timing(Reader& read) {
+  const std::uint64_t interval = read.whole("intervalMicros", kMostMicros);
+  const std::uint64_t window = read.whole("windowMicros", kMostMicros);
+  const std::uint64_t hang_after = read.whole("hangAfterMs", kMostMicros / 1'000);
+  const heartbeat::Timing timing{Nanos::micros(static_cast<std::int64_t>(interval)),
+                                 Nanos::micros(static_cast<std::int64_t>(window)),
+                                 Nanos::millis(static_cast<std::int64_t>(hang_after))};
+  if (!timing.is_sound()) {
+    read.refuse("windowMicros",
+                "at least three intervals of 1,000 to 10,000,000 us, with a hangAfterMs from 10");
+  }
+  return timing;
+}
+
 }  // namespace
 
 std::optional<heartbeat::Address> address_of(Napi::Env env, const std::string& host,
@@ -125,6 +139,17 @@ std::optional<heartbeat::Address> address_of(Napi::Env env, const std::string& h
     thrown.ThrowAsJavaScriptException();
   }
   return address;
+}
+
+std::optional<heartbeat::Timing> timing_options(Napi::Env env, Napi::Value options) {
+  if (!options.IsObject()) {
+    Napi::TypeError::New(env, "timing must be an object").ThrowAsJavaScriptException();
+    return {};
+  }
+  Reader read(env, options.As<Napi::Object>());
+  const heartbeat::Timing timing = read_timing(read);
+  if (!read.is_ok()) return {};
+  return timing;
 }
 
 std::optional<heartbeat::PairConfig> heartbeat_options(Napi::Env env, Napi::Value options) {
@@ -142,21 +167,12 @@ std::optional<heartbeat::PairConfig> heartbeat_options(Napi::Env env, Napi::Valu
   read.keys("keys", config);
   config.follows_peer_keys =
       !read.value("followsPeerKeys").IsUndefined() && read.boolean("followsPeerKeys");
-  const std::uint64_t interval = read.whole("intervalMicros", kMostMicros);
-  const std::uint64_t window = read.whole("windowMicros", kMostMicros);
-  const std::uint64_t hang_after = read.whole("hangAfterMs", kMostMicros / 1'000);
-  config.timing = {Nanos::micros(static_cast<std::int64_t>(interval)),
-                   Nanos::micros(static_cast<std::int64_t>(window)),
-                   Nanos::millis(static_cast<std::int64_t>(hang_after))};
+  config.timing = read_timing(read);
   config.dials = read.boolean("dials");
   config.kills_hung = read.boolean("killsHung");
   const Napi::Value links = read.value("links");
   if (config.first_seq > kMaxSafeInteger) read.refuse("firstSeq", "at most 2^53 - 1");
   if (config.incarnation == 0) read.refuse("incarnation", "other than 0");
-  if (!config.timing.is_sound()) {
-    read.refuse("windowMicros",
-                "at least three intervals of 1,000 to 10,000,000 us, with a hangAfterMs from 10");
-  }
   if (!links.IsArray()) read.refuse("links", "an array");
   if (!read.is_ok()) return {};
   const Napi::Array list = links.As<Napi::Array>();

@@ -14,6 +14,8 @@ namespace hotpair::addon {
 
 // Nothing, with an exception pending, when they are not what the contract says.
 std::optional<heartbeat::PairConfig> heartbeat_options(Napi::Env env, Napi::Value options);
+// The same for the three times alone.
+std::optional<heartbeat::Timing> timing_options(Napi::Env env, Napi::Value options);
 
 // A numeric host. Nothing, with ERR_HOTPAIR_ADDRESS pending, when it is none.
 std::optional<heartbeat::Address> address_of(Napi::Env env, const std::string& host,

@@ -29,6 +29,7 @@ BeatPair::BeatPair(const PairConfig& config, PairWords& words, FixedList<Link, k
       words_(words),
       gate_(words.gate, config.timing.gate_span()),
       vouch_(config.event_loop, words.block_until, now, config.timing.hang_after),
+      hang_limit_(config.timing.hang_after),
       links_(std::move(links)),
       identity_(config.incarnation, config.timing, static_cast<unsigned>(2 * config.links.size())),
       suspicion_(config.timing),
@@ -65,6 +66,7 @@ void BeatPair::obey(Commands commands, Instant now) noexcept {
       wants_beat_ = true;
     }
   }
+  if (commands & command::kRetime) retime(now);
   if (commands & command::kProbe) suspicion_.ask();
   if ((commands & command::kCrash) != 0 && crash_frame_ == 0) {
     note_frame();
@@ -83,6 +85,25 @@ void BeatPair::obey(Commands commands, Instant now) noexcept {
       links_[i].redial_at = now;
       if (Stream* stream = links_[i].find(Role::kDial); stream != nullptr) links_[i].close(*stream);
     }
+  }
+}
+
+// Makes a heartbeat due now, which also renews the gate with the new span.
+void BeatPair::retime(Instant now) noexcept {
+  if (config_.timing_request == nullptr) return;
+  const std::optional<Timing> timing = config_.timing_request->read();
+  if (!timing || *timing == config_.timing) return;
+  config_.timing = *timing;
+  gate_.retime(timing->gate_span());
+  hang_limit_.change(now, timing->hang_after);
+  identity_.retime(*timing);
+  suspicion_.retime(now, *timing);
+  schedule_ = BeatSchedule(now, timing->interval);
+  is_retimed_ = true;
+  for (Link& link : links_) link.set_patience(timing->window * 4);
+  for (LinkArrivals& each : arrivals_) {
+    each.udp.skip_gap();
+    each.tcp.skip_gap();
   }
 }
 
@@ -132,8 +153,9 @@ bool BeatPair::work(Instant now, BootInstant boot) noexcept {
     schedule_.advance(now);
   }
   heed_what_was_heard(boot);
-  if (is_announced_ && (is_due || wants_beat_)) send_beat(now, is_due);
+  if (is_announced_ && (is_due || wants_beat_)) send_beat(now, is_due && !is_retimed_);
   wants_beat_ = false;
+  is_retimed_ = false;
   const bool has_question = std::exchange(wants_bell_, false);
   return publish() || has_question;
 }
@@ -198,7 +220,7 @@ bool BeatPair::publish() noexcept {
 
 Instant BeatPair::next_deadline(Instant now) noexcept {
   // Nobody looks at the loop of a dead server, so what was due there would be due for ever.
-  Instant next = is_gone_ ? kNever : vouch_.next_deadline();
+  Instant next = is_gone_ ? kNever : std::min(vouch_.next_deadline(), hang_limit_.next_deadline());
   next = std::min({next, schedule_.next(), suspicion_.next_deadline(), identity_.next_deadline()});
   for (Link& link : links_) {
     if (suspicion_.is_probing()) {

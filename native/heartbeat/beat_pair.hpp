@@ -29,10 +29,12 @@
 #include "heartbeat/bell.hpp"
 #include "heartbeat/freshness.hpp"
 #include "heartbeat/gate.hpp"
+#include "heartbeat/hang_limit.hpp"
 #include "heartbeat/link.hpp"
 #include "heartbeat/pair_words.hpp"
 #include "heartbeat/suspicion.hpp"
 #include "heartbeat/timing.hpp"
+#include "heartbeat/timing_request.hpp"
 #include "heartbeat/vouch.hpp"
 
 namespace hotpair::heartbeat {
@@ -62,6 +64,8 @@ struct PairConfig {
   std::uint64_t known = 0;
   // The event loop that the beats speak of. It must stay until the pair is detached.
   LoopWatch event_loop;
+  // Read on command::kRetime, if not null. It must stay until the pair is detached.
+  const TimingRequest* timing_request = nullptr;
 };
 
 // What the JavaScript thread asks of the beat thread, as bits.
@@ -76,8 +80,10 @@ inline constexpr Commands kDetach = 16;
 inline constexpr Commands kGone = 32;
 // The server is crashing inside the frame on the board.
 inline constexpr Commands kCrash = 64;
+// The server has written PairConfig::timing_request.
+inline constexpr Commands kRetime = 128;
 // Those that a server in another process may leave in the words.
-inline constexpr Commands kRemote = kAnnounce | kProbe | kMove | kCrash;
+inline constexpr Commands kRemote = kAnnounce | kProbe | kMove | kCrash | kRetime;
 }  // namespace command
 
 class BeatPair {
@@ -205,18 +211,21 @@ class BeatPair {
   bool is_superseded(BootInstant boot) const noexcept;
   Presence said_presence() const noexcept;
   void say_of_loop(Beat& beat) const noexcept;
-  bool is_hung(const Beat& beat) const noexcept;
+  bool is_hung(const Beat& beat, Instant now) const noexcept;
 
   // beat_pair.cpp
+  void retime(Instant now) noexcept;
   void keep_connections(Link& link, Instant now) noexcept;
   bool says_gone(Instant now) noexcept;
   bool publish() noexcept;
   bool has_beat_connection() noexcept;
 
-  const PairConfig config_;
+  // Only `timing` changes, on the heartbeat thread.
+  PairConfig config_;
   PairWords& words_;
   Gate gate_;
   Vouch vouch_;
+  HangLimit hang_limit_;
   FixedList<Link, kMostLinks> links_;
   ThreadOwner owner_;
 
@@ -235,6 +244,8 @@ class BeatPair {
   bool is_announced_ = false;
   // A beat goes out with this wake though none is due.
   bool wants_beat_ = false;
+  // The schedule was restarted with this wake-up, so its heartbeat is not a regular one.
+  bool is_retimed_ = false;
   // The last beat connection of the known incarnation has ended, and none has come up since.
   bool has_connection_ended_ = false;
   // The newest own packet whose echo was used for the round trip.

@@ -229,7 +229,7 @@ void BeatPair::take(const Beat& beat, Instant now) noexcept {
   if ((beat.flags & flag::kGone) != 0) {
     suspicion_.hear_gone(now);
   } else {
-    suspicion_.hear(now, beat.echo.seq, is_hung(beat));
+    suspicion_.hear(now, beat.echo.seq, is_hung(beat, now));
   }
   has_heard_ = true;
   view_.peer_key = opened_by_;

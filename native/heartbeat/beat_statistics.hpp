@@ -88,6 +88,8 @@ class Arrivals {
  public:
   // Another sender, or another connection: numbers begin anew.
   void reset() noexcept { *this = {}; }
+  // The interval has changed: the time until the next heartbeat is neither jitter nor lateness.
+  void skip_gap() noexcept { is_regular_ = false; }
   // A beat came; not one that is older than reordering explains.
   void note(const Beat& beat, Instant now, const Timing& timing, PathStatistics& path) noexcept;
 

@@ -16,6 +16,7 @@ void BeatPair::look_at_loop(Instant now) noexcept {
   // The dead do not hang.
   if (is_gone_) return;
   note_frame();
+  vouch_.retime(hang_limit_.advance(now));
   if (vouch_.look(now)) wants_bell_ = true;
   const bool is_hung = vouch_.is_hung();
   if (is_hung == is_said_hung_) return;
@@ -113,8 +114,8 @@ void BeatPair::say_of_loop(Beat& beat) const noexcept {
 }
 
 // By the peer's own account.
-bool BeatPair::is_hung(const Beat& beat) const noexcept {
-  const std::int64_t hang_after_ms = config_.timing.hang_after.count / 1'000'000;
+bool BeatPair::is_hung(const Beat& beat, Instant now) const noexcept {
+  const std::int64_t hang_after_ms = hang_limit_.at(now).count / 1'000'000;
   return (beat.flags & flag::kBusy) == 0 && beat.vouch_age_ms >= hang_after_ms;
 }
 

@@ -57,6 +57,8 @@ class PeerIdentity {
   // `incarnation` was heard by a predecessor of this one: it is known, but none of its packets is,
   // so its first one must prove that it was made now. Call it before anything is observed.
   void expect(std::uint64_t incarnation) noexcept;
+  // A newcomer that is already waiting keeps its deadline.
+  void retime(Timing timing) noexcept { timing_ = timing; }
   // Requires: authentic, of this pair, from the other member.
   Freshness observe(const Beat& beat, const Circumstances& at) noexcept;
 
@@ -91,7 +93,7 @@ class PeerIdentity {
   Freshness adopt(const Beat& beat, const Circumstances& at) noexcept;
 
   const std::uint64_t own_incarnation_;
-  const Timing timing_;
+  Timing timing_;
   const unsigned paths_;
   std::uint64_t known_ = 0;
   // Nothing was heard of the known one yet.

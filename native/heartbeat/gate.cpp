@@ -17,8 +17,12 @@ Gate::Gate(GateWords& words, Nanos span) noexcept : words_(words), span_(span) {
 }
 
 void Gate::open() noexcept {
-  const BootInstant beat{words_.last_beat.load(kAlone)};
-  words_.valid_until.store((beat + span_).nanos, kAlone);
+  const auto deadline = [this] { return (BootInstant{words_.last_beat.load()} + span_).nanos; };
+  std::int64_t until = deadline();
+  words_.valid_until.store(until);
+  // A concurrent renewal may have missed this store, and with a longer interval the next one would
+  // come too late. seq_cst, here and in renew(): at least one side sees what the other wrote.
+  words_.valid_until.compare_exchange_strong(until, deadline());
 }
 
 void Gate::shut() noexcept { words_.valid_until.store(0, kAlone); }
@@ -30,16 +34,21 @@ bool Gate::is_open(BootInstant now) const noexcept {
 }
 
 Gate::Renewal Gate::renew(BootInstant now) noexcept {
-  words_.last_beat.store(now.nanos, kAlone);
-  std::int64_t until = words_.valid_until.load(kAlone);
+  words_.last_beat.store((now + offset_).nanos);  // seq_cst: see open()
+  std::int64_t until = words_.valid_until.load();
   if (until == 0) return Renewal::kShut;
   const bool has_lapsed = now.nanos >= until;
-  const std::int64_t next = has_lapsed ? 0 : (now + span_).nanos;
+  const std::int64_t next = has_lapsed ? 0 : (now + offset_ + span_).nanos;
   // When JavaScript was quicker, its word stands, and the next beat looks at it.
   if (!words_.valid_until.compare_exchange_strong(until, next, kAlone)) {
     return Renewal::kShut;
   }
   return has_lapsed ? Renewal::kLapsed : Renewal::kRenewed;
+}
+
+void Gate::retime(Nanos span) noexcept {
+  CHECK(span > Nanos{0});
+  offset_ = span - span_;
 }
 
 void Gate::arm(std::uint64_t epoch) noexcept {

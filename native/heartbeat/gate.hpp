@@ -42,7 +42,8 @@ struct GateWords {
 
   // ns on the boot-time clock; 0 is shut. Written by both threads.
   std::atomic<std::int64_t> valid_until{0};
-  // When this member last sent a regular beat. Written by the beat thread.
+  // When this member last sent a regular beat. Written by the beat thread. After `Gate::retime` it
+  // is offset by the change of the span, so that one word gives every view the current deadline.
   std::atomic<std::int64_t> last_beat;
   // 0, an armed epoch, or a renounced one. Written by both threads.
   std::atomic<std::uint64_t> arming{0};
@@ -51,7 +52,7 @@ struct GateWords {
 // A view of the words, of which each process has its own.
 class Gate {
  public:
-  // `words` must live as long as this.
+  // `words` must live as long as this. All views of them must be given the same `span`.
   Gate(GateWords& words, Nanos span) noexcept;
 
   // Valid from the last own beat on: if the beat thread stands still at this moment, it may have
@@ -67,6 +68,9 @@ class Gate {
   // A beat is sent now: pushes the word on, or shuts it when it has expired (a lapse).
   // thread: beat
   Renewal renew(BootInstant now) noexcept;
+  // Changes the span for all views, from the next renewal on.
+  // thread: beat
+  void retime(Nanos span) noexcept;
 
   // The beat thread may renounce `epoch` from now on; 0 for none. Without effect while something
   // that was renounced is not taken.
@@ -91,6 +95,8 @@ class Gate {
 
   GateWords& words_;
   const Nanos span_;
+  // The current span minus `span_`. Of the heartbeat thread.
+  Nanos offset_{};
   // Number of the last arming. Of the JavaScript thread.
   std::uint64_t arming_no_ = 0;
 };

@@ -200,7 +200,13 @@ void Link::promote(Stream& stream, std::uint64_t incarnation, Nanos patience) no
   stream.role = Role::kBeat;
   stream.incarnation = incarnation;
   redial_after = kFirstRedial;
-  set_user_timeout(stream.fd, static_cast<std::uint32_t>(patience.count / 1'000'000));
+  set_patience(patience);
+}
+
+void Link::set_patience(Nanos patience) noexcept {
+  const Stream* stream = beat();
+  if (stream == nullptr) return;
+  set_user_timeout(stream->fd, static_cast<std::uint32_t>(patience.count / 1'000'000));
 }
 
 Stream* Link::find(Role role) noexcept {

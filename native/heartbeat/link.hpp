@@ -127,6 +127,8 @@ class Link {
   // Turns a stream that has proved itself into the beat connection, in place of the former one.
   // `patience` is how long it may carry nothing until it counts as ended.
   void promote(Stream& stream, std::uint64_t incarnation, Nanos patience) noexcept;
+  // Replaces the `patience` of the heartbeat connection, if there is one.
+  void set_patience(Nanos patience) noexcept;
 
   // The beat connection, or null.
   Stream* beat() noexcept { return find(Role::kBeat); }

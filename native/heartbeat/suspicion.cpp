@@ -44,6 +44,14 @@ void Suspicion::excuse(Instant now, Nanos lateness) noexcept {
   round_since_ = std::min(now, round_since_ + excused);
 }
 
+void Suspicion::retime(Instant now, Timing timing) noexcept {
+  CHECK(timing.is_sound());
+  const Nanos shortened = std::max(Nanos{0}, timing_.window - timing.window);
+  silent_since_ = std::min(now, silent_since_ + shortened);
+  round_since_ = std::min(now, round_since_ + shortened);
+  timing_ = timing;
+}
+
 bool Suspicion::wants_round(Instant now) const noexcept {
   if (level_ == Level::kUnheard || is_probing_) return false;
   if (is_asked_) return verdict_ != Verdict::kProcessGone;

@@ -41,6 +41,9 @@ class Suspicion {
   void adopt(Instant now) noexcept;
   // This thread woke `lateness` after the planned time.
   void excuse(Instant now, Nanos lateness) noexcept;
+  // With a shorter window, the current silence becomes a verdict when the previous window ends or
+  // one new window from now, whichever is first.
+  void retime(Instant now, Timing timing) noexcept;
   // Evidence that the peer may be gone: a connection ended, or someone else says so.
   void ask() noexcept { is_asked_ = true; }
 
@@ -76,7 +79,7 @@ class Suspicion {
   Instant suspect_at() const noexcept;
   void find(Verdict verdict, Instant now) noexcept;
 
-  const Timing timing_;
+  Timing timing_;
   Level level_ = Level::kUnheard;
   // Of silence and refusals; never kHung.
   Verdict verdict_ = Verdict::kNone;

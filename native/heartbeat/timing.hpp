@@ -23,6 +23,8 @@ struct Timing {
   Nanos window;
   Nanos hang_after = Nanos::millis(500);
 
+  friend constexpr bool operator==(const Timing&, const Timing&) = default;
+
   // With fewer than three beats in a window, one lost beat and one late one would be a verdict.
   constexpr bool is_sound() const {
     return interval >= Nanos::millis(1) && interval <= Nanos::millis(10'000) &&

@@ -42,6 +42,8 @@ class Vouch {
   void note_progress() noexcept { has_progress_ = true; }
   // The beat thread woke `lateness` after the planned time. Call it before `look`.
   void excuse(Nanos lateness) noexcept { slept_ = slept_ + lateness; }
+  // Replaces `hang_after`. Call it before `look`.
+  void retime(Nanos hang_after) noexcept { hang_after_ = hang_after; }
 
   // As of the last look, but 0 as soon as the loop has turned or decided anything since.
   Nanos age() const noexcept { return has_turned() ? Nanos{0} : age_; }
@@ -61,7 +63,7 @@ class Vouch {
 
   const LoopWatch loop_;
   const std::atomic<std::int64_t>& block_until_;
-  const Nanos hang_after_;
+  Nanos hang_after_;
 
   // Of the beat thread. Noted since the last look:
   Nanos slept_{};

@@ -36,6 +36,7 @@ class HandPair {
     config_.timing = {Nanos::millis(100), Nanos::millis(1000), Nanos::millis(500)};
     config_.event_loop = event_loop.watch();
     config_.kills_hung = kills_hung;
+    config_.timing_request = &timing_request_;
     auto opened = BeatPair::open(config_, words_, now_);
     CHECK(opened.ok());
     pair_ = std::move(opened).value();
@@ -58,6 +59,11 @@ class HandPair {
   void announce(const Presence& presence) {
     words_.announced.write(presence);
     pair_->obey(command::kAnnounce, now_);
+    work();
+  }
+  void retime(const Timing& timing) {
+    timing_request_.write(timing);
+    pair_->obey(command::kRetime, now_);
     work();
   }
   // The loop turns when its bell rings, if it runs.
@@ -133,6 +139,7 @@ class HandPair {
 
  private:
   Ports ports_;
+  TimingRequest timing_request_;
   PairConfig config_;
   UniqueFd peer_;
   std::unique_ptr<Poller> poller_;

@@ -47,6 +47,8 @@ class UnitClient {
   // The unit looks at what was written into the words.
   // thread: JavaScript
   void post(heartbeat::Commands commands) noexcept;
+  // Null if the unit is too old to change its timing.
+  heartbeat::TimingRequest* timing_request() noexcept;
   // The unit has ended, or the connection to it. Told once by the bell.
   // thread: any
   bool is_lost() const noexcept { return is_lost_.load(std::memory_order_acquire); }

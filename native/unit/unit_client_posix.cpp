@@ -116,6 +116,10 @@ void UnitClient::post(heartbeat::Commands commands) noexcept {
   ring(waker_);
 }
 
+heartbeat::TimingRequest* UnitClient::timing_request() noexcept {
+  return region_.at<heartbeat::TimingRequest>(kTimingRequestAt);
+}
+
 void UnitClient::leave(bool in_order) noexcept {
   if (thread_ == nullptr) return;
   is_leaving_.store(true, std::memory_order_release);  // pairs with run()

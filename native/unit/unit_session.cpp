@@ -35,7 +35,7 @@ Refusal refusal_of(Obstacle obstacle, const Error& error) noexcept {
 
 std::unique_ptr<Session> Session::open(Opening& opening, heartbeat::BeatLoop& beats,
                                        const RemoteBell& waker, Refusal& refusal) {
-  auto region = SharedRegion::create(kUnitRegion, sizeof(UnitWords), Reserve::kNow);
+  auto region = SharedRegion::create(kUnitRegion, kUnitRegionBytes, Reserve::kNow);
   if (!region.ok()) {
     refusal = refusal_of(Obstacle::kMemory, region.error());
     return nullptr;
@@ -44,6 +44,8 @@ std::unique_ptr<Session> Session::open(Opening& opening, heartbeat::BeatLoop& be
   PairWords* const words = &std::construct_at(place, boot_now())->pair;
   heartbeat::PairConfig config = opening.config;
   config.event_loop = {&words->turns, &waited, words};
+  config.timing_request = std::construct_at(
+      reinterpret_cast<heartbeat::TimingRequest*>(region.value().data() + kTimingRequestAt));
   auto pair = heartbeat::BeatPair::open(config, *words, monotonic_now());
   if (!pair.ok()) {
     refusal = refusal_of(Obstacle::kSockets, pair.error());

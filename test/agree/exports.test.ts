@@ -178,6 +178,7 @@ t.test('the handles have the members of the contract and require their arguments
         reportCrash: [],
         setCounters: [new Uint8Array(binding.facts.counterBytes)],
         setPeerHost: [0, '127.0.0.1'],
+        retime: [{ intervalMicros: 20_000, windowMicros: 100_000, hangAfterMs: 500 }],
       },
     ],
     [

@@ -9,13 +9,16 @@ import { noStatistics } from '#lib/native/heartbeat-statistics.js'
 import { loadBinding } from '#lib/native/load.js'
 import { SentMarks } from '#lib/native/sent-marks.js'
 import type { ClockPort } from '#lib/ports/clock.js'
-import type { PeerMarks } from '#lib/ports/heartbeat.js'
+import type { HeartbeatTiming, PeerMarks } from '#lib/ports/heartbeat.js'
 import { VirtualClock } from '#lib/sim/clock.js'
 import type { HeartbeatStart } from '#lib/unit/remote-heartbeat.js'
 import { RemoteHeartbeat } from '#lib/unit/remote-heartbeat.js'
 import { instant } from '#lib/util/branded.js'
 
 const facts = loadBinding().facts.sentMarks
+
+const timing: HeartbeatTiming = { heartbeatMs: 100, windowMs: 500, hangAfterMs: 500 }
+const slow: HeartbeatTiming = { heartbeatMs: 5_000, windowMs: 15_000, hangAfterMs: 15_000 }
 
 const blankView: HeartbeatView = {
   ...{ suspicion: 'unheard', verdict: 'none', verdictAtMs: 0, peerIncarnation: 0n },
@@ -68,6 +71,8 @@ class Place implements Heartbeat {
   setCounters = () => {}
   probe = () => {}
   setPeerHost = (link: number, host: string) => void this.calls.push(`host ${link} ${host}`)
+  canRetime = true
+  retime = ({ heartbeatMs }: HeartbeatTiming) => void this.calls.push(`retime ${heartbeatMs}`)
   openGate = () => {
     this.isOpen = true
   }
@@ -112,11 +117,11 @@ function stage() {
     all.push(made)
     return made
   }
-  const first = place(100, { firstSeq: 0n, knownPeer: 0n })
+  const first = place(100, { firstSeq: 0n, knownPeer: 0n, timing })
   const heartbeat = new RemoteHeartbeat(
     {
       clock,
-      heartbeatMs: 100,
+      timing,
       places: {
         here: (start) => {
           if (held.isPortTaken) throw new Error('the port is taken')
@@ -387,4 +392,66 @@ t.test('the server keeps its ports while no unit can be spawned', async (t) => {
   await clock.run(60_000)
   t.equal(heartbeat.unitPid, 200)
   heartbeat.close()
+})
+
+t.test('a new timing reaches the unit once, and every later place', async (t) => {
+  const { clock, heartbeat, first, all, lose } = stage()
+  heartbeat.retime({ ...timing })
+  heartbeat.retime(slow)
+  heartbeat.retime({ ...slow })
+  t.same(first.calls, ['retime 5000'])
+  lose()
+  await clock.run(clock.now() + 1_600)
+  t.same(
+    all.map(({ unitPid, start }) => [unitPid, start.timing]),
+    [
+      [100, timing],
+      [0, slow],
+      [200, slow],
+    ],
+  )
+})
+
+t.test('the watchdog and the gate check of a move use the current interval', async (t) => {
+  const { clock, heartbeat, first, held } = stage()
+  heartbeat.announce(Uint8Array.of(7))
+  heartbeat.openGate()
+  heartbeat.retime(slow)
+  first.isStill = true
+  held.joinMs = 200
+  await clock.run(clock.now() + 44_000)
+  t.same(held.killed, [])
+  await clock.run(clock.now() + 3_000)
+  t.same(held.killed, [100])
+  t.equal(heartbeat.unitPid, 200)
+  t.ok(heartbeat.isGateOpen())
+})
+
+t.test('a unit that cannot retime is attached again with the new timing', async (t) => {
+  const { heartbeat, first, last, moves } = stage()
+  first.canRetime = false
+  heartbeat.announce(Uint8Array.of(7))
+  heartbeat.openGate()
+  heartbeat.arm(1001n)
+  heartbeat.retime({ ...timing })
+  t.equal(last(), first)
+  heartbeat.retime(slow)
+  t.equal(first.calls.at(-1), 'close')
+  t.same(last().start.timing, slow)
+  t.same(last().calls, ['announce 7', 'arm 1001'])
+  t.ok(heartbeat.isGateOpen())
+  t.match(moves, ['process: '])
+})
+
+t.test('a timing that is set between two places applies to the next one', async (t) => {
+  const { clock, heartbeat, first, last, held } = stage()
+  first.canRetime = false
+  held.hasUnit = false
+  held.isPortTaken = true
+  heartbeat.retime(slow)
+  heartbeat.retime({ ...slow, heartbeatMs: 20 })
+  held.isPortTaken = false
+  await clock.run(clock.now() + 20)
+  t.equal(last().unitPid, 0)
+  t.equal(last().start.timing.heartbeatMs, 20)
 })
