@@ -78,6 +78,8 @@ export const errorCodes = {
     'a state transfer was interrupted or corrupt and is retried; the previous state is kept',
   ERR_HOTPAIR_MIGRATE:
     'the state of another application version cannot be used; the previous state is kept',
+  ERR_HOTPAIR_RESULTS_DIFFER:
+    'changed code gives other results than the primary or the stored log; nothing was lost',
   ERR_HOTPAIR_DIVERGED:
     'the members produced different outputs or states; the standby resynchronizes',
   ERR_HOTPAIR_RESYNC:

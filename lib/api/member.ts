@@ -7,6 +7,7 @@ import type { Mode, PairEvent, PairEvents, Role, SkippedFrame } from './events.j
 import type { Limits } from './options.js'
 import type { Problem } from './problems.js'
 import type {
+  Agreement,
   BeatStatistics,
   CertificateStatus,
   KeeperStatus,
@@ -99,7 +100,8 @@ export interface Member<State> {
   beatStatistics(since?: BeatStatistics): BeatStatistics
   /**
    * Swaps the roles; call it on a paired primary. Resolves when the peer is primary and this member
-   * is its standby. Concurrent calls share one result.
+   * is its standby. Concurrent calls share one result. A peer with other code that is out of sync is
+   * sent the state first, while inputs wait.
    *
    * @throws PairError `ERR_HOTPAIR_SWITCHOVER_STATE` without a connected, in-sync standby, or while
    * the arbiter is unavailable.
@@ -124,7 +126,8 @@ export interface Member<State> {
   report(error: PairError): void
   /**
    * Closes the member. A primary waits up to `closeTimeoutMs` for a joining peer to receive the
-   * state, lets running deliveries finish, and hands over. It emits the fault
+   * state, lets running deliveries finish, and hands over: by a switchover if the peer runs another
+   * version or other code. It emits the fault
    * `ERR_HOTPAIR_LAST_COPY` if the state is lost with it. With `storage`, it then writes a snapshot.
    * Idempotent.
    */
@@ -274,6 +277,8 @@ export interface Status {
   readonly orphanedFrames: number
   /** The versions, timings and limits that the handshake compares. */
   readonly settings: Readonly<Record<string, string>>
+  /** The values in use of the options that may differ from the peer's. */
+  readonly agreed: Agreement
   /** The effective value of the option `limits`. */
   readonly bounds: Limits
   /** Caveats for people: guarantees that the configuration or one of `problems` takes away. */

@@ -18,6 +18,9 @@ export const problemKinds = [
   'broker-unreachable',
   'broker-refused',
   'stream-unusable',
+  'results-differ',
+  'standby-unusable',
+  'settings-differ',
 ] as const
 
 /** The kind of a problem. docs/PROBLEMS.md gives the cause and the remedy of each. */
@@ -41,4 +44,16 @@ export function listProblems(member: MemberId, causes: ProblemMessages): Problem
     const message = causes[kind]
     return message === undefined ? [] : [{ kind, member, message }]
   })
+}
+
+/** Whether a failover and the rejoin after it would succeed in spite of this problem. */
+export function isWarning({ kind }: Problem): boolean {
+  return [
+    'state-altered-by-transfer',
+    'comparison-stopped',
+    'clock-offset',
+    'storage-failing',
+    'compaction-failing',
+    'settings-differ',
+  ].includes(kind)
 }

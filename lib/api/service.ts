@@ -44,7 +44,14 @@ export interface Service<State, Commands, Queries>
   extends Partial<Omit<AppHooks<NoInfer<State>>, 'process'>> {
   /** Returns the initial state of a new history. Called on one member only. */
   readonly init: () => State
+  /**
+   * The version of the state's format, up to 200 characters, and the default of `appVersion`. Change
+   * it together with `migrate`.
+   */
+  readonly version?: string
   readonly commands: Commands
+  /** The present names of renamed commands and queries by their former ones, for older clients. */
+  readonly renamed?: Readonly<Record<string, string>>
   readonly queries?: Queries
   /** Handles a timer of `ctx.setTimer`, under the same rules as a command. */
   onTimer?(
@@ -62,7 +69,7 @@ export interface Service<State, Commands, Queries>
   readonly limits?: Partial<ServiceLimits>
 }
 
-/** The bounds of a service's replicated tables. Change them only together with `appVersion`. */
+/** The bounds of a service's replicated tables. They are part of its code. */
 export interface ServiceLimits {
   /** Sessions, one per client. The longest-idle one is evicted. Default 10,000. */
   readonly sessions: number

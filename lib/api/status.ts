@@ -73,11 +73,11 @@ export interface RegionProgress {
   readonly holdNs: number
 }
 
-/** How the outputs of two application versions compare, in frames since the state transfer. */
+/** How the results of two versions compare, in frames since the state transfer. */
 export interface Compared {
-  /** Frames for which both versions produced the same outputs, or none. */
+  /** Frames for which both versions produced the same results, or none. */
   readonly alike: number
-  /** Frames for which their outputs differed. */
+  /** Frames for which their results differed. */
   readonly otherwise: number
   /** The first frame that differed. */
   readonly firstOtherwise: number | undefined
@@ -85,10 +85,36 @@ export interface Compared {
 
 /** A pair whose members run different versions (docs/UPGRADING.md). */
 export interface MixedStatus {
-  /** The peer's value of each version that differs: `appVersion`, `node`, `v8`, `icu` or `tz`. */
+  /**
+   * The peer's value of each version that differs: `appVersion`, `node`, `v8`, `icu`, `tz`, `trap`,
+   * or `code`, the fingerprint of a service.
+   */
   readonly versions: Readonly<Record<string, string>>
   /** The standby's comparison; undefined on the primary. */
   readonly compared: Compared | undefined
+  /**
+   * The results of the member that is not primary have differed. It is not in sync, but a switchover
+   * or a clean stop of the primary can copy the state to it.
+   */
+  readonly awaitsHandover: boolean
+  /** This member's commands that the peer lacks. */
+  readonly missingCommands: readonly string[]
+}
+
+/** The options for which members use a common value while theirs differ (docs/UPGRADING.md). */
+export interface Agreement {
+  readonly heartbeatMs: number
+  readonly windowMs: number
+  readonly hangAfterMs: number
+  readonly inFlight: number
+  readonly onSuspect: 'retry' | 'skip' | 'halt'
+  readonly reunion: 'more-work' | 'halt'
+  /** This and the following are keys of `limits`. */
+  readonly inputBytes: number
+  readonly outboxBytes: number
+  readonly sources: number
+  readonly channels: number
+  readonly timers: number
 }
 
 /** This member's own certificate. */

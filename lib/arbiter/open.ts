@@ -2,7 +2,7 @@
  * Creates the client for the configured arbiter. No other module knows the implementations.
  */
 
-import type { ArbiterConfig } from '../config/arbiter.js'
+import type { ArbiterConfig, WitnessConfig } from '../config/arbiter.js'
 import type { ArbiterPort } from '../ports/arbiter.js'
 import type { ClockPort } from '../ports/clock.js'
 import { type MemberId, millis } from '../util/branded.js'
@@ -19,6 +19,13 @@ interface ArbiterContext {
   readonly random: () => number
 }
 
+export function openWitness(
+  { address, timeoutMs }: WitnessConfig,
+  context: ArbiterContext,
+): ArbiterPort {
+  return new WitnessClient({ ...context, address, timeout: millis(timeoutMs) })
+}
+
 /** Returns a client that connects on first use, or undefined for `arbiter: 'none'`. */
 export async function openArbiter(
   choice: ArbiterConfig,
@@ -28,11 +35,7 @@ export async function openArbiter(
     case 'none':
       return undefined
     case 'witness':
-      return new WitnessClient({
-        ...context,
-        address: choice.address,
-        timeout: millis(choice.timeoutMs),
-      })
+      return openWitness(choice, context)
     case 'etcd': {
       // Imported lazily, so that only members that use etcd load the HTTP client.
       const { EtcdClient } = await import('./etcd/client.js')

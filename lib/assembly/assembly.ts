@@ -21,13 +21,11 @@ import { AnnouncedBlocks } from '../unit/announced-blocks.js'
 import { Unit } from '../unit/unit.js'
 import { epochOf, millis } from '../util/branded.js'
 import { coreInputsFromServer } from './core-inputs.js'
-import { afterTransfer } from './shutdown.js'
+import { Handover } from './handover.js'
+import { headStartHeartbeats, Negotiation } from './negotiation.js'
 
 /** How long a stopped member keeps its sockets open so that its last heartbeat can leave. */
 const lingerMs = millis(20)
-
-/** Heartbeat intervals for which a standby lets a primary that may be alive claim first. */
-const headStartHeartbeats = 2
 
 /** The settings of the core, with plain numbers for durations. */
 export interface CoreSettings extends Omit<CoreConfig, 'startWindow' | 'window' | 'headStart'> {
@@ -47,6 +45,8 @@ interface AssemblyOwner extends Pick<RuntimePorts, 'emit' | 'trace' | 'entropy'>
   linkChanged?(link: PeerLink, reason: string | undefined): void
   /** The core has stopped, its last heartbeat has left, and its storage is closed. */
   ended(): void
+  /** Closes the present arbiter, and attaches the one that `identity` names unless that is none. */
+  changeArbiter(identity: string): void
   /** False once a simulated process is dead. Default: always true. */
   isAlive?(): boolean
 }
@@ -61,7 +61,7 @@ export interface AssemblyWraps<State> {
 
 export interface AssemblyOptions<State> {
   readonly core: CoreSettings
-  readonly server: Omit<ServerOptions<State>, 'isGateOpen' | 'loop'>
+  readonly server: Omit<ServerOptions<State>, 'isGateOpen' | 'loop' | 'sharesArbiter'>
   readonly wraps?: AssemblyWraps<State> | undefined
 }
 
@@ -69,6 +69,8 @@ export interface AssemblyOptions<State> {
 export class Assembly<State> implements LoopPort {
   readonly server: Server<State>
   readonly runtime: Runtime
+  readonly handover: Handover<State>
+  readonly negotiation: Negotiation<State>
   /** Persists the member's record. Without it the record ends with the process. */
   store: RecordStore | undefined
   /** The determinism guard, which is active only while a frame is processed. */
@@ -90,7 +92,12 @@ export class Assembly<State> implements LoopPort {
     this.#blocks = new AnnouncedBlocks(server.clock, (ms) => this.#heartbeat?.announceBlock(ms))
     const isGateOpen = () => this.#unit?.isGateOpen() ?? false
     this.server = new Server(
-      { ...server, loop: this, isGateOpen: wraps.isGateOpen?.(isGateOpen) ?? isGateOpen },
+      {
+        ...server,
+        loop: this,
+        isGateOpen: wraps.isGateOpen?.(isGateOpen) ?? isGateOpen,
+        sharesArbiter: () => this.negotiation.sharesArbiter,
+      },
       {
         ...coreInputsFromServer(core.incarnation, this.post),
         fault: owner.fault,
@@ -101,6 +108,19 @@ export class Assembly<State> implements LoopPort {
     )
     const config = { ...coreConfigOf(core), ...(server.storage && { hasStorage: true }) }
     this.runtime = new Runtime(config, this.#ports(wraps), wraps.step?.(step) ?? step)
+    const parts = { clock: server.clock, runtime: this.runtime, server: this.server }
+    this.handover = new Handover({ ...parts, emit: owner.emit })
+    this.negotiation = new Negotiation({
+      ...parts,
+      settings: server.settings,
+      configured: server.configured,
+      unit: () => this.#unit,
+      changeArbiter: (identity) => {
+        this.#claims?.close()
+        this.#claims = undefined
+        owner.changeArbiter(identity)
+      },
+    })
   }
 
   /** Undefined until `attachHeartbeat`. */
@@ -127,11 +147,13 @@ export class Assembly<State> implements LoopPort {
       peerHeard: this.#owner.peerHeard,
       peerMarks: (marks) => this.server.takeover.peerMarks.set(marks),
     })
+    this.#unit.setFixedSettings(this.negotiation.fixedSettings)
   }
 
   /** The caller closes the returned claims. */
   attachArbiter(options: Omit<ArbiterClaimsOptions, 'clock'>): ArbiterClaims {
     this.#claims = new ArbiterClaims({ ...options, clock: this.#clock })
+    if (this.#isBegun) this.#claims.open()
     return this.#claims
   }
 
@@ -151,6 +173,7 @@ export class Assembly<State> implements LoopPort {
 
   linkUp(link: PeerLink): void {
     this.server.linkUp(link)
+    this.negotiation.onLinkUp(link.hello)
     this.#owner.linkChanged?.(link, undefined)
     this.post({ type: 'link-up', incarnation: link.hello.incarnation })
   }
@@ -162,9 +185,9 @@ export class Assembly<State> implements LoopPort {
     this.post({ type: 'link-down', incarnation: link.hello.incarnation })
   }
 
-  /** Asks the core to stop, once a joining peer has the state or `timeoutMs` has passed. */
+  /** Asks the core to stop, once the peer can continue or `timeoutMs` has passed. */
   close(timeoutMs: number, hooks: { isHopeless?: () => boolean; closing?: () => void } = {}): void {
-    afterTransfer({ ...hooks, clock: this.#clock, runtime: this.runtime, timeoutMs }, () => {
+    this.handover.beforeClose(timeoutMs, hooks.isHopeless ?? (() => false), () => {
       hooks.closing?.()
       this.post({ type: 'close-asked' })
     })
@@ -187,8 +210,11 @@ export class Assembly<State> implements LoopPort {
     }
     return {
       clock: this.#clock,
-      emit,
-      trace,
+      emit: (event) => emit(event.type === 'switchover' ? this.handover.onOutcome(event) : event),
+      trace: (...transition) => {
+        trace(...transition)
+        this.negotiation.check()
+      },
       entropy,
       store: wraps.store?.(store) ?? store,
       server: wraps.server?.(this.server) ?? this.server,

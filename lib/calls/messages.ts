@@ -187,6 +187,14 @@ export function packTexts(texts: readonly string[]): [number[], Uint8Array] {
   return [texts.map(({ length }) => length), bytes]
 }
 
+/** The fields of a `calls` message. The bytes in them are valid until the next `packTexts`. */
+export function fieldsOfCalls(request: Omit<CallsRequest, 'type'>): readonly unknown[] {
+  const { client, session, unanswered, first, calls } = request
+  const heads = calls.flatMap(({ kind, name, key }) => [kind, name, key])
+  const args = packTexts(calls.map((call) => call.args))
+  return [requestTypes.calls, client, session, unanswered, first, heads, ...args]
+}
+
 /** Throws if `bytes` is no request. The arguments of calls are not decoded. */
 export function readRequest(codec: Codec, bytes: Uint8Array): Request {
   const fields = new Fields(codec.messages.decode(bytes))

@@ -70,7 +70,7 @@ export function checkMemberSettings(given: SettingsObject, warn: Warn): MemberSe
   const { arbiter } = config
   if (arbiter.kind === 'etcd') warnIfDubious('arbiter.etcd.password', arbiter.password, warn)
   const service = serviceSection(access, config, operatorConfig)
-  warnIfDubious('service.token', service.token, warn)
+  for (const token of [service.token].flat()) warnIfDubious('service.token', token, warn)
   return { options, notify, operatorConfig, service, config, mqtt }
 }
 
@@ -95,7 +95,7 @@ function serviceSection(
 ): AccessOptions {
   if (given === undefined) return {}
   const keys = [...accessKeys, 'tokenFile']
-  const { tokenFile, ...rest } = checkObject<AccessOptions & { tokenFile: string }>(
+  const { tokenFile, ...rest } = checkObject<AccessOptions & { tokenFile: unknown }>(
     'service',
     given,
     keys,
@@ -106,7 +106,9 @@ function serviceSection(
       'set either service.token or service.tokenFile, not both',
     )
   }
-  const token = tokenFile === undefined ? rest.token : tokenInFile('service.tokenFile', tokenFile)
+  const read = (path: unknown) => tokenInFile('service.tokenFile', path)
+  const readAll = () => (Array.isArray(tokenFile) ? tokenFile.map(read) : read(tokenFile))
+  const token = tokenFile === undefined ? rest.token : readAll()
   // `parseAccess` validates this cast.
   const options = { ...rest, token } as AccessOptions
   const { listen, http } = parseAccess(options, config, 'service.')

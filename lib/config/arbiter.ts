@@ -13,7 +13,7 @@ import { certificatePem, keyPairPem, type NamedFile, parseCertificate } from './
 /** The option `arbiter` with its defaults filled in. */
 export type ArbiterConfig = { readonly kind: 'none' } | WitnessConfig | EtcdConfig
 
-interface WitnessConfig {
+export interface WitnessConfig {
   readonly kind: 'witness'
   readonly address: Address
   readonly timeoutMs: number
@@ -52,8 +52,8 @@ export function parseArbiter(option: unknown, hasSecret: boolean): ArbiterConfig
 }
 
 /**
- * Identifies the arbiter in the handshake, so the format is fixed. Members with different arbiters
- * must not pair, because each arbiter could grant a claim.
+ * Identifies the arbiter in the handshake, so the format is fixed. Members pair only while they use
+ * the same arbiter, because each of two could grant a claim.
  */
 export function arbiterIdentity(arbiter: ArbiterConfig): string {
   switch (arbiter.kind) {
@@ -66,6 +66,14 @@ export function arbiterIdentity(arbiter: ArbiterConfig): string {
       return `etcd ${origins.join(' ')} ${arbiter.prefix}`
     }
   }
+}
+
+/** The reverse of `arbiterIdentity` for a witness. The timeout is that of `own`, if it has one. */
+export function witnessNamed(identity: string, own: ArbiterConfig): WitnessConfig | undefined {
+  const [, host, port] = /^witness (.+):(\d+)$/.exec(identity) ?? []
+  if (host === undefined) return undefined
+  const timeoutMs = own.kind === 'none' ? defaultTimeoutMs : own.timeoutMs
+  return { kind: 'witness', address: { host, port: Number(port) }, timeoutMs }
 }
 
 function parseWitness(value: unknown, hasSecret: boolean): WitnessConfig {

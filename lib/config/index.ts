@@ -6,6 +6,7 @@
 import type { Connector } from '../api/connector.js'
 import { ConfigError } from '../api/errors.js'
 import type { App, Limits, MemberOptions } from '../api/options.js'
+import { programOf } from '../api/program.js'
 import { bufferedInputOverheadBytes } from '../server/input/standby-buffer.js'
 import { SharedState } from '../state/shared-state.js'
 import type { MemberId } from '../util/branded.js'
@@ -62,6 +63,8 @@ export interface Config<State> extends Policies, UnitConfig {
   readonly warmup: boolean
   readonly limits: Limits
   readonly signal: AbortSignal | undefined
+  /** How clients reach a service, as `describeAccess` gives it. */
+  readonly clients?: string
   /** What the handshake compares with the peer. */
   readonly settings: Readonly<Record<string, string>>
 }
@@ -305,8 +308,10 @@ function checkSignal(signal: unknown): AbortSignal | undefined {
 function handshakeSettings<State>(config: Omit<Config<State>, 'settings'>): Record<string, string> {
   const { limits } = config
   const { state } = config.app
+  const code = programOf(config.app)?.code
   return {
     appVersion: config.appVersion,
+    ...(code !== undefined && { code }),
     arbiter: arbiterIdentity(config.arbiter),
     node: process.versions.node,
     v8: process.versions.v8,

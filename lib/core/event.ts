@@ -142,6 +142,8 @@ export type CoreInput =
     }
   /** `claim` never reached the arbiter, and never will. */
   | { readonly type: 'withdrawn'; readonly claim: bigint }
+  /** A solo primary now uses another arbiter, or none, as `CoreConfig.hasArbiter` says. */
+  | { readonly type: 'arbiter-changed' }
   | { readonly type: 'close-asked' }
   /** An effect failed, so that later ones cannot run in order, or an invariant was violated. */
   | { readonly type: 'broken' }
@@ -163,5 +165,6 @@ export type ArbiterEvent = Extract<Event, { type: 'kept' | 'granted' | 'refused'
 /** The events that the handler of the current role receives. */
 export type RoleEvent = Exclude<
   Event,
-  ArbiterEvent | { type: 'force-asked' | 'force-cancelled' | 'recovered' | 'stored' }
+  | ArbiterEvent
+  | { type: 'force-asked' | 'force-cancelled' | 'recovered' | 'stored' | 'arbiter-changed' }
 >

@@ -342,6 +342,8 @@ export interface PrimaryState extends ForceableState {
    * One that still says `solo` may arrive late.
    */
   readonly followed?: Epoch
+  /** This member has changed its arbiter, which has no record of this history yet. */
+  readonly hasNewArbiter?: true
   /** When the running switchover began. Input is paused while it is set. Only in `paired`. */
   readonly switchingSince: Instant | undefined
   /**
@@ -386,7 +388,7 @@ export type State =
   | FencedState
   | StoppedState
 
-/** The options that the core depends on. */
+/** The options that the core depends on. Timing, policies and the arbiter may change at a handshake. */
 export interface CoreConfig {
   readonly self: MemberId
   readonly incarnation: Incarnation

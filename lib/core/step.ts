@@ -16,6 +16,7 @@ import { onArbiterEvent } from './roles/arbiter-replies.js'
 import { compareIfPeerRestarted, onFenced } from './roles/fenced.js'
 import { cancelForce, onForceAsked, resumeForce } from './roles/force.js'
 import { onLoading } from './roles/loading.js'
+import { onArbiterChanged, recordAtNewArbiter } from './roles/new-arbiter.js'
 import { onPrimary, recordSolo } from './roles/primary.js'
 import { onStandby } from './roles/standby.js'
 import { onRecovered, onStarting } from './roles/starting.js'
@@ -68,7 +69,11 @@ export function step(state: State, received: Event, config: CoreConfig): Transit
 
 /** Actions that depend only on the state, whichever event has led to it. */
 function followUp(state: State, event: Event, config: CoreConfig): Transition<State> {
-  if (state.role === 'primary') return recordSolo(state, event, config)
+  if (state.role === 'primary') {
+    return chain(recordAtNewArbiter(state, event, config), (next) =>
+      recordSolo(next, event, config),
+    )
+  }
   return state.role === 'fenced' ? compareIfPeerRestarted(state, event, config) : stay(state)
 }
 
@@ -76,6 +81,7 @@ function decide(state: State, event: Event, config: CoreConfig): Transition<Stat
   if (isArbiterEvent(event)) return onArbiterEvent(state, event, config)
   if (event.type === 'force-asked') return onForceAsked(state, event, config)
   if (event.type === 'force-cancelled') return cancelForce(state)
+  if (event.type === 'arbiter-changed') return onArbiterChanged(state, config)
   if (event.type === 'stored') {
     return stay(state.role === 'stopped' ? state : { ...state, diskEpoch: event.epoch })
   }

@@ -7,10 +7,11 @@ import { dirname } from 'node:path'
 import { PairError, reasonOf } from '../api/errors.js'
 import type { Status } from '../api/member.js'
 import type { ProblemMessages } from '../api/problems.js'
-import { openArbiter } from '../arbiter/open.js'
+import { openArbiter, openWitness } from '../arbiter/open.js'
 import { RecordAudit } from '../arbiter/record-audit.js'
 import { WriteCheck } from '../arbiter/write-check.js'
 import type { Assembly } from '../assembly/assembly.js'
+import { witnessNamed } from '../config/arbiter.js'
 import type { Config } from '../config/index.js'
 import { arbiterRecord } from '../core/claims.js'
 import type { State as CoreState } from '../core/state.js'
@@ -98,7 +99,7 @@ export class Arbitration<State> {
 
   /** Reads the stored record. Does not wait for the arbiter, which may be unreachable. */
   async open(): Promise<void> {
-    const { pair, member, secrets, arbiter, folder } = this.#config
+    const { pair, member, arbiter, folder } = this.#config
     const clock = systemClock
     if (folder !== undefined) {
       await prepareFolder(folder)
@@ -111,34 +112,62 @@ export class Arbitration<State> {
         onError: this.#owner.fault,
       })
     }
-    this.#arbiter = await openArbiter(arbiter, {
-      pair,
-      member,
-      secrets,
-      clock,
-      random: Math.random,
-    })
-    if (this.#arbiter === undefined) return
-    this.#claims = this.#assembly.attachArbiter({
-      arbiter: this.#arbiter,
-      post: this.#assembly.post,
-      reach: ({ isReachable, error }) => this.#setReachable(isReachable, error?.message),
-      claimed: (error) => this.#writeCheck?.onClaimResult(error),
-    })
+    this.#attach(await openArbiter(arbiter, this.#context))
   }
 
   /** Starts the background checks of the record file and the arbiter. */
   start(): void {
     this.#verifyLater()
+    this.#startChecks()
+  }
+
+  /** Uses the witness that `identity` names from now on, or no arbiter. */
+  change(identity: string): void {
+    const witness = witnessNamed(identity, this.#config.arbiter)
+    void this.#detach()
+    this.#isReachable = false
+    this.#whyUnreachable = undefined
+    this.#highestEpoch = 0
+    Object.assign(this.#isLostFor, { core: false, audit: false })
+    this.#attach(witness && openWitness(witness, this.#context))
+    this.#startChecks()
+  }
+
+  get #context(): Parameters<typeof openArbiter>[1] {
+    const { pair, member, secrets } = this.#config
+    return { pair, member, secrets, clock: systemClock, random: Math.random }
+  }
+
+  #attach(arbiter: ArbiterPort | undefined): void {
+    this.#arbiter = arbiter
+    this.#claims =
+      arbiter &&
+      this.#assembly.attachArbiter({
+        arbiter,
+        post: this.#assembly.post,
+        reach: ({ isReachable, error }) => this.#setReachable(isReachable, error?.message),
+        claimed: (error) => this.#writeCheck?.onClaimResult(error),
+      })
+  }
+
+  #startChecks(): void {
     const arbiter = this.#arbiter
-    if (arbiter === undefined) return
-    this.#audit = new RecordAudit({
-      arbiter,
-      clock: systemClock,
-      knownEpoch: () => this.#highestEpoch,
-      onResult: (isLost) => this.#setRecordLost('audit', isLost),
-    })
-    this.#writeCheck = new WriteCheck(arbiter, systemClock)
+    this.#audit =
+      arbiter &&
+      new RecordAudit({
+        arbiter,
+        clock: systemClock,
+        knownEpoch: () => this.#highestEpoch,
+        onResult: (isLost) => this.#setRecordLost('audit', isLost),
+      })
+    this.#writeCheck = arbiter && new WriteCheck(arbiter, systemClock)
+  }
+
+  async #detach(): Promise<void> {
+    this.#claims?.close()
+    this.#audit?.close()
+    this.#writeCheck?.close()
+    await this.#arbiter?.close()
   }
 
   /** Called with the core's state after every transition. */
@@ -158,10 +187,7 @@ export class Arbitration<State> {
   async close(): Promise<void> {
     this.#isClosed = true
     this.#verifyTimer?.clear()
-    this.#claims?.close()
-    this.#audit?.close()
-    this.#writeCheck?.close()
-    await this.#arbiter?.close()
+    await this.#detach()
     await this.#assembly.store?.close()
   }
 

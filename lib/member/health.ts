@@ -8,16 +8,21 @@ import {
   type ProblemMessages,
 } from '../api/problems.js'
 import type { Config } from '../config/index.js'
+import type { State as CoreState } from '../core/state.js'
 import type { Timer } from '../ports/clock.js'
 import type { UntimedEvent } from '../ports/runtime.js'
 import { systemClock } from '../runtime/clock.js'
 import type { Server } from '../server/server.js'
 import { millis, peerOf } from '../util/branded.js'
+import { clientsKey } from '../wire/settings.js'
+import { findAccessProblem } from './client-access.js'
 import { StateCheck } from './state-check.js'
 
 interface HealthOwner<State> {
   readonly server: Server<State>
+  readonly state: CoreState
   readonly arbitration: { readonly problems: ProblemMessages }
+  readonly settingDifferences: string | undefined
   announceBlock(atMostMs: number): () => void
   fault(error: PairError): void
 }
@@ -73,7 +78,23 @@ export class Health<State> {
       ...this.connectorProblems,
       ...this.#stateCheck?.problems,
       'peer-refused': this.#refusal,
+      'standby-unusable': this.#accessProblem,
+      'settings-differ': this.#owner.settingDifferences,
     }
+  }
+
+  /** Reported by both members, as soon as one of them is primary. */
+  get #accessProblem(): string | undefined {
+    const { server, state } = this.#owner
+    const { clients: own, member } = this.#config
+    const peer = server.peerHello?.settings[clientsKey]
+    const isPrimary = state.role === 'primary'
+    if (own === undefined || peer === undefined) return undefined
+    if (!isPrimary && state.peer?.presence.role !== 'primary') return undefined
+    const problem = isPrimary ? findAccessProblem(own, peer) : findAccessProblem(peer, own)
+    return (
+      problem && `clients could not use member ${isPrimary ? peerOf(member) : member}: ${problem}`
+    )
   }
 
   has(kind: ProblemKind): boolean {

@@ -31,6 +31,7 @@ import type { UntimedEvent } from '../ports/runtime.js'
 import { systemClock, wallText } from '../runtime/clock.js'
 import { setTrap, type TrapHandle } from '../runtime/determinism-guard.js'
 import { traceTransition } from '../runtime/diagnostics.js'
+import { agreementOf } from '../server/agreement.js'
 import { outboxCapacity } from '../server/input/flow-control.js'
 import type { Server } from '../server/server.js'
 import { systemDisk } from '../store/disk.js'
@@ -41,10 +42,11 @@ import { frameNo, type Incarnation, incarnationOf, peerOf } from '../util/brande
 import { packetLimit } from '../wire/limits.js'
 import { decodePresence } from '../wire/presence.js'
 import {
+  clientsKey,
   connectorKey,
+  laterKeys,
   migrateSetting,
   observeSetting,
-  version2Keys,
   versionKeys,
 } from '../wire/settings.js'
 import { Arbitration } from './arbitration.js'
@@ -62,10 +64,7 @@ import { type FolderLock, hasBegunToWait, openStorage, storageOptionsOf } from '
 import { Warmup } from './warmup.js'
 
 /** The core's inputs that come from the user. */
-type UserRequest = Extract<
-  CoreInput,
-  { type: 'switchover-asked' | 'switchover-cancelled' | 'force-asked' | 'force-cancelled' }
->
+type UserRequest = Extract<CoreInput, { type: 'force-asked' | 'force-cancelled' }>
 
 /** A slice of a digest takes about 0.2 ms. A state of a few hundred objects needs only one. */
 const digestSliceWork = 3_072
@@ -148,6 +147,15 @@ export class Host<State> {
 
   get state(): CoreState {
     return this.#assembly.runtime.state
+  }
+
+  get handover(): Assembly<State>['handover'] {
+    return this.#assembly.handover
+  }
+
+  /** Describes the settings that differ from the peer's, and what both use meanwhile. */
+  get settingDifferences(): string | undefined {
+    return this.#assembly.negotiation.differences
   }
 
   get lacksRecordedState(): boolean {
@@ -265,6 +273,7 @@ export class Host<State> {
         server: {
           ...config,
           deliver,
+          configured: agreementOf(config),
           region,
           journal: this.journal,
           storage: storageOptionsOf(config, this.incarnation),
@@ -284,6 +293,7 @@ export class Host<State> {
         peerHeard: () => this.#peer.dialNow(),
         linkChanged: ({ address }, reason) =>
           this.#emit({ type: 'link', up: reason === undefined, address, reason }),
+        changeArbiter: (identity) => this.arbitration.change(identity),
         entropy: random128,
         trace: (from, input, to) => {
           traceTransition(from, input, to)
@@ -409,7 +419,7 @@ function coreSettingsOf<State>(config: Config<State>, incarnation: Incarnation):
   const { startWindowMs, windowMs, heartbeatMs, onLoss, onSuspect, onStuckDeliver } = config
   // Members of different versions may be compatible; the handshake decides that.
   const settings = { ...config.settings }
-  for (const key of [...versionKeys, ...version2Keys]) delete settings[key]
+  for (const key of [...versionKeys, ...laterKeys]) delete settings[key]
   return {
     self: config.member,
     isObserver: config.observe,
@@ -471,6 +481,7 @@ function createPeer<State>(
       ...(config.observe && observeSetting),
       ...(config.connector && { [connectorKey]: config.connector.broker }),
       ...(config.storage && { storage: config.storage.sync }),
+      ...(config.clients !== undefined && { [clientsKey]: config.clients }),
     },
     secrets,
     certificates:

@@ -26,7 +26,6 @@ import { type Config, parseMemberOptions } from '../config/index.js'
 import type { State as CoreState } from '../core/state.js'
 import type { UntimedEvent } from '../ports/runtime.js'
 import { systemClock } from '../runtime/clock.js'
-import { millis } from '../util/branded.js'
 import { isThenable } from '../util/thenable.js'
 import { maxSourceNameBytes } from '../wire/limits.js'
 import { maxU48 } from '../wire/packet.js'
@@ -108,8 +107,8 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
     })
     this.#connector = config.connector?.create(connectorHostOf(config, this.#host, roleOf, opened))
     this.#switchovers = new Switchovers({
-      request: (ms) => this.#host.request({ type: 'switchover-asked', deadline: millis(ms) }),
-      cancel: () => this.#host.request({ type: 'switchover-cancelled' }),
+      request: (ms) => this.#host.handover.switchover(ms),
+      cancel: () => this.#host.handover.cancel(),
       stepDownForDisk: (signal) =>
         this.#host.server.stepDownForDisk()
           ? this.#waitFor(() => this.role === 'loading', signal).then(() => this.epoch)
@@ -149,6 +148,19 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
   /** The whole state and the last frame processed; undefined while the member is empty. */
   get current(): { readonly state: State; readonly frameNo: number } | undefined {
     return this.#host.server.current
+  }
+
+  /** For a service: what it knows of its peer, and the link on which it relays calls. */
+  get server(): Pick<
+    Host<State>['server'],
+    'versions' | 'peerHello' | 'replicator' | 'relayListener'
+  > {
+    return this.#host.server
+  }
+
+  /** See `ServiceMember.peerNames`. */
+  get peerNames(): ReadonlySet<string> | undefined {
+    return this.#host.server.peerNames
   }
 
   /** Runs `first` before anything is opened. If either fails, the member is released. */

@@ -27,8 +27,13 @@ interface Conditions {
 const blockingOnStandby: readonly Problem['kind'][] = ['arbiter-unreachable', 'broker-unreachable']
 
 export function readinessOf(state: State, self: MemberId, conditions: Conditions = {}): Readiness {
-  const { isReady, because } = roleReadiness(state, self, conditions)
   const { problems = [] } = conditions
+  const differing = problems.find(({ kind }) => kind === 'results-differ')?.member
+  const isServed = state.role === 'primary' || state.role === 'loading'
+  const { isReady, because } =
+    differing !== undefined && isServed
+      ? notReady(`member ${differing} runs other code and is out of sync`)
+      : roleReadiness(state, self, conditions)
   const standby = state.role === 'primary' ? peerOf(self) : self
   // A refused peer or a failing transfer is not listed: the role already makes the pair not ready.
   const isBlocked = problems.some(
@@ -37,6 +42,7 @@ export function readinessOf(state: State, self: MemberId, conditions: Conditions
       kind === 'state-not-transferable' ||
       kind === 'storage-blocking' ||
       kind === 'stream-unusable' ||
+      kind === 'standby-unusable' ||
       // A standby does not publish, so only the primary may notice a missing permission.
       kind === 'broker-refused' ||
       (member === standby && blockingOnStandby.includes(kind)),
@@ -46,17 +52,6 @@ export function readinessOf(state: State, self: MemberId, conditions: Conditions
     .filter(({ kind }, at) => problems.findIndex((first) => first.kind === kind) === at)
     .map(({ member, message }) => `; member ${member} reports: ${message}`)
   return { isReady: isReady && !isBlocked, because: because + causes.join('') }
-}
-
-/** Whether a failover and the rejoin after it would succeed in spite of this problem. */
-export function isWarning({ kind }: Problem): boolean {
-  return [
-    'state-altered-by-transfer',
-    'comparison-stopped',
-    'clock-offset',
-    'storage-failing',
-    'compaction-failing',
-  ].includes(kind)
 }
 
 function roleReadiness(

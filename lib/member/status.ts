@@ -1,13 +1,14 @@
 /** Builds the result of `Member.status()` from the parts of a host. */
 
 import type { Member, Status } from '../api/member.js'
+import { isWarning, type Problem } from '../api/problems.js'
 import type { Config } from '../config/index.js'
 import { formatAddress } from '../peer/address.js'
 import { monotonicMs } from '../runtime/clock.js'
 import { crashAgeMs } from '../unit/unit.js'
 import { type MemberId, peerOf } from '../util/branded.js'
 import type { Host } from './host.js'
-import { isWarning, readinessOf } from './readiness.js'
+import { readinessOf } from './readiness.js'
 
 export function statusOf<State>(
   config: Config<State>,
@@ -66,12 +67,21 @@ export function statusOf<State>(
     storage: server.storage?.status,
     orphanedFrames: host.orphans.frameCount,
     settings: config.settings,
+    agreed: server.agreement,
     bounds: config.limits,
     limits: [
       ...caveatsOf(config, host.keeper),
-      ...problems.filter(isWarning).map(({ message }) => message),
+      ...problems
+        .filter(isWarning)
+        .filter(isFirstReport)
+        .map(({ message }) => message),
     ],
   }
+}
+
+/** Both members report differing settings. */
+function isFirstReport({ kind }: Problem, at: number, all: readonly Problem[]): boolean {
+  return kind !== 'settings-differ' || all.findIndex((first) => first.kind === kind) === at
 }
 
 function observerOf<State>(

@@ -97,6 +97,8 @@ export interface MemberStatus {
   readonly resync: PairEvents['resync'] | undefined
   readonly mixed: Status['mixed']
   readonly settings: Status['settings']
+  /** Absent for a member before 0.3.0. */
+  readonly agreed?: Status['agreed']
   readonly limits: readonly string[]
   /** This member's latest `takeover` event, with the outputs in doubt as a count. */
   readonly takeover:
@@ -189,6 +191,7 @@ export function memberStatusOf(
     refused: status.refused,
     mixed: status.mixed,
     settings: status.settings,
+    agreed: status.agreed,
     limits: status.limits,
     orphanedFrames: status.orphanedFrames,
     orphaned: latest.orphaned,

@@ -17,6 +17,7 @@ import {
   oldestProtocolVersion,
   protocolVersion,
 } from '../wire/hello.js'
+import { maxPacketBytes, packetLimit } from '../wire/limits.js'
 import { certificateSetting } from '../wire/settings.js'
 import { type DataAddress, Resolver } from './address.js'
 import type { Certificates } from './certificates.js'
@@ -266,8 +267,10 @@ export class Peer implements PeerPort {
     this.#link?.close('replaced')
     this.#connection?.completeTeardown()
     this.#connection = connection
-    connection.limit = this.#options.maxPacketBytes
     const { pair, member, incarnation, settings } = hello
+    // The peer replicates inputs up to its own limit.
+    const peerLimit = Math.min(maxPacketBytes, packetLimit(Number(settings['inputBytes']))) || 0
+    connection.limit = Math.max(this.#options.maxPacketBytes, peerLimit)
     const protocol = commonProtocol(this.#context.localHello, hello) ?? hello.protocol
     const link = new Link(
       connection,

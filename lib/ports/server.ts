@@ -12,6 +12,7 @@ import type {
   Verdict,
 } from '../api/events.js'
 import type { App, InDoubtPolicy, Limits } from '../api/options.js'
+import type { Agreement } from '../api/status.js'
 import type { HistoryStart, Suspect } from '../core/effect.js'
 import type { SyncLossReason } from '../core/event.js'
 import type { StoredState } from '../core/state.js'
@@ -43,9 +44,11 @@ export interface ServerOptions<State> {
   /** The settings that this member sends in the handshake, including its versions. */
   readonly settings?: Readonly<Record<string, string>> | undefined
   readonly limits: Limits
+  /** The configured values of the options that members agree on. */
+  readonly configured: Agreement
+  /** Whether the peer uses the same arbiter. Default: always. */
+  readonly sharesArbiter?: () => boolean
   readonly inFlight: number
-  /** What to do with the frame in which a primary hung or crashed. Default: `'retry'`. */
-  readonly onSuspect?: 'retry' | 'skip' | 'halt' | undefined
   readonly deliverTimeoutMs: number
   readonly askReceiverTimeoutMs: number
   readonly inDoubt: Readonly<Record<string, InDoubtPolicy>>

@@ -47,6 +47,7 @@ async function compact(job: CompactionJob): Promise<void> {
     for (const entry of entries) player.apply(entry)
     replica.sources.computeChecksums()
   }
+  if (player.difference) throw new Error(`${player.difference.text} differs from the logged one`)
   if (player.mismatch !== undefined) throw new Error(player.mismatch)
   await writeSnapshotFile(place, path, blocksOf(place, captureImage(replica, memory?.buffer)))
 }

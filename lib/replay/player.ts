@@ -11,7 +11,8 @@ import type { App } from '../api/options.js'
 import type { ChannelNumber } from '../ports/journal.js'
 import type { OutboxPort } from '../ports/outbox.js'
 import { toLocalTimerFrame } from '../server/mixed-version.js'
-import { Replica, type ReplicaLimits } from '../server/replica/replica.js'
+import { Replica } from '../server/replica/replica.js'
+import type { ReplicaLimits } from '../server/replica/snapshot.js'
 import { createStateStore, type StateMemory } from '../server/replica/state-store.js'
 import type { TimerTable } from '../server/replica/timers.js'
 import { epochOf, type HistoryId, instant } from '../util/branded.js'
@@ -183,7 +184,7 @@ export class Player<State> {
   }
 
   #restore(snapshot: Uint8Array, from: BeginStep | Checkpoint, fromVersion?: string): void {
-    this.#replica.restore(snapshot, from, instant(0), undefined, fromVersion)
+    this.#replica.restore(snapshot, from, instant(0), undefined, { version: fromVersion })
     this.#discardOutputs()
     this.#hasState = true
     this.#lastEqualAt = this.position

@@ -41,7 +41,7 @@ const toleratedLatenessMs = 5
 const settleMs = 2_000
 
 export class Runtime {
-  readonly config: CoreConfig
+  #config: CoreConfig
   readonly #ports: RuntimePorts
   readonly #inputs: CoreInput[] = []
   readonly #effects: Effect[] = []
@@ -56,7 +56,7 @@ export class Runtime {
 
   /** Tests may replace `stepFunction`. */
   constructor(config: CoreConfig, ports: RuntimePorts, stepFunction: typeof step = step) {
-    this.config = config
+    this.#config = config
     this.#ports = ports
     this.#step = stepFunction
     this.#state = initialState(drawFrom({ entropy: ports.entropy() }, config))
@@ -64,6 +64,15 @@ export class Runtime {
 
   get state(): State {
     return this.#state
+  }
+
+  get config(): CoreConfig {
+    return this.#config
+  }
+
+  /** Takes effect from the next input. */
+  reconfigure(changes: Partial<CoreConfig>): void {
+    this.#config = { ...this.#config, ...changes }
   }
 
   /** Handles `input` synchronously, or queues it if called while another is being handled. */

@@ -1,5 +1,5 @@
 /**
- * Replication between members that run different versions, as during a rolling upgrade
+ * Replication between versions whose outputs may differ, as in the rolling upgrade of an `app`
  * (docs/PROTOCOL.md#24). It changes how the follower matches its outputs with the primary's.
  *
  * Two versions may produce different outputs for one frame, so output numbers cannot be matched.
@@ -8,9 +8,7 @@
  * outputs of each frame, to show an operator how the versions differ.
  */
 
-import { PairError } from '../api/errors.js'
 import type { Compared } from '../api/status.js'
-import type { PeerHello } from '../ports/peer.js'
 import { type Epoch, type HistoryId, historyId } from '../util/branded.js'
 import { Hash64 } from '../util/hash64.js'
 import {
@@ -21,71 +19,12 @@ import {
   maxNamedChannels,
   type NumbersMessage,
 } from '../wire/mixed-version.js'
-import { canMigrate, isObserver, versionKeys } from '../wire/settings.js'
 import { FrameDigests } from './output/frame-digests.js'
 import type { Ledger } from './output/ledger.js'
 import type { LoggedFrame } from './replica/frame-log.js'
 import type { Timers } from './replica/timers.js'
 
 const nothingCompared: Compared = { alike: 0, otherwise: 0, firstOtherwise: undefined }
-
-type Versions = Readonly<Record<string, string>>
-
-/** Compares this member's versions with those in the peer's most recent handshake. */
-export class VersionComparison {
-  readonly #local: Versions
-  #peer: PeerHello | undefined
-
-  /** A version that is missing from `local` is not compared. */
-  constructor(local: Versions) {
-    this.#local = local
-  }
-
-  setPeer(hello: PeerHello): void {
-    this.#peer = hello
-  }
-
-  /** The peer's versions that differ from the local ones; undefined if none does. */
-  get differences(): Versions | undefined {
-    const { settings = {} } = this.#peer ?? {}
-    const differing = versionKeys.flatMap((key) => {
-      const [local, peer] = [this.#local[key], settings[key]]
-      return local === undefined || peer === undefined || local === peer ? [] : [[key, peer]]
-    })
-    return differing.length === 0 ? undefined : Object.fromEntries(differing)
-  }
-
-  /** The protocol version of the most recent link. */
-  get peerProtocol(): number {
-    return this.#peer?.protocol ?? 1
-  }
-
-  /** The peer's `storage.sync`; undefined if it has no storage. */
-  get peerSync(): string | undefined {
-    return this.#peer?.settings['storage']
-  }
-
-  get isPeerObserver(): boolean {
-    return this.#peer !== undefined && isObserver(this.#peer)
-  }
-
-  /** The peer's application version, if it differs from the local one. */
-  get peerAppVersion(): string | undefined {
-    return this.differences?.['appVersion']
-  }
-
-  /** Why the peer cannot use this member's state; undefined if it can. */
-  get migrationError(): PairError | undefined {
-    const { peerAppVersion } = this
-    if (peerAppVersion === undefined || this.#peer === undefined) return undefined
-    if (canMigrate(this.#peer)) return undefined
-    const local = JSON.stringify(this.#local['appVersion'])
-    const text =
-      `the peer runs version ${JSON.stringify(peerAppVersion)} without app.migrate, ` +
-      `so it cannot use the state of version ${local}`
-    return new PairError('ERR_HOTPAIR_MIGRATE', text)
-  }
-}
 
 // On the primary
 

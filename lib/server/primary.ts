@@ -22,6 +22,7 @@ import { Delivery } from './output/delivery.js'
 import type { EpochCause } from './replica/epoch-history.js'
 import type { LoggedFrame } from './replica/frame-log.js'
 import type { Replica } from './replica/replica.js'
+import { digestsOf } from './replica/results.js'
 import type { SoloLog } from './replica/solo-log.js'
 import { DigestScheduler } from './replication/digest-scheduler.js'
 import type { OutboundStream } from './replication/outbound.js'
@@ -37,7 +38,10 @@ export class Primary<State> {
   readonly digests: DigestScheduler
   readonly throttle: TransferThrottle
   readonly drain: DrainTracker
+  /** No input is numbered, whatever the core says, because a handover is being prepared. */
+  isHeld = false
   readonly #options: ServerOptions<State>
+  readonly #agreed: ServerContext<State>['agreed']
   readonly #replica: Replica<State>
   readonly #soloLog: SoloLog
   readonly #storage: Storage<State> | undefined
@@ -56,9 +60,10 @@ export class Primary<State> {
 
   /** `onOverflow` is called when a loading follower lags by more than `unacknowledgedBytes`. */
   constructor(context: ServerContext<State>, onOverflow: () => void) {
-    const { options, events, replica, soloLog } = context
-    const { app, clock, onSuspect, ackTimeoutMs } = options
-    const { queueBytes, outboxBytes, unacknowledgedBytes } = options.limits
+    const { options, events, replica, soloLog, agreed } = context
+    const { app, clock, ackTimeoutMs } = options
+    const { queueBytes, unacknowledgedBytes } = options.limits
+    this.#agreed = agreed
     this.#options = options
     this.#replica = replica
     this.#soloLog = soloLog
@@ -83,7 +88,16 @@ export class Primary<State> {
     this.#sequencer = new Sequencer(replica, this.queue, { clock, soloLog })
     this.digests = new DigestScheduler(replica, options)
     this.throttle = new TransferThrottle({ clock, unacknowledgedBytes, ackTimeoutMs })
-    const flowOptions = { clock, outboxBytes, unacknowledgedBytes, onSuspect }
+    const flowOptions = {
+      clock,
+      unacknowledgedBytes,
+      get outboxBytes() {
+        return agreed.current.outboxBytes
+      },
+      get onSuspect() {
+        return agreed.current.onSuspect
+      },
+    }
     this.#flowControl = new FlowControl(flowOptions, replica.ledger)
     this.drain = new DrainTracker(this.queue, this.delivery, () => this.#drainState())
   }
@@ -113,11 +127,32 @@ export class Primary<State> {
     return this.#outbound
   }
 
+  /** Whether the follower has acknowledged every frame. */
+  get isAcknowledged(): boolean {
+    return this.#outbound?.acked === this.#lastNumbered
+  }
+
+  /** Applies the agreed limits, while nobody follows. Returns whether the replica's have changed. */
+  applyLimits(): boolean {
+    const agreed = this.#agreed.current
+    const { inFlight: former = 0 } = this.#replica.limits
+    // Outputs that were started under a larger `inFlight` are in doubt for the next primary too.
+    const hasMoreInDoubt = this.delivery.maxInDoubt > agreed.inFlight
+    const limits = { ...agreed, inFlight: Math.max(agreed.inFlight, hasMoreInDoubt ? former : 0) }
+    const hasChanged = !this.#replica.hasLimits(limits)
+    this.delivery.inFlight = agreed.inFlight
+    if (hasChanged) this.#replica.changeLimits(limits)
+    return hasChanged
+  }
+
   /** Becomes primary, or continues in a new epoch, after the last frame processed. */
   beginEpoch(epoch: Epoch, mode: 'solo' | 'paired', cause: EpochCause | undefined): void {
     this.#epoch = epoch
     this.#lastNumbered = this.#replica.frameNo
     this.delivery.isBoundByNotices = mode === 'paired'
+    const { inFlight } = this.#agreed.current
+    this.delivery.inFlight = Math.min(inFlight, this.#replica.limits.inFlight ?? inFlight)
+    this.#replica.results.isCompared = false
     this.#replica.beginEpoch(epoch, cause)
     this.#storage?.beginEpoch(mode)
     if (mode === 'paired') this.#replica.endExpectedCollections()
@@ -174,6 +209,7 @@ export class Primary<State> {
     this.digests.cancelPass()
     this.#outbound?.close()
     this.#outbound = undefined
+    this.#replica.results.isCompared = false
     this.#notices = []
   }
 
@@ -269,18 +305,20 @@ export class Primary<State> {
 
   /** Whether inputs must wait: for a state transfer, a switchover, the disk or room in a queue. */
   #isThrottled(): boolean {
-    if (this.#storage?.isCongested) return true
+    if (this.isHeld || this.#storage?.isCongested) return true
     if (this.isSolo && this.throttle.isThrottled(this.#lastNumbered)) return true
     return this.drain.isInputPaused || this.#flowControl.isThrottled(this.#outbound, !this.isSolo)
   }
 
   #processBatch(frames: readonly LoggedFrame[]): void {
-    const { ledger } = this.#replica
+    const { ledger, results } = this.#replica
     const startedAt = this.#options.clock.now()
     const { addedBytes, addedCount } = ledger
     for (const frame of frames) {
       this.#replica.apply(frame)
-      this.digests.afterFrame(this.#outbound, startedAt)
+      const outbound = this.#outbound
+      if (outbound?.isCompared) outbound.results(frame.frameNo, digestsOf(results.all))
+      else this.digests.afterFrame(outbound, startedAt)
       if (ledger.isBatchLarge) this.flushOutputs()
     }
     this.flushOutputs()

@@ -13,13 +13,13 @@ import type { PeerLink } from '../ports/peer.js'
 import type { RegionPort } from '../ports/region.js'
 import type { ReplicatorPort, ServerEvents, ServerOptions } from '../ports/server.js'
 import { type Epoch, type Incarnation, millis } from '../util/branded.js'
-import { chunkBytes, packetLimit } from '../wire/limits.js'
+import { chunkBytes, maxPacketBytes } from '../wire/limits.js'
 import { type Message, writeMessage } from '../wire/message.js'
 import { PacketWriter } from '../wire/packet.js'
 import type { PositionMessage } from '../wire/storage-messages.js'
 import type { ServerContext } from './context.js'
 import { turnMs } from './input/flow-control.js'
-import { saidMessages, type VersionComparison } from './mixed-version.js'
+import { saidMessages } from './mixed-version.js'
 import { FrameDigests } from './output/frame-digests.js'
 import type { Primary } from './primary.js'
 import type { Replica } from './replica/replica.js'
@@ -29,6 +29,7 @@ import { OutboundStream, type StreamStart } from './replication/outbound.js'
 import { PageSender, TransferAttempts } from './replication/snapshot-send.js'
 import { LogSender, logStartFor } from './storage/log-transfer.js'
 import type { Storage } from './storage/storage.js'
+import type { VersionComparison } from './version-comparison.js'
 
 const postponedReason = 'not at the moment'
 const slowSnapshotMs = 50
@@ -41,11 +42,14 @@ export class Replicator<State> implements ReplicatorPort {
   readonly #versions: VersionComparison
   readonly #primary: Primary<State>
   readonly #storage: Storage<State> | undefined
-  readonly #maxPacketBytes: number
-  readonly #writer: PacketWriter
+  readonly #writer = new PacketWriter(maxPacketBytes)
   #link: PeerLink | undefined
   /** The latest transfer request on this link, until it is answered. */
   #requestNo: number | undefined
+  /** The latest request of a follower whose results have differed. */
+  #differingRequestNo: number | undefined
+  /** That request, once the core has granted it. It is answered only for a switchover. */
+  #deferred: { readonly to: Incarnation; readonly requestNo: number } | undefined
   /** The last frame that the standby holds, according to its resume request on this link. */
   #resumeFrom: number | undefined
   /** Set while the pages of a shared state are being sent, ahead of the snapshot. */
@@ -68,8 +72,6 @@ export class Replicator<State> implements ReplicatorPort {
     this.#primary = primary
     this.#storage = context.storage
     this.#attempts = new TransferAttempts(options.clock)
-    this.#maxPacketBytes = packetLimit(options.limits.inputBytes)
-    this.#writer = new PacketWriter(this.#maxPacketBytes)
   }
 
   /** Why the last transfer over this link failed, until one succeeds. */
@@ -80,6 +82,15 @@ export class Replicator<State> implements ReplicatorPort {
   /** No transfer is under way, and more than one has failed. */
   get isStuck(): boolean {
     return this.#attempts.failureCount > 1 && !this.#primary.outbound && !this.#pages && !this.#log
+  }
+
+  get failureCount(): number {
+    return this.#attempts.failureCount
+  }
+
+  /** The follower's results have differed, and it waits for a switchover to get the state. */
+  get isFollowerWaiting(): boolean {
+    return this.#deferred !== undefined
   }
 
   /** Undefined unless the pages of a shared state are being sent. */
@@ -96,6 +107,7 @@ export class Replicator<State> implements ReplicatorPort {
   detach(): void {
     this.#link = undefined
     this.#requestNo = undefined
+    this.#differingRequestNo = undefined
     this.#resumeFrom = undefined
     this.#position = undefined
     this.stopTransfer()
@@ -104,11 +116,11 @@ export class Replicator<State> implements ReplicatorPort {
     this.#resetAttempts()
   }
 
-  /** Sends one message outside the stream. Does nothing without a link. */
-  send(message: Message): void {
-    if (this.#link === undefined) return
+  /** Sends one message outside the stream, if there is a link. Returns false if that is congested. */
+  send(message: Message): boolean {
+    if (this.#link === undefined) return true
     writeMessage(this.#writer, message)
-    this.#link.write(this.#writer.take())
+    return this.#link.write(this.#writer.take())
   }
 
   /** Returns undefined if the message is not one for a primary. */
@@ -124,6 +136,9 @@ export class Replicator<State> implements ReplicatorPort {
         return true
       case 'position':
         this.#position = message
+        return true
+      case 'differs':
+        this.#differingRequestNo = message.ask
         return true
       case 'log-read':
         if (message.ask === this.#log?.requestNo) this.#log.onApplied()
@@ -158,9 +173,15 @@ export class Replicator<State> implements ReplicatorPort {
     if (link?.hello.incarnation !== to || epoch === undefined || requestNo === undefined) return
     const { region } = this.#options
     this.stopTransfer()
+    if (requestNo === this.#differingRequestNo && !this.#primary.isHeld) {
+      this.#deferred = { to, requestNo }
+      return
+    }
     this.#requestNo = undefined
     const { migrationError } = this.#versions
     if (migrationError) return this.#failTransfer(requestNo, migrationError)
+    if (this.#options.sharesArbiter?.() === false) return this.#refuse(requestNo, postponedReason)
+    if (this.#primary.applyLimits()) this.#storage?.replaceLog()
     if (this.#storage?.isResuming) return this.#refuse(requestNo, postponedReason)
     if (this.#trySendLog(link, requestNo, epoch)) return
     if (region !== undefined) return this.#sendPages(region, link, requestNo)
@@ -177,6 +198,12 @@ export class Replicator<State> implements ReplicatorPort {
       if (link === this.#link) this.#sendSnapshot(outbound, link, snapshot)
       else this.#primary.dropStream()
     })
+  }
+
+  /** Call once input is held: no result can differ now. */
+  startDeferredTransfer(): void {
+    const deferred = this.#deferred
+    if (deferred && deferred.requestNo === this.#requestNo) this.startTransfer(deferred.to)
   }
 
   postponeTransfer(): void {
@@ -255,8 +282,9 @@ export class Replicator<State> implements ReplicatorPort {
     return true
   }
 
-  /** Stops sending pages or the log. */
+  /** Stops sending pages or the log, and forgets a deferred request. */
   stopTransfer(): void {
+    this.#deferred = undefined
     this.#log?.cancel()
     this.#log = undefined
     this.#pages?.cancel()
@@ -293,7 +321,8 @@ export class Replicator<State> implements ReplicatorPort {
     try {
       const chunks = this.#options.snapshot.cut(snapshot, chunkBytes)
       outbound.begin(link, { history, snapshotBytes: snapshot.length }, chunks)
-      if (this.#replica.hasOmittedDigest) this.#primary.digests.verifyTransfer(outbound)
+      const isVerifiable = this.#replica.hasOmittedDigest && !outbound.isCompared
+      if (isVerifiable) this.#primary.digests.verifyTransfer(outbound)
     } catch (error) {
       this.#primary.dropStream()
       this.#failTransfer(outbound.requestNo, asPairError(error, 'ERR_HOTPAIR_LOAD'))
@@ -339,9 +368,13 @@ export class Replicator<State> implements ReplicatorPort {
 
   /** Starts replicating all frames after `start.frameNo`. They queue until it is given a link. */
   #openStream(to: Incarnation, start: StreamStart): OutboundStream {
-    const { ledger } = this.#replica
-    const settings = { epoch: start.epoch, inFlight: this.#options.inFlight }
-    const outbound = new OutboundStream(to, start, this.#maxPacketBytes, {
+    const { ledger, results, limits } = this.#replica
+    const { match, peerNames, peerProtocol } = this.#versions
+    const settings = { epoch: start.epoch, inFlight: limits.inFlight ?? this.#options.inFlight }
+    const isCompared = match === 'compared'
+    results.restart(isCompared, peerNames)
+    const outbound = new OutboundStream(to, { ...start, isCompared }, maxPacketBytes, {
+      resultsDigest: () => (peerProtocol < 3 ? 0 : results.total),
       saidMessages: (processed) => saidMessages(ledger, settings, processed),
       nearlyCaughtUp: () => {
         this.#resetAttempts()
@@ -355,10 +388,9 @@ export class Replicator<State> implements ReplicatorPort {
     })
     const followerDisk = this.#versions.peerSync !== undefined
     this.#awaited = { catchUp: true, followerDisk, isDone: false }
-    const isMixed = this.#versions.differences !== undefined
-    ledger.frameDigests = isMixed ? new FrameDigests(start.frameNo) : undefined
+    ledger.frameDigests = match === 'mixed' ? new FrameDigests(start.frameNo) : undefined
     this.#primary.delivery.acknowledgeAllNotices()
-    this.#primary.replicateTo(outbound, this.#versions.peerProtocol >= 2)
+    this.#primary.replicateTo(outbound, peerProtocol >= 2)
     return outbound
   }
 
@@ -424,7 +456,7 @@ export class Replicator<State> implements ReplicatorPort {
   /** Informs the follower, which would otherwise wait for frames forever. */
   #endStream(reason: string): void {
     const { outbound } = this.#primary
-    const requestNo = (this.#pages ?? this.#log)?.requestNo
+    const requestNo = (this.#pages ?? this.#log ?? this.#deferred)?.requestNo
     this.stopTransfer()
     if (outbound === undefined) {
       if (requestNo !== undefined) this.#refuse(requestNo, reason)

@@ -20,17 +20,19 @@
 import { ClosedError, InputError, PairError } from '../api/errors.js'
 import type { SkippedFrame } from '../api/events.js'
 import type { ProblemMessages } from '../api/problems.js'
-import type { MixedStatus, ServerCounts, SharedStatus } from '../api/status.js'
+import { nameOfCall, programOf } from '../api/program.js'
+import type { Agreement, MixedStatus, ServerCounts, SharedStatus } from '../api/status.js'
 import type { HistoryStart } from '../core/effect.js'
 import type { Timer } from '../ports/clock.js'
-import type { PeerLink } from '../ports/peer.js'
+import type { PeerHello, PeerLink } from '../ports/peer.js'
 import type { ServerEvents, ServerOptions, ServerPort } from '../ports/server.js'
 import { type Epoch, type Incarnation, millis } from '../util/branded.js'
 import type { Message } from '../wire/message.js'
 import { readMessage } from '../wire/read-message.js'
+import { maxNames, type RelayMessage } from '../wire/upgrade-messages.js'
+import { agree } from './agreement.js'
 import { DiskWatch } from './disk-watch.js'
 import { bufferedSourceOf, type Input } from './input/queue.js'
-import { VersionComparison } from './mixed-version.js'
 import { Primary } from './primary.js'
 import type { DedupTable } from './replica/dedup.js'
 import { Replica } from './replica/replica.js'
@@ -41,9 +43,17 @@ import { Standby } from './standby.js'
 import { Storage } from './storage/storage.js'
 import { Switchover } from './switchover.js'
 import { Takeover } from './takeover.js'
+import { VersionComparison } from './version-comparison.js'
 
 /** Pair time is reported as off beyond this. Hosts with any time synchronization are far closer. */
 const maxClockOffsetMs = 5_000
+
+/** Takes what the link carries for a service's relayed calls. */
+export interface RelayListener {
+  onMessage(message: RelayMessage): void
+  onWritable(): void
+  onLinkDown(): void
+}
 
 export class Server<State> implements ServerPort {
   readonly replicator: Replicator<State>
@@ -51,13 +61,17 @@ export class Server<State> implements ServerPort {
   readonly switchover: Switchover<State>
   readonly takeover: Takeover<State>
   readonly storage: Storage<State> | undefined
+  readonly versions: VersionComparison
+  relayListener: RelayListener | undefined
+  /** Called when the peer names the arbiter that it uses. */
+  onPeerArbiter: ((identity: string) => void) | undefined
   /** The problems that the peer has reported over the current link. */
   peerCauses: ProblemMessages = {}
   readonly #options: ServerOptions<State>
   readonly #events: ServerEvents
   readonly #replica: Replica<State>
   readonly #soloLog: SoloLog
-  readonly #versions: VersionComparison
+  readonly #agreed: { current: Agreement }
   readonly #primary: Primary<State>
   readonly #diskWatch: DiskWatch<State>
   #link: PeerLink | undefined
@@ -70,7 +84,8 @@ export class Server<State> implements ServerPort {
   #storageClosed: Promise<boolean> | undefined
 
   constructor(options: ServerOptions<State>, events: ServerEvents) {
-    const { app, limits, outbox, loop, journal } = options
+    const { app, outbox, loop, journal, inFlight } = options
+    const limits = { ...options.limits, inFlight }
     const stateStore = createStateStore(app, options.region, options)
     const skipped = (frame: SkippedFrame) => {
       this.storage?.markAltered()
@@ -79,12 +94,14 @@ export class Server<State> implements ServerPort {
     const replicaEvents = { fault: events.fault, skipped }
     const replica = new Replica(app, outbox, limits, loop, replicaEvents, stateStore, journal)
     const soloLog = new SoloLog(limits.orphanBytes)
-    const versions = new VersionComparison(options.settings ?? {})
+    const versions = new VersionComparison(options.settings ?? {}, !app.state && !!app.migrate)
+    const agreed = { current: options.configured }
+    this.#agreed = agreed
     this.#options = options
     this.#events = events
     this.#replica = replica
     this.#soloLog = soloLog
-    this.#versions = versions
+    this.versions = versions
 
     this.storage =
       options.storage &&
@@ -94,7 +111,7 @@ export class Server<State> implements ServerPort {
         changed: () => this.#onStorageChange(),
       })
 
-    const context = { options, events, replica, soloLog, versions, storage: this.storage }
+    const context = { options, events, replica, soloLog, versions, agreed, storage: this.storage }
     this.#primary = new Primary(context, () => this.replicator.onOverflow())
     this.replicator = new Replicator(context, this.#primary)
     this.standby = new Standby(context)
@@ -122,9 +139,19 @@ export class Server<State> implements ServerPort {
 
   linkUp(link: PeerLink): void {
     this.#link = link
-    this.#versions.setPeer(link.hello)
+    this.versions.setPeer(link.hello)
+    this.#agreed.current = agree(this.#options.configured, link.hello.settings)
     this.replicator.attach(link)
     this.standby.attach(link)
+    if (this.versions.match === 'compared') this.#sendNames()
+  }
+
+  #sendNames(): void {
+    const rest = [...(programOf(this.#options.app)?.names ?? [])]
+    while (rest.length > 0) {
+      const names = rest.splice(0, maxNames)
+      this.replicator.send({ type: 'names', names, isLast: rest.length === 0 })
+    }
   }
 
   linkDown(): void {
@@ -133,11 +160,13 @@ export class Server<State> implements ServerPort {
     this.#sentCauses = '{}'
     this.standby.detach()
     this.replicator.detach()
+    this.relayListener?.onLinkDown()
   }
 
   /** The link's socket accepts writes again. */
   onLinkWritable(): void {
     this.#primary.outbound?.onWritable()
+    this.relayListener?.onWritable()
   }
 
   /** Handles one packet from the peer. Throws `ERR_HOTPAIR_PEER_PROTOCOL` if it is invalid. */
@@ -178,6 +207,15 @@ export class Server<State> implements ServerPort {
         return true
       case 'numbers':
         this.switchover.onNumbers(message)
+        return true
+      case 'names':
+        this.versions.addPeerNames(message.names, message.isLast)
+        return true
+      case 'arbiter':
+        this.onPeerArbiter?.(message.identity)
+        return true
+      case 'relay':
+        this.relayListener?.onMessage(message)
         return true
       case 'hand-over':
         this.switchover.onHandOver(message, from)
@@ -286,6 +324,8 @@ export class Server<State> implements ServerPort {
   stopInput(): void {
     this.#isInputStopped = true
     this.#primary.stopTimers()
+    // The standby has matched every frame so far, and a further one might differ.
+    if (this.#primary.isHeld) rejectAll(this.#primary.queue.takeWaiting(), new ClosedError())
     rejectAll(this.standby.takeBufferedInputs(), new ClosedError())
   }
 
@@ -329,7 +369,7 @@ export class Server<State> implements ServerPort {
 
   /** Whether the peer is an observer, which never becomes primary. */
   get isPeerObserver(): boolean {
-    return this.#versions.isPeerObserver
+    return this.versions.isPeerObserver
   }
 
   /** The application's state and the last frame processed; undefined while the member is empty. */
@@ -376,9 +416,39 @@ export class Server<State> implements ServerPort {
 
   /** Undefined unless the peer runs different versions. */
   get mixed(): MixedStatus | undefined {
-    const versions = this.#versions.differences
-    const compared = this.isPrimary ? undefined : this.standby.divergence.mixedOutputs?.compared
-    return versions && { versions, compared }
+    const { differences: versions, peerNames } = this.versions
+    if (versions === undefined) return undefined
+    const { divergence, resultCheck } = this.standby
+    const compared = divergence.mixedOutputs?.compared ?? resultCheck.compared
+    const prefix = nameOfCall('command', '')
+    const missingCommands = (programOf(this.#options.app)?.names ?? [])
+      .filter((name) => name.startsWith(prefix) && peerNames?.has(name) === false)
+      .map((name) => name.slice(prefix.length))
+    const { awaitsHandover, isPrimary } = this
+    return { versions, compared: isPrimary ? undefined : compared, awaitsHandover, missingCommands }
+  }
+
+  /** See `MixedStatus.awaitsHandover`. */
+  get awaitsHandover(): boolean {
+    const { versions, standby, replicator } = this
+    if (this.isPrimary) return replicator.isFollowerWaiting && !versions.migrationError
+    const isWaiting = standby.resultCheck.difference !== undefined && this.#link !== undefined
+    return isWaiting && versions.canTakeState && standby.transferFailure === undefined
+  }
+
+  /** The values that this member uses for the options that members agree on. */
+  get agreement(): Agreement {
+    return this.#agreed.current
+  }
+
+  /** What a connected peer with other code can be called for. */
+  get peerNames(): ReadonlySet<string> | undefined {
+    return this.#link && this.versions.peerNames
+  }
+
+  /** The hello of the current link. */
+  get peerHello(): PeerHello | undefined {
+    return this.#link?.hello
   }
 
   get counts(): ServerCounts {
@@ -423,6 +493,7 @@ export class Server<State> implements ServerPort {
       ...this.storage?.problems,
       'transfer-failing': transfer && `the state transfer failed: ${transfer}`,
       'comparison-stopped': digest && `state comparison has stopped: ${digest}`,
+      'results-differ': isActive ? undefined : this.standby.differenceText,
       'clock-offset': Math.abs(offsetMs) > maxClockOffsetMs ? offset : undefined,
     }
   }

@@ -18,6 +18,7 @@ import {
   elapsed,
   epochOf,
   type HistoryId,
+  type Incarnation,
   type Instant,
   instant,
 } from '../util/branded.js'
@@ -28,7 +29,7 @@ import { DeferredAnswers } from './input/deferred-answers.js'
 import { turnMs } from './input/flow-control.js'
 import type { Input } from './input/queue.js'
 import { forwardRefusedError, StandbyBuffer } from './input/standby-buffer.js'
-import { MixedOutputTracker, toLocalTimerFrame, type VersionComparison } from './mixed-version.js'
+import { MixedOutputTracker, toLocalTimerFrame } from './mixed-version.js'
 import type { LoggedFrame } from './replica/frame-log.js'
 import type { Replica } from './replica/replica.js'
 import { replaceState, type SoloLog } from './replica/solo-log.js'
@@ -38,8 +39,10 @@ import {
   PageReceiver,
   type SnapshotHeader,
 } from './replication/snapshot-install.js'
+import { ResultCheck } from './result-check.js'
 import { LogReceiver } from './storage/log-transfer.js'
 import type { Storage } from './storage/storage.js'
+import type { VersionComparison } from './version-comparison.js'
 
 /** Bytes of inputs forwarded at once: what a link carries in a few milliseconds. */
 const maxForwardBytes = 1_048_576
@@ -62,11 +65,13 @@ export class Standby<State> implements StandbyPort {
   /** Why the last transfer over this link failed, until one succeeds. */
   transferFailure: string | undefined
   readonly divergence: DivergenceCheck<State>
+  readonly resultCheck: ResultCheck
   readonly #options: ServerOptions<State>
   readonly #events: ServerEvents
   readonly #replica: Replica<State>
   readonly #soloLog: SoloLog
   readonly #versions: VersionComparison
+  readonly #agreed: ServerContext<State>['agreed']
   readonly #inputs: StandbyBuffer
   readonly #storage: Storage<State> | undefined
   readonly #deferred: DeferredAnswers
@@ -75,6 +80,8 @@ export class Standby<State> implements StandbyPort {
   readonly #pages: PageReceiver<State> | undefined
   readonly #turnBudget: TurnBudget
   #link: PeerLink | undefined
+  /** The incarnation at the other end of the most recent link. */
+  #peer: Incarnation | undefined
   /** Whether the deduplication table is the pair's, and so may be used to answer duplicates. */
   #isDedupCurrent = false
   #isClosed = false
@@ -84,8 +91,9 @@ export class Standby<State> implements StandbyPort {
    * accepted, so they count if the primary is lost before another transfer has replaced them.
    */
   #discarded: LoggedFrame[] = []
-  /** Whether answers wait for a disk, and what the primary's has if that is one of them. */
-  #waitsForDisk = false
+  /** Whether answers wait for a disk or a comparison. */
+  #defersAnswers = false
+  /** What the primary's disk has, if answers wait for it. */
   #primaryDurable = Number.POSITIVE_INFINITY
   /** This member's disk was ready for pairing in this stream, and the primary knows it. */
   #isStored = false
@@ -101,6 +109,8 @@ export class Standby<State> implements StandbyPort {
     this.#replica = replica
     this.#soloLog = context.soloLog
     this.#versions = context.versions
+    this.#agreed = context.agreed
+    this.resultCheck = new ResultCheck(replica.results)
     this.#turnBudget = new TurnBudget(clock)
     this.#inputs = new StandbyBuffer(limits.queueBytes)
     this.#storage = context.storage
@@ -141,6 +151,9 @@ export class Standby<State> implements StandbyPort {
   // The link
 
   attach(link: PeerLink): void {
+    // A restarted peer may run other code.
+    if (link.hello.incarnation !== this.#peer) this.resultCheck.difference = undefined
+    this.#peer = link.hello.incarnation
     this.#link = link
     this.#inbound.attach(link)
   }
@@ -153,6 +166,10 @@ export class Standby<State> implements StandbyPort {
 
   /** Returns false for a protocol violation. */
   onMessage(message: Message): boolean {
+    if (message.type === 'results') {
+      if (message.epoch === this.#inbound.epoch) this.resultCheck.expect(message.frames)
+      return true
+    }
     if (message.type !== 'refuse-forward') return this.#inbound.onMessage(message)
     const { source, seq, code, expected } = message
     this.#inputs.reject(source, seq, forwardRefusedError(code, expected))
@@ -245,18 +262,21 @@ export class Standby<State> implements StandbyPort {
     this.#deferred.release(this.#durableFrameNo)
   }
 
-  /** The last frame that is on every disk which must have it before it is accepted. */
+  /** The last frame that has matched, and is on every disk which must have it. */
   get #durableFrameNo(): number {
     const storage = this.#storage
-    if (!storage?.isAlways) return this.#primaryDurable
-    return storage.mayCommit ? Math.min(this.#primaryDurable, storage.durableFrameNo) : -1
+    const last = Math.min(this.#primaryDurable, this.resultCheck.matched)
+    if (!storage?.isAlways) return last
+    return storage.mayCommit ? Math.min(last, storage.durableFrameNo) : -1
   }
 
   #beginStream(isStored: boolean): void {
     const isPrimaryAlways = this.#versions.peerSync === 'always'
     this.#isDedupCurrent = true
     this.#isStored = isStored
-    this.#waitsForDisk = isPrimaryAlways || this.#storage?.isAlways === true
+    this.resultCheck.begin(this.#replica.frameNo, this.#versions)
+    this.#defersAnswers =
+      isPrimaryAlways || this.#storage?.isAlways === true || this.resultCheck.isActive
     this.#primaryDurable = isPrimaryAlways ? -1 : Number.POSITIVE_INFINITY
     this.divergence.begin()
   }
@@ -296,7 +316,11 @@ export class Standby<State> implements StandbyPort {
   requestTransfer(highest: Epoch): void {
     const storage = this.#storage
     this.#endStream()
-    if (!storage?.isContinuable || !this.#versions.peerSync) {
+    if (this.resultCheck.difference !== undefined) {
+      return this.#inbound.requestTransfer(highest, { type: 'differs' })
+    }
+    const isContinuable = storage?.isContinuable && this.#replica.hasLimits(this.#agreed.current)
+    if (!isContinuable || !this.#versions.peerSync) {
       return this.#inbound.requestTransfer(highest)
     }
     const { history, epoch, frames: processed, ledger } = this.#replica
@@ -318,13 +342,12 @@ export class Standby<State> implements StandbyPort {
     const { clock } = this.#options
     const startedAt = clock.now()
     const pages = this.#pages?.arrivalFor(header.requestNo)
-    const { peerAppVersion } = this.#versions
-    const restore = () => this.#replica.restore(snapshot, header, startedAt, pages, peerAppVersion)
+    const { peerProgram, match } = this.#versions
+    const restore = () => this.#replica.restore(snapshot, header, startedAt, pages, peerProgram)
     const orphans = replaceState(this.#replica, this.#soloLog, restore, this.#storage?.held)
-    const isMixed = this.#versions.differences !== undefined
-    const isUnchanged = pages === undefined && peerAppVersion === undefined
+    const isUnchanged = pages === undefined && peerProgram.version === undefined
     this.#logReceiver = undefined
-    this.#storage?.onInstalled(isUnchanged ? snapshot : undefined, isMixed, orphans !== undefined)
+    this.#storage?.onInstalled(isUnchanged ? snapshot : undefined, match, orphans !== undefined)
     if (orphans) this.#events.orphaned(orphans)
     const tookMs = elapsed(startedAt, clock.now())
     // From a version 1 peer, the digest accounts for about a third of that time.
@@ -381,7 +404,7 @@ export class Standby<State> implements StandbyPort {
         this.#storage?.append(frame)
         if (kind === 'timer' || source === '') return
         this.#replica.sources.record(source, seq, frameNo, frame.data)
-        if (!this.#waitsForDisk) this.#inputs.resolve(source, seq, frameNo, epoch)
+        if (!this.#defersAnswers) this.#inputs.resolve(source, seq, frameNo, epoch)
         else if (this.#inputs.has(source, seq)) {
           this.#deferred.add({ source, seq, frameNo, epoch, awaits: frameNo })
         }
@@ -394,6 +417,7 @@ export class Standby<State> implements StandbyPort {
         this.#replica.apply(this.divergence.toLocalFrame(frame))
         // The application may have closed the member from `process`.
         if (this.#isClosed) return undefined
+        if (this.resultCheck.isFirstDifference(frame.frameNo)) return this.#onDifference(frame)
         const { ledger } = this.#replica
         return ledger.isBatchLarge && !ledger.store() ? 'overflow' : undefined
       },
@@ -413,22 +437,44 @@ export class Standby<State> implements StandbyPort {
         this.#events.lostSync(reason)
       },
       // Until the snapshot is on the disk, acknowledgements only pace the transfer.
-      acknowledgeable: () =>
-        (this.#isStored ? this.#storage?.durableFrameNo : undefined) ?? Number.POSITIVE_INFINITY,
+      acknowledgeable: () => {
+        const stored = this.#isStored ? this.#storage?.durableFrameNo : undefined
+        return Math.min(stored ?? Number.POSITIVE_INFINITY, this.resultCheck.matched)
+      },
       schedule: (afterIo) => {
-        const turn = () => {
-          this.#arrivedAt = undefined
-          this.#storage?.flush()
-          this.#turnBudget.begin()
-          this.#inbound.turn()
-          this.#replica.sources.computeChecksums()
-        }
+        const turn = () => this.#turn()
         if (afterIo) return clock.nextTurn(turn)
         // TLS delivers a large write in pieces. One acknowledgement is enough for all of them.
         clock.defer(() => (this.#link?.isInsidePacket ? clock.nextTurn(turn) : turn()))
       },
       isTurnOver: () => this.#turnBudget.isSpent(),
     }
+  }
+
+  #turn(): void {
+    this.#arrivedAt = undefined
+    this.#storage?.flush()
+    this.#turnBudget.begin()
+    this.#inbound.turn()
+    this.#replica.sources.computeChecksums()
+    if (this.resultCheck.isActive) this.#deferred.release(this.#durableFrameNo)
+  }
+
+  #onDifference({ frameNo }: LoggedFrame): SyncLossReason {
+    this.#storage?.markDiffering()
+    const error = new PairError('ERR_HOTPAIR_RESULTS_DIFFER', this.differenceText ?? '')
+    this.#events.fault(error, frameNo)
+    return 'divergence'
+  }
+
+  /** Says why this member is out of sync and what helps, if its results have differed. */
+  get differenceText(): string | undefined {
+    const { difference } = this.resultCheck
+    if (difference === undefined) return undefined
+    const remedy = this.#versions.canTakeState
+      ? 'switch over to it, which pauses calls while it copies the state, or restart it with the code of the primary'
+      : 'it has no migrate function for the state of the primary, so restart it with one, or with the code of the primary'
+    return `${difference} differs from the primary's, so this member is not in sync and does not take over after a failure; ${remedy}`
   }
 
   requestResume(epoch: Epoch, history: HistoryId): void {
@@ -448,7 +494,7 @@ export class Standby<State> implements StandbyPort {
   followFrom(epoch: Epoch, frameNo: number): number {
     this.#soloLog.markReplicated()
     this.#replica.beginEpoch(epoch)
-    this.#storage?.beginEpoch('follower', this.#versions.differences !== undefined)
+    this.#storage?.beginEpoch('follower', this.#versions.match)
     this.#storage?.markInSync()
     this.#beginStream(true)
     this.#inbound.followFrom(epoch, frameNo)
@@ -506,7 +552,8 @@ export class Standby<State> implements StandbyPort {
 
 /**
  * Compares this member's state and outputs with the primary's, and reports a difference as a fault.
- * Different versions are allowed to differ; `MixedOutputTracker` then interprets the reports.
+ * The states of different programs are not compared. If their outputs may differ too,
+ * `MixedOutputTracker` interprets the reports.
  */
 class DivergenceCheck<State> {
   /** Why the last digest could not be computed here. */
@@ -518,6 +565,9 @@ class DivergenceCheck<State> {
   #equalAt = 0
   #passStartedAt = 0
   #mixedOutputs: MixedOutputTracker | undefined
+  #isSameProgram = true
+  /** Whether the primary's digests include the results since the stream began. */
+  #hasResults = false
 
   constructor({ replica, options, versions, events }: ServerContext<State>) {
     this.#replica = replica
@@ -540,12 +590,15 @@ class DivergenceCheck<State> {
   begin(): void {
     const { ledger, frameNo } = this.#replica
     ledger.frameDigests = undefined
-    this.#mixedOutputs = this.#versions.differences && new MixedOutputTracker(ledger, frameNo)
+    const { match, peerProtocol } = this.#versions
+    this.#isSameProgram = match === 'equal'
+    this.#hasResults = peerProtocol >= 3
+    this.#mixedOutputs = match === 'mixed' ? new MixedOutputTracker(ledger, frameNo) : undefined
   }
 
   /** Returns the primary's frame in the form that this member's version must process. */
   toLocalFrame(frame: LoggedFrame): LoggedFrame {
-    return this.#mixedOutputs === undefined ? frame : toLocalTimerFrame(frame, this.#replica.timers)
+    return this.#isSameProgram ? frame : toLocalTimerFrame(frame, this.#replica.timers)
   }
 
   /** Records that both states are equal after the last frame processed. */
@@ -557,7 +610,7 @@ class DivergenceCheck<State> {
 
   /** Compares the state with the primary's digest for the last frame processed. */
   checkState({ frameNo, digest, slice }: StateDigest, epoch: Epoch): SyncLossReason | undefined {
-    if (this.#mixedOutputs !== undefined) return undefined
+    if (!this.#isSameProgram) return undefined
     let own: { readonly digest: bigint; readonly isLast: boolean } | undefined
     try {
       own = slice ? this.#replica.digestSlice(slice) : { digest: this.#wholeDigest(), isLast: true }
@@ -566,13 +619,13 @@ class DivergenceCheck<State> {
     }
     if (slice?.index === 0) this.#passStartedAt = frameNo
     if (own === undefined) return undefined
-    if (own.digest === digest) {
+    if ((own.digest ^ BigInt(this.#hasResults ? this.#replica.results.total : 0)) === digest) {
       if (slice === undefined) this.markEqual(epoch)
       else if (own.isLast) this.#onPassEqual()
       return undefined
     }
     const text =
-      `the states of the members differ after frame ${frameNo} ` +
+      `the states or replies of the members differ after frame ${frameNo} ` +
       `but were equal after ${this.#equalAt}; ${divergenceAdvice}`
     this.#events.fault(new PairError('ERR_HOTPAIR_DIVERGED', text), frameNo)
     return 'state'

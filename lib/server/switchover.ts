@@ -25,7 +25,6 @@ export class Switchover<State> implements SwitchoverPort {
   readonly #events: ServerEvents
   readonly #replica: Replica<State>
   readonly #storage: Storage<State> | undefined
-  readonly #maxChannels: number
   readonly #primary: Primary<State>
   readonly #replicator: Replicator<State>
   readonly #standby: Standby<State>
@@ -42,7 +41,6 @@ export class Switchover<State> implements SwitchoverPort {
   ) {
     this.#events = context.events
     this.#replica = context.replica
-    this.#maxChannels = context.options.limits.channels
     this.#storage = context.storage
     this.#primary = primary
     this.#replicator = replicator
@@ -50,6 +48,22 @@ export class Switchover<State> implements SwitchoverPort {
   }
 
   // On the primary
+
+  /** Numbers no input until `releaseInput`, and lets a follower whose results differ catch up. */
+  holdInput(): void {
+    this.#primary.isHeld = true
+    this.#replicator.startDeferredTransfer()
+  }
+
+  releaseInput(): void {
+    this.#primary.isHeld = false
+    this.#primary.schedule()
+  }
+
+  /** Whether the follower has acknowledged, and so matched, every frame. */
+  get isAcknowledged(): boolean {
+    return this.#primary.isAcknowledged
+  }
 
   pauseInput(): void {
     this.#primary.drain.pauseInput(() => this.#events.drained())
@@ -122,7 +136,7 @@ export class Switchover<State> implements SwitchoverPort {
     this.#peerNumbers = []
     const [first] = numbers
     const channels = numbers.flatMap((message) => message.channels)
-    if (first === undefined || channels.length > this.#maxChannels) return false
+    if (first === undefined || channels.length > this.#replica.limits.channels) return false
     const entry = { type: 'renumber', kind: 'adopt', id: first.series, channels } as const
     this.#storage?.logRenumbering(entry)
     renumber(this.#replica, entry)

@@ -55,6 +55,11 @@ export class Takeover<State> {
     this.#standby = standby
   }
 
+  /** The limit under which the former primary has sent. */
+  get #inFlight(): number {
+    return this.#context.replica.limits.inFlight ?? this.#context.options.inFlight
+  }
+
   takeOver(
     epoch: Epoch,
     verdict: Verdict | 'renounced',
@@ -73,7 +78,7 @@ export class Takeover<State> {
     const mustRenumber = formerEpoch !== undefined && mixedOutputs?.peerMayHaveSent(acked) === true
     const inDoubt = queuePending(ledger, this.#primary.delivery, {
       // `inFlight` counted the other version's outputs, so it does not bound those of this one.
-      inFlight: mustRenumber ? Number.POSITIVE_INFINITY : options.inFlight,
+      inFlight: mustRenumber ? Number.POSITIVE_INFINITY : this.#inFlight,
       acked,
       policies: options.inDoubt,
       lastStarted: mustRenumber
@@ -103,17 +108,18 @@ export class Takeover<State> {
   /** Starts a history from the application's `init()` or from the existing state. */
   beginHistory(start: HistoryStart): void {
     const { history, epoch, over, skip, wasLastPrimary = false } = start
-    const { replica, storage, options } = this.#context
+    const { replica, storage } = this.#context
     if (over === 'nothing') {
       replica.init(history)
       storage?.markAltered()
-    } else if (over === 'state') this.#carryStateInto(history, options.inFlight, skip)
+    } else if (over === 'state') this.#carryStateInto(history, this.#inFlight, skip)
     else {
       if (history !== replica.history) storage?.reportLoss()
       // Deliveries reach the log late, so after a crash any pending output may have been sent.
       const isExact = wasLastPrimary && storage?.wasClosed
-      this.#carryStateInto(history, isExact ? options.inFlight : Number.POSITIVE_INFINITY)
+      this.#carryStateInto(history, isExact ? this.#inFlight : Number.POSITIVE_INFINITY)
     }
+    if (this.#primary.applyLimits()) storage?.markAltered()
     this.#becomePrimary(epoch, over === 'state' || start.isOverriding ? 'override' : undefined)
   }
 

@@ -7,6 +7,7 @@ import type { App } from '../api/options.js'
 import { checkString } from '../config/check.js'
 import { appOf } from './app.js'
 import { type AnyService, looksLikeService, parseService } from './definition.js'
+import { fingerprintOf, setSourceFile } from './fingerprint.js'
 
 export interface AppModule {
   readonly app: App<unknown>
@@ -32,7 +33,10 @@ export async function loadAppModule(path: string): Promise<AppModule> {
   const all = typeof defaultExport === 'object' ? { ...defaultExport, ...exports } : exports
   const plainApp = [all['app'], defaultExport].find(isApp)
   const service = plainApp ? undefined : findService(path, all)
-  const app = service ? appOf(parseService(service)) : plainApp
+  if (service) setSourceFile(service, resolve(path))
+  const app = service
+    ? appOf(parseService(service), undefined, fingerprintOf(service, true))
+    : plainApp
   if (app === undefined) {
     throw new ConfigError(
       'module',
@@ -40,7 +44,7 @@ export async function loadAppModule(path: string): Promise<AppModule> {
         'or a service, with init and commands',
     )
   }
-  const { appVersion: given } = all
+  const { appVersion: given = service?.version } = all
   // Ignoring an invalid version would make an upgrade look like none, and skip `migrate`.
   const appVersion = given === undefined ? undefined : checkString('appVersion', given, 0, 200)
   return { app, service, appVersion, exports: all }

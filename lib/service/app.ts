@@ -8,6 +8,7 @@
 
 import { PairError, reasonOf } from '../api/errors.js'
 import type { Frame, PlainApp, ProcessContext } from '../api/options.js'
+import { nameOfCall, type Program, program, type WithProgram } from '../api/program.js'
 import {
   type CallsRequest,
   callKinds,
@@ -18,7 +19,9 @@ import {
 } from '../calls/messages.js'
 import { FrameContext, type SkipAware, skipFrame } from '../server/replica/application.js'
 import type { ParsedService } from './definition.js'
+import { fingerprintOf, hasSameInit } from './fingerprint.js'
 import { FrameRun, Handlers, type ServiceState } from './handlers.js'
+import { findMissingProperty } from './state-shape.js'
 import {
   addReply,
   confirmReplies,
@@ -72,13 +75,13 @@ export interface Observer {
 export function appOf<State>(
   service: ParsedService<State>,
   observer?: Observer,
-): PlainApp<ServiceState<State>> & SkipAware<ServiceState<State>> {
+  code: string = fingerprintOf(service.hooks, false),
+): PlainApp<ServiceState<State>> & SkipAware<ServiceState<State>> & WithProgram {
   const { hooks } = service
   const { snapshot, restore, migrate, deliver, wasReceived, prepare } = hooks
   const machine = new Machine(service, observer)
-  // Every version of a service has a state of this shape.
-  const partsOf = (data: unknown) => data as ServiceState<never>
   return {
+    [program]: programOf(service, code),
     init: () => ({ state: checkInitial(hooks.init()), tables: createTables() }),
     process: (root, frame, ctx) => machine.process(root, frame, contextOf(ctx)),
     [skipFrame]: (root, frame, ctx) => machine.skip(root, frame, contextOf(ctx)),
@@ -104,6 +107,34 @@ export function appOf<State>(
         return { state: checkResult(migrate.call(hooks, state, fromVersion)), tables }
       },
     }),
+  }
+}
+
+/** Every version of a service has a state of this shape. */
+function partsOf(data: unknown): ServiceState<never> {
+  return data as ServiceState<never>
+}
+
+function programOf<State>(
+  { hooks, commands, queries }: ParsedService<State>,
+  code: string,
+): Program {
+  return {
+    code,
+    names: [
+      ...Array.from(commands.keys(), (name) => nameOfCall('command', name)),
+      ...Array.from(queries.keys(), (name) => nameOfCall('query', name)),
+    ],
+    findMisfit: (data, from) => {
+      try {
+        const initial = hooks.init()
+        const expected = hooks.snapshot ? hooks.snapshot(initial) : initial
+        // Under the same `init`, a nested property is probably missing because a command removed it.
+        return findMissingProperty(expected, partsOf(data).state, hasSameInit(code, from))
+      } catch (error) {
+        return `init() threw: ${reasonOf(error)}`
+      }
+    },
   }
 }
 

@@ -19,6 +19,7 @@ import {
   rejectUnknownKeys,
 } from '../config/check.js'
 import { isThenable } from '../util/thenable.js'
+import { callerOf, setSourceFile, wrappedHandler } from './fingerprint.js'
 
 export type Commands<State> = Readonly<Record<string, Command<State>>>
 export type Queries<State> = Readonly<Record<string, Query<State>>>
@@ -29,6 +30,8 @@ export interface ParsedService<State> {
   readonly hooks: AnyService<State>
   readonly commands: ReadonlyMap<string, Command<State>>
   readonly queries: ReadonlyMap<string, Query<State>>
+  /** The present name by the former one. `commands` and `queries` have both. */
+  readonly renamed: ReadonlyMap<string, string>
   readonly limits: ServiceLimits
 }
 
@@ -59,8 +62,10 @@ const hookKeys = [
 ] as const
 const definitionKeys: ReadonlySet<string> = new Set([
   'init',
+  'version',
   'commands',
   'queries',
+  'renamed',
   ...hookKeys,
   'replicateGlobals',
   'limits',
@@ -86,6 +91,7 @@ export function defineService<
   service: Service<State, CommandMap & Commands<State>, QueryMap & Queries<State>>,
 ): Service<State, CommandMap, QueryMap> {
   parseService<State>(service)
+  setSourceFile(service, callerOf(defineService))
   return service
 }
 
@@ -105,7 +111,7 @@ export function validated<State, Input, Output, Context, Result>(
     throw invalidValue('schema', 'must implement Standard Schema', schema)
   }
   checkFunction('handler', handler)
-  return function checked(state, args, ctx) {
+  const checked = (state: State, args: Input, ctx: Context): Result => {
     const result = standard.validate(args)
     if (isThenable(result)) {
       result.then(undefined, () => {})
@@ -118,6 +124,7 @@ export function validated<State, Input, Output, Context, Result>(
     // A result without issues has a value.
     return handler(state, (result as { readonly value: Output }).value, ctx)
   }
+  return Object.assign(checked, { [wrappedHandler]: handler })
 }
 
 function argumentsError(found: readonly SchemaIssue[], handler: unknown): CallError {
@@ -159,12 +166,60 @@ export function parseService<State>(hooks: AnyService<State>): ParsedService<Sta
   if ((hooks.snapshot === undefined) !== (hooks.restore === undefined)) {
     throw new ConfigError('snapshot', 'set both snapshot and restore, or neither')
   }
+  if (hooks.version !== undefined) checkString('version', hooks.version, 0, 200)
+  const commands = parseHandlers('commands', hooks.commands)
+  const queries = parseHandlers('queries', hooks.queries ?? {})
+  const renamed = parseRenamed(hooks.renamed ?? {}, [commands, queries])
   return {
     hooks,
-    commands: parseHandlers('commands', hooks.commands),
-    queries: parseHandlers('queries', hooks.queries ?? {}),
+    commands: withFormerNames(commands, renamed),
+    queries: withFormerNames(queries, renamed),
+    renamed,
     limits: parseServiceLimits(hooks.limits ?? {}),
   }
+}
+
+/** The other names of the command that is called `name`, now or formerly. */
+export function otherNamesOf(
+  { renamed }: Pick<ParsedService<unknown>, 'renamed'>,
+  name: string,
+): readonly string[] {
+  const present = renamed.get(name) ?? name
+  const former = [...renamed].filter(([, each]) => each === present).map(([old]) => old)
+  return [present, ...former].filter((each) => each !== name)
+}
+
+function parseRenamed(
+  option: Readonly<Record<string, string>>,
+  tables: readonly ReadonlyMap<string, unknown>[],
+): Map<string, string> {
+  if (typeof option !== 'object' || option === null || Array.isArray(option)) {
+    throw invalidValue('renamed', "must be an object such as { old: 'new' }", option)
+  }
+  for (const [former, present] of Object.entries(option)) {
+    const key = `renamed.${checkString('a name in renamed', former, 1, maxNameLength)}`
+    const owners = tables.filter((table) => table.has(present))
+    if (owners.length === 0) throw invalidValue(key, 'must name a command or a query', present)
+    if (owners.some((table) => table.has(former))) {
+      throw new ConfigError(
+        key,
+        `${key} is still defined under its former name; remove one of them`,
+      )
+    }
+  }
+  return new Map(Object.entries(option))
+}
+
+function withFormerNames<Handler>(
+  handlers: ReadonlyMap<string, Handler>,
+  renamed: ReadonlyMap<string, string>,
+): Map<string, Handler> {
+  const all = new Map(handlers)
+  for (const [former, present] of renamed) {
+    const handler = handlers.get(present)
+    if (handler !== undefined) all.set(former, handler)
+  }
+  return all
 }
 
 function parseHandlers<Handler extends Query<never> | Command<never>>(

@@ -13,6 +13,7 @@ import type { Link, LinkHandler } from '../calls/link.js'
 import {
   type CallsRequest,
   clientProtocol,
+  fieldsOfCalls,
   packTexts,
   type Request,
   ranks,
@@ -24,6 +25,7 @@ import type { ClockPort, Timer } from '../ports/clock.js'
 import { millis } from '../util/branded.js'
 import { Deque } from '../util/deque.js'
 import type { Answer, Awaited, Observer } from './app.js'
+import { CommandNames, type ServiceNames } from './command-names.js'
 import { EventPolls, type Subscriber } from './event-polls.js'
 import { type ServiceMember, Submissions, type Submitter } from './submissions.js'
 
@@ -46,13 +48,14 @@ export interface GatewayOptions {
   readonly clock: ClockPort
   /** Returns an ID that no other start of a member has. */
   readonly createId: () => string
-  readonly limits: ServiceLimits
+  readonly service: ServiceNames & { readonly limits: ServiceLimits }
   /** The member's `limits.inputBytes` and `limits.queueBytes`. */
   readonly inputBytes: number
   readonly queueBytes: number
   /** Lets a client of partitions check that it has reached the right one. */
   readonly pair?: string
-  readonly token: string | undefined
+  /** Any of them admits a client. Without one, every client is admitted. */
+  readonly tokens: readonly string[]
   readonly maxClients: number
 }
 
@@ -61,6 +64,7 @@ interface Shared extends GatewayOptions {
   readonly member: ServiceMember
   readonly codec: Codec
   readonly submissions: Submissions
+  readonly names: CommandNames
   readonly polls: EventPolls
   readonly connections: Set<Connection>
   /** The authenticated connections that count against `maxClients`. */
@@ -77,7 +81,8 @@ export class Gateway implements Observer {
   #statusTimer: Timer | undefined
 
   constructor(member: ServiceMember, options: GatewayOptions) {
-    const { clock, createId, limits } = options
+    const { clock, createId, service } = options
+    const { limits } = service
     const codec = new Codec()
     const submissions = new Submissions(member, clock, createId)
     const polls = new EventPolls({ member, submissions, clock, codec, limits })
@@ -91,6 +96,7 @@ export class Gateway implements Observer {
       member,
       codec,
       submissions,
+      names: new CommandNames(service, member, codec),
       polls,
       ...sets,
       callCount: 0,
@@ -209,7 +215,7 @@ class Connection implements LinkHandler, Submitter, Subscriber {
     } else if (request.type === 'calls' && answer.type === 'evicted') {
       this.send([responseTypes.evicted, request.session, request.first])
     } else if (request.type === 'calls' && answer.type === 'replies') {
-      this.#sendReplies(request, answer.replies, tookMs)
+      this.#sendReplies(request, this.#shared.names.explain(request, answer.replies), tookMs)
       for (const fault of answer.faults) this.#shared.member.report(fault)
     }
     this.#onSettled()
@@ -241,12 +247,12 @@ class Connection implements LinkHandler, Submitter, Subscriber {
   }
 
   #onHello({ protocol, token, pair }: Extract<Request, { type: 'hello' }>): void {
-    const { clients, maxClients, inputBytes, token: expected } = this.#shared
+    const { clients, maxClients, inputBytes, tokens } = this.#shared
     if (protocol !== clientProtocol) {
       const text = `this member speaks protocol ${clientProtocol}, not ${protocol}`
       return this.#refuse('ERR_HOTPAIR_CLIENT_PROTOCOL', text)
     }
-    if (!this.#isLocal && expected !== undefined && !isSameToken(token, expected)) {
+    if (!this.#isLocal && tokens.length > 0 && !isAccepted(token, tokens)) {
       return this.#refuse('ERR_HOTPAIR_UNAUTHORIZED', 'the token is missing or wrong')
     }
     if (pair !== '' && pair !== this.#shared.pair) {
@@ -277,19 +283,26 @@ class Connection implements LinkHandler, Submitter, Subscriber {
   }
 
   #submit(): void {
-    const { submissions, waiting, isClosing } = this.#shared
+    const { waiting, isClosing } = this.#shared
     while (!isClosing && this.#submittedCount < maxSubmittedPerClient && !this.isCongested) {
       if (this.#inbox.length > 0 && this.#mustWait) waiting.add(this)
       const next = this.#mustWait ? undefined : this.#inbox.shift()
       if (next === undefined) break
       this.#submittedCount += 1
-      submissions.submit(next.request, next.data, this)
+      this.#submitSettled(next.request, next.data)
       if (next.request.type === 'calls') this.#countCalls(next.request.calls.length)
     }
     const shouldPause = this.#inbox.length > 0 || this.isCongested
     if (shouldPause === this.#isPaused || this.#isClosed) return
     this.#isPaused = shouldPause
     this.#link.setPaused(shouldPause)
+  }
+
+  #submitSettled(request: Request, data: Uint8Array): void {
+    const { submissions, names, codec } = this.#shared
+    const settled = request.type === 'calls' ? names.settle(request) : undefined
+    if (settled === undefined || settled === request) return submissions.submit(request, data, this)
+    submissions.submit(settled, Buffer.from(codec.messages.encode(fieldsOfCalls(settled))), this)
   }
 
   #countCalls(count: number): void {
@@ -336,7 +349,7 @@ class Connection implements LinkHandler, Submitter, Subscriber {
 }
 
 /** Compares digests, because `timingSafeEqual` needs equal lengths. */
-export function isSameToken(given: string, expected: string): boolean {
+export function isAccepted(given: string, tokens: readonly string[]): boolean {
   const digestOf = (token: string) => createHash('sha256').update(token).digest()
-  return timingSafeEqual(digestOf(given), digestOf(expected))
+  return tokens.filter((token) => timingSafeEqual(digestOf(given), digestOf(token))).length > 0
 }

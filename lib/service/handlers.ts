@@ -7,11 +7,18 @@ import { createHash } from 'node:crypto'
 import { type CallOutcome, type ErrorCode, PairError, reasonOf } from '../api/errors.js'
 import type { BrokerMessage, CommandContext } from '../api/service.js'
 import { Codec } from '../calls/codec.js'
-import { type EncodedCall, type Failure, failureReply, maxNameLength } from '../calls/messages.js'
+import {
+  type EncodedCall,
+  type Failure,
+  failureReply,
+  isFailure,
+  maxNameLength,
+  readFailure,
+} from '../calls/messages.js'
 import { MessagePack } from '../calls/msgpack.js'
 import type { FrameContext } from '../server/replica/application.js'
 import { isThenable } from '../util/thenable.js'
-import { isRefusalOf, type ParsedService } from './definition.js'
+import { isRefusalOf, otherNamesOf, type ParsedService } from './definition.js'
 import { addEvent, addKey, makeRoomForKey, type Tables } from './tables.js'
 
 /** The state of a service's member. */
@@ -41,6 +48,16 @@ export class Handlers<State> {
   }
 }
 
+/** `what` names the command or query. */
+export function unknownReply(codec: Codec, what: string): string {
+  const message = `the service has no ${what}`
+  return failureReply(codec, {
+    code: 'ERR_HOTPAIR_UNKNOWN_COMMAND',
+    outcome: 'not-executed',
+    message,
+  })
+}
+
 const maxThrownLength = 2_000
 const maxThrownProperties = 20
 /** Errors that usually mean a bug in the handler, and not a refusal by it. */
@@ -65,7 +82,14 @@ export class FrameRun<State> {
   }
 
   /** Runs a command, unless its idempotency key is known. */
-  command({ name, args: encoded, key }: EncodedCall): string {
+  command(call: EncodedCall): string {
+    const reply = this.#command(call)
+    this.#record('command', call.name, reply)
+    this.#endCommand(!this.#hasFailed)
+    return reply
+  }
+
+  #command({ name, args: encoded, key }: EncodedCall): string {
     const { service, codec } = this.#handlers
     const handler = service.commands.get(name)
     if (handler === undefined) return this.#unknown(name, 'command')
@@ -77,7 +101,7 @@ export class FrameRun<State> {
     } catch (error) {
       return this.#malformed(error)
     }
-    const known = key === '' ? undefined : this.#replyForKey(key, digest)
+    const known = key === '' ? undefined : this.#replyForKey(key, { name, args, digest })
     if (known !== undefined) return known
     const outputCount = this.#frame.outputs.length
     this.#events = []
@@ -87,7 +111,6 @@ export class FrameRun<State> {
       isNeeded: true,
     })
     if (this.#hasFailed) this.#frame.truncateOutputs(outputCount)
-    this.#endCommand(!this.#hasFailed)
     if (key !== '' && !this.#wasRefused) {
       addKey(this.#root.tables, key, { digest, at: this.#frame.now, reply })
     }
@@ -96,9 +119,17 @@ export class FrameRun<State> {
 
   /**
    * Both members run a query, so that one which sorts or caches in place keeps them equal. Only the
-   * member that answers it, as `isNeeded` says, encodes the result.
+   * member that answers it, as `isNeeded` says, encodes the result, unless results are compared.
    */
-  query({ name, args: encoded }: EncodedCall, isNeeded: boolean): string {
+  query(call: EncodedCall, isNeeded: boolean): string {
+    const isKnown = this.#handlers.service.queries.has(call.name)
+    const isCompared = isKnown && this.#frame.results?.comparesQuery(call.name) === true
+    const reply = this.#query(call, isNeeded || isCompared)
+    if (isCompared) this.#record('query', call.name, reply)
+    return reply
+  }
+
+  #query({ name, args: encoded }: EncodedCall, isNeeded: boolean): string {
     const handler = this.#handlers.service.queries.get(name)
     if (handler === undefined) return this.#unknown(name, 'query')
     let args: unknown
@@ -120,6 +151,16 @@ export class FrameRun<State> {
     const { hooks } = this.#handlers.service
     if (!hooks.onMessage) throw new Error('the service has no onMessage')
     return this.#runHook((state, ctx) => hooks.onMessage?.(state, message, ctx))
+  }
+
+  /** The wording of an error counts only if it is the application's, not ours or the engine's. */
+  #record(kind: 'command' | 'query', name: string, reply: string): void {
+    if (!isFailure(reply)) return this.#frame.results?.add(kind, name, reply)
+    const { code, outcome, cause } = readFailure(this.#handlers.codec, reply)
+    const thrown = Reflect.get(Object(cause), 'name')
+    const isOurs = String(Reflect.get(Object(cause), 'code')).startsWith('ERR_HOTPAIR_')
+    const isOwn = code === 'ERR_HOTPAIR_HANDLER' && !isOurs && !bugNames.includes(thrown)
+    this.#frame.results?.add(kind, name, isOwn ? reply : `!${code} ${outcome} ${thrown}`)
   }
 
   /** Nobody waits for a timer or message, so a failure is left to the member, which reports it. */
@@ -176,11 +217,20 @@ export class FrameRun<State> {
   }
 
   /** Returns undefined if the command may run. */
-  #replyForKey(key: string, digest: string): string | undefined {
+  #replyForKey(
+    key: string,
+    {
+      name,
+      args,
+      digest,
+    }: { readonly name: string; readonly args: unknown; readonly digest: string },
+  ): string | undefined {
     const { tables } = this.#root
     const entry = tables.keys.get(key)
     if (entry?.digest === digest) return entry.reply
     if (entry !== undefined) {
+      const isSame = (other: string) => this.#handlers.digestOf(other, args) === entry.digest
+      if (otherNamesOf(this.#handlers.service, name).some(isSame)) return entry.reply
       const text = 'the idempotency key was used with another command or other arguments'
       return this.#handlers.failure('ERR_HOTPAIR_KEY_REUSED', 'not-executed', text)
     }
@@ -195,8 +245,7 @@ export class FrameRun<State> {
     const { commands, queries } = this.#handlers.service
     const otherKind = kind === 'command' ? 'query' : 'command'
     const hint = commands.has(name) || queries.has(name) ? `; it is a ${otherKind}` : ''
-    const text = `the service has no ${kind} ${JSON.stringify(name)}${hint}`
-    return this.#handlers.failure('ERR_HOTPAIR_UNKNOWN_COMMAND', 'not-executed', text)
+    return unknownReply(this.#handlers.codec, `${kind} ${JSON.stringify(name)}${hint}`)
   }
 
   #malformed(error: unknown): string {
@@ -239,7 +288,10 @@ export class FrameRun<State> {
     this.#events = undefined
     if (!hasSucceeded || events === undefined) return
     const { limits } = this.#handlers.service
-    for (const [topic, value] of events) addEvent(this.#root.tables.events, topic, value, limits)
+    for (const [topic, value] of events) {
+      addEvent(this.#root.tables.events, topic, value, limits)
+      this.#frame.results?.add('event', topic, value)
+    }
   }
 
   #commandContext(): CommandContext {

@@ -10,7 +10,7 @@ import { maxNameLength } from '../calls/messages.js'
 import { type Client, checkOptions, checkTimeout } from '../client/client.js'
 import { isLoopback } from '../config/addresses.js'
 import { checkBoolean, invalidValue } from '../config/check.js'
-import { isSameToken } from './gateway.js'
+import { isAccepted } from './gateway.js'
 
 /** The options of `ServiceServer.httpHandler`. */
 export interface HttpOptions {
@@ -36,7 +36,7 @@ export type HttpHandler = (
 
 interface HttpTarget {
   readonly client: Client
-  readonly token: string | undefined
+  readonly tokens: readonly string[]
   readonly maxBytes: number
 }
 
@@ -116,7 +116,7 @@ async function serve(
 /** Returns the caller's name, which is empty without the option `caller`. */
 async function authenticate(
   request: IncomingMessage,
-  { caller, token, behindTlsProxy }: HttpTarget & HttpOptions,
+  { caller, tokens, behindTlsProxy }: HttpTarget & HttpOptions,
 ): Promise<string> {
   const refusal = (status: number, text: string) =>
     new Refusal(status, text, 'ERR_HOTPAIR_UNAUTHORIZED')
@@ -132,9 +132,9 @@ async function authenticate(
     if (typeof name === 'string') return name
     throw refusal(401, 'the caller is not authenticated')
   }
-  if (token !== undefined) {
+  if (tokens.length > 0) {
     const given = /^Bearer +(.+)$/i.exec(headers.authorization ?? '')?.[1] ?? ''
-    if (isSameToken(given, token)) return ''
+    if (isAccepted(given, tokens)) return ''
     throw refusal(401, 'the header "Authorization: Bearer TOKEN" is missing or wrong')
   }
   // A page of any site in a local browser can reach loopback, directly or by DNS rebinding.

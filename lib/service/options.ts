@@ -19,9 +19,9 @@ export interface AccessOptions {
   readonly http?: string | undefined
   /**
    * The clients' credential: 16 to 1,000 printable ASCII characters, the same on both members, and
-   * not the pair's `secret`. Default: none.
+   * not the pair's `secret`. During a rotation, two of which either is accepted. Default: none.
    */
-  readonly token?: string | undefined
+  readonly token?: string | readonly [string, string] | undefined
   /** This member's certificate chain and private key, each as PEM or as the path of a PEM file. */
   readonly tls?:
     | { readonly cert: string | Uint8Array; readonly key: string | Uint8Array }
@@ -36,7 +36,7 @@ export type ServiceOptions = Omit<MemberOptions<unknown>, 'app'> & AccessOptions
 export interface Access {
   readonly listen: Address | undefined
   readonly http: Address | undefined
-  readonly token: string | undefined
+  readonly tokens: readonly string[]
   readonly tls: SecureContextOptions | undefined
   readonly maxClients: number
 }
@@ -52,9 +52,8 @@ export function parseAccess(
   config: Pick<Config<unknown>, 'secrets' | 'limits' | 'addresses'>,
   prefix = '',
 ): Access {
-  const token =
-    options.token === undefined ? undefined : checkToken(`${prefix}token`, options.token)
-  if (token !== undefined && config.secrets.includes(token)) {
+  const tokens = parseTokens(`${prefix}token`, options.token)
+  if (tokens.some((token) => config.secrets.includes(token))) {
     const text = "must differ from the pair's secret, with which a client could pose as a member"
     throw new ConfigError(`${prefix}token`, `${prefix}token ${text}`)
   }
@@ -66,11 +65,19 @@ export function parseAccess(
     const address = parseListen(key, options[name])
     checkFreePort(key, address, config)
     const missing = prefix + (tls === undefined ? 'tls' : 'token')
-    if (isLoopback(address.host) || (tls && token)) return address
+    if (isLoopback(address.host) || (tls && tokens.length > 0)) return address
     throw new ConfigError(missing, `${missing} is required, because other hosts can reach ${key}`)
   })
   const maxClients = checkNumber(`${prefix}maxClients`, options.maxClients ?? 1_024, 1, 1e5, true)
-  return { listen, http, token, tls, maxClients }
+  return { listen, http, tokens, tls, maxClients }
+}
+
+function parseTokens(key: string, option: unknown): readonly string[] {
+  if (option === undefined) return []
+  if (!Array.isArray(option)) return [checkToken(key, option)]
+  if (option.length === 2) return option.map((token) => checkToken(key, token))
+  const text = `must be a string, or two during a rotation, not an array of ${option.length}`
+  throw new ConfigError(key, `${key} ${text}`)
 }
 
 function checkFreePort(

@@ -5,20 +5,23 @@ import type { Socket } from 'node:net'
 import { ConfigError } from '../api/errors.js'
 import type { Member } from '../api/member.js'
 import type { Caller, Service } from '../api/service.js'
-import { type Dial, LocalLink } from '../calls/link.js'
+import { type Dial, type Link, type LinkHandler, LocalLink } from '../calls/link.js'
 import { SocketLink } from '../calls/socket-link.js'
 import { type Client, defaultTimeoutMs, ServiceClient } from '../client/client.js'
 import { invalidValue, rejectUnknownKeys } from '../config/check.js'
 import { optionKeys, parseMemberOptions } from '../config/index.js'
+import { describeAccess } from '../member/client-access.js'
 import { PairMember } from '../member/member.js'
 import { systemClock } from '../runtime/clock.js'
-import { appOf } from './app.js'
+import { appOf, type Observer } from './app.js'
 import { type Commands, type ParsedService, parseService, type Queries } from './definition.js'
+import { fingerprintOf } from './fingerprint.js'
 import { Gateway } from './gateway.js'
 import type { ServiceState } from './handlers.js'
 import { createHttpHandler, type HttpHandler, type HttpOptions } from './http.js'
 import { Listener } from './listeners.js'
 import { type Access, accessKeys, parseAccess, type ServiceOptions } from './options.js'
+import { Relay } from './relay.js'
 
 /** One member of a service. Its own calls work on the primary and on the standby. */
 export interface ServiceServer<State, CommandMap extends object, QueryMap extends object>
@@ -94,6 +97,9 @@ class ServiceHost<State> {
   readonly #access: Access
   readonly #inputBytes: number
   readonly #gateway: Gateway
+  readonly #relay: Relay
+  /** The connection of `client`, and whether it leads to the peer. */
+  #own: { link: Link; handler: LinkHandler; isRelayed: boolean } | undefined
   #closed: Promise<void> | undefined
 
   constructor(service: ParsedService<State>, options: ServiceOptions) {
@@ -103,11 +109,13 @@ class ServiceHost<State> {
     const memberKeys = [...optionKeys].filter((key) => key !== 'app')
     rejectUnknownKeys(options, new Set([...accessKeys, ...memberKeys]), '')
     const { listen, http, token, tls, maxClients, ...memberOptions } = options
-    const app = appOf(service, {
+    const observer: Observer = {
       claim: (frame) => this.#gateway.claim(frame),
       onEvents: () => this.#gateway.onEvents(),
-    })
-    const config = parseMemberOptions({ ...memberOptions, app })
+    }
+    const app = appOf(service, observer, fingerprintOf(service.hooks, true))
+    const { appVersion = service.hooks.version ?? '' } = memberOptions
+    const config = parseMemberOptions({ ...memberOptions, appVersion, app })
     if (config.connector?.hasInput && service.hooks.onMessage === undefined) {
       throw new ConfigError('onMessage', 'a service needs onMessage to take inputs from a broker')
     }
@@ -116,19 +124,25 @@ class ServiceHost<State> {
     this.#access = access
     this.#inputBytes = inputBytes
     this.member = new PairMember(
-      config,
+      { ...config, clients: describeAccess(access, config.pair) },
       ({ state }) => state,
       () => this.#beginClose(),
     )
     const common = { clock: systemClock, createId }
-    const limits = { limits: service.limits, inputBytes, queueBytes }
+    const limits = { service, inputBytes, queueBytes }
     this.#gateway = new Gateway(this.member, { ...common, ...access, ...limits, pair: config.pair })
+    this.#relay = new Relay({
+      clock: systemClock,
+      send: (message) => this.member.server.replicator.send(message),
+      accept: (link) => this.#gateway.accept(link, { isLocal: true }),
+    })
+    this.member.server.relayListener = this.#relay
     this.client = new ServiceClient({
       ...common,
       random: Math.random,
       token: '',
       timeoutMs: defaultTimeoutMs,
-      endpoints: [{ name: `member ${config.member}`, dial: this.#dialLocally }],
+      endpoints: [{ name: `member ${config.member}`, dial: this.#dial }],
     })
     this.clientListener = access.listen && Listener.forClients(access, (each) => this.#accept(each))
     this.httpListener = access.http && Listener.forHttp(access, this.httpHandler())
@@ -138,8 +152,10 @@ class ServiceHost<State> {
   async open(): Promise<void> {
     const { listen, http } = this.#access
     this.member.on('mode', () => this.#gateway.onRoleChange())
+    this.member.on('link', () => this.#reroute())
     this.member.on('role', ({ role }) => {
       this.#gateway.onRoleChange()
+      this.#reroute()
       if (role === 'stopped') void this.close()
     })
     try {
@@ -156,7 +172,7 @@ class ServiceHost<State> {
   httpHandler(options?: HttpOptions): HttpHandler {
     const client: Client = this.client
     return createHttpHandler(
-      { client, token: this.#access.token, maxBytes: this.#inputBytes },
+      { client, tokens: this.#access.tokens, maxBytes: this.#inputBytes },
       options,
     )
   }
@@ -185,7 +201,33 @@ class ServiceHost<State> {
     link.handler = this.#gateway.accept(link)
   }
 
-  readonly #dialLocally: Dial = (handler) => {
+  /** A member with other code may be loading for as long as its results differ. */
+  get #needsRelay(): boolean {
+    const { role, server } = this.member
+    return (
+      role === 'loading' && server.peerHello !== undefined && server.versions.match === 'compared'
+    )
+  }
+
+  /** Ends the own client's connection if it leads to the wrong member. The client dials again. */
+  #reroute(): void {
+    systemClock.defer(() => {
+      const own = this.#own
+      if (own === undefined || own.isRelayed === this.#needsRelay) return
+      this.#own = undefined
+      own.link.close()
+      own.handler.onClose(undefined)
+    })
+  }
+
+  readonly #dial: Dial = (handler) => {
+    const isRelayed = this.#needsRelay
+    const link = isRelayed ? this.#relay.dial(handler) : this.#dialLocally(handler)
+    this.#own = { link, handler, isRelayed }
+    return link
+  }
+
+  #dialLocally(handler: LinkHandler): Link {
     const near = new LocalLink(systemClock.defer)
     const far = new LocalLink(systemClock.defer, near)
     near.handler = handler

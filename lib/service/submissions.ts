@@ -20,6 +20,8 @@ export interface ServiceMember {
   readonly role: string
   readonly epoch: number
   readonly history: string | undefined
+  /** The `Program.names` of a connected peer whose code differs. */
+  readonly peerNames?: ReadonlySet<string> | undefined
   readonly current:
     | { readonly state: { readonly tables: Tables }; readonly frameNo: number }
     | undefined

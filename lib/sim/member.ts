@@ -6,6 +6,8 @@
 
 import { asPairError } from '../api/errors.js'
 import type { Received } from '../api/member.js'
+import { programOf as serviceProgramOf } from '../api/program.js'
+import type { Agreement } from '../api/status.js'
 import { Assembly, type AssemblyOptions, type CoreSettings } from '../assembly/assembly.js'
 import type { State } from '../core/state.js'
 import type { ClockPort } from '../ports/clock.js'
@@ -17,15 +19,17 @@ import type { ServerOptions } from '../ports/server.js'
 import type { StorageOptions } from '../ports/storage.js'
 import type { ArbiterClaims } from '../runtime/arbiter-claims.js'
 import type { Runtime } from '../runtime/runtime.js'
+import { agreementOf, settingsOf } from '../server/agreement.js'
 import { outboxCapacity } from '../server/input/flow-control.js'
 import type { Server } from '../server/server.js'
 import { RecordStore } from '../store/record-store.js'
+import { settingsDigest } from '../unit/keys.js'
 import { type Incarnation, type MemberId, millis } from '../util/branded.js'
 import { crc32c } from '../wire/crc32c.js'
 import { protocolVersion } from '../wire/hello.js'
 import { packetLimit } from '../wire/limits.js'
 import { PacketDecoder } from '../wire/packet.js'
-import { migrateSetting, observeSetting } from '../wire/settings.js'
+import { codeKey, migrateSetting, observeSetting } from '../wire/settings.js'
 import { processClock, type SimTime } from './clock.js'
 import type { SimDisk } from './disk.js'
 import type { SimHost } from './host.js'
@@ -61,11 +65,16 @@ export interface SimWorld<App> {
 }
 
 /** The server options that differ between members. */
-type MemberParts<App> = Pick<ServerOptions<App>, 'app' | 'settings' | 'clock' | 'marks' | 'storage'>
+type MemberParts<App> = Pick<
+  ServerOptions<App>,
+  'app' | 'settings' | 'configured' | 'clock' | 'marks' | 'storage'
+>
 
 /** The application that a member runs, and the handshake that describes it to the peer. */
 interface Program<App> extends Pick<ServerOptions<App>, 'app'> {
   readonly hello: PeerHello
+  readonly configured: Agreement
+  readonly arbiter: string
 }
 
 export class SimMember<App> implements SimEndOwner {
@@ -85,7 +94,7 @@ export class SimMember<App> implements SimEndOwner {
   readonly #placement: SimPlacement
   /** Host time at which the latest blocking call returns. */
   #callEndsAt = 0
-  readonly #claims: ArbiterClaims | undefined
+  #claims: ArbiterClaims | undefined
   #decoder: PacketDecoder | undefined
   /** The raw connection, and the wrapped one that the server uses. */
   #socket: PeerLink | undefined
@@ -107,15 +116,26 @@ export class SimMember<App> implements SimEndOwner {
     this.#assembly = this.#assemble(program)
     this.server = this.#assembly.server
     this.runtime = this.#assembly.runtime
-    const arbiter = pair.options.arbiter?.(id)
+    this.#attachArbiter(program.arbiter)
+    this.#assembly.attachHeartbeat(this.heartbeat)
+    this.heartbeat.retime(program.configured)
+  }
+
+  /** The identity of the arbiter in use. */
+  get arbiter(): string {
+    return this.#assembly.negotiation.arbiter
+  }
+
+  #attachArbiter(identity: string): void {
+    const { options } = this.#pair
+    const arbiter = identity === 'none' ? undefined : options.arbiter?.(this.id, identity)
     this.#claims =
       arbiter &&
       this.#assembly.attachArbiter({
-        arbiter: pair.options.wraps?.arbiter?.(arbiter) ?? arbiter,
+        arbiter: options.wraps?.arbiter?.(arbiter) ?? arbiter,
         post: (input) => this.act(() => this.#assembly.post(input)),
         reach: () => {},
       })
-    this.#assembly.attachHeartbeat(this.heartbeat)
   }
 
   /** The stored record has been read and the core has started. */
@@ -198,7 +218,7 @@ export class SimMember<App> implements SimEndOwner {
 
   /** The result arrives as a `switchover` event. */
   switchover(deadlineMs: number): void {
-    this.act(() => this.#assembly.post({ type: 'switchover-asked', deadline: millis(deadlineMs) }))
+    this.act(() => this.#assembly.handover.switchover(deadlineMs))
   }
 
   close(): void {
@@ -254,7 +274,8 @@ export class SimMember<App> implements SimEndOwner {
     const link = this.#pair.options.wraps?.link?.(end, this.id) ?? end
     this.#socket = socket
     this.#link = link
-    this.#decoder = new PacketDecoder(packetLimit(this.#pair.options.limits.inputBytes))
+    const limits = [this.hello, socket.hello].map(({ settings }) => Number(settings['inputBytes']))
+    this.#decoder = new PacketDecoder(packetLimit(Math.max(...limits)))
     this.#assembly.linkUp(link)
   }
 
@@ -314,16 +335,24 @@ export class SimMember<App> implements SimEndOwner {
     this.#pair.options.onBlocked?.(this, ms)
   }
 
-  #assemble({ app, hello }: Program<App>): Assembly<App> {
+  #assemble(program: Program<App>): Assembly<App> {
+    const { app, hello, configured } = program
     const pair = this.#pair
     const { options } = pair
     const { server: wrapServer, ...wraps } = options.wraps ?? {}
     const { clock } = this
     const storage = storageOf(options.storage?.(this.id), hello, clock)
-    const own = { app, settings: hello.settings, clock, marks: this.#placement.marks, storage }
+    const own = {
+      app,
+      configured,
+      settings: hello.settings,
+      clock,
+      marks: this.#placement.marks,
+      storage,
+    }
     return new Assembly(
       {
-        core: coreSettingsOf(options, this),
+        core: coreSettingsOf(options, program),
         server: serverOptionsOf(options, own),
         wraps: { ...wraps, server: (server) => wrapServer?.(server, this) ?? server },
       },
@@ -333,6 +362,7 @@ export class SimMember<App> implements SimEndOwner {
         takeover: (report) => options.onTakeover?.(this, report),
         orphaned: (orphans) => options.onOrphaned?.(this, orphans),
         peerHeard: () => pair.dial(),
+        changeArbiter: (identity) => this.#attachArbiter(identity),
         entropy: () => (pair.random64() << 64n) | pair.random64(),
         trace: () => {},
         ended: () => pair.end(this.id),
@@ -346,7 +376,9 @@ function serverOptionsOf<App>(
   options: SimOptions<App>,
   own: MemberParts<App>,
 ): AssemblyOptions<App>['server'] {
-  const { limits, windowMs, ackTimeoutMs, inFlight, snapshot, deliverTimeoutMs, inDoubt } = options
+  const { ackTimeoutMs, snapshot, deliverTimeoutMs, inDoubt } = options
+  const { windowMs, inFlight, inputBytes, outboxBytes, sources, channels, timers } = own.configured
+  const limits = { ...options.limits, inputBytes, outboxBytes, sources, channels, timers }
   return {
     ...own,
     pair: 'simulated',
@@ -386,14 +418,18 @@ function regionOf<App>(
   return wraps?.region?.(region) ?? region
 }
 
-function coreSettingsOf<App>(options: SimOptions<App>, member: SimMember<App>): CoreSettings {
-  const { windowMs, heartbeatMs, arbiter, onLoss, onSuspect, onStuckDeliver, reunion } = options
+function coreSettingsOf<App>(
+  options: SimOptions<App>,
+  { hello, configured, arbiter }: Program<App>,
+): CoreSettings {
+  const { onLoss, onStuckDeliver } = options
+  const { windowMs, heartbeatMs, onSuspect, reunion } = configured
   return {
-    self: member.id,
-    isObserver: options.observer === member.id,
-    incarnation: member.incarnation,
-    settings: 1n,
-    hasArbiter: arbiter !== undefined,
+    self: hello.member,
+    isObserver: options.observer === hello.member,
+    incarnation: hello.incarnation,
+    settings: settingsDigest({ ...settingsOf(configured), arbiter }),
+    hasArbiter: arbiter !== 'none',
     startWindowMs: 2 * windowMs,
     windowMs,
     heartbeatMs,
@@ -411,8 +447,19 @@ function programOf<App>(options: SimOptions<App>, member: SimMember<App>): Progr
   const appVersion = options.appVersion?.(id) ?? ''
   const sync = options.storage?.(id)?.sync
   const canMigrate = app.state === undefined && app.migrate !== undefined
+  const defaults = {
+    ...agreementOf(options),
+    arbiter: options.arbiter ? 'witness' : 'none',
+    node: '',
+  }
+  const { arbiter, node, ...configured } = { ...defaults, ...options.overrides?.(id) }
+  const code = serviceProgramOf(app)?.code
   const settings = {
     appVersion,
+    arbiter,
+    node,
+    ...settingsOf(configured),
+    ...(code !== undefined && { [codeKey]: code }),
     ...(canMigrate && migrateSetting),
     ...(options.observer === id && observeSetting),
     ...(sync && { storage: sync }),
@@ -424,5 +471,5 @@ function programOf<App>(options: SimOptions<App>, member: SimMember<App>): Progr
     incarnation,
     settings,
   }
-  return { app, hello }
+  return { app, hello, configured, arbiter }
 }

@@ -5,6 +5,7 @@
 import type { PairError } from '../api/errors.js'
 import type { Orphans } from '../api/events.js'
 import type { App as Application, Limits } from '../api/options.js'
+import type { Agreement } from '../api/status.js'
 import type { AssemblyWraps } from '../assembly/assembly.js'
 import type { ArbiterPort } from '../ports/arbiter.js'
 import type { HeartbeatPort } from '../ports/heartbeat.js'
@@ -30,6 +31,14 @@ export interface SimStorage
   readonly disk: SimStorageDisk
 }
 
+/** What one member may have configured differently. */
+export interface SimOverrides extends Partial<Agreement> {
+  /** The identity of its arbiter, or `'none'`. */
+  readonly arbiter?: string
+  /** Its version of Node.js. */
+  readonly node?: string
+}
+
 /** `Member` is generic only to avoid an import cycle; `member.ts` binds it as `SimOptions`. */
 export interface GenericSimOptions<State, Member> {
   readonly clock: VirtualClock
@@ -38,6 +47,8 @@ export interface GenericSimOptions<State, Member> {
   readonly app: (member: Member) => Application<State>
   /** The application version, read whenever `id` starts. Default: `''`. */
   readonly appVersion?: (id: MemberId) => string
+  /** Replaces options of `id`, read whenever it starts. */
+  readonly overrides?: (id: MemberId) => SimOverrides
   /** The member that runs with `observe: true`. Default: none. */
   readonly observer?: MemberId | undefined
   readonly limits: Limits
@@ -78,8 +89,8 @@ export interface GenericSimOptions<State, Member> {
   readonly disks?: Readonly<Record<MemberId, SimDisk>>
   /** The `storage` of `id`, read whenever it starts. Default: none. */
   readonly storage?: (id: MemberId) => SimStorage | undefined
-  /** Returns the arbiter connection of `id`. Default: no arbiter. */
-  readonly arbiter?: (id: MemberId) => ArbiterPort
+  /** Returns the connection of `id` to the arbiter with this identity. Default: no arbiter. */
+  readonly arbiter?: (id: MemberId, identity: string) => ArbiterPort
   readonly wraps?: GenericSimWraps<State, Member>
   readonly onFault?: (member: Member, error: PairError) => void
   readonly onOrphaned?: (member: Member, orphans: Orphans) => void

@@ -61,8 +61,10 @@ interface LogOwner {
   isProcessed(): boolean
   /** What the log may claim, given all entries so far. */
   flags(): LogFlags
-  /** A batch is about to end: the last chance to append to it. */
+  /** A write may begin: the time to append what is worth one. */
   beforeWrite(): void
+  /** A batch is about to end: the time to append what can wait for a write. */
+  beforeSeal?(): void
   /** Something was written, or the disk has failed. Called outside any call to the log. */
   changed(): void
 }
@@ -265,6 +267,7 @@ export class StorageLog {
   #seal(parts: Partial<Pick<Batch, 'startsFile' | 'settle'>> = {}): void {
     const { startsFile = false, settle } = parts
     this.#owner.beforeWrite()
+    this.#owner.beforeSeal?.()
     this.#endBlock()
     const bodies = this.#bodies.splice(0)
     if (this.#owner.isProcessed()) this.#completed = this.#frames

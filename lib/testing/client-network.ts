@@ -51,8 +51,8 @@ export class ClientNetwork<State> implements MemberHooks<ServiceState<State>> {
       ...parseLimits(this.#options.limits),
       clock: member.clock,
       createId: this.#createId,
-      limits: service.limits,
-      token: undefined,
+      service,
+      tokens: [],
       maxClients: Number.POSITIVE_INFINITY,
     })
     this.#sites.set(member.id, { member, gateway, connections: new Set() })
@@ -133,6 +133,9 @@ function serviceMemberOf<State>(member: SimMember<ServiceState<State>>): Service
     },
     get history() {
       return 'history' in member.state ? member.state.history : undefined
+    },
+    get peerNames() {
+      return member.server.peerNames
     },
     get current() {
       return member.server.current

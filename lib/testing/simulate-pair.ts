@@ -10,6 +10,7 @@
 import { AssertionError } from 'node:assert'
 import type { PairError } from '../api/errors.js'
 import type { App, InDoubtPolicy, Limits, Output, PlainApp, SharedApp } from '../api/options.js'
+import { program, type WithProgram } from '../api/program.js'
 import { checkString, invalidValue } from '../config/check.js'
 import { parseLimits } from '../config/index.js'
 import type { UntimedEvent } from '../ports/runtime.js'
@@ -310,8 +311,7 @@ export class PairSimulation<State> {
     const reported = this.faults.find(({ error }) => error.code === 'ERR_HOTPAIR_DIVERGED')
     if (reported !== undefined)
       return [`${reported.member} reported: ${reported.error.message} ${help}`]
-    const versions = this.#pair.members.map(({ hello }) => hello.settings['appVersion'])
-    if (new Set(versions).size > 1) return []
+    if (this.#pair.members.some(({ server }) => server.mixed !== undefined)) return []
     const [a, b] = ids.map((id) => digestOf(this.#pair.member(id)?.server.stateData()))
     if (a === b) return []
     const where = `the states of a and b differ after frame ${this.frameNo('a')}`
@@ -465,14 +465,17 @@ export function settingsOf<State>(options: SimulatedPairOptions<State>): Setting
 }
 
 /** Validates `app` and keeps only the functions that the simulation calls. */
-function programOf<State>(app: SimulatedApp<State> & SkipAware<State>): SimulatedApp<State> {
+function programOf<State>(
+  app: SimulatedApp<State> & SkipAware<State> & WithProgram,
+): SimulatedApp<State> {
   // A JavaScript caller can easily pass a factory that returns nothing.
   const hasState = typeof app?.init === 'function' || app?.state !== undefined
   if (!hasState || typeof app.process !== 'function') {
     throw invalidValue('app', 'must be, or return, an object with init (or state) and process', app)
   }
   const { state, init, replicateGlobals = false } = app
-  const common = { process: app.process.bind(app), replicateGlobals, [skipFrame]: app[skipFrame] }
+  const internal = { [skipFrame]: app[skipFrame], [program]: app[program] }
+  const common = { process: app.process.bind(app), replicateGlobals, ...internal }
   if (state === undefined) {
     const { migrate, snapshot, restore } = app
     const isConverted = typeof snapshot === 'function' && typeof restore === 'function'

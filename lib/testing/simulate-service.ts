@@ -64,7 +64,7 @@ export class SimulatedService<
   ) {
     const parsed = parseService<State>(service)
     const network = new ClientNetwork(parsed, options)
-    super({ ...options, app: appOf(parsed) }, network)
+    super({ appVersion: service.version ?? '', ...options, app: appOf(parsed) }, network)
     this.#network = network
     let own: ServiceClient | undefined
     const ownClient = () => {
@@ -115,12 +115,13 @@ export class SimulatedService<
   /** Sets the version that `id` runs from its next start, to test an upgrade (docs/UPGRADING.md). */
   install<Next>(
     id: MemberId,
-    version: { readonly service: AnyService<Next>; readonly appVersion: string },
+    version: { readonly service: AnyService<Next>; readonly appVersion?: string },
   ): void {
     // `migrate` converts between the states of the two versions.
     const service = parseService(version.service) as unknown as ParsedService<State>
     this.#network.services[id] = service
-    this.programs[id] = { app: appOf(service), appVersion: version.appVersion }
+    const { appVersion = service.hooks.version ?? '' } = version
+    this.programs[id] = { app: appOf(service), appVersion }
   }
 
   /** Breaks the clients' connections to `id`, or to both members. Messages in transit are lost. */

@@ -9,7 +9,12 @@
 import type { CoreInput } from '../core/event.js'
 import type { Presence } from '../core/state.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
-import type { HeartbeatPort, HeartbeatState, PeerMarks } from '../ports/heartbeat.js'
+import type {
+  HeartbeatPort,
+  HeartbeatState,
+  HeartbeatTiming,
+  PeerMarks,
+} from '../ports/heartbeat.js'
 import type { UnitPort, UntimedEvent } from '../ports/runtime.js'
 import { type Epoch, epochOf, incarnationOf, millis } from '../util/branded.js'
 import { decodePresence, encodePresence } from '../wire/presence.js'
@@ -37,6 +42,11 @@ export class Unit implements UnitPort {
   /** The frame that was posted with the last `hung`. */
   #hungInFrame = 0
   #presence: Uint8Array | undefined
+  #announced: Presence | undefined
+  /** The digest of the settings that must match even between members that negotiate the others. */
+  #fixedSettings = 0n
+  /** The peer whose handshake has shown its settings to be compatible. */
+  #compatiblePeer: bigint | undefined
   #answered = 0n
   #pollTimer: Timer | undefined
   #hasReportedDuplicate = false
@@ -47,7 +57,30 @@ export class Unit implements UnitPort {
   }
 
   announce(presence: Presence): void {
-    this.#heartbeat.announce(encodePresence(presence))
+    this.#announced = presence
+    // Only a starting member needs `drawEcho`, and earlier releases ignore it in other roles.
+    const hasRoom = presence.role !== 'starting'
+    const sent = hasRoom ? { ...presence, drawEcho: this.#fixedSettings } : presence
+    this.#heartbeat.announce(encodePresence(sent))
+  }
+
+  setFixedSettings(digest: bigint): void {
+    this.#fixedSettings = digest
+    if (this.#announced) this.announce(this.#announced)
+  }
+
+  setCompatiblePeer(incarnation: bigint | undefined): void {
+    this.#compatiblePeer = incarnation
+    const heard = this.#presence && decodePresence(this.#presence)
+    if (heard === undefined || heard.settings === this.#announced?.settings) return
+    if (isLost(this.#posted?.verdict)) return
+    // The core must see the last heartbeat again.
+    this.#presence = undefined
+    this.poll()
+  }
+
+  retime(timing: HeartbeatTiming): void {
+    this.#heartbeat.retime(timing)
   }
 
   openGate(): void {
@@ -137,7 +170,7 @@ export class Unit implements UnitPort {
     // Post a hang before the step-down that it caused, so that the core knows the suspect frame.
     if (!isNewPeer && !wasLost) this.#checkPeerLoop(view)
     if (isNewPeer || isBack || isAnswered || !isSame(view.presence, this.#presence)) {
-      const presence = decodePresence(view.presence)
+      const presence = this.#readPresence(view)
       this.#presence = view.presence
       this.#answered = view.answeredSeq
       const isHung = !isNewPeer && this.#posted?.verdict === 'hung'
@@ -152,6 +185,18 @@ export class Unit implements UnitPort {
     const silenceMs = Math.max(0, view.verdictAtMs - view.heardAtMs)
     emit({ type: 'verdict', verdict: view.verdict, silenceMs })
     post({ type: 'found', incarnation, verdict: view.verdict })
+  }
+
+  /** To the core, settings that the members can agree on look like its own. */
+  #readPresence({ presence: bytes, peerIncarnation }: HeartbeatState): Presence | undefined {
+    const presence = decodePresence(bytes)
+    if (presence === undefined) return undefined
+    const isStarting = presence.role === 'starting'
+    const isCompatible = isStarting
+      ? peerIncarnation === this.#compatiblePeer
+      : presence.drawEcho === this.#fixedSettings && this.#fixedSettings !== 0n
+    const settings = (isCompatible && this.#announced?.settings) || presence.settings
+    return { ...presence, settings, drawEcho: isStarting ? presence.drawEcho : 0n }
   }
 
   /** Reports the delivery marks of the incarnation `ended`, if its unit sent any. */

@@ -100,6 +100,13 @@ export class BodyReader {
     return this.#cachedText
   }
 
+  /** `count` is untrusted. Reading stops at the end of the body, so a forged one costs nothing. */
+  list<Item>(count: number, read: () => Item): Item[] {
+    const items: Item[] = []
+    while (items.length < count && !this.#isBroken) items.push(read())
+    return items
+  }
+
   /** The remaining bytes, as a view of the body. */
   rest(): Uint8Array {
     return this.raw(this.#body.length - this.#at)

@@ -33,10 +33,10 @@ import {
   maxSettingValueBytes,
 } from './limits.js'
 import { PacketWriter } from './packet.js'
-import { describeDifferences, quote, version2Keys } from './settings.js'
+import { describeDifferences, laterKeys, quote } from './settings.js'
 
 /** The newest and the oldest protocol version that this library supports. */
-export const protocolVersion = 2
+export const protocolVersion = 3
 export const oldestProtocolVersion = 1
 
 const helloType = 1
@@ -79,7 +79,7 @@ export function encodeHello(hello: Hello): Uint8Array {
   writer.string(checkLength(hello.pair, maxPairNameBytes))
   writer.u8(members.indexOf(hello.member)).u64(hello.incarnation)
   for (const isVersion2 of hello.protocol < 2 ? [false] : [false, true]) {
-    const list = settings.filter(([key]) => version2Keys.includes(key) === isVersion2)
+    const list = settings.filter(([key]) => laterKeys.includes(key) === isVersion2)
     writer.u16(list.length)
     for (const [key, value] of list) {
       writer
@@ -106,7 +106,7 @@ export function decodeHello(body: Uint8Array): Hello | undefined {
   const incarnation = reader.u64()
   const version1 = decodeSettings(reader)
   const version2 = protocol < 2 ? {} : decodeSettings(reader)
-  const known = Object.entries(version2 ?? {}).filter(([key]) => version2Keys.includes(key))
+  const known = Object.entries(version2 ?? {}).filter(([key]) => laterKeys.includes(key))
   const settings = version1 && version2 && { ...version1, ...Object.fromEntries(known) }
   const isValid = protocol > protocolVersion ? reader.isValid : reader.isComplete
   if (!isValid || settings === undefined || member === undefined || incarnation === 0n) {

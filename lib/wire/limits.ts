@@ -38,6 +38,9 @@ export function packetLimit(inputBytes: number): number {
   return Math.max(inputBytes, chunkBytes) + packetOverheadBytes
 }
 
+/** The packet limit at the largest `limits.inputBytes`. A forwarded input has the peer's limit. */
+export const maxPacketBytes: number = packetLimit(64 * 1_048_576)
+
 export const maxSourceNameBytes = 512
 
 /** An upper bound on the bytes of a frame packet other than its source and data. */

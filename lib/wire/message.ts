@@ -13,10 +13,11 @@ import { historyToBytes } from './fields.js'
 import { type MixedMessage, writeMixed } from './mixed-version.js'
 import type { PacketWriter } from './packet.js'
 import { type StorageMessage, writeStorageMessage } from './storage-messages.js'
+import { isUpgradeMessage, type UpgradeMessage, writeUpgradeMessage } from './upgrade-messages.js'
 
 /**
- * Type bytes, from `firstLinkType` on; `storage-messages.ts` has 36 to 40. Append only: a number
- * never changes its meaning.
+ * Type bytes, from `firstLinkType` on; `storage-messages.ts` has 36 to 40, and `upgrade-messages.ts`
+ * 41 to 45. Append only: a number never changes its meaning.
  */
 export const messageType = {
   frame: 16,
@@ -182,6 +183,7 @@ export type Message =
   | HandOverMessage
   | MixedMessage
   | StorageMessage
+  | UpgradeMessage
 
 /** Transfers the primary role in a switchover: the epoch's last message (docs/PROTOCOL.md#17). */
 export interface HandOverMessage {
@@ -267,7 +269,8 @@ export function writeMessage(writer: PacketWriter, message: Message): void {
       writer.end()
       return
     default:
-      writeStorageMessage(writer, message)
+      if (isUpgradeMessage(message)) writeUpgradeMessage(writer, message)
+      else writeStorageMessage(writer, message)
   }
 }
 

@@ -85,8 +85,8 @@ export function readMixedProgress(reader: BodyReader): MixedProgressMessage {
   const epoch = epochOf(reader.u48())
   const from = reader.u48()
   const before = reader.u48()
-  const frames = readList(reader, () => ({ frameNo: reader.u48(), digest: reader.u32() }))
-  const channels = readList(reader, () => {
+  const frames = reader.list(reader.u16(), () => ({ frameNo: reader.u48(), digest: reader.u32() }))
+  const channels = reader.list(reader.u16(), () => {
     return { name: reader.string(maxChannelNameBytes), before: reader.u48(), begun: reader.u48() }
   })
   return { type: 'said', epoch, from, frames, channels, before }
@@ -96,17 +96,9 @@ export function readMixedProgress(reader: BodyReader): MixedProgressMessage {
 export function readNumbers(reader: BodyReader): NumbersMessage | undefined {
   const epoch = epochOf(reader.u48())
   const series = readHistory(reader)
-  const channels = readList(reader, () => ({
+  const channels = reader.list(reader.u16(), () => ({
     name: reader.string(maxChannelNameBytes),
     sent: reader.u48(),
   }))
   return series && { type: 'numbers', epoch, series, channels }
-}
-
-/** The count is untrusted. Reading stops at the end of the body, so a forged one costs nothing. */
-function readList<Item>(reader: BodyReader, read: () => Item): readonly Item[] {
-  const count = reader.u16()
-  const items: Item[] = []
-  while (items.length < count && reader.isValid) items.push(read())
-  return items
 }

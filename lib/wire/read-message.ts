@@ -19,6 +19,7 @@ import {
 } from './message.js'
 import { readMixedProgress, readNumbers } from './mixed-version.js'
 import { readStorageMessage } from './storage-messages.js'
+import { readUpgradeMessage } from './upgrade-messages.js'
 
 const sharedReader = new BodyReader()
 
@@ -94,7 +95,7 @@ function readFields(type: number, reader: BodyReader): Message | undefined {
     case messageType.problems:
       return readProblems(reader)
     default:
-      return readStorageMessage(type, reader)
+      return readUpgradeMessage(type, reader) ?? readStorageMessage(type, reader)
   }
 }
 

@@ -9,6 +9,7 @@ export type Settings = Readonly<Record<string, string>>
 
 /** The fields of a hello that the comparison of settings reads. */
 interface Sender {
+  readonly protocol: number
   readonly member: MemberId
   readonly settings: Settings
 }
@@ -25,8 +26,28 @@ export function certificateSetting(isRequired: boolean): Settings {
  * The application's version comes first.
  */
 export const versionKeys = ['appVersion', 'node', 'v8', 'icu', 'tz'] as const
-/** Settings added in protocol version 2. They are compared only if both members send them. */
-export const version2Keys: readonly string[] = ['locale', 'storage']
+/** The fingerprint of a service's code. */
+export const codeKey = 'code'
+/** How clients can reach a service. */
+export const clientsKey = 'clients'
+/** Settings that protocol version 1 lacks. They are compared only if both members send them. */
+export const laterKeys: readonly string[] = ['locale', 'storage', codeKey, clientsKey]
+
+/** Settings for which members of protocol version 3 agree on a common value if theirs differ. */
+export const agreedKeys = [
+  'heartbeatMs',
+  'windowMs',
+  'hangAfterMs',
+  'onSuspect',
+  'reunion',
+  'inFlight',
+  'trap',
+  'inputBytes',
+  'outboxBytes',
+  'sources',
+  'channels',
+  'timers',
+] as const
 
 const migrateKey = 'migrate'
 const observeKey = 'observe'
@@ -48,23 +69,51 @@ export function canMigrate({ settings }: Pick<Sender, 'settings'>): boolean {
   return Object.hasOwn(settings, migrateKey)
 }
 
-/** One message per mismatched key, sorted by key. Member `a` is always named first. */
+/** One message per mismatched key, sorted by key, with its remedy. Member `a` is named first. */
 export function describeDifferences(local: Sender, peer: Sender): string[] {
   const [a, b] = local.member === 'a' ? [local, peer] : [peer, local]
   const keys = new Set([...Object.keys(a.settings), ...Object.keys(b.settings)])
   return [...keys]
     .sort()
     .filter((key) => settingOf(a, key) !== settingOf(b, key) && !mayDiffer(key, a, b))
-    .map((key) => `${key} is ${settingOf(a, key)} on a and ${settingOf(b, key)} on b`)
+    .map((key) => {
+      const remedy = remedyFor(key, a, b)
+      return `${key} is ${settingOf(a, key)} on a and ${settingOf(b, key)} on b (${remedy})`
+    })
 }
 
 // Versions may differ during an upgrade, and certificates or storage while they are introduced.
 function mayDiffer(key: string, a: Sender, b: Sender): boolean {
+  const isFlexible = Math.min(a.protocol, b.protocol) >= 3
+  if (isFlexible && isNegotiable(key, a, b)) return true
   if (versionKeys.some((each) => each === key)) return canMigrate(a) || canMigrate(b)
-  if ([migrateKey, observeKey, connectorKey, 'storage'].includes(key)) return true
-  if (version2Keys.includes(key))
-    return [a, b].some(({ settings }) => !Object.hasOwn(settings, key))
+  if ([migrateKey, observeKey, connectorKey, 'storage', codeKey, clientsKey].includes(key)) {
+    return true
+  }
+  if (laterKeys.includes(key)) return [a, b].some(({ settings }) => !Object.hasOwn(settings, key))
   return key === certificateKey && [a, b].some(({ settings }) => settings[key] === 'offered')
+}
+
+/** Whether members of protocol version 3 pair although they differ in `key`. */
+function isNegotiable(key: string, a: Sender, b: Sender): boolean {
+  // A member can use its peer's witness, but lacks the credentials for its etcd.
+  if (key === 'arbiter') return [a, b].every(({ settings }) => !settings[key]?.startsWith('etcd'))
+  return key !== 'appVersion' && [...agreedKeys, ...versionKeys].some((each) => each === key)
+}
+
+const remedies: ReadonlyMap<string, string> = new Map([
+  ['appVersion', 'define migrate in the new version, or keep the version'],
+  ['arbiter', 'configure the same on both; a change to or from etcd needs a stop of both'],
+  ['timeZone', 'give both the same TZ environment variable'],
+  ['locale', 'give both the same LC_ALL environment variable'],
+  ['links', 'list as many addresses on both; a change needs a stop of both'],
+  ['state', 'use the same layout of the shared state; a change needs a stop of both'],
+  [certificateKey, 'set certificate.isRequired to false until both have a certificate'],
+])
+
+function remedyFor(key: string, a: Sender, b: Sender): string {
+  if (isNegotiable(key, a, b)) return 'upgrade hotpair on both members first, then change this'
+  return remedies.get(key) ?? 'configure the same on both'
 }
 
 /** Whether two compatible members exchange certificates: one requires them, or both have them. */

@@ -7,7 +7,7 @@
  */
 
 import type { HistoryId } from '../util/branded.js'
-import type { BodyReader } from './body.js'
+import { BodyReader } from './body.js'
 import { bitsOf, historyToBytes, readHistory } from './fields.js'
 import { blockHeaderBytes, type JournalEntry, type JournalFrame, writeEntry } from './journal.js'
 import { maxSourceNameBytes } from './limits.js'
@@ -156,6 +156,29 @@ export function writeInput(
   writer.begin(entryType.input).u48(position).f64(frame.stamp)
   writer.u8(frameKinds.indexOf(frame.kind)).u8(Number(isMixed))
   writer.string(frame.source).u48(frame.seq).raw(frame.data).end()
+}
+
+/**
+ * The digests of the effects of consecutive frames, from the position `first` on. They are stored in
+ * a `part` entry outside a snapshot, which release 0.2.0 ignores.
+ *
+ *     u48 first │ u16 count │ count × (u8 length │ length × u32 digest)
+ */
+export function encodeResults(first: number, frames: readonly (readonly number[])[]): Uint8Array {
+  const bytes = Buffer.allocUnsafe(frames.reduce((sum, { length }) => sum + 1 + 4 * length, 8))
+  let at = bytes.writeUInt16LE(frames.length, bytes.writeUIntLE(first, 0, 6))
+  for (const digests of frames) {
+    at = bytes.writeUInt8(digests.length, at)
+    for (const digest of digests) at = bytes.writeUInt32LE(digest, at)
+  }
+  return bytes
+}
+
+export function decodeResults(bytes: Uint8Array): { first: number; frames: number[][] } {
+  const reader = new BodyReader().of(bytes)
+  const first = reader.u48()
+  const readFrame = () => reader.list(reader.u8(), () => reader.u32())
+  return { first, frames: reader.list(reader.u16(), readFrame) }
 }
 
 function flagBitsOf(mark: MarkEntry): number {

@@ -41,6 +41,7 @@ export const keys: Readonly<Record<keyof MemberStatus, true>> = {
   certificate: true,
   refused: true,
   settings: true,
+  agreed: true,
   limits: true,
   mixed: true,
   lastEvent: true,

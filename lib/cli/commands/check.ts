@@ -132,7 +132,8 @@ function storageErrors(one: Config<unknown>, other: Config<unknown>): readonly s
 
 function serviceErrors(first: MemberSettings, second: MemberSettings): readonly string[] {
   const [one, other] = [first.service, second.service]
-  const errors = one.token === other.token ? [] : ['service.token differs']
+  const isShared = [one.token].flat().some((token) => [other.token].flat().includes(token))
+  const errors = isShared ? [] : ['service.token differs']
   if (!one.tls !== !other.tls) errors.push('only one member has service.tls')
   const { self, peer } = first.config.addresses
   if (![...self, ...peer].every(({ host }) => isLoopback(host))) return errors

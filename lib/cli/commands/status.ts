@@ -273,7 +273,11 @@ function currentWarnings(status: MemberStatus): readonly string[] {
   if (mixed?.compared) {
     const { alike, otherwise, firstOtherwise } = mixed.compared
     const rest = otherwise === 0 ? '' : `; ${otherwise} differ, first frame ${firstOtherwise}`
-    lines.push(`matches the outputs of the other version on ${counted(alike, 'frame')}${rest}`)
+    lines.push(`matches the results of the other version on ${counted(alike, 'frame')}${rest}`)
+  }
+  if (status.role === 'primary' && mixed?.missingCommands?.length) {
+    const names = mixed.missingCommands.slice(0, 5).join(', ')
+    lines.push(`has commands that its peer lacks; a call takes the peer out of sync: ${names}`)
   }
   if (arbiter?.isReachable === false) lines.push(`cannot reach the arbiter (${arbiter.name})`)
   if (record?.isFailing) lines.push(`cannot write its record in ${record.path}`)

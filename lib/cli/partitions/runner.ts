@@ -87,10 +87,6 @@ export class PartitionRunner {
       if (!this.#hasNews) await this.#sleep(waitMs)
     }
     const { running } = this.#placed ?? {}
-    // Closing would be a failover between versions, which renumbers the outputs.
-    if (running?.member.mode === 'paired' && running.member.status().mixed) {
-      await running.member.switchover().catch(() => {})
-    }
     await running?.close()
     return running?.hasLostInput === true
   }

@@ -19,6 +19,7 @@ import type { Claim, CoreConfig, PrimaryState, StandbyState, State } from '../st
 import { chain, drawFrom, go, hasSteppedDown, stay } from '../transition.js'
 import { beginFromState, mayBeginOnLoss, mayResume, resume } from './fenced.js'
 import { beginForced, claimForced, isDiskInTheWay, isWaiting, mayBeForced } from './force.js'
+import { hasForeignRecord } from './new-arbiter.js'
 import { claimPair, pair } from './pairing.js'
 import { claimSolo, goSolo, onStandbyLost, reopen, stepDownAndFence } from './primary.js'
 import {
@@ -204,6 +205,7 @@ function reconsiderAsPrimary(
   event: ArbiterEvent,
   config: CoreConfig,
 ): Transition<State> {
+  if (hasForeignRecord(state)) return stay(state)
   if (isSuperseded(state, config)) return stepDownAndFence(state, config, 'higher-epoch')
   const { mode, mirror, peer } = state
   if (isOutranked(state)) return claimSolo(state, event, config)

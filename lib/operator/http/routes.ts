@@ -6,7 +6,7 @@
 import { readFile } from 'node:fs/promises'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { isPairError, reasonOf } from '../../api/errors.js'
-import type { Role } from '../../api/events.js'
+import type { Status } from '../../api/member.js'
 import { decodeText } from '../../config/encoding.js'
 import type { ClockPort } from '../../ports/clock.js'
 import { millis } from '../../util/branded.js'
@@ -98,7 +98,7 @@ export class Router {
     if (request.method === 'OPTIONS') return void response.writeHead(204).end()
     const url = urlOf(request)
     if (url === undefined) return sendJson(response, 400, { message: 'invalid request target' })
-    const check = healthCheck(url.pathname, member.role)
+    const check = healthCheck(url.pathname, member)
     if (check !== undefined) {
       const headers = { 'content-type': 'text/plain', 'cache-control': 'no-store' }
       return void response.writeHead(check.isOk ? 200 : 503, headers).end(`${check.body}\n`)
@@ -225,18 +225,28 @@ function urlOf({ url = '/' }: IncomingMessage): URL | undefined {
 }
 
 /** The result of a load balancer's check, or undefined if `path` is not one. */
-function healthCheck(path: string, role: Role): { isOk: boolean; body: string } | undefined {
+function healthCheck(
+  path: string,
+  member: ServedMember,
+): { isOk: boolean; body: string } | undefined {
+  const { role } = member
   switch (path) {
     case '/healthz':
       return { isOk: true, body: 'ok' }
     case '/readyz':
-      return { isOk: role === 'primary' || role === 'standby', body: role }
+      return { isOk: role === 'primary' || acceptsHandover(member.status()), body: role }
     case '/primary':
     case '/standby':
       return { isOk: role === path.slice(1), body: role }
     default:
       return undefined
   }
+}
+
+/** Whether a clean stop of the primary would leave this member serving its clients. */
+function acceptsHandover({ role, mixed, problems }: Status): boolean {
+  if (problems.some(({ kind }) => kind === 'standby-unusable')) return false
+  return role === 'standby' || (role === 'loading' && mixed?.awaitsHandover === true)
 }
 
 /** A static file of the status page, or undefined if `path` names none. */

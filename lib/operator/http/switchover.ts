@@ -5,6 +5,7 @@
 
 import { PairError, reasonOf } from '../../api/errors.js'
 import type { Status } from '../../api/member.js'
+import { isWarning, type Problem } from '../../api/problems.js'
 import { type Instant, peerOf } from '../../util/branded.js'
 import type { SwitchoverAnswer, SwitchoverRequest } from '../client.js'
 import { counted } from '../text/format.js'
@@ -45,7 +46,7 @@ export class SwitchoverHandler {
     if (request.force === true) return this.#force({ ...request, deadlineMs }, by)
     if (!isPrimary) return this.#forward(request, deadlineMs)
     const isRemedy = hasOnlyOwnDiskFailed(status)
-    if (!readiness.isReady && !isRemedy)
+    if (!readiness.isReady && !isRemedy && !canCopyState(status))
       throw refused(`the peer cannot take over: ${readiness.because}`)
     if (arbiter?.isReachable === false && !isRemedy) {
       throw refused('the arbiter, which must record the new primary, is unreachable')
@@ -138,6 +139,12 @@ export function parseSwitchoverRequest(body: unknown): SwitchoverRequest | strin
   if (force !== undefined && typeof force !== 'boolean') return 'force must be true or false'
   if (force === true && to === undefined) return "force needs to: 'a' or 'b', the member to promote"
   return { to, reason, deadlineMs: isInRange ? deadlineMs : undefined, isDryRun, force }
+}
+
+/** The peer's results have differed, and nothing else keeps it from taking the state. */
+function canCopyState({ mixed, problems }: Status): boolean {
+  const isBlocking = (problem: Problem) => problem.kind !== 'results-differ' && !isWarning(problem)
+  return mixed?.awaitsHandover === true && !problems.some(isBlocking)
 }
 
 /** The pair is not ready then, but a switchover is the remedy. */

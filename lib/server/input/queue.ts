@@ -146,15 +146,20 @@ export class InputQueue {
     }
   }
 
+  /** Removes the inputs that are not numbered. The caller must answer them. */
+  takeWaiting(): readonly Input[] {
+    const inputs = [...this.#waiting]
+    this.#waiting.clear()
+    this.#waitingBytes = 0
+    return inputs
+  }
+
   /** Removes all unanswered inputs, oldest first. The caller must answer them. */
   drain(): readonly Input[] {
     const inputs = [...this.#uncommitted].map(({ input }) => input)
-    for (const input of this.#waiting) inputs.push(input)
     this.#uncommitted.clear()
-    this.#waiting.clear()
-    this.#waitingBytes = 0
     this.#duplicateBytes = 0
-    return inputs
+    return inputs.concat(this.takeWaiting())
   }
 }
 

@@ -70,21 +70,21 @@ export class Channels {
    * equals the history until a member with a different application version takes over.
    */
   series: HistoryId = noSeries
+  maxChannels: number
   readonly #byName = new Map<string, Channel>()
   readonly #list: Channel[] = []
-  readonly #maxChannels: number
   /** Caches the last lookup, because consecutive outputs usually share a channel. */
   #lastOpened: Channel | undefined
 
   constructor(maxChannels: number) {
-    this.#maxChannels = maxChannels
+    this.maxChannels = maxChannels
   }
 
   /** Finds or creates a channel. Returns undefined if a new one would exceed the limit. */
   open(name: string): Channel | undefined {
     if (this.#lastOpened?.name === name) return this.#lastOpened
     const known = this.#byName.get(name)
-    if (known === undefined && this.#list.length >= this.#maxChannels) return undefined
+    if (known === undefined && this.#list.length >= this.maxChannels) return undefined
     this.#lastOpened = known ?? this.#add({ name, produced: 0, sent: 0, firstOfEpoch: 1 })
     return this.#lastOpened
   }

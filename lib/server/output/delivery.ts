@@ -81,6 +81,8 @@ export class Delivery {
   isBoundByNotices = false
   /** Deliveries started for outputs that may have been sent before. Read-only for other classes. */
   repeatCount = 0
+  /** May change while outputs are pending. */
+  inFlight: number
   readonly #options: DeliveryOptions
   readonly #queues = new Map<number, ChannelQueue>()
   #epochContext: EpochContext | undefined
@@ -93,6 +95,7 @@ export class Delivery {
 
   constructor(options: DeliveryOptions) {
     this.#options = options
+    this.inFlight = options.inFlight
     this.#intervals = new TimeoutIntervals(options.clock, options.timeoutMs, () => {
       for (const queue of this.#queues.values()) this.#failTimedOut(queue)
     })
@@ -104,6 +107,15 @@ export class Delivery {
     for (const queue of this.#queues.values())
       sum += of === 'begun' ? queue.begun : queue.channel.pending.length
     return sum
+  }
+
+  /** The most unconfirmed outputs that any channel may have sent, here or on a former primary. */
+  get maxInDoubt(): number {
+    let count = 0
+    for (const { begun, lastInDoubt, channel } of this.#queues.values()) {
+      count = Math.max(count, begun, lastInDoubt - channel.sent)
+    }
+    return count
   }
 
   /**
@@ -131,7 +143,7 @@ export class Delivery {
   enqueue(item: OutputItem): void {
     const { items, channel } = this.#queueOf(item.owner)
     const isNext = item.number === channel.sent + items.length + 1
-    if (isNext && items.length < this.#options.inFlight + maxQueuedItems) items.push(item)
+    if (isNext && items.length < this.inFlight + maxQueuedItems) items.push(item)
   }
 
   /** Delivers what the outbox holds for `channel`. The first `inDoubt` outputs are repeats. */
@@ -164,7 +176,7 @@ export class Delivery {
   acknowledgeNotice(channel: Channel, number: number): void {
     const queue = this.#queueOf(channel)
     if (number <= queue.ackedNotice) return
-    const { inFlight } = this.#options
+    const { inFlight } = this
     const hasWaitedForAck = queue.begun === 0 && channel.sent >= queue.ackedNotice + inFlight
     // A larger backlog shrinks by a part of each round trip, so that inputs keep flowing.
     const limit = Math.min(queue.backlogLimit, channel.pending.length) - inFlight / 8
@@ -222,7 +234,7 @@ export class Delivery {
   }
 
   #beginAll(queue: ChannelQueue): void {
-    const { inFlight } = this.#options
+    const { inFlight } = this
     if (queue.queryCount > 0) return this.#queryReceiver(queue)
     const { channel } = queue
     while (queue.retry === undefined && !queue.isClosed && this.#intervals.current) {

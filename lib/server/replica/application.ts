@@ -15,6 +15,7 @@ import { isThenable } from '../../util/thenable.js'
 import type { ProducedOutput } from '../output/ledger.js'
 import { sourceKindOf, unpackMessage } from './broker-input.js'
 import type { LoggedFrame } from './frame-log.js'
+import type { Results } from './results.js'
 import { maxDelayMs, maxTimerDataBytes, maxTimerNameLength, type Timers } from './timers.js'
 
 const defaultChannel = 'default'
@@ -31,6 +32,7 @@ interface ContextParts {
   readonly timers: Timers
   /** Maximum total size of one frame's outputs. */
   readonly outputBytes: number
+  readonly results?: Results
   /** Holds the copies of outputs. */
   readonly arena: Arena
   /** Creates a channel if it is new. Returns false if it would exceed `limits.channels`. */
@@ -188,6 +190,11 @@ export class FrameContext implements ProcessContext {
 
   get outputs(): readonly ProducedOutput[] {
     return this.#outputs ?? noOutputs
+  }
+
+  /** Takes a service's replies and events. */
+  get results(): Results | undefined {
+    return this.#parts.results
   }
 
   end(): void {

@@ -134,7 +134,7 @@ export class DedupTable {
   #lists = createLists()
   /** Per source, the first sequence number that this member buffered and then discarded. */
   readonly #discarded = new Map<string, number>()
-  readonly #maxSources: number
+  #maxSources: number
 
   constructor(maxSources: number, onFault: (error: PairError) => void = () => {}) {
     this.#onFault = onFault
@@ -147,6 +147,16 @@ export class DedupTable {
 
   get size(): number {
     return this.#entries.size
+  }
+
+  /** Evicts what no longer fits, as both members must do after the same frame. */
+  setLimit(maxSources: number): void {
+    if (maxSources === this.#maxSources) return
+    this.#maxSources = maxSources
+    this.archive.resize(maxSources)
+    for (const list of [this.#lists.sender, this.#lists.message]) {
+      while (list.size > maxSources) this.#evict(list.oldest)
+    }
   }
 
   get hasMessages(): boolean {
@@ -316,7 +326,7 @@ function checksumOf(data: Uint8Array | undefined): number {
  * the oldest dropped, so nothing is ever rehashed.
  */
 class SourceArchive {
-  readonly #tableSources: number
+  #tableSources: number
   readonly #onForgotten: (count: number) => void
   /** Newest first. */
   #tables: Float64Array[] = []
@@ -324,8 +334,14 @@ class SourceArchive {
 
   /** Keeps at least 32 × `activeSources` sources, clamped to between 32,768 and 1,048,576. */
   constructor(activeSources: number, onForgotten: (count: number) => void) {
-    this.#tableSources = Math.min(maxTableSources, Math.max(minTableSources, 4 * activeSources))
+    this.#tableSources = tableSourcesFor(activeSources)
     this.#onForgotten = onForgotten
+  }
+
+  resize(activeSources: number): void {
+    const rows = this.rows()
+    this.#tableSources = tableSourcesFor(activeSources)
+    this.reset(rows)
   }
 
   get(source: string): ArchivedSource | undefined {
@@ -373,6 +389,10 @@ class SourceArchive {
     this.#tables.pop()
     this.#onForgotten(this.#tableSources)
   }
+}
+
+function tableSourcesFor(activeSources: number): number {
+  return Math.min(maxTableSources, Math.max(minTableSources, 4 * activeSources))
 }
 
 function keyOf(source: string): readonly [number, number] {

@@ -24,27 +24,23 @@ import { type EpochCause, type EpochHistory, type EpochStart, withEpoch } from '
 import type { LoggedFrame } from './frame-log.js'
 import type { FrameLine } from './lost-frames.js'
 import { PairClock } from './pair-clock.js'
+import { type Result, Results } from './results.js'
 import { SlicedDigest } from './sliced-digest.js'
 import {
   type PendingEntry,
+  type ReplicaLimits,
   type SnapshotMeta,
   type SnapshotVersion,
   snapshotRejected,
 } from './snapshot.js'
 import {
   createStateStore,
+  type OtherProgram,
   type ReceivedPages,
   type RestoredSnapshot,
   type StateStore,
 } from './state-store.js'
 import { Timers } from './timers.js'
-
-export interface ReplicaLimits {
-  readonly outboxBytes: number
-  readonly sources: number
-  readonly channels: number
-  readonly timers: number
-}
 
 type ReplicaEvents = Pick<ServerEvents, 'fault' | 'skipped'>
 
@@ -69,6 +65,10 @@ export class Replica<State> {
   readonly timers: Timers
   readonly clock: PairClock = new PairClock()
   readonly ledger: Ledger
+  /** Those of the last frame. */
+  readonly results: Results = new Results()
+  /** Called after each frame, with its position since `init()`. */
+  onEffects: ((position: number, effects: readonly Result[]) => void) | undefined
   /**
    * How long a state digest takes, or 0 if unknown. The roles set it to the last measurement, or
    * to an estimate from the duration of a snapshot.
@@ -81,7 +81,9 @@ export class Replica<State> {
   /** May throw to refuse a snapshot with these frames. */
   checkSuccessor: ((next: FrameLine) => void) | undefined
   readonly #application: Application<State>
-  readonly #limits: ReplicaLimits
+  readonly #contextParts: { outputBytes: number }
+  readonly #configuredLimits: ReplicaLimits
+  #limits: ReplicaLimits
   readonly #loop: LoopPort
   readonly #events: ReplicaEvents
   readonly #stateStore: StateStore<State>
@@ -110,17 +112,41 @@ export class Replica<State> {
   ) {
     this.#stateStore = stateStore
     this.#journal = journal
-    this.#limits = limits
+    this.#configuredLimits = limits
+    this.#limits = replicaLimitsOf(limits)
     this.#loop = loop
     this.#events = events
     this.sources = new DedupTable(limits.sources, (error) => events.fault(error))
     this.timers = new Timers(limits.timers)
     this.ledger = new Ledger(outbox, limits.channels, journal)
-    // The outbox must have room for the outputs of two frames.
-    const outputBytes = Math.floor(limits.outboxBytes / 2)
+    const outputBytes = maxOutputBytes(limits)
     const openChannel = (name: string) => this.ledger.channels.open(name) !== undefined
-    const parts = { timers: this.timers, outputBytes, arena: new Arena(), openChannel }
+    const { timers, results } = this
+    const parts = { timers, results, outputBytes, arena: new Arena(), openChannel }
+    this.#contextParts = parts
     this.#application = new Application(app, parts)
+  }
+
+  get limits(): ReplicaLimits {
+    return this.#limits
+  }
+
+  hasLimits(limits: ReplicaLimits): boolean {
+    return JSON.stringify(replicaLimitsOf(limits)) === JSON.stringify(this.#limits)
+  }
+
+  /** The following frames are processed under `limits`. A replay needs a snapshot from here. */
+  changeLimits(limits: ReplicaLimits): void {
+    this.#setLimits(limits)
+    if (this.#journal && this.current) this.#rotateJournal(this.#journal)
+  }
+
+  #setLimits(limits: ReplicaLimits): void {
+    this.#limits = replicaLimitsOf(limits)
+    this.#contextParts.outputBytes = maxOutputBytes(limits)
+    this.sources.setLimit(limits.sources)
+    this.timers.maxTimers = limits.timers
+    this.ledger.channels.maxChannels = limits.channels
   }
 
   /** The last frame processed. */
@@ -295,10 +321,13 @@ export class Replica<State> {
     if (frame.kind === 'skip') return this.skip(frame)
     const { frameNo } = frame
     this.#frameNo = frameNo
+    this.results.beginFrame()
     const { outputs, fault } = this.#process(frame)
     if (fault) this.#lastFaultFrame = frameNo
     const error = fault ?? this.#addOutputs(frameNo, outputs)
     if (error && !this.isMuted) this.#events.fault(error, frameNo)
+    if (this.results.isCompared) this.#addResults(outputs, error)
+    this.onEffects?.(this.frames, this.results.effects)
     const outputCount = error ? 0 : outputs.length
     this.#journal?.frame(frame, { isSkipped: false, outputCount, fault: error?.code ?? '' })
   }
@@ -307,8 +336,10 @@ export class Replica<State> {
   skip(frame: LoggedFrame): void {
     const { kind, source, seq } = frame
     this.#frameNo = frame.frameNo
+    this.results.beginFrame()
     if (kind === 'timer') this.timers.fire(source, seq)
     else this.#application.skip(frame)
+    this.onEffects?.(this.frames, this.results.effects)
     const skipped: SkippedFrame = {
       frameNo: frameNo(frame.frameNo),
       kind: kind === 'timer' ? 'timer' : 'input',
@@ -337,6 +368,7 @@ export class Replica<State> {
         channels: this.ledger.channels.list(),
         series: this.ledger.channels.series,
         timers: this.timers.list(),
+        limits: this.#limits,
         ...(this.#origin && this.#origin !== this.history && { origin: this.#origin }),
         ...(this.#formerOutputs.size > 0 && { formerOutputs: [...this.#formerOutputs] }),
       }
@@ -346,15 +378,14 @@ export class Replica<State> {
 
   /**
    * Replaces the replica's contents with `snapshot` and, for a shared state, its `pages`.
-   * `fromVersion` is the sender's application version, if that differs from this member's. A
-   * rejected snapshot throws as in `StateStore.restore` and changes nothing.
+   * A rejected snapshot throws as in `StateStore.restore` and changes nothing.
    */
   restore(
     snapshot: Uint8Array,
     expected: { history: HistoryId; frameNo: number },
     now: Instant,
     pages?: ReceivedPages,
-    fromVersion?: string,
+    from?: OtherProgram,
   ): void {
     const check = (meta: SnapshotMeta) => {
       if (meta.history !== expected.history || meta.frameNo !== expected.frameNo) {
@@ -365,11 +396,11 @@ export class Replica<State> {
       this.checkSuccessor?.({ history, epochs, frames: meta.formerFrames + meta.frameNo })
     }
     const store = this.#stateStore
-    const restored = this.runBlocking(() => store.restore(snapshot, check, pages, fromVersion))
+    const restored = this.runBlocking(() => store.restore(snapshot, check, pages, from))
     this.#application.begin(restored.meta.history, restored.state)
     this.#pass = undefined
     const journal = this.#journal
-    const unmigrated = fromVersion === undefined ? snapshot : undefined
+    const unmigrated = from?.version === undefined ? snapshot : undefined
     if (journal) this.runBlocking(() => this.#beginRestoredSegment(journal, restored, unmigrated))
     this.#restoreMeta(restored.meta, now)
   }
@@ -419,6 +450,11 @@ export class Replica<State> {
     return applied
   }
 
+  #addResults(outputs: readonly ProducedOutput[], error: PairError | undefined): void {
+    if (error) this.results.add('fault', error.code, '')
+    else for (const { channel, data } of outputs) this.results.add('output', channel, data)
+  }
+
   /** Returns an error if the outputs had to be dropped. */
   #addOutputs(frameNo: number, outputs: readonly ProducedOutput[]): PairError | undefined {
     if (outputs.length === 0 || this.ledger.add(frameNo, outputs)) return undefined
@@ -449,6 +485,7 @@ export class Replica<State> {
     this.#formerOutputs = new Map(meta.formerOutputs)
     this.#lastFaultFrame = 0
     this.clock.reset(meta.stamp, now)
+    this.#setLimits(meta.limits ?? this.#configuredLimits)
     this.sources.reset(meta.sources)
     this.sources.archive.reset(meta.archivedSources)
     this.timers.reset(meta.timers)
@@ -473,7 +510,7 @@ export class Replica<State> {
     journal.rename(this.history, this.ledger.channels.numbers())
   }
 
-  /** Starts a new segment because the journal file is full. */
+  /** Starts a new segment because the journal file is full, or the limits have changed. */
   #rotateJournal(journal: JournalPort): void {
     // Outputs are journaled when they enter the outbox, and the old segment must contain them all.
     if (this.ledger.isFull) return
@@ -492,6 +529,16 @@ export class Replica<State> {
       : undefined
     journal.begin(snapshot === undefined ? 'unknown' : 'image', meta, snapshot)
   }
+}
+
+function replicaLimitsOf(limits: ReplicaLimits): ReplicaLimits {
+  const { outboxBytes, sources, channels, timers, inFlight } = limits
+  return { outboxBytes, sources, channels, timers, inFlight }
+}
+
+/** The outbox must have room for the outputs of two frames. */
+function maxOutputBytes({ outboxBytes }: ReplicaLimits): number {
+  return Math.floor(outboxBytes / 2)
 }
 
 function originOf({ origin, formerFrames, history }: SnapshotMeta): HistoryId | undefined {

@@ -36,6 +36,16 @@ export interface PendingEntry {
   readonly data: Uint8Array
 }
 
+/** The limits that affect the results of frames, and so are replicated with the state. */
+export interface ReplicaLimits {
+  readonly outboxBytes: number
+  readonly sources: number
+  readonly channels: number
+  readonly timers: number
+  /** No channel has more outputs in doubt than this. */
+  readonly inFlight?: number | undefined
+}
+
 /** All keys, including nested ones, are serialized and must not change. */
 export interface SnapshotMeta {
   readonly history: HistoryId
@@ -62,6 +72,8 @@ export interface SnapshotMeta {
   readonly formerOutputs?: readonly (readonly [channel: string, count: number])[]
   /** The rows of the `SourceArchive`. */
   readonly archivedSources?: Float64Array
+  /** Release 0.2.0 does not write them. */
+  readonly limits?: ReplicaLimits
   /** In order within each channel. */
   readonly pending: Iterable<PendingEntry>
 }
@@ -106,6 +118,7 @@ export function unpackMeta(value: unknown): SnapshotMeta {
     ...('origin' in meta && { origin: asHistoryId(meta['origin'], 'origin') }),
     ...('formerOutputs' in meta && { formerOutputs: unpackCounts(meta['formerOutputs']) }),
     ...('archivedSources' in meta && { archivedSources: unpackRows(meta['archivedSources']) }),
+    ...('limits' in meta && { limits: unpackLimits(meta['limits']) }),
   }
 }
 
@@ -139,6 +152,17 @@ function unpackRepairs(value: unknown): Repairs {
       const [error, cause] = asArray(each, 'cause')
       return [asObject(error, 'error'), cause]
     }),
+  }
+}
+
+function unpackLimits(value: unknown): ReplicaLimits {
+  const { outboxBytes, sources, channels, timers, inFlight } = asObject(value, 'limits')
+  return {
+    outboxBytes: asCount(outboxBytes, 'limits.outboxBytes'),
+    sources: Math.max(1, asCount(sources, 'limits.sources')),
+    channels: asCount(channels, 'limits.channels'),
+    timers: asCount(timers, 'limits.timers'),
+    inFlight: inFlight === undefined ? undefined : asCount(inFlight, 'inFlight'),
   }
 }
 

@@ -10,6 +10,7 @@
 import { serialize } from 'node:v8'
 import { PairError, reasonOf } from '../../api/errors.js'
 import type { App, PlainApp, SharedApp } from '../../api/options.js'
+import { programOf } from '../../api/program.js'
 import type { IncomingTransfer, RegionPort } from '../../ports/region.js'
 import { withGlobals } from '../../runtime/replicated-globals.js'
 import { historyId } from '../../util/branded.js'
@@ -42,6 +43,13 @@ export type ReceivedPages = Pick<IncomingTransfer, 'arrived' | 'install'>
 /** The memory of a shared state. */
 export type StateMemory = Pick<RegionPort, 'buffer' | 'digest' | 'mark'>
 
+/** What wrote a snapshot, as far as it differs from this member's application. */
+export interface OtherProgram {
+  readonly version?: string | undefined
+  /** The fingerprint of a service. */
+  readonly code?: string | undefined
+}
+
 /** The validated contents of a snapshot. */
 export interface RestoredSnapshot<State> {
   readonly meta: SnapshotMeta
@@ -73,14 +81,14 @@ export interface StateStore<State> {
   ): Uint8Array
   /**
    * Restores a snapshot and, for a shared state, its `pages`. `check` may throw to reject it.
-   * `fromVersion` is the sender's application version, if that differs from this member's. Throws
-   * `ERR_HOTPAIR_LOAD`, `ERR_HOTPAIR_STATE` or `ERR_HOTPAIR_MIGRATE` without changing anything.
+   * Throws `ERR_HOTPAIR_LOAD`, `ERR_HOTPAIR_STATE` or `ERR_HOTPAIR_MIGRATE` without changing
+   * anything.
    */
   restore(
     snapshot: Uint8Array,
     check: (meta: SnapshotMeta) => void,
     pages: ReceivedPages | undefined,
-    fromVersion?: string,
+    from?: OtherProgram,
   ): RestoredSnapshot<State>
 }
 
@@ -189,7 +197,7 @@ class PlainStateStore<State> implements StateStore<State> {
     snapshot: Uint8Array,
     check: (meta: SnapshotMeta) => void,
     _pages: ReceivedPages | undefined,
-    fromVersion?: string,
+    from: OtherProgram = {},
   ): RestoredSnapshot<State> {
     const [packed, state] = partsOf(snapshot)
     const meta = unpackMeta(packed)
@@ -199,15 +207,25 @@ class PlainStateStore<State> implements StateStore<State> {
       const digest = ifHeapAllows(() => digestOf([state, meta.timers]))
       if (digest !== undefined && digest !== meta.digest) throw digestMismatch(meta)
     }
-    if (fromVersion !== undefined) return { meta, state: this.#migrate(state, fromVersion) }
+    if (from.version !== undefined) return { meta, state: this.#migrate(state, from.version) }
+    if (from.code !== undefined) this.#checkFit(state, from.code)
     if (!this.isConverted) return { meta, state }
     return { meta, state: this.#convert('restore', () => this.#app.restore?.(state)) }
+  }
+
+  #checkFit(data: unknown, fromCode: string): void {
+    const misfit = programOf(this.#app)?.findMisfit(data, fromCode)
+    if (misfit === undefined) return
+    const text =
+      `the code has changed but its version has not, and the state does not fit it: ${misfit}; ` +
+      'give the service a new version and a migrate function, or start the former code'
+    throw new PairError('ERR_HOTPAIR_MIGRATE', text)
   }
 
   #migrate(state: unknown, fromVersion: string): State {
     const from = `the state of version ${JSON.stringify(fromVersion)}`
     if (this.#app.migrate === undefined) {
-      throw new PairError('ERR_HOTPAIR_MIGRATE', `${from} cannot be used: app.migrate is missing`)
+      throw new PairError('ERR_HOTPAIR_MIGRATE', `${from} cannot be used: define migrate`)
     }
     let migrated: State
     try {

@@ -32,7 +32,7 @@ export const maxTimerDataBytes = 4_096
 export const maxDelayMs: number = 10 * 365 * 86_400_000
 
 export class Timers {
-  readonly #maxTimers: number
+  maxTimers: number
   readonly #table = new Map<string, TimerEntry>()
   /**
    * Ordered by due time. Entries that are no longer in the table are removed when they reach the
@@ -42,7 +42,7 @@ export class Timers {
   #settings = 0
 
   constructor(maxTimers: number) {
-    this.#maxTimers = maxTimers
+    this.maxTimers = maxTimers
   }
 
   get size(): number {
@@ -56,7 +56,7 @@ export class Timers {
 
   /** Sets or replaces a timer. Returns false if a new name would exceed the limit. */
   set(name: string, due: number, data: Uint8Array): boolean {
-    if (!this.#table.has(name) && this.#table.size >= this.#maxTimers) return false
+    if (!this.#table.has(name) && this.#table.size >= this.maxTimers) return false
     this.#settings += 1
     const entry: TimerEntry = { name, due, setting: this.#settings, data }
     this.#table.set(name, entry)

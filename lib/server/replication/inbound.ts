@@ -57,7 +57,7 @@ export interface InboundHandlers {
   installed(header: SnapshotHeader): void
   transferFailed(error: PairError): void
   lostSync(reason: SyncLossReason): void
-  /** The last frame that the disk allows to be acknowledged. Default: any. */
+  /** The last frame that the disk and the comparison allow to be acknowledged. Default: any. */
   acknowledgeable?(): number
   /** Whether the current turn has used up its time. */
   isTurnOver(): boolean
@@ -150,11 +150,14 @@ export class InboundStream {
     this.detach()
   }
 
-  /** `position` offers the stored state as a basis. */
-  requestTransfer(highest: Epoch, position?: Omit<PositionMessage, 'ask'>): void {
+  /** `preface` offers the stored state as a basis, or says that the results have differed. */
+  requestTransfer(
+    highest: Epoch,
+    preface?: Omit<PositionMessage, 'ask'> | { readonly type: 'differs' },
+  ): void {
     this.reset()
     const ask = this.#staging.nextRequest()
-    if (position) this.send({ ...position, ask })
+    if (preface) this.send({ ...preface, ask })
     this.send({ type: 'ask-load', ask, highest })
   }
 

@@ -22,6 +22,7 @@ import {
 } from '../../wire/message.js'
 import type { MixedProgressMessage } from '../../wire/mixed-version.js'
 import { PacketWriter } from '../../wire/packet.js'
+import type { FrameResults } from '../../wire/upgrade-messages.js'
 import { FrameLog, type LoggedFrame } from '../replica/frame-log.js'
 
 /** Bytes of frames that are collected for one socket write. */
@@ -34,6 +35,8 @@ const writeBytes = 262_144
 const maxPairingLagMs = 100
 /** Notices in one progress message: 64 KiB, well below the packet limit. */
 const maxNoticesPerMessage = 4_096
+/** Frames in one `results` message: at most 128 KiB. */
+const maxResultFrames = 128
 /** What an unacknowledged notice counts for, in memory and on the wire together. */
 const noticeBytes = 32
 
@@ -54,9 +57,13 @@ export interface StreamStart {
   readonly epoch: Epoch
   /** The follower gets the state as of this frame, or has it already. */
   readonly frameNo: number
+  /** The follower runs other code, and acknowledges only frames whose results it has matched. */
+  readonly isCompared?: boolean
 }
 
 interface OutboundHandlers {
+  /** What the digest of the state is combined with, as of the last frame processed. */
+  resultsDigest?(): number
   /** What must precede a progress message if the follower runs a different version. */
   saidMessages(processed: number): readonly MixedProgressMessage[]
   nearlyCaughtUp(): void
@@ -76,6 +83,7 @@ export class OutboundStream {
   readonly follower: Incarnation
   readonly requestNo: number
   readonly epoch: Epoch
+  readonly isCompared: boolean
   readonly #handlers: OutboundHandlers
   readonly #writer: PacketWriter
   #link: PeerLink | undefined
@@ -104,6 +112,9 @@ export class OutboundStream {
   #isProgressDue = false
   #expectsNotices = false
   readonly #notices = new NoticeQueue()
+  /** The results of unacknowledged frames, and how many of them this link has carried. */
+  readonly #results = new Deque<FrameResults>()
+  #writtenResults = 0
   /** A newer digest replaces one that is not written yet. */
   #pendingDigest: StateDigest | undefined
   /** The last frame on the primary's disk, and the last that was reported on this link. */
@@ -116,13 +127,14 @@ export class OutboundStream {
 
   constructor(
     follower: Incarnation,
-    { requestNo, epoch, frameNo }: StreamStart,
+    { requestNo, epoch, frameNo, isCompared = false }: StreamStart,
     maxPacketBytes: number,
     handlers: OutboundHandlers,
   ) {
     this.follower = follower
     this.requestNo = requestNo
     this.epoch = epoch
+    this.isCompared = isCompared
     this.#handlers = handlers
     this.#writer = new PacketWriter(maxPacketBytes)
     this.#acked = frameNo
@@ -142,7 +154,7 @@ export class OutboundStream {
     const { length, bytes } = this.#unacked
     const canWait =
       this.#expectsNotices && length > 0 && length <= maxQuietFrames && bytes <= maxQuietBytes
-    return !canWait || this.#notices.hasUnsent || !this.#isNearlyCaughtUp
+    return !canWait || this.isCompared || this.#notices.hasUnsent || !this.#isNearlyCaughtUp
   }
 
   /** The unacknowledged frames, in order. */
@@ -244,6 +256,7 @@ export class OutboundStream {
     this.#nextToWrite = frameNo + 1
     writeMessage(this.#writer, { type: 'resume', epoch: this.epoch, frameNo })
     this.#notices.requeue()
+    this.#writtenResults = 0
     this.#reportedDurable = -1
     this.#progressNo = 0
     this.#ackedProgressNo = 0
@@ -293,7 +306,13 @@ export class OutboundStream {
 
   /** Queues a digest of the last frame processed. It is written before any further progress. */
   digest(digest: StateDigest): void {
-    this.#pendingDigest = digest
+    const results = BigInt(this.#handlers.resultsDigest?.() ?? 0)
+    this.#pendingDigest = { ...digest, digest: digest.digest ^ results }
+  }
+
+  /** Queues the results of the frame just processed. They are written before its progress. */
+  results(frameNo: number, digests: readonly number[]): void {
+    if (digests.length > 0) this.#results.push({ frameNo, digests })
   }
 
   /** Queues the last frame on the primary's disk, if there is news. */
@@ -357,6 +376,7 @@ export class OutboundStream {
     this.#progressNo += 1
     const notices = this.#notices.takeBatch(this.#progressNo)
     this.#isProgressDue = this.#notices.hasUnsent
+    this.#writeResults()
     for (const message of this.#handlers.saidMessages(this.#processed)) {
       writeMessage(this.#writer, message)
     }
@@ -367,6 +387,15 @@ export class OutboundStream {
       done: this.#processed,
       sent: notices,
     })
+  }
+
+  #writeResults(): void {
+    while (this.#writtenResults < this.#results.length) {
+      const length = Math.min(maxResultFrames, this.#results.length - this.#writtenResults)
+      const frames = Array.from({ length }, () => this.#results.at(this.#writtenResults++))
+      const message = { epoch: this.epoch, frames: frames.filter((each) => each !== undefined) }
+      writeMessage(this.#writer, { type: 'results', ...message })
+    }
   }
 
   #flush(): void {
@@ -396,6 +425,10 @@ export class OutboundStream {
       const { bytes } = this.#unacked
       this.#unacked.trim(message.frameNo)
       this.#acknowledgedBytes += bytes - this.#unacked.bytes
+      while ((this.#results.first?.frameNo ?? Number.POSITIVE_INFINITY) <= message.frameNo) {
+        this.#results.shift()
+        this.#writtenResults = Math.max(0, this.#writtenResults - 1)
+      }
     }
     if (hasAdvanced) this.#waitingSince = this.#isAllAcked ? undefined : now
     return { hasAdvanced, notices }

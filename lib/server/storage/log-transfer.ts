@@ -203,6 +203,7 @@ export class LogReceiver<State> {
     })
     this.#replica.sources.computeChecksums()
     if (blocks.isDamaged) throw rejected('it is damaged')
+    if (player.difference) throw rejected(`${player.difference.text} differs from the logged one`)
     if (player.isAltered) throw rejected(player.mismatch ?? 'another version has written it')
   }
 

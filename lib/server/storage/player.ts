@@ -9,7 +9,7 @@ import { partBytes } from '../../store/log-file.js'
 import type { StateImage } from '../../store/snapshot-file.js'
 import { epochOf, instant } from '../../util/branded.js'
 import type { JournalBegin } from '../../wire/journal.js'
-import { quote, type Settings, versionKeys } from '../../wire/settings.js'
+import { codeKey, quote, type Settings, versionKeys } from '../../wire/settings.js'
 import type {
   InputEntry,
   RenumberEntry,
@@ -20,6 +20,7 @@ import { toLocalTimerFrame } from '../mixed-version.js'
 import type { LoggedFrame } from '../replica/frame-log.js'
 import type { Replica } from '../replica/replica.js'
 import { sealSnapshot } from '../replica/state-store.js'
+import { type ResultDifference, ResultVerifier } from './logged-results.js'
 
 const zeros = new Uint8Array(partBytes)
 
@@ -58,6 +59,11 @@ interface PlayerOptions {
   readonly region: ArrayBuffer | undefined
   /** Called before each frame is processed. */
   readonly onFrame?: (frame: LoggedFrame) => void
+  /**
+   * Called for each frame whose effects are not those in the log. With it, frames that another
+   * `appVersion` has processed are replayed too.
+   */
+  readonly onDifference?: (difference: ResultDifference) => void
 }
 
 export class LogPlayer<State> {
@@ -65,18 +71,33 @@ export class LogPlayer<State> {
   isAltered = false
   /** Describes the first output that differs from the one that was delivered under its number. */
   mismatch: string | undefined
+  /** The first frame whose replies or events are not those in the log. */
+  difference: ResultDifference | undefined
+  readonly results: ResultVerifier = new ResultVerifier()
   /** The epoch of the last frame. */
   frameEpoch = 0
   readonly #replica: Replica<State>
   readonly #options: PlayerOptions
   /** The settings with which the current file was written. */
   #written: Settings
+  /** The fingerprint of the service that wrote the current file. Release 0.2.0 wrote none. */
+  #writtenCode: string | undefined
+  /** The last frame that other code has written. */
+  #lastForeignFrame = 0
   #incoming: { readonly begin: JournalBegin; readonly bytes: Uint8Array; at: number } | undefined
 
   constructor(replica: Replica<State>, options: PlayerOptions) {
     this.#replica = replica
     this.#options = options
     this.#written = options.settings
+    this.#writtenCode = options.settings[codeKey]
+  }
+
+  /** How many of the last frames other code may have answered, although the log lacks their digests. */
+  get unverifiableFrames(): number {
+    return this.results.unverified.filter(
+      ({ position, effects }) => position <= this.#lastForeignFrame && effects.length > 0,
+    ).length
   }
 
   /** Whether `entry` is a frame that the replica has yet to process. */
@@ -111,7 +132,7 @@ export class LogPlayer<State> {
         this.#incoming = { begin: entry, bytes: new Uint8Array(entry.snapshotBytes), at: 0 }
         return
       case 'part':
-        return this.#addPart(entry.bytes)
+        return this.#incoming ? this.#addPart(entry.bytes) : this.#verify(entry.bytes)
       default:
         return
     }
@@ -119,6 +140,7 @@ export class LogPlayer<State> {
 
   #beginFile(settings: Settings): void {
     this.#written = settings
+    this.#writtenCode = settings[codeKey]
     if (settings['state'] === this.#options.settings['state']) return
     throw versionError('has another layout of the shared state; start the version that wrote it')
   }
@@ -129,9 +151,23 @@ export class LogPlayer<State> {
     return appVersion === (this.#options.settings['appVersion'] ?? '') ? undefined : appVersion
   }
 
+  /** The fingerprint of the service that wrote the current file, if that is not this member's. */
+  get #otherCode(): string | undefined {
+    return this.#writtenCode === this.#options.settings[codeKey] ? undefined : this.#writtenCode
+  }
+
+  #verify(bytes: Uint8Array): void {
+    for (const difference of this.results.verify(bytes)) {
+      this.difference ??= difference
+      this.isAltered = true
+      this.#options.onDifference?.(difference)
+    }
+  }
+
   /** Another version of Node.js may compute other results, but that is no reason to refuse. */
   #noteVersions(): void {
     const { settings } = this.#options
+    this.isAltered ||= this.#otherCode !== undefined
     this.isAltered ||= versionKeys.some((key) => this.#written[key] !== settings[key])
   }
 
@@ -145,7 +181,9 @@ export class LogPlayer<State> {
     const replica = this.#replica
     const isShared = this.#options.region !== undefined
     const snapshot = isShared ? sealSnapshot(incoming.bytes, storedPages.arrived) : incoming.bytes
-    replica.restore(snapshot, incoming.begin, instant(0), storedPages, this.#otherVersion)
+    const from = { version: this.#otherVersion, code: this.#otherCode }
+    replica.restore(snapshot, incoming.begin, instant(0), storedPages, from)
+    this.results.clear()
     replica.clock.replayed(0)
     this.frameEpoch = replica.frameEpoch
     this.#noteVersions()
@@ -169,12 +207,15 @@ export class LogPlayer<State> {
     if (isSkipped) replica.skip(frame)
     else replica.apply(frame)
     if (replica.ledger.isBatchLarge) replica.ledger.store()
+    if (this.#writtenCode === undefined) return
+    this.results.add({ position: entry.position, effects: replica.results.effects })
+    if (this.#otherCode !== undefined) this.#lastForeignFrame = entry.position
   }
 
   /** Runs for the first frame of each file. */
   #checkVersion(): void {
     const other = this.#otherVersion
-    if (other !== undefined) {
+    if (other !== undefined && this.#options.onDifference === undefined) {
       const remedy =
         'start that version once and close it cleanly, which leaves a snapshot to migrate'
       throw versionError(`has frames that appVersion ${quote(other)} processed; ${remedy}`)

@@ -19,6 +19,7 @@ import type { LogFlags } from '../../wire/storage-entries.js'
 import { turnMs } from '../input/flow-control.js'
 import type { Replica } from '../replica/replica.js'
 import { CompletedFrames, findCompletedFrames } from './completed-frames.js'
+import type { ResultDifference } from './logged-results.js'
 import type { LogPlayer } from './player.js'
 import { ReplayNote } from './replay-note.js'
 
@@ -31,6 +32,9 @@ interface RecoveryOptions {
    */
   readonly onBlocked: (error: PairError, isSalvageable: boolean) => Promise<void>
 }
+
+/** After these, a forced recovery replays the rest of the log. */
+const continuedCodes: readonly string[] = ['ERR_HOTPAIR_SUSPECT', 'ERR_HOTPAIR_RESULTS_DIFFER']
 
 export class Recovery<State> {
   /** The claims of the last mark that was read, as far as they still hold. */
@@ -47,6 +51,8 @@ export class Recovery<State> {
   #readBytes = 0
   #frames = 0
   #isCancelled = false
+  /** The operator has accepted the results of changed code. */
+  #acceptsResults = false
 
   constructor(
     folder: StorageFolder,
@@ -73,6 +79,7 @@ export class Recovery<State> {
     if (this.#note.hasSuspects) this.#note.acquit(await findCompletedFrames(this.#folder))
     try {
       await this.#replay()
+      await this.#checkLastFrames()
     } catch (error) {
       const problem = asPairError(error, 'ERR_HOTPAIR_STORAGE_DAMAGED')
       const isDamage = problem.code === 'ERR_HOTPAIR_STORAGE_DAMAGED'
@@ -97,7 +104,7 @@ export class Recovery<State> {
     this.#note.beginFrames(0, 0)
     if (!this.#isCancelled) await this.#options.onBlocked(error, isSalvageable)
     this.isSalvaged = true
-    if (error.code !== 'ERR_HOTPAIR_SUSPECT') this.flags = noFlags
+    if (!continuedCodes.includes(error.code)) this.flags = noFlags
   }
 
   async #replay(): Promise<void> {
@@ -138,9 +145,32 @@ export class Recovery<State> {
         replica.isMuted = false
       }
       note.completed = Math.max(note.completed, position)
+      if (player.difference && !this.#acceptsResults) await this.#onDifference(player.difference)
     }
     if (isCareful) note.beginFrames(0, 0)
     replica.sources.computeChecksums()
+  }
+
+  #onDifference({ position, text }: ResultDifference): Promise<void> {
+    const frameNo = position - this.#replica.formerFrames
+    return this.#blockForResults(`${text} in frame ${frameNo} differs from the one that was given`)
+  }
+
+  /** A crash can leave the last frames without digests, although they were answered. */
+  async #checkLastFrames(): Promise<void> {
+    const count = this.#player.unverifiableFrames
+    if (count === 0 || this.#acceptsResults) return
+    const problem = `the code has changed, and the log lacks the results of its last ${count} frames`
+    await this.#blockForResults(problem)
+  }
+
+  async #blockForResults(problem: string): Promise<void> {
+    const text =
+      `the replay of ${this.#folder.place.folder} has stopped, and no file is changed: ${problem}; ` +
+      'start the former code once and close it cleanly, which leaves a snapshot, or force this ' +
+      'member to accept the results of the present code'
+    await this.#block(new PairError('ERR_HOTPAIR_RESULTS_DIFFER', text), true)
+    this.#acceptsResults = true
   }
 
   async #onSuspect(position: number): Promise<void> {

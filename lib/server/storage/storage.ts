@@ -19,12 +19,15 @@ import { StorageFolder } from '../../store/storage-folder.js'
 import { StorageLog } from '../../store/storage-log.js'
 import { epochOf, millis } from '../../util/branded.js'
 import { maxU48 } from '../../wire/packet.js'
+import { codeKey } from '../../wire/settings.js'
 import type { LogFlags, LogPosition, RenumberEntry, SentMark } from '../../wire/storage-entries.js'
 import type { LoggedFrame } from '../replica/frame-log.js'
 import { type FrameLine, findLostFrames, type HeldFrames } from '../replica/lost-frames.js'
 import type { Replica } from '../replica/replica.js'
 import type { SoloLog } from '../replica/solo-log.js'
+import type { ProgramMatch } from '../version-comparison.js'
 import { Compaction } from './compaction.js'
+import { type FrameEffects, ResultRecorder } from './logged-results.js'
 import { captureImage, LogPlayer } from './player.js'
 import { Recovery } from './recovery.js'
 
@@ -76,6 +79,7 @@ export class Storage<State> {
   readonly #soloLog: SoloLog
   readonly #owner: StorageOwner
   readonly #compaction: Compaction
+  readonly #results = new ResultRecorder((bytes) => this.log.append({ type: 'part', bytes }))
   /**
    * A frame counts as durable only once the disk proves that it has completed, so that no recovery
    * can skip a frame that was accepted. That takes a second write.
@@ -100,6 +104,8 @@ export class Storage<State> {
   #snapshotFrames = 0
   /** Per channel, the last delivery that the log has. */
   #loggedSent: number[] = []
+  /** The effects of the last recovered frames, which the log lacks. */
+  #unloggedResults: readonly FrameEffects[] = []
   /** Set while the log is being written. */
   #timer: Timer | undefined
   #checkTimer: Timer | undefined
@@ -117,6 +123,11 @@ export class Storage<State> {
     this.#owner = owner
     context.replica.isOriginProtected = true
     context.replica.checkSuccessor = (next) => this.#refuseOlderState(next)
+    if (codeKey in options.head.settings) {
+      context.replica.onEffects = (position, effects) => {
+        if (this.#recovery === undefined && !this.#isAltered) this.#results.add(position, effects)
+      }
+    }
     this.isAlways = options.sync === 'always'
     this.#awaitsProof = this.isAlways && options.onSuspect === 'skip'
     this.folder = new StorageFolder(options, (change) => this.#onFilesLost(change))
@@ -129,6 +140,7 @@ export class Storage<State> {
       }),
       isProcessed: () => this.#isInStep,
       beforeWrite: () => this.#logDeliveries(),
+      beforeSeal: () => this.#results.flush(),
       changed: () => this.#isClosing || owner.changed(),
     })
     this.#compaction = new Compaction(
@@ -219,6 +231,7 @@ export class Storage<State> {
     this.log.setsAside = recovery.isSalvaged || player.mismatch !== undefined
     this.log.resume({ epoch: replica.epoch, frameEpoch: player.frameEpoch, frames: replica.frames })
     this.#forgetDeliveries()
+    if (!this.#isAltered) this.#unloggedResults = player.results.unverified
     replica.ledger.store()
     this.#snapshotFrames = replica.frames - recovery.progress.frames
     this.#isInSync = areAccepted === true
@@ -351,14 +364,26 @@ export class Storage<State> {
     this.#isAltered = true
   }
 
-  /** The replica has begun an epoch. `isMixed`: it follows a primary of another version. */
-  beginEpoch(as: 'solo' | 'paired' | 'follower', isMixed = false): void {
+  /** The replica has results that the primary does not give, so it continues no history. */
+  markDiffering(): void {
+    this.#isComplete = false
+    this.#isInSync = false
+  }
+
+  /** Writes a snapshot now, because the log cannot record a change of the replica's limits. */
+  replaceLog(): void {
+    this.#rebase()
+  }
+
+  /** The replica has begun an epoch. `match` describes the program of the primary it follows. */
+  beginEpoch(as: 'solo' | 'paired' | 'follower', match: ProgramMatch = 'equal'): void {
     this.#isDormant = false
     this.#isSolo = as === 'solo'
     this.#isInSync = false
-    this.#isComplete = !isMixed
-    this.#isMixed = isMixed
+    this.#isComplete = match !== 'mixed'
+    this.#isMixed = match !== 'equal'
     this.wasClosed = false
+    this.#logRecoveredResults()
     if (this.#isInStep) this.logEpoch()
     else this.#rebase()
     this.#activate()
@@ -371,13 +396,13 @@ export class Storage<State> {
   }
 
   /** The replica was replaced by a transfer. `snapshot` is given if it can be stored as it is. */
-  onInstalled(snapshot: Uint8Array | undefined, isMixed: boolean, hasOrphans: boolean): void {
+  onInstalled(snapshot: Uint8Array | undefined, match: ProgramMatch, hasOrphans: boolean): void {
     this.#cancelRecovery()
     this.#isDormant = false
     this.#isSolo = false
     this.#isInSync = false
-    this.#isComplete = !isMixed
-    this.#isMixed = isMixed
+    this.#isComplete = match !== 'mixed'
+    this.#isMixed = match !== 'equal'
     this.wasClosed = false
     this.log.setsAside ||= hasOrphans
     this.#rebase(snapshot)
@@ -389,7 +414,13 @@ export class Storage<State> {
     this.#isDormant = false
     this.#isInSync = false
     this.#soloLog.markReplicated()
+    this.#logRecoveredResults()
     this.setSolo(false)
+  }
+
+  #logRecoveredResults(): void {
+    for (const { position, effects } of this.#unloggedResults) this.#results.add(position, effects)
+    this.#unloggedResults = []
   }
 
   /** The member has become the standby. */
@@ -413,6 +444,8 @@ export class Storage<State> {
     void this.#compaction.cancel()
     this.#isAltered = false
     this.#snapshotFrames = frames
+    this.#unloggedResults = []
+    this.#results.clear()
     this.#forgetDeliveries()
     const image = () => captureImage(this.#replica, this.#server.region?.buffer, snapshot)
     this.#tryRebase(image, { epoch, frameEpoch, frames })
@@ -464,6 +497,7 @@ export class Storage<State> {
     this.#timer ??= this.#server.clock.setTimer(intervalMs, () => {
       this.#timer = undefined
       this.#activate()
+      this.#results.flush()
       this.log.tick()
       if (this.#isClosing) return
       if (this.log.hasGap) this.#tryToCloseGap()

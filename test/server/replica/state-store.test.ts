@@ -63,7 +63,8 @@ t.test('what migrate returns must be a transferable state', (t) => {
   const snapshot = plain(0).snapshot(meta, { total: 1 })
   const after = (migrate: (state: unknown) => unknown) => {
     const app: App<unknown> = { init: fine, process: fine, deliver: fine, migrate }
-    return () => createStateStore(app, undefined).restore(snapshot, fine, undefined, '1').state
+    return () =>
+      createStateStore(app, undefined).restore(snapshot, fine, undefined, { version: '1' }).state
   }
   t.strictSame(after((state) => [state])(), [{ total: 1 }])
   for (const [made, what] of [

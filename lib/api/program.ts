@@ -1,0 +1,25 @@
+/** What a service tells its member about its code. It is not public. */
+
+/** An application has a `Program` under this key if it is a service. */
+export const program: unique symbol = Symbol('program')
+
+export interface Program {
+  /** The fingerprint of the code. */
+  readonly code: string
+  /** What can be called, each as `nameOfCall` gives it. */
+  readonly names: readonly string[]
+  /** Describes why `data`, which the code `from` has written, does not fit this code. */
+  findMisfit(data: unknown, from: string): string | undefined
+}
+
+export interface WithProgram {
+  readonly [program]?: Program | undefined
+}
+
+export function nameOfCall(kind: 'command' | 'query', name: string): string {
+  return `${kind} ${name}`
+}
+
+export function programOf(app: object & WithProgram): Program | undefined {
+  return app[program]
+}

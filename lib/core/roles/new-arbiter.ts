@@ -1,0 +1,45 @@
+/**
+ * A solo primary has changed to another arbiter, or to none (docs/PROTOCOL.md#28). The new one may
+ * have no record, or that of an unrelated history. The primary replaces it before it pairs.
+ */
+
+import { arbiterRecord, claim } from '../claims.js'
+import type { Transition } from '../effect.js'
+import type { Event } from '../event.js'
+import type { CoreConfig, PrimaryState, State } from '../state.js'
+import { go, nextOwnEpoch, recordOf, stay } from '../transition.js'
+
+/** A claim at the former arbiter names no other live member, so it may still be applied there. */
+export function onArbiterChanged(state: State, config: CoreConfig): Transition<State> {
+  if (state.role !== 'primary' || state.mode !== 'solo') return stay(state)
+  const { hasNewArbiter: _, ...rest } = state
+  const next: PrimaryState = { ...rest, kept: undefined, claim: undefined }
+  if (!config.hasArbiter) return go(next)
+  return go({ ...next, hasNewArbiter: true }, { type: 'read-arbiter' })
+}
+
+/** Whether the record that was read last predates this primary's use of the arbiter. */
+export function hasForeignRecord(state: PrimaryState): boolean {
+  return state.hasNewArbiter === true && arbiterRecord(state)?.history !== state.history
+}
+
+/** Call after every event. */
+export function recordAtNewArbiter(
+  state: PrimaryState,
+  event: Event,
+  config: CoreConfig,
+): Transition<PrimaryState> {
+  const { hasNewArbiter, ...recorded } = state
+  if (!hasNewArbiter) return stay(state)
+  if (!hasForeignRecord(state)) return stay(recorded)
+  const { history, epoch } = state
+  // A record's epoch never decreases.
+  return (arbiterRecord(state)?.epoch ?? 0) < epoch
+    ? claim(state, { type: 'record-solo' }, recordOf(history, epoch, config), event)
+    : claim(
+        state,
+        { type: 'go-solo' },
+        recordOf(history, nextOwnEpoch(state, config), config),
+        event,
+      )
+}

@@ -1,0 +1,40 @@
+/**
+ * How clients reach a service, in the form in which its hello tells the peer. A standby that the
+ * primary's clients could not use would keep the state after a failover, and serve nobody.
+ */
+
+import { createHmac } from 'node:crypto'
+
+export interface ClientAccess {
+  readonly listen: unknown
+  readonly http: unknown
+  readonly tls: unknown
+  readonly tokens: readonly string[]
+}
+
+const tokenPrefix = 'token:'
+/** Enough to tell tokens apart, and too little to find one. */
+const digestLength = 6
+
+/** Words, of which each token has one with its digest. */
+export function describeAccess(access: ClientAccess, pair: string): string {
+  const features = (['listen', 'http', 'tls'] as const).filter((key) => access[key] !== undefined)
+  const digestOf = (token: string) => createHmac('sha256', token).update(pair).digest('hex')
+  const tokens = access.tokens.map((token) => tokenPrefix + digestOf(token).slice(0, digestLength))
+  return [...features, ...tokens].join(' ')
+}
+
+/** Why the clients of a primary with the one description could not use a standby with the other. */
+export function findAccessProblem(ofPrimary: string, ofStandby: string): string | undefined {
+  const [primary, standby] = [ofPrimary.split(' '), ofStandby.split(' ')]
+  const listeners = ['listen', 'http'].filter((key) => primary.includes(key))
+  if (listeners.length === 0) return undefined
+  const missing = listeners.find((key) => !standby.includes(key))
+  if (missing !== undefined) return `it lacks the service option ${missing}; set that`
+  if (primary.includes('tls') !== standby.includes('tls')) {
+    return 'only one member has the service option tls; set it on both'
+  }
+  const tokens = standby.filter((word) => word.startsWith(tokenPrefix))
+  if (tokens.length === 0 || tokens.some((token) => primary.includes(token))) return undefined
+  return "it accepts none of the primary's tokens; list the old and the new one while rotating"
+}

@@ -1,0 +1,119 @@
+/**
+ * Digests of what the current frame tells the outside (docs/PROTOCOL.md#27). They show whether other
+ * code, on the peer or in a replay, gives the answers that clients were given.
+ *
+ * *Effects* are a service's replies to commands and its events, and are always recorded. The results
+ * of queries, outputs and faults are recorded only while they are compared with the peer's.
+ *
+ * Logs hold the digests of effects, so the hash function must not change.
+ */
+
+import { nameOfCall } from '../../api/program.js'
+import { maxFrameResults } from '../../wire/upgrade-messages.js'
+
+/** An odd multiplier derived from the golden ratio, which spreads a word over the upper bits. */
+const factor = 0x9e37_79b1
+
+/** What a digest stands for. */
+export type ResultKind = 'command' | 'query' | 'event' | 'output' | 'fault'
+
+export interface Result {
+  readonly kind: ResultKind
+  /** The command, query, topic, channel or error code. */
+  readonly name: string
+  readonly digest: number
+}
+
+export class Results {
+  /** Whether more than effects is recorded. */
+  isCompared = false
+  /** Covers the effects of all frames since `restart`. */
+  total = 0
+  #peerNames: ReadonlySet<string> | undefined
+  #effects: Result[] = []
+  #others: Result[] = []
+
+  get effects(): readonly Result[] {
+    return this.#effects
+  }
+
+  /** The effects, then everything else. */
+  get all(): readonly Result[] {
+    return this.#others.length === 0 ? this.#effects : [...this.#effects, ...this.#others]
+  }
+
+  /** Call on both members after the same frame, where a replication stream begins. */
+  restart(isCompared: boolean, peerNames?: ReadonlySet<string>): void {
+    this.isCompared = isCompared
+    this.#peerNames = peerNames
+    this.total = 0
+  }
+
+  /** A query that only one member has changes nothing, so it need not end the sync. */
+  comparesQuery(name: string): boolean {
+    return this.isCompared && this.#peerNames?.has(nameOfCall('query', name)) === true
+  }
+
+  beginFrame(): void {
+    if (this.#effects.length > 0) this.#effects = []
+    if (this.#others.length > 0) this.#others = []
+  }
+
+  /** The name of a command or query is not part of the digest, because it may be renamed. */
+  add(kind: ResultKind, name: string, value: string | Uint8Array): void {
+    const isEffect = kind === 'command' || kind === 'event'
+    if (!isEffect && !this.isCompared) return
+    const isCall = kind === 'command' || kind === 'query'
+    const seed = isCall ? 0 : hashText(1, name)
+    const digest = typeof value === 'string' ? hashText(seed, value) : hashBytes(seed, value)
+    if (isEffect) this.total = mix(this.total, digest)
+    ;(isEffect ? this.#effects : this.#others).push({ kind, name, digest })
+  }
+}
+
+/** The digests of `results`. The last one stands for all that exceed `maxFrameResults`. */
+export function digestsOf(results: readonly Result[]): number[] {
+  const digests = results.map(({ digest }) => digest)
+  if (digests.length <= maxFrameResults) return digests
+  const rest = digests.splice(maxFrameResults - 1)
+  return [...digests, rest.reduce(mix, 0)]
+}
+
+/** Names the first of `own` that does not have the digest in `other`; undefined if all have. */
+export function findDifference(
+  own: readonly Result[],
+  other: readonly number[],
+): string | undefined {
+  const digests = digestsOf(own)
+  const at = digests.findIndex((digest, index) => digest !== other[index])
+  if (at < 0 && digests.length === other.length) return undefined
+  const result = own[at]
+  if (result?.kind === 'command' || result?.kind === 'query') {
+    return `the reply to ${result.kind} ${JSON.stringify(result.name)}`
+  }
+  const earlier = result?.kind === 'event' ? own.slice(0, at) : own
+  const call = earlier.findLast(({ kind }) => kind === 'command')
+  const origin = call === undefined ? '' : ` after command ${JSON.stringify(call.name)}`
+  return (result ? describeResult(result) : 'the number of events or outputs') + origin
+}
+
+function describeResult({ kind, name }: Result): string {
+  if (kind === 'fault') return `the failure ${name}`
+  return `an ${kind} on ${kind === 'event' ? 'topic' : 'channel'} ${JSON.stringify(name)}`
+}
+
+function mix(digest: number, word: number): number {
+  return Math.imul(((digest << 5) | (digest >>> 27)) ^ word, factor) >>> 0
+}
+
+function hashText(seed: number, text: string): number {
+  let digest = mix(seed, text.length)
+  for (let at = 0; at < text.length; at += 1) digest = mix(digest, text.charCodeAt(at))
+  return digest
+}
+
+function hashBytes(seed: number, bytes: Uint8Array): number {
+  let digest = mix(seed, bytes.length)
+  for (let at = 0; at < bytes.length; at += 1) digest = mix(digest, bytes[at] ?? 0)
+  return digest
+}
