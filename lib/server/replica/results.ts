@@ -24,6 +24,8 @@ export interface Result {
   readonly digest: number
 }
 
+const noResults: readonly Result[] = []
+
 export class Results {
   /** Whether more than effects is recorded. */
   isCompared = false
@@ -33,8 +35,9 @@ export class Results {
   #effects: Result[] = []
   #others: Result[] = []
 
+  /** Later frames do not change the array. */
   get effects(): readonly Result[] {
-    return this.#effects
+    return this.#effects.length === 0 ? noResults : this.#effects
   }
 
   /** The effects, then everything else. */
