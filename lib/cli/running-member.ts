@@ -73,7 +73,9 @@ export class RunningMember {
     const { app, service, appVersion, exports } = module
     const { path, settings } = options
     const feed = exportedFunction<Feed>(exports, 'feed', path)
-    const messageId = exportedFunction<MqttOptions['messageId']>(exports, 'messageId', path)
+    // Without MQTT the name has no meaning here, and the module may use it for anything.
+    const messageId =
+      settings.mqtt && exportedFunction<MqttOptions['messageId']>(exports, 'messageId', path)
     const { storage } = settings.options
     const memberOptions = {
       ...settings.options,
