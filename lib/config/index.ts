@@ -282,7 +282,6 @@ function checkApp<State>(app: App<State>, stateBytes: number, isPublished: boole
     if (app[key] === undefined && (isOptional || (key === 'deliver' && isPublished))) continue
     throw invalidValue(`app.${key}`, 'must be a function', app[key])
   }
-  checkBoolean('app.replicateGlobals', app.replicateGlobals ?? false)
   const migrate: unknown = Reflect.get(app, 'migrate')
   if (migrate !== undefined && state !== undefined) {
     const message = 'app.migrate cannot be used with app.state: a shared state cannot be migrated'

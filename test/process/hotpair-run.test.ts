@@ -142,7 +142,9 @@ t.test('an error in the application is printed with its stack', async (t) => {
 }\n`
   const app = (init: string) =>
     `export const app = {\n init: () => ${init},\n process: (state) => state.list.push(1),\n deliver() {} }\n`
-  writeFileSync(faulty, app('({})') + feed)
+  // A program of 0.1.0 may use these names for its own purposes.
+  const ownNames = "export let messageId = 0\napp.replicateGlobals = 'own'\n"
+  writeFileSync(faulty, app('({})') + feed + ownNames)
   const running = start(t, ['run', faulty, '--config', files[0]])
   await eventually(
     () => /process\(\) of frame 3 threw/.test(running.out),
