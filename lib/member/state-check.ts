@@ -18,6 +18,8 @@ interface StateCheckOptions {
   readonly current: () => { readonly state: unknown; readonly frameNo: number } | undefined
   /** What a snapshot would hold in place of `state`. Called once per scan. Default: `state`. */
   readonly dataOf?: (state: unknown) => unknown
+  /** Describes what `restore(snapshot(state))` loses. It cannot be sliced, and does not throw. */
+  readonly findDataLoss?: () => string | undefined
   readonly announceBlock: (atMostMs: number) => () => void
   /** Called with the size of a state that can be transferred. */
   readonly measured: (estimatedBytes: number) => void
@@ -32,13 +34,21 @@ const restFactor = 50
 const maxRestMs = 10_000
 /** Measuring a state that is known to be too large gets 0.1 % of the time. */
 const remeasureFactor = 1_000
+/** The search for lost data gets 1 % of the time, and runs hourly if its pause is a long one. */
+const lossRestFactor = 100
+const longPauseMs = 250
+const hourMs = 3_600_000
 /** The block that is announced for each slice, so that a long one does not count as a hang. */
 const maxBlockMs = 30_000
 
 export class StateCheck {
-  /** The result of the last complete scan. */
-  problems: ProblemMessages = {}
   readonly #options: StateCheckOptions
+  /** The result of the last complete scan. */
+  #scanProblems: ProblemMessages = {}
+  /** Kept when a later state loses nothing, because the code that lost the data is the same. */
+  #loss: string | undefined
+  #lossFrameNo: number | undefined
+  #findLossAt = 0
   #timer: Timer | undefined
   #scan: StateScan | undefined
   #scannedFrameNo: number | undefined
@@ -53,6 +63,11 @@ export class StateCheck {
     this.#schedule(options.intervalMs)
   }
 
+  get problems(): ProblemMessages {
+    const found = [this.#scanProblems['state-altered-by-transfer'], this.#loss].filter(Boolean)
+    return { ...this.#scanProblems, 'state-altered-by-transfer': found.join('; ') || undefined }
+  }
+
   close(): void {
     this.#timer?.clear()
   }
@@ -65,7 +80,9 @@ export class StateCheck {
     const { current, intervalMs, announceBlock } = this.#options
     const replica = current()
     if (replica === undefined) {
-      this.problems = {}
+      this.#scanProblems = {}
+      this.#loss = undefined
+      this.#lossFrameNo = undefined
       this.#scan = undefined
       this.#scannedFrameNo = undefined
     } else if (this.#scan || replica.frameNo !== this.#scannedFrameNo) {
@@ -75,13 +92,26 @@ export class StateCheck {
         this.#slice(replica.state)
       } catch (error) {
         this.#scan = undefined
-        this.problems = { 'state-not-transferable': notTransferable(reasonOf(error)) }
+        this.#scanProblems = { 'state-not-transferable': notTransferable(reasonOf(error)) }
       }
       endBlock()
     }
     if (this.#scan) return this.#schedule(gapMs)
+    if (replica !== undefined) this.#findLoss(replica.frameNo)
     this.#schedule(Math.max(intervalMs, Math.min(maxRestMs, restFactor * this.#longestSliceMs)))
     this.#longestSliceMs = 0
+  }
+
+  #findLoss(frameNo: number): void {
+    const { clock, findDataLoss, announceBlock } = this.#options
+    const startedAt = clock.now()
+    if (!findDataLoss || frameNo === this.#lossFrameNo || startedAt < this.#findLossAt) return
+    this.#lossFrameNo = frameNo
+    const endBlock = announceBlock(maxBlockMs)
+    this.#loss = findDataLoss() ?? this.#loss
+    endBlock()
+    const tookMs = clock.now() - startedAt
+    this.#findLossAt = startedAt + (tookMs > longPauseMs ? hourMs : lossRestFactor * tookMs)
   }
 
   #slice(state: unknown): void {
@@ -97,7 +127,7 @@ export class StateCheck {
     const { refused, altered, bytes } = scan
     if (refused === undefined) measured(bytes)
     const reason = refused ? `it holds ${refused}` : this.#oversize(() => dataOf(state), bytes)
-    this.problems = {
+    this.#scanProblems = {
       'state-not-transferable': reason && notTransferable(reason),
       'state-altered-by-transfer':
         altered && `the state holds ${altered}, which a transfer does not preserve`,

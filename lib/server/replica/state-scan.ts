@@ -215,7 +215,7 @@ function cloneError(value: unknown): string | undefined {
   }
 }
 
-function pathOf(levels: readonly Pick<Level, 'key'>[]): string {
+export function pathOf(levels: readonly Pick<Level, 'key'>[]): string {
   const steps = levels.slice(0, maxPathLength).map(({ key }) => {
     if (typeof key === 'string')
       return /^[a-z_]\w*$/i.test(key) ? `.${key}` : `[${JSON.stringify(key)}]`

@@ -20,6 +20,7 @@ import { CloneWalk } from './clone-check.js'
 import { type Repairs, repair, withoutCauses } from './clone-repairs.js'
 import { digestAndCheck, digestOf } from './digest.js'
 import { ifHeapAllows } from './heap-guard.js'
+import { RoundTripCheck } from './round-trip.js'
 import {
   deserializeState,
   packMeta,
@@ -36,6 +37,9 @@ const markCount = 2n ** 48n - 1n
 
 /** A digest takes as long as serializing, so only a state that needs a few milliseconds gets one. */
 const maxSnapshotSlices = 8
+
+/** A larger snapshot is not checked for lost data, because even measuring its data can take long. */
+const maxCheckedSnapshotBytes = 4 * 1_048_576
 
 /** The pages received for a region, staged until they are installed. */
 export type ReceivedPages = Pick<IncomingTransfer, 'arrived' | 'install'>
@@ -65,6 +69,8 @@ export interface StateStore<State> {
   readonly isConverted: boolean
   /** What is transferred and compared in place of `state`. Throws `ERR_HOTPAIR_STATE`. */
   dataOf(state: State): unknown
+  /** Describes the plain data that `restore(snapshot(state))` loses, if any. Never throws. */
+  findDataLoss(state: State): string | undefined
   /** Creates the initial state. Throws `ERR_HOTPAIR_STATE` if the application's `init()` fails. */
   init(): State
   digest(state: State | undefined, timers: TimerTable): bigint
@@ -97,6 +103,8 @@ interface PlainOptions {
   readonly digestOf?: typeof digestOf | undefined
   /** If set, the snapshot of a state of more than `maxSnapshotSlices` such slices has no digest. */
   readonly digestSliceWork?: number | undefined
+  /** If set, snapshots are checked as by `findDataLoss`. Each path is reported once. */
+  readonly onDataLoss?: (error: PairError) => void
 }
 
 export function createStateStore<State>(
@@ -116,6 +124,8 @@ class PlainStateStore<State> implements StateStore<State> {
   readonly #app: PlainApp<State>
   readonly #digestOf: typeof digestOf
   readonly #maxDigestedValues: number
+  readonly #roundTrip: RoundTripCheck
+  readonly #onDataLoss: PlainOptions['onDataLoss']
 
   constructor(app: PlainApp<State>, options: PlainOptions) {
     this.#app = app
@@ -123,6 +133,11 @@ class PlainStateStore<State> implements StateStore<State> {
     this.#digestOf = options.digestOf ?? digestOf
     this.#maxDigestedValues =
       maxSnapshotSlices * (options.digestSliceWork ?? Number.POSITIVE_INFINITY)
+    this.#roundTrip = new RoundTripCheck({
+      restore: (data) => this.#convert('restore', () => app.restore?.(data)),
+      isService: programOf(app) !== undefined,
+    })
+    this.#onDataLoss = options.onDataLoss
   }
 
   init(): State {
@@ -134,6 +149,10 @@ class PlainStateStore<State> implements StateStore<State> {
   dataOf(state: State | undefined): unknown {
     if (!this.isConverted || state === undefined) return state
     return this.#convert('snapshot', () => this.#app.snapshot?.(state))
+  }
+
+  findDataLoss(state: State): string | undefined {
+    return this.isConverted ? this.#roundTrip.findLoss(state, () => this.dataOf(state)) : undefined
   }
 
   /** Calls `app.snapshot` or `app.restore`. They run outside a frame, so time stands at 0. */
@@ -161,7 +180,20 @@ class PlainStateStore<State> implements StateStore<State> {
     live: State | undefined,
     maxVersion: SnapshotVersion = 6,
   ): Uint8Array {
-    const state = this.dataOf(live)
+    const data = this.dataOf(live)
+    const snapshot = this.#serialize(meta, data, maxVersion)
+    if (this.#onDataLoss && this.isConverted && snapshot.length <= maxCheckedSnapshotBytes) {
+      const loss = this.#roundTrip.findNewLoss(live, data)
+      if (loss) this.#onDataLoss(loss)
+    }
+    return snapshot
+  }
+
+  #serialize(
+    meta: Omit<SnapshotMeta, 'digest'>,
+    state: unknown,
+    maxVersion: SnapshotVersion,
+  ): Uint8Array {
     const root = [state, meta.timers]
     // Without a digest, the checksums of the chunks still protect the transfer.
     const {
@@ -276,6 +308,8 @@ class SharedStateStore<State> implements StateStore<State> {
   dataOf(state: State): unknown {
     return state
   }
+
+  findDataLoss(): undefined {}
 
   digest(_state: State | undefined, timers: TimerTable): bigint {
     this.#canonicalise()
