@@ -37,7 +37,7 @@ import { Primary } from './primary.js'
 import type { DedupTable } from './replica/dedup.js'
 import { Replica } from './replica/replica.js'
 import { SoloLog } from './replica/solo-log.js'
-import { createStateStore } from './replica/state-store.js'
+import { createStateStore, type StateStore } from './replica/state-store.js'
 import { Replicator } from './replicator.js'
 import { Standby } from './standby.js'
 import { Storage } from './storage/storage.js'
@@ -70,6 +70,7 @@ export class Server<State> implements ServerPort {
   readonly #options: ServerOptions<State>
   readonly #events: ServerEvents
   readonly #replica: Replica<State>
+  readonly #stateStore: StateStore<State>
   readonly #soloLog: SoloLog
   readonly #agreed: { current: Agreement }
   readonly #primary: Primary<State>
@@ -86,7 +87,10 @@ export class Server<State> implements ServerPort {
   constructor(options: ServerOptions<State>, events: ServerEvents) {
     const { app, outbox, loop, journal, inFlight } = options
     const limits = { ...options.limits, inFlight }
-    const stateStore = createStateStore(app, options.region, options)
+    const stateStore = createStateStore(app, options.region, {
+      ...options,
+      onDataLoss: events.fault,
+    })
     const skipped = (frame: SkippedFrame) => {
       this.storage?.markAltered()
       events.skipped(frame)
@@ -100,6 +104,7 @@ export class Server<State> implements ServerPort {
     this.#options = options
     this.#events = events
     this.#replica = replica
+    this.#stateStore = stateStore
     this.#soloLog = soloLog
     this.versions = versions
 
@@ -395,6 +400,12 @@ export class Server<State> implements ServerPort {
   /** The state as a snapshot holds it: the result of `app.snapshot`, if there is one. */
   stateData(): unknown {
     return this.#replica.stateData()
+  }
+
+  /** See `StateStore.findDataLoss`. */
+  findDataLoss(): string | undefined {
+    const { current } = this.#replica
+    return current && this.#stateStore.findDataLoss(current.state)
   }
 
   /** The most recent frames of this history that a takeover has skipped. */
