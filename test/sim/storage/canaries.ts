@@ -11,6 +11,8 @@ import { ids, type World } from './world.js'
 interface Canary {
   /** The property that the bug must be seen to break. */
   readonly breaks: Promised
+  /** Only seeds with deployments can find it. */
+  readonly deploys?: boolean
   readonly wraps?: SimWraps<State>
   readonly plant?: (world: World) => void
 }
@@ -63,6 +65,16 @@ function acknowledgeAll(world: World): void {
   }
 }
 
+/** A standby with other code takes each of its results for the primary's. */
+const comparisonSkipped: SimWraps<State>['server'] = (server) => {
+  const check = server.standby.resultCheck
+  check.isFirstDifference = (frameNo) => {
+    if (check.isActive) check.matched = frameNo
+    return false
+  }
+  return server
+}
+
 export const storageCanaries: Readonly<Record<string, Canary>> = {
   'fsync-skipped': {
     breaks: 'S2',
@@ -74,4 +86,5 @@ export const storageCanaries: Readonly<Record<string, Canary>> = {
   'used-grant-taken-for-abandoned': { breaks: 'S2', wraps: { step: closedLooksAbandoned } },
   'arbiter-not-told-of-solo': { breaks: 'S2', wraps: { step: soloUnrecorded } },
   'replaced-primary-keeps-sending': { breaks: 'S1', plant: acknowledgeAll },
+  'results-not-compared': { breaks: 'S2', deploys: true, wraps: { server: comparisonSkipped } },
 }

@@ -15,8 +15,8 @@ export interface Load {
   feed(): void
   /** A member has become primary with `inputs`. */
   onPromotion(inputs: () => readonly string[], isNewHistory: boolean): void
-  /** What is wrong with the clients' records, given the inputs of the final state. */
-  check(inputs: readonly string[]): readonly string[]
+  /** What is wrong with the clients' records, given the final state and its inputs. */
+  check(inputs: readonly string[], state: State): readonly string[]
 }
 
 /** Source 0 feeds both members, and source 1 only the standby if there is one. */
@@ -94,6 +94,8 @@ export class ServiceClients implements Load {
   readonly #clients
   readonly #records = new Records()
   readonly #events: string[] = []
+  /** The fee in the reply to each call. */
+  readonly #fees = new Map<string, number>()
   #isSubscribed = false
   #hasLostState = false
   #unanswered = 0
@@ -133,9 +135,14 @@ export class ServiceClients implements Load {
     }
   }
 
-  check(inputs: readonly string[]): readonly string[] {
+  check(inputs: readonly string[], { fees = '' }): readonly string[] {
     const mayFail = this.#world.settings.isTight || this.#hasLostState
     const found = violations(this.#records.operations, inputs, { mayFail })
+    for (const { id, value } of this.#records.operations) {
+      const [answered, charged] = [this.#fees.get(id), Number(fees[value - 1] ?? 0)]
+      if (answered === undefined || value === undefined || answered === charged) continue
+      found.push(`${id} was answered with a fee of ${answered}, but the state has ${charged}`)
+    }
     if (this.#hasLostState || this.#events.join() === inputs.join()) return found
     return [...found, 'the subscriber did not get each event once, in order']
   }
@@ -147,9 +154,23 @@ export class ServiceClients implements Load {
     const options = { timeoutMs, idempotencyKey: hasKey ? id : undefined }
     this.#unanswered += 1
     if (!isQuery) judge.offered(id)
-    await (isQuery ? this.#records.query(client) : this.#records.append(client, id, options))
+    await (isQuery
+      ? this.#records.query(client)
+      : this.#records.append(this.#callerOf(client), id, options))
     if (!isQuery && operations[at].value !== undefined) judge.accepted(id)
     this.#unanswered -= 1
+  }
+
+  /** Takes the fee out of each reply. */
+  #callerOf(client) {
+    const withoutFee = (id: string, reply) => {
+      this.#fees.set(id, reply.fee ?? 0)
+      return reply.position ?? reply
+    }
+    return {
+      call: (name, id, options) =>
+        client.call(name, id, options).then((reply) => withoutFee(id, reply)),
+    }
   }
 
   async #subscribe(client): Promise<void> {

@@ -4,6 +4,7 @@
  */
 
 import { type MemberId, millis, peerOf } from '#lib/util/branded.js'
+import type { SimArbiter } from '../arbiter.js'
 import type { Dice } from './dice.js'
 import { ids, type World } from './world.js'
 
@@ -89,7 +90,7 @@ export class Faults {
 
   #disturbances(): readonly Fault[] {
     const world = this.#world
-    const { pair, arbiter } = world
+    const { pair } = world
     const common: Fault[] = [
       ...[this.#stall, this.#stall],
       (id, ms) => this.#during(ms, () => world.pause(id, ms, 'block')),
@@ -98,17 +99,35 @@ export class Faults {
       (_, ms) => this.#toggle('the receiver is down', ms, (isOn) => (world.isReceiverDown = isOn)),
     ]
     // Without an arbiter, a partition is a split brain, which loses inputs by design.
-    if (arbiter === undefined) return common
+    if (world.arbiter === undefined) return common
     const cut = (isOn: boolean, ...from: MemberId[]) => {
       for (const id of from) pair[isOn ? 'cutFrom' : 'heal'](id)
+    }
+    const arbiters = (run: (arbiter: SimArbiter, isOn: boolean) => unknown) => (isOn: boolean) => {
+      for (const arbiter of world.arbiters.values()) run(arbiter, isOn)
     }
     return [
       ...common,
       (_, ms) => this.#toggle('partition', ms, (isOn) => cut(isOn, ...ids)),
       (id, ms) => this.#toggle(`${id} is not heard`, ms, (isOn) => cut(isOn, id)),
-      (id, ms) => this.#toggle(`${id} lacks the arbiter`, ms, (isOn) => arbiter.cut(id, isOn)),
-      (id, ms) => this.#toggle(`${id} claims late`, ms, (isOn) => arbiter.hold(id, isOn ? ms : 0)),
-      (_, ms) => this.#toggle('the arbiter restarts', ms, (isOn) => isOn && arbiter.restart(ms)),
+      (id, ms) =>
+        this.#toggle(
+          `${id} lacks the arbiter`,
+          ms,
+          arbiters((each, isOn) => each.cut(id, isOn)),
+        ),
+      (id, ms) =>
+        this.#toggle(
+          `${id} claims late`,
+          ms,
+          arbiters((each, isOn) => each.hold(id, isOn ? ms : 0)),
+        ),
+      (_, ms) =>
+        this.#toggle(
+          'the arbiter restarts',
+          ms,
+          arbiters((each, isOn) => isOn && each.restart(ms)),
+        ),
     ]
   }
 

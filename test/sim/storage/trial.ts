@@ -2,11 +2,13 @@
  * One seed of `npm run sim -- --storage`: a pair with storage, and often with a service and an
  * arbiter, goes through rounds of overlapping faults under load. A round may begin before the pair
  * has recovered from the one before, so many faults strike a recovery, a transfer or a compaction.
+ * With `--deploy`, most rounds are deployments.
  */
 
 import { streamOf } from '../swarm/random.js'
 import type { Outcome } from '../swarm/trial.js'
 import { storageCanaries } from './canaries.js'
+import { Deployments } from './deployments.js'
 import { Dice } from './dice.js'
 import { DiskLoss } from './disk-loss.js'
 import { Faults } from './faults.js'
@@ -21,10 +23,14 @@ const expectedCodes = new Set(
   ),
 )
 
-function settingsOf(seed: number): Partial<Settings> {
+/** Faults that changed code causes. */
+const deployCodes = ['ERR_HOTPAIR_RESULTS_DIFFER', 'ERR_HOTPAIR_STORAGE_VERSION']
+
+function settingsOf(seed: number, deploys: boolean): Partial<Settings> {
   const dice = new Dice(streamOf(seed, 'settings'))
   return {
     seed,
+    deploys,
     sync: dice.oneOf('interval', 'always'),
     kind: dice.oneOf('service', 'service', 'service', 'plain', 'shared', 'converted'),
     isTight: dice.oneOf(false, false, true),
@@ -43,13 +49,19 @@ export class StorageTrial {
   readonly #dice: Dice
   readonly #faults: Faults
   readonly #diskLoss: DiskLoss
+  readonly #deployments: Deployments
 
-  constructor(seed: number, canary?: string) {
+  constructor(
+    seed: number,
+    canary?: string,
+    deploys = storageCanaries[canary ?? '']?.deploys ?? false,
+  ) {
     const { wraps, plant } = storageCanaries[canary ?? ''] ?? {}
-    this.world = new World(settingsOf(seed), wraps)
+    this.world = new World(settingsOf(seed, deploys), wraps)
     this.#dice = new Dice(streamOf(seed, 'faults'))
     this.#faults = new Faults(this.world, this.#dice)
     this.#diskLoss = new DiskLoss(this.world, this.#dice, this.#faults)
+    this.#deployments = new Deployments(this.world, this.#dice, this.#faults)
     plant?.(this.world)
   }
 
@@ -80,6 +92,9 @@ export class StorageTrial {
   /** Resolves with the number of faults. */
   async #round(): Promise<number> {
     const faults = this.#faults
+    if (this.world.settings.deploys && this.#dice.oneOf(false, true)) {
+      return (await this.#untilSound()) ? this.#deployments.deploy() : 0
+    }
     const kind = this.#dice.oneOf(
       'overlap',
       'overlap',
@@ -130,6 +145,7 @@ export class StorageTrial {
       const { code, message, cause } = error
       // A pause of the process can make a write of its record seem slow.
       if (code === 'ERR_HOTPAIR_FOLDER' && /has taken more/.test(message)) continue
+      if (settings.deploys && deployCodes.includes(code)) continue
       const isSideBroken = settings.kind === 'shared' && !/log/.test(message)
       if (code === 'ERR_HOTPAIR_LOAD' && (isSideBroken || isUnreadable)) continue
       if (expectedCodes.has(code) || (code === 'ERR_HOTPAIR_STORAGE_DAMAGED' && isUnreadable))

@@ -10,10 +10,10 @@ import type { PairError } from '#lib/api/errors.js'
 import type { App, Output, ProcessContext } from '#lib/api/options.js'
 import { parseLimits } from '#lib/config/index.js'
 import { createReceiver } from '#lib/receiver/index.js'
-import { parseService } from '#lib/service/definition.js'
 import { VirtualClock } from '#lib/sim/clock.js'
 import { SimDisk } from '#lib/sim/disk.js'
 import type { SimMember, SimOptions, SimWraps } from '#lib/sim/member.js'
+import type { SimOverrides } from '#lib/sim/options.js'
 import { SimPair } from '#lib/sim/pair.js'
 import { referenceSnapshot } from '#lib/sim/snapshot.js'
 import { SimStorageDisk } from '#lib/sim/storage-disk.js'
@@ -24,6 +24,7 @@ import { SimArbiter } from '../arbiter.js'
 import { streamOf } from '../swarm/random.js'
 import { type Load, ServiceClients, Source } from './clients.js'
 import { Judge, type State } from './judge.js'
+import { type ReleaseName, releases, serviceOf } from './releases.js'
 
 export interface Settings {
   readonly seed: number
@@ -42,6 +43,8 @@ export interface Settings {
   readonly paceMs: number
   readonly onSuspect: 'retry' | 'skip' | 'halt'
   readonly onLoss: 'wait' | 'go'
+  /** The service has `migrate`, and an operator deploys. */
+  readonly deploys: boolean
 }
 
 const calm: Settings = {
@@ -58,6 +61,7 @@ const calm: Settings = {
   paceMs: 10,
   onSuspect: 'retry',
   onLoss: 'wait',
+  deploys: false,
 }
 
 export const ids = ['a', 'b'] as const
@@ -77,13 +81,17 @@ export class World {
   readonly pair: SimPair<State>
   readonly disks: Readonly<Record<MemberId, SimStorageDisk>>
   readonly recordDisks: Readonly<Record<MemberId, SimDisk>>
+  /** The one that was used first. */
   readonly arbiter: SimArbiter | undefined
+  /** By identity. */
+  readonly arbiters = new Map<string, SimArbiter>()
   readonly network: ClientNetwork<State>
   readonly orphans: { readonly id: MemberId; readonly frameCount: number }[] = []
   readonly faults: { readonly id: MemberId; readonly error: PairError }[] = []
   readonly trail: string[] = []
   /** Read whenever a member starts. */
   readonly versions = { a: '', b: '' }
+  readonly overrides: Record<MemberId, SimOverrides> = { a: {}, b: {} }
   readonly hasStorage = { a: true, b: true }
   /** Lets a test change the application of a starting member. */
   changeApp: (app: App<State>, member: SimMember<State>) => App<State> = (app) => app
@@ -115,12 +123,9 @@ export class World {
     this.judge = new Judge(clock, settings)
     this.disks = { a: disk(), b: disk() }
     this.recordDisks = { a: recordDisk(), b: recordDisk() }
-    const { seed, pushesChanges, kind } = settings
-    const isRunning = (id: MemberId) => this.pair.member(id)?.isRunning !== false
-    this.arbiter = settings.hasArbiter
-      ? new SimArbiter({ clock, delay: around(0.3), timeoutMs: 500, pushesChanges, isRunning })
-      : undefined
-    this.network = new ClientNetwork(this.#service(), { seed })
+    const { seed, kind } = settings
+    this.arbiter = settings.hasArbiter ? this.#arbiterAt('witness') : undefined
+    this.network = new ClientNetwork(this.#service('first'), { seed })
     this.pair = new SimPair({ ...this.#pairOptions(around(0.2)), ...this.#callbacks(), wraps })
     this.#loads =
       kind === 'service'
@@ -165,6 +170,12 @@ export class World {
       this.note(`start ${id}`)
       this.pair.start(id)
     }
+  }
+
+  /** Takes effect at the member's next start. */
+  install(id: MemberId, name: ReleaseName): void {
+    this.network.services[id] = this.#service(name)
+    this.versions[id] = releases[name].version ?? ''
   }
 
   kill(id: MemberId): void {
@@ -228,7 +239,8 @@ export class World {
     const states = this.pair.members.flatMap((member) => this.stateOf(member) ?? [])
     judge.atEnd(states, settings.kind === 'service')
     const inputs = judge.inputsOf(states[0])
-    for (const text of this.#loads.flatMap((load) => load.check(inputs))) judge.report('S2', text)
+    for (const text of this.#loads.flatMap((load) => load.check(inputs, states[0])))
+      judge.report('S2', text)
   }
 
   describe(): string {
@@ -272,33 +284,34 @@ export class World {
     return { ...common, init, ...(kind === 'converted' && converted) }
   }
 
-  /** The calls of `../../service/ledger.ts`, with timers and outputs. */
-  #service() {
-    return parseService({
-      init: () => ({ ...numbers, calls: 0 }),
-      commands: {
-        append: (state, id, ctx) => {
-          this.#process(state, id, ctx)
-          ctx.publish('ids', id)
-          return ++state.calls
-        },
-      },
-      queries: { length: ({ calls }) => calls },
-      onTimer: (state, _timer, ctx) => this.#process(state, undefined, ctx),
-      // `#app` replaces it with that of each member.
-      deliver: () => {},
-      limits: this.settings.isTight ? { sessions: 5, replyBytes: 1_024 } : {},
-    })
+  #arbiterAt(identity: string): SimArbiter {
+    const arbiter =
+      this.arbiters.get(identity) ??
+      new SimArbiter({
+        clock: this.clock,
+        delay: () => millis(0.3 * (0.5 + this.#random())),
+        timeoutMs: 500,
+        pushesChanges: this.settings.pushesChanges,
+        isRunning: (id) => this.pair.member(id)?.isRunning !== false,
+      })
+    this.arbiters.set(identity, arbiter)
+    return arbiter
+  }
+
+  #service(name: ReleaseName) {
+    const { isTight, deploys: canMigrate } = this.settings
+    const process = this.#process.bind(this)
+    return serviceOf(name, { init: () => ({ ...numbers }), process, isTight, canMigrate })
   }
 
   /** `input` is undefined for a timer. */
-  #process(state: State, input: string | undefined, ctx: ProcessContext): void {
+  #process(state: State, input: string | undefined, ctx: ProcessContext, salt = 0): void {
     const before = { count: state.count, hash: state.hash }
     if (ctx.now < state.now) this.judge.report('S5', 'pair time went back')
     if (ctx.now > this.clock.wall() + 3_000) this.judge.report('S5', 'pair time jumped ahead')
     state.count += 1
     state.now = ctx.now
-    state.hash = (Math.imul(state.hash, 31) + ctx.random() * 2 ** 32 + ctx.now) >>> 0
+    state.hash = (Math.imul(state.hash, 31) + ctx.random() * 2 ** 32 + ctx.now + salt) >>> 0
     for (const letter of input ?? '')
       state.hash = (Math.imul(state.hash, 31) + letter.charCodeAt(0)) >>> 0
     if (input === undefined) state.timersFired += 1
@@ -329,7 +342,7 @@ export class World {
   }
 
   #pairOptions(delay: () => ReturnType<typeof millis>): SimOptions<State> {
-    const { settings, arbiter } = this
+    const { settings } = this
     const { sync, compactBytes, maxQueuedBytes, onSuspect, onLoss } = settings
     const sizes = { compactBytes, maxQueuedBytes, segmentBytes: compactBytes / 4 }
     const drift = () => ({ rate: 1, wallOffsetMs: (this.#random() - 0.5) * 4_000 })
@@ -368,7 +381,11 @@ export class World {
       highWaterPieces: 16,
       detectMs: 0.5,
       ...(settings.hasFolder && { disks: this.recordDisks }),
-      ...(arbiter && { arbiter: (id: MemberId) => arbiter.client(id) }),
+      overrides: (id) => ({
+        arbiter: settings.hasArbiter ? 'witness' : 'none',
+        ...this.overrides[id],
+      }),
+      arbiter: (id, identity) => this.#arbiterAt(identity).client(id),
     }
   }
 

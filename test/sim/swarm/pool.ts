@@ -52,13 +52,15 @@ export interface Work {
   readonly canary: string | undefined
   /** Runs the seeds of `../storage/trial.ts` instead. */
   readonly isStorage?: boolean | undefined
+  /** With `isStorage`: an operator deploys. */
+  readonly deploys?: boolean | undefined
   /** Nothing is begun once something is found. */
   readonly isFirstEnough: boolean
 }
 
 /** What a thread is given. `shared`: [seeds taken, stop]. */
 export interface ThreadData
-  extends Pick<Work, 'first' | 'count' | 'canary' | 'isFirstEnough' | 'isStorage'> {
+  extends Pick<Work, 'first' | 'count' | 'canary' | 'isFirstEnough' | 'isStorage' | 'deploys'> {
   readonly shared: Int32Array
   readonly share: number
 }
@@ -104,9 +106,18 @@ export function added(one: Report, other: Report): Report {
 }
 
 export async function runSeeds(work: Work): Promise<Report> {
-  const { first, count, canary, isFirstEnough, isStorage, threads } = work
+  const { first, count, canary, isFirstEnough, isStorage, deploys, threads } = work
   const shared = new Int32Array(new SharedArrayBuffer(8))
-  const data: ThreadData = { first, count, canary, isFirstEnough, isStorage, shared, share }
+  const data: ThreadData = {
+    first,
+    count,
+    canary,
+    isFirstEnough,
+    isStorage,
+    deploys,
+    shared,
+    share,
+  }
   let report = nothing
   const timer = setTimeout(() => Atomics.store(shared, 1, 1), (work.seconds ?? 86_400) * 1_000)
   const runThread = async () => {
