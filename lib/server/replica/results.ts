@@ -31,6 +31,8 @@ export class Results {
   isCompared = false
   /** Covers the effects of all frames since `restart`. */
   total = 0
+  /** Gives `hotpair replay` the value behind each digest. It is called inside frames. */
+  onAdd: ((result: Result, value: string | Uint8Array) => void) | undefined
   #peerNames: ReadonlySet<string> | undefined
   #effects: Result[] = []
   #others: Result[] = []
@@ -70,7 +72,9 @@ export class Results {
     const seed = isCall ? 0 : hashText(1, name)
     const digest = typeof value === 'string' ? hashText(seed, value) : hashBytes(seed, value)
     if (isEffect) this.total = mix(this.total, digest)
-    ;(isEffect ? this.#effects : this.#others).push({ kind, name, digest })
+    const result = { kind, name, digest }
+    ;(isEffect ? this.#effects : this.#others).push(result)
+    this.onAdd?.(result, value)
   }
 }
 
