@@ -43,6 +43,31 @@ export async function backUp(
   onProgress: OnProgress,
 ): Promise<Contents> {
   const { disk } = place
+  try {
+    return await readLiveFolder(place, async (folder) => {
+      if (folder.isEmpty) {
+        throw new PairError('ERR_HOTPAIR_STORAGE', `${place.folder} holds no state to back up`)
+      }
+      const totalBytes = sizeOf(folder.chain) + (folder.snapshot?.bytes ?? 0)
+      const contents = await copy(place, folder.read(), temporary, (bytes) =>
+        onProgress(bytes, totalBytes),
+      )
+      check?.(contents)
+      await disk.rename(temporary, path)
+      await disk.sync(dirname(path))
+      return contents
+    })
+  } finally {
+    await disk.remove(temporary).catch(() => {})
+  }
+}
+
+/** Lets `read` see the files as they are now, although their member may be running. Takes no lock. */
+export async function readLiveFolder<Result>(
+  place: StoragePlace,
+  read: (folder: StorageFolder) => Promise<Result>,
+): Promise<Result> {
+  const { disk } = place
   const readers = new Map<string, FileReader>()
   // Open files stay readable after a compaction has removed them.
   const open = async (name: string) => {
@@ -51,20 +76,8 @@ export async function backUp(
     return { ...reader, close: async () => {} }
   }
   try {
-    const folder = await openFolder({ ...place, disk: { ...disk, open } }, attempts)
-    if (folder.isEmpty) {
-      throw new PairError('ERR_HOTPAIR_STORAGE', `${place.folder} holds no state to back up`)
-    }
-    const totalBytes = sizeOf(folder.chain) + (folder.snapshot?.bytes ?? 0)
-    const contents = await copy(place, folder.read(), temporary, (bytes) =>
-      onProgress(bytes, totalBytes),
-    )
-    check?.(contents)
-    await disk.rename(temporary, path)
-    await disk.sync(dirname(path))
-    return contents
+    return await read(await openFolder({ ...place, disk: { ...disk, open } }, attempts))
   } finally {
-    await disk.remove(temporary).catch(() => {})
     for (const reader of readers.values()) await reader.close()
   }
 }
