@@ -1,5 +1,9 @@
 /** The IPC messages between `Runner` and its run process. Each request gets one response. */
 
+import type { ErrorCode } from '../api/errors.js'
+import type { Settings } from '../wire/settings.js'
+import type { StorageEntry } from '../wire/storage-entries.js'
+import type { PlayedEntries } from './log-run.js'
 import type { Checkpoint, JournalMismatch, ReplayedOutput } from './player.js'
 
 /** The descriptor of the pipe to a run's watchdog thread. Descriptor 3 is the IPC channel. */
@@ -16,8 +20,18 @@ export interface OpenRequest {
   readonly checkpoint: Checkpoint | undefined
 }
 
+/** Instead of `open`, for a backup or storage folder. The parent reads it and sends the entries. */
+export interface OpenLogRequest {
+  readonly type: 'open-log'
+  readonly app: string
+  /** Those with which the snapshot was written. */
+  readonly settings: Settings
+}
+
 export type RunRequest =
   | OpenRequest
+  | OpenLogRequest
+  | { readonly type: 'play'; readonly entries: readonly StorageEntry[] }
   /** Replays up to and including position `to`. */
   | { readonly type: 'advance'; readonly to: number }
   | { readonly type: 'checkpoint' }
@@ -30,7 +44,10 @@ export type RunResponse =
   | { readonly type: 'checkpoint'; readonly checkpoint: Checkpoint }
   | { readonly type: 'no-checkpoint'; readonly reason: string }
   | { readonly type: 'details'; readonly details: FrameDetails }
-  | { readonly type: 'failed'; readonly reason: string }
+  | { readonly type: 'log-ready' }
+  | { readonly type: 'played'; readonly played: PlayedEntries }
+  /** The default `code` is `ERR_HOTPAIR_JOURNAL`. */
+  | { readonly type: 'failed'; readonly reason: string; readonly code?: ErrorCode }
 
 /** A run's status after `advance`. */
 export interface RunStatus {

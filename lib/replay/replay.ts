@@ -5,6 +5,7 @@
 
 import { PairError } from '../api/errors.js'
 import { type Millis, millis } from '../util/branded.js'
+import type { Settings } from '../wire/settings.js'
 import { compareJournals } from './compare-journals.js'
 import { JournalFile, type JournalSummary } from './journal-file.js'
 import {
@@ -106,17 +107,21 @@ async function replay(
 }
 
 function notesOn({ path, frames, playable, head }: JournalSummary): readonly string[] {
-  const notes: string[] = []
-  for (const name of runtimeVersions) {
-    const [recorded, current] = [head.settings[name], process.versions[name]]
-    if (recorded === current) continue
-    notes.push(`${path} was written with ${name} ${recorded}, but is replayed with ${current}`)
-  }
+  const notes = runtimeNotes(path, head.settings)
   if (playable !== frames) {
     const subject = `${frames - playable} of ${frames} frames of ${path}`
     notes.push(`${subject} were not replayed: the journal has no snapshot of the state before them`)
   }
   return notes
+}
+
+/** Names the runtime versions that are not those of the member which wrote `path`. */
+export function runtimeNotes(path: string, settings: Settings): string[] {
+  return runtimeVersions.flatMap((name) => {
+    const [recorded, current] = [settings[name], process.versions[name]]
+    if (recorded === current) return []
+    return [`${path} was written with ${name} ${recorded}, but is replayed with ${current}`]
+  })
 }
 
 function journalError(message: string): PairError {

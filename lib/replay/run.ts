@@ -1,17 +1,19 @@
 /**
- * The entry point of a run: a child process that replays a journal with one application, as
- * requested by its `Runner`. Its watchdog thread kills it if the parent disappears.
+ * The entry point of a run: a child process that replays a journal or a storage log with one
+ * application, as requested by its `Runner`. Its watchdog thread kills it if the parent disappears.
  */
 
 import { serialize } from 'node:v8'
 import { Worker } from 'node:worker_threads'
-import { PairError, reasonOf } from '../api/errors.js'
+import { isPairError, PairError, reasonOf } from '../api/errors.js'
 import { setTrap, shiftDate, type TrapHandle } from '../runtime/determinism-guard.js'
 import { type AppModule, loadAppModule } from '../service/app-module.js'
 import { JournalFile } from './journal-file.js'
+import { LogRun } from './log-run.js'
 import type {
   FrameDetails,
   NondeterministicCall,
+  OpenLogRequest,
   OpenRequest,
   RunRequest,
   RunResponse,
@@ -107,6 +109,7 @@ function trySerialize(value: unknown): Uint8Array | undefined {
 }
 
 let run: Run | undefined
+let logRun: LogRun | undefined
 
 async function open(request: OpenRequest): Promise<RunResponse> {
   if (request.shiftMs !== 0) shiftDate(request.shiftMs)
@@ -117,7 +120,25 @@ async function open(request: OpenRequest): Promise<RunResponse> {
   return { type: 'ready', migratesTo: run.migratesTo }
 }
 
+async function openLog({ app, settings }: OpenLogRequest): Promise<RunResponse> {
+  const guard = setTrap({
+    // If the member's guard threw, those exceptions are part of the logged results.
+    mode: settings['trap'] === 'throw' ? 'throw' : 'report',
+    report: ({ message }) => logRun?.noteNondeterminism(message),
+  })
+  logRun = new LogRun(await loadAppModule(app), settings, (frameNo) => {
+    progress.markFrame(frameNo)
+    guard.markFrame(frameNo)
+  })
+  return { type: 'log-ready' }
+}
+
 async function handle(request: RunRequest): Promise<RunResponse> {
+  if (request.type === 'open-log') return openLog(request)
+  if (request.type === 'play') {
+    if (logRun === undefined) throw new Error('no log is open')
+    return { type: 'played', played: logRun.play(request.entries) }
+  }
   if (request.type === 'open') return open(request)
   if (run === undefined) throw new Error('no journal is open')
   if (request.type === 'checkpoint') return run.checkpoint()
@@ -126,7 +147,12 @@ async function handle(request: RunRequest): Promise<RunResponse> {
 }
 
 process.on('message', (request: RunRequest) => {
-  const failed = (error: unknown): RunResponse => ({ type: 'failed', reason: reasonOf(error) })
+  const isLog = request.type === 'open-log' || request.type === 'play'
+  const failed = (error: unknown): RunResponse => ({
+    type: 'failed',
+    reason: reasonOf(error),
+    ...(isLog && isPairError(error) && { code: error.code }),
+  })
   void handle(request)
     .catch(failed)
     .then((response) => process.send?.(response))

@@ -5,8 +5,11 @@ import { Duplex } from 'node:stream'
 import { fileURLToPath } from 'node:url'
 import { PairError } from '../api/errors.js'
 import type { Millis } from '../util/branded.js'
+import type { StorageEntry } from '../wire/storage-entries.js'
+import type { PlayedEntries } from './log-run.js'
 import {
   type FrameDetails,
+  type OpenLogRequest,
   type OpenRequest,
   type RunRequest,
   type RunResponse,
@@ -16,7 +19,7 @@ import {
 import type { Checkpoint } from './player.js'
 import { ProgressTimeout } from './timeout.js'
 
-interface RunOptions extends Omit<OpenRequest, 'type'> {
+interface ProcessOptions {
   /** Seeds `Math.random` and V8's hash tables, which makes the run repeatable. */
   readonly seed: number
   /** Equal in both runs, as it is on both members. */
@@ -24,6 +27,8 @@ interface RunOptions extends Omit<OpenRequest, 'type'> {
   /** How long one frame, or any work outside a frame, may take. */
   readonly timeout: Millis
 }
+
+type RunOptions = ProcessOptions & Omit<OpenRequest, 'type'>
 
 const program = fileURLToPath(new URL('./run.js', import.meta.url))
 
@@ -36,7 +41,7 @@ export class Runner {
   readonly #timeoutMs: number
   #onResponse: (response: RunResponse) => void = () => {}
 
-  private constructor({ seed, timeZone, timeout }: RunOptions) {
+  private constructor({ seed, timeZone, timeout }: ProcessOptions) {
     const flags = [`--random-seed=${seed}`, `--hash-seed=${seed}`]
     this.#child = fork(program, {
       execArgv: [...process.execArgv, ...flags],
@@ -66,6 +71,22 @@ export class Runner {
     if (response.type !== 'ready') throw unexpected(response)
     runner.migratesTo = response.migratesTo
     return runner
+  }
+
+  /** Starts a run for a backup or storage folder. Rejects if the application cannot be loaded. */
+  static async openLog(options: ProcessOptions & Omit<OpenLogRequest, 'type'>): Promise<Runner> {
+    const { app, settings } = options
+    const runner = new Runner(options)
+    const response = await runner.#request({ type: 'open-log', app, settings })
+    if (response.type === 'log-ready') return runner
+    runner.kill()
+    throw unexpected(response)
+  }
+
+  async play(entries: readonly StorageEntry[]): Promise<PlayedEntries> {
+    const response = await this.#request({ type: 'play', entries })
+    if (response.type === 'played') return response.played
+    throw unexpected(response)
   }
 
   async advance(to: number): Promise<RunStatus> {
@@ -105,7 +126,7 @@ export class Runner {
     this.#timeout.stop()
     if (response.type !== 'failed') return response
     this.kill()
-    throw new PairError('ERR_HOTPAIR_JOURNAL', response.reason)
+    throw new PairError(response.code ?? 'ERR_HOTPAIR_JOURNAL', response.reason)
   }
 
   #timeoutMessage(frameNo: number): string {

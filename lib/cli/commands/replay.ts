@@ -1,12 +1,14 @@
 /**
  * `hotpair replay`: runs an application twice over a member's journal and reports the first frame
- * at which the runs differ (docs/REPLAY.md).
+ * at which the runs differ, or shows which results of a new version differ in a backup or storage
+ * folder (docs/REPLAY.md).
  */
 
 import { inspect } from 'node:util'
 import { ConfigError, isPairError } from '../../api/errors.js'
 import { count } from '../../operator/text/format.js'
 import { replayJournals } from '../../replay/replay.js'
+import { replayLog } from '../../replay/replay-log.js'
 import type {
   ComparedJournals,
   ReplayReport,
@@ -17,32 +19,40 @@ import type {
   ReportedOutcome,
   ReportedOutput,
 } from '../../replay/report.js'
+import { findStoredLog } from '../../replay/stored-log.js'
 import { millis } from '../../util/branded.js'
 import { printable } from '../../util/printable.js'
 import { commonFlags, integerFlag, parseFlags, parseOrExit } from '../args.js'
 import { printError, printJson } from '../output.js'
+import { logReportText } from '../replay/log-text.js'
 
-const usage = `usage: hotpair replay --app MODULE [--app MODULE] [OPTION...] JOURNAL [JOURNAL]
+const usage = `usage: hotpair replay --app MODULE [--app MODULE] [OPTION...] BACKUP|FOLDER
+       hotpair replay --app MODULE [--app MODULE] [OPTION...] JOURNAL [JOURNAL]
 
-Run an application twice over a journal, and report the first frame at which the runs differ from
+With a backup or a storage folder, run the logged calls through a new version, and show which replies
+and events differ from those that were given. With the former version as the first --app, also show
+the former replies, and compare queries and outputs. Nothing is written, and the member may be running.
+
+With a journal, run an application twice, and report the first frame at which the runs differ from
 each other or from the journal. Members write journals if they have the \`journal\` option. Two
 journals are first compared with each other, then replayed in turn until a difference is found.
 
 options:
-  --app MODULE  A module that exports \`app\`, and optionally \`appVersion\`. Repeat it to compare
-                two versions. Omit it to only compare two journals
+  --app MODULE  A module that exports a service or \`app\`, and optionally \`appVersion\`. Repeat it to
+                compare two versions, the former first. Omit it to only compare two journals
   --patience S  Timeout for one frame, in seconds (default: 30)
   --json        Print the report as one line of JSON
 
 examples:
-  hotpair replay --app app.js a.journal                # is the application deterministic?
-  hotpair replay --app app.js a.journal b.journal      # where did the members diverge?
-  hotpair replay --app old.js --app new.js a.journal   # what does the new version change?
+  hotpair replay --app new.js line-4.hotpair               # which replies would change?
+  hotpair replay --app old.js --app new.js /var/lib/line-4 # from what to what?
+  hotpair replay --app app.js a.journal                    # is the application deterministic?
+  hotpair replay --app app.js a.journal b.journal          # where did the members diverge?
 
 exit codes:
   0  no difference was found
-  1  a difference was found
-  2  invalid arguments, or an unusable journal or application`
+  1  a difference was found, or the new version cannot use the stored state
+  2  invalid arguments, or an unusable file, folder or application`
 
 const matchLines = {
   'outputs and state': 'Both runs match the journal in outputs and state.',
@@ -53,9 +63,9 @@ export async function replayCommand(args: readonly string[]): Promise<void> {
   const options = parseOrExit(() => parseOptions(args), usage)
   if (options === 'help') return console.log(usage)
   try {
-    const report = await replayJournals(options.journals, options.apps, options.frameTimeout)
+    const { report, text } = await replay(options)
     if (options.isJson) printJson(report)
-    else console.log(replayText(report))
+    else console.log(text)
     process.exitCode = report.isEqual ? 0 : 1
   } catch (error) {
     // An unexpected error is a bug, so it keeps its stack. Code 1 is reserved for a difference.
@@ -64,30 +74,43 @@ export async function replayCommand(args: readonly string[]): Promise<void> {
   }
 }
 
+async function replay({ paths, apps, frameTimeout }: Options) {
+  const stored = await findStoredLog(paths)
+  if (stored === undefined) {
+    const report = await replayJournals(paths, apps, frameTimeout)
+    return { report, text: replayText(report) }
+  }
+  const report = await replayLog(stored, apps, frameTimeout)
+  return { report, text: logReportText(report) }
+}
+
+type Options = Exclude<ReturnType<typeof parseOptions>, 'help'>
+
 function parseOptions(args: readonly string[]) {
   const options = {
     app: { type: 'string', multiple: true },
     patience: { type: 'string' },
     ...commonFlags,
   } as const
-  const { values, positionals: journals } = parseFlags({
+  const { values, positionals: paths } = parseFlags({
     args: [...args],
     options,
     allowPositionals: true,
   })
   const { app: apps = [], json: isJson } = values
   if (values.help) return 'help'
-  if (journals.length < 1 || journals.length > 2) {
-    throw new ConfigError('journal', `expected one or two journals, got ${journals.length}`)
+  if (paths.length < 1 || paths.length > 2) {
+    const text = `expected one or two journals, got ${paths.length}; or pass one backup or storage folder`
+    throw new ConfigError('journal', text)
   }
   if (apps.length > 2) {
     throw new ConfigError('--app', `expected --app at most twice, got ${apps.length}`)
   }
-  if (apps.length === 0 && journals.length === 1) {
+  if (apps.length === 0 && paths.length === 1) {
     throw new ConfigError('--app', 'missing --app MODULE')
   }
   const seconds = integerFlag('--patience', values.patience, { default: 30, min: 1, max: 999_999 })
-  return { apps, journals, isJson, frameTimeout: millis(seconds * 1_000) }
+  return { apps, paths, isJson, frameTimeout: millis(seconds * 1_000) }
 }
 
 /** The report in paragraphs: what was compared, the first difference, and its likely cause. */
