@@ -65,6 +65,8 @@ export interface JournalMismatch {
   readonly since: number
 }
 
+const regionPageBytes = 65_536
+
 /**
  * An outbox that only computes digests. It is plain TypeScript, so that a journal can be replayed
  * on a platform without the addon.
@@ -256,7 +258,8 @@ export class Player<State> {
 
 /** Zero-filled memory for a shared state, in place of the addon's region. */
 export function allocateMemory(bytes: number): StateMemory {
-  const buffer = new ArrayBuffer(bytes)
+  // A stored snapshot holds all of a member's region, which is a whole number of pages.
+  const buffer = new ArrayBuffer(Math.ceil(bytes / regionPageBytes) * regionPageBytes)
   return {
     buffer,
     digest() {

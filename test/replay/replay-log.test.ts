@@ -6,7 +6,9 @@ import { fileURLToPath } from 'node:url'
 import { gzipSync } from 'node:zlib'
 import t from 'tap'
 import { logReportText } from '#lib/cli/replay/log-text.js'
+import { openRegion } from '#lib/native/region.js'
 import { LogRun } from '#lib/replay/log-run.js'
+import { allocateMemory } from '#lib/replay/player.js'
 import { compareRuns, type LogReport } from '#lib/replay/replay-log.js'
 import { findStoredLog, type OpenLog, readStoredLog } from '#lib/replay/stored-log.js'
 import { loadAppModule } from '#lib/service/app-module.js'
@@ -130,6 +132,14 @@ export const app = { ...base, process: (state, frame, ctx) => {
   const [stored, former] = [`${kept}storage-1`, fileURLToPath(ledger)]
   t.ok((await replay(stored, former)).isEqual)
   t.match(differing(await replay(stored, former, louder)), [/^output default/])
+})
+
+t.test('the memory for a shared state takes all pages of a stored region', async (t) => {
+  for (const bytes of [4, 65_536, 65_537]) {
+    const region = openRegion({ bytes, key: new Uint8Array(16) })
+    t.equal(allocateMemory(bytes).buffer.byteLength, region.buffer.byteLength)
+    region.close()
+  }
 })
 
 t.test('a torn tail and a compaction meanwhile do no harm', async (t) => {
