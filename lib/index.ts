@@ -70,6 +70,7 @@ export type {
 } from './api/options.js'
 export type { Problem, ProblemKind } from './api/problems.js'
 export type {
+  Agreement,
   BeatStatistics,
   Compared,
   Histogram,

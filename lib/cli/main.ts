@@ -58,7 +58,7 @@ const commands: Readonly<Record<string, Command>> = {
     load: async () => (await import('./commands/record.js')).recordCommand,
   },
   replay: {
-    summary: 'Replay a journal to find nondeterminism',
+    summary: 'Replay a journal, a backup or a storage folder',
     load: async () => (await import('./commands/replay.js')).replayCommand,
   },
   unit: {

@@ -234,7 +234,7 @@ function rejectDuringReplay(): void {
   if (process.env['HOTPAIR_REPLAY'] === undefined) return
   throw new ConfigError(
     'app',
-    'this process replays a journal (HOTPAIR_REPLAY is set) and opens no member: ' +
+    'this process replays a journal or a log (HOTPAIR_REPLAY is set) and opens no member: ' +
       'export app from a module that does not call openMember',
   )
 }

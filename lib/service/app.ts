@@ -110,8 +110,8 @@ export function appOf<State>(
   }
 }
 
-/** Every version of a service has a state of this shape. */
 function partsOf(data: unknown): ServiceState<never> {
+  // Every version of a service has a state of this shape.
   return data as ServiceState<never>
 }
 

@@ -55,14 +55,15 @@ t.test('a pair is upgraded without a stop, and compared on the way', async (t) =
   )
   await first.receive(Buffer.from('two'))
   await first.receive(Buffer.from('3'))
-  t.same(first.status().mixed, { versions: { appVersion: '2' }, compared: undefined })
+  const noDifference = { compared: undefined, awaitsHandover: false, missingCommands: [] }
+  t.same(first.status().mixed, { versions: { appVersion: '2' }, ...noDifference })
   const isCompared = () => second.status().mixed?.compared?.alike === 1
   await eventually(isCompared, 'what both say is compared')
   t.same(second.status().mixed?.compared, { alike: 1, otherwise: 1, firstOtherwise: 2 })
   const faults = [...collect(first, 'fault'), ...collect(second, 'fault')]
 
   await soon(first.switchover(), 'the switchover to version 2')
-  t.same(second.status().mixed, { versions: { appVersion: '1' }, compared: undefined })
+  t.same(second.status().mixed, { versions: { appVersion: '1' }, ...noDifference })
   await second.receive(Buffer.from('three'))
   t.equal(second.mode, 'paired', 'the former version follows')
   await soon(second.switchover(), 'and is given it back')

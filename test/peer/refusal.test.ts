@@ -63,12 +63,13 @@ for (const [name, both] of [
   ['with a secret', withSecret],
 ] as const) {
   t.test(`${name}: settings that differ are named key by key on both sides, once`, async (t) => {
-    const a = { settings: { heartbeatMs: '100', node: '20.1.0', tz: 'UTC' } }
-    const b = { settings: { heartbeatMs: '50', node: '20.1.0' } }
+    const a = { settings: { links: '1', node: '20.1.0', timeZone: 'UTC' } }
+    const b = { settings: { links: '2', node: '20.1.0' } }
     const pair = await openPair(t, { both, a, b })
     const wanted = {
       code: 'ERR_HOTPAIR_PEER_SETTINGS',
-      message: 'heartbeatMs is "100" on a and "50" on b; tz is "UTC" on a and not set on b',
+      message:
+        /^links is "1" on a and "2" on b \(.+\); timeZone is "UTC" on a and not set on b \(.*TZ.*\)$/,
     }
     t.match(await pair.a.untilRefused(), { ...wanted, address: '127.0.0.1' })
     t.match(await pair.b.untilRefused(), { ...wanted, address: `127.0.0.1:${pair.a.port}` })
@@ -82,7 +83,7 @@ for (const [name, both] of [
     const { a, b } = await openPair(t, { both, b: { protocol: { newest: 9, oldest: 8 } } })
     const wanted = {
       code: 'ERR_HOTPAIR_PEER_VERSION',
-      message: /"a" supports 1 to 2.*"b" supports 8 to 9/,
+      message: /"a" supports 1 to 3.*"b" supports 8 to 9/,
     }
     t.match(await a.untilRefused(), wanted)
     t.match(await b.untilRefused(), wanted)
@@ -92,7 +93,7 @@ for (const [name, both] of [
 
   t.test(`${name}: a later version that still understands ours is let in`, async (t) => {
     const { a } = await openPair(t, { both, b: { protocol: { newest: 9, oldest: 1 } } })
-    t.equal((await a.untilUp()).hello.protocol, 2)
+    t.equal((await a.untilUp()).hello.protocol, 3)
   })
 
   t.test(`${name}: a second member of the same name is refused on both sides`, async (t) => {

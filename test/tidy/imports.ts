@@ -133,12 +133,14 @@ const table: Readonly<Record<string, Allowed>> = {
       'calls',
       'client',
       'config',
+      'member/client-access',
       'member/member',
       'runtime/clock',
       'server/replica/application',
+      'wire/limits',
     ],
-    types: ['ports'],
-    packages: /^node:(crypto|https?|net|path|tls|url)$/,
+    types: ['ports', 'server/server', 'wire/upgrade-messages'],
+    packages: /^node:(crypto|fs|https?|net|path|tls|url)$/,
   },
   testing: {
     values: ['sim', 'config', 'server', 'calls', 'client', 'service'],
@@ -147,7 +149,11 @@ const table: Readonly<Record<string, Allowed>> = {
   },
   replay: {
     values: [
+      'calls/codec',
+      'calls/messages',
+      'service/app',
       'service/app-module',
+      'service/definition',
       'runtime/clock',
       'runtime/determinism-guard',
       'native',
@@ -156,7 +162,8 @@ const table: Readonly<Record<string, Allowed>> = {
       'wire',
     ],
     types: ['ports', 'member/storage'],
-    packages: /^node:(child_process|fs|inspector|net|os|path|stream|url|util|v8|worker_threads)$/,
+    packages:
+      /^node:(buffer|child_process|fs|fs\/promises|inspector|net|os|path|stream|url|util|v8|worker_threads)$/,
   },
   // `cli/main` is started as the unit process; the warm-up runs `sim`.
   member: {

@@ -111,7 +111,7 @@ t.test('a hello with a fault in one field is none', async (t) => {
 })
 
 t.test('a later version may append, and is still understood', async (t) => {
-  const later = helloOf({ protocol: 3 })
+  const later = helloOf({ protocol: 4 })
   t.strictSame(decodeHello(Buffer.concat([bodyOf(encodeHello(later)), Uint8Array.of(0)])), later)
 })
 
@@ -144,7 +144,7 @@ t.test('a key that means something to JavaScript is a key like any other', async
   const back = decodeHello(bodyOf(encodeHello(helloOf({ settings }))))
   t.strictSame(Object.entries(back?.settings ?? {}), [['__proto__', '1']])
   t.match(checkCompatibility(helloOf({ settings }), helloOf({ member: 'b', settings: {} })), {
-    message: '__proto__ is "1" on a and not set on b',
+    message: '__proto__ is "1" on a and not set on b (configure the same on both)',
   })
 })
 
@@ -193,7 +193,7 @@ t.test('each incompatibility has its code, and the same one on both members', as
     [
       { ...b, settings: { heartbeatMs: '200', node: '20.1.0', tz: 'UTC' } },
       'ERR_HOTPAIR_PEER_SETTINGS',
-      /^heartbeatMs is "100" on a and "200" on b; tz is not set on a and "UTC" on b$/,
+      /^heartbeatMs is "100" on a and "200" on b \(upgrade hotpair.*\); tz is not set on a and "UTC" on b \(.+\)$/,
     ],
   ]
   for (const [other, code, message] of cases) {
@@ -208,13 +208,14 @@ t.test('each incompatibility has its code, and the same one on both members', as
 t.test('certificates are shown where one member requires them or both have some', async (t) => {
   const having = (member: 'a' | 'b', mode?: string): Hello =>
     helloOf({ member, settings: mode ? certificateSetting(mode === 'required') : {} })
+  const remedy = 'set certificate.isRequired to false until both have a certificate'
   const rows: [string | undefined, string | undefined, boolean | string][] = [
     [undefined, undefined, false],
     ['offered', undefined, false],
     ['offered', 'offered', true],
     ['offered', 'required', true],
     ['required', 'required', true],
-    ['required', undefined, 'certificate is "required" on a and not set on b'],
+    ['required', undefined, `certificate is "required" on a and not set on b (${remedy})`],
   ]
   for (const [ofA, ofB, wanted] of rows) {
     const [a, b] = [having('a', ofA), having('b', ofB)]
@@ -295,12 +296,30 @@ t.test('versions may differ where one application can migrate, and nothing else 
   const refusal = (one: Hello['settings'], other: Hello['settings']) => {
     return checkCompatibility(helloOf({ settings: one }), helloOf({ member: 'b', settings: other }))
   }
-  t.match(refusal(a, b)?.message, 'appVersion is "1" on a and "2" on b; node is')
+  t.match(
+    refusal(a, b)?.message,
+    /^appVersion is "1" on a and "2" on b \(define migrate.*; node is/,
+  )
   t.equal(refusal({ ...a, ...migrateSetting }, b), undefined)
   t.equal(refusal(a, { ...b, ...migrateSetting }), undefined)
   const slower = { ...b, ...migrateSetting, heartbeatMs: '200' }
-  t.equal(refusal(a, slower)?.message, 'heartbeatMs is "100" on a and "200" on b')
+  t.match(refusal(a, slower)?.message, /^heartbeatMs is "100" on a and "200" on b \([^;]+\)$/)
 })
+
+t.test(
+  'from protocol 3 on, timing, Node.js and the witness may differ, but not etcd',
+  async (t) => {
+    const refusal = (one, other) =>
+      checkCompatibility(
+        helloOf({ protocol: 3, settings: one }),
+        helloOf({ protocol: 3, member: 'b', settings: other }),
+      )
+    const a = { node: '20.1.0', heartbeatMs: '100', inFlight: '8', arbiter: 'none' }
+    t.equal(refusal(a, { node: '22.2.0', heartbeatMs: '50', arbiter: 'witness w:1' }), undefined)
+    t.match(refusal(a, { ...a, arbiter: 'etcd e:1' })?.message, /^arbiter is .*a stop of both\)$/)
+    t.match(refusal(a, { ...a, appVersion: '2' })?.message, /^appVersion is .*define migrate/)
+  },
+)
 
 t.test('an observer is compatible, and is recognized by its hello', async (t) => {
   const other = helloOf({ member: 'b' })

@@ -13,6 +13,8 @@ import { maxSourceNameBytes } from '#lib/wire/limits.js'
 import { frameKinds } from '#lib/wire/message.js'
 import { maxU48, PacketWriter, packetHeaderBytes } from '#lib/wire/packet.js'
 import {
+  decodeResults,
+  encodeResults,
   findLastMark,
   type InputEntry,
   type MarkEntry,
@@ -220,4 +222,11 @@ t.test('the last intact mark is found behind damage', async (t) => {
   t.strictSame(find(join([bytes, copy])), newer, 'a copy inside an input is no mark')
   t.equal(find(first), undefined, 'there is none')
   t.equal(findLastMark(blockOf(mark).subarray(1), mark.at + 1, crc32c), undefined, 'a cut header')
+})
+
+t.test('the digests of results have fixed bytes', async (t) => {
+  const frames = [[1, 0xffff_ffff], []]
+  const bytes = Buffer.from('070000000000 0200 02 01000000 ffffffff 00'.replaceAll(' ', ''), 'hex')
+  t.same(encodeResults(7, frames), bytes)
+  t.strictSame(decodeResults(bytes), { first: 7, frames })
 })

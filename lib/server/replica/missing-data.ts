@@ -74,6 +74,7 @@ function kindOf(value: unknown): Kind {
   if (!isObject(value)) return 'primitive'
   if (types.isProxy(value)) return 'other'
   if (ArrayBuffer.isView(value) || types.isArrayBuffer(value)) return 'binary'
+  if (types.isDate(value)) return 'date'
   return kinds.get(Object.getPrototypeOf(value)) ?? 'other'
 }
 
@@ -83,7 +84,6 @@ const kinds = new Map<object | null, Kind>([
   [Array.prototype, 'array'],
   [Map.prototype, 'map'],
   [Set.prototype, 'set'],
-  [Date.prototype, 'date'],
 ])
 
 /** Compares two values, apart from their children. */

@@ -41,6 +41,9 @@ const maxGapTicks = 600
 /** Between two checks that the files are still there. */
 const checkEveryMs = millis(500)
 
+/** The former code can still recover after these. */
+const otherCodeErrors = ['ERR_HOTPAIR_RESULTS_DIFFER', 'ERR_HOTPAIR_STORAGE_VERSION']
+
 interface StorageContext<State> {
   readonly options: ServerOptions<State>
   readonly events: ServerEvents
@@ -263,7 +266,10 @@ export class Storage<State> {
     const recovery = this.#recovery
     const found = await this.folder.lastMark().catch(() => undefined)
     const mark = found && { ...found, ...this.folder.validClaims(found) }
-    const { epoch = 0, frameEpoch = maxU48, frames = maxU48, isComplete = false } = mark ?? {}
+    const { epoch = 0, frames = maxU48, isComplete = false } = mark ?? {}
+    // A peer with other code may have the frames that this member answered alone, but other results.
+    const isIrreplaceable = mark?.isSolo && otherCodeErrors.includes(error.code)
+    const frameEpoch = mark === undefined || isIrreplaceable ? maxU48 : mark.frameEpoch
     const end = { epoch: epochOf(epoch), frameEpoch: epochOf(frameEpoch), frames, isComplete }
     const stored = { kind: 'unusable', ...end, isSalvageable } as const
     await new Promise<void>((proceed) => {

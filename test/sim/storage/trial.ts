@@ -15,6 +15,7 @@ import { Faults } from './faults.js'
 import { ids, type Settings, World } from './world.js'
 
 const roundsPerSeed = 8
+const roundsWithDeployments = 4
 
 /** Faults that the injected ones cause. */
 const expectedCodes = new Set(
@@ -32,7 +33,7 @@ function settingsOf(seed: number, deploys: boolean): Partial<Settings> {
     seed,
     deploys,
     sync: dice.oneOf('interval', 'always'),
-    kind: dice.oneOf('service', 'service', 'service', 'plain', 'shared', 'converted'),
+    kind: dice.oneOf(...Array(deploys ? 12 : 3).fill('service'), 'plain', 'shared', 'converted'),
     isTight: dice.oneOf(false, false, true),
     hasArbiter: dice.oneOf(false, true, true),
     pushesChanges: dice.oneOf(false, true),
@@ -74,7 +75,8 @@ export class StorageTrial {
     // A source that the state does not know may start at any number, which would hide a loss.
     await world.until(() => pair.isPaired && judge.acceptedCount > 2)
     await world.run(300)
-    for (let round = 0; round < roundsPerSeed && judge.violations.length === 0; round += 1) {
+    const rounds = world.settings.deploys ? roundsWithDeployments : roundsPerSeed
+    for (let round = 0; round < rounds && judge.violations.length === 0; round += 1) {
       await world.run(this.#dice.upTo(5, 50, 300))
       faults += await this.#round()
       await world.until(() => this.#faults.areOver, 60_000)
@@ -92,7 +94,7 @@ export class StorageTrial {
   /** Resolves with the number of faults. */
   async #round(): Promise<number> {
     const faults = this.#faults
-    if (this.world.settings.deploys && this.#dice.oneOf(false, true)) {
+    if (this.world.settings.deploys && this.#dice.oneOf(false, true, true, true)) {
       return (await this.#untilSound()) ? this.#deployments.deploy() : 0
     }
     const kind = this.#dice.oneOf(

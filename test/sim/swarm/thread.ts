@@ -18,7 +18,7 @@ Error.stackTraceLimit = 0
 
 /** What every seed must have. */
 const atLeast = isStorage
-  ? { virtualMs: 1_000, frames: 10, faults: 5 }
+  ? { virtualMs: 1_000, frames: 10, faults: deploys ? 3 : 5 }
   : { virtualMs: 60_000, frames: 1_000, faults: 5 }
 
 for (;;) {

@@ -1,0 +1,181 @@
+/** The rules of a deployment (docs/UPGRADING.md), one scenario each. */
+
+import t from 'tap'
+import { ids, World } from './world.js'
+
+t.setTimeout(300_000)
+
+const differs = 'ERR_HOTPAIR_RESULTS_DIFFER'
+const deployed = { kind: 'service', sync: 'always', hasArbiter: true, deploys: true, paceMs: 30 }
+
+/** A pair under load, in which `a` is the primary. */
+async function running(settings = {}) {
+  const world = new World({ ...deployed, ...settings })
+  world.start(...ids)
+  await world.until(() => world.pair.isPaired)
+  if (world.pair.primary.id === 'b') world.pair.primary.switchover(1_000)
+  await world.until(() => world.pair.isPaired && world.pair.primary.id === 'a')
+  await world.run(300)
+  return world
+}
+
+async function restart(world, id, release, overrides = {}) {
+  await world.close(id)
+  world.install(id, release)
+  world.overrides[id] = overrides
+  world.start(id)
+  await world.run(700)
+}
+
+const faultsOf = (world, code) => world.faults.filter(({ error }) => error.code === code)
+
+async function assertClean(t, world) {
+  await world.finish()
+  t.same([world.judge.violations, world.judge.newHistories], [[], 0])
+}
+
+for (const release of ['refactored', 'renamed', 'migrated']) {
+  t.test(`a ${release} service with the same answers is in sync, and takes over`, async (t) => {
+    const world = await running()
+    await restart(world, 'b', release)
+    t.ok(world.pair.isPaired)
+    t.ok(world.pair.member('b').server.standby.resultCheck.compared.alike > 0)
+    world.kill('a')
+    t.ok(await world.until(() => world.pair.primary?.id === 'b'))
+    world.start('a')
+    await assertClean(t, world)
+    t.same(faultsOf(world, differs), [])
+  })
+}
+
+t.test('a standby that answers differently says where, and waits without copying', async (t) => {
+  const world = await running()
+  await restart(world, 'b', 'fee-always')
+  const { snapshotsSent } = world
+  await world.run(2_000)
+  t.match(faultsOf(world, differs), [{ id: 'b', error: { message: /command "append"/ } }])
+  t.equal(faultsOf(world, differs).length, 1)
+  t.same([world.pair.member('b').role, world.snapshotsSent], ['loading', snapshotsSent])
+  world.pair.primary.switchover(2_000)
+  t.ok(await world.until(() => world.pair.primary?.id === 'b'), 'a switchover copies the state')
+  await restart(world, 'a', 'fee-always')
+  await assertClean(t, world)
+})
+
+t.test('a closing primary hands over to other code, and back', async (t) => {
+  const world = await running()
+  await restart(world, 'b', 'fee-migrated')
+  await restart(world, 'a', 'first')
+  t.equal(world.pair.primary.id, 'b')
+  await restart(world, 'b', 'first')
+  t.equal(world.pair.primary.id, 'a')
+  await assertClean(t, world)
+})
+
+for (const hasArbiter of [false, true]) {
+  t.test(`a crash does not promote a standby that differs (arbiter: ${hasArbiter})`, async (t) => {
+    const world = await running({ hasArbiter })
+    await restart(world, 'b', 'fee-always')
+    world.kill('a')
+    await world.run(2_000)
+    t.equal(world.pair.primary, undefined)
+    world.start('a')
+    t.ok(await world.until(() => world.pair.primary?.id === 'a'), 'the former code continues')
+    await restart(world, 'a', 'fee-always')
+    await assertClean(t, world)
+  })
+}
+
+t.test('nor does it once the crashed primary has the new code too', async (t) => {
+  const world = await running()
+  await world.close('b')
+  world.install('b', 'fee-always')
+  // The difference comes while `b` catches up, so `a` answers that call alone, and `b` has it.
+  world.isFeeding = false
+  world.pause('a', 200, 'block')
+  world.start('b')
+  await world.run(150)
+  world.disks.b.fault = 'stalled'
+  await world.until(() => world.pair.member('b').state.phase === 'catching-up')
+  world.isFeeding = true
+  t.ok(await world.until(() => faultsOf(world, differs).length > 0))
+  world.isFeeding = false
+  await world.run(50)
+  world.kill('a')
+  world.disks.b.fault = undefined
+  world.install('a', 'fee-always')
+  world.start('a')
+  await world.run(2_000)
+  t.equal(world.pair.primary, undefined)
+  await restart(world, 'a', 'first')
+  await restart(world, 'a', 'fee-always')
+  await assertClean(t, world)
+})
+
+async function crashedAndChanged() {
+  const world = await running()
+  for (const id of ids) world.cutPower(id)
+  for (const id of ids) world.install(id, 'fee-always')
+  world.start(...ids)
+  await world.run(1_500)
+  return world
+}
+
+t.test('a replay that differs stops, and the former code recovers everything', async (t) => {
+  const world = await crashedAndChanged()
+  t.equal(world.pair.primary, undefined)
+  t.match(faultsOf(world, differs)[0].error.message, /command "append".*former code/)
+  await world.close(...ids)
+  for (const id of ids) world.install(id, 'first')
+  world.start(...ids)
+  await assertClean(t, world)
+})
+
+t.test('an operator can accept such a replay, under a new history', async (t) => {
+  const world = await crashedAndChanged()
+  world.force('a')
+  t.ok(await world.until(() => world.pair.isPaired))
+  t.equal(world.judge.newHistories, 1)
+  t.equal(faultsOf(world, 'ERR_HOTPAIR_STORAGE_LOSS').length, 1)
+})
+
+t.test('members with different settings use the safer values until both match', async (t) => {
+  const world = await running()
+  const next = { heartbeatMs: 10, windowMs: 60, inFlight: 32, timers: 5_000 }
+  const agreed = () => world.pair.members.map(({ server }) => server.agreement)
+  await restart(world, 'b', 'first', next)
+  const safer = { heartbeatMs: 10, windowMs: 100, inFlight: 8 }
+  t.ok(world.pair.isPaired)
+  t.match(agreed(), [safer, safer])
+  await restart(world, 'a', 'first', next)
+  t.match(agreed(), [next, next])
+  for (const id of ids) world.cutPower(id)
+  world.start(...ids)
+  await assertClean(t, world)
+})
+
+t.test('an application without migrate pairs across versions of Node.js', async (t) => {
+  const world = await running({ kind: 'plain' })
+  await restart(world, 'b', 'first', { node: '24' })
+  t.ok(world.pair.isPaired)
+  t.equal(world.pair.member('b').server.versions.match, 'compared')
+  await restart(world, 'a', 'first', { node: '24' })
+  await assertClean(t, world)
+})
+
+for (const hasArbiter of [false, true]) {
+  t.test(`a witness is ${hasArbiter ? 'moved' : 'added'} by one restart`, async (t) => {
+    const world = await running({ hasArbiter })
+    await restart(world, 'b', 'first', { arbiter: 'witness 2' })
+    t.ok(world.pair.isPaired)
+    t.equal(world.pair.primary.arbiter, 'witness 2')
+    for (const id of ids) world.arbiter?.cut(id, true)
+    for (const id of ids) world.pair.cutFrom(id)
+    await world.run(1_000)
+    t.equal(world.pair.members.filter(({ mode }) => mode === 'solo').length, 1, 'no split brain')
+    for (const id of ids) world.pair.heal(id)
+    await world.until(() => world.pair.isPaired)
+    await restart(world, 'a', 'first', { arbiter: 'witness 2' })
+    await assertClean(t, world)
+  })
+}
