@@ -14,7 +14,13 @@ export interface Load {
   /** Sends what is due. */
   feed(): void
   /** A member has become primary with `inputs`. */
-  onPromotion(inputs: () => readonly string[], isNewHistory: boolean): void
+  onPromotion(
+    inputs: () => readonly string[],
+    isNewHistory: boolean,
+    altered: readonly string[],
+  ): void
+  /** The answered inputs that have another result in `state`. */
+  alteredIn?(state: State): readonly string[]
   /** What is wrong with the clients' records, given the final state and its inputs. */
   check(inputs: readonly string[], state: State): readonly string[]
 }
@@ -123,7 +129,7 @@ export class ServiceClients implements Load {
     }
   }
 
-  onPromotion(inputs: () => readonly string[], isNewHistory: boolean): void {
+  onPromotion(inputs: () => readonly string[], isNewHistory: boolean, altered): void {
     if (!isNewHistory) return
     this.#hasLostState = true
     const ids = inputs()
@@ -131,20 +137,28 @@ export class ServiceClients implements Load {
     const kept = answered.filter(({ id, value }) => id !== undefined && ids[value - 1] === id)
     const length = Math.max(0, ...kept.map(({ value }) => value))
     for (const operation of answered) {
-      if (operation.value > length) Object.assign(operation, { value: undefined, code: 'lost' })
+      if (operation.value > length || altered.includes(operation.id))
+        Object.assign(operation, { value: undefined, code: 'lost' })
     }
   }
 
-  check(inputs: readonly string[], { fees = '' }): readonly string[] {
+  check(inputs: readonly string[], state: State): readonly string[] {
     const mayFail = this.#world.settings.isTight || this.#hasLostState
     const found = violations(this.#records.operations, inputs, { mayFail })
-    for (const { id, value } of this.#records.operations) {
-      const [answered, charged] = [this.#fees.get(id), Number(fees[value - 1] ?? 0)]
-      if (answered === undefined || value === undefined || answered === charged) continue
-      found.push(`${id} was answered with a fee of ${answered}, but the state has ${charged}`)
-    }
+    found.push(...this.alteredIn(state).map((id) => `the state disagrees with the answer to ${id}`))
     if (this.#hasLostState || this.#events.join() === inputs.join()) return found
     return [...found, 'the subscriber did not get each event once, in order']
+  }
+
+  alteredIn(state): readonly string[] {
+    const chargedAt = (position: number) => Number(state.fees?.[position - 1] ?? 0)
+    const inputs = this.#world.judge.inputsOf(state)
+    return this.#records.operations
+      .filter(
+        ({ id, value }) => value !== undefined && id !== undefined && inputs[value - 1] === id,
+      )
+      .filter(({ id, value }) => this.#fees.get(id) !== chargedAt(value))
+      .map(({ id }) => id)
   }
 
   async #call(client, isQuery: boolean, timeoutMs: number | undefined, hasKey: boolean) {

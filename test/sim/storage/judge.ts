@@ -23,6 +23,8 @@ interface Promotion {
   readonly state: Link
   readonly history: string
   readonly cause: string
+  /** Inputs that are in the state with another result than their answer. They count as lost. */
+  readonly altered: readonly string[]
 }
 
 const keyOf = ({ count, hash }: Link) => `${count}:${hash}`
@@ -125,8 +127,8 @@ export class Judge {
   }
 
   /** Returns whether a new history has begun. */
-  becamePrimary({ name, state, history, cause }: Promotion): boolean {
-    const held = new Set(this.inputsOf(state))
+  becamePrimary({ name, state, history, cause, altered }: Promotion): boolean {
+    const held = new Set(this.inputsOf(state).filter((input) => !altered.includes(input)))
     const lost = [...this.#accepted].filter(([input]) => !held.has(input))
     const isNew = this.#history !== undefined && history !== this.#history
     for (const [input, acceptance] of lost) {

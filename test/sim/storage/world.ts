@@ -442,7 +442,9 @@ export class World {
     this.promotions += 1
     this.lastPrimary = id
     this.onPromotion(member)
-    const isNew = this.judge.becamePrimary({ name, state, history, cause })
-    for (const load of this.#loads) load.onPromotion(() => this.judge.inputsOf(state), isNew)
+    const altered = this.#loads.flatMap((load) => load.alteredIn?.(state) ?? [])
+    const isNew = this.judge.becamePrimary({ name, state, history, cause, altered })
+    for (const load of this.#loads)
+      load.onPromotion(() => this.judge.inputsOf(state), isNew, altered)
   }
 }
