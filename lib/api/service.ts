@@ -42,7 +42,7 @@ export interface BrokerMessage {
 /** A replicated state with the functions that clients may call (docs/SERVICES.md). */
 export interface Service<State, Commands, Queries>
   extends Partial<Omit<AppHooks<NoInfer<State>>, 'process'>> {
-  /** Returns the initial state of a new history. Called on one member only. */
+  /** Returns the initial state of a new history. Changed code also calls it to check a state. */
   readonly init: () => State
   /**
    * The version of the state's format, up to 200 characters, and the default of `appVersion`. Change

@@ -112,6 +112,7 @@ export class Server<State> implements ServerPort {
       options.storage &&
       new Storage({ options, events, replica, soloLog }, options.storage, {
         backlog: () => this.standby.backlog,
+        matched: () => this.standby.resultCheck.matched,
         finishBacklog: () => this.standby.finishAfterClose(),
         changed: () => this.#onStorageChange(),
       })
@@ -442,6 +443,7 @@ export class Server<State> implements ServerPort {
   /** See `MixedStatus.awaitsHandover`. */
   get awaitsHandover(): boolean {
     const { versions, standby, replicator } = this
+    if (versions.hasObserver) return false
     if (this.isPrimary) return replicator.isFollowerWaiting && !versions.migrationError
     const isWaiting = standby.resultCheck.difference !== undefined && this.#link !== undefined
     return isWaiting && versions.canTakeState && standby.transferFailure === undefined

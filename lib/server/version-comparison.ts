@@ -73,6 +73,11 @@ export class VersionComparison {
     return this.#peer !== undefined && isObserver(this.#peer)
   }
 
+  /** An observer never becomes primary. */
+  get hasObserver(): boolean {
+    return this.isPeerObserver || isObserver({ settings: this.#local })
+  }
+
   /** What a snapshot of the peer must be migrated from or checked against. */
   get peerProgram(): OtherProgram {
     return { version: this.differences?.['appVersion'], code: this.differences?.[codeKey] }

@@ -129,8 +129,8 @@ function programOf<State>(
       try {
         const initial = hooks.init()
         const expected = hooks.snapshot ? hooks.snapshot(initial) : initial
-        // Under the same `init`, a nested property is probably missing because a command removed it.
-        return findMissingProperty(expected, partsOf(data).state, hasSameInit(code, from))
+        const sameInit = hasSameInit(code, from) ? String(hooks.init) : undefined
+        return findMissingProperty(expected, partsOf(data).state, sameInit)
       } catch (error) {
         return `init() threw: ${reasonOf(error)}`
       }

@@ -4,14 +4,21 @@ const maxDepth = 8
 
 /**
  * Describes the first property of `expected` that `actual` lacks or has as another type. Null and
- * undefined stand for any type. With `isShallow`, nested objects are not compared.
+ * undefined stand for any type.
+ *
+ * `sameInit` is the text of `init`, if the state's code had the same. A property that this text names,
+ * or a nested one, was then probably removed or replaced by a command, and is not compared.
  */
 export function findMissingProperty(
   expected: unknown,
   actual: unknown,
-  isShallow: boolean,
+  sameInit: string | undefined,
 ): string | undefined {
-  return compare(expected, actual, { path: 'state', depth: isShallow ? 1 : maxDepth })
+  if (sameInit === undefined) return compare(expected, actual, { path: 'state', depth: maxDepth })
+  if (typeOf(expected) !== 'Object') return undefined
+  const words = new Set(sameInit.match(/[\p{ID_Continue}$]+/gu))
+  const unnamed = Object.entries(Object(expected)).filter(([key]) => !words.has(key))
+  return compare(Object.fromEntries(unnamed), actual, { path: 'state', depth: 1 })
 }
 
 function compare(

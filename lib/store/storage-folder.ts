@@ -231,13 +231,14 @@ export class StorageFolder {
   }
 
   /** Removes the revoked claims from those of a mark. */
-  validClaims({ isSolo, isComplete, isClosed, areAccepted }: LogFlags): LogFlags {
+  validClaims({ isSolo, isComplete, isClosed, areAccepted, isUnmatched }: LogFlags): LogFlags {
     const isWhole = !this.#revoked.has(revocations.isComplete)
     return {
       isSolo: isSolo && !this.#revoked.has(revocations.isSolo),
       isComplete: isComplete && isWhole,
       isClosed: isClosed && isWhole,
       ...(areAccepted && { areAccepted }),
+      ...(isUnmatched && { isUnmatched }),
     }
   }
 

@@ -323,7 +323,7 @@ export class StorageLog {
     const lacksProof = this.#isProofWanted && this.completedFrames < this.#frames
     if (lacksProof && this.#owner.isProcessed()) return true
     const [flags, last] = [this.#owner.flags(), this.#written]
-    return (['isSolo', 'isComplete', 'areAccepted'] as const).some(
+    return (['isSolo', 'isComplete', 'areAccepted', 'isUnmatched'] as const).some(
       (key) => flags[key] !== last?.[key],
     )
   }

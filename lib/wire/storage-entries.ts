@@ -50,6 +50,8 @@ export interface LogFlags {
   readonly isClosed: boolean
   /** The member was a standby, or a primary that had committed every frame. */
   readonly areAccepted?: boolean
+  /** The member followed other code and was not in sync, so its last results may differ. */
+  readonly isUnmatched?: boolean
 }
 
 /** Ends each write, in a block of its own. */
@@ -182,7 +184,8 @@ export function decodeResults(bytes: Uint8Array): { first: number; frames: numbe
 }
 
 function flagBitsOf(mark: MarkEntry): number {
-  return bitsOf([mark.isSolo, mark.isComplete, mark.isClosed, mark.areAccepted, mark.isProcessed])
+  const { isSolo, isComplete, isClosed, areAccepted, isProcessed, isUnmatched } = mark
+  return bitsOf([isSolo, isComplete, isClosed, areAccepted, isProcessed, isUnmatched])
 }
 
 function writePosition(writer: PacketWriter, position: LogPosition): PacketWriter {
@@ -253,6 +256,7 @@ function readMark(reader: BodyReader): MarkEntry {
     ...place,
     ...claims,
     ...(has(8) && { areAccepted: true }),
+    ...(has(32) && { isUnmatched: true }),
     ...(has(16) && { isProcessed: true }),
   }
 }

@@ -54,6 +54,8 @@ interface StorageContext<State> {
 interface StorageOwner {
   /** The frames that are logged but not processed. */
   backlog(): Iterable<LoggedFrame>
+  /** The last frame whose results have matched the primary's. Infinite if none was compared. */
+  matched(): number
   /** Processes the frames that were in the backlog when the server closed. */
   finishBacklog(): void
   /** More is durable, or the disk has failed. */
@@ -98,6 +100,8 @@ export class Storage<State> {
   #isComplete = false
   #isSolo = false
   #isMixed = false
+  /** See `LogFlags.isUnmatched`. */
+  #isUnmatched = false
   /** The pair has accepted every frame in the log, or any successor of its primary must have it. */
   #isInSync = false
   #isClosing = false
@@ -140,6 +144,7 @@ export class Storage<State> {
         isComplete: this.#isComplete && (this.isAlways || this.#isClosing),
         isClosed: this.#isClosing && (!this.#isDormant || this.wasClosed),
         areAccepted: this.#areAccepted,
+        isUnmatched: this.#isUnmatched,
       }),
       isProcessed: () => this.#isInStep,
       beforeWrite: () => this.#logDeliveries(),
@@ -238,6 +243,7 @@ export class Storage<State> {
     replica.ledger.store()
     this.#snapshotFrames = replica.frames - recovery.progress.frames
     this.#isInSync = areAccepted === true
+    this.#isUnmatched = recovery.flags.isUnmatched === true
     if (player.mismatch !== undefined) {
       const text = `the replay of ${this.#options.folder} gave other results: ${player.mismatch}. Was the application changed without a new appVersion?`
       this.#events.fault(new PairError('ERR_HOTPAIR_DIVERGED', text))
@@ -246,7 +252,8 @@ export class Storage<State> {
   }
 
   #reportState(): void {
-    const { current, epoch, frames } = this.#replica
+    const { current, epoch } = this.#replica
+    const frames = this.#isUnmatched ? this.#matchedFrames : this.#replica.frames
     this.#hasRecovered = true
     this.#watchFiles()
     if (current === undefined) return this.#events.recovered({ kind: 'empty' })
@@ -261,12 +268,19 @@ export class Storage<State> {
     this.#events.recovered({ kind: 'recovered', history, epoch, frames, ...claims })
   }
 
+  /** Only these may count against the disk of the primary, which may have answered later ones. */
+  get #matchedFrames(): number {
+    const matched = this.#owner.matched()
+    return Number.isFinite(matched) ? this.#replica.formerFrames + matched : 0
+  }
+
   /** Resolves when the operator salvages the log, or when the recovery is cancelled. */
   async #block(error: PairError, isSalvageable: boolean): Promise<void> {
     const recovery = this.#recovery
     const found = await this.folder.lastMark().catch(() => undefined)
     const mark = found && { ...found, ...this.folder.validClaims(found) }
-    const { epoch = 0, frames = maxU48, isComplete = false } = mark ?? {}
+    const { epoch = 0, isComplete = false } = mark ?? {}
+    const frames = mark?.isUnmatched ? 0 : (mark?.frames ?? maxU48)
     // A peer with other code may have the frames that this member answered alone, but other results.
     const isIrreplaceable = mark?.isSolo && otherCodeErrors.includes(error.code)
     const frameEpoch = mark === undefined || isIrreplaceable ? maxU48 : mark.frameEpoch
@@ -370,9 +384,9 @@ export class Storage<State> {
     this.#isAltered = true
   }
 
-  /** The replica has results that the primary does not give, so it continues no history. */
+  /** The replica has results that the primary does not give. */
   markDiffering(): void {
-    this.#isComplete = false
+    this.#isUnmatched = true
     this.#isInSync = false
   }
 
@@ -388,6 +402,7 @@ export class Storage<State> {
     this.#isInSync = false
     this.#isComplete = match !== 'mixed'
     this.#isMixed = match !== 'equal'
+    this.#isUnmatched = match === 'compared'
     this.wasClosed = false
     this.#logRecoveredResults()
     if (this.#isInStep) this.logEpoch()
@@ -409,6 +424,7 @@ export class Storage<State> {
     this.#isInSync = false
     this.#isComplete = match !== 'mixed'
     this.#isMixed = match !== 'equal'
+    this.#isUnmatched = match === 'compared'
     this.wasClosed = false
     this.log.setsAside ||= hasOrphans
     this.#rebase(snapshot)
@@ -432,6 +448,7 @@ export class Storage<State> {
   /** The member has become the standby. */
   markInSync(): void {
     this.#isInSync = true
+    this.#isUnmatched = false
   }
 
   /** Whether this member may start alone after a stop. Only a solo primary may set it. */

@@ -92,15 +92,18 @@ t.test('nor does it once the crashed primary has the new code too', async (t) =>
   world.install('b', 'fee-always')
   // The difference comes while `b` catches up, so `a` answers that call alone, and `b` has it.
   world.isFeeding = false
+  await world.run(1_000)
   world.pause('a', 200, 'block')
   world.start('b')
   await world.run(150)
   world.disks.b.fault = 'stalled'
   await world.until(() => world.pair.member('b').state.phase === 'catching-up')
   world.isFeeding = true
-  t.ok(await world.until(() => faultsOf(world, differs).length > 0))
+  const { count } = world.stateOf(world.pair.primary)
+  while (world.stateOf(world.pair.primary).count === count) await world.run(0.1)
   world.isFeeding = false
-  await world.run(50)
+  await world.run(20)
+  t.equal(faultsOf(world, differs).length, 1)
   world.kill('a')
   world.disks.b.fault = undefined
   world.install('a', 'fee-always')
