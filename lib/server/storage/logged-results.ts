@@ -36,6 +36,12 @@ export class ResultRecorder {
     this.#size += 1 + effects.length
   }
 
+  /** Records that the first `frames` frames have matched the primary's, as an entry without digests. */
+  endMatches(frames: number): void {
+    this.flush()
+    this.#append(encodeResults(frames + 1, []))
+  }
+
   flush(): void {
     if (this.#frames.length > 0) this.#append(encodeResults(this.#first, this.#frames))
     this.clear()
@@ -58,6 +64,8 @@ export interface ResultDifference extends FrameEffects {
 
 /** Keeps the effects of replayed frames until the log has shown what they should be. */
 export class ResultVerifier {
+  /** What `ResultRecorder.endMatches` has recorded since the last snapshot. */
+  matchedFrames = 0
   readonly #pending = new Deque<FrameEffects>()
 
   /** The replayed frames whose digests have not been read. */
@@ -71,12 +79,14 @@ export class ResultVerifier {
 
   clear(): void {
     this.#pending.clear()
+    this.matchedFrames = 0
   }
 
   /** Compares the pending frames with an entry of the log. */
   verify(bytes: Uint8Array): readonly ResultDifference[] {
     const { first, frames } = decodeResults(bytes)
     const differences: ResultDifference[] = []
+    if (frames.length === 0) this.matchedFrames = first - 1
     for (let own = this.#pending.first; own; own = this.#pending.first) {
       if (own.position >= first + frames.length) break
       this.#pending.shift()

@@ -102,6 +102,8 @@ export class Storage<State> {
   #isMixed = false
   /** See `LogFlags.isUnmatched`. */
   #isUnmatched = false
+  /** The frames that had matched, according to the recovered log. */
+  #recoveredMatches = 0
   /** The pair has accepted every frame in the log, or any successor of its primary must have it. */
   #isInSync = false
   #isClosing = false
@@ -244,6 +246,7 @@ export class Storage<State> {
     this.#snapshotFrames = replica.frames - recovery.progress.frames
     this.#isInSync = areAccepted === true
     this.#isUnmatched = recovery.flags.isUnmatched === true
+    this.#recoveredMatches = player.results.matchedFrames
     if (player.mismatch !== undefined) {
       const text = `the replay of ${this.#options.folder} gave other results: ${player.mismatch}. Was the application changed without a new appVersion?`
       this.#events.fault(new PairError('ERR_HOTPAIR_DIVERGED', text))
@@ -271,7 +274,11 @@ export class Storage<State> {
   /** Only these may count against the disk of the primary, which may have answered later ones. */
   get #matchedFrames(): number {
     const matched = this.#owner.matched()
-    return Number.isFinite(matched) ? this.#replica.formerFrames + matched : 0
+    return Number.isFinite(matched) ? this.#replica.formerFrames + matched : this.#recoveredMatches
+  }
+
+  #logMatchedFrames(): void {
+    if (this.#isUnmatched) this.#results.endMatches(this.#matchedFrames)
   }
 
   /** Resolves when the operator salvages the log, or when the recovery is cancelled. */
@@ -388,6 +395,7 @@ export class Storage<State> {
   markDiffering(): void {
     this.#isUnmatched = true
     this.#isInSync = false
+    this.#logMatchedFrames()
   }
 
   /** Writes a snapshot now, because the log cannot record a change of the replica's limits. */
@@ -751,6 +759,7 @@ export class Storage<State> {
     // Only now, because a frame may crash the process.
     if (isClean) this.#owner.finishBacklog()
     if (isClean && this.log.frames > this.#snapshotFrames) await this.#compaction.run(false)
+    this.#logMatchedFrames()
     await this.log.checkpoint()
   }
 

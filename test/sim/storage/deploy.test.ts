@@ -115,6 +115,25 @@ t.test('nor does it once the crashed primary has the new code too', async (t) =>
   await assertClean(t, world)
 })
 
+for (const stop of ['kill', 'close']) {
+  t.test(`what a standby had matched before it differed counts after a ${stop}`, async (t) => {
+    const world = await running({ sync: 'interval', hasArbiter: false })
+    await world.close('b')
+    world.install('b', 'fee-rarely')
+    world.start('b')
+    t.ok(await world.until(() => world.pair.isPaired))
+    world.failDisk('a', 'full', 5_000)
+    await world.until(() => faultsOf(world, differs).length > 0)
+    const { matched } = world.pair.member('b').server.standby.resultCheck
+    world.kill('a')
+    await world.run(200)
+    await world[stop]('b')
+    world.start('b')
+    await world.run(500)
+    t.equal(world.pair.member('b').state.stored.frames, matched)
+  })
+}
+
 async function crashedAndChanged() {
   const world = await running()
   for (const id of ids) world.cutPower(id)
