@@ -132,6 +132,7 @@ export const suites = {
       command('seeds 101 to 1,000', `${sim} --seed 101 --seeds 900`),
       command('canaries', `${sim} --canaries`),
       command('storage seeds 31 to 500', `${sim} --storage --seed 31 --seeds 470`),
+      command('deployment seeds 31 to 500', `${sim} --deploy --seed 31 --seeds 470`),
       command('C++ without Node.js', 'scripts/ci-native.js plain'),
       command('ThreadSanitizer', 'scripts/ci-native.js thread'),
       command('fuzzers', 'scripts/fuzz.js --seconds 2'),

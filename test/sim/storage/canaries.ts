@@ -11,6 +11,8 @@ import { ids, type World } from './world.js'
 interface Canary {
   /** The property that the bug must be seen to break. */
   readonly breaks: Promised
+  /** Where the test begins its search. If that becomes slow, `--canaries` prints a better seed. */
+  readonly firstSeed?: number
   /** Only seeds with deployments can find it. */
   readonly deploys?: boolean
   readonly wraps?: SimWraps<State>
@@ -83,8 +85,12 @@ export const storageCanaries: Readonly<Record<string, Canary>> = {
     },
   },
   'older-member-wins': { breaks: 'S2', wraps: { step: olderWins } },
-  'used-grant-taken-for-abandoned': { breaks: 'S2', wraps: { step: closedLooksAbandoned } },
-  'arbiter-not-told-of-solo': { breaks: 'S2', wraps: { step: soloUnrecorded } },
-  'replaced-primary-keeps-sending': { breaks: 'S1', plant: acknowledgeAll },
+  'used-grant-taken-for-abandoned': {
+    breaks: 'S2',
+    firstSeed: 58,
+    wraps: { step: closedLooksAbandoned },
+  },
+  'arbiter-not-told-of-solo': { breaks: 'S2', firstSeed: 27, wraps: { step: soloUnrecorded } },
+  'replaced-primary-keeps-sending': { breaks: 'S1', firstSeed: 43, plant: acknowledgeAll },
   'results-not-compared': { breaks: 'S2', deploys: true, wraps: { server: comparisonSkipped } },
 }

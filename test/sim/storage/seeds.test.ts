@@ -15,10 +15,17 @@ t.test('seeds with overlapping faults are clean', async (t) => {
   }
 })
 
-for (const canary of Object.keys(storageCanaries)) {
+t.test('seeds with deployments are clean', async (t) => {
+  for (let seed = 1; seed <= 30; seed += 1) {
+    const { violations } = await new StorageTrial(seed, undefined, true).run()
+    t.same(violations, [], `npm run sim -- --deploy --seed ${seed} --seeds 1 --trace`)
+  }
+})
+
+for (const [canary, { firstSeed = 1 }] of Object.entries(storageCanaries)) {
   t.test(`the seeds find the planted bug ${canary}`, async (t) => {
     let isFound = false
-    for (let seed = 1; seed <= 500 && !isFound; seed += 1) {
+    for (let seed = firstSeed; seed <= 500 && !isFound; seed += 1) {
       isFound = isCaught((await new StorageTrial(seed, canary).run()).violations, canary, true)
     }
     t.ok(isFound)
