@@ -111,6 +111,9 @@ function parseOptions(args: readonly string[]) {
 const counterModule = `// A sample service for hotpair run (node_modules/hotpair/docs/SERVICES.md).
 // In TypeScript, wrap it in defineService() of 'hotpair/service' to get typed clients.
 export const service = {
+  // The format of the state. New code deploys and rolls back under the same version. A new format
+  // needs a new version and migrate(state, fromVersion): node_modules/hotpair/docs/UPGRADING.md.
+  version: '1',
   init: () => ({ count: 0 }),
   // Commands and queries run on both members, so they must be synchronous and deterministic.
   commands: {
