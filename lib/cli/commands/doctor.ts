@@ -88,9 +88,10 @@ async function measure(
   }
 }
 
-/** Either member's values will do, because members with different ones refuse to pair. */
+/** The values in use. Members before 0.3.0 agree on none, and pair only if theirs are equal. */
 function currentSettings({ members: { a, b } }: PairStatus): HeartbeatSettings {
-  const { heartbeatMs, windowMs, hangAfterMs } = [a, b].find(isSeen)?.settings ?? {}
+  const seen = [a, b].find(isSeen)
+  const { heartbeatMs, windowMs, hangAfterMs } = seen?.agreed ?? seen?.settings ?? {}
   return {
     heartbeatMs: Number(heartbeatMs),
     windowMs: Number(windowMs),
@@ -103,12 +104,14 @@ export function doctorText(diagnosis: Diagnosis): string {
   const { pair, isWell, present, advice, limitedBy, wrong, slow, unusual, hosts } = diagnosis
   const measured = [hosts.a, hosts.b].filter(isMeasured)
   const [firstFault, ...otherFaults] = wrong
+  const isChange = advice !== undefined && settingsText(advice) !== settingsText(present)
   return [
     isWell ? `OK  ${pair}: safe with ${settingsText(present)}` : `FAIL  ${pair}: ${firstFault}`,
     ...otherFaults.map((fault) => `      ${fault}`),
     ...(slow.length === 0 ? [] : [`longer than needed: ${slow.join(', ')}`]),
     ...(advice === undefined ? [] : [`recommended: ${settingsText(advice)}`]),
     ...(limitedBy === undefined ? [] : [`limiting factor: ${limitedBy}`]),
+    ...(isChange ? ['to apply: edit both settings files, then restart one member at a time'] : []),
     ...(measured.length === 0
       ? []
       : ['', ...alignNumbers(measured.flatMap(timingRows)), '', ...hostTable(measured)]),

@@ -20,6 +20,7 @@ t.test('the full report', async (t) => {
 longer than needed: heartbeatMs, windowMs
 recommended: heartbeatMs 25, windowMs 125, hangAfterMs 500
 limiting factor: a round trip takes 18 ms
+to apply: edit both settings files, then restart one member at a time
 
 member a (10 min)               p50        p99        max    samples
   round trip                  18 ms     0.3 ms     144 ms      6,000
