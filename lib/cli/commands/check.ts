@@ -3,6 +3,7 @@
 import { ConfigError } from '../../api/errors.js'
 import { type Address, isLoopback } from '../../config/addresses.js'
 import type { Config } from '../../config/index.js'
+import { agree, agreementOf, settingsOf } from '../../server/agreement.js'
 import { commonFlags, parseFlags, parseOrExit } from '../args.js'
 import { readSettings, type SettingsObject, type Warn } from '../config-file.js'
 import { checkMemberSettings, type MemberSettings } from '../member-config.js'
@@ -75,18 +76,30 @@ export function pairErrors(files: readonly [MemberSettings, MemberSettings]): re
   if (one.member === other.member) {
     return [`both files are for member ${one.member}; one must be for a and one for b`]
   }
-  const differences = Object.keys(one.settings)
-    .filter((key) => one.settings[key] !== other.settings[key])
-    .map((key) => `${key} differs: ${one.settings[key]} and ${other.settings[key]}`)
   return [
     ...addressErrors(one, other),
     ...credentialErrors(one, other),
-    ...differences,
+    ...settingErrors(one, other),
     ...(one.connector?.broker === other.connector?.broker ? [] : ['the brokers differ']),
     ...storageErrors(one, other),
     ...operatorErrors(...files),
     ...serviceErrors(...files),
   ]
+}
+
+/** A difference that a running pair bridges is still an error, because it is not meant to stay. */
+function settingErrors(one: Config<unknown>, other: Config<unknown>): readonly string[] {
+  const agreed = settingsOf(agree(agreementOf(one), other.settings))
+  const effectOf = (key: string) => {
+    if (key in agreed) return ` (both use ${agreed[key]} until they match)`
+    if (key !== 'arbiter') return ''
+    return [one, other].some(({ arbiter }) => arbiter.kind === 'etcd')
+      ? ' (a change of etcd needs a stop of both members)'
+      : ' (edit both files before you restart a member)'
+  }
+  return Object.keys(one.settings)
+    .filter((key) => one.settings[key] !== other.settings[key])
+    .map((key) => `${key} differs: ${one.settings[key]} and ${other.settings[key]}${effectOf(key)}`)
 }
 
 function addressErrors(one: Config<unknown>, other: Config<unknown>): readonly string[] {
@@ -134,7 +147,9 @@ function serviceErrors(first: MemberSettings, second: MemberSettings): readonly 
   const [one, other] = [first.service, second.service]
   const isShared = [one.token].flat().some((token) => [other.token].flat().includes(token))
   const errors = isShared ? [] : ['service.token differs']
-  if (!one.tls !== !other.tls) errors.push('only one member has service.tls')
+  for (const key of ['listen', 'http', 'tls'] as const) {
+    if (!one[key] !== !other[key]) errors.push(`only one member has service.${key}`)
+  }
   const { self, peer } = first.config.addresses
   if (![...self, ...peer].every(({ host }) => isLoopback(host))) return errors
   const shared = [one.listen, one.http].filter(

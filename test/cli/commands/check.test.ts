@@ -50,7 +50,16 @@ t.test('settings that must match, and one that must differ', async (t) => {
   ])
   const secret = { secret: 'another secret of a pair', secretFile: undefined }
   t.same(found(secret, {}), ['the members have no secret in common'])
-  t.same(found({ heartbeatMs: 50, windowMs: 500 }, {}), ['heartbeatMs differs: 50 and 100'])
+  t.same(found({ heartbeatMs: 50, windowMs: 500 }, {}), [
+    'heartbeatMs differs: 50 and 100 (both use 50 until they match)',
+  ])
+  t.same(found({}, { windowMs: 900 }), [
+    'windowMs differs: 500 and 900 (both use 900 until they match)',
+    'hangAfterMs differs: 500 and 900 (both use 900 until they match)',
+  ])
+  t.match(found({}, { arbiter: { witness: { address: 'control-c:7500' } } }), [
+    /^arbiter differs: none and witness control-c:7500 \(edit both files/,
+  ])
 })
 
 t.test('the operator endpoints', async (t) => {
@@ -118,7 +127,12 @@ t.test('a duplicate key is refused, because only the last would count', async (t
 
 t.test('the service section is checked in each file and between them', async (t) => {
   const tokenFile = join(folder, 'token')
-  t.same(found({ service: { tokenFile } }, {}), ['service.token differs'])
+  t.same(found({ service: { tokenFile } }, { service: {} }), ['service.token differs'])
+  const rotating = {
+    service: { token: ['the former token of clients', 'the next token of clients'] },
+  }
+  t.same(found(rotating, { service: { token: 'the next token of clients' } }), [])
+  t.same(found({ service: { listen: '127.0.0.1:7500' } }, {}), ['only one member has service.http'])
   const local = { members: { a: '127.0.0.1:7400', b: '127.0.0.1:7402' }, operator: undefined }
   const same = { ...local, service: { listen: '127.0.0.1:7500' } }
   t.same(found(same, same), ['service uses 127.0.0.1:7500 for both members on one host'])
