@@ -71,7 +71,7 @@ export class EventLog {
     for (const type of eventTypes) member.on(type, this.#onEvent)
   }
 
-  /** The latest event of each type, even if its entry has been dropped. */
+  /** The latest event of each type, even if its entry has been dropped, except expected resyncs. */
   get latest(): Partial<PairEvents> {
     return this.#latest
   }
@@ -108,8 +108,15 @@ export class EventLog {
   }
 
   readonly #onEvent = (event: PairEvent): void => {
-    Object.assign(this.#latest, { [event.type]: event })
+    if (!this.#isExpectedResync(event)) Object.assign(this.#latest, { [event.type]: event })
     this.#append(event)
+  }
+
+  /** Other code may answer differently on purpose, which is no divergence to investigate. */
+  #isExpectedResync(event: PairEvent): boolean {
+    if (event.type !== 'resync' || event.reason !== 'divergence') return false
+    const { fault } = this.#latest
+    return event.member === this.#id && fault?.error.code === 'ERR_HOTPAIR_RESULTS_DIFFER'
   }
 
   #append(event: LoggedEvent): void {

@@ -2,6 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { styleText } from 'node:util'
+import type { Problem } from '../../api/problems.js'
 import type { OperatorClient } from '../../operator/client.js'
 import {
   isSeen,
@@ -237,7 +238,7 @@ function linkCell({ links }: MemberStatus, index: number): string {
   return `rtt ${duration(roundTripMs.p50)}, lost ${count(lost)} of ${count(lost + received)}`
 }
 
-function pairWarnings({ members }: PairStatus): readonly string[] {
+function pairWarnings({ members, outlook }: PairStatus): readonly string[] {
   const { a, b } = members
   const seen = [a, b].filter(isSeen)
   const missing = (['a', 'b'] as const).flatMap((id) => {
@@ -245,11 +246,16 @@ function pairWarnings({ members }: PairStatus): readonly string[] {
     if (isSeen(status)) return []
     return [`no status from ${id}: ${status.unseen}${peerView(members[peerOf(id)])}`]
   })
+  const isShownElsewhere = ({ kind, message }: Problem) =>
+    kind === 'settings-differ'
+      ? seen.length === 2
+      : ['results-differ', 'standby-unusable'].includes(kind) && outlook.because.includes(message)
   // A member also lists its peer's problems. Those are used only if the peer did not reply.
   const problems = seen
     .flatMap(({ member: reporter, problems = [] }) =>
       problems.filter(({ member }) => member === reporter || !isSeen(members[member])),
     )
+    .filter((problem) => !isShownElsewhere(problem))
     .map(({ member, message }) => `${member} reports: ${message}`)
   const own = seen.flatMap((status) =>
     [...currentWarnings(status), ...pastWarnings(status)].map((line) => `${status.member} ${line}`),
@@ -269,12 +275,7 @@ function peerView(observer: MemberStatus | UnreachableStatus): string {
 /** Conditions that hold now. Each line follows the member's name. */
 function currentWarnings(status: MemberStatus): readonly string[] {
   const { at, arbiter, record, certificate, peer, isLinked, links, queues, mixed } = status
-  const lines: string[] = []
-  if (mixed?.compared) {
-    const { alike, otherwise, firstOtherwise } = mixed.compared
-    const rest = otherwise === 0 ? '' : `; ${otherwise} differ, first frame ${firstOtherwise}`
-    lines.push(`matches the results of the other version on ${counted(alike, 'frame')}${rest}`)
-  }
+  const lines = comparisonLines(status)
   if (status.role === 'primary' && mixed?.missingCommands?.length) {
     const names = mixed.missingCommands.slice(0, 5).join(', ')
     lines.push(`has commands that its peer lacks; a call takes the peer out of sync: ${names}`)
@@ -301,6 +302,15 @@ function currentWarnings(status: MemberStatus): readonly string[] {
     lines.push(`is at ${((100 * used) / limit).toFixed(0)} % of a queue limit: ${name}`)
   }
   return lines
+}
+
+/** A difference that has taken the member out of sync is a problem, which names the command. */
+function comparisonLines({ role, mixed }: MemberStatus): string[] {
+  if (role !== 'standby' || mixed?.compared === undefined) return []
+  const { alike, otherwise, firstOtherwise } = mixed.compared
+  if (alike + otherwise === 0) return ['has not yet compared a frame with the other version']
+  const rest = otherwise === 0 ? '' : `; ${otherwise} differ, first frame ${firstOtherwise}`
+  return [`matches the results of the other version on ${counted(alike, 'frame')}${rest}`]
 }
 
 /** Incidents since the member started. Each line follows the member's name. */
@@ -336,7 +346,7 @@ function pastWarnings(status: MemberStatus): readonly string[] {
   return lines
 }
 
-/** Members whose settings differ refuse to pair. Versions may differ during an upgrade. */
+/** Versions and most settings may differ while they are changed one member at a time. */
 function differences(a: MemberStatus, b: MemberStatus): readonly string[] {
   const valuesOf = ({ hotpair, settings }: MemberStatus): Readonly<Record<string, string>> => {
     return { hotpair: hotpair ?? 'an older version', ...settings }
@@ -344,5 +354,16 @@ function differences(a: MemberStatus, b: MemberStatus): readonly string[] {
   const [one, other] = [valuesOf(a), valuesOf(b)]
   return Object.keys(one)
     .filter((key) => key in other && one[key] !== other[key])
-    .map((key) => `${key} differs: ${one[key]} on a, ${other[key]} on b`)
+    .map((key) => `${key} differs: ${one[key]} on a, ${other[key]} on b${effectOf(key, a, b)}`)
+}
+
+/** What connected members do about a setting in which they differ. */
+function effectOf(key: string, a: MemberStatus, b: MemberStatus): string {
+  const usedBy = ({ agreed, arbiter, isLinked }: MemberStatus) => {
+    const used: Record<string, unknown> = { ...agreed, arbiter: arbiter?.name ?? 'none' }
+    return isLinked ? used[key] : undefined
+  }
+  const [one, other] = [usedBy(a), usedBy(b)]
+  if (one === undefined || other === undefined) return ''
+  return one === other ? `; both use ${one}` : '; they do not pair until both have the same'
 }

@@ -54,8 +54,11 @@ export class SwitchoverHandler {
     if (request.isDryRun !== true) return this.#handOver({ ...request, deadlineMs }, by)
     const outputs = counted(counts.pending, 'output')
     const backlog = `${outputs} and ${counted(counts.unacknowledged, 'frame')}`
-    const says = `${readiness.because}; ${backlog} would have to drain within ${deadlineMs} ms`
     const to = peerOf(self)
+    const work = canCopyState(status)
+      ? `the results of member ${to} differ, so calls would wait while it receives the state`
+      : readiness.because
+    const says = `${work}; ${backlog} would have to drain within ${deadlineMs} ms`
     return { from: self, to, isDone: false, epoch: undefined, tookMs: undefined, says }
   }
 

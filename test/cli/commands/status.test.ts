@@ -145,6 +145,41 @@ t.test('warnings follow the table, and a healthy pair has none', async (t) => {
   )
 })
 
+const warningsOf = (...pair: Parameters<typeof pairOf>) =>
+  show(...pair)
+    .split('\nwarnings:\n  ')[1]
+    ?.split('\n  ') ?? []
+
+t.test('a setting that differs is shown once, with the value in use', async (t) => {
+  const member = (id: 'a' | 'b', windowMs: string, arbiter: string) => ({
+    settings: { windowMs, arbiter },
+    agreed: { windowMs: 900 },
+    arbiter: { ...primary.arbiter, name: 'witness c:1' },
+    problems: [{ kind: 'settings-differ', member: id, message: 'windowMs is not equal' }],
+  })
+  const [a, b] = [member('a', '500', 'none'), member('b', '900', 'witness c:1')]
+  t.same(warningsOf(a, b), [
+    'windowMs differs: 500 on a, 900 on b; both use 900',
+    'arbiter differs: none on a, witness c:1 on b; both use witness c:1',
+  ])
+  t.match(warningsOf({ ...a, arbiter: undefined }, b)[1], /^arbiter .* they do not pair/)
+  t.equal(warningsOf(a, { unseen: 'no answer' })[1], 'a reports: windowMs is not equal')
+})
+
+t.test('results that differ are named once, and not counted as matches', async (t) => {
+  const message = 'the reply to command "add" in frame 9 differs'
+  const common = {
+    problems: [{ kind: 'results-differ', member: 'b', message }],
+    readiness: { isReady: false, because: `member b reports: ${message}` },
+  }
+  const mixed = (alike: number, otherwise: number) => ({ compared: { alike, otherwise } })
+  const differing = { ...common, role: 'loading', mixed: mixed(0, 1) } as const
+  t.match(firstOf(common, differing), message)
+  t.same(warningsOf(common, differing), [])
+  t.match(warningsOf({}, { mixed: mixed(0, 0) }), [/^b has not yet compared a frame/])
+  t.match(warningsOf({}, { mixed: mixed(3, 0) }), [/^b matches .* on 3 frames$/])
+})
+
 t.test('a dead link and a lossy link', async (t) => {
   const span = { p50: 0.2, p99: 1, max: 2 }
   const link = { sent: 600, heard: 540, lost: 60, late: 0, roundTripMs: span, jitterMs: span }
