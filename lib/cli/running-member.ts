@@ -27,8 +27,8 @@ const thrownCodes: readonly string[] = [
 ]
 
 /** Printed even with `--quiet`. */
-const lossCodes =
-  /^ERR_HOTPAIR_(LAST_COPY|STATE_LOST|STORAGE|SUSPECT|INPUTS_LOST|OUTPUT_CONFLICT|OUTPUTS_REPEATED|MESSAGE|STREAM|BROKER_REFUSED|PARTITIONS)/
+const warningCodes =
+  /^ERR_HOTPAIR_(LAST_COPY|STATE_LOST|STORAGE|RESULTS_DIFFER|MIGRATE|SUSPECT|INPUTS_LOST|OUTPUT_CONFLICT|OUTPUTS_REPEATED|MESSAGE|STREAM|BROKER_REFUSED|PARTITIONS)/
 
 type Server = ServiceServer<unknown, object, object>
 type MovableMember = Member<unknown> & { movePeer(host: string): void }
@@ -133,7 +133,7 @@ export class RunningMember {
       if (error.code === 'ERR_HOTPAIR_LAST_COPY' && settings.config.storage)
         this.hasLostInput = true
       if (thrownCodes.includes(error.code) && !isQuiet) this.#printStack(error)
-      if (isQuiet && lossCodes.test(error.code)) printWarning(this.#named(error.message))
+      if (isQuiet && warningCodes.test(error.code)) printWarning(this.#named(error.message))
     })
     member.on('role', ({ role, cause }) => {
       if (role !== 'stopped' || this.#shutdown.signal.aborted) return
