@@ -1,15 +1,15 @@
 /** The procedures of docs/UPGRADING.md with `hotpair run`, under traffic. */
 
 import t from 'tap'
-import { enterScratchFolder, secret, writeJson } from '../compat/support.js'
+import { enterScratchFolder, jsonLines } from '../compat/support.js'
 import { eventually } from '../member/support.js'
-import { hotpair } from './commands.js'
 import { DeployedPair, token } from './deployed-pair.js'
 
 t.setTimeout(300_000)
+t.jobs = 2
 enterScratchFolder()
 
-const options = { timeout: 120_000 }
+const options = { timeout: 300_000 }
 const reports = (kind) => (status) => status.problems.some((problem) => problem.kind === kind)
 
 t.test('a version that changes every reply is deployed and rolled back', options, async (t) => {
@@ -41,51 +41,38 @@ t.test('a version that changes every reply is deployed and rolled back', options
   t.notOk(pair.faults.includes('ERR_HOTPAIR_DIVERGED'))
 })
 
-t.test('a witness is added and moved, and then grants a failover', options, async (t) => {
-  const pair = await DeployedPair.create(t, 'witnesses')
+// One pair serves for both changes, because starting processes takes most of the time.
+t.test('a witness is added and moved while the token is rotated', options, async (t) => {
+  const pair = await DeployedPair.create(t, 'settings')
+  const next = 'fake-next-token-of-the-clients'
   await pair.startBoth()
-  const finish = await pair.startCalling()
-  for (const name of ['first', 'second']) {
-    await pair.useWitness(name)
-    await pair.roll()
-  }
-  await pair.stop('first')
-
+  const finishOld = await pair.startCalling()
   const { primary, standby } = await pair.roles()
-  await pair.untilStatus(primary, ({ readiness }) => readiness.isReady)
-  await pair.stop(primary, 'SIGKILL')
-  await finish()
-  const { arbiter } = pair.settings
-  const file = writeJson('record.json', { pair: 'bank', secret, arbiter })
-  const { out } = await hotpair(t, ['record', '--config', file])
-  t.equal(JSON.parse(out).primary, standby, 'the second witness has recorded it')
+
+  pair.token = next
+  await pair.stop(standby)
+  pair.start(standby)
+  const isUnusable = reports('standby-unusable')
+  await pair.untilStatus(standby, (status) => status.role === 'standby' && isUnusable(status))
+  t.equal(await pair.probe(standby, '/readyz'), 503, 'a standby with only the new token')
+  t.equal((await pair.untilStatus(primary, isUnusable)).readiness.isReady, false)
+
+  pair.token = [token, next]
+  await pair.useWitness('first')
+  await pair.roll()
+  await finishOld()
+
+  const finishNew = await pair.startCalling(next)
+  pair.token = next
+  await pair.useWitness('second')
+  await pair.roll()
+  await pair.stop('first')
+  t.match(await pair.depositOverHttp(primary, token), { code: 'ERR_HOTPAIR_UNAUTHORIZED' })
+
+  const last = await pair.roles()
+  await pair.untilStatus(last.primary, ({ readiness }) => readiness.isReady)
+  await pair.stop(last.primary, 'SIGKILL')
+  await finishNew()
+  const records = jsonLines(pair.running.second.out).filter(({ type }) => type === 'record')
+  t.equal(records.at(-1).record.primary, last.standby, 'the second witness granted the failover')
 })
-
-t.test(
-  'a token is rotated, and a standby with only the new one is unusable',
-  options,
-  async (t) => {
-    const pair = await DeployedPair.create(t, 'tokens')
-    const next = 'fake-next-token-of-the-clients'
-    await pair.startBoth()
-    const finishOld = await pair.startCalling()
-    const { primary, standby } = await pair.roles()
-
-    pair.token = next
-    await pair.stop(standby)
-    pair.start(standby)
-    const isUnusable = reports('standby-unusable')
-    await pair.untilStatus(standby, (status) => status.role === 'standby' && isUnusable(status))
-    t.equal(await pair.probe(standby, '/readyz'), 503)
-    t.equal((await pair.untilStatus(primary, isUnusable)).readiness.isReady, false)
-
-    pair.token = [token, next]
-    await pair.roll()
-    await finishOld()
-    const finishNew = await pair.startCalling(next)
-    pair.token = next
-    await pair.roll()
-    await finishNew()
-    t.match(await pair.depositOverHttp(primary, token), { code: 'ERR_HOTPAIR_UNAUTHORIZED' })
-  },
-)
