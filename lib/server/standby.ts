@@ -188,6 +188,7 @@ export class Standby<State> implements StandbyPort {
     const drained = this.#unfinished
     this.#unfinished = undefined
     if (drained) this.#process(drained)
+    else if (this.resultCheck.difference !== undefined) this.#processDiscarded(undefined)
   }
 
   // Inputs (docs/PROTOCOL.md#12)
@@ -433,7 +434,9 @@ export class Standby<State> implements StandbyPort {
         this.#reportTransferFailure(error)
       },
       lostSync: (reason) => {
-        if (reason !== 'lag') this.#storage?.markAltered()
+        // The log still leads to a replica whose results differ, so a close can leave a snapshot.
+        const isExplained = reason === 'lag' || this.resultCheck.difference !== undefined
+        if (!isExplained) this.#storage?.markAltered()
         this.#events.lostSync(reason)
       },
       // Until the snapshot is on the disk, acknowledgements only pace the transfer.

@@ -130,18 +130,15 @@ t.test('two members b refuse each other by name', async (t) => {
   await refusal
 })
 
-t.test('a member with other settings is refused key by key', async (t) => {
+t.test('a member with another version and no migrate is refused, with the remedy', async (t) => {
   const ports = await portsOfPair()
   const first = await openPrimary(t, ports, { appVersion: '1.0.0' })
-  const other = { appVersion: '2.0.0', inFlight: 7 }
+  const other = { appVersion: '2.0.0' }
   const reported = refusals(first)
   const outsider = await open(t, optionsOf('b', ports, echo([]), other))
   const { code, message } = await nextEvent(outsider, 'refused', isOfPeer)
   t.equal(code, 'ERR_HOTPAIR_PEER_SETTINGS')
-  t.match(
-    message,
-    'appVersion is "1.0.0" on a and "2.0.0" on b; inFlight is "64" on a and "7" on b',
-  )
+  t.match(message, 'appVersion is "1.0.0" on a and "2.0.0" on b (define migrate')
   await eventually(() => reported().length > 0, 'the peer reports it too')
   t.equal(reported()[0]?.message, message, 'in the same words')
   t.equal(outsider.role, 'starting', 'it is neither primary nor standby')
@@ -171,7 +168,7 @@ t.test('a member from the future is refused by versions', async (t) => {
   )
   const { code, message } = await reported
   t.equal(code, 'ERR_HOTPAIR_PEER_VERSION')
-  t.match(message, 'member "a" supports 1 to 2, member "b" supports 8 to 9')
+  t.match(message, 'member "a" supports 1 to 3, member "b" supports 8 to 9')
   await soon(new Promise((closed) => socket.once('close', closed)), 'its connection is closed')
   t.match(Buffer.concat(heard).toString('latin1'), 'ERR_HOTPAIR_PEER_VERSION', 'and it is told why')
   await goesOn(t, first, optionsOf('b', ports, echo([])))

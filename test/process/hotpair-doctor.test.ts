@@ -23,7 +23,7 @@ t.test('a healthy pair, through either member', async (t) => {
   t.match([code, err], [0, ''])
   t.match(out, /^OK {2}test: safe with heartbeatMs 20, windowMs 6000, hangAfterMs 6000\n/)
   t.match(out, /\nrecommended: heartbeatMs \d+, windowMs \d+, hangAfterMs \d+\n/)
-  t.match(out, /\nmember a \(\d s\) .*\nmember b \(\d s\) .*\nNode\.js +(\S+) +\1\n/s)
+  t.match(out, /\nmember a \([\d.]+ s\) .*\nmember b \([\d.]+ s\) .*\nNode\.js +(\S+) +\1\n/s)
   const both = [urls.a, urls.b, '--seconds', '1', '--json']
   const { isWell, wrong, hosts } = JSON.parse((await hotpair(t, ['doctor', ...both])).out)
   t.match([isWell, wrong, hosts], [true, { length: 0 }, { a: { member: 'a' }, b: { member: 'b' } }])

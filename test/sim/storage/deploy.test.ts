@@ -72,6 +72,19 @@ t.test('a closing primary hands over to other code, and back', async (t) => {
   await assertClean(t, world)
 })
 
+for (const release of ['fee-always', 'fee-migrated']) {
+  t.test(`a member that closes after a difference leaves a snapshot: ${release}`, async (t) => {
+    const world = await running({ paceMs: 2 })
+    await restart(world, 'b', release)
+    await restart(world, 'b', 'first')
+    await restart(world, 'b', release)
+    await restart(world, 'a', release)
+    const isOfReplay = ({ error }) => /replay|cannot be used/.test(error.message)
+    t.same(world.faults.filter(isOfReplay), [])
+    await assertClean(t, world)
+  })
+}
+
 for (const hasArbiter of [false, true]) {
   t.test(`a crash does not promote a standby that differs (arbiter: ${hasArbiter})`, async (t) => {
     const world = await running({ hasArbiter })
