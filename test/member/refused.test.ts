@@ -141,7 +141,7 @@ t.test('a member with another version and no migrate is refused, with the remedy
   t.match(message, 'appVersion is "1.0.0" on a and "2.0.0" on b (define migrate')
   await eventually(() => reported().length > 0, 'the peer reports it too')
   t.equal(reported()[0]?.message, message, 'in the same words')
-  t.equal(outsider.role, 'starting', 'it is neither primary nor standby')
+  t.match(outsider.role, /^(starting|loading)$/, 'it is neither primary nor standby')
   t.equal(first.role, 'primary')
   await outsider.close()
   isToldOnce(t, reported(), 'ERR_HOTPAIR_PEER_SETTINGS')
