@@ -112,6 +112,7 @@ export const errorCodes = {
   ERR_HOTPAIR_PEER_PAIR: 'the peer belongs to a different pair',
   ERR_HOTPAIR_PEER_MEMBER: 'the peer has the same member name as this member',
   ERR_HOTPAIR_PEER_VERSION: 'the peer uses an incompatible protocol version',
+  ERR_HOTPAIR_SETTING_OVERRIDDEN: "a configured value is not used while the peer's differs",
   ERR_HOTPAIR_PEER_SETTINGS: 'the members differ in a setting that must match',
   ERR_HOTPAIR_PEER_PROTOCOL: 'the peer violated the protocol',
   ERR_HOTPAIR_ARBITER_UNREACHABLE: 'the arbiter did not answer; nothing changed',

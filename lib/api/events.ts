@@ -352,8 +352,8 @@ export interface OrphanedEvent {
 }
 
 /**
- * A peer or client was rejected. A peer is reported once until the cause changes. Unauthenticated
- * traffic (`ERR_HOTPAIR_STRANGERS`) is summarized at most once a minute.
+ * A peer, a client or a setting was rejected. A peer or setting is reported once until the cause changes.
+ * Unauthenticated traffic (`ERR_HOTPAIR_STRANGERS`) is summarized at most once a minute.
  */
 export interface RefusedEvent {
   readonly type: 'refused'

@@ -71,6 +71,16 @@ export class Negotiation<State> {
     return texts.length === 0 ? undefined : texts.join('; ')
   }
 
+  /** Describes the settings of this member that it does not use, because the peer's are safer. */
+  get overridden(): string | undefined {
+    const { server, configured } = this.#parts
+    const own = new Map(Object.entries({ ...configured }))
+    const texts = Object.entries(server.agreement)
+      .filter(([key, value]) => own.has(key) && own.get(key) !== value)
+      .map(([key, value]) => `${key} ${value} instead of ${own.get(key)}`)
+    return texts.length === 0 ? undefined : texts.join(', ')
+  }
+
   /** Call after the server has the link, and before the core learns of it. */
   onLinkUp(hello: PeerHello): void {
     const { server, runtime, unit } = this.#parts

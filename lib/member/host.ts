@@ -89,6 +89,8 @@ export class Host<State> {
   #guard: TrapHandle | undefined
   #keeper: Keeper | undefined
   #storageLock: FolderLock | undefined
+  /** The overridden settings that were reported last. */
+  #overridden: string | undefined
 
   // Monitors and background work.
   readonly health: Health<State>
@@ -333,6 +335,7 @@ export class Host<State> {
       linkUp: (link) => {
         this.secrets.onLinkUp()
         this.#assembly.linkUp(link)
+        this.#reportOverriddenSettings(link.address)
       },
       packet: (link, body) => this.server.onPacket(link, body),
       drained: () => this.server.onLinkWritable(),
@@ -343,6 +346,16 @@ export class Host<State> {
         if (!isReported) this.#emit({ type: 'refused', ...refusal })
       },
     })
+  }
+
+  /** Programs that watch `refused` for differing settings still learn of them. */
+  #reportOverriddenSettings(address: string): void {
+    const { overridden } = this.#assembly.negotiation
+    const isNew = overridden !== undefined && overridden !== this.#overridden
+    this.#overridden = overridden
+    if (!isNew) return
+    const message = `the peer's settings differ; the members pair, but use ${overridden} until both match`
+    this.#emit({ type: 'refused', code: 'ERR_HOTPAIR_SETTING_OVERRIDDEN', message, address })
   }
 
   #start(): void {

@@ -86,7 +86,7 @@ export async function mismatchedMembers(t) {
   recordShape('status', upgraded.status())
   await upgraded.close()
 
-  const misconfigured = await join({ appVersion: '3' })
+  const misconfigured = await join({ inFlight: 3 })
   await untilFact('event refused: object')
   await misconfigured.close()
 

@@ -148,6 +148,24 @@ t.test('a member with another version and no migrate is refused, with the remedy
   await goesOn(t, first, optionsOf('b', ports, echo([]), { appVersion: '1.0.0' }))
 })
 
+t.test('a member with another inFlight pairs, and the one that gives way says so', async (t) => {
+  const ports = await portsOfPair()
+  const first = await openPrimary(t, ports)
+  const reported = refusals(first)
+  const second = await open(t, optionsOf('b', ports, echo([]), { inFlight: 7 }))
+  await soon(first.until('paired'), 'they pair')
+  t.match(reported(), [
+    { code: 'ERR_HOTPAIR_SETTING_OVERRIDDEN', message: /inFlight 7 instead of 64/ },
+  ])
+  for (const member of [first, second]) {
+    t.equal(member.status().agreed.inFlight, 7)
+    t.same(
+      member.status().problems.map(({ kind }) => kind),
+      ['settings-differ'],
+    )
+  }
+})
+
 t.test('a member from the future is refused by versions', async (t) => {
   const ports = await portsOfPair()
   const first = await openPrimary(t, ports)

@@ -96,7 +96,8 @@ const descriptions: Descriptions = {
     `discarded ${counted(frameCount, 'frame')} of a superseded state, ` +
     `${listedCount < frameCount ? `up to ${counted(lostCount + frameCount - listedCount, 'input')}` : counted(lostCount, 'input')} lost; ` +
     `${path === undefined ? 'no report' : `see ${path}`}`,
-  refused: ({ code, message, address }) => `refused ${address}: ${message} (${code})`,
+  refused: ({ code, message, address }) =>
+    `${code === 'ERR_HOTPAIR_SETTING_OVERRIDDEN' ? '' : `refused ${address}: `}${message} (${code})`,
   fault: ({ error, frameNo, channel }) =>
     error.message +
     (error.code === undefined ? '' : ` (${error.code})`) +
