@@ -7,6 +7,7 @@
  */
 
 import { randomBytes, randomFillSync } from 'node:crypto'
+import { agreementOf } from '../api/agreement.js'
 import { asPairError, PairError } from '../api/errors.js'
 import type { Status } from '../api/member.js'
 import type { App } from '../api/options.js'
@@ -31,7 +32,6 @@ import type { UntimedEvent } from '../ports/runtime.js'
 import { systemClock, wallText } from '../runtime/clock.js'
 import { setTrap, type TrapHandle } from '../runtime/determinism-guard.js'
 import { traceTransition } from '../runtime/diagnostics.js'
-import { agreementOf } from '../server/agreement.js'
 import { outboxCapacity } from '../server/input/flow-control.js'
 import type { Server } from '../server/server.js'
 import { systemDisk } from '../store/disk.js'

@@ -17,6 +17,7 @@
  * reports events to the core and applies the core's effects (`ports/server.ts` describes both).
  */
 
+import { agree } from '../api/agreement.js'
 import { ClosedError, InputError, PairError } from '../api/errors.js'
 import type { SkippedFrame } from '../api/events.js'
 import type { ProblemMessages } from '../api/problems.js'
@@ -30,7 +31,6 @@ import { type Epoch, type Incarnation, millis } from '../util/branded.js'
 import type { Message } from '../wire/message.js'
 import { readMessage } from '../wire/read-message.js'
 import { maxNames, type RelayMessage } from '../wire/upgrade-messages.js'
-import { agree } from './agreement.js'
 import { DiskWatch } from './disk-watch.js'
 import { bufferedSourceOf, type Input } from './input/queue.js'
 import { Primary } from './primary.js'

@@ -4,6 +4,7 @@
  * the process dies.
  */
 
+import { agreementOf, settingsOf } from '../api/agreement.js'
 import { asPairError } from '../api/errors.js'
 import type { Received } from '../api/member.js'
 import { programOf as serviceProgramOf } from '../api/program.js'
@@ -19,7 +20,6 @@ import type { ServerOptions } from '../ports/server.js'
 import type { StorageOptions } from '../ports/storage.js'
 import type { ArbiterClaims } from '../runtime/arbiter-claims.js'
 import type { Runtime } from '../runtime/runtime.js'
-import { agreementOf, settingsOf } from '../server/agreement.js'
 import { outboxCapacity } from '../server/input/flow-control.js'
 import type { Server } from '../server/server.js'
 import { RecordStore } from '../store/record-store.js'

@@ -1,9 +1,9 @@
 /** `hotpair check`: validates settings files, each alone and both against each other. */
 
+import { agree, agreementOf, settingsOf } from '../../api/agreement.js'
 import { ConfigError } from '../../api/errors.js'
 import { type Address, isLoopback } from '../../config/addresses.js'
 import type { Config } from '../../config/index.js'
-import { agree, agreementOf, settingsOf } from '../../server/agreement.js'
 import { commonFlags, parseFlags, parseOrExit } from '../args.js'
 import { readSettings, type SettingsObject, type Warn } from '../config-file.js'
 import { checkMemberSettings, type MemberSettings } from '../member-config.js'

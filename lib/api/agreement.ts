@@ -3,9 +3,11 @@
  * them from the two hellos, with the same result. They last until the next handshake.
  */
 
-import type { Limits } from '../api/options.js'
-import type { Agreement } from '../api/status.js'
-import type { Settings } from '../wire/settings.js'
+import type { Limits } from './options.js'
+import type { Agreement } from './status.js'
+
+/** Options by name, as a hello carries them. */
+type Settings = Readonly<Record<string, string>>
 
 /** The longest time that the heartbeat thread accepts. */
 const maxMs = 600_000
