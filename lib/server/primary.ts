@@ -29,7 +29,7 @@ import type { OutboundStream } from './replication/outbound.js'
 import { TransferThrottle } from './replication/snapshot-send.js'
 import type { Storage } from './storage/storage.js'
 
-/** The transfer throttle opens with time and with the bytes sent; neither has an event here. */
+/** No event here says that the transfer throttle has opened, or that a stalled link has emptied. */
 const throttlePollMs = millis(5)
 
 export class Primary<State> {
@@ -261,8 +261,9 @@ export class Primary<State> {
     this.#sequencer.setWakeUp(() => this.schedule())
     if (!isGateOpen || !this.#sequencer.hasWork) return
     // Work is left. If throttled, the acknowledgement or delivery that makes room schedules a turn.
-    if (!this.#isThrottled() && this.delivery.room > 0) return this.schedule(true)
-    if (!this.throttle.isActive) return
+    const { isLinkStalled } = this.#flowControl
+    if (!isLinkStalled && !this.#isThrottled() && this.delivery.room > 0) return this.schedule(true)
+    if (!isLinkStalled && !this.throttle.isActive) return
     this.#throttlePoll ??= this.#options.clock.setTimer(throttlePollMs, () => {
       this.#throttlePoll = undefined
       this.schedule()

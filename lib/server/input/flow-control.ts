@@ -26,6 +26,8 @@ const maxFramesPerTurn = 512
 const maxFramesPerBatch = 128
 /** Both limits, until the application's speed and output size have been measured. */
 const initialFrames = 16
+/** A write that is still buffered after this many turns waits for the peer, not for TLS. */
+const maxLinkWaits = 8
 
 interface FlowControlOptions {
   readonly clock: ClockPort
@@ -40,6 +42,7 @@ export class FlowControl {
   #maxPerTurn = initialFrames
   #maxPerBatch = initialFrames
   #outputsPerFrame = 1
+  #linkWaits = 0
   /** When `isLoopStarved` was first read in the current iteration of the event loop. */
   #iterationStartedAt: Instant | undefined
 
@@ -103,8 +106,15 @@ export class FlowControl {
    */
   mustWaitForLink(outbound: OutboundStream | undefined, needsAck: boolean): boolean {
     const { onSuspect } = this.#options
-    if (onSuspect === undefined || onSuspect === 'retry') return false
-    return needsAck && outbound?.hasBufferedWrites === true
+    const needsFrame = onSuspect === 'skip' || onSuspect === 'halt'
+    const mustWait = needsFrame && needsAck && outbound?.hasBufferedWrites === true
+    this.#linkWaits = mustWait ? this.#linkWaits + 1 : 0
+    return mustWait
+  }
+
+  /** Whether `mustWaitForLink` has held for so long that another turn at once would only spin. */
+  get isLinkStalled(): boolean {
+    return this.#linkWaits >= maxLinkWaits
   }
 
   /** Whether more is queued for a loading follower than the limit allows. */
