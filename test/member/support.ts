@@ -121,12 +121,16 @@ export function soon<Value>(promise: Promise<Value>, what: string): Promise<Valu
 }
 
 /** Looks every few milliseconds until `holds`. */
-export function eventually(holds: () => boolean, what: string): Promise<void> {
-  const end = Date.now() + deadlineMs
+export function eventually(
+  holds: () => boolean,
+  what: string,
+  withinMs = deadlineMs,
+): Promise<void> {
+  const end = Date.now() + withinMs
   return new Promise((resolve, reject) => {
     const look = () => {
       if (holds()) resolve()
-      else if (Date.now() > end) reject(new Error(`not within ${deadlineMs} ms: ${what}`))
+      else if (Date.now() > end) reject(new Error(`not within ${withinMs} ms: ${what}`))
       else setTimeout(look, 5)
     }
     look()

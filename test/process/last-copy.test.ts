@@ -36,7 +36,8 @@ async function pairOf(t, changes = {}) {
   }
   const find = (role) => Object.values(members).find((member) => member.role === role)
   const paired = async () => {
-    await eventually(() => find('primary') && find('standby'), 'a pair')
+    // Near the heap limit, a rejoin spends many seconds of processor time on garbage collection.
+    await eventually(() => find('primary') && find('standby'), 'a pair', 150_000)
     return [find('primary'), find('standby')]
   }
   const restart = async ({ id, exit }) => {
