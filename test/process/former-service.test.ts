@@ -210,7 +210,11 @@ t.test('a rolling upgrade from 0.2.0 loses no call', { skip, timeout: 300_000 },
   t.same([count, refused.length, total], [counts.length, orders, 5n * BigInt(orders)])
   t.ok(rung.length >= orders / 2, 'timers have fired')
   const disagreement = /"type":"refused"|DIVERGED|INVARIANT|STATE_LOST|STORAGE_(?!WAITING)/
-  const lines = pair.memberRuns.flatMap(({ out }) => jsonLines(out))
+  // A member that is too busy to accept counts the handshakes that its peer has given up on.
+  const lateHandshakes = /^rejected \d+ unauthenticated data connections;/
+  const lines = pair.memberRuns
+    .flatMap(({ out }) => jsonLines(out))
+    .filter(({ message }) => !lateHandshakes.test(message))
   t.same(
     lines.filter((line) => disagreement.test(JSON.stringify(line))),
     [],
