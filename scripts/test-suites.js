@@ -30,8 +30,8 @@ const assignments = [
   // Use detection windows that need an idle machine.
   ['full', 'process/false-alarms', 'process/zombie', 'process/beat-settings'],
   ['full', 'process/former-large-state'],
-  // Cross builds and exhaustive checks.
-  ['full', 'package/release', 'tidy/headers', 'core/reach', 'process/demo-faults'],
+  // Whole builds and exhaustive checks.
+  ['full', 'package/release', 'package/git', 'tidy/headers', 'core/reach', 'process/demo-faults'],
   ['full', 'process/cold-starts'],
   // Twenty faults, and three hosts with three brokers.
   ['full', 'brokers/mqtt-faults', 'brokers/nats-long', 'partitions/cluster'],
@@ -121,18 +121,19 @@ export const suites = {
     ],
   },
   integration: {
-    concurrency,
-    jobs: [command('seeds 21 to 100', `${sim} --seed 21 --seeds 80`), ...filesOf('integration')],
+    // Running pairs and browsers use processor time for as long as they are kept waiting.
+    concurrency: concurrency - 1,
+    jobs: [command('seeds 21 to 60', `${sim} --seed 21 --seeds 40`), ...filesOf('integration')],
   },
   full: {
     concurrency: 1,
     failsOnSkip: true,
     jobs: [
       ...filesOf('full'),
-      command('seeds 101 to 1,000', `${sim} --seed 101 --seeds 900`),
+      command('seeds 61 to 1,000', `${sim} --seed 61 --seeds 940`),
       command('canaries', `${sim} --canaries`),
-      command('storage seeds 31 to 500', `${sim} --storage --seed 31 --seeds 470`),
-      command('deployment seeds 31 to 500', `${sim} --deploy --seed 31 --seeds 470`),
+      command('storage seeds 16 to 500', `${sim} --storage --seed 16 --seeds 485`),
+      command('deployment seeds 16 to 500', `${sim} --deploy --seed 16 --seeds 485`),
       command('C++ without Node.js', 'scripts/ci-native.js plain'),
       command('ThreadSanitizer', 'scripts/ci-native.js thread'),
       command('fuzzers', 'scripts/fuzz.js --seconds 2'),

@@ -9,14 +9,14 @@ t.setTimeout(600_000)
 Error.stackTraceLimit = 0
 
 t.test('seeds with overlapping faults are clean', async (t) => {
-  for (let seed = 1; seed <= 30; seed += 1) {
+  for (let seed = 1; seed <= 15; seed += 1) {
     const { violations } = await new StorageTrial(seed).run()
     t.same(violations, [], `npm run sim -- --storage --seed ${seed} --seeds 1 --trace`)
   }
 })
 
 t.test('seeds with deployments are clean', async (t) => {
-  for (let seed = 1; seed <= 30; seed += 1) {
+  for (let seed = 1; seed <= 15; seed += 1) {
     const { violations } = await new StorageTrial(seed, undefined, true).run()
     t.same(violations, [], `npm run sim -- --deploy --seed ${seed} --seeds 1 --trace`)
   }
