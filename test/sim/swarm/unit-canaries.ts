@@ -58,14 +58,14 @@ export const unitCanaries: Readonly<Record<string, () => Wraps>> = {
   'numbers-begin-anew': () =>
     places(
       () => ({}),
-      ({ knownPeer: known }) => ({ firstSeq: 0n, knownPeer: known }),
+      (start) => ({ ...start, firstSeq: 0n }),
     ),
 
   /** After a move, the heartbeat thread does not know which peer to monitor. */
   'peer-forgotten-by-a-move': () =>
     places(
       () => ({}),
-      ({ firstSeq }) => ({ firstSeq, knownPeer: 0n }),
+      (start) => ({ ...start, knownPeer: 0n }),
     ),
 
   /** The delivery marks are lost when the heartbeat moves. */
