@@ -159,10 +159,9 @@ t.test('a member with another inFlight pairs, and the one that gives way says so
   ])
   for (const member of [first, second]) {
     t.equal(member.status().agreed.inFlight, 7)
-    t.same(
-      member.status().problems.map(({ kind }) => kind),
-      ['settings-differ'],
-    )
+    await eventually(() => member.status().problems.length > 1, "the peer's report has arrived")
+    const problems = member.status().problems.map(({ member, kind }) => `${member} ${kind}`)
+    t.same(problems.sort(), ['a settings-differ', 'b settings-differ'])
   }
 })
 
