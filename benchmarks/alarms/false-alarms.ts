@@ -48,11 +48,11 @@ async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
     const words = [...verdicts].map(([name, count]) => `${name} ${count}`)
     return {
       rows,
-      aims: [
+      targets: [
         {
           what: `takeovers in ${seconds} s`,
           figure: takeovers,
-          aim: 'none',
+          target: 'none',
           isMet: takeovers === 0,
         },
       ],
@@ -114,7 +114,7 @@ async function harassHandRolled(
   return takeovers
 }
 
-// Blocks of the loop and storms of garbage, until it is time; each member has its own rhythm.
+// Blocks of the loop and bursts of garbage, until it is time; each member has its own rhythm.
 async function harass(child: Child, until: number, signal: AbortSignal): Promise<void> {
   while (performance.now() < until) {
     await sleep(Math.random() * betweenMs, undefined, { signal })

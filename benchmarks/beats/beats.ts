@@ -10,7 +10,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Child } from '../support/child.js'
 import type { Findings, Row, Scale } from '../support/findings.js'
-import { type Aim, type Benchmark, countOf } from '../support/findings.js'
+import { type Benchmark, countOf, type Target } from '../support/findings.js'
 import { isInstalled, twoProcessors } from '../support/machine.js'
 import { controlPorts, onePort } from '../support/ports.js'
 import { Program } from '../support/program.js'
@@ -32,7 +32,7 @@ const costRounds = 3
 
 async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
   if (!isInstalled('g++')) {
-    return { rows: [], aims: [], skipped: [{ subject: 'all', reason: 'no g++' }], notes: [] }
+    return { rows: [], targets: [], skipped: [{ subject: 'all', reason: 'no g++' }], notes: [] }
   }
   const bare = new Program('beats/bare_posix.cpp')
   try {
@@ -41,7 +41,7 @@ async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
     const cost = await costs(bare, countOf(scale, usualCostBeats, 300), signal)
     return {
       rows: [...even.rows, ...cost.rows],
-      aims: [...even.aims, ...cost.aims],
+      targets: [...even.targets, ...cost.targets],
       skipped: [],
       notes: [
         `Jitter is for an interval of ${intervalMs} ms, CPU time at ${busyMicros / 1000} ms.`,
@@ -55,7 +55,7 @@ async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
 
 interface Part {
   readonly rows: readonly Row[]
-  readonly aims: readonly Aim[]
+  readonly targets: readonly Target[]
 }
 
 /** Deviations in microseconds while the loop idles, and while it is blocked. */
@@ -89,7 +89,7 @@ async function evenness(bare: Program, count: number, signal: AbortSignal): Prom
     const rows = [rowOf('loop idle', idle), rowOf('loop blocked 200 ms at a time', blocked)]
     const figure = summarize(blocked).p50 / summarize(idle).p50
     const what = 'jitter, blocked / idle, p50'
-    return { rows, aims: [{ what, figure, aim: '≤ 1.5', isMet: figure <= 1.5 }] }
+    return { rows, targets: [{ what, figure, target: '≤ 1.5', isMet: figure <= 1.5 }] }
   } finally {
     await child.end()
   }
@@ -119,7 +119,7 @@ async function costs(bare: Program, count: number, signal: AbortSignal): Promise
   const what = 'CPU time, heartbeat thread / minimal C++'
   return {
     rows: [rowOf('hotpair', ours), rowOf('minimal C++', theirs)],
-    aims: [{ what, figure, aim: '≤ 1.5', isMet: figure <= 1.5 }],
+    targets: [{ what, figure, target: '≤ 1.5', isMet: figure <= 1.5 }],
   }
 }
 

@@ -42,7 +42,7 @@ async function measure(scale: Scale, open: Subjects, signal: AbortSignal): Promi
     rows: parts.map(({ name, subject, blocks }) => {
       return { subject, case: `256 B, ${name}`, unit: 'µs', ...summarize(blocks.flat()) }
     }),
-    aims: [
+    targets: [
       atMost('TLS: commit / bare round trip, p50', pairedRatio(tls, bareTls), 1.3),
       atMost('TCP: commit / bare round trip, p50', pairedRatio(tcp, bareTcp), 1.5),
     ],

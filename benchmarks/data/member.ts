@@ -9,7 +9,7 @@
 import { type MemberOptions, openMember } from 'hotpair'
 import { createOrders, defaultEntries, type Orders, updateOrder } from '../support/orders.js'
 import { serve } from '../support/serve.js'
-import { block } from '../takeover/harm.js'
+import { block } from '../takeover/own-faults.js'
 import { type Block, pingPong, pipeline } from './work.js'
 
 interface Told extends Omit<MemberOptions<Orders>, 'app'> {

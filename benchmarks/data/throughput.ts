@@ -41,7 +41,7 @@ async function measure(scale: Scale, open: Subjects, signal: AbortSignal): Promi
       if (block >= 0) rates.get(subject)?.push(rate)
     }
   }
-  const aim = (peer: string, bound: number) => {
+  const target = (peer: string, bound: number) => {
     const ratio = pairedRatio(rates.get('hotpair') ?? [], rates.get(peer) ?? [])
     return atLeast(`hotpair / ${peer}`, ratio, bound)
   }
@@ -49,7 +49,7 @@ async function measure(scale: Scale, open: Subjects, signal: AbortSignal): Promi
     rows: [...rates].map(([subject, values]) => {
       return { subject, case: '256 B, 1,024 outstanding', unit: '/s', ...summarize(values) }
     }),
-    aims: [aim(baseline, 0.8), ...(hasRedis ? [aim(redis, 2)] : [])],
+    targets: [target(baseline, 0.8), ...(hasRedis ? [target(redis, 2)] : [])],
     skipped: hasRedis ? [] : [{ subject: redis, reason: 'redis-server is not installed' }],
     notes: [`n counts blocks of ${count.toLocaleString('en-US')} messages.`],
   }

@@ -120,12 +120,12 @@ async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
   const joined = await joins(scale.n ?? (scale.isQuick ? 5 : usualJoins), signal)
   if (!isInstalled('g++')) {
     const skipped = [{ subject: 'round trips', reason: 'no g++' }]
-    return { rows: [joined], aims: [], skipped, notes: [] }
+    return { rows: [joined], targets: [], skipped, notes: [] }
   }
   const rows = await roundTrips(countOf(scale, usualTrips, 500), signal)
   return {
     rows: [joined, ...rows],
-    aims: [],
+    targets: [],
     skipped: [],
     notes: ['There is no target: no frame or output needs a round trip to the unit.'],
   }

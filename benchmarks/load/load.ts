@@ -8,11 +8,11 @@
  */
 
 import {
-  type Aim,
   type Benchmark,
   countOf,
   type Findings,
   type Scale,
+  type Target,
 } from '../support/findings.js'
 import { isInstalled, twoProcessors } from '../support/machine.js'
 import { Program } from '../support/program.js'
@@ -44,7 +44,7 @@ interface Floors {
 
 async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
   if (!isInstalled('g++')) {
-    return { rows: [], aims: [], skipped: [{ subject: 'all', reason: 'no g++' }], notes: [] }
+    return { rows: [], targets: [], skipped: [{ subject: 'all', reason: 'no g++' }], notes: [] }
   }
   const mib = scale.isQuick ? quickMiB : usualMiB
   const bytes = mib * 2 ** 20
@@ -77,7 +77,7 @@ async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
   return findings(mib, pair.tracking, loads, floors)
 }
 
-function aimsOf(name: string, loads: readonly Measured[]): Aim[] {
+function targetsOf(name: string, loads: readonly Measured[]): Target[] {
   const rate = median(loads.map(({ loaded, rawMs }) => (100 * rawMs) / loaded.ms))
   const holds = summarize(loads.map(({ loaded }) => loaded.holdMs))
   const hold = holds.p99 ?? holds.max
@@ -85,13 +85,13 @@ function aimsOf(name: string, loads: readonly Measured[]): Aim[] {
     {
       what: `${name}: rate, % of raw TCP`,
       figure: rate,
-      aim: `≥ ${leastRate}`,
+      target: `≥ ${leastRate}`,
       isMet: rate >= leastRate,
     },
     {
       what: `${name}: pause ${holds.p99 === undefined ? 'max' : 'p99'}, ms`,
       figure: hold,
-      aim: `< ${mostHoldMs}`,
+      target: `< ${mostHoldMs}`,
       isMet: hold < mostHoldMs,
     },
   ]
@@ -136,7 +136,7 @@ function findings(
       row('memcpy in C', 'within a process', copied),
       row('v8.serialize and deserialize', 'plain objects, extrapolated', plain.times),
     ],
-    aims: cases.flatMap(({ name, of }) => aimsOf(name, of)),
+    targets: cases.flatMap(({ name, of }) => targetsOf(name, of)),
     skipped: [],
     notes: [
       `Written pages are tracked by ${tracking}.`,

@@ -48,11 +48,11 @@ async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
     await pair.end()
   }
   const kinds = ['full', 'cutOff', 'startedAgain'] as const
-  const aims = (['cutOff', 'startedAgain'] as const).flatMap((kind) =>
+  const targets = (['cutOff', 'startedAgain'] as const).flatMap((kind) =>
     (['ms', 'bytes'] as const).map((of) => {
       const figure = median(rounds.map((round) => (100 * round[kind][of]) / round.full[of]))
       const what = `${names[kind]}: ${of === 'ms' ? 'time' : 'bytes'}, % of a full transfer`
-      return { what, figure, aim: `≤ ${most[kind]}`, isMet: figure <= most[kind] }
+      return { what, figure, target: `≤ ${most[kind]}`, isMet: figure <= most[kind] }
     }),
   )
   const row = (kind: Kind, what: string, unit: 'ms' | 'count', of: (load: Loaded) => number) => ({
@@ -66,7 +66,7 @@ async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
       ...kinds.map((kind) => row(kind, 'time', 'ms', ({ ms }) => ms)),
       ...kinds.map((kind) => row(kind, 'KiB sent', 'count', ({ bytes }) => bytes / 1_024)),
     ],
-    aims,
+    targets,
     skipped: [],
     notes: [`Written pages are tracked by ${pair.tracking}.`],
   }

@@ -102,13 +102,18 @@ async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
         return { subject, case: `${bytes} B`, unit: 'ns', ...summarize(took[subject]) } as const
       }),
     ),
-    aims: results.flatMap(({ bytes, took }) => {
+    targets: results.flatMap(({ bytes, took }) => {
       const faster = ratio(took['JavaScript, checked'], took.hotpair)
       const slower = ratio(took.hotpair, took['JavaScript, unchecked'])
       const what = `${bytes} B:`
       return [
-        { what: `${what} checked JS / hotpair`, figure: faster, aim: '≥ 5', isMet: faster >= 5 },
-        { what: `${what} hotpair / unchecked JS`, figure: slower, aim: '≤ 2', isMet: slower <= 2 },
+        { what: `${what} checked JS / hotpair`, figure: faster, target: '≥ 5', isMet: faster >= 5 },
+        {
+          what: `${what} hotpair / unchecked JS`,
+          figure: slower,
+          target: '≤ 2',
+          isMet: slower <= 2,
+        },
       ]
     }),
     skipped: [],

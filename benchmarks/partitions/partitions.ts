@@ -24,7 +24,7 @@ import { summarize } from '../support/statistics.js'
 import type { Order } from './plain.js'
 import { Site } from './site.js'
 
-type Part = Pick<Findings, 'rows' | 'aims'>
+type Part = Pick<Findings, 'rows' | 'targets'>
 
 const payload = new Uint8Array(256).fill(120)
 const hosts = ['h1', 'h2', 'h3']
@@ -135,7 +135,7 @@ async function throughput(stage: Stage): Promise<Part> {
     rows: subjects.map(({ name, rates }) => {
       return { subject: name, case: '256 B in, 256 B out', unit: '/s', ...summarize(rates) }
     }),
-    aims: [atLeast('one partition / plain process', pairedRatio(partition, plain), 0.8)],
+    targets: [atLeast('one partition / plain process', pairedRatio(partition, plain), 0.8)],
   }
 }
 
@@ -185,11 +185,11 @@ async function idle(stage: Stage): Promise<Part> {
   const tables: Row[][] = []
   for (const count of counts) tables.push(await stage.run(() => idleRows(stage, count)))
   const [few = 1, many = 1] = [counts[0], counts.at(-1)]
-  const aims = ['CPU', 'memory'].map((name, at) => {
+  const targets = ['CPU', 'memory'].map((name, at) => {
     const growth = (tables.at(-1)?.[at]?.p50 ?? Number.NaN) / (tables[0]?.[at]?.p50 ?? Number.NaN)
     return atMost(`idle ${name}: ${many} partitions / ${few}`, growth, many / few)
   })
-  return { rows: tables.flat(), aims }
+  return { rows: tables.flat(), targets }
 }
 
 /** Kills the leader of the output stream. The floor is the time until both streams have a leader. */
@@ -227,7 +227,7 @@ async function brokerFailure(stage: Stage): Promise<Part> {
     { case: name, subject: 'longest gap between outputs', unit: 'ms', ...summarize(pauses) },
     { case: name, subject: 'floor: leader election', unit: 'ms', ...summarize(elections) },
   ]
-  return { rows, aims: [] }
+  return { rows, targets: [] }
 }
 
 async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
@@ -235,7 +235,7 @@ async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
   const parts = [await stage.run(throughput), await idle(stage), await stage.run(brokerFailure)]
   return {
     rows: parts.flatMap(({ rows }) => rows),
-    aims: parts.flatMap(({ aims }) => aims),
+    targets: parts.flatMap(({ targets }) => targets),
     skipped: [],
     notes: [],
   }

@@ -8,9 +8,9 @@ import type { Child } from '../support/child.js'
 import { atMost, type Benchmark, type Findings, type Row, type Scale } from '../support/findings.js'
 import { unpin } from '../support/machine.js'
 import { percentile, summarize } from '../support/statistics.js'
-import { subjects } from '../takeover/aims.js'
 import { HandRolledPair } from '../takeover/hand-rolled-pair.js'
 import { withPair, withWorld } from '../takeover/stage.js'
+import { subjects } from '../takeover/targets.js'
 import type { World } from '../takeover/world.js'
 
 const rate = 1_000
@@ -83,8 +83,8 @@ export async function measureLatencies(
 async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
   const rows = await measureLatencies(ownParts, scale, signal)
   const [large = Number.NaN, tiny = Number.NaN] = rows.map(({ p999 }) => p999)
-  const aim = atMost('100,000 entries / 10 entries, p99.9', large / tiny, 1.5)
-  return { rows, aims: [aim], skipped: [], notes: [] }
+  const target = atMost('100,000 entries / 10 entries, p99.9', large / tiny, 1.5)
+  return { rows, targets: [target], skipped: [], notes: [] }
 }
 
 export const latency: Benchmark = {

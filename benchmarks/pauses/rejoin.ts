@@ -72,11 +72,11 @@ async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
   const large = await measureJoins(scale.isQuick ? 2 : 200, scale.isQuick ? 1 : 2, signal)
   const rows = [...medium.rows, ...large.rows]
   const ratio = median(medium.gapMs) / median(medium.serializeMs)
-  const aims = [
+  const targets = [
     atMost(`${medium.megabytes} MB: output gap / v8.serialize, p50`, ratio, 1.2),
     atMost(`${large.megabytes} MB: false hung verdicts and takeovers`, large.falseAlarms, 0),
   ]
-  return { rows, aims, skipped: [], notes: [] }
+  return { rows, targets, skipped: [], notes: [] }
 }
 
 export const rejoin: Benchmark = {

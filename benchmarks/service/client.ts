@@ -70,13 +70,13 @@ serve({
   },
   ping: ({ count, bytes }: Block) => pingPong(() => set(), count, bytes),
   stream: (block: Block) => pipeline(() => set(), block.count, block),
-  /** Kills `pid` during a call, and returns the longest that a call then took, in milliseconds. */
-  async pause(pid: number) {
+  /** Signals `pid` during a call, and returns the longest that a call then took, in milliseconds. */
+  async pause({ pid, fault }: { pid: number; fault: NodeJS.Signals }) {
     let longest = 0
     for (let index = 0; index < callsAfterKill; index++) {
       const began = performance.now()
       const call = set()
-      if (index === 0) process.kill(pid, 'SIGKILL')
+      if (index === 0) process.kill(pid, fault)
       await call
       longest = Math.max(longest, performance.now() - began)
     }

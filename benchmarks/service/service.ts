@@ -3,13 +3,13 @@
  * Sentinel. No subject uses TLS unless its name says so, and no process is pinned.
  */
 
+import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ServiceOptions } from 'hotpair/service'
 import { Redis } from '../data/redis.js'
 import { pairedRatio } from '../data/subjects.js'
 import { Child } from '../support/child.js'
 import {
-  type Aim,
   atLeast,
   atMost,
   type Benchmark,
@@ -17,22 +17,29 @@ import {
   type Findings,
   type Row,
   type Scale,
+  type Target,
 } from '../support/findings.js'
 import { isInstalled } from '../support/machine.js'
 import { secret } from '../support/orders.js'
 import { controlPorts, onePort } from '../support/ports.js'
 import { median, summarize } from '../support/statistics.js'
+import { withFolders } from '../support/storage.js'
+import { startWitness } from '../support/witness.js'
 
+const storeModule = new URL('store.js', import.meta.url).href
 const bytes = 256
 const depth = 1_024
 const library = 'Redis, ioredis'
 const bare = 'Redis, bare socket'
 const floor = 'bare Node.js relay'
+const deployed = 'hotpair, deployed'
+const shortWindow = 'hotpair, deployed, 20/100 ms'
+const withoutDisk = 'hotpair, no arbiter or disk'
 const sentinel = 'Sentinel at 100 ms, ioredis'
 /** Time for a restarted member's warm-up, and for clients to reconnect to it. */
 const settleMs = 1_500
 
-type Part = Pick<Findings, 'rows' | 'aims'>
+type Part = Pick<Findings, 'rows' | 'targets'>
 
 /** The processes of one measurement. */
 class Stage {
@@ -68,13 +75,27 @@ class Stage {
     return await this.child('relay.js', 'connect', port)
   }
 
-  async pair(changes: Partial<ServiceOptions> = {}) {
+  /** The tutorial's deployment: a witness, a record folder, and storage with a module. */
+  async deployedPair(changes: Partial<ServiceOptions>, folder: string) {
+    const address = `127.0.0.1:${await onePort()}`
+    this.#running.push(await startWitness(address, join(folder, 'witness')))
+    return await this.pair({ ...changes, arbiter: { witness: { address } } }, (member) => ({
+      folder: join(folder, `record-${member}`),
+      storage: { folder: join(folder, `data-${member}`), module: storeModule },
+    }))
+  }
+
+  async pair(changes: Partial<ServiceOptions> = {}, own?: (member: string) => object) {
     const ports = await controlPorts()
     const addresses = { a: `127.0.0.1:${ports.a}`, b: `127.0.0.1:${ports.b}` }
     const listen = { a: `127.0.0.1:${await onePort()}`, b: `127.0.0.1:${await onePort()}` }
     const start = (member: 'a' | 'b') => {
       const options = { pair: 'bench', member, members: addresses, arbiter: 'none', ...changes }
-      return this.child('member.js', 'open', { ...options, listen: listen[member] })
+      return this.child('member.js', 'open', {
+        ...options,
+        ...own?.(member),
+        listen: listen[member],
+      })
     }
     const members = { a: await start('a'), b: await start('b') }
     const primary = async () => {
@@ -125,47 +146,93 @@ async function speed(stage: Stage, scale: Scale, signal: AbortSignal): Promise<P
         return { subject, case: '1,024 outstanding', unit: '/s', ...summarize(values) }
       }),
     ],
-    aims: peers.flatMap((peer): Aim[] => [
+    targets: peers.flatMap((peer): Target[] => [
       atMost(`call p50 / ${peer}`, pairedRatio(medians('hotpair'), medians(peer)), 1),
       atLeast(`pipelined calls / ${peer}`, pairedRatio(rate('hotpair'), rate(peer)), 1),
     ]),
   }
 }
 
-async function pause(scale: Scale, signal: AbortSignal): Promise<Part> {
-  const warmUp = { count: scale.isQuick ? 100 : 3_000, bytes, depth }
-  const own = await Stage.use(async (stage) => {
-    const { members, client, primary, start } = await stage.pair({ secret })
+type Fault = 'SIGKILL' | 'SIGSTOP'
+
+const warmUp = ({ isQuick }: Scale) => ({ count: isQuick ? 100 : 3_000, bytes, depth })
+
+interface Failover {
+  readonly subject: string
+  readonly fault: Fault
+  readonly count: number
+  readonly timing?: Partial<ServiceOptions>
+}
+
+const failovers: readonly Failover[] = [
+  { subject: deployed, fault: 'SIGKILL', count: 30 },
+  { subject: withoutDisk, fault: 'SIGKILL', count: 30 },
+  { subject: sentinel, fault: 'SIGKILL', count: 7 },
+  { subject: deployed, fault: 'SIGSTOP', count: 7 },
+  { subject: shortWindow, fault: 'SIGSTOP', count: 7, timing: { heartbeatMs: 20, windowMs: 100 } },
+  { subject: sentinel, fault: 'SIGSTOP', count: 7 },
+]
+
+function ownPauses({ subject, fault, count, timing }: Failover, scale: Scale, signal: AbortSignal) {
+  const measure = async (stage: Stage, folder: string) => {
+    const options = { secret, ...timing }
+    const { members, client, primary, start } = await (subject === withoutDisk
+      ? stage.pair(options)
+      : stage.deployedPair(options, folder))
     const pauses: number[] = []
-    while (pauses.length < countOf(scale, 30, 1)) {
+    while (pauses.length < countOf(scale, count, 1)) {
       const victim = await primary()
       await sleep(settleMs, undefined, { signal })
-      await client.ask('ping', warmUp)
-      pauses.push(await client.ask<number>('pause', members[victim].pid))
-      await members[victim].ended
+      await client.ask('ping', warmUp(scale))
+      pauses.push(await client.ask<number>('pause', { pid: members[victim].pid, fault }))
+      await members[victim].end()
       members[victim] = await start(victim)
     }
     return pauses
-  })
-  const row = (subject: string, values: number[]): Row => {
-    return { subject, case: 'longest call at kill -9', unit: 'ms', ...summarize(values) }
   }
-  const rows = [row('hotpair, TLS between members', own)]
-  if (!isInstalled('redis-server')) return { rows, aims: [] }
-  const theirs: number[] = []
-  while (theirs.length < (scale.isQuick ? 1 : 7)) {
+  return withFolders((next) => Stage.use((stage) => measure(stage, next())))
+}
+
+async function sentinelPauses({ fault, count }: Failover, scale: Scale, signal: AbortSignal) {
+  const pauses: number[] = []
+  while (pauses.length < (scale.isQuick ? 1 : count)) {
     signal.throwIfAborted()
     await Stage.use(async (stage) => {
       const redis = stage.redis()
       const ports = await redis.startSentinels(await redis.start())
       const client = await stage.child('client.js', 'sentinel', ports)
-      await client.ask('ping', warmUp)
-      theirs.push(await client.ask<number>('pause', redis.primaryPid))
+      await client.ask('ping', warmUp(scale))
+      pauses.push(await client.ask<number>('pause', { pid: redis.primaryPid, fault }))
     })
   }
+  return pauses
+}
+
+/** A frozen process answers no packet, so its peer sees what it would after the loss of a host. */
+async function pause(scale: Scale, signal: AbortSignal): Promise<Part> {
+  const cases = { SIGKILL: 'longest call at kill -9', SIGSTOP: 'longest call at SIGSTOP' }
+  const rows: Row[] = []
+  for (const failover of failovers) {
+    const { subject, fault } = failover
+    if (subject === sentinel && !isInstalled('redis-server')) continue
+    if (scale.isQuick && fault === 'SIGSTOP') continue
+    const pauses = await (subject === sentinel ? sentinelPauses : ownPauses)(
+      failover,
+      scale,
+      signal,
+    )
+    rows.push({ subject, case: cases[fault], unit: 'ms', ...summarize(pauses) })
+  }
+  const share = (own: string, fault: Fault, bound: number) => {
+    const [ours, theirs] = [own, sentinel].map(
+      (subject) => rows.find((row) => row.subject === subject && row.case === cases[fault])?.p50,
+    )
+    if (ours === undefined || theirs === undefined) return []
+    return [atMost(`${cases[fault]}, deployed: % of Sentinel's`, (100 * ours) / theirs, bound)]
+  }
   return {
-    rows: [...rows, row(sentinel, theirs)],
-    aims: [atMost("pause p50, % of Sentinel's", (100 * median(own)) / median(theirs), 1)],
+    rows,
+    targets: [...share(deployed, 'SIGKILL', 1), ...share(shortWindow, 'SIGSTOP', 100)],
   }
 }
 
@@ -194,7 +261,7 @@ async function memory(stage: Stage, { isQuick }: Scale): Promise<Part> {
   const again = await after(`${clientsText} more clients`, 'clients', clients)
   return {
     rows,
-    aims: [
+    targets: [
       atMost('memory after / before the calls', called / warm, 1.1),
       atMost('memory after / before more clients', again / filled, 1.1),
     ],
@@ -213,7 +280,7 @@ export const service: Benchmark = {
     const reason = 'redis-server is not installed'
     return {
       rows: parts.flatMap(({ rows }) => rows),
-      aims: parts.flatMap(({ aims }) => aims),
+      targets: parts.flatMap(({ targets }) => targets),
       skipped: isInstalled('redis-server') ? [] : [{ subject: 'Redis', reason }],
       notes: [],
     }

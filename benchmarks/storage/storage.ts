@@ -23,7 +23,7 @@ import { median, summarize } from '../support/statistics.js'
 import { optionsOfMember, withFolders } from '../support/storage.js'
 import type { Order } from './recovering.js'
 
-type Part = Pick<Findings, 'rows' | 'aims'>
+type Part = Pick<Findings, 'rows' | 'targets'>
 
 interface Run {
   readonly scale: Scale
@@ -61,7 +61,7 @@ async function throughput({ scale, signal, nextFolder }: Run, open: Subjects): P
   const ratesOf = (name: string, subject: string) =>
     subjects.find((each) => each.subject === subject && (each.case === name || subject === redis))
       ?.rates ?? []
-  const aim = (name: string, [own, peer]: readonly [string, string], bound: number) =>
+  const target = (name: string, [own, peer]: readonly [string, string], bound: number) =>
     atLeast(
       `${name}: ${own} / ${peer}`,
       pairedRatio(ratesOf(name, own), ratesOf(name, peer)),
@@ -71,9 +71,9 @@ async function throughput({ scale, signal, nextFolder }: Run, open: Subjects): P
     rows: subjects.map(({ case: name, subject, rates }) => {
       return { subject, case: name, unit: '/s', ...summarize(rates) }
     }),
-    aims: [withOutputs, silent].flatMap((name) => [
-      aim(name, [interval, none], 0.85),
-      ...(hasRedis() ? [aim(name, [always, redis], 1)] : []),
+    targets: [withOutputs, silent].flatMap((name) => [
+      target(name, [interval, none], 0.85),
+      ...(hasRedis() ? [target(name, [always, redis], 1)] : []),
     ]),
   }
 }
@@ -89,7 +89,7 @@ async function latency({ scale, signal, nextFolder }: Run): Promise<Part> {
   const own = { ...scale, n: scale.isQuick ? 1 : 3, seconds: scale.isQuick ? 1 : 10 }
   const rows = await measureLatencies(parts, own, signal)
   const ratio = (rows[1]?.p999 ?? Number.NaN) / (rows[0]?.p999 ?? Number.NaN)
-  return { rows, aims: [atMost(`p99.9: ${interval} / ${none}`, ratio, 1.5)] }
+  return { rows, targets: [atMost(`p99.9: ${interval} / ${none}`, ratio, 1.5)] }
 }
 
 async function restart({ scale, signal, nextFolder }: Run): Promise<Part> {
@@ -99,7 +99,7 @@ async function restart({ scale, signal, nextFolder }: Run): Promise<Part> {
   const ratio = median(joins.gapMs) / median(joins.serializeMs)
   return {
     rows: joins.rows.map((row) => ({ ...row, case: `standby restart, ${row.case}` })),
-    aims: [atMost('standby restart: output gap / v8.serialize, p50', ratio, 0.05)],
+    targets: [atMost('standby restart: output gap / v8.serialize, p50', ratio, 0.05)],
   }
 }
 
@@ -139,11 +139,11 @@ async function recovery(run: Run): Promise<Part> {
   const perMegabyte = (of: 'ms' | 'mib') =>
     median(large[of]) / large.megabytes / (median(small[of]) / small.megabytes)
   const sizes = `per MB: ${large.megabytes} MB / ${small.megabytes} MB`
-  const aims = [
+  const targets = [
     atMost(`recovery time ${sizes}`, perMegabyte('ms'), 1.25),
     atMost(`recovery memory ${sizes}`, perMegabyte('mib'), 1.25),
   ]
-  return { rows, aims }
+  return { rows, targets }
 }
 
 function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
@@ -157,7 +157,7 @@ function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
     ]
     return {
       rows: parts.flatMap(({ rows }) => rows),
-      aims: parts.flatMap(({ aims }) => aims),
+      targets: parts.flatMap(({ targets }) => targets),
       skipped: hasRedis() ? [] : [{ subject: redis, reason: 'redis-server is not installed' }],
       notes: [],
     }

@@ -21,20 +21,20 @@ export interface Row extends Summary {
 }
 
 /** One figure beside what it should be. */
-export interface Aim {
+export interface Target {
   readonly what: string
   readonly figure: number
   /** In words, with unit and bound. */
-  readonly aim: string
+  readonly target: string
   readonly isMet: boolean
 }
 
-export function atMost(what: string, figure: number, bound: number): Aim {
-  return { what, figure, aim: `≤ ${bound}`, isMet: figure <= bound }
+export function atMost(what: string, figure: number, bound: number): Target {
+  return { what, figure, target: `≤ ${bound}`, isMet: figure <= bound }
 }
 
-export function atLeast(what: string, figure: number, bound: number): Aim {
-  return { what, figure, aim: `≥ ${bound}`, isMet: figure >= bound }
+export function atLeast(what: string, figure: number, bound: number): Target {
+  return { what, figure, target: `≥ ${bound}`, isMet: figure >= bound }
 }
 
 /** A peer that took no part. */
@@ -45,7 +45,7 @@ export interface Skipped {
 
 export interface Findings {
   readonly rows: readonly Row[]
-  readonly aims: readonly Aim[]
+  readonly targets: readonly Target[]
   readonly skipped: readonly Skipped[]
   /** What a reader of the figures must know; sentences. */
   readonly notes: readonly string[]

@@ -51,7 +51,7 @@ function lineOf({ unit, ...row }: Row, hasP999: boolean): string[] {
 }
 
 /** Everything that was found, a table for each unit. */
-export function findingsText({ rows, aims, skipped, notes }: Findings): string {
+export function findingsText({ rows, targets, skipped, notes }: Findings): string {
   const units = [...new Set(rows.map(({ unit }) => unit))]
   const parts = units.map((unit) => {
     const own = rows.filter((row) => row.unit === unit)
@@ -61,9 +61,9 @@ export function findingsText({ rows, aims, skipped, notes }: Findings): string {
       own.map((row) => lineOf(row, hasP999)),
     )
   })
-  if (aims.length > 0) {
-    const lines = aims.map(({ what, figure: value, aim, isMet }) => {
-      return [what, figure(value), aim, isMet ? 'met' : 'missed']
+  if (targets.length > 0) {
+    const lines = targets.map(({ what, figure: value, target, isMet }) => {
+      return [what, figure(value), target, isMet ? 'met' : 'missed']
     })
     parts.push(table(['metric', 'value', 'target', ''], lines))
   }

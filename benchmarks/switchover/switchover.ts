@@ -78,7 +78,7 @@ async function measure(
       rowOf('without a switchover', usual),
       rowOf('hotpair: call to first output', took),
     ],
-    aims: [{ what: `output gap ${named}, ms`, figure, aim: '< 2', isMet: figure < 2 }],
+    targets: [{ what: `output gap ${named}, ms`, figure, target: '< 2', isMet: figure < 2 }],
     skipped: [],
     notes: [
       'Without a switchover: the longest gap in an equal interval before each switchover.',

@@ -7,8 +7,8 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { atMost, type Benchmark, countOf, type Findings, type Scale } from '../support/findings.js'
 import { summarize } from '../support/statistics.js'
+import { newEpoch, settle } from './inject.js'
 import { withPair } from './stage.js'
-import { newEpoch, settle } from './strike.js'
 import { monotonicMs } from './world.js'
 
 /** An outbox entry has a 16-byte header, and these outputs have 16 bytes. */
@@ -71,7 +71,7 @@ async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
       ...rowsOf('resident before the kill', 'residentMiB', 'MiB'),
       ...rowsOf('added by the takeover', 'extraMiB', 'MiB'),
     ],
-    aims: [
+    targets: [
       atMost('first output: backlog / no backlog, p50', slowdown, 2),
       atMost('memory added / outbox, max', of(full, 'extraMiB').max / outboxMiB, 1),
     ],

@@ -7,7 +7,7 @@
 
 import { connect, createServer, type Socket } from 'node:net'
 import { serve, tell } from '../support/serve.js'
-import { block, holdBallast, litter } from './harm.js'
+import { block, holdBallast, litter } from './own-faults.js'
 import { inputKind, onPackets, pack } from './wire.js'
 
 export interface HandRolledOrder {

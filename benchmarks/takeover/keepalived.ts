@@ -15,7 +15,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Row, Skipped } from '../support/findings.js'
 import { isInstalled } from '../support/machine.js'
 import { summarize } from '../support/statistics.js'
-import { subjects } from './aims.js'
+import { subjects } from './targets.js'
 import { monotonicMs } from './world.js'
 
 interface Found {
@@ -29,7 +29,13 @@ const patienceMs = 5_000
 /** The wait between a restarted instance's report and the next kill: ten advertisements. */
 const settleMs = 100
 
-/** Measures `count` kills, or says why it cannot. */
+/** keepalived detects both by a timeout of three advertisements and a skew. */
+const faults = [
+  ['SIGKILL', 'kill -9'],
+  ['SIGSTOP', 'SIGSTOP, 10/30 ms'],
+] as const
+
+/** Measures `count` faults of each kind, or says why it cannot. */
 export async function keepalived(count: number, signal: AbortSignal): Promise<Found> {
   const missing = ['keepalived', 'ip', 'mkfifo'].find((name) => !isInstalled(name))
   const reason =
@@ -41,9 +47,13 @@ export async function keepalived(count: number, signal: AbortSignal): Promise<Fo
   if (reason !== undefined) return { rows: [], skipped: [{ subject, reason }] }
   const stage = new Stage()
   try {
-    const took = await stage.run(count, signal)
-    const row = { subject, case: 'kill -9', unit: 'ms' } as const
-    return { rows: [{ ...row, ...summarize(took) }], skipped: [] }
+    await stage.open()
+    const rows: Row[] = []
+    for (const [fault, name] of faults) {
+      const took = await stage.run(count, fault, signal)
+      rows.push({ subject, case: name, unit: 'ms', ...summarize(took) })
+    }
+    return { rows, skipped: [] }
   } catch (error) {
     signal.throwIfAborted()
     const what = error instanceof Error ? error.message : String(error)
@@ -73,11 +83,14 @@ class Stage {
   #changedAt = 0
   #look: () => void = () => {}
 
-  async run(count: number, signal: AbortSignal): Promise<number[]> {
+  async open(): Promise<void> {
     this.#lay()
     for (const [index, space] of this.#spaces.entries()) this.#sides.push(this.#side(space, index))
     for (const side of this.#sides) this.#start(side)
     await this.#until(() => this.#master !== undefined, 'a member is primary')
+  }
+
+  async run(count: number, fault: NodeJS.Signals, signal: AbortSignal): Promise<number[]> {
     const took: number[] = []
     while (took.length < count) {
       signal.throwIfAborted()
@@ -86,9 +99,10 @@ class Stage {
       const other = this.#sides.find((side) => side !== victim)
       if (victim === undefined || other === undefined) throw new Error('there is no primary')
       const began = monotonicMs()
-      this.#kill(victim)
+      this.#signal(victim, fault)
       await this.#until(() => isMaster(other), 'the peer is primary')
       took.push(this.#changedAt - began)
+      this.#kill(victim)
       this.#start(victim)
       await this.#until(() => victim.state === 'BACKUP', 'the killed member has restarted')
     }
@@ -153,16 +167,20 @@ class Stage {
     side.child = spawn('ip', args, { stdio: 'ignore' })
   }
 
-  /** The process that speaks VRRP first, then the one that would start it again. */
   #kill(side: Side): void {
-    const pid = side.child?.pid
-    side.child = undefined
+    this.#signal(side, 'SIGKILL')
     side.state = 'STOP'
+  }
+
+  /** The process that speaks VRRP first, then the one that would start it again. */
+  #signal(side: Side, name: NodeJS.Signals): void {
+    const pid = side.child?.pid
+    if (name === 'SIGKILL') side.child = undefined
     if (pid === undefined) return
     try {
       const list = readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8')
-      for (const child of list.trim().split(' ')) if (child !== '') process.kill(+child, 'SIGKILL')
-      process.kill(pid, 'SIGKILL')
+      for (const child of list.trim().split(' ')) if (child !== '') process.kill(+child, name)
+      process.kill(pid, name)
     } catch {
       // It has ended already.
     }

@@ -6,7 +6,7 @@ import { serialize } from 'node:v8'
 import { type Member, type MemberOptions, type Output, openMember } from 'hotpair'
 import { createOrders, type Orders, updateOrder } from '../support/orders.js'
 import { serve, tell } from '../support/serve.js'
-import { block, holdBallast, litter, throwAt } from './harm.js'
+import { block, holdBallast, litter, throwAt } from './own-faults.js'
 import { confirmedKind, onPackets, pack } from './wire.js'
 
 export interface OpenOrder {

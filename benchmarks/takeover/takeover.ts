@@ -9,12 +9,12 @@ import type { Scale, Skipped } from '../support/findings.js'
 import { type Benchmark, countOf, type Findings } from '../support/findings.js'
 import { pin, twoProcessors, unpin } from '../support/machine.js'
 import { summarize } from '../support/statistics.js'
-import { aimsOf, subjects } from './aims.js'
 import { BareUnitPair } from './bare-unit-pair.js'
 import { HandRolledPair } from './hand-rolled-pair.js'
 import { HotpairPair } from './hotpair-pair.js'
+import { type Fault, failContender, failHotpair, type Sample } from './inject.js'
 import { keepalived } from './keepalived.js'
-import { type Blow, type Fault, strikeContender, strikeHotpair } from './strike.js'
+import { subjects, targetsOf } from './targets.js'
 import { World } from './world.js'
 
 interface Part {
@@ -28,7 +28,7 @@ interface Part {
 }
 
 interface Outcome {
-  readonly blows: readonly Blow[]
+  readonly samples: readonly Sample[]
   /** Faults that caused no takeover. */
   readonly failures: number
   /** Takeovers without an injected fault. */
@@ -49,15 +49,15 @@ function hotpair(fault: Fault, settings: Settings, usual: number, subject = 'hot
       const { ballastMiB, ...options } = settings
       const isIsolated = fault === 'group' || fault === 'abort' || fault === 'throw'
       const pair = await HotpairPair.open(world, port, options, { ballastMiB, isIsolated })
-      const blows: Blow[] = []
+      const samples: Sample[] = []
       let failures = 0
       try {
-        while (blows.length < count) {
+        while (samples.length < count) {
           signal.throwIfAborted()
           try {
-            blows.push(await strikeHotpair(world, pair, fault))
+            samples.push(await failHotpair(world, pair, fault))
           } catch (error) {
-            // The pair may have changed by itself at the moment of the blow; more than once in a
+            // The pair may have changed by itself at the moment of the fault; more than once in a
             // while, it is a finding.
             failures += 1
             if (failures > mostFailures) throw error
@@ -66,7 +66,7 @@ function hotpair(fault: Fault, settings: Settings, usual: number, subject = 'hot
       } finally {
         await pair.end()
       }
-      return { blows, failures, unasked: Math.max(0, pair.takeovers - blows.length - failures) }
+      return { samples, failures, unasked: Math.max(0, pair.takeovers - samples.length - failures) }
     },
   }
 }
@@ -107,7 +107,7 @@ function handRolled(fault: 'kill' | 'stop', settings: Settings, usual: number): 
       world.feed(true)
       const pair = await HandRolledPair.open(port, settings)
       try {
-        return await repeat(count, signal, () => strikeContender(world, pair, fault))
+        return await repeat(count, signal, () => failContender(world, pair, fault))
       } finally {
         await pair.end()
       }
@@ -126,7 +126,7 @@ function bareUnits(settings: Settings, usual: number): Part {
       world.feed(false)
       const pair = await BareUnitPair.open(port, settings)
       try {
-        return await repeat(count, signal, () => strikeContender(world, pair, 'kill'))
+        return await repeat(count, signal, () => failContender(world, pair, 'kill'))
       } finally {
         await pair.end()
       }
@@ -137,14 +137,14 @@ function bareUnits(settings: Settings, usual: number): Part {
 async function repeat(
   count: number,
   signal: AbortSignal,
-  once: () => Promise<Blow>,
+  once: () => Promise<Sample>,
 ): Promise<Outcome> {
-  const blows: Blow[] = []
-  while (blows.length < count) {
+  const samples: Sample[] = []
+  while (samples.length < count) {
     signal.throwIfAborted()
-    blows.push(await once())
+    samples.push(await once())
   }
-  return { blows, failures: 0, unasked: 0 }
+  return { samples, failures: 0, unasked: 0 }
 }
 
 const defaults: Settings = { heartbeatMs: 100, windowMs: 500 }
@@ -177,7 +177,7 @@ async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
   const world = new World()
   const port = await world.listen()
   const isPinned = pin(process.pid, twoProcessors()[0])
-  const blows = new Map<Part, Blow[]>()
+  const samples = new Map<Part, Sample[]>()
   const notes: string[] = []
   const skipped: Skipped[] = []
   try {
@@ -190,7 +190,7 @@ async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
         world.reset()
         try {
           const more = await part.run(world, port, count, signal)
-          blows.set(part, [...(blows.get(part) ?? []), ...more.blows])
+          samples.set(part, [...(samples.get(part) ?? []), ...more.samples])
           if (more.failures + more.unasked > 0) notes.push(oddities(part, more))
         } catch (error) {
           signal.throwIfAborted()
@@ -204,7 +204,7 @@ async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
     unpin(process.pid)
   }
   const other = await keepalived(countOf(scale, 30, 2), signal)
-  const own = [...blows].map(([{ subject, case: name }, all]) => {
+  const own = [...samples].map(([{ subject, case: name }, all]) => {
     return {
       subject,
       case: name,
@@ -214,7 +214,7 @@ async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
   })
   const rows = [...own, ...other.rows]
   if (!isPinned) notes.push('taskset is not installed, so no process was pinned.')
-  return { rows, aims: aimsOf(rows), skipped: [...skipped, ...other.skipped], notes }
+  return { rows, targets: targetsOf(rows), skipped: [...skipped, ...other.skipped], notes }
 }
 
 function oddities(part: Part, { failures, unasked }: Outcome): string {

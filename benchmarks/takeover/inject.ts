@@ -11,7 +11,7 @@ import { monotonicMs, type World } from './world.js'
 export type Fault = 'kill' | 'group' | 'abort' | 'throw' | 'stop' | 'hang' | 'close'
 
 /** What one fault took, in milliseconds from its beginning. */
-export interface Blow {
+export interface Sample {
   /** Until the first output of the new epoch. */
   readonly takeoverMs: number
 }
@@ -56,7 +56,7 @@ export async function settle(world: World, pair: HotpairPair): Promise<void> {
   } while (!pair.isPaired || ownerOf(world.newest.epoch) !== pair.primary.name)
 }
 
-export async function strikeHotpair(world: World, pair: HotpairPair, fault: Fault): Promise<Blow> {
+export async function failHotpair(world: World, pair: HotpairPair, fault: Fault): Promise<Sample> {
   await settle(world, pair)
   const { primary, standby } = pair
   const former = world.newest.epoch
@@ -93,11 +93,11 @@ export interface Contender {
   changed(): Promise<void>
 }
 
-export async function strikeContender(
+export async function failContender(
   world: World,
   pair: Contender,
   fault: 'kill' | 'stop',
-): Promise<Blow> {
+): Promise<Sample> {
   pair.pin()
   await pause(pair.primary.child)
   const former = world.newest.epoch
