@@ -69,6 +69,8 @@ export type {
   StorageOption,
 } from './api/options.js'
 export type { Problem, ProblemKind } from './api/problems.js'
+export { type SharedState, type StateOf, sharedState } from './api/shared-state.js'
+export type { BytesField, Field, ListField, NumberKind, Schema } from './api/state-schema.js'
 export type {
   Agreement,
   BeatStatistics,
@@ -84,6 +86,4 @@ export type {
   StorageStatus,
 } from './api/status.js'
 export { openMember } from './member/member.js'
-export type { BytesField, Field, ListField, NumberKind, Schema } from './state/schema.js'
-export { type SharedState, type StateOf, sharedState } from './state/shared-state.js'
 export type { MemberId } from './util/branded.js'

@@ -56,7 +56,7 @@ const assignments = [
   ['integration', 'member/problems', 'member/large-state', 'native/keeper', 'nemesis/service/run'],
   ['integration', 'member/shared-state', 'member/refused', 'cli/commands/doctor-advice', 'runner.'],
   // Thousands of generated cases.
-  ['integration', 'server/replica/digest.', 'replay/player'],
+  ['integration', 'server/inspect/digest.', 'replay/player'],
   // Long simulations.
   ['integration', 'sim/scenarios-arbiter', 'sim/repeatable', 'sim/handover', 'sim/mixed'],
   ['integration', 'sim/storage/', 'sim/scenarios-sweeps', 'sim/hang', 'sim/observer'],

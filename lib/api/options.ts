@@ -3,10 +3,10 @@
  * options and holds their defaults and bounds.
  */
 
-import type { SharedState } from '../state/shared-state.js'
 import type { MemberId } from '../util/branded.js'
 import type { Connector } from './connector.js'
 import type { Output } from './output.js'
+import type { SharedState } from './shared-state.js'
 
 export type { Output }
 

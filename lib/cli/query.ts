@@ -24,7 +24,7 @@ import { type MemberId, peerOf } from '../util/branded.js'
 import { printable } from '../util/printable.js'
 import { operatorSection, readSettings, type SettingsObject, tokenInFile } from './config-file.js'
 import { connectableUrl, formatAddress } from './output.js'
-import { isPartitionsFile, partitionFlag, rejectPartitionFlag } from './partitions/file.js'
+import { isPartitionsFile, partitionFlag, rejectPartitionFlag } from './partitions-file.js'
 
 export const queryFlags = {
   url: { type: 'string', multiple: true },

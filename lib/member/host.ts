@@ -19,6 +19,8 @@ import { lacksRecordedState } from '../core/cold-start.js'
 import type { CoreInput } from '../core/event.js'
 import { holdsLastCopy } from '../core/last-copy.js'
 import type { State as CoreState, StartingState } from '../core/state.js'
+import { systemDisk } from '../files/disk.js'
+import { Journal } from '../files/journal.js'
 import type { Heartbeat } from '../native/heartbeat.js'
 import { noStatistics } from '../native/heartbeat-statistics.js'
 import { loadBinding } from '../native/load.js'
@@ -34,8 +36,12 @@ import { setTrap, type TrapHandle } from '../runtime/determinism-guard.js'
 import { traceTransition } from '../runtime/diagnostics.js'
 import { outboxCapacity } from '../server/input/flow-control.js'
 import type { Server } from '../server/server.js'
-import { systemDisk } from '../store/disk.js'
-import { Journal } from '../store/journal.js'
+import {
+  type FolderLock,
+  hasBegunToWait,
+  openStorage,
+  storageOptionsOf,
+} from '../storage/system.js'
 import { regionKey, settingsDigest } from '../unit/keys.js'
 import type { RemoteHeartbeat } from '../unit/remote-heartbeat.js'
 import { frameNo, type Incarnation, incarnationOf, peerOf } from '../util/branded.js'
@@ -60,7 +66,6 @@ import { coldStartReason } from './readiness.js'
 import { RejectionReporter } from './rejections.js'
 import { Secrets } from './secrets.js'
 import { StateLoss } from './state-loss.js'
-import { type FolderLock, hasBegunToWait, openStorage, storageOptionsOf } from './storage.js'
 import { Warmup } from './warmup.js'
 
 /** The core's inputs that come from the user. */

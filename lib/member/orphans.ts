@@ -6,11 +6,11 @@
 import { PairError, reasonOf } from '../api/errors.js'
 import type { Orphans } from '../api/events.js'
 import type { Config } from '../config/index.js'
+import { type OrphanReportsOptions, writeOrphanReport } from '../files/orphan-reports.js'
+import { defaultUserFolder } from '../files/own-folder.js'
+import { diskTimeoutMs, waitForDisk } from '../files/timeout.js'
 import type { UntimedEvent } from '../ports/runtime.js'
 import { systemClock } from '../runtime/clock.js'
-import { type OrphanReportsOptions, writeOrphanReport } from '../store/orphan-reports.js'
-import { defaultUserFolder } from '../store/own-folder.js'
-import { diskTimeoutMs, waitForDisk } from '../store/timeout.js'
 
 interface OrphansOwner {
   readonly emit: (event: UntimedEvent) => void

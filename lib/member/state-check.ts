@@ -7,7 +7,7 @@ import { serialize } from 'node:v8'
 import { reasonOf } from '../api/errors.js'
 import type { ProblemMessages } from '../api/problems.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
-import { StateScan } from '../server/replica/state-scan.js'
+import { StateScan } from '../server/inspect/state-scan.js'
 import { millis } from '../util/branded.js'
 
 interface StateCheckOptions {

@@ -1,6 +1,6 @@
 /**
  * The port to the journal, in which a member records its frames and outputs for replay
- * (docs/REPLAY.md). Types only; `lib/store` implements it with files.
+ * (docs/REPLAY.md). Types only; `lib/files` implements it with files.
  *
  * Every call returns at once, and does nothing after the journal has ended.
  */

@@ -12,10 +12,10 @@ import {
   readRequest,
   retryReply,
 } from '../calls/messages.js'
-import { sourceKindOf, unpackMessage } from '../server/replica/broker-input.js'
 import type { LoggedFrame } from '../server/replica/frame-log.js'
 import type { Result } from '../server/replica/results.js'
 import type { Awaited, Observer } from '../service/app.js'
+import { sourceKindOf, unpackMessage } from '../wire/broker-input.js'
 import { crc32c } from '../wire/crc32c.js'
 
 /** A call, or else the frame's input. Part of the JSON report. */

@@ -6,8 +6,8 @@
  */
 
 import { inspect, types } from 'node:util'
-import { type AnyObject, isObject } from '../server/replica/clone-check.js'
-import { viewTypeOf } from '../server/replica/digest.js'
+import { type AnyObject, isObject } from '../server/inspect/clone-check.js'
+import { viewTypeOf } from '../server/inspect/digest.js'
 
 /** A path such as `state.orders[3].id`, and the value there in each state. */
 export interface PathDifference {

@@ -2,9 +2,9 @@
 
 import type { Agreement } from '../api/status.js'
 import type { ServerEvents, ServerOptions } from '../ports/server.js'
+import type { Storage } from '../storage/storage.js'
 import type { Replica } from './replica/replica.js'
 import type { SoloLog } from './replica/solo-log.js'
-import type { Storage } from './storage/storage.js'
 import type { VersionComparison } from './version-comparison.js'
 
 /** These parts last as long as the server, through all changes of role. */

@@ -10,12 +10,14 @@
 
 import type { ClockPort, Timer } from '../ports/clock.js'
 import type { ServerOptions } from '../ports/server.js'
+import type { Storage } from '../storage/storage.js'
 import { type Epoch, elapsed, type Instant, type Millis, millis } from '../util/branded.js'
 import type { AcknowledgeMessage, SentNotice } from '../wire/message.js'
 import type { ServerContext } from './context.js'
 import { FlowControl, turnMs } from './input/flow-control.js'
 import { type Input, InputQueue } from './input/queue.js'
 import { Sequencer } from './input/sequencer.js'
+import { DigestScheduler } from './inspect/digest-scheduler.js'
 import { releaseData } from './output/channel-queue.js'
 import type { Channel, OutputItem } from './output/channels.js'
 import { Delivery } from './output/delivery.js'
@@ -24,10 +26,8 @@ import type { LoggedFrame } from './replica/frame-log.js'
 import type { Replica } from './replica/replica.js'
 import { digestsOf } from './replica/results.js'
 import type { SoloLog } from './replica/solo-log.js'
-import { DigestScheduler } from './replication/digest-scheduler.js'
 import type { OutboundStream } from './replication/outbound.js'
-import { TransferThrottle } from './replication/snapshot-send.js'
-import type { Storage } from './storage/storage.js'
+import { TransferThrottle } from './transfer/sender.js'
 
 /** No event here says that the transfer throttle has opened, or that a stalled link has emptied. */
 const throttlePollMs = millis(5)

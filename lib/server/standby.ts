@@ -13,6 +13,8 @@ import type { SyncLossReason } from '../core/event.js'
 import type { ClockPort } from '../ports/clock.js'
 import type { PeerLink } from '../ports/peer.js'
 import type { ServerEvents, ServerOptions, StandbyPort } from '../ports/server.js'
+import { LogReceiver } from '../storage/log-transfer.js'
+import type { Storage } from '../storage/storage.js'
 import {
   type Epoch,
   elapsed,
@@ -29,19 +31,13 @@ import { DeferredAnswers } from './input/deferred-answers.js'
 import { turnMs } from './input/flow-control.js'
 import type { Input } from './input/queue.js'
 import { forwardRefusedError, StandbyBuffer } from './input/standby-buffer.js'
+import { ResultCheck } from './inspect/result-check.js'
 import { MixedOutputTracker, toLocalTimerFrame } from './mixed-version.js'
 import type { LoggedFrame } from './replica/frame-log.js'
 import type { Replica } from './replica/replica.js'
 import { replaceState, type SoloLog } from './replica/solo-log.js'
 import { type InboundHandlers, InboundStream, type OutputReport } from './replication/inbound.js'
-import {
-  type LogTarget,
-  PageReceiver,
-  type SnapshotHeader,
-} from './replication/snapshot-install.js'
-import { ResultCheck } from './result-check.js'
-import { LogReceiver } from './storage/log-transfer.js'
-import type { Storage } from './storage/storage.js'
+import { type LogTarget, PageReceiver, type SnapshotHeader } from './transfer/receiver.js'
 import type { VersionComparison } from './version-comparison.js'
 
 /** Bytes of inputs forwarded at once: what a link carries in a few milliseconds. */

@@ -8,6 +8,8 @@
 
 import { InputError } from '../api/errors.js'
 import type { ServerEvents, SwitchoverPort } from '../ports/server.js'
+import { renumber } from '../storage/player.js'
+import type { Storage } from '../storage/storage.js'
 import type { Epoch, Incarnation } from '../util/branded.js'
 import type { HandOverMessage } from '../wire/message.js'
 import type { NumbersMessage } from '../wire/mixed-version.js'
@@ -18,8 +20,6 @@ import type { Primary } from './primary.js'
 import type { Replica } from './replica/replica.js'
 import type { Replicator } from './replicator.js'
 import type { Standby } from './standby.js'
-import { renumber } from './storage/player.js'
-import type { Storage } from './storage/storage.js'
 
 export class Switchover<State> implements SwitchoverPort {
   readonly #events: ServerEvents

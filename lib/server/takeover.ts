@@ -11,6 +11,7 @@ import type { InDoubtPolicy } from '../api/options.js'
 import type { HistoryStart, Suspect } from '../core/effect.js'
 import type { PeerMarks } from '../ports/heartbeat.js'
 import type { TakeoverTimes } from '../ports/server.js'
+import { renumber } from '../storage/player.js'
 import { type Epoch, elapsed, type HistoryId } from '../util/branded.js'
 import type { ServerContext } from './context.js'
 import { deriveSeries, type MixedOutputTracker } from './mixed-version.js'
@@ -19,7 +20,6 @@ import type { Ledger } from './output/ledger.js'
 import type { Primary } from './primary.js'
 import type { EpochCause } from './replica/epoch-history.js'
 import type { Standby } from './standby.js'
-import { renumber } from './storage/player.js'
 
 /** Channels for which a unit keeps delivery marks (native/heartbeat/sent_marks.hpp). */
 export const maxMarkedChannels = 256

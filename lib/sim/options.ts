@@ -7,7 +7,9 @@ import type { Orphans } from '../api/events.js'
 import type { App as Application, Limits } from '../api/options.js'
 import type { Agreement } from '../api/status.js'
 import type { AssemblyWraps } from '../assembly/assembly.js'
+import type { Files } from '../files/atomic-file.js'
 import type { ArbiterPort } from '../ports/arbiter.js'
+import type { ClockPort } from '../ports/clock.js'
 import type { HeartbeatPort } from '../ports/heartbeat.js'
 import type { JournalPort } from '../ports/journal.js'
 import type { OutboxPort, SnapshotPort } from '../ports/outbox.js'
@@ -15,20 +17,23 @@ import type { PeerLink } from '../ports/peer.js'
 import type { RegionPort } from '../ports/region.js'
 import type { UntimedEvent } from '../ports/runtime.js'
 import type { ServerOptions, ServerPort, TakeoverReport } from '../ports/server.js'
-import type { StorageOptions } from '../ports/storage.js'
+import type { StorageDisk, StorageOptions } from '../ports/storage.js'
 import type { Server } from '../server/server.js'
 import type { MemberId, Millis } from '../util/branded.js'
 import type { Drift, VirtualClock } from './clock.js'
 import type { SimPacket } from './detector.js'
-import type { SimDisk } from './disk.js'
 import type { SimUnitOptions } from './host.js'
 import type { PlacementWraps } from './placement.js'
 import type { ReferenceRegion } from './region.js'
-import type { SimStorageDisk } from './storage-disk.js'
+
+/** The disk under a member's record. It outlasts the process whose clock is given. */
+export interface SimDisk {
+  filesOf(clock: ClockPort): Files
+}
 
 export interface SimStorage
   extends Pick<StorageOptions, 'sync' | 'compactBytes' | 'segmentBytes' | 'maxQueuedBytes'> {
-  readonly disk: SimStorageDisk
+  readonly disk: { diskOf(clock: ClockPort): StorageDisk }
 }
 
 /** What one member may have configured differently. */

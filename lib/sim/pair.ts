@@ -7,10 +7,10 @@
 
 import { type Incarnation, incarnationOf, type MemberId, millis, peerOf } from '../util/branded.js'
 import { SimTime } from './clock.js'
-import type { SimDisk } from './disk.js'
 import { type HostHeartbeatOptions, SimHost } from './host.js'
 import { SimMember, type SimOptions } from './member.js'
 import { SimLink, SimNet } from './network.js'
+import type { SimDisk } from './options.js'
 
 /** An incarnation that has ended. */
 interface Dead {

@@ -7,7 +7,7 @@
 
 import { createHash } from 'node:crypto'
 import { join } from 'node:path'
-import { defaultUserFolder } from '../store/own-folder.js'
+import { defaultUserFolder } from '../files/own-folder.js'
 import type { MemberId } from '../util/branded.js'
 
 /** The file name is a digest because a socket path is limited to 107 bytes. */

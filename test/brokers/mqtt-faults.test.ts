@@ -2,7 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'
-import { keepAliveSeconds } from '#lib/mqtt/link.js'
+import { keepAliveSeconds } from '#lib/connectors/mqtt/link.js'
 import { eventually } from '../member/support.js'
 import {
   kindsOf,

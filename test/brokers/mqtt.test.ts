@@ -10,7 +10,7 @@ import { openMember } from 'hotpair'
 import { checksum, decodeEnvelope } from 'hotpair/receiver'
 import { defineService, openService } from 'hotpair/service'
 import t from 'tap'
-import { maxUnacknowledged } from '#lib/mqtt/subscriber.js'
+import { maxUnacknowledged } from '#lib/connectors/mqtt/subscriber.js'
 import { freePort } from '../free-port.js'
 import { codeOf, eventually, soon } from '../member/support.js'
 import {

@@ -20,7 +20,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { openMember } from 'hotpair'
 import t, { type Test } from 'tap'
-import { decodeMemberFile } from '#lib/store/record-store.js'
+import { decodeMemberFile } from '#lib/files/record-store.js'
 import {
   collect,
   echo,

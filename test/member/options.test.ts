@@ -8,7 +8,7 @@ import { createSocket } from 'node:dgram'
 import { createServer } from 'node:net'
 import { ConfigError, type MemberOptions, openMember } from 'hotpair'
 import t from 'tap'
-import { sharedState } from '#lib/state/shared-state.js'
+import { sharedState } from '#lib/api/shared-state.js'
 import { echo, optionsOf, type Ports, portsOfPair } from './support.js'
 
 interface Mistake {

@@ -9,9 +9,9 @@ import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import type { PairError } from '#lib/api/errors.js'
 import type { OrphanedFrame, Orphans } from '#lib/api/events.js'
+import type { Files } from '#lib/files/atomic-file.js'
 import { OrphanReporter } from '#lib/member/orphans.js'
 import type { UntimedEvent } from '#lib/ports/runtime.js'
-import type { Files } from '#lib/store/atomic-file.js'
 import { historyId } from '#lib/util/branded.js'
 
 const input = { stamp: 7, kind: 'input', source: 's', data: Buffer.from('x'), outputs: [] } as const

@@ -1,7 +1,7 @@
 /** `Member.position`, and the inputs of connectors that only a primary takes. */
 
 import t from 'tap'
-import { packMessage } from '#lib/server/replica/broker-input.js'
+import { packMessage } from '#lib/wire/broker-input.js'
 import { codeOf, echo, eventually, open, optionsOf, portsOfPair, soon } from './support.js'
 
 const data = packMessage({ topic: 't', payload: Buffer.from('x') }, 100)

@@ -3,7 +3,7 @@
 import { envelopeOf } from 'hotpair/mqtt'
 import { checksum } from 'hotpair/receiver'
 import t from 'tap'
-import { propertiesOf } from '#lib/mqtt/identity.js'
+import { propertiesOf } from '#lib/connectors/mqtt/identity.js'
 
 const data = Buffer.from('high')
 const output = {

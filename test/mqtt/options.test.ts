@@ -5,8 +5,8 @@ import { join } from 'node:path'
 import { inspect } from 'node:util'
 import { mqtt } from 'hotpair/mqtt'
 import t from 'tap'
+import { parseMqttOptions } from '#lib/connectors/mqtt/options.js'
 import { loadPackages } from '#lib/connectors/options.js'
-import { parseMqttOptions } from '#lib/mqtt/options.js'
 
 const valid = { url: 'mqtt://127.0.0.1:1883', topics: 'in/#' }
 const secret = 'hunter2-hunter2'

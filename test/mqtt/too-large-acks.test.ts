@@ -1,7 +1,7 @@
 /** The rewriting of mosquitto's answer to a message above its `message_size_limit`. */
 
 import t from 'tap'
-import { TooLargeAcks } from '#lib/mqtt/too-large-acks.js'
+import { TooLargeAcks } from '#lib/connectors/mqtt/too-large-acks.js'
 
 const streamWith = (reason) =>
   Buffer.concat([

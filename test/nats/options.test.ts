@@ -9,7 +9,7 @@ import { ConfigError, openMember } from 'hotpair'
 import { nats } from 'hotpair/nats'
 import t from 'tap'
 import { parseMemberOptions } from '#lib/config/index.js'
-import { parseNatsOptions } from '#lib/nats/options.js'
+import { parseNatsOptions } from '#lib/connectors/nats/options.js'
 import { codeOf, optionsOf, portsOfPair } from '../member/support.js'
 
 const secret = 'swordfish'

@@ -3,7 +3,7 @@
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 import t from 'tap'
-import { orderByAnswer } from '#lib/nats/probe.js'
+import { orderByAnswer } from '#lib/connectors/nats/probe.js'
 import { freePort } from '../free-port.js'
 import { deadlineMs, eventually } from '../member/support.js'
 

@@ -5,9 +5,9 @@
 
 import type { MemberId, Mode, Role } from 'hotpair'
 import type { Namespaces, Wire } from '../process/netns/namespaces.js'
+import { type StormName, storms } from './faults.js'
 import type { RecordedEvent, Stage } from './stage.js'
 import { watchMachine } from './stall.js'
-import { type StormName, storms } from './storms.js'
 
 export interface StormResult {
   readonly storm: StormName

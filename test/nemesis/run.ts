@@ -14,11 +14,11 @@ import { createRandom, type Random } from '../../examples/demo/random.js'
 import type { Print } from '../../examples/demo/timeline.js'
 import { links, Namespaces, type Weather } from '../process/netns/namespaces.js'
 import type { ArbiterKind } from './arbiters.js'
+import { isStormName, needsArbiter, type StormName, stormNames, storms } from './faults.js'
 import { runStorm, type StormResult } from './passage.js'
 import type { ServiceFault } from './service/faults.js'
 import type { SyncMode } from './service/pair.js'
 import { Stage } from './stage.js'
-import { isStormName, needsArbiter, type StormName, stormNames, storms } from './storms.js'
 
 export type NemesisFault = FaultName | StormName | ServiceFault
 

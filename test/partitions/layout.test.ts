@@ -3,9 +3,9 @@
 import { resolve } from 'node:path'
 import { connectPartitions, partitionOf } from 'hotpair/client'
 import t from 'tap'
-import { checkPartitionSettings, settingsOfMember } from '#lib/cli/partitions/settings.js'
-import { checkReload } from '#lib/cli/partitions/supervisor.js'
 import { parseLayout } from '#lib/partitions/layout.js'
+import { checkPartitionSettings, settingsOfMember } from '#lib/partitions/settings.js'
+import { checkReload } from '#lib/partitions/supervisor.js'
 
 const hostsOf = (count) =>
   Object.fromEntries(Array.from({ length: count }, (_, at) => [`h${at}`, `127.0.0.${at + 1}`]))

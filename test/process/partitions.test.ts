@@ -15,9 +15,9 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import t, { type Test } from 'tap'
 import { type ArbiterKind, whyNoArbiter } from '../nemesis/arbiters.js'
+import { type StormName, storms } from '../nemesis/faults.js'
 import { runStorm, type StormResult } from '../nemesis/passage.js'
 import { Stage } from '../nemesis/stage.js'
-import { type StormName, storms } from '../nemesis/storms.js'
 import { Namespaces, whyNoNamespaces } from './netns/namespaces.js'
 
 // Members must not inherit the modules that the test runner preloads.

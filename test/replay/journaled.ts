@@ -2,6 +2,7 @@
 
 import type { PairError } from '#lib/api/errors.js'
 import type { App } from '#lib/api/options.js'
+import { Journal } from '#lib/files/journal.js'
 import type { ClockPort } from '#lib/ports/clock.js'
 import { Player } from '#lib/replay/player.js'
 import { type Step, stepsOf } from '#lib/replay/steps.js'
@@ -9,12 +10,11 @@ import type { LoggedFrame } from '#lib/server/replica/frame-log.js'
 import { Replica } from '#lib/server/replica/replica.js'
 import { VirtualClock } from '#lib/sim/clock.js'
 import { openReferenceOutbox } from '#lib/sim/outbox.js'
-import { Journal } from '#lib/store/journal.js'
 import { type HistoryId, historyId, incarnationOf } from '#lib/util/branded.js'
 import { crc32c } from '#lib/wire/crc32c.js'
 import type { JournalEntry } from '#lib/wire/journal.js'
 import { readJournalEntries } from '#lib/wire/read-journal.js'
-import { MemoryDisk } from '../store/memory-disk.js'
+import { MemoryDisk } from '../files/memory-disk.js'
 
 export const limits = { outboxBytes: 4_000_000, sources: 4, channels: 4, timers: 4 }
 

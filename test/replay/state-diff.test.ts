@@ -5,8 +5,8 @@
 import { deserialize, serialize } from 'node:v8'
 import t from 'tap'
 import { firstDifference } from '#lib/replay/state-diff.js'
-import { digestOf } from '#lib/server/replica/digest.js'
-import { change, generator, grown, type State } from '../server/replica/any-state.js'
+import { digestOf } from '#lib/server/inspect/digest.js'
+import { change, generator, grown, type State } from '../server/inspect/any-state.js'
 
 function pathOf(one: unknown, other: unknown): string | undefined {
   const found = firstDifference('state', one, other)

@@ -5,7 +5,7 @@
  */
 
 import t from 'tap'
-import { SimDisk } from '#lib/sim/disk.js'
+import { SimDisk } from '#lib//sim/record-disk.js'
 import { type MemberId, millis, peerOf } from '#lib/util/branded.js'
 import { SimArbiter } from './arbiter.js'
 import { Play, windowMs } from './play.js'

@@ -4,8 +4,8 @@
  */
 
 import t from 'tap'
+import { SimDisk } from '#lib//sim/record-disk.js'
 import type { App } from '#lib/api/options.js'
-import { SimDisk } from '#lib/sim/disk.js'
 import type { SimUnitOptions } from '#lib/sim/host.js'
 import { type MemberId, millis } from '#lib/util/branded.js'
 import { SimArbiter } from './arbiter.js'

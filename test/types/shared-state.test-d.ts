@@ -5,7 +5,7 @@
  * Compiling this file is the test. Nothing here is run.
  */
 import type { App } from '#lib/api/options.js'
-import { sharedState } from '#lib/state/shared-state.js'
+import { sharedState } from '#lib/api/shared-state.js'
 
 /** As `openMember` takes it. */
 function openWith<State>(options: { readonly app: App<State> }): State | undefined {

@@ -13,7 +13,7 @@ import { chmod, link, rename, rm } from 'node:fs/promises'
 import { connect, createServer, type Server } from 'node:net'
 import { join } from 'node:path'
 import { NativeError, reasonOf } from '../../api/errors.js'
-import { ensureDurableFolder } from '../../store/own-folder.js'
+import { ensureDurableFolder } from '../../files/own-folder.js'
 
 /** The lock on a witness's folder. */
 export interface FolderLock {

@@ -10,8 +10,8 @@
  */
 
 import { PairError, reasonOf } from '../../api/errors.js'
-import { AtomicFile, type Files, SaveError } from '../../store/atomic-file.js'
-import { recordFileName } from '../../store/file-name.js'
+import { AtomicFile, type Files, SaveError } from '../../files/atomic-file.js'
+import { recordFileName } from '../../files/file-name.js'
 import { areSameBytes, decodeRecord } from '../../wire/record.js'
 import { decodeRecordFile, encodeRecordFile } from '../../wire/record-file.js'
 

@@ -9,13 +9,13 @@
 import { hkdfSync, randomBytes } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { connect, createSecureContext, TLSSocket } from 'node:tls'
+import { pairDigest } from '../../files/file-name.js'
 import {
   awaitTlsHandshake,
   pskOnlyOptions,
   type TlsOutcome,
   wrongSecretAlerts,
 } from '../../peer/tls.js'
-import { pairDigest } from '../../store/file-name.js'
 
 const secureContext = createSecureContext(pskOnlyOptions)
 

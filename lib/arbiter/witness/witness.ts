@@ -9,9 +9,9 @@
 
 import { createServer, type Server, type Socket } from 'node:net'
 import { NativeError } from '../../api/errors.js'
+import type { Files } from '../../files/atomic-file.js'
 import { type DataAddress, formatAddress } from '../../peer/address.js'
 import type { ClockPort } from '../../ports/clock.js'
-import type { Files } from '../../store/atomic-file.js'
 import { type ArbiterRecord, decodeRecord } from '../../wire/record.js'
 import type { WitnessFailure } from '../../wire/witness.js'
 import { Admission } from './admission.js'

@@ -4,12 +4,12 @@ import { agree, agreementOf, settingsOf } from '../../api/agreement.js'
 import { ConfigError } from '../../api/errors.js'
 import { type Address, isLoopback } from '../../config/addresses.js'
 import type { Config } from '../../config/index.js'
+import { checkPartitionSettings } from '../../partitions/settings.js'
 import { commonFlags, parseFlags, parseOrExit } from '../args.js'
 import { readSettings, type SettingsObject, type Warn } from '../config-file.js'
 import { checkMemberSettings, type MemberSettings } from '../member-config.js'
 import { formatAddress, print, printJson } from '../output.js'
-import { isPartitionsFile } from '../partitions/file.js'
-import { checkPartitionSettings } from '../partitions/settings.js'
+import { isPartitionsFile } from '../partitions-file.js'
 
 const usage = `usage: hotpair check FILE [FILE] [--json]
 

@@ -4,6 +4,7 @@ import { ConfigError, isPairError, reasonOf } from '../../api/errors.js'
 import { openArbiter } from '../../arbiter/open.js'
 import { type ArbiterConfig, parseArbiter } from '../../config/arbiter.js'
 import { checkString, rejectUnknownKeys } from '../../config/check.js'
+import { checkPartitionSettings, settingsOfMember } from '../../partitions/settings.js'
 import { systemClock } from '../../runtime/clock.js'
 import { commonFlags, parseFlags, parseOrExit } from '../args.js'
 import {
@@ -15,8 +16,7 @@ import {
 } from '../config-file.js'
 import { checkMemberSettings } from '../member-config.js'
 import { printError, printJson } from '../output.js'
-import { isPartitionsFile, partitionFlag, rejectPartitionFlag } from '../partitions/file.js'
-import { checkPartitionSettings, settingsOfMember } from '../partitions/settings.js'
+import { isPartitionsFile, partitionFlag, rejectPartitionFlag } from '../partitions-file.js'
 
 const usage = `usage: hotpair record --config FILE [--json]
 

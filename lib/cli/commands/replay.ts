@@ -24,7 +24,7 @@ import { millis } from '../../util/branded.js'
 import { printable } from '../../util/printable.js'
 import { commonFlags, integerFlag, parseFlags, parseOrExit } from '../args.js'
 import { printError, printJson } from '../output.js'
-import { logReportText } from '../replay/log-text.js'
+import { logReportText } from '../replay-text.js'
 
 const usage = `usage: hotpair replay --app MODULE [--app MODULE] [OPTION...] BACKUP|FOLDER
        hotpair replay --app MODULE [--app MODULE] [OPTION...] JOURNAL [JOURNAL]

@@ -4,15 +4,15 @@
  */
 
 import { ConfigError, isPairError, reasonOf } from '../../api/errors.js'
+import { checkPartitionSettings } from '../../partitions/settings.js'
+import { type HostOptions, Supervisor } from '../../partitions/supervisor.js'
 import { loadAppModule } from '../../service/app-module.js'
 import { commonFlags, exitWithUsage, parseFlags, parseOrExit } from '../args.js'
 import { readSettings } from '../config-file.js'
 import { exitAfterClose } from '../exit.js'
 import { checkMemberSettings } from '../member-config.js'
 import { ignoreOutputErrors, printError, printWarning } from '../output.js'
-import { hostNameOf, isPartitionsFile } from '../partitions/file.js'
-import { checkPartitionSettings } from '../partitions/settings.js'
-import { type HostOptions, Supervisor } from '../partitions/supervisor.js'
+import { hostNameOf, isPartitionsFile } from '../partitions-file.js'
 import { RunningMember, type RunOptions } from '../running-member.js'
 
 const usage = `usage: hotpair run MODULE --config FILE [--host NAME] [--quiet] [--json]

@@ -29,7 +29,7 @@ import {
   partitionsText,
   queryPartitions,
   worstState,
-} from '../partitions/status.js'
+} from '../partitions-status.js'
 import {
   allPartitions,
   createClients,

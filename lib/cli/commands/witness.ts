@@ -11,8 +11,8 @@ import { lockFolder } from '../../arbiter/witness/folder.js'
 import { Witness, type WitnessPair } from '../../arbiter/witness/witness.js'
 import { type Address, isLoopback, parseHostPort } from '../../config/addresses.js'
 import { checkString, invalidType, invalidValue, rejectUnknownKeys } from '../../config/check.js'
+import { systemFiles } from '../../files/atomic-file.js'
 import { systemClock } from '../../runtime/clock.js'
-import { systemFiles } from '../../store/atomic-file.js'
 import { commonFlags, flag, parseFlags, parseOrExit } from '../args.js'
 import {
   readSecrets,

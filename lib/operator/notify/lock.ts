@@ -12,7 +12,7 @@ import { createHash } from 'node:crypto'
 import { rename } from 'node:fs'
 import { createConnection, createServer, type Server, type Socket } from 'node:net'
 import { dirname, join } from 'node:path'
-import { defaultUserFolder, ensureFolder } from '../../store/own-folder.js'
+import { defaultUserFolder, ensureFolder } from '../../files/own-folder.js'
 import type { MemberId } from '../../util/branded.js'
 import type { RoleChange } from './change.js'
 

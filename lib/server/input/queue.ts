@@ -9,7 +9,7 @@
 import { InputError } from '../../api/errors.js'
 import type { Received } from '../../api/member.js'
 import { Deque } from '../../util/deque.js'
-import { isForwardable } from '../replica/broker-input.js'
+import { isForwardable } from '../../wire/broker-input.js'
 
 /** Counted for each queued input, so that the number of empty inputs is bounded too. */
 const inputOverheadBytes = 128

@@ -13,7 +13,7 @@
 
 import { PairError } from '../../api/errors.js'
 import { Hash64 } from '../../util/hash64.js'
-import { firstSeqOf, type SourceKind, sourceKindOf, withoutFlags } from './broker-input.js'
+import { firstSeqOf, type SourceKind, sourceKindOf, withoutFlags } from '../../wire/broker-input.js'
 import type { LoggedFrame } from './frame-log.js'
 
 /** A checksum covers the input's length and this many bytes at each end. */

@@ -16,6 +16,7 @@ import { Arena } from '../../util/arena.js'
 import { type Epoch, epochOf, frameNo, type HistoryId, type Instant } from '../../util/branded.js'
 import type { SegmentCause } from '../../wire/journal.js'
 import type { DigestSlice } from '../../wire/message.js'
+import { SlicedDigest } from '../inspect/sliced-digest.js'
 import type { Channel, ChannelEntry } from '../output/channels.js'
 import { Ledger, type ProducedOutput } from '../output/ledger.js'
 import { Application, type FrameResult } from './application.js'
@@ -25,7 +26,6 @@ import type { LoggedFrame } from './frame-log.js'
 import type { FrameLine } from './lost-frames.js'
 import { PairClock } from './pair-clock.js'
 import { type Result, Results } from './results.js'
-import { SlicedDigest } from './sliced-digest.js'
 import {
   type PendingEntry,
   type ReplicaLimits,

@@ -15,12 +15,13 @@ import type { IncomingTransfer, RegionPort } from '../../ports/region.js'
 import { withGlobals } from '../../runtime/replicated-globals.js'
 import { historyId } from '../../util/branded.js'
 import { isThenable } from '../../util/thenable.js'
+import { CloneWalk } from '../inspect/clone-check.js'
+import { type Repairs, repair, withoutCauses } from '../inspect/clone-repairs.js'
+import { digestAndCheck, digestOf } from '../inspect/digest.js'
+import { ifHeapAllows } from '../inspect/heap-guard.js'
+import { RoundTripCheck } from '../inspect/round-trip.js'
+import { StateScan } from '../inspect/state-scan.js'
 import { FrameRandom } from './application.js'
-import { CloneWalk } from './clone-check.js'
-import { type Repairs, repair, withoutCauses } from './clone-repairs.js'
-import { digestAndCheck, digestOf } from './digest.js'
-import { ifHeapAllows } from './heap-guard.js'
-import { RoundTripCheck } from './round-trip.js'
 import {
   deserializeState,
   packMeta,
@@ -29,7 +30,6 @@ import {
   snapshotRejected,
   unpackMeta,
 } from './snapshot.js'
-import { StateScan } from './state-scan.js'
 import type { TimerTable } from './timers.js'
 
 /** A mark is a nonzero 48-bit number. If two marks collide, the full digest exposes it. */

@@ -31,7 +31,7 @@ import {
   SnapshotStaging,
   type StagingParts,
   type TransferMessage,
-} from './snapshot-install.js'
+} from '../transfer/receiver.js'
 
 /** A turn ends after this many frames, or earlier by `isTurnOver`. */
 const maxFramesPerTurn = 512

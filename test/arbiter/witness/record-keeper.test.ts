@@ -5,10 +5,10 @@
 
 import t from 'tap'
 import { RecordKeeper } from '#lib/arbiter/witness/record-keeper.js'
-import { recordFileName } from '#lib/store/file-name.js'
+import { recordFileName } from '#lib/files/file-name.js'
 import { encodeRecord } from '#lib/wire/record.js'
 import { encodeRecordFile } from '#lib/wire/record-file.js'
-import { ModelDisk } from '../../store/model-disk.js'
+import { ModelDisk } from '../../files/model-disk.js'
 import { recordOf } from '../records.js'
 
 const none = new Uint8Array(0)

@@ -9,7 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { MemberId } from 'hotpair'
 import type { Random } from '../../../examples/demo/random.js'
 import type { Namespaces } from '../../process/netns/namespaces.js'
-import { isStormName, type StormName, storms } from '../storms.js'
+import { isStormName, type StormName, storms } from '../faults.js'
 import { peerOf, type ServicePair } from './pair.js'
 
 /** One fault of a round. */

@@ -5,6 +5,7 @@
 import { deserialize, serialize } from 'node:v8'
 import t from 'tap'
 import type { App } from '#lib/api/options.js'
+import { type StateOf, sharedState } from '#lib/api/shared-state.js'
 import type { RegionPort } from '#lib/ports/region.js'
 import type { SnapshotMeta } from '#lib/server/replica/snapshot.js'
 import {
@@ -12,7 +13,6 @@ import {
   type ReceivedPages,
   sealSnapshot,
 } from '#lib/server/replica/state-store.js'
-import { type StateOf, sharedState } from '#lib/state/shared-state.js'
 import { historyId } from '#lib/util/branded.js'
 
 const history = historyId('0123456789abcdef0123456789abcdef')

@@ -1,7 +1,7 @@
 /** Files that vanish under a member, writes that only seem stored, and deaths during recovery. */
 
 import t from 'tap'
-import { CompletedFrames } from '#lib/server/storage/completed-frames.js'
+import { CompletedFrames } from '#lib/storage/completed-frames.js'
 import { ids, World } from './world.js'
 
 t.setTimeout(300_000)

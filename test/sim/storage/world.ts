@@ -6,18 +6,18 @@
  * computed, so it can list the inputs in a state without trusting that member.
  */
 
+import { SimDisk } from '#lib//sim/record-disk.js'
+import { SimStorageDisk } from '#lib//sim/storage/disk.js'
 import type { PairError } from '#lib/api/errors.js'
 import type { App, Output, ProcessContext } from '#lib/api/options.js'
+import { sharedState } from '#lib/api/shared-state.js'
 import { parseLimits } from '#lib/config/index.js'
 import { createReceiver } from '#lib/receiver/index.js'
 import { VirtualClock } from '#lib/sim/clock.js'
-import { SimDisk } from '#lib/sim/disk.js'
 import type { SimMember, SimOptions, SimWraps } from '#lib/sim/member.js'
 import type { SimOverrides } from '#lib/sim/options.js'
 import { SimPair } from '#lib/sim/pair.js'
 import { referenceSnapshot } from '#lib/sim/snapshot.js'
-import { SimStorageDisk } from '#lib/sim/storage-disk.js'
-import { sharedState } from '#lib/state/shared-state.js'
 import { ClientNetwork } from '#lib/testing/client-network.js'
 import { type MemberId, millis } from '#lib/util/branded.js'
 import { SimArbiter } from '../arbiter.js'

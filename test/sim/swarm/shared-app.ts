@@ -8,10 +8,10 @@
 
 import type { PairError } from '#lib/api/errors.js'
 import type { App } from '#lib/api/options.js'
+import { SharedState, sharedState } from '#lib/api/shared-state.js'
 import type { VirtualClock } from '#lib/sim/clock.js'
 import type { SimMember } from '#lib/sim/member.js'
 import type { SimPair } from '#lib/sim/pair.js'
-import { SharedState, sharedState } from '#lib/state/shared-state.js'
 import { millis } from '#lib/util/branded.js'
 import { type AppParts, makeApp, type State } from './app.js'
 

@@ -5,11 +5,11 @@
  * members must be paired, with all inputs accepted and all outputs delivered.
  */
 
+import { SimDisk } from '#lib//sim/record-disk.js'
 import type { App, Limits } from '#lib/api/options.js'
 import type { UntimedEvent } from '#lib/ports/runtime.js'
 import type { TakeoverReport } from '#lib/ports/server.js'
 import { VirtualClock } from '#lib/sim/clock.js'
-import { SimDisk } from '#lib/sim/disk.js'
 import type { SimMember, SimOptions, SimWraps } from '#lib/sim/member.js'
 import { SimPair } from '#lib/sim/pair.js'
 import { type MemberId, millis, peerOf } from '#lib/util/branded.js'
@@ -24,7 +24,6 @@ import { StateCheck } from '../check/state.js'
 import { TimerCheck } from '../check/timers.js'
 import { Findings, type Violation } from '../check/violation.js'
 import { framesOf, logOf, makeApp, type State } from './app.js'
-import { Deeds, hasAsked } from './deeds.js'
 import { Feeder } from './feeder.js'
 import { drawn, type Inputs } from './order.js'
 import { streamOf } from './random.js'
@@ -33,6 +32,7 @@ import { calm, type Settings } from './settings.js'
 import { breakSide, isSideBroken, makeSharedApp } from './shared-app.js'
 import { Sink } from './sink.js'
 import { snapshotOf } from './snapshot.js'
+import { Deeds, hasAsked } from './steps.js'
 
 type RoleChange = Extract<UntimedEvent, { type: 'role' }>
 

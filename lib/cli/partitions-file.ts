@@ -1,0 +1,36 @@
+/** Recognizes a partitions file, and reads the flags that select a host or a partition in it. */
+
+import { hostname } from 'node:os'
+import { ConfigError } from '../api/errors.js'
+import type { Layout, Partition } from '../partitions/layout.js'
+import { integerFlag } from './args.js'
+import type { SettingsObject } from './config-file.js'
+
+export function isPartitionsFile(given: SettingsObject): boolean {
+  return 'partitions' in given || ('hosts' in given && !('pair' in given))
+}
+
+/** The value of `--host`, or else the system's host name. Throws ConfigError. */
+export function hostNameOf({ hostNames }: Layout, flag: string | undefined): string {
+  const candidates = flag === undefined ? [hostname(), hostname().replace(/\..*/, '')] : [flag]
+  const found = candidates.find((name) => hostNames.includes(name))
+  if (found !== undefined) return found
+  const text = `there is no host ${JSON.stringify(candidates[0])}; pass --host with one of ${hostNames.join(', ')}`
+  throw new ConfigError('--host', text)
+}
+
+/** The partition that `--partition` names. Throws ConfigError. */
+export function partitionFlag({ partitions }: Layout, flag: string | undefined): Partition {
+  const bounds = { default: -1, min: 0, max: partitions.length - 1 }
+  const partition = partitions[integerFlag('--partition', flag, bounds)]
+  if (partition !== undefined) return partition
+  throw new ConfigError('--partition', `pass --partition with a number from 0 to ${bounds.max}`)
+}
+
+export function rejectPartitionFlag(flag: string | undefined): void {
+  if (flag === undefined) return
+  throw new ConfigError(
+    '--partition',
+    '--partition and --host need --config with a partitions file',
+  )
+}

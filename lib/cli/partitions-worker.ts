@@ -1,0 +1,59 @@
+/** The entry point of a worker process: it runs the members that the supervisor assigns to it. */
+
+import { ConfigError, isPairError, reasonOf } from '../api/errors.js'
+import { Warmup } from '../member/warmup.js'
+import { parseLayout } from '../partitions/layout.js'
+import { PartitionRunner } from '../partitions/runner.js'
+import { type Assignment, lostInputCode, type StartFailure } from '../partitions/supervisor.js'
+import { systemClock } from '../runtime/clock.js'
+import { type AppModule, loadAppModule } from '../service/app-module.js'
+import { exitAfterClose } from './exit.js'
+import { ignoreOutputErrors, printError } from './output.js'
+
+const runners = new Map<number, PartitionRunner>()
+let module: Promise<AppModule> | undefined
+let isStopping = false
+
+async function assign(assignment: Assignment): Promise<void> {
+  const { warmup, unit } = assignment.given
+  // The members share their compiled code, so one warm-up serves them all.
+  if (module === undefined && warmup !== false) {
+    new Warmup(systemClock, () => true, unit === 'process').start()
+  }
+  module ??= loadAppModule(assignment.path)
+  const plan = { ...assignment, layout: parseLayout(assignment.given), module: await module }
+  if (isStopping) return
+  for (const index of assignment.partitions) {
+    const runner = runners.get(index)
+    if (runner) runner.update(plan)
+    else runners.set(index, new PartitionRunner(index, plan, reportStartFailure))
+  }
+}
+
+function reportStartFailure(error: unknown): void {
+  const isConfig = error instanceof ConfigError
+  const code = isPairError(error) && !isConfig ? ` (${error.code})` : ''
+  const startFailure: StartFailure = { message: reasonOf(error) + code, isConfig }
+  // The supervisor disconnects after the first report.
+  if (process.connected) process.send?.({ startFailure }, undefined, undefined, () => {})
+}
+
+async function stop(): Promise<void> {
+  if (isStopping) return
+  isStopping = true
+  const losses = await Promise.all(Array.from(runners.values(), (runner) => runner.stop()))
+  await exitAfterClose(losses.includes(true) ? lostInputCode : 0)
+}
+
+ignoreOutputErrors()
+process.on('message', (assignment: Assignment) => {
+  assign(assignment).catch((error) => {
+    if (assignment.isFirst) return reportStartFailure(error)
+    printError(reasonOf(error))
+    process.exit(1)
+  })
+})
+// A terminal or a service manager signals the whole group, of which the supervisor is part.
+for (const event of ['disconnect', 'SIGTERM', 'SIGINT']) process.on(event, () => void stop())
+process.on('SIGHUP', () => {})
+if (!process.connected) void stop()

@@ -1,0 +1,116 @@
+/** `hotpair/mqtt`: inputs from and outputs to an MQTT 5 broker (docs/BROKERS.md#mqtt). */
+
+import type { Connector, ConnectorHost, OpenConnector } from '../../api/connector.js'
+import { ClosedError } from '../../api/errors.js'
+import type { Output } from '../../api/options.js'
+import { Connection, type Link } from '../connection.js'
+import { loadPackages } from '../options.js'
+import type { MqttPackage } from './link.js'
+import { type MqttConfig, type MqttOptions, parseMqttOptions } from './options.js'
+import { Publisher } from './publisher.js'
+import { Subscriber } from './subscriber.js'
+
+export { envelopeOf, type PublishPacket } from './identity.js'
+export type { MqttMessage, MqttOptions, MqttOutput } from './options.js'
+
+/**
+ * Returns the option `connector` for an MQTT broker. It needs the package `mqtt`.
+ *
+ * @throws ConfigError if an option is invalid.
+ */
+export function mqtt(options: MqttOptions): Connector {
+  const config = parseMqttOptions(options)
+  return {
+    broker: 'mqtt',
+    hasInput: config.topics.length > 0,
+    hasOutput: config.output !== undefined,
+    create: (host) => new MqttConnector(config, host),
+  }
+}
+
+class MqttConnector implements OpenConnector {
+  readonly #config: MqttConfig
+  readonly #host: ConnectorHost
+  readonly #clientId: string
+  #package: MqttPackage | undefined
+  #publishing: Connection<Publisher> | undefined
+  /** Set while this member is primary. */
+  #subscription: Connection<Subscriber> | undefined
+  #unsubscribed: Promise<unknown> | undefined
+  #hasSubscribed = false
+
+  constructor(config: MqttConfig, host: ConnectorHost) {
+    this.#config = config
+    this.#host = host
+    this.#clientId = config.clientId ?? `hotpair-${host.pair}`
+  }
+
+  async open(): Promise<void> {
+    const host = this.#host
+    const loaded = await loadPackages('mqtt', () => import('mqtt'))
+    const clientId = `${this.#clientId}.${host.member}`
+    this.#package = loaded
+    this.#publishing = new Connection({
+      dial: (signal) => untilReady(new Publisher(loaded, this.#config, host, clientId), signal),
+      onChange: () => {},
+      setProblem: (error) => host.setProblem('connection', error),
+    })
+    await this.#publishing.open()
+  }
+
+  onRole(): void {
+    const [host, loaded] = [this.#host, this.#package]
+    if (host.role() !== 'primary' || loaded === undefined) {
+      this.#publishing?.link?.clearRefusals()
+      return this.#unsubscribe()
+    }
+    if (this.#subscription || this.#config.topics.length === 0) return
+    this.#subscription = new Connection({
+      dial: (signal) => {
+        const isExpected = this.#hasSubscribed || host.hasMessages()
+        const session = { clientId: this.#clientId, isExpected }
+        return untilReady(new Subscriber(loaded, this.#config, host, session), signal)
+      },
+      onChange: () => {
+        this.#hasSubscribed = true
+      },
+      setProblem: (error) => host.setProblem('subscription', error),
+    })
+    this.#subscription.start()
+  }
+
+  /** Throws at once while the broker is away, so that the member retries the outputs in order. */
+  deliver(output: Output, { signal }: { readonly signal: AbortSignal }): Promise<void> {
+    const { link, failure = new ClosedError() } = this.#publishing ?? {}
+    if (link === undefined || this.#config.output === undefined) throw failure
+    return link.publish(output, this.#config.output, signal)
+  }
+
+  async close(): Promise<void> {
+    this.#package = undefined
+    this.#unsubscribe()
+    await Promise.all([this.#unsubscribed, this.#publishing?.close()])
+  }
+
+  #unsubscribe(): void {
+    if (this.#subscription === undefined) return
+    const closed = this.#subscription.close()
+    this.#unsubscribed = Promise.all([this.#unsubscribed, closed]).then(() => {})
+    this.#subscription = undefined
+  }
+}
+
+/** Closes `link` if `signal` aborts before it is ready. */
+async function untilReady<Open extends Link & { ready(): Promise<void> }>(
+  link: Open,
+  signal: AbortSignal,
+): Promise<Open> {
+  const close = () => void link.close()
+  signal.addEventListener('abort', close)
+  try {
+    await link.ready()
+    return link
+  } finally {
+    signal.removeEventListener('abort', close)
+  }
+}

@@ -1,0 +1,215 @@
+/**
+ * A partitions file: a layout, and the settings that all members share. Each member's own settings
+ * are derived from it, and validated like the file of a single member.
+ */
+
+import { dirname, join } from 'node:path'
+import { ConfigError } from '../api/errors.js'
+import { readSettings, type SettingsObject, type Warn } from '../cli/config-file.js'
+import { checkMemberSettings, type MemberSettings } from '../cli/member-config.js'
+import {
+  hostNameOf,
+  isPartitionsFile,
+  partitionFlag,
+  rejectPartitionFlag,
+} from '../cli/partitions-file.js'
+import {
+  checkBoolean,
+  checkNumber,
+  checkString,
+  invalidType,
+  rejectUnknownKeys,
+} from '../config/check.js'
+import { optionKeys } from '../config/index.js'
+import { natsConnector } from '../connectors/nats/connector.js'
+import { type NatsOptions, parseNatsOptions } from '../connectors/nats/options.js'
+import { type MemberId, peerOf } from '../util/branded.js'
+import { type Layout, layoutKeys, type Partition, parseLayout, partitionOf } from './layout.js'
+
+export interface PartitionSettings {
+  /** The content of the file. */
+  readonly given: SettingsObject
+  readonly layout: Layout
+  /** The most processes per host; undefined means one per core. */
+  readonly processes: number | undefined
+  /** Whether member `a` takes the primary role back after it has rejoined. */
+  readonly failback: boolean
+  /** The absolute folders under which each member has one of its own. */
+  readonly folders: readonly string[]
+}
+
+const ownKeys: readonly string[] = [...layoutKeys, 'processes', 'failback']
+
+/** Keys that the layout decides, or that several members cannot share. */
+const derivedKeys = [
+  ['pair'],
+  ['member'],
+  ['members'],
+  ['unitSocket'],
+  ['mqtt'],
+  ['operator', 'listen'],
+  ['operator', 'peer'],
+  ['service', 'listen'],
+  ['service', 'http'],
+  ['nats', 'input'],
+] as const
+
+const notShared = ['pair', 'member', 'members', 'unitSocket', 'app', 'connector', 'signal']
+const fileKeys: ReadonlySet<string> = new Set([
+  ...ownKeys,
+  ...['nats', 'service', 'operator', 'notify', 'secretFile'],
+  ...[...optionKeys].filter((key) => !notShared.includes(key)),
+])
+
+/** Outputs in doubt cost nothing with NATS, and more of them in flight hide its round trip. */
+const natsInFlight = 1_024
+
+/** Throws ConfigError. */
+export function checkPartitionSettings(given: SettingsObject, warn: Warn): PartitionSettings {
+  const layout = parseLayout(given)
+  for (const [key, inner] of derivedKeys) {
+    const value = inner === undefined ? given[key] : sectionOf(given, key)?.[inner]
+    const name = inner === undefined ? key : `${key}.${inner}`
+    if (value !== undefined) throw new ConfigError(name, `a partitions file cannot have ${name}`)
+  }
+  rejectUnknownKeys(given, fileKeys, '')
+  const { processes, failback = true } = given
+  const file = {
+    given,
+    layout,
+    processes:
+      processes === undefined ? undefined : checkNumber('processes', processes, 1, 1_024, true),
+    failback: checkBoolean('failback', failback),
+    folders: [],
+  }
+  // Members differ only in their addresses, and of those only the host can make a setting invalid.
+  const configs = layout.hostNames.flatMap((hostName) => {
+    const [first] = membersOn(layout, hostName)
+    return first ? [first] : []
+  })
+  const checked = configs.map(({ partition, member }, at) =>
+    settingsOfMember(file, partition, member, { warn: at === 0 ? warn : () => {} }),
+  )
+  const { folder, storage, journal } = checked[0]?.config ?? {}
+  const folders = [folder, storage?.folder, journal?.folder].flatMap((each) => each ?? [])
+  return { ...file, folders: folders.map((each) => dirname(each)) }
+}
+
+export function membersOn(
+  { partitions }: Layout,
+  hostName: string,
+): readonly { readonly partition: Partition; readonly member: MemberId }[] {
+  return partitions.flatMap((partition) => {
+    const member = (['a', 'b'] as const).find((id) => partition[id].hostName === hostName)
+    return member === undefined ? [] : [{ partition, member }]
+  })
+}
+
+/** A member's own file, or this host's member of one partition. Throws ConfigError. */
+export function localMemberSettings(
+  path: string,
+  flags: { readonly partition?: string | undefined; readonly host?: string | undefined },
+): MemberSettings {
+  return readSettings(path, (given, warn) => {
+    if (!isPartitionsFile(given)) {
+      rejectPartitionFlag(flags.partition ?? flags.host)
+      return checkMemberSettings(given, warn)
+    }
+    const file = checkPartitionSettings(given, warn)
+    const { index } = partitionFlag(file.layout, flags.partition)
+    const host = hostNameOf(file.layout, flags.host)
+    const own = membersOn(file.layout, host).find(({ partition }) => partition.index === index)
+    if (own) return settingsOfMember(file, own.partition, own.member)
+    throw new ConfigError('--partition', `${host} has no member of partition ${index}`)
+  })
+}
+
+/** Without `hasInput`, as for a service without `onMessage`, NATS only takes the outputs. */
+export function settingsOfMember(
+  { given, layout }: Pick<PartitionSettings, 'given' | 'layout'>,
+  partition: Partition,
+  member: MemberId,
+  { warn = () => {}, hasInput = true }: { readonly warn?: Warn; readonly hasInput?: boolean } = {},
+): MemberSettings {
+  const own = partition[member]
+  const ownFolder = (key: string, parent: unknown) =>
+    join(checkString(key, parent, 1, 4_000), `${partition.pair}-${member}`)
+  const withFolder = (key: string) => {
+    const section = sectionOf(given, key)
+    return (
+      section && { [key]: { ...section, folder: ownFolder(`${key}.folder`, section['folder']) } }
+    )
+  }
+  const service = sectionOf(given, 'service')
+  const nats = natsSection(given, layout, partition, hasInput)
+  const settings = checkMemberSettings(
+    {
+      ...(sectionOf(given, 'nats') && { inFlight: natsInFlight }),
+      ...Object.fromEntries(Object.entries(given).filter(([key]) => !ownKeys.includes(key))),
+      pair: partition.pair,
+      member,
+      members: { a: partition.a.heartbeat, b: partition.b.heartbeat },
+      operator: {
+        ...sectionOf(given, 'operator'),
+        listen: own.operator,
+        peer: `http://${partition[peerOf(member)].operator}`,
+      },
+      ...(service && { service: { ...service, listen: own.service } }),
+      ...('folder' in given && { folder: ownFolder('folder', given['folder']) }),
+      ...withFolder('storage'),
+      ...withFolder('journal'),
+      nats,
+    },
+    warn,
+  )
+  if (nats === undefined) return settings
+  const checks = partitionChecks(layout, partition)
+  const connector = natsConnector({ ...parseNatsOptions(nats), partition: checks })
+  return { ...settings, options: { ...settings.options, connector } }
+}
+
+function sectionOf(given: SettingsObject, key: string): SettingsObject | undefined {
+  const section = given[key]
+  if (section === undefined) return undefined
+  if (typeof section === 'object' && section !== null && !Array.isArray(section)) {
+    return { ...section }
+  }
+  throw invalidType(key, 'must be an object', section)
+}
+
+function natsSection(
+  given: SettingsObject,
+  { name }: Layout,
+  { index }: Partition,
+  hasInput: boolean,
+): NatsOptions | undefined {
+  const section = sectionOf(given, 'nats')
+  if (section === undefined) return undefined
+  const hasOutput = checkBoolean('nats.output', section['output'] ?? true)
+  if (!hasInput && !hasOutput) return undefined
+  const input = { stream: `${name}_in_${index}`, subjects: [`${name}.in.${index}.>`] }
+  const own = {
+    input: hasInput ? input : undefined,
+    output: hasOutput ? `${name}.out.${index}` : undefined,
+  }
+  // `parseNatsOptions` validates this cast.
+  return { ...section, ...own } as NatsOptions
+}
+
+function partitionChecks({ name, partitions }: Layout, { index }: Partition) {
+  const count = partitions.length
+  const prefix = `${name}.in.${index}.`
+  return {
+    index,
+    count,
+    firstStream: `${name}_in_0`,
+    misrouting(subject: string): string | undefined {
+      if (!subject.startsWith(prefix)) return undefined
+      const end = subject.indexOf('.', prefix.length)
+      const key = subject.slice(prefix.length, end < 0 ? undefined : end)
+      const owner = partitionOf(key, count)
+      if (owner === index) return undefined
+      return `its key belongs to partition ${owner} of ${count}, so the producer or the subject mapping has another count (key ${JSON.stringify(key)})`
+    },
+  }
+}

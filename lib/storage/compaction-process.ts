@@ -1,0 +1,65 @@
+/**
+ * The entry point of the process that compacts a storage folder: it replays the snapshot and the logs
+ * with the application's module, and writes the result to a new snapshot. It answers its parent with
+ * an empty string, or with the reason why it failed.
+ */
+
+import { constants, setPriority } from 'node:os'
+import { reasonOf } from '../api/errors.js'
+import { systemDisk } from '../files/disk.js'
+import { loadBinding } from '../native/load.js'
+import { openOutbox } from '../native/outbox.js'
+import { allocateMemory } from '../replay/player.js'
+import { setTrap } from '../runtime/determinism-guard.js'
+import { outboxCapacity } from '../server/input/flow-control.js'
+import { Replica } from '../server/replica/replica.js'
+import { createStateStore } from '../server/replica/state-store.js'
+import { loadAppModule } from '../service/app-module.js'
+import { findChangedCode } from './code-changes.js'
+import { StorageFolder } from './folder.js'
+import { captureImage, LogPlayer } from './player.js'
+import { blocksOf, writeSnapshotFile } from './snapshot-file.js'
+import type { CompactionJob } from './system.js'
+
+async function compact(job: CompactionJob): Promise<void> {
+  const { code, head, limits, no, path } = job
+  // If the member's guard throws, those exceptions are part of the results.
+  const guard = job.trap === 'throw' ? setTrap({ mode: 'throw', report: () => {} }) : undefined
+  const { app, appVersion = head.settings['appVersion'] } = await loadAppModule(code.path)
+  if (appVersion !== head.settings['appVersion']) {
+    throw new Error(`${code.path} now has appVersion ${JSON.stringify(appVersion)}`)
+  }
+  const changed = await findChangedCode(code)
+  if (changed !== undefined) throw new Error(`${changed} has changed since this member started`)
+  const memory = app.state && allocateMemory(app.state.bytes)
+  const loop = {
+    markFrame: (frameNo: number) => guard?.markFrame(frameNo),
+    announceBlock: () => () => {},
+  }
+  const outbox = openOutbox(outboxCapacity(limits.outboxBytes))
+  const events = { fault: () => {}, skipped: () => {} }
+  const replica = new Replica(app, outbox, limits, loop, events, createStateStore(app, memory))
+  const player = new LogPlayer(replica, { settings: head.settings, region: memory?.buffer })
+  const place = { disk: systemDisk, folder: job.folder, head, crc32c: loadBinding().crc32c }
+  const folder = new StorageFolder(place)
+  await folder.open()
+  for await (const { entries } of folder.read(no)) {
+    for (const entry of entries) player.apply(entry)
+    replica.sources.computeChecksums()
+  }
+  if (player.difference) throw new Error(`${player.difference.text} differs from the logged one`)
+  if (player.mismatch !== undefined) throw new Error(player.mismatch)
+  await writeSnapshotFile(place, path, blocksOf(place, captureImage(replica, memory?.buffer)))
+}
+
+process.on('disconnect', () => process.exit(1))
+process.once('message', (job: CompactionJob) => {
+  void compact(job)
+    .then(() => '', reasonOf)
+    .then((result) => process.send?.(result, () => process.exit(0)))
+})
+try {
+  setPriority(constants.priority.PRIORITY_BELOW_NORMAL)
+} catch {
+  // The member already runs at a lower priority.
+}

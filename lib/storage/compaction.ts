@@ -1,0 +1,128 @@
+/**
+ * Bounds the size of a storage folder: once the log is large enough, a snapshot replaces it. The log
+ * continues in a new file meanwhile, so nothing waits for the snapshot to be written.
+ */
+
+import { reasonOf } from '../api/errors.js'
+import type { ClockPort } from '../ports/clock.js'
+import type { StorageOptions } from '../ports/storage.js'
+import { type StorageFolder, sizeOf } from './folder.js'
+import type { StorageLog } from './log.js'
+import { blocksOf, type StateImage, writeSnapshotFile } from './snapshot-file.js'
+
+/**
+ * The log may grow to this many times the size of the snapshot. A replay in another process costs
+ * only CPU time. A snapshot on the event loop pauses the pair, so it is rarer.
+ */
+const growthByReplay = 1
+const growthInline = 4
+/** Pauses take at most 1 % of the time, unless the log grows to this many times its limit. */
+const restFactor = 100
+const maxOvergrowth = 4
+/** A replay is given up at this many times the limit. It may hang, or never catch up. */
+const maxReplayOvergrowth = 8
+
+const tooSlow = 'it hangs, or is slower than the log grows'
+
+export class Compaction {
+  /** Why the last attempt failed, until one succeeds. */
+  failure: string | undefined
+  /** Snapshots written since this member was opened. */
+  count = 0
+  /** Changes whenever part of a snapshot is written. */
+  writes = 0
+  readonly #folder: StorageFolder
+  readonly #log: StorageLog
+  readonly #options: StorageOptions & { readonly clock: ClockPort }
+  /** Returns undefined while the replica and the log do not match. May throw. */
+  readonly #capture: () => StateImage | undefined
+  #running: { readonly done: Promise<void>; readonly abort: AbortController } | undefined
+  /** After a failure, the size of the log at which to try again. */
+  #retryAtBytes = 0
+  #hasReplayFailed = false
+  #restUntil = 0
+
+  constructor(
+    folder: StorageFolder,
+    log: StorageLog,
+    options: StorageOptions & { readonly clock: ClockPort },
+    capture: () => StateImage | undefined,
+  ) {
+    this.#folder = folder
+    this.#log = log
+    this.#options = options
+    this.#capture = capture
+  }
+
+  get #limitBytes(): number {
+    const growth = this.#usesReplay ? growthByReplay : growthInline
+    return Math.max(this.#options.compactBytes, growth * (this.#folder.snapshot?.bytes ?? 0))
+  }
+
+  get #usesReplay(): boolean {
+    return this.#options.buildSnapshot !== undefined && !this.#hasReplayFailed
+  }
+
+  /** Starts a compaction if one is due. Call it between frames. */
+  check(): void {
+    const logBytes = sizeOf(this.#folder.chain)
+    if (this.#usesReplay && logBytes > maxReplayOvergrowth * this.#limitBytes) {
+      this.#running?.abort.abort(tooSlow)
+    }
+    if (this.#running || !this.#log.hasWritten || this.#log.failure !== undefined) return
+    const overgrowth = this.#options.clock.now() < this.#restUntil ? maxOvergrowth : 1
+    const dueBytes = Math.max(overgrowth * this.#limitBytes, this.#retryAtBytes)
+    if (logBytes >= dueBytes) void this.run(this.#usesReplay)
+  }
+
+  /** Never rejects. */
+  run(byReplay: boolean): Promise<void> {
+    const abort = new AbortController()
+    const done = this.#compact(byReplay, abort.signal)
+      .catch((error: unknown) => {
+        const { aborted, reason = error } = abort.signal
+        if (aborted && reason !== tooSlow) return
+        this.failure = `${byReplay ? 'the replay' : 'the snapshot'} failed: ${reasonOf(reason)}`
+        // The log must not grow without limit, so the next attempt accepts the pause.
+        this.#hasReplayFailed = byReplay
+        this.#retryAtBytes = sizeOf(this.#folder.chain) + this.#limitBytes / 4
+      })
+      .finally(() => {
+        this.#running = undefined
+      })
+    this.#running = { done, abort }
+    return done
+  }
+
+  /** Call when the state is replaced or the member closes. Resolves once nothing is running. */
+  async cancel(): Promise<void> {
+    this.#running?.abort.abort()
+    await this.#running?.done
+  }
+
+  async #compact(byReplay: boolean, signal: AbortSignal): Promise<void> {
+    const { place } = this.#folder
+    const { clock } = this.#options
+    const startedAt = clock.now()
+    const image = byReplay ? undefined : this.#capture()
+    this.#restUntil = startedAt + restFactor * (clock.now() - startedAt)
+    if (!byReplay && image === undefined) return
+    const start = await this.#log.checkpoint(true)
+    if (start === undefined) return
+    const onProgress = () => {
+      this.writes += 1
+      signal.throwIfAborted()
+    }
+    await this.#folder.addSnapshot(start.no, async (path) => {
+      signal.throwIfAborted()
+      if (image) await writeSnapshotFile(place, path, blocksOf(place, image), { onProgress })
+      else await this.#options.buildSnapshot?.(start.no, path, signal)
+    })
+    if (!signal.aborted) await this.#folder.prune(this.#limitBytes)
+    this.count += 1
+    this.#retryAtBytes = 0
+    // A failed replay stays reported until one succeeds.
+    if (!this.#hasReplayFailed) this.failure = undefined
+    this.#hasReplayFailed = false
+  }
+}

@@ -1,0 +1,453 @@
+/**
+ * Appends to the log of a member's `storage`, one write at a time. What arrives during a write goes
+ * into the next, which is the group commit.
+ *
+ * A failed write is repeated in a new file, because after a failed fsync nothing is known of the old
+ * file's tail. If too much piles up meanwhile, the entries are dropped. The log then has a *gap*, and
+ * continues only after `rebase` has given it a snapshot.
+ */
+
+import { reasonOf } from '../api/errors.js'
+import type { ClockPort } from '../ports/clock.js'
+import type { StorageOptions } from '../ports/storage.js'
+import type { JournalFrame } from '../wire/journal.js'
+import {
+  type LogFlags,
+  type LogPosition,
+  type StorageEntry,
+  writeInput,
+  writeStorageEntry,
+} from '../wire/storage-entries.js'
+import type { Claim, StorageFolder } from './folder.js'
+import { bodyOf, EntryBuffer, type LogFile } from './log-file.js'
+import { blocksOf, type StateImage, writeSnapshotFile } from './snapshot-file.js'
+
+/** Ticks that an entry may wait before the disk counts as stalled, and between two retries. */
+const stalledTicks = 10
+const retryTicks = 5
+/** So much is written without waiting for a tick, which keeps each write's checksums short. */
+const earlyWriteBytes = 1_048_576
+
+export const noFlags: LogFlags = { isSolo: false, isComplete: false, isClosed: false }
+const nowhere: LogPosition = { epoch: 0, frameEpoch: 0, frames: 0 }
+
+/** The end of a log file. */
+export interface LogOffset {
+  readonly no: number
+  readonly bytes: number
+}
+
+/** The content of one write. */
+interface Batch {
+  readonly bodies: readonly Uint8Array[]
+  readonly end: LogPosition
+  readonly flags: LogFlags
+  /** The last frame that the log proves to have completed, once it has this write. */
+  readonly completed: number
+  readonly startsFile: boolean
+  /** Called once: when it is written, or with undefined when that has failed or stalled. */
+  settle: ((offset: LogOffset | undefined) => void) | undefined
+}
+
+interface Rebase {
+  readonly image: StateImage
+  readonly end: LogPosition
+  readonly flags: LogFlags
+  readonly completed: number
+}
+
+interface LogOwner {
+  /** Whether every frame so far has run to its end. */
+  isProcessed(): boolean
+  /** What the log may claim, given all entries so far. */
+  flags(): LogFlags
+  /** A write may begin: the time to append what is worth one. */
+  beforeWrite(): void
+  /** A batch is about to end: the time to append what can wait for a write. */
+  beforeSeal?(): void
+  /** Something was written, or the disk has failed. Called outside any call to the log. */
+  changed(): void
+}
+
+export class StorageLog {
+  /** What is on the disk. */
+  durable: LogPosition = nowhere
+  /** The last frame that the disk proves to have completed (`storage/completed-frames.ts`). */
+  completedFrames = 0
+  /** What the disk may claim: the last flags written, and those of any write since. */
+  claimed: LogFlags = noFlags
+  /** This process has written since it started, or since the state was last replaced. */
+  hasWritten = false
+  hasGap = false
+  /** Changes with every write that succeeds. */
+  writes = 0
+  /** The size of the entries that are not on the disk. */
+  queuedBytes = 0
+  /** The next rebase keeps the old files, because they hold frames that would otherwise be lost. */
+  setsAside = false
+  readonly #folder: StorageFolder
+  readonly #options: StorageOptions
+  readonly #clock: ClockPort
+  readonly #owner: LogOwner
+  readonly #entries = new EntryBuffer()
+  /** The end of the log. Plain fields, because every frame changes them. */
+  #epoch = 0
+  #frameEpoch = 0
+  #frames = 0
+  /** The timestamp of the last frame, and the last frame that the entries prove to have completed. */
+  #stamp = Number.POSITIVE_INFINITY
+  #completed = 0
+  #bodies: Uint8Array[] = []
+  #batches: Batch[] = []
+  #rebase: Rebase | undefined
+  /** Counts rebases and gaps. A write of an earlier generation changes nothing here. */
+  #generation = 0
+  #file: LogFile | undefined
+  #written: LogFlags | undefined
+  /** The last write had entries, and no later one proves that they reached the disk. */
+  #isUnsealed = false
+  #isWriting = false
+  #isFlushWanted = false
+  #isProofWanted = false
+  #isAbandoned = false
+  #error: string | undefined
+  #ticks = 0
+  #retryAt = 0
+  /** No unwritten entry is older than this tick. */
+  #behindSince = 0
+
+  constructor(folder: StorageFolder, options: StorageOptions, clock: ClockPort, owner: LogOwner) {
+    this.#folder = folder
+    this.#options = options
+    this.#clock = clock
+    this.#owner = owner
+  }
+
+  get end(): LogPosition {
+    return { epoch: this.#epoch, frameEpoch: this.#frameEpoch, frames: this.#frames }
+  }
+
+  get epoch(): number {
+    return this.#epoch
+  }
+
+  get frames(): number {
+    return this.#frames
+  }
+
+  get isWriting(): boolean {
+    return this.#isWriting
+  }
+
+  /** Why entries are not reaching the disk in time. */
+  get failure(): string | undefined {
+    const isStalled = this.#isWriting && this.#ticks - this.#behindSince >= stalledTicks
+    return this.#error ?? (isStalled ? 'the disk is stalled or too slow' : undefined)
+  }
+
+  /** Forgets a log to which nothing was written, because another is being recovered. */
+  reset(): void {
+    this.resume(nowhere)
+    this.hasGap = false
+    this.#error = undefined
+  }
+
+  /** Continues the recovered log. */
+  resume(end: LogPosition): void {
+    this.#moveTo(end)
+    this.durable = end
+  }
+
+  /** Copies the frame. Ignores one that the log already has. */
+  appendFrame(frame: JournalFrame, position: number, isMixed: boolean): void {
+    if (position <= this.#frames) return
+    this.#frames = position
+    this.#frameEpoch = this.#epoch
+    if (frame.stamp > this.#stamp) this.#completed = position - 1
+    this.#stamp = frame.stamp
+    if (this.hasGap) return
+    writeInput(this.#entries.writer, frame, position, isMixed)
+    if (this.#entries.isFull) this.#onBlockFull()
+  }
+
+  append(entry: StorageEntry): void {
+    if (entry.type === 'epoch') this.#epoch = entry.epoch
+    if (!this.hasGap) writeStorageEntry(this.#entries.writer, entry)
+  }
+
+  /** Starts a write now, or as soon as the running one has ended. */
+  flush(): void {
+    this.#isFlushWanted = true
+    this.#run()
+  }
+
+  /** As `flush`, but also writes if the only news is that the last frames have completed. */
+  flushProof(): void {
+    this.#isProofWanted = true
+    this.flush()
+  }
+
+  /** Call at the interval of the writes. */
+  tick(): void {
+    this.#ticks += 1
+    if (this.#isUnsealed && !this.#isWriting && this.#error === undefined) this.#seal()
+    this.flushProof()
+    if (this.failure !== undefined) this.#onFailure()
+  }
+
+  /**
+   * Writes all entries so far. Resolves with where they end, or with undefined if the disk fails or
+   * the state is replaced first. With `startsFile`, the result is the start of a new, empty log.
+   */
+  checkpoint(startsFile = false): Promise<LogOffset | undefined> {
+    if (this.hasGap) return Promise.resolve(undefined)
+    return new Promise((settle) => {
+      if (startsFile) this.#seal()
+      this.#seal({ startsFile, settle })
+      this.#run()
+    })
+  }
+
+  /** Replaces everything with `image`, which is the state as of `end`. */
+  rebase(image: StateImage, end: LogPosition): void {
+    this.#dropQueue()
+    this.#moveTo(end)
+    this.hasGap = false
+    this.#completed = end.frames - image.after.length
+    this.#rebase = { image, end, flags: this.#owner.flags(), completed: this.#completed }
+    this.flush()
+  }
+
+  /** Stops logging until the next `rebase`. */
+  openGap(reason: string, end: LogPosition = this.end): void {
+    this.#dropQueue()
+    this.#moveTo(end)
+    this.hasGap = true
+    this.#error = reason
+  }
+
+  /** Makes the next write try the disk again without waiting. */
+  retryNow(): void {
+    this.#retryAt = 0
+    this.#error = undefined
+  }
+
+  /** Starts no further write. */
+  async close(): Promise<void> {
+    this.#isAbandoned = true
+    this.#dropQueue()
+    if (!this.#isWriting) await this.#closeFile()
+  }
+
+  #moveTo({ epoch, frameEpoch, frames }: LogPosition): void {
+    this.#epoch = epoch
+    this.#frameEpoch = frameEpoch
+    this.#frames = frames
+    this.#stamp = Number.POSITIVE_INFINITY
+    this.#completed = 0
+  }
+
+  #onBlockFull(): void {
+    this.#endBlock()
+    const isOverLimit = this.queuedBytes > this.#options.maxQueuedBytes
+    // An idle disk has not been tried yet, so it is not too slow.
+    if (isOverLimit && (this.#isWriting || this.#error !== undefined)) {
+      this.openGap(this.failure ?? 'the disk is too slow')
+    } else if (!this.#isWriting && (isOverLimit || this.queuedBytes >= earlyWriteBytes))
+      this.flush()
+  }
+
+  #endBlock(): void {
+    if (this.#entries.writer.byteLength === 0) return
+    const body = this.#entries.take()
+    this.#bodies.push(body)
+    this.queuedBytes += body.length
+  }
+
+  #seal(parts: Partial<Pick<Batch, 'startsFile' | 'settle'>> = {}): void {
+    const { startsFile = false, settle } = parts
+    this.#owner.beforeWrite()
+    this.#owner.beforeSeal?.()
+    this.#endBlock()
+    const bodies = this.#bodies.splice(0)
+    if (this.#owner.isProcessed()) this.#completed = this.#frames
+    const [flags, completed] = [this.#owner.flags(), this.#completed]
+    this.#batches.push({ bodies, end: this.end, flags, completed, startsFile, settle })
+  }
+
+  /** The batch that is being written stays in memory that nothing else will use. */
+  #dropQueue(): void {
+    this.#endBlock()
+    const idle = this.#batches.slice(this.#isWriting ? 1 : 0).flatMap(({ bodies }) => bodies)
+    for (const body of [...idle, ...this.#bodies]) this.#entries.release(body)
+    for (const batch of this.#batches) batch.settle?.(undefined)
+    this.#batches = []
+    this.#bodies = []
+    this.#rebase = undefined
+    this.#generation += 1
+    this.queuedBytes = 0
+    this.durable = nowhere
+    this.completedFrames = 0
+    this.hasWritten = false
+    this.#isUnsealed = false
+  }
+
+  #run(): void {
+    if (this.#isWriting || this.#isAbandoned || this.#ticks < this.#retryAt) return
+    this.#behindSince = this.#ticks
+    const write = this.#nextWrite()
+    if (write === undefined) return
+    this.#isWriting = true
+    void this.#writeAll(write)
+  }
+
+  #nextWrite(): (() => Promise<void>) | undefined {
+    const rebase = this.#rebase
+    if (this.#isAbandoned) return undefined
+    const stale = this.#error === undefined ? undefined : this.#staleClaim()
+    if (stale) return () => this.#revoke(stale)
+    if (this.hasGap) return undefined
+    if (rebase !== undefined) return () => this.#writeRebase(rebase)
+    if (this.#batches.length === 0 && this.#isFlushWanted) {
+      this.#isFlushWanted = false
+      if (this.#hasNews()) this.#seal()
+      this.#isProofWanted = false
+    }
+    const [batch] = this.#batches
+    return batch && (() => this.#writeBatch(batch))
+  }
+
+  #hasNews(): boolean {
+    this.#owner.beforeWrite()
+    if (this.#bodies.length > 0 || this.#entries.writer.byteLength > 0) return true
+    const lacksProof = this.#isProofWanted && this.completedFrames < this.#frames
+    if (lacksProof && this.#owner.isProcessed()) return true
+    const [flags, last] = [this.#owner.flags(), this.#written]
+    return (['isSolo', 'isComplete', 'areAccepted', 'isUnmatched'] as const).some(
+      (key) => flags[key] !== last?.[key],
+    )
+  }
+
+  async #writeAll(first: () => Promise<void>): Promise<void> {
+    let generation = this.#generation
+    try {
+      for (let write: typeof first | undefined = first; write; write = this.#nextWrite()) {
+        const startedAt = this.#ticks
+        generation = this.#generation
+        await write()
+        this.#behindSince = Math.max(this.#behindSince, startedAt)
+        this.#clock.defer(this.#owner.changed)
+      }
+    } catch (error) {
+      await this.#closeFile()
+      if (generation === this.#generation) {
+        this.#error = reasonOf(error)
+        // A snapshot fills the disk anew with each attempt.
+        this.#retryAt = this.#ticks + retryTicks * (this.#rebase ? 4 : 1)
+        this.#onFailure()
+        // The logs that are kept for a returning peer may be what fills the disk.
+        await this.#folder.prune(0).catch(() => {})
+      }
+    }
+    if (this.#isAbandoned) await this.#closeFile()
+    this.#isWriting = false
+    this.#run()
+  }
+
+  #onFailure(): void {
+    for (const batch of this.#batches) {
+      batch.settle?.(undefined)
+      batch.settle = undefined
+    }
+    this.#clock.defer(this.#owner.changed)
+  }
+
+  async #writeBatch(batch: Batch): Promise<void> {
+    const generation = this.#generation
+    const flags = this.#flagsOf(batch)
+    const isProcessed = batch.completed === batch.end.frames
+    const markAt = (syncedBytes: number) => (at: number) =>
+      bodyOf({ type: 'mark', ...batch.end, ...flags, isProcessed, at, syncedBytes })
+    const start = this.durable
+    if (batch.startsFile || (this.#file?.bytes ?? 0) >= this.#options.segmentBytes) {
+      await this.#closeFile()
+    }
+    if (this.#file) await this.#file.append(batch.bodies, markAt(this.#file.bytes))
+    else this.#file = await this.#folder.createLog(start, batch.bodies, markAt(0))
+    const segment = this.#folder.segments.at(-1)
+    if (segment) segment.bytes = this.#file.bytes
+    this.claimed = flags
+    await this.#folder.trustMarks()
+    for (const body of batch.bodies) this.#entries.release(body)
+    if (generation !== this.#generation) return
+    this.#batches.shift()
+    for (const { length } of batch.bodies) this.queuedBytes -= length
+    this.#isUnsealed = batch.bodies.length > 0
+    this.#onWritten(batch, flags)
+    batch.settle?.(segment && { no: segment.no, bytes: segment.bytes })
+  }
+
+  async #writeRebase(rebase: Rebase): Promise<void> {
+    const { place } = this.#folder
+    const onProgress = () => {
+      this.writes += 1
+      this.#behindSince = this.#ticks
+      if (rebase !== this.#rebase) throw new Error('the state was replaced again')
+    }
+    await this.#closeFile()
+    await this.#folder.reclaim()
+    if (this.setsAside) await this.#folder.setAside()
+    const flags = this.#flagsOf(rebase)
+    const isProcessed = rebase.completed === rebase.end.frames
+    const options = { mark: () => ({ ...rebase.end, ...flags, isProcessed }), onProgress }
+    await this.#folder.addSnapshot(this.#folder.reserveNo(), (path) =>
+      writeSnapshotFile(place, path, blocksOf(place, rebase.image), options),
+    )
+    this.claimed = flags
+    await this.#folder.trustMarks()
+    // Files that remain are removed with the next snapshot.
+    await this.#folder.prune(0).catch(() => {})
+    await this.#folder.removeNote()
+    this.setsAside = false
+    if (rebase !== this.#rebase) return
+    this.#rebase = undefined
+    this.#onWritten(rebase, flags)
+  }
+
+  #staleClaim(): Claim | undefined {
+    const flags = this.#owner.flags()
+    return (['isSolo', 'isComplete'] as const).find((key) => this.claimed[key] && !flags[key])
+  }
+
+  /** Lets the member serve and pair although the log cannot be written. */
+  async #revoke(claim: Claim): Promise<void> {
+    await this.#folder.revoke(claim)
+    this.claimed = { ...this.claimed, [claim]: false }
+  }
+
+  /**
+   * A claim must hold both for the entries before it and now. A write that is likely to fail makes no
+   * claim to be solo, which would keep the peer from pairing until another write succeeds.
+   */
+  #flagsOf({ flags }: Pick<Batch, 'flags'>): LogFlags {
+    const now = this.#owner.flags()
+    const isSolo = flags.isSolo && now.isSolo && (this.#error === undefined || this.claimed.isSolo)
+    if (isSolo) this.claimed = { ...this.claimed, isSolo }
+    return { ...flags, isSolo, isComplete: flags.isComplete && now.isComplete }
+  }
+
+  #onWritten({ end, completed }: Batch | Rebase, flags: LogFlags): void {
+    this.completedFrames = completed
+    this.durable = end
+    this.#written = flags
+    this.writes += 1
+    this.hasWritten = true
+    this.#error = undefined
+  }
+
+  async #closeFile(): Promise<void> {
+    const file = this.#file
+    this.#file = undefined
+    await file?.close().catch(() => {})
+  }
+}

@@ -1,0 +1,267 @@
+/**
+ * Converts between a replica and the entries of a storage log: `captureImage` for a snapshot, and
+ * `LogPlayer` for the way back. Recovery, compaction by replay and a follower that fetches the
+ * missing log all use the player.
+ */
+
+import { PairError } from '../api/errors.js'
+import { toLocalTimerFrame } from '../server/mixed-version.js'
+import type { LoggedFrame } from '../server/replica/frame-log.js'
+import type { Replica } from '../server/replica/replica.js'
+import { sealSnapshot } from '../server/replica/state-store.js'
+import { epochOf, instant } from '../util/branded.js'
+import type { JournalBegin } from '../wire/journal.js'
+import { codeKey, quote, type Settings, versionKeys } from '../wire/settings.js'
+import type { InputEntry, RenumberEntry, SentMark, StorageEntry } from '../wire/storage-entries.js'
+import { partBytes } from './log-file.js'
+import { type ResultDifference, ResultVerifier } from './logged-results.js'
+import type { StateImage } from './snapshot-file.js'
+
+const zeros = new Uint8Array(partBytes)
+
+/** The checksums of the file stand in for the digest of a shared state's pages. */
+const storedPages = { arrived: 0n, install: () => {} }
+
+/**
+ * Copies the replica, which blocks the event loop. `region` is the memory of a shared state, and
+ * `snapshot` may be given if one exists already. Throws `ERR_HOTPAIR_STATE`.
+ */
+export function captureImage<State>(
+  replica: Replica<State>,
+  region: ArrayBuffer | undefined,
+  snapshot?: Uint8Array,
+): StateImage {
+  return replica.runBlocking(() => ({
+    history: replica.history,
+    frameNo: replica.frameNo,
+    snapshot: snapshot ?? replica.snapshot(replica.epoch, (each) => replica.ledger.pending(each)),
+    before: region === undefined ? [] : [...pagesOf(region)],
+    after: [],
+  }))
+}
+
+function* pagesOf(region: ArrayBuffer): Generator<StorageEntry> {
+  for (let offset = 0; offset < region.byteLength; offset += partBytes) {
+    const bytes = new Uint8Array(region, offset, Math.min(partBytes, region.byteLength - offset))
+    if (Buffer.compare(bytes, zeros.subarray(0, bytes.length)) === 0) continue
+    yield { type: 'pages', offset, bytes: bytes.slice() }
+  }
+}
+
+interface PlayerOptions {
+  /** The settings of this member, which those of each file are compared with. */
+  readonly settings: Settings
+  readonly region: ArrayBuffer | undefined
+  /** Called before each frame is processed. */
+  readonly onFrame?: (frame: LoggedFrame) => void
+  /**
+   * Called for each frame whose effects are not those in the log. With it, frames that another
+   * `appVersion` has processed are replayed too.
+   */
+  readonly onDifference?: (difference: ResultDifference) => void
+}
+
+export class LogPlayer<State> {
+  /** The state may differ from that of a member which has processed the same frames. */
+  isAltered = false
+  /** Describes the first output that differs from the one that was delivered under its number. */
+  mismatch: string | undefined
+  /** The first frame whose replies or events are not those in the log. */
+  difference: ResultDifference | undefined
+  readonly results: ResultVerifier = new ResultVerifier()
+  /** The epoch of the last frame. */
+  frameEpoch = 0
+  readonly #replica: Replica<State>
+  readonly #options: PlayerOptions
+  /** The settings with which the current file was written. */
+  #written: Settings
+  /** The fingerprint of the service that wrote the current file. Release 0.2.0 wrote none. */
+  #writtenCode: string | undefined
+  /** The last frame that other code has written. */
+  #lastForeignFrame = 0
+  #incoming: { readonly begin: JournalBegin; readonly bytes: Uint8Array; at: number } | undefined
+
+  constructor(replica: Replica<State>, options: PlayerOptions) {
+    this.#replica = replica
+    this.#options = options
+    this.#written = options.settings
+    this.#writtenCode = options.settings[codeKey]
+  }
+
+  /** How many of the last frames other code may have answered, although the log lacks their digests. */
+  get unverifiableFrames(): number {
+    return this.results.unverified.filter(
+      ({ position, effects }) => position <= this.#lastForeignFrame && effects.length > 0,
+    ).length
+  }
+
+  /** Whether `entry` is a frame that the replica has yet to process. */
+  isNew(entry: StorageEntry): entry is InputEntry {
+    return entry.type === 'input' && entry.position > this.#replica.frames
+  }
+
+  /**
+   * Ignores frames and epochs that the replica has already. Throws `ERR_HOTPAIR_STORAGE_VERSION`,
+   * what `Replica.restore` throws, or `ERR_HOTPAIR_STORAGE_DAMAGED` if frames are missing.
+   */
+  apply(entry: StorageEntry, isSkipped = false): void {
+    switch (entry.type) {
+      case 'input':
+        return this.isNew(entry) ? this.#process(entry, isSkipped) : undefined
+      case 'epoch':
+        return entry.epoch > this.#replica.epoch
+          ? this.#replica.beginEpoch(epochOf(entry.epoch))
+          : undefined
+      case 'sent':
+        return entry.epoch >= this.#replica.epoch ? this.#markSent(entry.marks) : undefined
+      case 'renumber':
+        return renumber(this.#replica, entry)
+      case 'head':
+        return this.#beginFile(entry.settings)
+      case 'pages':
+        return new Uint8Array(this.#options.region ?? new ArrayBuffer(0)).set(
+          entry.bytes,
+          entry.offset,
+        )
+      case 'begin':
+        this.#incoming = { begin: entry, bytes: new Uint8Array(entry.snapshotBytes), at: 0 }
+        return
+      case 'part':
+        return this.#incoming ? this.#addPart(entry.bytes) : this.#verify(entry.bytes)
+      default:
+        return
+    }
+  }
+
+  #beginFile(settings: Settings): void {
+    this.#written = settings
+    this.#writtenCode = settings[codeKey]
+    if (settings['state'] === this.#options.settings['state']) return
+    throw versionError('has another layout of the shared state; start the version that wrote it')
+  }
+
+  /** The application's version that wrote the current file, if that is not this member's. */
+  get #otherVersion(): string | undefined {
+    const { appVersion = '' } = this.#written
+    return appVersion === (this.#options.settings['appVersion'] ?? '') ? undefined : appVersion
+  }
+
+  /** The fingerprint of the service that wrote the current file, if that is not this member's. */
+  get #otherCode(): string | undefined {
+    return this.#writtenCode === this.#options.settings[codeKey] ? undefined : this.#writtenCode
+  }
+
+  #verify(bytes: Uint8Array): void {
+    for (const difference of this.results.verify(bytes)) {
+      this.difference ??= difference
+      this.isAltered = true
+      this.#options.onDifference?.(difference)
+    }
+  }
+
+  /** Another version of Node.js may compute other results, but that is no reason to refuse. */
+  #noteVersions(): void {
+    const { settings } = this.#options
+    this.isAltered ||= this.#otherCode !== undefined
+    this.isAltered ||= versionKeys.some((key) => this.#written[key] !== settings[key])
+  }
+
+  #addPart(bytes: Uint8Array): void {
+    const incoming = this.#incoming
+    if (incoming === undefined) return
+    incoming.bytes.set(bytes, incoming.at)
+    incoming.at += bytes.length
+    if (incoming.at < incoming.bytes.length) return
+    this.#incoming = undefined
+    const replica = this.#replica
+    const isShared = this.#options.region !== undefined
+    const snapshot = isShared ? sealSnapshot(incoming.bytes, storedPages.arrived) : incoming.bytes
+    const from = { version: this.#otherVersion, code: this.#otherCode }
+    replica.restore(snapshot, incoming.begin, instant(0), storedPages, from)
+    this.results.clear()
+    replica.clock.replayed(0)
+    this.frameEpoch = replica.frameEpoch
+    this.#noteVersions()
+  }
+
+  #process(entry: InputEntry, isSkipped: boolean): void {
+    const replica = this.#replica
+    if (this.#written !== this.#options.settings) this.#checkVersion()
+    if (entry.position !== replica.frames + 1) {
+      const text = `the frames from ${replica.frames + 1} to ${entry.position - 1} are missing`
+      throw new PairError('ERR_HOTPAIR_STORAGE_DAMAGED', text)
+    }
+    const { stamp, kind, source, seq, data } = entry
+    const logged: LoggedFrame = { frameNo: replica.frameNo + 1, stamp, kind, source, seq, data }
+    const frame = entry.isMixed ? toLocalTimerFrame(logged, replica.timers) : logged
+    this.#options.onFrame?.(frame)
+    this.isAltered ||= entry.isMixed || isSkipped
+    this.frameEpoch = replica.epoch
+    replica.clock.replayed(stamp)
+    if (kind !== 'timer' && source !== '') replica.sources.record(source, seq, frame.frameNo, data)
+    if (isSkipped) replica.skip(frame)
+    else replica.apply(frame)
+    if (replica.ledger.isBatchLarge) replica.ledger.store()
+    if (this.#writtenCode === undefined) return
+    this.results.add({ position: entry.position, effects: replica.results.effects })
+    if (this.#otherCode !== undefined) this.#lastForeignFrame = entry.position
+  }
+
+  /** Runs for the first frame of each file. */
+  #checkVersion(): void {
+    const other = this.#otherVersion
+    if (other !== undefined && this.#options.onDifference === undefined) {
+      const remedy =
+        'start that version once and close it cleanly, which leaves a snapshot to migrate'
+      throw versionError(`has frames that appVersion ${quote(other)} processed; ${remedy}`)
+    }
+    this.#noteVersions()
+    this.#written = this.#options.settings
+  }
+
+  /** Each round frees room in the outbox for outputs that a later round can mark. */
+  #markSent(marks: readonly SentMark[]): void {
+    const { ledger } = this.#replica
+    for (let hasAdvanced = true; hasAdvanced; ) {
+      hasAdvanced = false
+      ledger.store()
+      for (const { channel: index, number, digest } of marks) {
+        const channel = ledger.channels.at(index)
+        if (channel === undefined || number > channel.produced + channel.waiting) {
+          this.#noteMismatch(channel?.name ?? `#${index}`, number)
+        }
+        if (channel === undefined || Math.min(number, channel.produced) <= channel.sent) continue
+        ledger.markSent(channel, Math.min(number, channel.produced))
+        hasAdvanced = true
+        const isCompared = channel.sent === number && digest !== 0
+        if (isCompared && channel.sentDigest !== digest) this.#noteMismatch(channel.name, number)
+      }
+    }
+  }
+
+  #noteMismatch(channel: string, number: number): void {
+    this.isAltered = true
+    this.mismatch ??= `output ${number} of channel ${quote(channel)} differs from the one that was delivered`
+  }
+}
+
+export function renumber<State>(replica: Replica<State>, entry: RenumberEntry): void {
+  const { kind, id, channels } = entry
+  replica.ledger.store()
+  if (kind === 'history') replica.switchHistory(id)
+  else if (kind === 'series') replica.renumberOutputs(id)
+  else {
+    const entries = channels.map(({ name, sent }) => ({
+      name,
+      produced: sent,
+      sent,
+      firstOfEpoch: 1,
+    }))
+    replica.adoptOutputNumbers(entries, id)
+  }
+  replica.ledger.store()
+}
+
+function versionError(problem: string): PairError {
+  return new PairError('ERR_HOTPAIR_STORAGE_VERSION', `the stored state ${problem}`)
+}

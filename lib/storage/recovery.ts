@@ -1,0 +1,194 @@
+/**
+ * Rebuilds a replica from its storage folder, in turns, so that status requests are answered
+ * meanwhile. It changes no snapshot or log.
+ *
+ * A frame may crash the process or hang it until it is killed. A note in the folder therefore names
+ * the frames being replayed. A process can die in any frame for other reasons, so one death only
+ * makes the next attempt note these frames one by one. A second death there makes a frame *suspect*,
+ * unless the log or the note proves that it has once run to its end.
+ */
+
+import { asPairError, PairError } from '../api/errors.js'
+import type { RecoveryProgress } from '../api/status.js'
+import type { ClockPort } from '../ports/clock.js'
+import { turnMs } from '../server/input/flow-control.js'
+import type { Replica } from '../server/replica/replica.js'
+import { blockHeaderBytes } from '../wire/journal.js'
+import type { LogFlags } from '../wire/storage-entries.js'
+import { CompletedFrames, findCompletedFrames } from './completed-frames.js'
+import { type StorageFolder, sizeOf } from './folder.js'
+import { noFlags } from './log.js'
+import type { ResultDifference } from './logged-results.js'
+import type { LogPlayer } from './player.js'
+import { damageError, type FileBlock } from './read-blocks.js'
+import { ReplayNote } from './replay-note.js'
+
+interface RecoveryOptions {
+  readonly clock: ClockPort
+  readonly onSuspect: 'retry' | 'skip' | 'halt'
+  /**
+   * The log cannot be replayed further. Resolves if the operator gives up what is in the way, which
+   * only `isSalvageable` allows.
+   */
+  readonly onBlocked: (error: PairError, isSalvageable: boolean) => Promise<void>
+}
+
+/** After these, a forced recovery replays the rest of the log. */
+const continuedCodes: readonly string[] = ['ERR_HOTPAIR_SUSPECT', 'ERR_HOTPAIR_RESULTS_DIFFER']
+
+export class Recovery<State> {
+  /** The claims of the last mark that was read, as far as they still hold. */
+  flags: LogFlags = noFlags
+  /** Part of the log was given up. */
+  isSalvaged = false
+  readonly #folder: StorageFolder
+  readonly #replica: Replica<State>
+  readonly #player: LogPlayer<State>
+  readonly #options: RecoveryOptions
+  readonly #note: ReplayNote
+  readonly #completed = new CompletedFrames()
+  readonly #totalBytes: number
+  #readBytes = 0
+  #frames = 0
+  #isCancelled = false
+  /** The operator has accepted the results of changed code. */
+  #acceptsResults = false
+
+  constructor(
+    folder: StorageFolder,
+    replica: Replica<State>,
+    player: LogPlayer<State>,
+    options: RecoveryOptions,
+  ) {
+    this.#folder = folder
+    this.#replica = replica
+    this.#player = player
+    this.#options = options
+    this.#note = new ReplayNote(folder)
+    this.#totalBytes = sizeOf(folder.chain) + (folder.snapshot?.bytes ?? 0)
+  }
+
+  get progress(): RecoveryProgress {
+    return { bytes: this.#readBytes, totalBytes: this.#totalBytes, frames: this.#frames }
+  }
+
+  /** Resolves with false if it was cancelled. While blocked, only `onBlocked` can end the wait. */
+  async run(): Promise<boolean> {
+    await this.#note.open()
+    // The proof comes after the frame, so it takes a pass of its own.
+    if (this.#note.hasSuspects) this.#note.acquit(await findCompletedFrames(this.#folder))
+    try {
+      await this.#replay()
+      await this.#checkLastFrames()
+    } catch (error) {
+      const problem = asPairError(error, 'ERR_HOTPAIR_STORAGE_DAMAGED')
+      const isDamage = problem.code === 'ERR_HOTPAIR_STORAGE_DAMAGED'
+      await this.#block(problem, isDamage && this.#replica.current !== undefined)
+    }
+    const isWhole = !this.#isCancelled && !this.isSalvaged
+    if (isWhole) this.#note.completed = this.#replica.frames
+    await this.#note.close(this.#completed.frames)
+    if (this.isSalvaged || this.#player.mismatch !== undefined) {
+      this.flags = { ...this.flags, isComplete: false, isClosed: false }
+    }
+    return !this.#isCancelled
+  }
+
+  /** The replica is not touched afterwards. */
+  cancel(): void {
+    this.#isCancelled = true
+  }
+
+  async #block(error: PairError, isSalvageable: boolean): Promise<void> {
+    // A stop during the wait is no death in a frame: the next start may bring a fixed application.
+    this.#note.beginFrames(0, 0)
+    if (!this.#isCancelled) await this.#options.onBlocked(error, isSalvageable)
+    this.isSalvaged = true
+    if (!continuedCodes.includes(error.code)) this.flags = noFlags
+  }
+
+  async #replay(): Promise<void> {
+    const { clock } = this.#options
+    let turnStartedAt = clock.now()
+    for await (const block of this.#folder.read()) {
+      if (clock.now() - turnStartedAt >= turnMs) {
+        await new Promise<void>((resolve) => clock.nextTurn(resolve))
+        turnStartedAt = clock.now()
+      }
+      if (this.#isCancelled) return
+      this.#folder.onRecovered(block)
+      await this.#play(block).catch((error: unknown) => {
+        throw placed(error, block)
+      })
+      this.#readBytes += blockHeaderBytes + block.body.length
+    }
+  }
+
+  async #play({ entries }: FileBlock): Promise<void> {
+    const [note, player, replica] = [this.#note, this.#player, this.#replica]
+    const last = entries.findLast((entry) => entry.type === 'input')?.position ?? 0
+    const isCareful = last > replica.frames && note.beginFrames(replica.frames + 1, last)
+    for (const entry of entries) {
+      this.#completed.add(entry)
+      if (entry.type === 'mark') this.flags = entry
+      const position = player.isNew(entry) ? entry.position : 0
+      if (position > 0) this.#frames += 1
+      if (position > 0 && position === note.suspect) await this.#onSuspect(position)
+      if (this.#isCancelled) return
+      if (position > 0 && isCareful) note.beginFrame(position)
+      const isSkipped = note.skipped.includes(position)
+      this.isSalvaged ||= isSkipped
+      replica.isMuted = !isSkipped
+      try {
+        player.apply(entry, isSkipped)
+      } finally {
+        replica.isMuted = false
+      }
+      note.completed = Math.max(note.completed, position)
+      if (player.difference && !this.#acceptsResults) await this.#onDifference(player.difference)
+    }
+    if (isCareful) note.beginFrames(0, 0)
+    replica.sources.computeChecksums()
+  }
+
+  #onDifference({ position, text }: ResultDifference): Promise<void> {
+    const frameNo = position - this.#replica.formerFrames
+    return this.#blockForResults(`${text} in frame ${frameNo} differs from the one that was given`)
+  }
+
+  /** A crash can leave the last frames without digests, although they were answered. */
+  async #checkLastFrames(): Promise<void> {
+    const count = this.#player.unverifiableFrames
+    if (count === 0 || this.#acceptsResults) return
+    const problem = `the code has changed, and the log lacks the results of its last ${count} frames`
+    await this.#blockForResults(problem)
+  }
+
+  async #blockForResults(problem: string): Promise<void> {
+    const text =
+      `the replay of ${this.#folder.place.folder} has stopped, and no file is changed: ${problem}; ` +
+      'start the former code once and close it cleanly, which leaves a snapshot, or force this ' +
+      'member to accept the results of the present code'
+    await this.#block(new PairError('ERR_HOTPAIR_RESULTS_DIFFER', text), true)
+    this.#acceptsResults = true
+  }
+
+  async #onSuspect(position: number): Promise<void> {
+    const { onSuspect } = this.#options
+    if (onSuspect !== 'skip') {
+      const text =
+        `recovery has crashed or hung twice in frame ${this.#replica.frameNo + 1}, and stops ` +
+        `before it because onSuspect is '${onSuspect}'; fix the application, or force this ` +
+        'member to continue without the frame'
+      await this.#block(new PairError('ERR_HOTPAIR_SUSPECT', text), true)
+    }
+    if (!this.#isCancelled) this.#note.skipped.push(position)
+  }
+}
+
+/** Names the file in an error of the player. */
+function placed(error: unknown, { path, offset }: FileBlock): PairError {
+  const { code, message } = asPairError(error, 'ERR_HOTPAIR_STORAGE_DAMAGED')
+  if (code === 'ERR_HOTPAIR_STORAGE_DAMAGED') return damageError(path, offset, message)
+  return new PairError(code, `${path} cannot be used: ${message}`, { cause: error })
+}

@@ -1,0 +1,64 @@
+/** Writes a snapshot file of `storage`: for compaction, a replaced state or a backup. */
+
+import type { StoragePlace } from '../ports/storage.js'
+import type { HistoryId } from '../util/branded.js'
+import type { LogFlags, LogPosition, MarkEntry, StorageEntry } from '../wire/storage-entries.js'
+import { createStorageFile, headOf } from './folder.js'
+import { bodyOf, partsOf } from './log-file.js'
+
+/** Each write waits for the disk, so that no large fsync holds up the log's writes. */
+const writeBytes = 1_048_576
+
+/** A replica's contents, in memory that nothing else changes. */
+export interface StateImage {
+  readonly history: HistoryId
+  readonly frameNo: number
+  readonly snapshot: Uint8Array
+  /** The pages of a shared state. */
+  readonly before: readonly StorageEntry[]
+  /** The frames that a standby has received but not processed. */
+  readonly after: readonly StorageEntry[]
+}
+
+export function* blocksOf(place: StoragePlace, image: StateImage): Generator<Uint8Array> {
+  const { history, frameNo, snapshot } = image
+  yield headOf(place)
+  for (const entry of image.before) yield bodyOf(entry)
+  yield bodyOf({ type: 'begin', state: 'image', history, frameNo, snapshotBytes: snapshot.length })
+  yield* partsOf(snapshot)
+  for (const entry of image.after) yield bodyOf(entry)
+}
+
+interface SnapshotFileOptions {
+  /** Makes the file usable without a log after it. Called after the last block. */
+  readonly mark?: () => LogPosition & LogFlags & Pick<MarkEntry, 'isProcessed'>
+  /** Called after each write. It may throw to give up. */
+  readonly onProgress?: () => void
+}
+
+export async function writeSnapshotFile(
+  place: StoragePlace,
+  path: string,
+  blocks: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
+  { mark, onProgress }: SnapshotFileOptions = {},
+): Promise<void> {
+  const file = await createStorageFile(place, path)
+  try {
+    const bodies: Uint8Array[] = []
+    let bytes = 0
+    for await (const body of blocks) {
+      bodies.push(body)
+      bytes += body.length
+      if (bytes < writeBytes) continue
+      await file.append(bodies.splice(0))
+      bytes = 0
+      onProgress?.()
+    }
+    const last = mark && ((at: number) => bodyOf({ ...mark(), type: 'mark', at, syncedBytes: 0 }))
+    await file.append(bodies, last)
+    await file.append([bodyOf({ type: 'end', reason: '' })])
+    onProgress?.()
+  } finally {
+    await file.close()
+  }
+}

@@ -1,0 +1,126 @@
+/** The production environment of `storage`: the real disk, its lock and the compaction process. */
+
+import { fork } from 'node:child_process'
+import { fileURLToPath } from 'node:url'
+import { PairError, reasonOf } from '../api/errors.js'
+import type { Config } from '../config/index.js'
+import { lacksRecordedState } from '../core/cold-start.js'
+import type { CoreConfig, StartingState, State } from '../core/state.js'
+import { systemDisk } from '../files/disk.js'
+import { loadBinding } from '../native/load.js'
+import type { StorageOptions, StoragePlace } from '../ports/storage.js'
+import { systemClock } from '../runtime/clock.js'
+import type { Incarnation } from '../util/branded.js'
+import { type CodeOrigin, codeOriginOf } from './code-changes.js'
+import { SystemStorageLock } from './lock.js'
+
+const MiB = 1_048_576
+
+/** A returning peer is sent up to this much that it has already. */
+const maxSegmentBytes = 8 * MiB
+
+/** What the compaction process is told (`storage/compaction-process.ts`). */
+export interface CompactionJob extends Pick<StoragePlace, 'folder' | 'head'> {
+  readonly code: CodeOrigin
+  readonly limits: Config<unknown>['limits']
+  readonly trap: Config<unknown>['trap']
+  /** It writes the state as of the start of log `no` to `path`. */
+  readonly no: number
+  readonly path: string
+}
+
+export interface FolderLock {
+  close(): Promise<void>
+}
+
+export function storageOptionsOf<State>(
+  config: Config<State>,
+  incarnation: Incarnation,
+): StorageOptions | undefined {
+  const { storage, pair, member, settings, limits, trap } = config
+  if (storage === undefined) return undefined
+  const { folder, sync, module, compactBytes } = storage
+  const head = { pair, member, incarnation, settings, begunAt: systemClock.wall() }
+  const startedAt = head.begunAt - 1_000 * process.uptime()
+  const code = module === undefined ? undefined : codeOriginOf(module, startedAt)
+  return {
+    disk: systemDisk,
+    folder,
+    lock: new SystemStorageLock(folder),
+    head,
+    crc32c: loadBinding().crc32c,
+    sync,
+    onSuspect: config.onSuspect,
+    compactBytes,
+    segmentBytes: Math.min(maxSegmentBytes, compactBytes / 4),
+    // Above what a paired primary may send without an acknowledgement.
+    maxQueuedBytes: Math.max(64 * MiB, limits.unacknowledgedBytes) + 2 * limits.inputBytes,
+    buildSnapshot:
+      code &&
+      ((no, path, signal) => compact({ folder, head, code, limits, trap, no, path }, signal)),
+  }
+}
+
+/** Creates and locks the folder, then calls `inspect`. If that rejects, the lock is released. */
+export async function openStorage(
+  { folder, lock = new SystemStorageLock(folder) }: Pick<StoragePlace, 'folder' | 'lock'>,
+  inspect: () => Promise<void>,
+): Promise<FolderLock> {
+  try {
+    await lock.acquire()
+    await inspect()
+    return lock
+  } catch (cause) {
+    await lock.close()
+    if (cause instanceof PairError) throw cause
+    const text = `the storage folder ${folder} cannot be used: ${reasonOf(cause)}`
+    throw new PairError('ERR_HOTPAIR_STORAGE', text, { cause })
+  }
+}
+
+/** Loaders and memory limits apply to the replay too, but not a debugger's port or a `-e` script. */
+function isInherited(flag: string, index: number, flags: readonly string[]): boolean {
+  const isScript = /^(-e|-p|--eval|--print)$/.test(flags[index - 1] ?? '')
+  return !isScript && !/^(-e$|-p$|--(inspect|watch|eval|print|input-type|test))/.test(flag)
+}
+
+/** A process rather than a thread, so that running out of memory cannot take the member along. */
+function compact(job: CompactionJob, signal: AbortSignal): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const program = fileURLToPath(new URL('./compaction-process.js', import.meta.url))
+    const child = fork(program, {
+      execArgv: process.execArgv.filter(isInherited),
+      // HOTPAIR_REPLAY makes `openMember` refuse, in case the module calls it.
+      env: { ...process.env, HOTPAIR_REPLAY: '1' },
+      serialization: 'advanced',
+      // The application's own output would appear twice.
+      stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
+      signal,
+      killSignal: 'SIGKILL',
+    })
+    let result: string | undefined
+    child.on('message', (message) => {
+      result = String(message)
+    })
+    child.on('error', (error) => child.pid === undefined && reject(error))
+    child.on('close', (code, killedBy) => {
+      if (result === '') resolve()
+      else reject(new Error(result ?? `its process ended with ${killedBy ?? `exit code ${code}`}`))
+    })
+    child.send(job)
+  })
+}
+
+/** Whether a member with `storage` has just found that only its peer or an operator can help. */
+export function hasBegunToWait(from: State, to: State, config: CoreConfig): to is StartingState {
+  return isStranded(to, config) && !isStranded(from, config)
+}
+
+function isStranded(state: State, config: CoreConfig): boolean {
+  if (state.role !== 'starting' || state.phase !== 'waiting') return false
+  const { stored, peer } = state
+  const theirs = peer?.condition === 'alive' ? peer.presence : undefined
+  const isPeerNoHelp = !theirs || theirs.role === 'stopped' || theirs.stored?.kind === 'unusable'
+  if (theirs?.role === 'starting' && lacksRecordedState(state, config)) return true
+  return isPeerNoHelp && (stored?.kind === 'empty' || stored?.kind === 'recovered')
+}

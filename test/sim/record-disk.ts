@@ -1,0 +1,90 @@
+/**
+ * The disk of a simulated host: a page cache over durable storage, in virtual time.
+ *
+ * Every I/O step takes time and can fail, and a process can die between any two steps. Writes are
+ * visible at once and outlive the process. Only synced data survives a power cut.
+ */
+
+import type { Files, FileWriter } from '#lib/files/atomic-file.js'
+import type { ClockPort } from '#lib/ports/clock.js'
+import type { Millis } from '#lib/util/branded.js'
+
+interface Content {
+  cached: Uint8Array
+  durable: Uint8Array
+}
+
+const nothing = new Uint8Array(0)
+
+export class SimDisk {
+  isFailing = false
+  readonly #latency: () => Millis
+  #names = new Map<string, Content>()
+  #durableNames = new Map<string, Content>()
+
+  /** `latency` returns the duration of the next I/O step. */
+  constructor(latency: () => Millis) {
+    this.#latency = latency
+  }
+
+  /** Discards everything that was not synced. */
+  cutPower(): void {
+    this.#names = new Map(
+      [...this.#durableNames].map(([name, { durable }]) => [name, { cached: durable, durable }]),
+    )
+    this.#durableNames = new Map(this.#names)
+  }
+
+  /** The content that the file would have after a power cut. */
+  durable(path: string): Uint8Array | undefined {
+    return this.#durableNames.get(path)?.durable
+  }
+
+  /** The file system as seen by the process that owns `clock`. */
+  filesOf(clock: ClockPort): Files {
+    const step = async (): Promise<void> => {
+      await new Promise<void>((resolve) => clock.setTimer(this.#latency(), resolve))
+      if (this.isFailing) throw new Error('EIO: simulated disk failure')
+    }
+    return {
+      read: async (path) => {
+        await step()
+        return this.#names.get(path)?.cached
+      },
+      create: async (path) => {
+        await step()
+        return this.#create(path, step)
+      },
+      rename: async (from, to) => {
+        await step()
+        const content = this.#names.get(from)
+        if (content === undefined) throw new Error(`ENOENT: ${from}`)
+        this.#names.delete(from)
+        this.#names.set(to, content)
+      },
+      sync: async (path) => {
+        await step()
+        const content = this.#names.get(path)
+        if (content) content.durable = content.cached
+        else this.#durableNames = new Map(this.#names)
+      },
+    }
+  }
+
+  #create(path: string, step: () => Promise<void>): FileWriter {
+    const content: Content = { cached: nothing, durable: nothing }
+    this.#names.set(path, content)
+    return {
+      write: async (bytes) => {
+        content.cached = bytes.slice(0, bytes.length >> 1)
+        await step()
+        content.cached = bytes.slice()
+      },
+      sync: async () => {
+        await step()
+        content.durable = content.cached
+      },
+      close: async () => {},
+    }
+  }
+}

@@ -1,0 +1,196 @@
+/**
+ * The storage folder of a simulated host, in virtual time.
+ *
+ * A killed process leaves what it had written, synced or not. A power cut keeps what was synced, and
+ * of the rest an arbitrary part: a prefix of each file's tail, with holes and garbage, and a prefix
+ * of the changes to the folder.
+ */
+
+import type { ClockPort } from '#lib/ports/clock.js'
+import type { JournalWriter, StorageDisk } from '#lib/ports/storage.js'
+import { type Millis, millis } from '#lib/util/branded.js'
+
+interface Content {
+  readonly id: string
+  /** The file is the first `length` bytes. */
+  bytes: Buffer
+  length: number
+  syncedLength: number
+  /** The ranges whose write has failed. They can be read until the power is cut. */
+  holes: (readonly [from: number, to: number])[]
+}
+
+type Names = Map<string, Content>
+
+/** The files of a disk at one moment, by path. */
+export type DiskImage = ReadonlyMap<string, Uint8Array>
+
+/** How often a stalled operation checks whether the disk is back. */
+const stallPollMs = millis(20)
+
+export class SimStorageDisk {
+  /**
+   * `full` fails writes part-way, `broken` fails everything, and `stalled` delays everything.
+   * `writeback` fails writes as Linux does: they stay readable, and no later sync stores them.
+   */
+  fault: 'full' | 'broken' | 'stalled' | 'writeback' | undefined
+  /** A planted bug: appends after a file's first resolve without reaching the disk. */
+  skipsSync = false
+  readonly #latency: () => Millis
+  readonly #random: () => number
+  #names: Names = new Map()
+  #createdFiles = 0
+  /** The folder as of its last sync, and after each change since. */
+  #unsyncedNames: Names[] = [new Map()]
+
+  /** `latency` returns the duration of the next I/O step. */
+  constructor(latency: () => Millis, random: () => number) {
+    this.#latency = latency
+    this.#random = random
+  }
+
+  /** Views of the files, by path. A test may damage them. */
+  get files(): ReadonlyMap<string, Uint8Array> {
+    return new Map(
+      [...this.#names].map(([path, file]) => [path, file.bytes.subarray(0, file.length)]),
+    )
+  }
+
+  /** Call after the process has died. */
+  cutPower(): void {
+    const below = (count: number) => Math.floor(this.#random() * count)
+    this.#names = new Map(this.#unsyncedNames[below(this.#unsyncedNames.length)])
+    this.#unsyncedNames = [new Map(this.#names)]
+    for (const file of this.#names.values()) {
+      for (const [from, to] of file.holes.splice(0)) file.bytes.fill(0, from, to)
+      const { syncedLength } = file
+      if (file.length === syncedLength) continue
+      if (this.#random() < 0.7) file.length = syncedLength + below(file.length - syncedLength + 1)
+      const from = syncedLength + below(file.length - syncedLength)
+      const to = from + below(file.length - from + 1)
+      if (this.#random() < 0.5) file.bytes.fill(this.#random() < 0.5 ? 0 : below(256), from, to)
+      file.syncedLength = file.length
+    }
+  }
+
+  /** Deletes all files. As with `delete` and `revert`, a process can still write to its open ones. */
+  wipe(): void {
+    this.revert(new Map())
+  }
+
+  /** Deletes one file, for good. */
+  delete(path: string): void {
+    for (const names of [this.#names, ...this.#unsyncedNames]) names.delete(path)
+  }
+
+  /** Copies the files as a process would read them now. */
+  image(): DiskImage {
+    return new Map([...this.files].map(([path, bytes]) => [path, new Uint8Array(bytes)]))
+  }
+
+  /** Replaces all files with synced copies of those in `image`. */
+  revert(image: DiskImage): void {
+    this.#names = new Map([...image].map(([path, bytes]) => [path, this.#contentOf(bytes)]))
+    this.#unsyncedNames = [new Map(this.#names)]
+  }
+
+  /** The file system as seen by the process that owns `clock`. */
+  diskOf(clock: ClockPort): StorageDisk {
+    const wait = (ms: Millis) => new Promise<void>((resolve) => clock.setTimer(ms, resolve))
+    const step = async <Result>(run: () => Result): Promise<Result> => {
+      await wait(this.#latency())
+      while (this.fault === 'stalled') await wait(stallPollMs)
+      if (this.fault === 'broken') throw new Error('EIO: simulated disk failure')
+      return run()
+    }
+    return {
+      list: (folder) =>
+        step(() => [...this.#names.keys()].map((path) => path.slice(folder.length + 1))),
+      remove: (path) => step(() => this.#changeNames((names) => names.delete(path))),
+      stat: (path) =>
+        step(() => {
+          const file = this.#names.get(path)
+          return file && { id: file.id, size: file.length }
+        }),
+      rename: (from, to) =>
+        step(() => {
+          const file = this.#find(from)
+          this.#changeNames((names) => names.set(to, file).delete(from))
+        }),
+      sync: (path) =>
+        step(() => {
+          const file = this.#names.get(path)
+          if (file) file.syncedLength = file.length
+          else this.#unsyncedNames = [new Map(this.#names)]
+        }),
+      createSynced: (path) => step(() => this.#writerOf(this.#create(path), step)),
+      createNote: (path) =>
+        step(() => {
+          const file = this.#create(path)
+          const write = (bytes: Uint8Array) => {
+            Object.assign(file, { bytes: Buffer.from(bytes), length: bytes.length })
+          }
+          return { write, close: async () => {} }
+        }),
+      open: (path) =>
+        step(() => {
+          const file = this.#find(path)
+          const read = (at: number, length: number) =>
+            step(() => new Uint8Array(file.bytes.subarray(at, Math.min(file.length, at + length))))
+          return { id: file.id, size: file.length, read, close: async () => {} }
+        }),
+    }
+  }
+
+  #writerOf(file: Content, step: (run: () => void) => Promise<void>): JournalWriter {
+    return {
+      append: async (parts) => {
+        await step(() => {
+          const bytes = Buffer.concat(parts)
+          const isFull = this.fault === 'full'
+          write(file, isFull ? bytes.subarray(0, this.#random() * bytes.length) : bytes)
+          if (isFull) throw new Error('ENOSPC: no space left on the simulated disk')
+          if (this.fault !== 'writeback') return
+          file.holes.push([file.length - bytes.length, file.length])
+          throw new Error('EIO: simulated writeback failure')
+        })
+        await step(() => {
+          if (!this.skipsSync || file.syncedLength === 0) file.syncedLength = file.length
+        })
+      },
+      truncate: () => Promise.reject(new Error('storage truncates no file')),
+      close: async () => {},
+    }
+  }
+
+  #contentOf(bytes: Uint8Array): Content {
+    const { length } = bytes
+    this.#createdFiles += 1
+    const id = String(this.#createdFiles)
+    return { id, bytes: Buffer.from(bytes), length, syncedLength: length, holes: [] }
+  }
+
+  #create(path: string): Content {
+    const file = this.#contentOf(new Uint8Array())
+    this.#changeNames((names) => names.set(path, file))
+    return file
+  }
+
+  #find(path: string): Content {
+    const file = this.#names.get(path)
+    if (file === undefined) throw new Error(`ENOENT: ${path}`)
+    return file
+  }
+
+  #changeNames(change: (names: Names) => unknown): void {
+    change(this.#names)
+    this.#unsyncedNames.push(new Map(this.#names))
+  }
+}
+
+function write(file: Content, bytes: Uint8Array): void {
+  const length = file.length + bytes.length
+  if (length > file.bytes.length) file.bytes = Buffer.concat([file.bytes], 2 * length)
+  file.bytes.set(bytes, file.length)
+  file.length = length
+}
