@@ -1,20 +1,21 @@
 /**
  * Error classes and codes. The class says what the caller can do, and the code what happened.
  *
- * Codes are stable and each is documented in docs/API.md; messages may change. An expected outcome,
- * such as a duplicate input or a refused peer, is a value or an event and not an error.
+ * Codes are stable; messages may change. An expected outcome, such as a duplicate input or a
+ * refused peer, is a value or an event and not an error.
+ *
+ * After changing `errorCodes`, build and run `node scripts/error-reference.js` to update
+ * docs/ERRORS.md.
  */
 
 /** Every error code with a description. The keys are stable; the descriptions may change. */
 export const errorCodes = {
-  ERR_HOTPAIR_CONFIG: 'an option is missing, invalid or conflicts with another; nothing was opened',
-  ERR_HOTPAIR_NATIVE: 'the addon is missing or of another version, or a system call failed',
+  ERR_HOTPAIR_CONFIG: 'an option is missing, invalid or conflicting; nothing was opened',
+  ERR_HOTPAIR_NATIVE: 'the addon is missing or mismatched, or a system call failed',
   ERR_HOTPAIR_ADDRESS: 'an address cannot be resolved or used on this host',
-  ERR_HOTPAIR_ADDRESS_IN_USE: "another process is using this member's port or socket",
-  ERR_HOTPAIR_NO_MEMORY:
-    'a buffer cannot be allocated, or the heap is too full for a state transfer to a 0.1.0 member',
-  ERR_HOTPAIR_SHARED_MEMORY:
-    'shared memory cannot be allocated, or that of another process is invalid and was not mapped',
+  ERR_HOTPAIR_ADDRESS_IN_USE: "this member's port or socket is taken",
+  ERR_HOTPAIR_NO_MEMORY: 'allocation failed, or the heap is too full for a transfer to 0.1.0',
+  ERR_HOTPAIR_SHARED_MEMORY: 'shared memory cannot be allocated or mapped',
   ERR_HOTPAIR_FOLDER:
     'the folder is unusable, or its record is damaged, too new or foreign; a running pair goes on',
   ERR_HOTPAIR_JOURNAL:
@@ -23,46 +24,40 @@ export const errorCodes = {
     'the storage folder cannot be opened, written or compacted; a running member keeps trying',
   ERR_HOTPAIR_STORAGE_IN_USE: 'another process is using the storage folder; nothing was changed',
   ERR_HOTPAIR_STORAGE_FOREIGN:
-    'the stored state belongs to another pair or member, or is unrelated to that of the primary',
-  ERR_HOTPAIR_STORAGE_FORMAT: 'a later release has written the stored state; nothing was changed',
+    "the stored state is another pair's or member's, or unrelated to the primary's",
+  ERR_HOTPAIR_STORAGE_FORMAT: 'a later release wrote the stored state; nothing was changed',
   ERR_HOTPAIR_STORAGE_DAMAGED:
-    'a stored file is missing or fails its checksum; the member waits for the state of its peer',
+    "a stored file is missing or corrupt; the member waits for its peer's state",
   ERR_HOTPAIR_STORAGE_VERSION:
-    'another version of the application has written the stored log, which is not replayed',
+    'another application version wrote the stored log, which is not replayed',
   ERR_HOTPAIR_STORAGE_LOSS:
-    'the pair continues from disk under a new history, because the last inputs may be lost',
+    'the pair continues from disk under a new history; the last inputs may be lost',
   ERR_HOTPAIR_STORAGE_NEWER:
-    'the member has accepted frames that its primary lacks; it keeps them and waits for an operator',
+    'the member has accepted frames that its primary lacks, and waits for an operator',
   ERR_HOTPAIR_STORAGE_WAITING:
-    'the member cannot prove that it has the newest state, and waits for its peer or `force()`',
-  ERR_HOTPAIR_NOT_A_BACKUP:
-    'the file given to `hotpair restore` is missing or is no backup; nothing was changed',
-  ERR_HOTPAIR_BACKUP_NOT_CURRENT:
-    '`hotpair backup --require-current` cannot confirm that the member is in sync; no file was written',
+    'the stored state may be outdated; the member waits for its peer or `force()`',
+  ERR_HOTPAIR_NOT_A_BACKUP: 'the file to restore is missing or not a backup; nothing was changed',
+  ERR_HOTPAIR_BACKUP_NOT_CURRENT: 'the member may be out of sync; no backup was written',
   ERR_HOTPAIR_UNIT: 'the unit process is missing or incompatible, or it hung and was killed',
   ERR_HOTPAIR_CLOSED: 'the member is closed or closing, and accepts no inputs',
-  ERR_HOTPAIR_NOT_PRIMARY:
-    'only the primary accepts inputs without { source, seq }; the input was rejected',
-  ERR_HOTPAIR_INPUT_GAP:
-    'the source skipped a sequence number and the input was rejected; send the missing input first',
+  ERR_HOTPAIR_NOT_PRIMARY: 'only the primary accepts inputs without `source` and `seq`',
+  ERR_HOTPAIR_INPUT_GAP: 'the source skipped a `seq`; send the missing input first',
   ERR_HOTPAIR_INPUT_TOO_LARGE: 'the input is larger than `limits.inputBytes` and was rejected',
-  ERR_HOTPAIR_INPUT: 'the input is not a Uint8Array or has an invalid source or seq',
-  ERR_HOTPAIR_SEQ_REUSED:
-    'different data was sent under an accepted sequence number, and dropped as a duplicate',
+  ERR_HOTPAIR_INPUT: 'the input has invalid data, `source` or `seq`',
+  ERR_HOTPAIR_SEQ_REUSED: 'different data under an accepted `seq` was dropped as a duplicate',
   ERR_HOTPAIR_SOURCES_FORGOTTEN:
     'the oldest sources are no longer deduplicated; a late duplicate would be processed again',
   ERR_HOTPAIR_QUEUE_FULL: 'the input queue is full and the input was rejected; retry later',
   ERR_HOTPAIR_DEMOTED:
-    'the member lost its role, and the input may have been accepted; resend it with the same ID',
+    'the member lost its role; the input may have been accepted, so resend it with the same ID',
   ERR_HOTPAIR_ABORTED: 'the signal of a call aborted, or another caller cancelled this switchover',
   ERR_HOTPAIR_PROCESS_THREW:
     "`process` threw; both members drop the frame's outputs and keep its state changes",
   ERR_HOTPAIR_PROCESS_ASYNC:
     "`process` returned a promise but must be synchronous; the frame's outputs are dropped",
   ERR_HOTPAIR_SUSPECT:
-    'this member halted before the frame in which the former primary or a recovery hung or crashed',
-  ERR_HOTPAIR_NONDETERMINISM:
-    '`process` used a clock, randomness, a timer or I/O; see docs/DETERMINISM.md in the package',
+    'the member halted before a frame that hung or crashed a primary or a recovery',
+  ERR_HOTPAIR_NONDETERMINISM: '`process` used a clock, randomness, a timer or I/O',
   ERR_HOTPAIR_SEND_OUTSIDE: '`send` was called outside its `process` call; the output was dropped',
   ERR_HOTPAIR_OUTPUT:
     'an output has invalid or oversized data or an invalid channel, or exceeds `limits.channels`',
@@ -70,54 +65,51 @@ export const errorCodes = {
     'a timer has invalid arguments, was set outside `process`, or exceeds `limits.timers`',
   /** @deprecated Never raised: a full outbox pauses intake or resynchronizes the standby. */
   ERR_HOTPAIR_OUTBOX_FULL: 'deprecated and never raised',
-  ERR_HOTPAIR_STATE: 'the state cannot be cloned or restored; the previous state is kept',
+  ERR_HOTPAIR_STATE:
+    'the state cannot be cloned or restored, or its snapshot loses data; the previous one is kept',
   ERR_HOTPAIR_STATE_LOST: 'the pair started with empty state although an earlier history is known',
-  ERR_HOTPAIR_LAST_COPY: 'the member was closed while it held the only current copy of the state',
+  ERR_HOTPAIR_LAST_COPY: 'the only current copy of the state was closed',
   ERR_HOTPAIR_CLOCK: "`ctx.now` is far from the primary's wall clock",
-  ERR_HOTPAIR_LOAD:
-    'a state transfer was interrupted or corrupt and is retried; the previous state is kept',
+  ERR_HOTPAIR_LOAD: 'a state transfer failed and is retried; the previous state is kept',
   ERR_HOTPAIR_MIGRATE:
-    'the state of another application version cannot be used; the previous state is kept',
+    'the state of another version or of changed code cannot be used; the previous state is kept',
   ERR_HOTPAIR_RESULTS_DIFFER:
     'changed code gives other results than the primary or the stored log; nothing was lost',
   ERR_HOTPAIR_DIVERGED:
-    'the members produced different outputs or states; the standby resynchronizes',
-  ERR_HOTPAIR_RESYNC:
-    'the standby lost sync three or more times in a row and waits before the next state transfer',
+    'outputs, replies or states differ under equal code; the standby resynchronizes',
+  ERR_HOTPAIR_RESYNC: 'the standby lost sync at least three times in a row, and backs off',
   ERR_HOTPAIR_DELIVER: '`deliver` failed and is retried, or `prepare` failed',
   ERR_HOTPAIR_PRIMARY_TASK: 'a `whilePrimary` task failed and is restarted',
   ERR_HOTPAIR_REUNION:
     'both members accepted inputs during a split brain and halted; force one of them',
   ERR_HOTPAIR_ORPHANS:
-    'the report of discarded frames cannot be written; the `orphaned` event still counts them',
-  ERR_HOTPAIR_FORCE:
-    'the member was not forced: it is not waiting, or its peer is or may become primary',
+    'the report of discarded frames cannot be written; `orphaned` still counts them',
+  ERR_HOTPAIR_FORCE: 'the member is not waiting, or its peer is or may become primary',
   ERR_HOTPAIR_SWITCHOVER_STATE:
-    'a switchover needs a primary with a connected, in-sync standby; nothing changed',
-  ERR_HOTPAIR_SWITCHOVER_TIMEOUT:
-    'the switchover missed its deadline and was rolled back; this member remains primary',
+    'a switchover needs a connected peer that is in sync or awaits the handover',
+  ERR_HOTPAIR_SWITCHOVER_TIMEOUT: 'the switchover missed its deadline; this member remains primary',
   ERR_HOTPAIR_SWITCHOVER_FAILED:
-    'the standby was lost or declined the handover; this member is still or again the primary',
+    'the standby was lost or declined the handover; this member is primary',
   ERR_HOTPAIR_SWITCHOVER_UNKNOWN:
     'this member handed over and cannot tell whether its peer became primary',
-  ERR_HOTPAIR_ENVELOPE: 'the envelope of an output is malformed or corrupt; do not confirm it',
+  ERR_HOTPAIR_ENVELOPE: "an output's envelope is malformed or corrupt; do not confirm it",
   ERR_HOTPAIR_POSITIONS:
     'the receiver has reached `maxPositions`; do not confirm the output, and raise the limit',
   ERR_HOTPAIR_PEER_SECRET: "the peer does not have the pair's secret",
-  ERR_HOTPAIR_PEER_CERTIFICATE:
-    "one member rejected its peer's certificate; the message says which and why",
+  ERR_HOTPAIR_PEER_CERTIFICATE: "one member rejected its peer's certificate",
   ERR_HOTPAIR_CERTIFICATE:
     "this member's certificate is expiring, expired or unusable; an open data link stays up",
   ERR_HOTPAIR_STRANGERS: 'unauthenticated traffic was rejected; reported at most once a minute',
   ERR_HOTPAIR_PEER_PAIR: 'the peer belongs to a different pair',
-  ERR_HOTPAIR_PEER_MEMBER: 'the peer has the same member name as this member',
+  ERR_HOTPAIR_PEER_MEMBER: 'both members have the same name',
   ERR_HOTPAIR_PEER_VERSION: 'the peer uses an incompatible protocol version',
-  ERR_HOTPAIR_SETTING_OVERRIDDEN: "a configured value is not used while the peer's differs",
+  ERR_HOTPAIR_SETTING_OVERRIDDEN:
+    "the members pair, but this one uses the peer's value for a setting",
   ERR_HOTPAIR_PEER_SETTINGS: 'the members differ in a setting that must match',
   ERR_HOTPAIR_PEER_PROTOCOL: 'the peer violated the protocol',
   ERR_HOTPAIR_ARBITER_UNREACHABLE: 'the arbiter did not answer; nothing changed',
   ERR_HOTPAIR_ARBITER_UNKNOWN:
-    "the arbiter's reply to a write was lost; the record may have changed, or may still change",
+    "the arbiter's reply was lost; the record may have changed, or still may",
   ERR_HOTPAIR_ARBITER_REFUSED:
     'the arbiter refused this member: wrong secret, pair, user or version',
   ERR_HOTPAIR_ARBITER_UNWRITABLE:
@@ -125,15 +117,14 @@ export const errorCodes = {
   ERR_HOTPAIR_ARBITER_RECORD:
     "the arbiter's record is unreadable, foreign or older than before; nothing changed",
   ERR_HOTPAIR_NOTIFY: 'the notify program did not start, failed or timed out; the pair continues',
-  ERR_HOTPAIR_OPERATOR:
-    'the operator API did not answer, or refused a request for a reason without a code of its own',
+  ERR_HOTPAIR_OPERATOR: 'an operator request was unanswered or refused',
   ERR_HOTPAIR_UNKNOWN_COMMAND: 'the service has no command or query of that name',
   ERR_HOTPAIR_ARGUMENTS:
     'the arguments cannot be encoded, are malformed or nested too deeply, or fail their schema',
   ERR_HOTPAIR_HANDLER: 'the command or query threw; its changes to the state remain',
   ERR_HOTPAIR_RESULT: 'the command or query ran, but its result cannot be encoded or is too large',
   ERR_HOTPAIR_KEY_REUSED: 'the idempotency key belongs to a call with another name or arguments',
-  ERR_HOTPAIR_KEYS_FULL: 'the table of idempotency keys is full of keys that must still be kept',
+  ERR_HOTPAIR_KEYS_FULL: 'the table of idempotency keys is full of unexpired keys',
   ERR_HOTPAIR_EVICTED:
     "the pair no longer has the call's session or reply, and will not run it again",
   ERR_HOTPAIR_TIMEOUT: 'the call was not answered within `timeoutMs`',
@@ -149,11 +140,10 @@ export const errorCodes = {
     'the broker refused the credentials or an operation, or its certificate is not trusted',
   ERR_HOTPAIR_STREAM: 'a NATS stream is missing, full or has unsuitable settings',
   ERR_HOTPAIR_INPUTS_LOST:
-    'the broker no longer has messages that the pair has not read: its stream or session was reset',
+    'the broker lost unread messages because its stream or session was reset',
   ERR_HOTPAIR_OUTPUT_CONFLICT:
     'an output stream has a second writer or has lost outputs; the channel waits',
-  ERR_HOTPAIR_OUTPUTS_REPEATED:
-    'outputs cannot be matched with those in their stream, and are published although they may repeat',
+  ERR_HOTPAIR_OUTPUTS_REPEATED: 'outputs cannot be matched with their stream, and may repeat',
   ERR_HOTPAIR_MESSAGE:
     'a message or output is too large, in the wrong partition or without a usable ID; later ones go on',
   ERR_HOTPAIR_PARTITIONS:

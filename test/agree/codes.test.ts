@@ -1,9 +1,12 @@
 /**
  * The error codes of the addon and of the library are one list: what native/base/error_code.def
  * lists is what the addon exports, in order, and each of it has its meaning in lib/api/errors.ts.
+ * docs/ERRORS.md is generated from those meanings.
  */
 
+import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
 import t from 'tap'
 import { errorCodes } from '#lib/api/errors.js'
 import { loadBinding } from '#lib/native/load.js'
@@ -30,4 +33,14 @@ t.test('each code has its meaning in the library', async (t) => {
 
 t.test('every code is documented', async (t) => {
   t.same(undocumented([...Object.keys(errorCodes), 'ERR_HOTPAIR_NONE']), ['ERR_HOTPAIR_NONE'])
+})
+
+t.test('docs/ERRORS.md is the output of its generator', async (t) => {
+  const root = new URL('../../../', import.meta.url)
+  const generator = fileURLToPath(new URL('scripts/error-reference.js', root))
+  t.equal(
+    readFileSync(new URL('docs/ERRORS.md', root), 'utf8'),
+    execFileSync(process.execPath, [generator, '--print'], { encoding: 'utf8' }),
+    'if this fails, run `node scripts/error-reference.js`',
+  )
 })
