@@ -1,5 +1,5 @@
-# Alerts on the `/metrics` of both members (docs/METRICS.md). docs/OPERATING.md lists the action for
-# each alert. Use the `severity` label, `page` or `ticket`, for routing.
+# Alerts on the `/metrics` of both members (docs/MONITORING.md#alerts lists the action for each).
+# Use the `severity` label, `page` or `ticket`, for routing.
 groups:
   - name: hotpair
     rules:
