@@ -165,12 +165,12 @@ interface Failover {
 }
 
 const failovers: readonly Failover[] = [
-  { subject: deployed, fault: 'SIGKILL', count: 30 },
-  { subject: withoutDisk, fault: 'SIGKILL', count: 30 },
-  { subject: sentinel, fault: 'SIGKILL', count: 7 },
-  { subject: deployed, fault: 'SIGSTOP', count: 7 },
-  { subject: shortWindow, fault: 'SIGSTOP', count: 7, timing: { heartbeatMs: 20, windowMs: 100 } },
-  { subject: sentinel, fault: 'SIGSTOP', count: 7 },
+  { subject: deployed, fault: 'SIGKILL', count: 15 },
+  { subject: withoutDisk, fault: 'SIGKILL', count: 15 },
+  { subject: sentinel, fault: 'SIGKILL', count: 5 },
+  { subject: deployed, fault: 'SIGSTOP', count: 5 },
+  { subject: shortWindow, fault: 'SIGSTOP', count: 5, timing: { heartbeatMs: 20, windowMs: 100 } },
+  { subject: sentinel, fault: 'SIGSTOP', count: 5 },
 ]
 
 function ownPauses({ subject, fault, count, timing }: Failover, scale: Scale, signal: AbortSignal) {

@@ -17,6 +17,7 @@ import type { LoopPort, ServerOptions, ServerPort, TakeoverReport } from '../por
 import { ArbiterClaims, type ArbiterClaimsOptions } from '../runtime/arbiter-claims.js'
 import { Runtime } from '../runtime/runtime.js'
 import { Server } from '../server/server.js'
+import { Storage } from '../storage/storage.js'
 import { AnnouncedBlocks } from '../unit/announced-blocks.js'
 import { Unit } from '../unit/unit.js'
 import { epochOf, millis } from '../util/branded.js'
@@ -90,6 +91,7 @@ export class Assembly<State> implements LoopPort {
     this.#clock = server.clock
     this.#heartbeatMs = core.heartbeatMs
     this.#blocks = new AnnouncedBlocks(server.clock, (ms) => this.#heartbeat?.announceBlock(ms))
+    const { storage } = server
     const isGateOpen = () => this.#unit?.isGateOpen() ?? false
     this.server = new Server(
       {
@@ -105,8 +107,9 @@ export class Assembly<State> implements LoopPort {
         orphaned: owner.orphaned,
         skipped: (frame) => owner.emit({ type: 'skipped', ...frame }),
       },
+      storage && ((storageOwner) => new Storage(storage, storageOwner)),
     )
-    const config = { ...coreConfigOf(core), ...(server.storage && { hasStorage: true }) }
+    const config = { ...coreConfigOf(core), ...(storage && { hasStorage: true }) }
     this.runtime = new Runtime(config, this.#ports(wraps), wraps.step?.(step) ?? step)
     const parts = { clock: server.clock, runtime: this.runtime, server: this.server }
     this.handover = new Handover({ ...parts, emit: owner.emit })

@@ -111,7 +111,7 @@ export class Handover<State> {
     if (role !== 'primary' || peer?.condition !== 'alive' || link !== peer.incarnation) return false
     if (!['loading', 'standby'].includes(peer.presence.role) || server.isPeerObserver) return false
     if (this.#isPaired) return true
-    const { isStuck, isFollowerWaiting } = server.replicator
+    const { isStuck, isFollowerWaiting } = server.sender
     return server.versions.migrationError === undefined && (isFollowerWaiting || !isStuck)
   }
 
@@ -130,7 +130,7 @@ export class Handover<State> {
     const { clock, server } = this.#parts
     const startedAt = clock.now()
     const times = { startedAt, deadline: startedAt + timeoutMs, preparedMs: 0 }
-    const attempt = { ...times, failuresBefore: server.replicator.failureCount, timer: undefined }
+    const attempt = { ...times, failuresBefore: server.sender.failureCount, timer: undefined }
     this.#attempt = attempt
     server.switchover.holdInput()
     this.#prepare(attempt)
@@ -147,7 +147,7 @@ export class Handover<State> {
       const deadline = millis(this.#isClosing ? closingDrainMs : Math.max(1, remainingMs))
       return runtime.post({ type: 'switchover-asked', deadline })
     }
-    const hasFailed = server.replicator.failureCount - attempt.failuresBefore >= maxFailures
+    const hasFailed = server.sender.failureCount - attempt.failuresBefore >= maxFailures
     const isLost = peer?.condition !== 'alive' || peer.presence.role === 'stopped'
     if (isLost || hasFailed || (!this.#isPaired && server.versions.migrationError)) {
       return this.#fail('standby-lost')

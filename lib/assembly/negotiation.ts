@@ -140,6 +140,6 @@ export class Negotiation<State> {
   #announceArbiter(): void {
     const { server } = this.#parts
     if (server.versions.peerProtocol < 3) return
-    server.replicator.send({ type: 'arbiter', identity: this.arbiter })
+    server.peer.send({ type: 'arbiter', identity: this.arbiter })
   }
 }

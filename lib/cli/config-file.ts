@@ -5,20 +5,17 @@
 
 import { getNodeValue, parseTree, printParseErrorCode, visit } from 'jsonc-parser'
 import { ConfigError } from '../api/errors.js'
-import { checkObject, checkTokenCharacters } from '../config/check.js'
+import {
+  checkObject,
+  checkTokenCharacters,
+  type SettingsObject,
+  type Warn,
+} from '../config/check.js'
 import { decodeText, encodingProblem } from '../config/encoding.js'
 import { maxFileBytes, readOptionFile } from '../config/files.js'
 import { minSecretLength } from '../config/secret.js'
 import type { OperatorOptions } from '../operator/options.js'
 import { printWarning } from './output.js'
-
-/**
- * Reports a value that works but is probably a mistake. It is not an error, because a running pair
- * may depend on it; `hotpair check` fails on it.
- */
-export type Warn = (message: string) => void
-
-export type SettingsObject = Readonly<Record<string, unknown>>
 
 /** The keys that `readSecrets` reads. */
 export const secretKeys = ['secret', 'secretFile'] as const

@@ -6,6 +6,7 @@
 import { ConfigError } from '../api/errors.js'
 import type { App, MemberOptions } from '../api/options.js'
 import type { Addresses } from '../config/addresses.js'
+import type { SettingsObject, Warn } from '../config/check.js'
 import { checkObject, invalidValue } from '../config/check.js'
 import { type Config, parseMemberOptions } from '../config/index.js'
 import { NormalizedSecret } from '../config/secret.js'
@@ -18,9 +19,7 @@ import {
   operatorSection,
   readSecrets,
   readSettings,
-  type SettingsObject,
   tokenInFile,
-  type Warn,
   warnIfDubious,
 } from './config-file.js'
 

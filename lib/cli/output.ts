@@ -1,6 +1,5 @@
 /** Formats and prints the output of commands. Control characters are always escaped. */
 
-import type { Address } from '../config/addresses.js'
 import { printable, printableBlock } from '../util/printable.js'
 
 /** Prints each argument as exactly one line. */
@@ -50,11 +49,6 @@ export function alignNumbers(rows: readonly (readonly string[])[]): readonly str
     ([label = '', ...cells]) =>
       label.padEnd(width) + cells.map((cell) => cell.padStart(11)).join(''),
   )
-}
-
-/** `host:port`, with an IPv6 address in brackets. */
-export function formatAddress({ host, port }: Address): string {
-  return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`
 }
 
 /** Replaces a wildcard host, to which a client cannot connect, with the loopback address. */

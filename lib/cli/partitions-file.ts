@@ -1,13 +1,26 @@
-/** Recognizes a partitions file, and reads the flags that select a host or a partition in it. */
+/** Recognizes and checks a partitions file, and reads the flags that select a host or a partition in it. */
 
 import { hostname } from 'node:os'
 import { ConfigError } from '../api/errors.js'
+import type { SettingsObject, Warn } from '../config/check.js'
 import type { Layout, Partition } from '../partitions/layout.js'
+import {
+  checkPartitionSettings,
+  membersOn,
+  type PartitionSettings,
+  settingsOfMember,
+} from '../partitions/settings.js'
 import { integerFlag } from './args.js'
-import type { SettingsObject } from './config-file.js'
+import { readSettings } from './config-file.js'
+import { checkMemberSettings, type MemberSettings } from './member-config.js'
 
 export function isPartitionsFile(given: SettingsObject): boolean {
   return 'partitions' in given || ('hosts' in given && !('pair' in given))
+}
+
+/** Throws ConfigError. */
+export function checkPartitionsFile(given: SettingsObject, warn: Warn): PartitionSettings {
+  return checkPartitionSettings(given, warn, checkMemberSettings)
 }
 
 /** The value of `--host`, or else the system's host name. Throws ConfigError. */
@@ -33,4 +46,24 @@ export function rejectPartitionFlag(flag: string | undefined): void {
     '--partition',
     '--partition and --host need --config with a partitions file',
   )
+}
+
+/** A member's own file, or this host's member of one partition. Throws ConfigError. */
+export function localMemberSettings(
+  path: string,
+  flags: { readonly partition?: string | undefined; readonly host?: string | undefined },
+): MemberSettings {
+  return readSettings(path, (given, warn) => {
+    if (!isPartitionsFile(given)) {
+      rejectPartitionFlag(flags.partition ?? flags.host)
+      return checkMemberSettings(given, warn)
+    }
+    const file = checkPartitionsFile(given, warn)
+    const { index } = partitionFlag(file.layout, flags.partition)
+    const host = hostNameOf(file.layout, flags.host)
+    const own = membersOn(file.layout, host).find(({ partition }) => partition.index === index)
+    if (own)
+      return settingsOfMember(file, own.partition, own.member, { check: checkMemberSettings })
+    throw new ConfigError('--partition', `${host} has no member of partition ${index}`)
+  })
 }

@@ -3,14 +3,16 @@
 import { ConfigError, isPairError, reasonOf } from '../api/errors.js'
 import { Warmup } from '../member/warmup.js'
 import { parseLayout } from '../partitions/layout.js'
-import { PartitionRunner } from '../partitions/runner.js'
+import { PartitionRunner, type RunnerOwner } from '../partitions/runner.js'
 import { type Assignment, lostInputCode, type StartFailure } from '../partitions/supervisor.js'
 import { systemClock } from '../runtime/clock.js'
 import { type AppModule, loadAppModule } from '../service/app-module.js'
 import { exitAfterClose } from './exit.js'
-import { ignoreOutputErrors, printError } from './output.js'
+import { checkMemberSettings, type MemberSettings } from './member-config.js'
+import { ignoreOutputErrors, printError, printWarning } from './output.js'
+import { RunningMember } from './running-member.js'
 
-const runners = new Map<number, PartitionRunner>()
+const runners = new Map<number, PartitionRunner<MemberSettings>>()
 let module: Promise<AppModule> | undefined
 let isStopping = false
 
@@ -21,12 +23,21 @@ async function assign(assignment: Assignment): Promise<void> {
     new Warmup(systemClock, () => true, unit === 'process').start()
   }
   module ??= loadAppModule(assignment.path)
-  const plan = { ...assignment, layout: parseLayout(assignment.given), module: await module }
+  const [layout, loaded] = [parseLayout(assignment.given), await module]
+  const hasInput = loaded.service === undefined || loaded.service.onMessage !== undefined
+  const plan = { ...assignment, layout, hasInput }
+  const { path, isQuiet, isJson } = assignment
+  const ownerOf = (partition: number): RunnerOwner<MemberSettings> => ({
+    check: checkMemberSettings,
+    open: (settings) => RunningMember.open(loaded, { path, settings, isQuiet, isJson, partition }),
+    startFailed: reportStartFailure,
+    warn: printWarning,
+  })
   if (isStopping) return
   for (const index of assignment.partitions) {
     const runner = runners.get(index)
     if (runner) runner.update(plan)
-    else runners.set(index, new PartitionRunner(index, plan, reportStartFailure))
+    else runners.set(index, new PartitionRunner(index, plan, ownerOf(index)))
   }
 }
 

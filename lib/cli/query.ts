@@ -7,6 +7,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ConfigError, reasonOf } from '../api/errors.js'
+import type { SettingsObject } from '../config/check.js'
 import { checkTokenCharacters, withoutCredentials } from '../config/check.js'
 import { OperatorClient, OperatorError } from '../operator/client.js'
 import { defaultListen, operatorSettings, operatorUrl } from '../operator/options.js'
@@ -21,9 +22,10 @@ import { describeCause } from '../operator/text/events.js'
 import { dayAndTime, duration } from '../operator/text/format.js'
 import { type Layout, parseLayout } from '../partitions/layout.js'
 import { type MemberId, peerOf } from '../util/branded.js'
+import { formatAddress } from '../util/net.js'
 import { printable } from '../util/printable.js'
-import { operatorSection, readSettings, type SettingsObject, tokenInFile } from './config-file.js'
-import { connectableUrl, formatAddress } from './output.js'
+import { operatorSection, readSettings, tokenInFile } from './config-file.js'
+import { connectableUrl } from './output.js'
 import { isPartitionsFile, partitionFlag, rejectPartitionFlag } from './partitions-file.js'
 
 export const queryFlags = {

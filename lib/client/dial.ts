@@ -6,9 +6,10 @@ import { type ConnectionOptions, connect as connectTls, createSecureContext } fr
 import { ConfigError, PairError, reasonOf } from '../api/errors.js'
 import type { Dial } from '../calls/link.js'
 import { SocketLink } from '../calls/socket-link.js'
-import { type Address, isLoopback, parseHostPort } from '../config/addresses.js'
+import { isLoopback, parseHostPort } from '../config/addresses.js'
 import { checkSecretString, invalidType } from '../config/check.js'
 import { systemClock } from '../runtime/clock.js'
+import type { Address } from '../util/net.js'
 import { checkTimeout, defaultTimeoutMs, ServiceClient } from './client.js'
 
 /** The options that `connect` and `connectPartitions` share. */

@@ -6,14 +6,10 @@
 import { isIP } from 'node:net'
 import { ConfigError } from '../api/errors.js'
 import type { MemberId } from '../util/branded.js'
+import type { Address } from '../util/net.js'
 import { checkString, describeValue, invalidValue, rejectUnknownKeys } from './check.js'
 
 /** One end of a link. The data port is `port + 1`. */
-export interface Address {
-  readonly host: string
-  readonly port: number
-}
-
 /** The addresses of a pair as one member sees them. `self[n]` and `peer[n]` form link n. */
 export interface Addresses {
   readonly self: readonly Address[]

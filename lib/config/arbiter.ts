@@ -5,7 +5,8 @@
 
 import { ConfigError } from '../api/errors.js'
 import type { EtcdArbiter, EtcdTls, WitnessArbiter } from '../api/options.js'
-import { type Address, isLoopback, isPortAsHost, parseHostPort } from './addresses.js'
+import type { Address } from '../util/net.js'
+import { isLoopback, isPortAsHost, parseHostPort } from './addresses.js'
 import { checkNumber, checkObject, checkString, invalidValue, rejectUnknownKeys } from './check.js'
 import { checkPath, maxFileBytes, readOptionFile } from './files.js'
 import { certificatePem, keyPairPem, type NamedFile, parseCertificate } from './pem.js'

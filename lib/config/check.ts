@@ -5,6 +5,15 @@
 
 import { ConfigError } from '../api/errors.js'
 
+/**
+ * Reports a value that works but is probably a mistake. It is not an error, because a running pair
+ * may depend on it; `hotpair check` fails on it.
+ */
+export type Warn = (message: string) => void
+
+/** The content of a settings file. */
+export type SettingsObject = Readonly<Record<string, unknown>>
+
 /** Longer values are truncated in messages. */
 const maxShownLength = 100
 

@@ -1,7 +1,8 @@
 /** Validates the option `secret`. Messages never show its value, as they may end up in a log. */
 
 import { ConfigError } from '../api/errors.js'
-import { type Address, isLoopback } from './addresses.js'
+import type { Address } from '../util/net.js'
+import { isLoopback } from './addresses.js'
 
 export const minSecretLength = 16
 

@@ -69,22 +69,22 @@ export type InstantEffect =
    * applied. Otherwise it runs to completion.
    */
   | { readonly type: 'withdraw-claim' }
-  | ({ readonly type: 'begin' } & HistoryStart)
+  | ({ readonly type: 'begin-history' } & HistoryStart)
   /**
    * Read the disk unless that is done, process the buffered frames except `skip`, and report
    * `recovered`. With `isSalvaging`, give up the unusable part of the log.
    */
   | { readonly type: 'recover'; readonly skip?: number; readonly isSalvaging?: true }
   /** Request a state transfer from the primary. */
-  | { readonly type: 'ask-load' }
+  | { readonly type: 'request-transfer' }
   /** Abort the running transfer and discard the frames buffered for it. */
-  | { readonly type: 'drop-load' }
+  | { readonly type: 'abandon-transfer' }
   /** Ask the primary to resume the stream after the last frame that this member holds. */
-  | { readonly type: 'ask-resume' }
+  | { readonly type: 'request-resume' }
   /** Send a snapshot, then every later frame. */
-  | { readonly type: 'send-load'; readonly to: Incarnation }
+  | { readonly type: 'start-transfer'; readonly to: Incarnation }
   /** Refuse the transfer request for now. */
-  | { readonly type: 'postpone-load' }
+  | { readonly type: 'postpone-transfer' }
   /** Resend the frames that the standby lacks, and continue the stream. */
   | { readonly type: 'resume-stream'; readonly to: Incarnation }
   | { readonly type: 'refuse-resume' }
@@ -94,9 +94,9 @@ export type InstantEffect =
    * Begin pairing: release only acknowledged outputs, and report `covered` once the follower has
    * acknowledged everything accepted or released before.
    */
-  | { readonly type: 'hold-outputs' }
+  | { readonly type: 'begin-pairing' }
   /** Abandon pairing: release outputs without acknowledgement again, in the same epoch. */
-  | { readonly type: 'release-outputs' }
+  | { readonly type: 'cancel-pairing' }
   /** Send `in-sync` to the follower. */
   | { readonly type: 'send-in-sync'; readonly epoch: Epoch }
   /** Acknowledge nothing more in this epoch. */

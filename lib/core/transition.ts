@@ -166,7 +166,7 @@ export function loadFrom(
     announce(next, config),
     ...(state.role === 'loading' ? [] : [emitRole(state, next, cause)]),
   ]
-  if (next.link === next.primary && !next.isHeldOff) effects.push({ type: 'ask-load' })
+  if (next.link === next.primary && !next.isHeldOff) effects.push({ type: 'request-transfer' })
   return { state: next, effects }
 }
 

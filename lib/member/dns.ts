@@ -7,9 +7,10 @@ import { lookup } from 'node:dns/promises'
 import { isIP } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import { NativeError, reasonOf } from '../api/errors.js'
-import { type Address, isLoopback } from '../config/addresses.js'
+import { isLoopback } from '../config/addresses.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { millis } from '../util/branded.js'
+import type { Address } from '../util/net.js'
 
 /** An IP version; 0 means either. */
 type Family = 0 | 4 | 6

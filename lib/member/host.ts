@@ -13,7 +13,6 @@ import type { Status } from '../api/member.js'
 import type { App } from '../api/options.js'
 import type { BeatStatistics } from '../api/status.js'
 import { Assembly, type CoreSettings } from '../assembly/assembly.js'
-import type { Address } from '../config/addresses.js'
 import type { Config } from '../config/index.js'
 import { lacksRecordedState } from '../core/cold-start.js'
 import type { CoreInput } from '../core/event.js'
@@ -36,15 +35,11 @@ import { setTrap, type TrapHandle } from '../runtime/determinism-guard.js'
 import { traceTransition } from '../runtime/diagnostics.js'
 import { outboxCapacity } from '../server/input/flow-control.js'
 import type { Server } from '../server/server.js'
-import {
-  type FolderLock,
-  hasBegunToWait,
-  openStorage,
-  storageOptionsOf,
-} from '../storage/system.js'
+import { type FolderLock, openStorage, storageOptionsOf } from '../storage/system.js'
 import { regionKey, settingsDigest } from '../unit/keys.js'
 import type { RemoteHeartbeat } from '../unit/remote-heartbeat.js'
 import { frameNo, type Incarnation, incarnationOf, peerOf } from '../util/branded.js'
+import type { Address } from '../util/net.js'
 import { packetLimit } from '../wire/limits.js'
 import { decodePresence } from '../wire/presence.js'
 import {
@@ -65,7 +60,7 @@ import { OrphanReporter } from './orphans.js'
 import { coldStartReason } from './readiness.js'
 import { RejectionReporter } from './rejections.js'
 import { Secrets } from './secrets.js'
-import { StateLoss } from './state-loss.js'
+import { hasBegunToWait, StateLoss } from './state-loss.js'
 import { Warmup } from './warmup.js'
 
 /** The core's inputs that come from the user. */
@@ -201,7 +196,7 @@ export class Host<State> {
       await this.arbitration.open()
       await this.journal?.open()
       const { storage } = this.server
-      if (storage) this.#storageLock = await openStorage(storage.folder.place, () => storage.open())
+      if (storage) this.#storageLock = await openStorage(storage.place, () => storage.open())
       await this.#openDataLink()
       signal?.throwIfAborted()
     } catch (error) {
@@ -217,7 +212,7 @@ export class Host<State> {
     if (this.#isClosing) return this.#closed
     this.#isClosing = true
     this.#assembly.close(this.#config.closeTimeoutMs, {
-      isHopeless: () => this.server.replicator.isStuck || this.health.has('peer-refused'),
+      isHopeless: () => this.server.sender.isStuck || this.health.has('peer-refused'),
       closing: () => {
         if (this.server.storage && this.#isStartingAlone) this.#needsStorage = true
         else if (!holdsLastCopy(this.state)) this.#expectsTakeover = this.state.role === 'primary'

@@ -151,10 +151,7 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
   }
 
   /** For a service: what it knows of its peer, and the link on which it relays calls. */
-  get server(): Pick<
-    Host<State>['server'],
-    'versions' | 'peerHello' | 'replicator' | 'relayListener'
-  > {
+  get server(): Pick<Host<State>['server'], 'versions' | 'peerHello' | 'peer' | 'relayListener'> {
     return this.#host.server
   }
 

@@ -8,7 +8,8 @@ import { PairError } from '../api/errors.js'
 import type { Status } from '../api/member.js'
 import type { ServerCounts } from '../api/status.js'
 import { arbiterRecord } from '../core/claims.js'
-import type { State } from '../core/state.js'
+import { lacksRecordedState } from '../core/cold-start.js'
+import type { CoreConfig, StartingState, State } from '../core/state.js'
 
 export class StateLoss {
   status: Status['stateLost']
@@ -36,4 +37,18 @@ export class StateLoss {
         `the state of the earlier history ${formerHistory} is lost`,
     )
   }
+}
+
+/** Whether a member with `storage` has just found that only its peer or an operator can help. */
+export function hasBegunToWait(from: State, to: State, config: CoreConfig): to is StartingState {
+  return isStranded(to, config) && !isStranded(from, config)
+}
+
+function isStranded(state: State, config: CoreConfig): boolean {
+  if (state.role !== 'starting' || state.phase !== 'waiting') return false
+  const { stored, peer } = state
+  const theirs = peer?.condition === 'alive' ? peer.presence : undefined
+  const isPeerNoHelp = !theirs || theirs.role === 'stopped' || theirs.stored?.kind === 'unusable'
+  if (theirs?.role === 'starting' && lacksRecordedState(state, config)) return true
+  return isPeerNoHelp && (stored?.kind === 'empty' || stored?.kind === 'recovered')
 }

@@ -3,10 +3,10 @@
 import type { Member, Status } from '../api/member.js'
 import { isWarning, type Problem } from '../api/problems.js'
 import type { Config } from '../config/index.js'
-import { formatAddress } from '../peer/address.js'
 import { monotonicMs } from '../runtime/clock.js'
 import { crashAgeMs } from '../unit/unit.js'
 import { type MemberId, peerOf } from '../util/branded.js'
+import { formatAddress } from '../util/net.js'
 import type { Host } from './host.js'
 import { readinessOf } from './readiness.js'
 

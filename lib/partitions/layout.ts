@@ -8,6 +8,7 @@ import { ConfigError } from '../api/errors.js'
 import { parseHostPort } from '../config/addresses.js'
 import { checkNumber, checkString, invalidType, invalidValue } from '../config/check.js'
 import type { MemberId } from '../util/branded.js'
+import { formatAddress } from '../util/net.js'
 
 /** The part of a partitions file that says where the members run. Its other keys are ignored. */
 export interface PartitionLayout {
@@ -119,12 +120,8 @@ function defaultHosts(index: number, hosts: number): readonly [a: number, b: num
 }
 
 function createSeat(hostName: string, host: string, port: number): Seat {
-  const at = (offset: number) => withPort(host, port + offset)
+  const at = (offset: number) => formatAddress({ host, port: port + offset })
   return { hostName, host, heartbeat: at(0), operator: at(2), service: at(3) }
-}
-
-function withPort(host: string, port: number): string {
-  return `${isIP(host) === 6 ? `[${host}]` : host}:${port}`
 }
 
 function findRepeated(values: readonly string[]): readonly string[] {
@@ -148,7 +145,7 @@ function parseHosts(key: string, given: unknown): (readonly [name: string, addre
     if (isIP(host) === 0 && !/^[\w.-]+$/.test(host)) {
       throw invalidValue(`${key}.${name}`, 'must be a host name or address without a port', host)
     }
-    return [name, parseHostPort(`${key}.${name}`, withPort(host, 1)).host]
+    return [name, parseHostPort(`${key}.${name}`, formatAddress({ host, port: 1 })).host]
   })
 }
 

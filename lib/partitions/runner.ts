@@ -5,23 +5,41 @@
  */
 
 import { reasonOf } from '../api/errors.js'
-import { printWarning } from '../cli/output.js'
-import { RunningMember } from '../cli/running-member.js'
+import type { Member } from '../api/member.js'
 import { OperatorClient } from '../operator/client.js'
-import type { AppModule } from '../service/app-module.js'
 import { type MemberId, peerOf } from '../util/branded.js'
 import type { Layout, Partition, Seat } from './layout.js'
-import { settingsOfMember } from './settings.js'
+import { type CheckedMember, type CheckMember, settingsOfMember } from './settings.js'
 import type { Assignment } from './supervisor.js'
 import { ask, type Candidate, survey } from './survey.js'
 
 export interface Plan extends Assignment {
   readonly layout: Layout
-  readonly module: AppModule
+  /** Whether the application takes messages from the partition's input stream. */
+  readonly hasInput: boolean
+}
+
+/** A member with whatever runs beside it. */
+interface Running {
+  readonly member: Member<unknown>
+  /** Resolves when the member must be closed and started again. */
+  readonly failed: Promise<void>
+  readonly hasLostInput: boolean
+  movePeer(host: string, operator: string): void
+  close(): Promise<void>
+}
+
+/** What the worker process does for its runners. */
+export interface RunnerOwner<Settings> {
+  readonly check: CheckMember<Settings>
+  open(settings: Settings): Promise<Running>
+  /** A member could not open under an assignment with `isFirst`. */
+  startFailed(error: unknown): void
+  warn(message: string): void
 }
 
 interface Placed {
-  readonly running: RunningMember
+  readonly running: Running
   /** As it was when the member started. */
   readonly candidate: Candidate
   peer: Seat
@@ -41,9 +59,9 @@ const maxFailbacks = 5
 /** Waits are reported only if they last, because every move has short ones. */
 const warnAfterMs = 5_000
 
-export class PartitionRunner {
+export class PartitionRunner<Settings extends CheckedMember> {
   readonly #index: number
-  readonly #onStartFailure: (error: unknown) => void
+  readonly #owner: RunnerOwner<Settings>
   readonly #done: Promise<boolean>
   #plan: Plan
   #placed: Placed | undefined
@@ -53,11 +71,11 @@ export class PartitionRunner {
   #wake: (() => void) | undefined
   #waiting: { readonly reason: string; warnAt: number } | undefined
 
-  constructor(index: number, plan: Plan, onStartFailure: (error: unknown) => void) {
+  constructor(index: number, plan: Plan, owner: RunnerOwner<Settings>) {
     this.#index = index
     this.#plan = plan
     this.#isFirstAttempt = plan.isFirst
-    this.#onStartFailure = onStartFailure
+    this.#owner = owner
     this.#done = this.#run()
   }
 
@@ -102,7 +120,7 @@ export class PartitionRunner {
   }
 
   #onError(error: unknown): number {
-    if (this.#isFirstAttempt) this.#onStartFailure(error)
+    if (this.#isFirstAttempt) this.#owner.startFailed(error)
     else this.#wait(`cannot start: ${reasonOf(error)}`, 0)
     return retryMs
   }
@@ -124,10 +142,10 @@ export class PartitionRunner {
   }
 
   async #start(planned: Partition, member: MemberId): Promise<number> {
-    const { path, isQuiet, isJson, module, layout } = this.#plan
-    const hasInput = module.service === undefined || module.service.onMessage !== undefined
+    const { layout, hasInput } = this.#plan
+    const { check } = this.#owner
     const file = { layout, given: { ...this.#plan.given, warmup: false } }
-    const token = settingsOfMember(file, planned, member).operatorConfig?.token
+    const token = settingsOfMember(file, planned, member, { check }).operatorConfig?.token
     const candidate = { layout, partition: planned, member, token }
     const finding = await survey(candidate)
     if (finding.type === 'objection') return this.#wait(`waits, because ${finding.reason}`)
@@ -135,9 +153,8 @@ export class PartitionRunner {
     // A peer that has yet to move needs this member to hand over to.
     const peer = finding.type === 'expected' ? finding.peer : planned[peerOf(member)]
     const partition = { ...planned, [peerOf(member)]: peer }
-    const settings = settingsOfMember(file, partition, member, { hasInput })
-    const options = { path, settings, isQuiet, isJson, partition: partition.index }
-    const running = await RunningMember.open(module, options)
+    const settings = settingsOfMember(file, partition, member, { check, hasInput })
+    const running = await this.#owner.open(settings)
     const isExpected = finding.type === 'expected'
     const placed = { running, candidate, peer, isExpected, hasFailed: false, failbacks: 0 }
     this.#placed = placed
@@ -225,7 +242,7 @@ export class PartitionRunner {
     const now = performance.now()
     if (this.#waiting?.reason !== reason) this.#waiting = { reason, warnAt: now + patienceMs }
     if (now >= this.#waiting.warnAt) {
-      printWarning(`partition ${this.#index}: the member ${reason}`)
+      this.#owner.warn(`partition ${this.#index}: the member ${reason}`)
       this.#waiting.warnAt = Number.POSITIVE_INFINITY
     }
     return pollMs

@@ -5,26 +5,31 @@
 
 import { dirname, join } from 'node:path'
 import { ConfigError } from '../api/errors.js'
-import { readSettings, type SettingsObject, type Warn } from '../cli/config-file.js'
-import { checkMemberSettings, type MemberSettings } from '../cli/member-config.js'
-import {
-  hostNameOf,
-  isPartitionsFile,
-  partitionFlag,
-  rejectPartitionFlag,
-} from '../cli/partitions-file.js'
+import type { MemberOptions } from '../api/options.js'
 import {
   checkBoolean,
   checkNumber,
   checkString,
   invalidType,
   rejectUnknownKeys,
+  type SettingsObject,
+  type Warn,
 } from '../config/check.js'
-import { optionKeys } from '../config/index.js'
+import { type Config, optionKeys } from '../config/index.js'
 import { natsConnector } from '../connectors/nats/connector.js'
 import { type NatsOptions, parseNatsOptions } from '../connectors/nats/options.js'
 import { type MemberId, peerOf } from '../util/branded.js'
 import { type Layout, layoutKeys, type Partition, parseLayout, partitionOf } from './layout.js'
+
+/** What this folder needs of a member's validated settings. */
+export interface CheckedMember {
+  readonly options: Omit<MemberOptions<unknown>, 'app'>
+  readonly config: Config<unknown>
+  readonly operatorConfig: { readonly token: string | undefined } | undefined
+}
+
+/** Validates the content of a single member's file. Throws ConfigError. */
+export type CheckMember<Settings> = (given: SettingsObject, warn: Warn) => Settings
 
 export interface PartitionSettings {
   /** The content of the file. */
@@ -65,7 +70,11 @@ const fileKeys: ReadonlySet<string> = new Set([
 const natsInFlight = 1_024
 
 /** Throws ConfigError. */
-export function checkPartitionSettings(given: SettingsObject, warn: Warn): PartitionSettings {
+export function checkPartitionSettings(
+  given: SettingsObject,
+  warn: Warn,
+  check: CheckMember<CheckedMember>,
+): PartitionSettings {
   const layout = parseLayout(given)
   for (const [key, inner] of derivedKeys) {
     const value = inner === undefined ? given[key] : sectionOf(given, key)?.[inner]
@@ -88,7 +97,7 @@ export function checkPartitionSettings(given: SettingsObject, warn: Warn): Parti
     return first ? [first] : []
   })
   const checked = configs.map(({ partition, member }, at) =>
-    settingsOfMember(file, partition, member, { warn: at === 0 ? warn : () => {} }),
+    settingsOfMember(file, partition, member, { check, warn: at === 0 ? warn : () => {} }),
   )
   const { folder, storage, journal } = checked[0]?.config ?? {}
   const folders = [folder, storage?.folder, journal?.folder].flatMap((each) => each ?? [])
@@ -105,32 +114,17 @@ export function membersOn(
   })
 }
 
-/** A member's own file, or this host's member of one partition. Throws ConfigError. */
-export function localMemberSettings(
-  path: string,
-  flags: { readonly partition?: string | undefined; readonly host?: string | undefined },
-): MemberSettings {
-  return readSettings(path, (given, warn) => {
-    if (!isPartitionsFile(given)) {
-      rejectPartitionFlag(flags.partition ?? flags.host)
-      return checkMemberSettings(given, warn)
-    }
-    const file = checkPartitionSettings(given, warn)
-    const { index } = partitionFlag(file.layout, flags.partition)
-    const host = hostNameOf(file.layout, flags.host)
-    const own = membersOn(file.layout, host).find(({ partition }) => partition.index === index)
-    if (own) return settingsOfMember(file, own.partition, own.member)
-    throw new ConfigError('--partition', `${host} has no member of partition ${index}`)
-  })
-}
-
 /** Without `hasInput`, as for a service without `onMessage`, NATS only takes the outputs. */
-export function settingsOfMember(
+export function settingsOfMember<Settings extends CheckedMember>(
   { given, layout }: Pick<PartitionSettings, 'given' | 'layout'>,
   partition: Partition,
   member: MemberId,
-  { warn = () => {}, hasInput = true }: { readonly warn?: Warn; readonly hasInput?: boolean } = {},
-): MemberSettings {
+  {
+    check,
+    warn = () => {},
+    hasInput = true,
+  }: { readonly check: CheckMember<Settings>; readonly warn?: Warn; readonly hasInput?: boolean },
+): Settings {
   const own = partition[member]
   const ownFolder = (key: string, parent: unknown) =>
     join(checkString(key, parent, 1, 4_000), `${partition.pair}-${member}`)
@@ -142,7 +136,7 @@ export function settingsOfMember(
   }
   const service = sectionOf(given, 'service')
   const nats = natsSection(given, layout, partition, hasInput)
-  const settings = checkMemberSettings(
+  const settings = check(
     {
       ...(sectionOf(given, 'nats') && { inFlight: natsInFlight }),
       ...Object.fromEntries(Object.entries(given).filter(([key]) => !ownKeys.includes(key))),

@@ -6,26 +6,34 @@
 
 import { type ChildProcess, fork } from 'node:child_process'
 import { availableParallelism } from 'node:os'
-import { fileURLToPath } from 'node:url'
 import { isDeepStrictEqual } from 'node:util'
 import { ConfigError, PairError, reasonOf } from '../api/errors.js'
-import { readSettings, type SettingsObject } from '../cli/config-file.js'
-import { ignoreOutputErrors, print, printJson, printWarning } from '../cli/output.js'
+import type { SettingsObject } from '../config/check.js'
 import { checkFolder, createFolder, rememberPlacement } from './folder.js'
-import { checkPartitionSettings, membersOn, type PartitionSettings } from './settings.js'
+import { membersOn, type PartitionSettings } from './settings.js'
 
 export interface HostOptions {
-  /** The paths of the application's module and of the partitions file. */
+  /** The path of the application's module. */
   readonly path: string
-  readonly config: string
   readonly file: PartitionSettings
   readonly host: string
   readonly isQuiet: boolean
   readonly isJson: boolean
 }
 
+/** What the command around a supervisor does for it. */
+export interface SupervisorOwner {
+  /** The entry point of a worker process. */
+  readonly workerProgram: URL
+  /** Reads the file again. Throws ConfigError. */
+  reload(): PartitionSettings
+  /** Reports the members of this host, such as `3a`, and the workers that run them. */
+  placed(members: readonly string[], pids: readonly (number | undefined)[]): void
+  warn(message: string): void
+}
+
 /** What a worker should be running. It gets a new one after each reload. */
-export interface Assignment extends Omit<HostOptions, 'file' | 'config'> {
+export interface Assignment extends Omit<HostOptions, 'file'> {
   readonly given: SettingsObject
   readonly failback: boolean
   /** Every partition that this worker was ever given, even if it has left the host. */
@@ -56,12 +64,14 @@ const placementKeys: readonly string[] = ['hosts', 'spareHosts', 'placement']
 
 export class Supervisor {
   readonly #options: HostOptions
+  readonly #owner: SupervisorOwner
   readonly #workers: Worker[] = []
   #file: PartitionSettings
   #isStopping = false
   #stop: (failure?: StartFailure) => void = () => {}
 
-  constructor(options: HostOptions) {
+  constructor(options: HostOptions, owner: SupervisorOwner) {
+    this.#owner = owner
     this.#options = options
     this.#file = options.file
   }
@@ -74,7 +84,6 @@ export class Supervisor {
       checkFolder(folder, layout)
     }
     for (const folder of folders) rememberPlacement(folder, layout)
-    ignoreOutputErrors()
     // A spare host has nothing else to keep it running.
     const keepAlive = setInterval(() => {}, 2 ** 30)
     const failure = await new Promise<StartFailure | undefined>((resolve) => {
@@ -112,14 +121,8 @@ export class Supervisor {
     }
     for (const worker of this.#workers) this.#instruct(worker, isFirst)
     const names = members.map(({ partition, member }) => `${partition.index}${member}`)
-    const { host, isQuiet, isJson } = this.#options
     const pids = this.#workers.map(({ child }) => child?.pid)
-    if (isQuiet) return
-    if (isJson) printJson({ type: 'placement', host, members: names, pids })
-    else
-      print(
-        `${host} runs ${names.join(' ') || 'no member'}; worker pids: ${pids.join(' ') || 'none'}`,
-      )
+    this.#owner.placed(names, pids)
   }
 
   #instruct(worker: Worker, isFirst: boolean): void {
@@ -149,12 +152,14 @@ export class Supervisor {
   #restart(worker: Worker, cause: string): void {
     worker.child = undefined
     if (this.#isStopping) return
-    printWarning(`the worker of partitions ${worker.partitions.join(', ')} ${cause}; restarting it`)
+    this.#owner.warn(
+      `the worker of partitions ${worker.partitions.join(', ')} ${cause}; restarting it`,
+    )
     setTimeout(() => this.#isStopping || this.#instruct(worker, false), restartMs)
   }
 
   #spawn(worker: Worker): ChildProcess {
-    const child = fork(fileURLToPath(new URL('../cli/partitions-worker.js', import.meta.url)))
+    const child = fork(this.#owner.workerProgram)
     worker.exitCode = null
     const onEnd = (cause: string) => {
       if (worker.child === child) this.#restart(worker, cause)
@@ -174,12 +179,12 @@ export class Supervisor {
   #reload(): void {
     if (this.#isStopping) return
     try {
-      const next = readSettings(this.#options.config, checkPartitionSettings)
+      const next = this.#owner.reload()
       checkReload(this.#file, next)
       for (const folder of next.folders) rememberPlacement(folder, next.layout)
       this.#file = next
     } catch (error) {
-      return printWarning(`the file was not reloaded: ${reasonOf(error)}`)
+      return this.#owner.warn(`the file was not reloaded: ${reasonOf(error)}`)
     }
     this.#assign(false)
   }

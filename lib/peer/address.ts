@@ -1,5 +1,5 @@
 /**
- * Formats and resolves the addresses of the data link.
+ * Resolves the addresses of the data link.
  *
  * Host names are resolved on every attempt, because a member may come back with another IP address.
  * A DNS lookup cannot be cancelled and occupies a libuv pool thread until it returns, so concurrent
@@ -7,20 +7,9 @@
  */
 
 import { lookup } from 'node:dns/promises'
-import { isIP, isIPv6 } from 'node:net'
+import { isIP } from 'node:net'
 import { NativeError, reasonOf } from '../api/errors.js'
-
-/** An address on which a member listens for the data link. */
-export interface DataAddress {
-  /** A host name or an IP address. */
-  readonly host: string
-  readonly port: number
-}
-
-/** `host:port`, with an IPv6 host in brackets. */
-export function formatAddress({ host, port }: DataAddress): string {
-  return isIPv6(host) ? `[${host}]:${port}` : `${host}:${port}`
-}
+import { type Address, formatAddress } from '../util/net.js'
 
 /** Resolves host names, with at most one lookup in flight per name. */
 export class Resolver {
@@ -40,7 +29,7 @@ export class Resolver {
 }
 
 /** The error for an address whose host name cannot be resolved. */
-export function unresolvable(address: DataAddress, cause: unknown): NativeError {
+export function unresolvable(address: Address, cause: unknown): NativeError {
   const reason = reasonOf(cause)
   const message = `the data address ${formatAddress(address)} cannot be resolved: ${reason}`
   return new NativeError('ERR_HOTPAIR_ADDRESS', message, { cause })

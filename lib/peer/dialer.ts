@@ -9,7 +9,8 @@
 import { connect, type Socket } from 'node:net'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { millis } from '../util/branded.js'
-import { type DataAddress, formatAddress, type Resolver, unresolvable } from './address.js'
+import { type Address, formatAddress } from '../util/net.js'
+import { type Resolver, unresolvable } from './address.js'
 import { Backoff } from './backoff.js'
 import { DataPath, type Paths } from './data-path.js'
 import { Handshake, type HandshakeContext, type HandshakeOutcome } from './handshake.js'
@@ -34,7 +35,7 @@ export interface DialerOwner {
 }
 
 export interface DialerOptions {
-  readonly addresses: readonly DataAddress[]
+  readonly addresses: readonly Address[]
   readonly resolver: Resolver
   readonly random: () => number
   readonly context: HandshakeContext
@@ -45,7 +46,7 @@ export interface DialerOptions {
 
 export class Dialer {
   /** A replacement must have the same length, and applies from the next round. */
-  addresses: readonly DataAddress[]
+  addresses: readonly Address[]
   readonly #options: DialerOptions
   readonly #clock: ClockPort
   readonly #backoff: Backoff
@@ -140,7 +141,7 @@ export class Dialer {
   // One round. Never rejects: failures are reported to the owner.
   async #dialAll(): Promise<void> {
     const paths = [...this.addresses.entries()]
-    const isDead = ([path]: readonly [number, DataAddress]) => Number(path === this.#deadPath)
+    const isDead = ([path]: readonly [number, Address]) => Number(path === this.#deadPath)
     for (const [path, address] of paths.sort((one, other) => isDead(one) - isDead(other))) {
       if (this.#isDone) return
       this.#currentPath = path
@@ -152,7 +153,7 @@ export class Dialer {
   }
 
   // Tries each secret in turn while the peer refuses them.
-  async #dial(target: DataAddress): Promise<void> {
+  async #dial(target: Address): Promise<void> {
     const { owner, context } = this.#options
     for (
       let remaining = context.preSharedKeys?.keys.length ?? 1;
@@ -168,7 +169,7 @@ export class Dialer {
     }
   }
 
-  #resolve(address: DataAddress): Promise<readonly string[]> {
+  #resolve(address: Address): Promise<readonly string[]> {
     const { owner, resolver } = this.#options
     return this.#step<readonly string[]>([], (finish) => {
       resolver.resolve(address.host).then(finish, (cause: unknown) => {
@@ -179,7 +180,7 @@ export class Dialer {
     })
   }
 
-  async #connect(target: DataAddress): Promise<Socket | undefined> {
+  async #connect(target: Address): Promise<Socket | undefined> {
     const socket = connect(target)
     this.#sockets.add(socket)
     socket.once('close', () => this.#sockets.delete(socket))

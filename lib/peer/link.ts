@@ -9,9 +9,9 @@ import { isPairError, reasonOf } from '../api/errors.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import type { PeerHello, PeerLink, SideRequest } from '../ports/peer.js'
 import { type Instant, millis } from '../util/branded.js'
+import type { Address } from '../util/net.js'
 import { firstLinkType } from '../wire/limits.js'
 import type { PacketFault } from '../wire/packet.js'
-import type { DataAddress } from './address.js'
 import type { PacketReceiver, PacketSocket } from './packet-socket.js'
 
 export interface LinkOwner {
@@ -36,7 +36,7 @@ export interface LinkLimits {
 export class Link implements PeerLink, PacketReceiver {
   readonly address: string
   /** `address` as host and port. */
-  readonly remote: DataAddress
+  readonly remote: Address
   readonly hello: PeerHello
   readonly since: Instant
   readonly #connection: PacketSocket

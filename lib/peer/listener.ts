@@ -1,8 +1,9 @@
 /** Listens on a member's data addresses and passes new connections to admission control. */
 
 import { createServer, type Server, type Socket } from 'node:net'
-import { ClosedError, NativeError } from '../api/errors.js'
-import { type DataAddress, formatAddress, type Resolver, unresolvable } from './address.js'
+import { ClosedError } from '../api/errors.js'
+import { type Address, boundAddress, formatAddress, listen } from '../util/net.js'
+import { type Resolver, unresolvable } from './address.js'
 import { Admission, type AdmissionOwner } from './admission.js'
 import type { HandshakeContext } from './handshake.js'
 
@@ -24,16 +25,12 @@ export class Listener {
   }
 
   /** The bound addresses, with the actual port where 0 was configured. */
-  get addresses(): DataAddress[] {
-    return this.#servers.flatMap((server) => {
-      const address = server.address()
-      if (address === null || typeof address === 'string') return []
-      return [{ host: address.address, port: address.port }]
-    })
+  get addresses(): Address[] {
+    return this.#servers.flatMap((server) => boundAddress(server) ?? [])
   }
 
   /** Listens on all `addresses`. If it rejects, some may be bound, so call `close`. */
-  async open(addresses: readonly DataAddress[], resolver: Resolver): Promise<void> {
+  async open(addresses: readonly Address[], resolver: Resolver): Promise<void> {
     for (const address of addresses) {
       const [host] = await resolveLocal(address, resolver)
       if (this.#isClosed) throw new ClosedError()
@@ -51,14 +48,10 @@ export class Listener {
     await Promise.all(this.#servers.map((server) => new Promise((done) => server.close(done))))
   }
 
-  #listen({ host, port }: DataAddress, configured: DataAddress): Promise<void> {
+  #listen(address: Address, configured: Address): Promise<void> {
     const server = createServer((socket) => this.#accept(socket))
     this.#servers.push(server)
-    return new Promise((resolve, reject) => {
-      // Errors after listening concern single failed accepts, and are ignored.
-      server.on('error', (error) => reject(listenError(error, configured)))
-      server.listen({ host, port, exclusive: true }, resolve)
-    })
+    return listen(server, address, `the data address ${formatAddress(configured)}`)
   }
 
   #accept(socket: Socket): void {
@@ -72,20 +65,10 @@ export class Listener {
   }
 }
 
-async function resolveLocal(address: DataAddress, resolver: Resolver): Promise<readonly string[]> {
+async function resolveLocal(address: Address, resolver: Resolver): Promise<readonly string[]> {
   try {
     return await resolver.resolve(address.host)
   } catch (cause) {
     throw unresolvable(address, cause)
   }
-}
-
-function listenError(error: NodeJS.ErrnoException, address: DataAddress): NativeError {
-  const where = formatAddress(address)
-  if (error.code === 'EADDRINUSE') {
-    const message = `the data address ${where} is in use by another process`
-    return new NativeError('ERR_HOTPAIR_ADDRESS_IN_USE', message, { cause: error })
-  }
-  const message = `cannot listen on the data address ${where}: ${error.message}`
-  return new NativeError('ERR_HOTPAIR_ADDRESS', message, { cause: error })
 }

@@ -11,8 +11,8 @@ import type { Socket } from 'node:net'
 import { getSystemErrorName } from 'node:util'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { millis } from '../util/branded.js'
+import { type Address, formatAddress } from '../util/net.js'
 import { PacketDecoder, type PacketFault } from '../wire/packet.js'
-import { type DataAddress, formatAddress } from './address.js'
 
 /** Receives the events of a `PacketSocket`. */
 export interface PacketReceiver {
@@ -34,7 +34,7 @@ const lingerMs = millis(250)
 const teardownDelayMs = millis(10)
 
 export class PacketSocket {
-  readonly remote: DataAddress
+  readonly remote: Address
   receiver: PacketReceiver
   readonly #socket: Socket
   readonly #clock: ClockPort

@@ -10,6 +10,7 @@ import type { CertificateStatus } from '../api/status.js'
 import type { ClockPort } from '../ports/clock.js'
 import type { PeerCounters, PeerHandlers, PeerPort } from '../ports/peer.js'
 import { elapsed, type Incarnation, type MemberId } from '../util/branded.js'
+import type { Address } from '../util/net.js'
 import {
   commonProtocol,
   encodeHello,
@@ -19,7 +20,7 @@ import {
 } from '../wire/hello.js'
 import { maxPacketBytes, packetLimit } from '../wire/limits.js'
 import { certificateSetting } from '../wire/settings.js'
-import { type DataAddress, Resolver } from './address.js'
+import { Resolver } from './address.js'
 import type { Certificates } from './certificates.js'
 import type { Paths } from './data-path.js'
 import { Dialer } from './dialer.js'
@@ -45,9 +46,9 @@ export interface PeerOptions {
   /** Requires a secret. The hello announces it, so a mismatch between the members is refused. */
   readonly certificates?: Certificates | undefined
   /** The data addresses of this member; port 0 lets the system choose. */
-  readonly listen: readonly DataAddress[]
+  readonly listen: readonly Address[]
   /** The peer's data addresses, which member `b` dials in this order. */
-  readonly dial: readonly DataAddress[]
+  readonly dial: readonly Address[]
   /** Maximum length of a packet body received on the link. */
   readonly maxPacketBytes: number
   readonly clock: ClockPort
@@ -138,12 +139,12 @@ export class Peer implements PeerPort {
   }
 
   /** The peer has moved to `addresses`. */
-  dialInstead(addresses: readonly DataAddress[]): void {
+  dialInstead(addresses: readonly Address[]): void {
     if (this.#dialer) this.#dialer.addresses = addresses
   }
 
   /** Where this member listens for data, once open. */
-  get addresses(): readonly DataAddress[] {
+  get addresses(): readonly Address[] {
     return this.#listener.addresses
   }
 

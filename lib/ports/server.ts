@@ -118,8 +118,9 @@ export interface ServerEvents {
   orphaned(orphans: Orphans): void
 }
 
-/** Each method here and in the three ports below applies one effect of `core/effect.ts`. */
+/** Each method here and in the four ports below applies the effect of its name (`core/effect.ts`). */
 export interface ServerPort {
+  readonly sender: SenderPort
   readonly replicator: ReplicatorPort
   readonly standby: StandbyPort
   readonly switchover: SwitchoverPort
@@ -151,12 +152,16 @@ export interface ServerPort {
   readOut(timeoutMs: number): Promise<void>
 }
 
-/** The primary's end of the data link. */
-export interface ReplicatorPort {
-  /** Answers the pending transfer request with a snapshot, followed by every later frame. */
+/** The primary's side of a state transfer. */
+export interface SenderPort {
+  /** Answers the pending transfer request with the state, followed by every later frame. */
   startTransfer(to: Incarnation): void
   /** Refuses the pending transfer request, which the follower will repeat. */
   postponeTransfer(): void
+}
+
+/** The primary's end of the data link. */
+export interface ReplicatorPort {
   /** Continues the stream over a new link, from the frame that the standby has named. */
   resumeStream(to: Incarnation): void
   refuseResume(): void

@@ -127,7 +127,7 @@ export class Player<State> {
 
   /** The digest of state and timers; undefined if there is no state. */
   digest(): bigint | undefined {
-    return this.#hasState ? this.#replica.digest() : undefined
+    return this.#hasState ? this.#replica.digests.whole() : undefined
   }
 
   /** Replays up to position `to` or the end. Returns a digest of the faults and outputs. */
@@ -241,13 +241,13 @@ export class Player<State> {
 
   #compareState({ state, slices = [] }: Outcome): void {
     for (const { slice, digest } of slices) {
-      const own = slice && this.#replica.digestSlice(slice)
+      const own = slice && this.#replica.digests.slice(slice)
       if (own !== undefined && own.digest !== digest) return this.#recordMismatch('state')
       if (slice?.index === 0) this.#passStartedAt = this.position
       if (own?.isLast) this.#lastEqualAt = this.#passStartedAt
     }
     if (state === undefined) return
-    if (this.#replica.digest() === state) this.#lastEqualAt = this.position
+    if (this.#replica.digests.whole() === state) this.#lastEqualAt = this.position
     else this.#recordMismatch('state')
   }
 

@@ -47,7 +47,7 @@ export function applyServerEffect(
   times: TakeoverTimes,
 ): void {
   switch (effect.type) {
-    case 'begin':
+    case 'begin-history':
       return server.beginHistory(effect)
     case 'recover':
       return server.recover(effect)
@@ -71,69 +71,31 @@ export function applyServerEffect(
       return server.switchover.handOver(effect.former, effect.epoch)
     case 'accept-hand-over':
       return server.switchover.acceptHandOver(effect.epoch, effect.standby)
-    case 'ask-load':
-    case 'drop-load':
-    case 'ask-resume':
+    case 'request-transfer':
+      return server.standby.requestTransfer(state.highest)
+    case 'abandon-transfer':
+      return server.standby.abandonTransfer()
     case 'stop-acknowledging':
-      return applyStandbyEffect(server.standby, effect.type, state)
-    default:
-      return applyReplicatorEffect(server.replicator, effect)
-  }
-}
-
-function applyStandbyEffect(
-  standby: ServerPort['standby'],
-  type: 'ask-load' | 'drop-load' | 'ask-resume' | 'stop-acknowledging',
-  state: State,
-): void {
-  switch (type) {
-    case 'ask-load':
-      return standby.requestTransfer(state.highest)
-    case 'drop-load':
-      return standby.abandonTransfer()
-    case 'stop-acknowledging':
-      return standby.stopAcknowledging()
-    case 'ask-resume':
-      if (state.role === 'standby') standby.requestResume(state.epoch, state.history)
-  }
-}
-
-type ReplicatorEffect = Extract<
-  InstantEffect,
-  {
-    type:
-      | 'send-load'
-      | 'postpone-load'
-      | 'resume-stream'
-      | 'refuse-resume'
-      | 'drop-stream'
-      | 'hold-outputs'
-      | 'release-outputs'
-      | 'send-in-sync'
-  }
->
-
-function applyReplicatorEffect(
-  replicator: ServerPort['replicator'],
-  effect: ReplicatorEffect,
-): void {
-  switch (effect.type) {
-    case 'send-load':
-      return replicator.startTransfer(effect.to)
-    case 'postpone-load':
-      return replicator.postponeTransfer()
+      return server.standby.stopAcknowledging()
+    case 'request-resume':
+      if (state.role === 'standby') server.standby.requestResume(state.epoch, state.history)
+      return
+    case 'start-transfer':
+      return server.sender.startTransfer(effect.to)
+    case 'postpone-transfer':
+      return server.sender.postponeTransfer()
     case 'resume-stream':
-      return replicator.resumeStream(effect.to)
+      return server.replicator.resumeStream(effect.to)
     case 'refuse-resume':
-      return replicator.refuseResume()
+      return server.replicator.refuseResume()
     case 'drop-stream':
-      return replicator.dropStream()
-    case 'hold-outputs':
-      return replicator.beginPairing()
-    case 'release-outputs':
-      return replicator.cancelPairing()
+      return server.replicator.dropStream()
+    case 'begin-pairing':
+      return server.replicator.beginPairing()
+    case 'cancel-pairing':
+      return server.replicator.cancelPairing()
     case 'send-in-sync':
-      return replicator.sendInSync(effect.epoch)
+      return server.replicator.sendInSync(effect.epoch)
     default:
       return assertNever(effect)
   }

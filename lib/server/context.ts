@@ -1,8 +1,13 @@
-/** What the primary and standby sides of a server have in common. Types only. */
+/** What the primary and standby sides of a server have in common. */
 
 import type { Agreement } from '../api/status.js'
+import type { PeerLink } from '../ports/peer.js'
 import type { ServerEvents, ServerOptions } from '../ports/server.js'
-import type { Storage } from '../storage/storage.js'
+import { maxPacketBytes } from '../wire/limits.js'
+import { type Message, writeMessage } from '../wire/message.js'
+import { PacketWriter } from '../wire/packet.js'
+import type { RenumberEntry } from '../wire/storage-entries.js'
+import type { Durability } from './durability.js'
 import type { Replica } from './replica/replica.js'
 import type { SoloLog } from './replica/solo-log.js'
 import type { VersionComparison } from './version-comparison.js'
@@ -17,5 +22,29 @@ export interface ServerContext<State> {
   readonly versions: VersionComparison
   /** The values agreed with the most recent peer, or else the configured ones. */
   readonly agreed: { readonly current: Agreement }
-  readonly storage?: Storage<State> | undefined
+  readonly durability: Durability
+  readonly peer: PeerConnection
+}
+
+/** The data link, whichever one is up. */
+export class PeerConnection {
+  /** Assigned by `Server` alone. */
+  link: PeerLink | undefined
+  readonly #writer = new PacketWriter(maxPacketBytes)
+
+  /** Sends one message, if there is a link. Returns false if that is congested. */
+  send(message: Message): boolean {
+    if (this.link === undefined) return true
+    writeMessage(this.#writer, message)
+    return this.link.write(this.#writer.take())
+  }
+}
+
+/** Renumbers the replica's outputs, and logs that so that a replay does the same. */
+export function renumber<State>(
+  { durability, replica }: ServerContext<State>,
+  change: Omit<RenumberEntry, 'type'>,
+): void {
+  durability.logRenumbering({ type: 'renumber', ...change })
+  replica.renumber(change)
 }

@@ -1,10 +1,10 @@
 /**
- * Tells the core about a member's disk: each epoch that reaches it, and a failure for which a primary
- * with `sync: 'always'` should step down (docs/PROTOCOL.md#26).
+ * Makes a primary step down when its disk blocks all input and its standby's disk works
+ * (docs/PROTOCOL.md#26).
  */
 
 import type { ProblemMessages } from '../api/problems.js'
-import { type Epoch, epochOf, type Instant } from '../util/branded.js'
+import type { Instant } from '../util/branded.js'
 import type { ServerContext } from './context.js'
 import type { Primary } from './primary.js'
 
@@ -18,22 +18,15 @@ const forgetMs = 600_000
 export class DiskWatch<State> {
   readonly #context: ServerContext<State>
   readonly #primary: Primary<State>
-  #storedEpoch: Epoch = epochOf(0)
+  readonly #isBlocked: () => boolean
   #blockedSince: Instant | undefined
   #patienceMs = firstPatienceMs
   #steppedDownAt = Number.NEGATIVE_INFINITY
 
-  constructor(context: ServerContext<State>, primary: Primary<State>) {
+  constructor(context: ServerContext<State>, primary: Primary<State>, isBlocked: () => boolean) {
+    this.#isBlocked = isBlocked
     this.#context = context
     this.#primary = primary
-  }
-
-  /** Call after each write. */
-  onWritten(): void {
-    const { storage, events } = this.#context
-    if (!storage?.log.hasWritten || storage.log.durable.epoch === this.#storedEpoch) return
-    this.#storedEpoch = epochOf(storage.log.durable.epoch)
-    events.stored(this.#storedEpoch)
   }
 
   /** Call periodically, with the problems that the peer has reported. */
@@ -60,9 +53,8 @@ export class DiskWatch<State> {
 
   /** Since when the disk has blocked all input, as far as this class has seen. */
   #noteBlock(): Instant | undefined {
-    const { storage, options } = this.#context
-    const isBlocked = storage?.isAlways === true && storage.log.failure !== undefined
-    this.#blockedSince = isBlocked ? (this.#blockedSince ?? options.clock.now()) : undefined
+    const { options } = this.#context
+    this.#blockedSince = this.#isBlocked() ? (this.#blockedSince ?? options.clock.now()) : undefined
     return this.#blockedSince
   }
 }

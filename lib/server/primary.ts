@@ -10,10 +10,10 @@
 
 import type { ClockPort, Timer } from '../ports/clock.js'
 import type { ServerOptions } from '../ports/server.js'
-import type { Storage } from '../storage/storage.js'
 import { type Epoch, elapsed, type Instant, type Millis, millis } from '../util/branded.js'
 import type { AcknowledgeMessage, SentNotice } from '../wire/message.js'
 import type { ServerContext } from './context.js'
+import type { Durability } from './durability.js'
 import { FlowControl, turnMs } from './input/flow-control.js'
 import { type Input, InputQueue } from './input/queue.js'
 import { Sequencer } from './input/sequencer.js'
@@ -27,7 +27,7 @@ import type { Replica } from './replica/replica.js'
 import { digestsOf } from './replica/results.js'
 import type { SoloLog } from './replica/solo-log.js'
 import type { OutboundStream } from './replication/outbound.js'
-import { TransferThrottle } from './transfer/sender.js'
+import { TransferThrottle } from './transfer/throttle.js'
 
 /** No event here says that the transfer throttle has opened, or that a stalled link has emptied. */
 const throttlePollMs = millis(5)
@@ -44,7 +44,7 @@ export class Primary<State> {
   readonly #agreed: ServerContext<State>['agreed']
   readonly #replica: Replica<State>
   readonly #soloLog: SoloLog
-  readonly #storage: Storage<State> | undefined
+  readonly #durability: Durability
   readonly #sequencer: Sequencer<State>
   readonly #flowControl: FlowControl
   readonly #onOverflow: () => void
@@ -67,7 +67,7 @@ export class Primary<State> {
     this.#options = options
     this.#replica = replica
     this.#soloLog = soloLog
-    this.#storage = context.storage
+    this.#durability = context.durability
     this.#onOverflow = onOverflow
     this.queue = new InputQueue(queueBytes)
     this.delivery = new Delivery({
@@ -114,7 +114,7 @@ export class Primary<State> {
   /** The last frame whose input is accepted and whose outputs may be delivered. */
   get committed(): number {
     const replicated = this.isSolo ? this.#lastNumbered : this.#acked
-    return this.#storage?.isAlways ? Math.min(replicated, this.#storage.durableFrameNo) : replicated
+    return Math.min(replicated, this.#durability.durableFrameNo)
   }
 
   /** Whether frames commit without an acknowledgement. False from the start of pairing. */
@@ -154,7 +154,7 @@ export class Primary<State> {
     this.delivery.inFlight = Math.min(inFlight, this.#replica.limits.inFlight ?? inFlight)
     this.#replica.results.isCompared = false
     this.#replica.beginEpoch(epoch, cause)
-    this.#storage?.beginEpoch(mode)
+    this.#durability.beginEpoch(mode)
     if (mode === 'paired') this.#replica.endExpectedCollections()
     const { epochHistory, formerFrames, ledger } = this.#replica
     this.#soloLog.beginEpoch(epochHistory.frames, formerFrames, mode === 'solo')
@@ -194,7 +194,7 @@ export class Primary<State> {
     this.#acked = outbound.acked
     this.digests.begin(outbound.acked, acceptsSlices)
     this.#notices = []
-    if (this.#storage?.isAlways) outbound.durable(this.#durableFrameNo)
+    this.#reportDurable()
   }
 
   /** Stops replicating. Unacknowledged frames move to the solo log: the peer may lack them. */
@@ -284,7 +284,7 @@ export class Primary<State> {
       const frames = this.#numberBatch(Math.min(remaining, this.#flowControl.maxPerBatch), now)
       if (frames.length === 0) return
       this.#outbound?.pump()
-      this.#storage?.flush()
+      this.#durability.flush()
       this.#processBatch(frames)
       remaining -= frames.length
     }
@@ -298,7 +298,7 @@ export class Primary<State> {
       if (frame === undefined) break
       this.#lastNumbered = frame.frameNo
       this.#outbound?.push(frame, now)
-      this.#storage?.append(frame)
+      this.#durability.append(frame)
       frames.push(frame)
     }
     return frames
@@ -306,7 +306,7 @@ export class Primary<State> {
 
   /** Whether inputs must wait: for a state transfer, a switchover, the disk or room in a queue. */
   #isThrottled(): boolean {
-    if (this.isHeld || this.#storage?.isCongested) return true
+    if (this.isHeld || this.#durability.isCongested) return true
     if (this.isSolo && this.throttle.isThrottled(this.#lastNumbered)) return true
     return this.drain.isInputPaused || this.#flowControl.isThrottled(this.#outbound, !this.isSolo)
   }
@@ -373,7 +373,7 @@ export class Primary<State> {
   commit(): void {
     const epoch = this.#epoch
     if (epoch === undefined || !this.#options.isGateOpen()) return
-    if (this.#storage?.mayCommit === false) return
+    if (!this.#durability.mayCommit) return
     const committed = this.committed
     this.queue.commit(committed, epoch)
     this.delivery.release(committed)
@@ -383,14 +383,15 @@ export class Primary<State> {
   /** The disk has caught up, or failed. */
   onDurable(): void {
     if (!this.isActive) return
-    if (this.#storage?.isAlways) this.#outbound?.durable(this.#durableFrameNo)
+    this.#reportDurable()
     this.commit()
     this.schedule()
   }
 
-  /** What a follower may count as accepted. Nothing is, until the epoch is on the disk. */
-  get #durableFrameNo(): number | undefined {
-    return this.#storage?.mayCommit ? this.#storage.durableFrameNo : undefined
+  /** Says what the follower may count as accepted. Nothing is, until the epoch is on the disk. */
+  #reportDurable(): void {
+    const { durableFrameNo, mayCommit } = this.#durability
+    if (mayCommit && Number.isFinite(durableFrameNo)) this.#outbound?.durable(durableFrameNo)
   }
 
   /** The receiver has confirmed an output. The follower gets a notice in the next turn. */

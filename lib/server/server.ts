@@ -11,7 +11,8 @@
  *
  * `Primary` (with `Replicator` as its end of the link) drives the upper row and `Standby` the lower
  * one. At most one of them is active, and both work on the same `Replica`. `Takeover` and
- * `Switchover` move a member between the rows.
+ * `Switchover` move a member between the rows. A stream begins with a state transfer (transfer/),
+ * and the roles see the disk only as `Durability`.
  *
  * `Server` builds these parts and routes inputs and messages to them. It decides no roles: it
  * reports events to the core and applies the core's effects (`ports/server.ts` describes both).
@@ -22,20 +23,29 @@ import { ClosedError, InputError, PairError } from '../api/errors.js'
 import type { SkippedFrame } from '../api/events.js'
 import type { ProblemMessages } from '../api/problems.js'
 import { nameOfCall, programOf } from '../api/program.js'
-import type { Agreement, MixedStatus, ServerCounts, SharedStatus } from '../api/status.js'
+import type {
+  Agreement,
+  MixedStatus,
+  ServerCounts,
+  SharedStatus,
+  StorageStatus,
+} from '../api/status.js'
 import type { HistoryStart } from '../core/effect.js'
 import type { Timer } from '../ports/clock.js'
 import type { PeerHello, PeerLink } from '../ports/peer.js'
 import type { ServerEvents, ServerOptions, ServerPort } from '../ports/server.js'
-import { Storage } from '../storage/storage.js'
+import type { StoragePlace } from '../ports/storage.js'
 import { type Epoch, type Incarnation, millis } from '../util/branded.js'
 import type { Message } from '../wire/message.js'
 import { readMessage } from '../wire/read-message.js'
 import { maxNames, type RelayMessage } from '../wire/upgrade-messages.js'
+import { PeerConnection, type ServerContext } from './context.js'
 import { DiskWatch } from './disk-watch.js'
+import { type Durability, memoryOnly } from './durability.js'
 import { bufferedSourceOf, type Input } from './input/queue.js'
 import { Primary } from './primary.js'
 import type { DedupTable } from './replica/dedup.js'
+import type { LoggedFrame } from './replica/frame-log.js'
 import { Replica } from './replica/replica.js'
 import { SoloLog } from './replica/solo-log.js'
 import { createStateStore, type StateStore } from './replica/state-store.js'
@@ -43,6 +53,8 @@ import { Replicator } from './replicator.js'
 import { Standby } from './standby.js'
 import { Switchover } from './switchover.js'
 import { Takeover } from './takeover.js'
+import type { TransferStorage } from './transfer/method.js'
+import type { TransferSender } from './transfer/sender.js'
 import { VersionComparison } from './version-comparison.js'
 
 /** Pair time is reported as off beyond this. Hosts with any time synchronization are far closer. */
@@ -55,12 +67,45 @@ export interface RelayListener {
   onLinkDown(): void
 }
 
+/** A member's `storage`, with what only the server needs of it. */
+export interface StoragePort extends Durability, TransferStorage {
+  readonly place: StoragePlace
+  readonly status: StorageStatus
+  readonly problems: ProblemMessages
+  /** The disk has failed, and no frame can be accepted without it. */
+  readonly isBlocked: boolean
+  /** Checks the folder's files. Rejects if they are foreign, too new or unreadable. */
+  open(): Promise<void>
+  /** Applies the effect `recover`. The caller has processed the backlog. */
+  recover(isSalvaging: boolean): void
+  /**
+   * Writes the rest of the log and a last snapshot. Resolves with whether the disk has every frame.
+   * After an internal failure, `isClean` is false.
+   */
+  close(isClean: boolean): Promise<boolean>
+}
+
+/** What a storage needs of its server. */
+export interface StorageOwner<State>
+  extends Pick<ServerContext<State>, 'options' | 'events' | 'replica' | 'soloLog'> {
+  /** The frames that are logged but not processed. */
+  backlog(): Iterable<LoggedFrame>
+  /** The last frame whose results have matched the primary's. Infinite if none was compared. */
+  matched(): number
+  /** Processes the frames that were in the backlog when the server closed. */
+  finishBacklog(): void
+  /** More is durable, or the disk has failed. */
+  changed(): void
+}
+
 export class Server<State> implements ServerPort {
+  readonly peer: PeerConnection = new PeerConnection()
+  readonly sender: TransferSender<State>
   readonly replicator: Replicator<State>
   readonly standby: Standby<State>
   readonly switchover: Switchover<State>
   readonly takeover: Takeover<State>
-  readonly storage: Storage<State> | undefined
+  readonly storage: StoragePort | undefined
   readonly versions: VersionComparison
   relayListener: RelayListener | undefined
   /** Called when the peer names the arbiter that it uses. */
@@ -75,7 +120,6 @@ export class Server<State> implements ServerPort {
   readonly #agreed: { current: Agreement }
   readonly #primary: Primary<State>
   readonly #diskWatch: DiskWatch<State>
-  #link: PeerLink | undefined
   /** The problems that this member has reported over the current link, as JSON. */
   #sentCauses = '{}'
   #timeoutCheck: Timer | undefined
@@ -84,7 +128,11 @@ export class Server<State> implements ServerPort {
   #isClosed = false
   #storageClosed: Promise<boolean> | undefined
 
-  constructor(options: ServerOptions<State>, events: ServerEvents) {
+  constructor(
+    options: ServerOptions<State>,
+    events: ServerEvents,
+    createStorage?: (owner: StorageOwner<State>) => StoragePort,
+  ) {
     const { app, outbox, loop, journal, inFlight } = options
     const limits = { ...options.limits, inFlight }
     const stateStore = createStateStore(app, options.region, {
@@ -92,7 +140,7 @@ export class Server<State> implements ServerPort {
       onDataLoss: events.fault,
     })
     const skipped = (frame: SkippedFrame) => {
-      this.storage?.markAltered()
+      this.storage?.mark('altered')
       events.skipped(frame)
     }
     const replicaEvents = { fault: events.fault, skipped }
@@ -108,24 +156,23 @@ export class Server<State> implements ServerPort {
     this.#soloLog = soloLog
     this.versions = versions
 
-    this.storage =
-      options.storage &&
-      new Storage({ options, events, replica, soloLog }, options.storage, {
-        backlog: () => this.standby.backlog,
-        matched: () => this.standby.resultCheck.matched,
-        finishBacklog: () => this.standby.finishAfterClose(),
-        changed: () => this.#onStorageChange(),
-      })
-
-    const context = { options, events, replica, soloLog, versions, agreed, storage: this.storage }
-    this.#primary = new Primary(context, () => this.replicator.onOverflow())
-    this.replicator = new Replicator(context, this.#primary)
-    this.standby = new Standby(context)
+    const storage = createStorage?.({
+      ...{ options, events, replica, soloLog },
+      backlog: () => this.standby.backlog,
+      matched: () => this.standby.resultCheck.matched,
+      finishBacklog: () => this.standby.finishAfterClose(),
+      changed: () => this.#onStorageChange(),
+    })
+    const parts = { options, events, replica, soloLog, versions, agreed, peer: this.peer }
+    const context = { ...parts, durability: storage ?? memoryOnly }
+    this.storage = storage
+    this.#primary = new Primary(context, () => this.sender.onOverflow())
+    this.replicator = new Replicator(context, this.#primary, storage)
+    this.sender = this.replicator.sender
+    this.standby = new Standby(context, storage)
     this.switchover = new Switchover(context, this.#primary, this.replicator, this.standby)
     this.takeover = new Takeover(context, this.#primary, this.standby)
-
-    this.#diskWatch = new DiskWatch(context, this.#primary)
-
+    this.#diskWatch = new DiskWatch(context, this.#primary, () => storage?.isBlocked === true)
     this.#scheduleTimeoutCheck()
   }
 
@@ -144,11 +191,10 @@ export class Server<State> implements ServerPort {
   }
 
   linkUp(link: PeerLink): void {
-    this.#link = link
+    this.peer.link = link
     this.versions.setPeer(link.hello)
     this.#agreed.current = agree(this.#options.configured, link.hello.settings)
-    this.replicator.attach(link)
-    this.standby.attach(link)
+    this.standby.onLinkUp(link)
     if (this.versions.match === 'compared') this.#sendNames()
   }
 
@@ -156,16 +202,16 @@ export class Server<State> implements ServerPort {
     const rest = [...(programOf(this.#options.app)?.names ?? [])]
     while (rest.length > 0) {
       const names = rest.splice(0, maxNames)
-      this.replicator.send({ type: 'names', names, isLast: rest.length === 0 })
+      this.peer.send({ type: 'names', names, isLast: rest.length === 0 })
     }
   }
 
   linkDown(): void {
-    this.#link = undefined
+    this.peer.link = undefined
     this.peerCauses = {}
     this.#sentCauses = '{}'
-    this.standby.detach()
-    this.replicator.detach()
+    this.standby.onLinkDown()
+    this.replicator.onLinkDown()
     this.relayListener?.onLinkDown()
   }
 
@@ -177,7 +223,7 @@ export class Server<State> implements ServerPort {
 
   /** Handles one packet from the peer. Throws `ERR_HOTPAIR_PEER_PROTOCOL` if it is invalid. */
   onPacket(link: PeerLink, body: Uint8Array): void {
-    if (link !== this.#link) return
+    if (link !== this.peer.link) return
     const message = readMessage(body)
     if (message !== undefined && this.#onMessage(message, link.hello.incarnation)) return
     const text =
@@ -193,18 +239,25 @@ export class Server<State> implements ServerPort {
     switch (message.type) {
       case 'acknowledge':
         return this.#primary.onAcknowledge(message)
+      case 'begin-pages':
+      case 'begin-load':
+      case 'chunk':
+      case 'log':
+      case 'end-log':
+        this.standby.receiver.onMessage(message)
+        return true
       case 'refuse-resume':
         events.resumeRefused(from)
         return true
       case 'refuse-load':
-        if (this.isPrimary) this.replicator.onTransferRejected(message.ask, message.reason)
-        else if (this.standby.isLatestRequest(message.ask)) events.transferFailed()
+        if (this.isPrimary) this.sender.onRejected(message.ask, message.reason)
+        else if (this.standby.receiver.requestNo === message.ask) events.transferFailed()
         return true
       case 'problems':
         this.peerCauses = message.causes
         return true
       case 'in-sync':
-        if (message.epoch === this.standby.epoch) this.storage?.markInSync()
+        if (message.epoch === this.standby.epoch) this.storage?.mark('in-sync')
         events.inSyncReceived(message.incarnation, from, message.epoch)
         return true
       case 'durable':
@@ -235,7 +288,6 @@ export class Server<State> implements ServerPort {
     this.#primary.onDurable()
     this.replicator.beginPairingIfStored()
     this.standby.onDurable()
-    this.#diskWatch.onWritten()
   }
 
   /** See `DiskWatch.stepDown`. */
@@ -297,7 +349,7 @@ export class Server<State> implements ServerPort {
       'this member stopped being primary before the input was replicated; ' +
         'it may have been accepted, so send it again with the same { source, seq }',
     )
-    this.replicator.stopTransfer()
+    this.sender.cancel()
     for (const input of this.#primary.end()) {
       const source = bufferedSourceOf(input)
       if (source === undefined || this.#isInputStopped) input.answer.reject(error)
@@ -324,7 +376,7 @@ export class Server<State> implements ServerPort {
   }
 
   async readOut(timeoutMs: number): Promise<void> {
-    await this.#link?.readOut(timeoutMs)
+    await this.peer.link?.readOut(timeoutMs)
   }
 
   stopInput(): void {
@@ -345,7 +397,7 @@ export class Server<State> implements ServerPort {
     this.stopInput()
     this.#timeoutCheck?.clear()
     rejectAll(this.#primary.end(), new ClosedError())
-    this.replicator.stopTransfer()
+    this.sender.cancel()
     this.standby.close()
     this.#isClosed = true
     if (this.storage === undefined) this.#options.outbox.close()
@@ -353,7 +405,7 @@ export class Server<State> implements ServerPort {
 
   /**
    * Call after `close`, outside any frame: the last snapshot reads the replica. Resolves as
-   * `Storage.close` does, or with false if there is no storage.
+   * `StoragePort.close` does, or with false if there is no storage.
    */
   closeStorage(isClean: boolean): Promise<boolean> {
     const { storage } = this
@@ -418,8 +470,8 @@ export class Server<State> implements ServerPort {
   get shared(): SharedStatus | undefined {
     const { region } = this.#options
     if (region === undefined) return undefined
-    const sending = this.replicator.pageProgress
-    const receiving = this.standby.pageProgress
+    const sending = this.sender.pageProgress
+    const receiving = this.standby.receiver.pageProgress
     const { way, refusal } = region
     const incoming = receiving && ({ direction: 'in', ...receiving } as const)
     const load = sending ? ({ direction: 'out', ...sending } as const) : incoming
@@ -442,11 +494,11 @@ export class Server<State> implements ServerPort {
 
   /** See `MixedStatus.awaitsHandover`. */
   get awaitsHandover(): boolean {
-    const { versions, standby, replicator } = this
+    const { versions, standby, sender } = this
     if (versions.hasObserver) return false
-    if (this.isPrimary) return replicator.isFollowerWaiting && !versions.migrationError
-    const isWaiting = standby.resultCheck.difference !== undefined && this.#link !== undefined
-    return isWaiting && versions.canTakeState && standby.transferFailure === undefined
+    if (this.isPrimary) return sender.isFollowerWaiting && !versions.migrationError
+    const isWaiting = standby.resultCheck.difference !== undefined && this.peer.link !== undefined
+    return isWaiting && versions.canTakeState && standby.receiver.failure === undefined
   }
 
   /** The values that this member uses for the options that members agree on. */
@@ -456,12 +508,12 @@ export class Server<State> implements ServerPort {
 
   /** What a connected peer with other code can be called for. */
   get peerNames(): ReadonlySet<string> | undefined {
-    return this.#link && this.versions.peerNames
+    return this.peer.link && this.versions.peerNames
   }
 
   /** The hello of the current link. */
   get peerHello(): PeerHello | undefined {
-    return this.#link?.hello
+    return this.peer.link?.hello
   }
 
   get counts(): ServerCounts {
@@ -497,7 +549,7 @@ export class Server<State> implements ServerPort {
   get causes(): ProblemMessages {
     const { clock } = this.#options
     const { isActive, outbound, digests } = this.#primary
-    const transfer = (isActive ? this.replicator : this.standby).transferFailure
+    const transfer = (isActive ? this.sender : this.standby.receiver).failure
     const digest = isActive ? outbound && digests.failure : this.standby.divergence.failure
     const offsetMs = isActive ? this.#replica.clock.offsetFrom(clock.now(), clock.wall()) : 0
     const seconds = Math.round(Math.abs(offsetMs) / 1_000)
@@ -514,9 +566,9 @@ export class Server<State> implements ServerPort {
   /** Sends all problems of this member to the peer, if they have changed. */
   shareProblems(causes: ProblemMessages): void {
     const json = JSON.stringify(causes)
-    if (json === this.#sentCauses || (this.#link?.hello.protocol ?? 0) < 2) return
+    if (json === this.#sentCauses || (this.peer.link?.hello.protocol ?? 0) < 2) return
     this.#sentCauses = json
-    this.replicator.send({ type: 'problems', causes })
+    this.peer.send({ type: 'problems', causes })
   }
 
   /** Takes a new estimate of the state's size, from which the cost of a digest is predicted. */

@@ -7,13 +7,11 @@
  */
 
 import { InputError } from '../api/errors.js'
-import type { ServerEvents, SwitchoverPort } from '../ports/server.js'
-import { renumber } from '../storage/player.js'
-import type { Storage } from '../storage/storage.js'
+import type { SwitchoverPort } from '../ports/server.js'
 import type { Epoch, Incarnation } from '../util/branded.js'
 import type { HandOverMessage } from '../wire/message.js'
 import type { NumbersMessage } from '../wire/mixed-version.js'
-import type { ServerContext } from './context.js'
+import { renumber, type ServerContext } from './context.js'
 import { bufferedSourceOf, type Input } from './input/queue.js'
 import { numbersMessages } from './mixed-version.js'
 import type { Primary } from './primary.js'
@@ -22,9 +20,8 @@ import type { Replicator } from './replicator.js'
 import type { Standby } from './standby.js'
 
 export class Switchover<State> implements SwitchoverPort {
-  readonly #events: ServerEvents
+  readonly #context: ServerContext<State>
   readonly #replica: Replica<State>
-  readonly #storage: Storage<State> | undefined
   readonly #primary: Primary<State>
   readonly #replicator: Replicator<State>
   readonly #standby: Standby<State>
@@ -39,9 +36,8 @@ export class Switchover<State> implements SwitchoverPort {
     replicator: Replicator<State>,
     standby: Standby<State>,
   ) {
-    this.#events = context.events
+    this.#context = context
     this.#replica = context.replica
-    this.#storage = context.storage
     this.#primary = primary
     this.#replicator = replicator
     this.#standby = standby
@@ -52,7 +48,7 @@ export class Switchover<State> implements SwitchoverPort {
   /** Numbers no input until `releaseInput`, and lets a follower whose results differ catch up. */
   holdInput(): void {
     this.#primary.isHeld = true
-    this.#replicator.startDeferredTransfer()
+    this.#replicator.sender.startDeferred()
   }
 
   releaseInput(): void {
@@ -66,7 +62,7 @@ export class Switchover<State> implements SwitchoverPort {
   }
 
   pauseInput(): void {
-    this.#primary.drain.pauseInput(() => this.#events.drained())
+    this.#primary.drain.pauseInput(() => this.#context.events.drained())
   }
 
   resumeInput(): void {
@@ -81,8 +77,8 @@ export class Switchover<State> implements SwitchoverPort {
     const unnumbered = this.#primary.end()
     const requestNo = this.#standby.followFrom(epoch, frameNo)
     const outputs = ledger.channels.sentCount
-    for (const message of numbers) this.#replicator.send(message)
-    this.#replicator.send({
+    for (const message of numbers) this.#context.peer.send(message)
+    this.#context.peer.send({
       type: 'hand-over',
       former,
       epoch,
@@ -116,7 +112,7 @@ export class Switchover<State> implements SwitchoverPort {
   onHandOver(message: HandOverMessage, from: Incarnation): void {
     this.#peerRequestNo = message.ask
     const isExact = this.#catchUpAndVerify(message)
-    this.#events.handedOver(from, message.former, message.epoch, isExact)
+    this.#context.events.handedOver(from, message.former, message.epoch, isExact)
   }
 
   /** Processes the backlog, and returns whether this member then matches the primary's counts. */
@@ -137,9 +133,7 @@ export class Switchover<State> implements SwitchoverPort {
     const [first] = numbers
     const channels = numbers.flatMap((message) => message.channels)
     if (first === undefined || channels.length > this.#replica.limits.channels) return false
-    const entry = { type: 'renumber', kind: 'adopt', id: first.series, channels } as const
-    this.#storage?.logRenumbering(entry)
-    renumber(this.#replica, entry)
+    renumber(this.#context, { kind: 'adopt', id: first.series, channels })
     return true
   }
 

@@ -11,9 +11,8 @@ import type { InDoubtPolicy } from '../api/options.js'
 import type { HistoryStart, Suspect } from '../core/effect.js'
 import type { PeerMarks } from '../ports/heartbeat.js'
 import type { TakeoverTimes } from '../ports/server.js'
-import { renumber } from '../storage/player.js'
 import { type Epoch, elapsed, type HistoryId } from '../util/branded.js'
-import type { ServerContext } from './context.js'
+import { renumber, type ServerContext } from './context.js'
 import { deriveSeries, type MixedOutputTracker } from './mixed-version.js'
 import type { Delivery } from './output/delivery.js'
 import type { Ledger } from './output/ledger.js'
@@ -108,18 +107,18 @@ export class Takeover<State> {
   /** Starts a history from the application's `init()` or from the existing state. */
   beginHistory(start: HistoryStart): void {
     const { history, epoch, over, skip, wasLastPrimary = false } = start
-    const { replica, storage } = this.#context
+    const { replica, durability } = this.#context
     if (over === 'nothing') {
       replica.init(history)
-      storage?.markAltered()
+      durability.mark('altered')
     } else if (over === 'state') this.#carryStateInto(history, this.#inFlight, skip)
     else {
-      if (history !== replica.history) storage?.reportLoss()
+      const hasAllDeliveries = durability.resume(history !== replica.history)
       // Deliveries reach the log late, so after a crash any pending output may have been sent.
-      const isExact = wasLastPrimary && storage?.wasClosed
+      const isExact = wasLastPrimary && hasAllDeliveries
       this.#carryStateInto(history, isExact ? this.#inFlight : Number.POSITIVE_INFINITY)
     }
-    if (this.#primary.applyLimits()) storage?.markAltered()
+    if (this.#primary.applyLimits()) durability.mark('altered')
     this.#becomePrimary(epoch, over === 'state' || start.isOverriding ? 'override' : undefined)
   }
 
@@ -135,7 +134,8 @@ export class Takeover<State> {
     const { ledger } = replica
     ledger.store()
     const counts = countInDoubt(ledger, inFlight, acked)
-    if (history !== replica.history) this.#renumber('history', history)
+    if (history !== replica.history)
+      renumber(this.#context, { kind: 'history', id: history, channels: [] })
     queuePending(ledger, this.#primary.delivery, {
       inFlight,
       acked: replica.frameNo,
@@ -147,12 +147,6 @@ export class Takeover<State> {
     })
   }
 
-  #renumber(kind: 'history' | 'series', id: HistoryId): void {
-    const entry = { type: 'renumber', kind, id, channels: [] } as const
-    this.#context.storage?.logRenumbering(entry)
-    renumber(this.#context.replica, entry)
-  }
-
   /**
    * Renumbers the pending outputs from 1 in a new series, because the numbers sent by a different
    * version do not match those of this one (docs/PROTOCOL.md#24). An output is in doubt if the
@@ -160,7 +154,8 @@ export class Takeover<State> {
    */
   #beginSeries(epoch: Epoch, mixedOutputs: MixedOutputTracker, acked: number): LastStarted {
     const { replica } = this.#context
-    this.#renumber('series', deriveSeries(replica.history, epoch))
+    const id = deriveSeries(replica.history, epoch)
+    renumber(this.#context, { kind: 'series', id, channels: [] })
     const { channels } = replica.ledger
     return (index) => {
       const channel = channels.at(index)

@@ -64,9 +64,13 @@ export class VersionComparison {
     return this.#peer?.protocol ?? 1
   }
 
-  /** The peer's `storage.sync`; undefined if it has no storage. */
-  get peerSync(): string | undefined {
-    return this.#peer?.settings['storage']
+  get hasPeerStorage(): boolean {
+    return this.#peer?.settings['storage'] !== undefined
+  }
+
+  /** As primary, the peer accepts a frame only once its own disk has it, and says when that is. */
+  get reportsDurableFrames(): boolean {
+    return this.#peer?.settings['storage'] === 'always'
   }
 
   get isPeerObserver(): boolean {

@@ -4,7 +4,6 @@
  * about a request it closes the connection, and the client sends the request again.
  */
 
-import { createHash, timingSafeEqual } from 'node:crypto'
 import type { ErrorCode } from '../api/errors.js'
 import type { Frame } from '../api/options.js'
 import type { ServiceLimits } from '../api/service.js'
@@ -24,6 +23,7 @@ import {
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { millis } from '../util/branded.js'
 import { Deque } from '../util/deque.js'
+import { isAccepted } from '../util/tokens.js'
 import type { Answer, Awaited, Observer } from './app.js'
 import { CommandNames, type ServiceNames } from './command-names.js'
 import { EventPolls, type Subscriber } from './event-polls.js'
@@ -346,10 +346,4 @@ class Connection implements LinkHandler, Submitter, Subscriber {
       ])
     }
   }
-}
-
-/** Compares digests, because `timingSafeEqual` needs equal lengths. */
-export function isAccepted(given: string, tokens: readonly string[]): boolean {
-  const digestOf = (token: string) => createHash('sha256').update(token).digest()
-  return tokens.filter((token) => timingSafeEqual(digestOf(given), digestOf(token))).length > 0
 }

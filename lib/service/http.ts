@@ -10,7 +10,8 @@ import { maxNameLength } from '../calls/messages.js'
 import { type Client, checkOptions, checkTimeout } from '../client/client.js'
 import { isLoopback } from '../config/addresses.js'
 import { checkBoolean, invalidValue } from '../config/check.js'
-import { isAccepted } from './gateway.js'
+import { hostOf } from '../util/net.js'
+import { bearerToken, isAccepted } from '../util/tokens.js'
 
 /** The options of `ServiceServer.httpHandler`. */
 export interface HttpOptions {
@@ -133,12 +134,11 @@ async function authenticate(
     throw refusal(401, 'the caller is not authenticated')
   }
   if (tokens.length > 0) {
-    const given = /^Bearer +(.+)$/i.exec(headers.authorization ?? '')?.[1] ?? ''
-    if (isAccepted(given, tokens)) return ''
+    if (isAccepted(bearerToken(headers.authorization), tokens)) return ''
     throw refusal(401, 'the header "Authorization: Bearer TOKEN" is missing or wrong')
   }
   // A page of any site in a local browser can reach loopback, directly or by DNS rebinding.
-  const host = (headers.host ?? '').replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1')
+  const host = hostOf(headers.host ?? '')
   const isOwnOrigin = headers.origin?.replace(/^https?:\/\//, '') === headers.host
   if (isLocal && isLoopback(host) && (headers.origin === undefined || isOwnOrigin)) return ''
   throw refusal(403, 'other hosts and sites need the option token or caller')

@@ -4,10 +4,9 @@ import { createServer as createHttpServer, type RequestListener } from 'node:htt
 import { createServer as createHttpsServer } from 'node:https'
 import { createServer, type Server, type Socket } from 'node:net'
 import { createServer as createTlsServer } from 'node:tls'
-import { NativeError } from '../api/errors.js'
-import type { Address } from '../config/addresses.js'
 import { systemClock } from '../runtime/clock.js'
 import { millis } from '../util/branded.js'
+import { type Address, boundAddress, formatAddress, listen } from '../util/net.js'
 import type { Access } from './options.js'
 
 const handshakeTimeout = 5_000
@@ -49,22 +48,10 @@ export class Listener {
   }
 
   /** `key` names the option. Rejects with `ERR_HOTPAIR_ADDRESS` or `ERR_HOTPAIR_ADDRESS_IN_USE`. */
-  listen(key: string, { host, port }: Address): Promise<void> {
-    const withPort = (number: number) => `${host.includes(':') ? `[${host}]` : host}:${number}`
-    return new Promise((resolve, reject) => {
-      // Errors after listening concern single failed accepts, and are ignored.
-      this.#server.on('error', (cause: NodeJS.ErrnoException) => {
-        const code =
-          cause.code === 'EADDRINUSE' ? 'ERR_HOTPAIR_ADDRESS_IN_USE' : 'ERR_HOTPAIR_ADDRESS'
-        const text = `cannot listen on ${withPort(port)} (${key}): ${cause.message}`
-        reject(new NativeError(code, text, { cause }))
-      })
-      this.#server.listen({ host, port, exclusive: true }, () => {
-        const bound = this.#server.address()
-        this.address = withPort(typeof bound === 'object' && bound !== null ? bound.port : port)
-        resolve()
-      })
-    })
+  async listen(key: string, address: Address): Promise<void> {
+    await listen(this.#server, address, `the address ${formatAddress(address)} (${key})`)
+    const { port } = boundAddress(this.#server) ?? address
+    this.address = formatAddress({ host: address.host, port })
   }
 
   /** Refuses new connections. */

@@ -3,10 +3,11 @@
 import { createSecureContext, type SecureContextOptions } from 'node:tls'
 import { ConfigError, reasonOf } from '../api/errors.js'
 import type { MemberOptions } from '../api/options.js'
-import { type Address, isLoopback, parseListen } from '../config/addresses.js'
+import { isLoopback, parseListen } from '../config/addresses.js'
 import { checkNumber, checkObject, checkToken } from '../config/check.js'
 import { maxFileBytes, readOptionFile } from '../config/files.js'
 import type { Config } from '../config/index.js'
+import type { Address } from '../util/net.js'
 
 /** How clients reach a member. */
 export interface AccessOptions {

@@ -133,7 +133,7 @@ class ServiceHost<State> {
     this.#gateway = new Gateway(this.member, { ...common, ...access, ...limits, pair: config.pair })
     this.#relay = new Relay({
       clock: systemClock,
-      send: (message) => this.member.server.replicator.send(message),
+      send: (message) => this.member.server.peer.send(message),
       accept: (link) => this.#gateway.accept(link, { isLocal: true }),
     })
     this.member.server.relayListener = this.#relay

@@ -22,6 +22,7 @@ import {
   storageBlocks,
   storageStart,
 } from '../wire/storage-entries.js'
+import type { RevocableFlag } from './flags.js'
 import { type CheckScope, FolderWatch } from './folder-watch.js'
 import { bodyOf, LogFile } from './log-file.js'
 import { LogTail } from './log-tail.js'
@@ -38,15 +39,13 @@ const edgeBytes = 16_384
 const namePattern = /^(\d{10})\.(snapshot|log)$/
 const leftoverPattern = /^\d{10}\.\w+(\.\w+)?\.tmp$/
 const noteName = 'recovery.note'
-/** An empty file of such a name overrides that claim of the last mark. */
+/** An empty file of such a name overrides that flag of the last mark. */
 const revocations = { isSolo: 'not-solo', isComplete: 'not-complete' } as const
 
 /** An empty file of this name says that the state is a restored backup, until the next write. */
 export const restoredName = 'restored'
 /** An empty file of this name says that the files before the newest snapshot must be set aside. */
 const setAsideName = 'set-aside'
-
-export type Claim = keyof typeof revocations
 
 export interface StorageFile {
   readonly no: number
@@ -106,10 +105,10 @@ export class StorageFolder {
     return (this.#tail?.bodies.length ?? 0) > 0
   }
 
-  /** What the recovered log would claim if its last write turned out not to be on the disk. */
-  get provenClaims(): LogFlags | undefined {
+  /** What the recovered log would say if its last write turned out not to be on the disk. */
+  get provenFlags(): LogFlags | undefined {
     const mark = this.#tail?.proven?.mark
-    return mark && this.validClaims(mark)
+    return mark && this.validFlags(mark)
   }
 
   get isEmpty(): boolean {
@@ -230,8 +229,8 @@ export class StorageFolder {
     this.#tail.add(block)
   }
 
-  /** Removes the revoked claims from those of a mark. */
-  validClaims({ isSolo, isComplete, isClosed, areAccepted, isUnmatched }: LogFlags): LogFlags {
+  /** Removes the revoked flags from those of a mark. */
+  validFlags({ isSolo, isComplete, isClosed, areAccepted, isUnmatched }: LogFlags): LogFlags {
     const isWhole = !this.#revoked.has(revocations.isComplete)
     return {
       isSolo: isSolo && !this.#revoked.has(revocations.isSolo),
@@ -423,10 +422,10 @@ export class StorageFolder {
   }
 
   /** Works on a full disk, which takes no new mark. */
-  async revoke(claim: Claim): Promise<void> {
+  async revoke(flag: RevocableFlag): Promise<void> {
     await this.reclaim()
-    this.#revoked.add(revocations[claim])
-    await this.#createEmptyFile(revocations[claim])
+    this.#revoked.add(revocations[flag])
+    await this.#createEmptyFile(revocations[flag])
   }
 
   async #createEmptyFile(name: string): Promise<void> {

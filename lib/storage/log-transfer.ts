@@ -8,15 +8,18 @@
 
 import { PairError, reasonOf } from '../api/errors.js'
 import type { ClockPort } from '../ports/clock.js'
+import type { Durability } from '../server/durability.js'
 import { commonFrames } from '../server/replica/epoch-history.js'
+import type { LoggedFrame } from '../server/replica/frame-log.js'
 import type { Replica } from '../server/replica/replica.js'
+import type { OutboundStream } from '../server/replication/outbound.js'
+import type { IncomingLog, Transfer, TransferMethod } from '../server/transfer/method.js'
 import type { BlockReader } from '../wire/read-journal.js'
 import { type StorageEntry, storageBlocks, storageStart } from '../wire/storage-entries.js'
 import type { EndLogMessage, PositionMessage } from '../wire/storage-messages.js'
-import type { Segment } from './folder.js'
-import type { LogOffset } from './log.js'
-import type { LogPlayer } from './player.js'
-import type { Storage } from './storage.js'
+import type { Segment, StorageFolder } from './folder.js'
+import type { LogOffset, StorageLog } from './log.js'
+import { LogPlayer } from './player.js'
 
 const messageBytes = 131_072
 /** Messages that the follower may have left to apply. */
@@ -24,9 +27,14 @@ const windowMessages = 4
 /** With less than this left to send, new frames queue for the follower instead of being read back. */
 const lastRoundBytes = 1_048_576
 
+interface StoredFiles {
+  readonly folder: StorageFolder
+  readonly log: StorageLog
+}
+
 /** Where to start sending, or undefined if the log cannot continue the follower's state. */
 export function logStartFor<State>(
-  storage: Storage<State>,
+  { folder, log }: StoredFiles,
   replica: Replica<State>,
   follower: PositionMessage,
 ): LogOffset | undefined {
@@ -35,7 +43,6 @@ export function logStartFor<State>(
   const isSameLine = follower.history === history && follower.series === ledger.channels.series
   if (!isSameLine || start === undefined || follower.processed < start.at) return undefined
   const common = commonFrames(epochHistory, { epochs: [start], frames: follower.logged })
-  const { folder, log } = storage
   if (common !== follower.logged || !log.hasWritten || log.failure !== undefined) return undefined
   const isEarlyEnough = ({ epoch, frames }: { epoch: number; frames: number }) =>
     epoch <= follower.epoch && frames <= follower.processed
@@ -55,50 +62,38 @@ export function logStartFor<State>(
   return undefined
 }
 
-interface LogSenderHandlers {
-  send(bytes: Uint8Array): void
-  /** The log ends with the last frame processed. Keep all later ones for the follower. */
-  captured(): void
-  /** How much of the rest is sent, from `captured` on. */
-  progressed(sentBytes: number, totalBytes: number): void
-  done(): void
-  failed(reason: string): void
+interface LogSource extends StoredFiles {
+  /** Makes the next write name the last delivery of every channel. */
+  repeatDeliveries(): void
 }
 
 /** Sends the log in rounds, each with what was written during the one before. */
-export class LogSender<State> {
-  readonly requestNo: number
-  readonly #storage: Storage<State>
+export class LogSender implements TransferMethod {
+  readonly #source: LogSource
   readonly #clock: ClockPort
-  readonly #handlers: LogSenderHandlers
   #cursor: LogOffset
   #unappliedMessages = 0
   #onApplied: (() => void) | undefined
   #isCancelled = false
 
-  constructor(
-    storage: Storage<State>,
-    { clock, requestNo, start }: { clock: ClockPort; requestNo: number; start: LogOffset },
-    handlers: LogSenderHandlers,
-  ) {
-    this.requestNo = requestNo
-    this.#storage = storage
+  constructor(source: LogSource, clock: ClockPort, start: LogOffset) {
+    this.#source = source
     this.#clock = clock
     this.#cursor = start
-    this.#handlers = handlers
-    this.#run().catch((error: unknown) => {
+  }
+
+  start(transfer: Transfer): void {
+    this.#run(transfer).catch((error: unknown) => {
       const reason = `the primary's log cannot be read: ${reasonOf(error)}`
-      clock.defer(() => this.#isCancelled || handlers.failed(reason))
+      this.#clock.defer(() => this.#isCancelled || transfer.failed(reason))
     })
   }
 
-  /** The follower has applied a message. */
   onApplied(): void {
     this.#unappliedMessages -= 1
     this.#onApplied?.()
   }
 
-  /** No handler is called afterwards. */
   cancel(): void {
     this.#isCancelled = true
     this.#onApplied?.()
@@ -111,8 +106,9 @@ export class LogSender<State> {
     })
   }
 
-  async #run(): Promise<void> {
-    const { log } = this.#storage
+  async #run(transfer: Transfer): Promise<void> {
+    const { log } = this.#source
+    let outbound: OutboundStream | undefined
     let previousBytes = Number.POSITIVE_INFINITY
     for (let isLast = false; !isLast; ) {
       const bytes = this.#bytesLeft + log.queuedBytes
@@ -120,28 +116,31 @@ export class LogSender<State> {
       isLast = bytes < lastRoundBytes || bytes > 0.75 * previousBytes
       previousBytes = bytes
       const end = await this.#act(() => {
-        if (isLast) this.#handlers.captured()
+        if (isLast) outbound = transfer.captured({ throttles: true })
         // The follower may have lost deliveries that an earlier file has.
-        if (isLast) this.#storage.repeatDeliveries()
+        if (isLast) this.#source.repeatDeliveries()
         return log.checkpoint()
       })
       if (end === undefined) throw new Error(log.failure ?? 'it was replaced')
-      const onSent = () => isLast && this.#handlers.progressed(bytes - this.#bytesLeft, bytes)
+      const send = (part: Uint8Array) => {
+        transfer.send({ type: 'log', ask: transfer.requestNo, bytes: part })
+        outbound?.setLogProgress(bytes - this.#bytesLeft, bytes)
+      }
       while (this.#cursor.no < end.no || this.#cursor.bytes < end.bytes) {
-        await this.#sendFile(end, onSent)
+        await this.#sendFile(end, send)
       }
     }
-    await this.#act(this.#handlers.done)
+    await this.#act(() => transfer.done())
   }
 
   get #bytesLeft(): number {
-    const later = this.#storage.folder.segments.filter(({ no }) => no >= this.#cursor.no)
+    const later = this.#source.folder.segments.filter(({ no }) => no >= this.#cursor.no)
     return later.reduce((sum, { bytes }) => sum + bytes, -this.#cursor.bytes)
   }
 
   /** Sends the rest of the cursor's file, up to `end`. */
-  async #sendFile(end: LogOffset, onSent: () => void): Promise<void> {
-    const { folder } = this.#storage
+  async #sendFile(end: LogOffset, send: (bytes: Uint8Array) => void): Promise<void> {
+    const { folder } = this.#source
     const { no } = this.#cursor
     const segment = folder.segments.find((each) => each.no === no)
     if (segment === undefined) throw new Error('it was compacted')
@@ -159,10 +158,7 @@ export class LogSender<State> {
         at += bytes.length
         this.#cursor = { no, bytes: at }
         this.#unappliedMessages += 1
-        await this.#act(() => {
-          this.#handlers.send(bytes)
-          onSent()
-        })
+        await this.#act(() => send(bytes))
       }
     } finally {
       await reader.close()
@@ -172,23 +168,23 @@ export class LogSender<State> {
 }
 
 /** Applies the primary's log to the follower's replica, and appends it to the follower's own log. */
-export class LogReceiver<State> {
-  readonly #storage: Storage<State>
+export class LogReceiver<State> implements IncomingLog {
+  readonly #storage: StoredFiles & Durability
   readonly #replica: Replica<State>
   readonly #player: LogPlayer<State>
   readonly #blocks: BlockReader<StorageEntry>
 
-  constructor(storage: Storage<State>, replica: Replica<State>) {
+  constructor(storage: StoredFiles & Durability, replica: Replica<State>, region?: ArrayBuffer) {
+    const { head, crc32c } = storage.folder.place
+    const onFrame = (frame: LoggedFrame) => storage.append(frame)
     this.#storage = storage
     this.#replica = replica
-    this.#player = storage.createPlayer((frame) => storage.append(frame))
-    this.#blocks = storageBlocks(storage.folder.place.crc32c, 0)
+    this.#player = new LogPlayer(replica, { settings: head.settings, region, onFrame })
+    this.#blocks = storageBlocks(crc32c, 0)
     // Frames that this member received and discarded are about to arrive again.
     replica.sources.rollBackDiscarded(replica.frameNo)
-    storage.beginCatchUp()
   }
 
-  /** Copies `bytes`. Throws if they cannot be used; only a snapshot helps then. */
   push(bytes: Uint8Array): void {
     const [blocks, player] = [this.#blocks, this.#player]
     blocks.push(new Uint8Array(bytes))
@@ -197,7 +193,7 @@ export class LogReceiver<State> {
         // The follower has the primary's history and series, so it is past every renumbering.
         for (const entry of block.entries) {
           if (entry.type !== 'renumber') player.apply(entry)
-          if (entry.type === 'epoch') this.#storage.logEpoch()
+          if (entry.type === 'epoch') this.#storage.log.beginEpoch(this.#replica.epoch)
         }
       }
     })
@@ -207,7 +203,6 @@ export class LogReceiver<State> {
     if (player.isAltered) throw rejected(player.mismatch ?? 'another version has written it')
   }
 
-  /** Throws unless the replica is where the primary's stream begins. */
   end({ epoch, frameNo }: EndLogMessage): void {
     const replica = this.#replica
     if (replica.epoch !== epoch || replica.frameNo !== frameNo) throw rejected('it is incomplete')

@@ -18,7 +18,8 @@ import {
   writeInput,
   writeStorageEntry,
 } from '../wire/storage-entries.js'
-import type { Claim, StorageFolder } from './folder.js'
+import type { Flags, RevocableFlag } from './flags.js'
+import type { StorageFolder } from './folder.js'
 import { bodyOf, EntryBuffer, type LogFile } from './log-file.js'
 import { blocksOf, type StateImage, writeSnapshotFile } from './snapshot-file.js'
 
@@ -28,7 +29,6 @@ const retryTicks = 5
 /** So much is written without waiting for a tick, which keeps each write's checksums short. */
 const earlyWriteBytes = 1_048_576
 
-export const noFlags: LogFlags = { isSolo: false, isComplete: false, isClosed: false }
 const nowhere: LogPosition = { epoch: 0, frameEpoch: 0, frames: 0 }
 
 /** The end of a log file. */
@@ -59,8 +59,7 @@ interface Rebase {
 interface LogOwner {
   /** Whether every frame so far has run to its end. */
   isProcessed(): boolean
-  /** What the log may claim, given all entries so far. */
-  flags(): LogFlags
+  readonly flags: Flags
   /** A write may begin: the time to append what is worth one. */
   beforeWrite(): void
   /** A batch is about to end: the time to append what can wait for a write. */
@@ -74,8 +73,6 @@ export class StorageLog {
   durable: LogPosition = nowhere
   /** The last frame that the disk proves to have completed (`storage/completed-frames.ts`). */
   completedFrames = 0
-  /** What the disk may claim: the last flags written, and those of any write since. */
-  claimed: LogFlags = noFlags
   /** This process has written since it started, or since the state was last replaced. */
   hasWritten = false
   hasGap = false
@@ -83,8 +80,6 @@ export class StorageLog {
   writes = 0
   /** The size of the entries that are not on the disk. */
   queuedBytes = 0
-  /** The next rebase keeps the old files, because they hold frames that would otherwise be lost. */
-  setsAside = false
   readonly #folder: StorageFolder
   readonly #options: StorageOptions
   readonly #clock: ClockPort
@@ -103,7 +98,7 @@ export class StorageLog {
   /** Counts rebases and gaps. A write of an earlier generation changes nothing here. */
   #generation = 0
   #file: LogFile | undefined
-  #written: LogFlags | undefined
+  #keepsFiles = false
   /** The last write had entries, and no later one proves that they reached the disk. */
   #isUnsealed = false
   #isWriting = false
@@ -171,8 +166,12 @@ export class StorageLog {
   }
 
   append(entry: StorageEntry): void {
-    if (entry.type === 'epoch') this.#epoch = entry.epoch
     if (!this.hasGap) writeStorageEntry(this.#entries.writer, entry)
+  }
+
+  beginEpoch(epoch: number): void {
+    if (epoch !== this.#epoch) this.append({ type: 'epoch', epoch })
+    this.#epoch = epoch
   }
 
   /** Starts a write now, or as soon as the running one has ended. */
@@ -214,8 +213,13 @@ export class StorageLog {
     this.#moveTo(end)
     this.hasGap = false
     this.#completed = end.frames - image.after.length
-    this.#rebase = { image, end, flags: this.#owner.flags(), completed: this.#completed }
+    this.#rebase = { image, end, flags: this.#owner.flags.current, completed: this.#completed }
     this.flush()
+  }
+
+  /** Whether the next rebase sets the old files aside, because only they hold some frames. */
+  keepFiles(isWanted: boolean): void {
+    this.#keepsFiles = isWanted
   }
 
   /** Stops logging until the next `rebase`. */
@@ -271,7 +275,7 @@ export class StorageLog {
     this.#endBlock()
     const bodies = this.#bodies.splice(0)
     if (this.#owner.isProcessed()) this.#completed = this.#frames
-    const [flags, completed] = [this.#owner.flags(), this.#completed]
+    const [flags, completed] = [this.#owner.flags.current, this.#completed]
     this.#batches.push({ bodies, end: this.end, flags, completed, startsFile, settle })
   }
 
@@ -304,7 +308,7 @@ export class StorageLog {
   #nextWrite(): (() => Promise<void>) | undefined {
     const rebase = this.#rebase
     if (this.#isAbandoned) return undefined
-    const stale = this.#error === undefined ? undefined : this.#staleClaim()
+    const stale = this.#error === undefined ? undefined : this.#owner.flags.stale
     if (stale) return () => this.#revoke(stale)
     if (this.hasGap) return undefined
     if (rebase !== undefined) return () => this.#writeRebase(rebase)
@@ -321,11 +325,7 @@ export class StorageLog {
     this.#owner.beforeWrite()
     if (this.#bodies.length > 0 || this.#entries.writer.byteLength > 0) return true
     const lacksProof = this.#isProofWanted && this.completedFrames < this.#frames
-    if (lacksProof && this.#owner.isProcessed()) return true
-    const [flags, last] = [this.#owner.flags(), this.#written]
-    return (['isSolo', 'isComplete', 'areAccepted', 'isUnmatched'] as const).some(
-      (key) => flags[key] !== last?.[key],
-    )
+    return (lacksProof && this.#owner.isProcessed()) || this.#owner.flags.hasChanged
   }
 
   async #writeAll(first: () => Promise<void>): Promise<void> {
@@ -364,7 +364,7 @@ export class StorageLog {
 
   async #writeBatch(batch: Batch): Promise<void> {
     const generation = this.#generation
-    const flags = this.#flagsOf(batch)
+    const flags = this.#owner.flags.beginWrite(batch.flags, this.#error !== undefined)
     const isProcessed = batch.completed === batch.end.frames
     const markAt = (syncedBytes: number) => (at: number) =>
       bodyOf({ type: 'mark', ...batch.end, ...flags, isProcessed, at, syncedBytes })
@@ -376,7 +376,7 @@ export class StorageLog {
     else this.#file = await this.#folder.createLog(start, batch.bodies, markAt(0))
     const segment = this.#folder.segments.at(-1)
     if (segment) segment.bytes = this.#file.bytes
-    this.claimed = flags
+    this.#owner.flags.onStored(flags)
     await this.#folder.trustMarks()
     for (const body of batch.bodies) this.#entries.release(body)
     if (generation !== this.#generation) return
@@ -396,50 +396,34 @@ export class StorageLog {
     }
     await this.#closeFile()
     await this.#folder.reclaim()
-    if (this.setsAside) await this.#folder.setAside()
-    const flags = this.#flagsOf(rebase)
+    if (this.#keepsFiles) await this.#folder.setAside()
+    const flags = this.#owner.flags.beginWrite(rebase.flags, this.#error !== undefined)
     const isProcessed = rebase.completed === rebase.end.frames
     const options = { mark: () => ({ ...rebase.end, ...flags, isProcessed }), onProgress }
     await this.#folder.addSnapshot(this.#folder.reserveNo(), (path) =>
       writeSnapshotFile(place, path, blocksOf(place, rebase.image), options),
     )
-    this.claimed = flags
+    this.#owner.flags.onStored(flags)
     await this.#folder.trustMarks()
     // Files that remain are removed with the next snapshot.
     await this.#folder.prune(0).catch(() => {})
     await this.#folder.removeNote()
-    this.setsAside = false
+    this.#keepsFiles = false
     if (rebase !== this.#rebase) return
     this.#rebase = undefined
     this.#onWritten(rebase, flags)
   }
 
-  #staleClaim(): Claim | undefined {
-    const flags = this.#owner.flags()
-    return (['isSolo', 'isComplete'] as const).find((key) => this.claimed[key] && !flags[key])
-  }
-
   /** Lets the member serve and pair although the log cannot be written. */
-  async #revoke(claim: Claim): Promise<void> {
-    await this.#folder.revoke(claim)
-    this.claimed = { ...this.claimed, [claim]: false }
-  }
-
-  /**
-   * A claim must hold both for the entries before it and now. A write that is likely to fail makes no
-   * claim to be solo, which would keep the peer from pairing until another write succeeds.
-   */
-  #flagsOf({ flags }: Pick<Batch, 'flags'>): LogFlags {
-    const now = this.#owner.flags()
-    const isSolo = flags.isSolo && now.isSolo && (this.#error === undefined || this.claimed.isSolo)
-    if (isSolo) this.claimed = { ...this.claimed, isSolo }
-    return { ...flags, isSolo, isComplete: flags.isComplete && now.isComplete }
+  async #revoke(flag: RevocableFlag): Promise<void> {
+    await this.#folder.revoke(flag)
+    this.#owner.flags.onRevoked(flag)
   }
 
   #onWritten({ end, completed }: Batch | Rebase, flags: LogFlags): void {
     this.completedFrames = completed
     this.durable = end
-    this.#written = flags
+    this.#owner.flags.onWritten(flags)
     this.writes += 1
     this.hasWritten = true
     this.#error = undefined

@@ -12,7 +12,7 @@ import { sealSnapshot } from '../server/replica/state-store.js'
 import { epochOf, instant } from '../util/branded.js'
 import type { JournalBegin } from '../wire/journal.js'
 import { codeKey, quote, type Settings, versionKeys } from '../wire/settings.js'
-import type { InputEntry, RenumberEntry, SentMark, StorageEntry } from '../wire/storage-entries.js'
+import type { InputEntry, SentMark, StorageEntry } from '../wire/storage-entries.js'
 import { partBytes } from './log-file.js'
 import { type ResultDifference, ResultVerifier } from './logged-results.js'
 import type { StateImage } from './snapshot-file.js'
@@ -115,7 +115,7 @@ export class LogPlayer<State> {
       case 'sent':
         return entry.epoch >= this.#replica.epoch ? this.#markSent(entry.marks) : undefined
       case 'renumber':
-        return renumber(this.#replica, entry)
+        return this.#replica.renumber(entry)
       case 'head':
         return this.#beginFile(entry.settings)
       case 'pages':
@@ -243,23 +243,6 @@ export class LogPlayer<State> {
     this.isAltered = true
     this.mismatch ??= `output ${number} of channel ${quote(channel)} differs from the one that was delivered`
   }
-}
-
-export function renumber<State>(replica: Replica<State>, entry: RenumberEntry): void {
-  const { kind, id, channels } = entry
-  replica.ledger.store()
-  if (kind === 'history') replica.switchHistory(id)
-  else if (kind === 'series') replica.renumberOutputs(id)
-  else {
-    const entries = channels.map(({ name, sent }) => ({
-      name,
-      produced: sent,
-      sent,
-      firstOfEpoch: 1,
-    }))
-    replica.adoptOutputNumbers(entries, id)
-  }
-  replica.ledger.store()
 }
 
 function versionError(problem: string): PairError {

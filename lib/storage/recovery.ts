@@ -16,8 +16,8 @@ import type { Replica } from '../server/replica/replica.js'
 import { blockHeaderBytes } from '../wire/journal.js'
 import type { LogFlags } from '../wire/storage-entries.js'
 import { CompletedFrames, findCompletedFrames } from './completed-frames.js'
+import { noFlags } from './flags.js'
 import { type StorageFolder, sizeOf } from './folder.js'
-import { noFlags } from './log.js'
 import type { ResultDifference } from './logged-results.js'
 import type { LogPlayer } from './player.js'
 import { damageError, type FileBlock } from './read-blocks.js'
@@ -37,7 +37,7 @@ interface RecoveryOptions {
 const continuedCodes: readonly string[] = ['ERR_HOTPAIR_SUSPECT', 'ERR_HOTPAIR_RESULTS_DIFFER']
 
 export class Recovery<State> {
-  /** The claims of the last mark that was read, as far as they still hold. */
+  /** The flags of the last mark that was read, as far as they still hold. */
   flags: LogFlags = noFlags
   /** Part of the log was given up. */
   isSalvaged = false

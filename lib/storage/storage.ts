@@ -2,34 +2,38 @@
  * Keeps a member's replica on its disk (docs/PROTOCOL.md#26). The primary logs each frame when it
  * numbers it, and a follower when it arrives. Both log the epochs and deliveries in between.
  *
- * This class decides what the log may claim, and tells the data path what is durable. The log stays
- * untouched until the member becomes primary or follows one.
+ * `Storage` tells the roles what is durable, and keeps the log whole when the disk fails or its files
+ * are lost. The log stays untouched until the member becomes primary or follows one.
  */
 
 import { PairError, reasonOf } from '../api/errors.js'
 import type { ProblemMessages } from '../api/problems.js'
 import type { StorageStatus } from '../api/status.js'
-import type { StoredState } from '../core/state.js'
 import type { Timer } from '../ports/clock.js'
 import type { ServerEvents, ServerOptions } from '../ports/server.js'
-import type { StorageOptions } from '../ports/storage.js'
+import type { StorageOptions, StoragePlace } from '../ports/storage.js'
 import type { LoggedFrame } from '../server/replica/frame-log.js'
 import { type FrameLine, findLostFrames, type HeldFrames } from '../server/replica/lost-frames.js'
 import type { Replica } from '../server/replica/replica.js'
 import type { SoloLog } from '../server/replica/solo-log.js'
+import type { StorageOwner, StoragePort } from '../server/server.js'
+import type { IncomingLog, TransferMethod } from '../server/transfer/method.js'
 import type { ProgramMatch } from '../server/version-comparison.js'
 import { epochOf, millis } from '../util/branded.js'
-import { maxU48 } from '../wire/packet.js'
 import { codeKey } from '../wire/settings.js'
-import type { LogFlags, LogPosition, RenumberEntry, SentMark } from '../wire/storage-entries.js'
+import type { LogPosition, RenumberEntry, SentMark } from '../wire/storage-entries.js'
+import type { PositionMessage } from '../wire/storage-messages.js'
 import { Compaction } from './compaction.js'
+import { Flags } from './flags.js'
 import { StorageFolder } from './folder.js'
 import type { CheckScope } from './folder-watch.js'
 import { StorageLog } from './log.js'
+import { LogReceiver, LogSender, logStartFor } from './log-transfer.js'
 import { type FrameEffects, ResultRecorder } from './logged-results.js'
-import { captureImage, LogPlayer } from './player.js'
-import { Recovery } from './recovery.js'
+import { captureImage, type LogPlayer } from './player.js'
+import type { Recovery } from './recovery.js'
 import type { StateImage } from './snapshot-file.js'
+import { Startup } from './startup.js'
 
 /** With `sync: 'interval'`, the longest that an entry waits for its write to begin. */
 const intervalMs = millis(100)
@@ -41,76 +45,37 @@ const maxGapTicks = 600
 /** Between two checks that the files are still there. */
 const checkEveryMs = millis(500)
 
-/** The former code can still recover after these. */
-const otherCodeErrors = ['ERR_HOTPAIR_RESULTS_DIFFER', 'ERR_HOTPAIR_STORAGE_VERSION']
-
-interface StorageContext<State> {
-  readonly options: ServerOptions<State>
-  readonly events: ServerEvents
-  readonly replica: Replica<State>
-  readonly soloLog: SoloLog
-}
-
-interface StorageOwner {
-  /** The frames that are logged but not processed. */
-  backlog(): Iterable<LoggedFrame>
-  /** The last frame whose results have matched the primary's. Infinite if none was compared. */
-  matched(): number
-  /** Processes the frames that were in the backlog when the server closed. */
-  finishBacklog(): void
-  /** More is durable, or the disk has failed. */
-  changed(): void
-}
-
-/** A recovery that cannot continue. */
-interface Blocked {
-  readonly stored: StoredState
-  readonly error: PairError
-  /** The last mark of the files, if they have one. */
-  readonly mark: (LogPosition & LogFlags) | undefined
-  readonly proceed: () => void
-}
-
-export class Storage<State> {
-  readonly isAlways: boolean
+export class Storage<State> implements StoragePort {
+  readonly isPersistent = true
   readonly folder: StorageFolder
   readonly log: StorageLog
-  /** The log ended with a clean close, and nothing has been sent since. */
-  wasClosed = false
   readonly #options: StorageOptions
   readonly #server: ServerOptions<State>
   readonly #events: ServerEvents
   readonly #replica: Replica<State>
   readonly #soloLog: SoloLog
-  readonly #owner: StorageOwner
+  readonly #owner: StorageOwner<State>
+  readonly #flags: Flags
+  readonly #startup: Startup<State>
   readonly #compaction: Compaction
   readonly #results = new ResultRecorder((bytes) => this.log.append({ type: 'part', bytes }))
+  readonly #isAlways: boolean
   /**
    * A frame counts as durable only once the disk proves that it has completed, so that no recovery
    * can skip a frame that was accepted. That takes a second write.
    */
   readonly #awaitsProof: boolean
-  #recovery: Recovery<State> | undefined
-  #hasRecovered = false
-  #blocked: Blocked | undefined
   #loss: StorageStatus['loss']
   /** The log does not reproduce the replica, or the replica may differ from the peer's. */
   #isAltered = false
-  /** The replica has everything that this member has accepted or sent in its history. */
-  #isComplete = false
-  #isSolo = false
+  /** The frames come from a primary that runs another program. */
   #isMixed = false
-  /** See `LogFlags.isUnmatched`. */
-  #isUnmatched = false
   /** The frames that had matched, according to the recovered log. */
   #recoveredMatches = 0
-  /** The pair has accepted every frame in the log, or any successor of its primary must have it. */
-  #isInSync = false
-  #isClosing = false
-  /** The member has only recovered, and has neither been primary nor followed one. */
-  #isDormant = false
   /** The newest snapshot has at least this many frames. */
   #snapshotFrames = 0
+  /** The last epoch that the core knows to be on the disk. */
+  #storedEpoch = 0
   /** Per channel, the last delivery that the log has. */
   #loggedSent: number[] = []
   /** The effects of the last recovered frames, which the log lacks. */
@@ -118,50 +83,53 @@ export class Storage<State> {
   /** Set while the log is being written. */
   #timer: Timer | undefined
   #checkTimer: Timer | undefined
-  #isReopening = false
-  /** The last result of `#findNewerFiles`. */
-  #newerBytes: number | undefined
   #gap = { ticks: 0, waitTicks: minGapTicks, isProbing: false }
 
-  constructor(context: StorageContext<State>, options: StorageOptions, owner: StorageOwner) {
+  constructor(options: StorageOptions, owner: StorageOwner<State>) {
+    const { replica } = owner
+    const { clock } = owner.options
     this.#options = options
-    this.#server = context.options
-    this.#events = context.events
-    this.#replica = context.replica
-    this.#soloLog = context.soloLog
+    this.#server = owner.options
+    this.#events = owner.events
+    this.#replica = replica
+    this.#soloLog = owner.soloLog
     this.#owner = owner
-    context.replica.isOriginProtected = true
-    context.replica.checkSuccessor = (next) => this.#refuseOlderState(next)
-    if (codeKey in options.head.settings) {
-      context.replica.onEffects = (position, effects) => {
-        if (this.#recovery === undefined && !this.#isAltered) this.#results.add(position, effects)
-      }
-    }
-    this.isAlways = options.sync === 'always'
-    this.#awaitsProof = this.isAlways && options.onSuspect === 'skip'
-    this.folder = new StorageFolder(options, (change) => this.#onFilesLost(change))
-    this.log = new StorageLog(this.folder, options, context.options.clock, {
-      flags: () => ({
-        isSolo: this.#isSolo,
-        isComplete: this.#isComplete && (this.isAlways || this.#isClosing),
-        isClosed: this.#isClosing && (!this.#isDormant || this.wasClosed),
-        areAccepted: this.#areAccepted,
-        isUnmatched: this.#isUnmatched,
-      }),
+    this.#isAlways = options.sync === 'always'
+    this.#awaitsProof = this.#isAlways && options.onSuspect === 'skip'
+    const flags = new Flags(options.sync, () => this.#committedFrames === this.log.frames)
+    const folder = new StorageFolder(options, (change) => this.#onFilesLost(change))
+    const log = new StorageLog(folder, options, clock, {
+      flags,
       isProcessed: () => this.#isInStep,
       beforeWrite: () => this.#logDeliveries(),
       beforeSeal: () => this.#results.flush(),
-      changed: () => this.#isClosing || owner.changed(),
+      changed: () => this.#onChange(),
     })
-    this.#compaction = new Compaction(
-      this.folder,
-      this.log,
-      { ...options, clock: context.options.clock },
-      () => this.#capture(),
-    )
+    this.#flags = flags
+    this.folder = folder
+    this.log = log
+    this.#compaction = new Compaction(folder, log, { ...options, clock }, () => this.#capture())
+    this.#startup = new Startup({
+      ...{ context: owner, options, folder, log, flags },
+      isLogging: () => this.#timer !== undefined,
+      matchedFrames: () => this.#matchedFrames,
+      onRecovered: (recovery, player) => this.#onRecovered(recovery, player),
+      watchFiles: () => this.#watchFiles(),
+    })
+    replica.isOriginProtected = true
+    replica.checkSuccessor = (next) => this.#refuseOlderState(next)
+    if (!(codeKey in options.head.settings)) return
+    replica.onEffects = (position, effects) => {
+      if (!this.#startup.isRecovering && !this.#isAltered) this.#results.add(position, effects)
+    }
   }
 
-  /** Checks the folder's files. Rejects if they are foreign, too new or unreadable. */
+  // Start-up
+
+  get place(): StoragePlace {
+    return this.#options
+  }
+
   async open(): Promise<void> {
     await this.folder.open()
     // The previous process may have died before it synced a name that this one will rely on.
@@ -169,169 +137,39 @@ export class Storage<State> {
     await this.folder.removeLeftovers().catch(() => {})
   }
 
-  // Recovery
-
-  /** Applies the effect `recover`. The caller has processed the backlog. */
   recover(isSalvaging: boolean): void {
-    if (this.#newerBytes !== undefined && this.#isIdle) return void this.#recoverAgain()
-    const blocked = this.#blocked
-    if (blocked && !isSalvaging) return this.#events.recovered(blocked.stored)
-    this.#blocked = undefined
-    if (blocked) return blocked.proceed()
-    if (this.#hasRecovered || this.folder.isEmpty) return this.#reportState()
-    this.#startRecovery()
-  }
-
-  /** If the new files cannot be opened, the member keeps the state that it has. */
-  async #recoverAgain(): Promise<void> {
-    this.#newerBytes = undefined
-    this.#isReopening = true
-    const isOpen = await this.folder.reopen().then(
-      () => true,
-      () => false,
-    )
-    this.#server.clock.defer(() => {
-      this.#isReopening = false
-      if (this.#isClosing) return
-      if (!isOpen) return this.#reportState()
-      this.#hasRecovered = false
-      this.log.reset()
-      // A snapshot omits the pages that are zero.
-      new Uint8Array(this.#server.region?.buffer ?? new ArrayBuffer(0)).fill(0)
-      this.#startRecovery()
-    })
-  }
-
-  #startRecovery(): void {
-    const { clock } = this.#server
-    const { onSuspect = 'retry' } = this.#options
-    const player = this.createPlayer()
-    const recovery = new Recovery(this.folder, this.#replica, player, {
-      clock,
-      onSuspect,
-      onBlocked: (error, isSalvageable) => this.#block(error, isSalvageable),
-    })
-    this.#recovery = recovery
-    void recovery.run().then((isDone) => {
-      if (isDone) clock.defer(() => this.#onRecovered(recovery, player))
-    })
-  }
-
-  createPlayer(onFrame?: (frame: LoggedFrame) => void): LogPlayer<State> {
-    const parts = { settings: this.#options.head.settings, region: this.#server.region?.buffer }
-    return new LogPlayer(this.#replica, { ...parts, ...(onFrame && { onFrame }) })
+    this.#startup.recover(isSalvaging)
   }
 
   #onRecovered(recovery: Recovery<State>, player: LogPlayer<State>): void {
-    if (recovery !== this.#recovery) return
-    const replica = this.#replica
-    const { isSolo, isComplete, isClosed, areAccepted } = this.folder.validClaims(recovery.flags)
-    this.#recovery = undefined
     this.#isAltered = player.isAltered || recovery.isSalvaged
-    this.#isSolo = isSolo
-    this.#isComplete = isComplete
-    this.wasClosed = isClosed
-    this.#isDormant = true
-    const proven = this.folder.provenClaims
-    this.log.claimed = {
-      isSolo: isSolo || proven?.isSolo === true,
-      isComplete: isComplete || proven?.isComplete === true,
-      isClosed,
-    }
-    this.log.setsAside = recovery.isSalvaged || player.mismatch !== undefined
-    this.log.resume({ epoch: replica.epoch, frameEpoch: player.frameEpoch, frames: replica.frames })
     this.#forgetDeliveries()
     if (!this.#isAltered) this.#unloggedResults = player.results.unverified
-    replica.ledger.store()
-    this.#snapshotFrames = replica.frames - recovery.progress.frames
-    this.#isInSync = areAccepted === true
-    this.#isUnmatched = recovery.flags.isUnmatched === true
+    this.#snapshotFrames = this.#replica.frames - recovery.progress.frames
     this.#recoveredMatches = player.results.matchedFrames
-    if (player.mismatch !== undefined) {
-      const text = `the replay of ${this.#options.folder} gave other results: ${player.mismatch}. Was the application changed without a new appVersion?`
-      this.#events.fault(new PairError('ERR_HOTPAIR_DIVERGED', text))
-    }
-    this.#reportState()
   }
 
-  #reportState(): void {
-    const { current, epoch } = this.#replica
-    const frames = this.#isUnmatched ? this.#matchedFrames : this.#replica.frames
-    this.#hasRecovered = true
-    this.#watchFiles()
-    if (current === undefined) return this.#events.recovered({ kind: 'empty' })
-    const claims = {
-      isSolo: this.#isSolo,
-      isComplete: this.#isComplete,
-      ...(this.#isSolo || this.#areAccepted ? { areAccepted: true as const } : {}),
-      ...(this.wasClosed && { isClosed: true as const }),
-      ...(this.#isDormant && this.folder.isRestored && { isRestored: true as const }),
-    }
-    const { history } = this.#replica
-    this.#events.recovered({ kind: 'recovered', history, epoch, frames, ...claims })
-  }
-
-  /** Only these may count against the disk of the primary, which may have answered later ones. */
-  get #matchedFrames(): number {
-    const matched = this.#owner.matched()
-    return Number.isFinite(matched) ? this.#replica.formerFrames + matched : this.#recoveredMatches
-  }
-
-  #logMatchedFrames(): void {
-    if (this.#isUnmatched) this.#results.endMatches(this.#matchedFrames)
-  }
-
-  /** Resolves when the operator salvages the log, or when the recovery is cancelled. */
-  async #block(error: PairError, isSalvageable: boolean): Promise<void> {
-    const recovery = this.#recovery
-    const found = await this.folder.lastMark().catch(() => undefined)
-    const mark = found && { ...found, ...this.folder.validClaims(found) }
-    const { epoch = 0, isComplete = false } = mark ?? {}
-    const frames = mark?.isUnmatched ? 0 : (mark?.frames ?? maxU48)
-    // A peer with other code may have the frames that this member answered alone, but other results.
-    const isIrreplaceable = mark?.isSolo && otherCodeErrors.includes(error.code)
-    const frameEpoch = mark === undefined || isIrreplaceable ? maxU48 : mark.frameEpoch
-    const end = { epoch: epochOf(epoch), frameEpoch: epochOf(frameEpoch), frames, isComplete }
-    const stored = { kind: 'unusable', ...end, isSalvageable } as const
-    await new Promise<void>((proceed) => {
-      this.#server.clock.defer(() => {
-        if (recovery !== this.#recovery) return proceed()
-        this.#blocked = { stored, error, mark, proceed }
-        this.log.claimed = mark ?? { isSolo: true, isComplete: true, isClosed: false }
-        this.log.setsAside = error.code === 'ERR_HOTPAIR_STORAGE_DAMAGED'
-        this.#events.fault(error)
-        this.#events.recovered(stored)
-      })
-    })
-  }
-
-  #cancelRecovery(): void {
-    this.#hasRecovered = true
-    this.#recovery?.cancel()
-    this.#recovery = undefined
-    this.#blocked?.proceed()
-    this.#blocked = undefined
-  }
-
-  /** The pair continues from the recovered state, but under a new history. */
-  reportLoss(): void {
+  resume(hasLoss: boolean): boolean {
     const { history, frameNo } = this.#replica
-    this.#loss = { at: this.#server.clock.wall(), formerHistory: history, frameNo }
-    const text =
-      `the pair continues from frame ${frameNo} of history ${history} under a new history, ` +
-      'because inputs that were accepted after that frame may be lost'
-    this.#events.fault(new PairError('ERR_HOTPAIR_STORAGE_LOSS', text))
+    if (hasLoss) {
+      this.#loss = { at: this.#server.clock.wall(), formerHistory: history, frameNo }
+      const text =
+        `the pair continues from frame ${frameNo} of history ${history} under a new history, ` +
+        'because inputs that were accepted after that frame may be lost'
+      this.#events.fault(new PairError('ERR_HOTPAIR_STORAGE_LOSS', text))
+    }
+    return this.#flags.ofReplica.isClosed
   }
 
-  // The frames that a transfer would replace
+  // State transfers
 
-  /** Undefined if the member holds nothing, or cannot tell where its files end. */
   get held(): HeldFrames | undefined {
     const { current, epochHistory } = this.#replica
     const { epochs } = epochHistory
     const own = { member: this.#options.head.member, history: current && this.#replica.history }
-    if (this.#blocked?.mark) {
-      const { frameEpoch: epoch, frames, isSolo, areAccepted = false } = this.#blocked.mark
+    const mark = this.#startup.blocked?.mark
+    if (mark) {
+      const { frameEpoch: epoch, frames, isSolo, areAccepted = false } = mark
       const unread = epoch > this.#replica.epoch ? [{ epoch, at: epochHistory.frames }] : []
       const end = { epochs: [...epochs, ...unread], frames, isUnread: true }
       return { ...own, ...end, areAccepted: isSolo || areAccepted }
@@ -339,12 +177,8 @@ export class Storage<State> {
     if (current === undefined) return undefined
     const committed = this.#committedFrames
     const frames = committed ?? Math.max(epochHistory.frames, this.log.frames)
-    const areAccepted = committed !== undefined || this.#isSolo || this.#isInSync
-    return { ...own, epochs, frames, areAccepted }
-  }
-
-  get #areAccepted(): boolean {
-    return this.#isInSync || this.#committedFrames === this.log.frames
+    const { isSolo, areAccepted = false } = this.#flags.current
+    return { ...own, epochs, frames, areAccepted: committed !== undefined || isSolo || areAccepted }
   }
 
   /** Known only to a former primary that has not restarted since. */
@@ -355,7 +189,7 @@ export class Storage<State> {
 
   #refuseOlderState(next: FrameLine): void {
     const { held } = this
-    const isOwnSnapshot = this.#recovery !== undefined && this.#blocked === undefined
+    const isOwnSnapshot = this.#startup.isRecovering && !this.#startup.blocked
     const lost = held && !isOwnSnapshot ? findLostFrames(held, next) : undefined
     if (!lost?.needsOperator) return
     const { folder, head } = this.#options
@@ -366,104 +200,142 @@ export class Storage<State> {
     throw new PairError('ERR_HOTPAIR_STORAGE_NEWER', text)
   }
 
+  get isResuming(): boolean {
+    const { hasWritten, failure } = this.log
+    const { isComplete, isSolo } = this.#flags.stored
+    return !hasWritten && (isComplete || (isSolo && failure === undefined))
+  }
+
+  get continuableFrames(): number | undefined {
+    const isUsable = !this.#startup.isRecovering && this.#replica.current !== undefined
+    const isExact = !this.#isAltered && !this.#isMixed && !this.log.hasGap
+    return isUsable && isExact ? this.log.frames : undefined
+  }
+
+  sendLog(follower: PositionMessage): TransferMethod | undefined {
+    const start = logStartFor(this, this.#replica, follower)
+    const repeatDeliveries = () => {
+      this.#loggedSent = []
+    }
+    const { folder, log } = this
+    return start && new LogSender({ folder, log, repeatDeliveries }, this.#server.clock, start)
+  }
+
+  /** The primary has every frame of this member. */
+  receiveLog(): IncomingLog {
+    const receiver = new LogReceiver(this, this.#replica, this.#server.region?.buffer)
+    this.#flags.beginCatchUp()
+    this.#soloLog.markReplicated()
+    this.#logRecoveredResults()
+    this.setSolo(false)
+    return receiver
+  }
+
+  replaceLog(): void {
+    this.#rebase()
+  }
+
+  onInstalled(snapshot: Uint8Array | undefined, match: ProgramMatch, hasOrphans: boolean): void {
+    this.#startup.cancel()
+    this.#flags.beginEpoch(false, match)
+    this.#isMixed = match !== 'equal'
+    if (hasOrphans) this.log.keepFiles(true)
+    this.#rebase(snapshot)
+    this.#activate()
+  }
+
+  // What the roles may rely on
+
+  get durableFrameNo(): number {
+    if (!this.#isAlways) return Number.POSITIVE_INFINITY
+    const frames = this.#awaitsProof ? this.log.completedFrames : this.log.durable.frames
+    return Math.max(0, frames - this.#replica.formerFrames)
+  }
+
+  /**
+   * With `'interval'`, a member waits only for its first write and for the snapshot of a replaced
+   * state. It does without these if the disk fails, once that no longer says that it has everything.
+   */
+  get mayCommit(): boolean {
+    const { hasWritten, durable, epoch } = this.log
+    if (this.#isAlways) return hasWritten && durable.epoch === epoch
+    return hasWritten || (this.log.failure !== undefined && !this.#flags.stored.isComplete)
+  }
+
+  get isSoloOnDisk(): boolean {
+    return this.#flags.stored.isSolo
+  }
+
+  get isCongested(): boolean {
+    return this.#isAlways && this.log.queuedBytes > this.#options.maxQueuedBytes / 4
+  }
+
+  get isBlocked(): boolean {
+    return this.#isAlways && this.log.failure !== undefined
+  }
+
+  #onChange(): void {
+    if (this.#flags.isClosing) return
+    this.#owner.changed()
+    const { hasWritten, durable } = this.log
+    if (!hasWritten || durable.epoch === this.#storedEpoch) return
+    this.#storedEpoch = durable.epoch
+    this.#events.stored(epochOf(durable.epoch))
+  }
+
   // Logging
 
   append(frame: LoggedFrame): void {
     this.log.appendFrame(frame, this.#replica.formerFrames + frame.frameNo, this.#isMixed)
   }
 
-  /** Call after a batch of frames. */
   flush(): void {
-    if (!this.isAlways || this.#timer === undefined) return
+    if (!this.#isAlways || this.#timer === undefined) return
     this.log.flush()
     if (this.#awaitsProof) this.#server.clock.defer(() => this.log.flushProof())
   }
 
-  /** Call before the change. */
+  beginEpoch(as: 'solo' | 'paired' | 'follower', match: ProgramMatch = 'equal'): void {
+    this.#flags.beginEpoch(as === 'solo', match)
+    this.#isMixed = match !== 'equal'
+    this.#logRecoveredResults()
+    if (this.#isInStep) this.log.beginEpoch(this.#replica.epoch)
+    else this.#rebase()
+    this.#activate()
+    this.log.flush()
+  }
+
+  setSolo(isSolo: boolean): void {
+    this.#flags.setSolo(isSolo)
+    this.#activate()
+    this.log.flush()
+  }
+
+  mark(condition: 'in-sync' | 'differing' | 'altered'): void {
+    if (condition === 'altered') this.#isAltered = true
+    else this.#flags.setMatched(condition === 'in-sync')
+    if (condition === 'differing') this.#logMatchedFrames()
+  }
+
   logRenumbering(entry: RenumberEntry): void {
     if (this.#isInStep) this.#logDeliveries()
     if (this.#isInStep) this.log.append(entry)
     this.#loggedSent = []
   }
 
-  /** A replay would not lead to the replica's state, so the next epoch begins with a snapshot. */
-  markAltered(): void {
-    this.#isAltered = true
+  /** Only these may count against the disk of the primary, which may have answered later ones. */
+  get #matchedFrames(): number {
+    const matched = this.#owner.matched()
+    return Number.isFinite(matched) ? this.#replica.formerFrames + matched : this.#recoveredMatches
   }
 
-  /** The replica has results that the primary does not give. */
-  markDiffering(): void {
-    this.#isUnmatched = true
-    this.#isInSync = false
-    this.#logMatchedFrames()
-  }
-
-  /** Writes a snapshot now, because the log cannot record a change of the replica's limits. */
-  replaceLog(): void {
-    this.#rebase()
-  }
-
-  /** The replica has begun an epoch. `match` describes the program of the primary it follows. */
-  beginEpoch(as: 'solo' | 'paired' | 'follower', match: ProgramMatch = 'equal'): void {
-    this.#isDormant = false
-    this.#isSolo = as === 'solo'
-    this.#isInSync = false
-    this.#isComplete = match !== 'mixed'
-    this.#isMixed = match !== 'equal'
-    this.#isUnmatched = match === 'compared'
-    this.wasClosed = false
-    this.#logRecoveredResults()
-    if (this.#isInStep) this.logEpoch()
-    else this.#rebase()
-    this.#activate()
-    this.log.flush()
-  }
-
-  logEpoch(): void {
-    const { epoch } = this.#replica
-    if (epoch !== this.log.epoch) this.log.append({ type: 'epoch', epoch })
-  }
-
-  /** The replica was replaced by a transfer. `snapshot` is given if it can be stored as it is. */
-  onInstalled(snapshot: Uint8Array | undefined, match: ProgramMatch, hasOrphans: boolean): void {
-    this.#cancelRecovery()
-    this.#isDormant = false
-    this.#isSolo = false
-    this.#isInSync = false
-    this.#isComplete = match !== 'mixed'
-    this.#isMixed = match !== 'equal'
-    this.#isUnmatched = match === 'compared'
-    this.wasClosed = false
-    this.log.setsAside ||= hasOrphans
-    this.#rebase(snapshot)
-    this.#activate()
-  }
-
-  /** The primary has every frame of this member, and continues them with its log. */
-  beginCatchUp(): void {
-    this.#isDormant = false
-    this.#isInSync = false
-    this.#soloLog.markReplicated()
-    this.#logRecoveredResults()
-    this.setSolo(false)
+  #logMatchedFrames(): void {
+    if (this.#flags.current.isUnmatched) this.#results.endMatches(this.#matchedFrames)
   }
 
   #logRecoveredResults(): void {
     for (const { position, effects } of this.#unloggedResults) this.#results.add(position, effects)
     this.#unloggedResults = []
-  }
-
-  /** The member has become the standby. */
-  markInSync(): void {
-    this.#isInSync = true
-    this.#isUnmatched = false
-  }
-
-  /** Whether this member may start alone after a stop. Only a solo primary may set it. */
-  setSolo(isSolo: boolean): void {
-    this.#isSolo = isSolo
-    this.#activate()
-    this.log.flush()
   }
 
   get #isInStep(): boolean {
@@ -514,14 +386,11 @@ export class Storage<State> {
     }
   }
 
-  /** Makes the next write name the last delivery of every channel. */
-  repeatDeliveries(): void {
-    this.#loggedSent = []
-  }
-
   #forgetDeliveries(): void {
     this.#loggedSent = Array.from(this.#replica.ledger.channels, ({ sent }) => sent)
   }
+
+  // Lost files and failed writes
 
   #activate(): void {
     this.#watchFiles()
@@ -530,49 +399,22 @@ export class Storage<State> {
       this.#activate()
       this.#results.flush()
       this.log.tick()
-      if (this.#isClosing) return
+      if (this.#flags.isClosing) return
       if (this.log.hasGap) this.#tryToCloseGap()
       else this.#compaction.check()
     })
   }
 
   #watchFiles(): void {
-    if (this.#isClosing) return
+    if (this.#flags.isClosing) return
     this.#checkTimer ??= this.#server.clock.setTimer(checkEveryMs, () => {
       void this.#checkFiles('some')
-        .then(() => this.#readNewerFiles())
+        .then(() => this.#startup.readNewerFiles())
         .then(() => {
           this.#checkTimer = undefined
           this.#watchFiles()
         })
     })
-  }
-
-  /** Nothing is being recovered, and nothing has been logged since the member started. */
-  get #isIdle(): boolean {
-    return this.#timer === undefined && this.#recovery === undefined && !this.#isReopening
-  }
-
-  /** Starts the recovery over if a newer state has appeared, and has stopped growing. */
-  async #readNewerFiles(): Promise<void> {
-    const before = this.#newerBytes
-    this.#newerBytes = await this.#findNewerFiles()
-    if (this.#newerBytes === undefined || this.#newerBytes !== before) return
-    this.#server.clock.defer(() => {
-      if (this.#isIdle && !this.#isClosing) this.#events.diskChanged()
-    })
-  }
-
-  /** The size of the files that someone has put into the folder, if their state is the newer. */
-  async #findNewerFiles(): Promise<number | undefined> {
-    if (!this.#isIdle || !this.folder.hasLoss) return undefined
-    const found = new StorageFolder(this.#options)
-    const mark = await found
-      .open()
-      .then(() => found.lastMark())
-      .catch(() => undefined)
-    const { epoch, frames } = this.#replica
-    return mark && (mark.epoch - epoch || mark.frames - frames) > 0 ? found.bytes : undefined
   }
 
   /** An error is no loss. The writes report a failing disk. */
@@ -589,7 +431,7 @@ export class Storage<State> {
     void this.#compaction.cancel()
     this.log.openGap(change)
     this.#gap.ticks = this.#gap.waitTicks
-    const remedy = this.#isIdle
+    const remedy = this.#startup.isIdle
       ? 'this member reads a newer state from there, and otherwise writes its own when it continues or closes'
       : 'this member writes it again from memory'
     const text = `the storage folder ${this.#options.folder} has lost the state: ${change}; ${remedy}`
@@ -607,7 +449,7 @@ export class Storage<State> {
       this.#server.clock.defer(() => {
         const hasRoom = failure === undefined
         if (!hasRoom && this.log.hasGap) this.log.openGap(failure)
-        if (hasRoom && this.log.hasGap && !this.#isClosing) {
+        if (hasRoom && this.log.hasGap && !this.#flags.isClosing) {
           this.#tryRebase(() => this.#capture(), this.log.end)
         }
         const isInVain = hasRoom && this.log.hasGap
@@ -618,48 +460,6 @@ export class Storage<State> {
       () => done(),
       (error: unknown) => done(reasonOf(error)),
     )
-  }
-
-  // What the data path may rely on
-
-  /** The last frame that may be accepted or acknowledged. */
-  get durableFrameNo(): number {
-    if (!this.isAlways) return Number.POSITIVE_INFINITY
-    const frames = this.#awaitsProof ? this.log.completedFrames : this.log.durable.frames
-    return Math.max(0, frames - this.#replica.formerFrames)
-  }
-
-  /**
-   * Whether this member may accept and send. With `'interval'`, it waits only for its first write
-   * and for the snapshot of a replaced state. It does without these if the disk fails, once the
-   * disk no longer claims to have everything.
-   */
-  get mayCommit(): boolean {
-    const { hasWritten, durable, epoch, claimed } = this.log
-    if (this.isAlways) return hasWritten && durable.epoch === epoch
-    return hasWritten || (this.log.failure !== undefined && !claimed.isComplete)
-  }
-
-  /** Whether the members may pair without making a claim of this disk false. */
-  get mayPair(): boolean {
-    return this.mayCommit && !this.log.claimed.isSolo
-  }
-
-  /** The recovered state continues in an epoch that a crash could erase and then reuse. */
-  get isResuming(): boolean {
-    const { hasWritten, claimed, failure } = this.log
-    return !hasWritten && (claimed.isComplete || (claimed.isSolo && failure === undefined))
-  }
-
-  /** Whether inputs must wait for the disk. */
-  get isCongested(): boolean {
-    return this.isAlways && this.log.queuedBytes > this.#options.maxQueuedBytes / 4
-  }
-
-  /** Whether a primary's log may continue this member's state. */
-  get isContinuable(): boolean {
-    const isUsable = this.#recovery === undefined && this.#replica.current !== undefined
-    return isUsable && !this.#isAltered && !this.#isMixed && !this.log.hasGap
   }
 
   // Status and shutdown
@@ -678,21 +478,21 @@ export class Storage<State> {
       diskBytes: this.folder.bytes,
       compactions: this.#compaction.count,
       tornBytes: this.folder.tornBytes,
-      recovery: this.#blocked ? undefined : this.#recovery?.progress,
+      recovery: this.#startup.progress,
       loss: this.#loss,
     }
   }
 
   get #state(): StorageStatus['state'] {
-    if (this.#blocked) return 'unusable'
-    if (!this.#hasRecovered && !this.folder.isEmpty) return 'recovering'
+    if (this.#startup.blocked) return 'unusable'
+    if (!this.#startup.hasRecovered && !this.folder.isEmpty) return 'recovering'
     if (this.#replica.current === undefined) return 'empty'
     return this.log.failure === undefined ? 'ok' : 'failing'
   }
 
   get problems(): ProblemMessages {
     const { failure } = this.log
-    const isBlocking = this.isAlways || !this.mayCommit
+    const isBlocking = this.#isAlways || !this.mayCommit
     const effect = isBlocking
       ? '; as primary this member accepts no input, and hands over if its standby is healthy; repair the disk'
       : ''
@@ -700,30 +500,25 @@ export class Storage<State> {
     const compaction = this.#compaction.failure
     return {
       [isBlocking ? 'storage-blocking' : 'storage-failing']: failing,
-      'storage-unusable': this.#blocked?.error.message,
+      'storage-unusable': this.#startup.blocked?.error.message,
       'compaction-failing': compaction && `the log cannot be compacted as usual: ${compaction}`,
     }
   }
 
-  /**
-   * Writes the rest of the log and a last snapshot, which a restart reads faster and another version
-   * can migrate. Resolves with whether the disk has every frame. After an internal failure, nothing
-   * vouches for the replica, so `isClean` is false.
-   */
+  /** A restart reads the last snapshot faster than the log, and another version can migrate it. */
   async close(isClean: boolean): Promise<boolean> {
     const wasActive = this.#timer !== undefined
     const isWatched = this.#checkTimer !== undefined
     let isUntouched = !wasActive
-    const isReplaceable = this.#isIdle && this.#replica.current !== undefined
-    this.#cancelRecovery()
-    this.#isComplete &&= isClean
-    this.#isClosing = true
+    const isReplaceable = this.#startup.isIdle && this.#replica.current !== undefined
+    this.#startup.cancel()
+    this.#flags.beginClose(isClean)
     this.#checkTimer?.clear()
     const save = async () => {
       await this.#compaction.cancel()
       await this.#checkFiles('all')
       const isLost =
-        isReplaceable && this.log.hasGap && (await this.#findNewerFiles()) === undefined
+        isReplaceable && this.log.hasGap && (await this.#startup.findNewerFiles()) === undefined
       if (isLost) isUntouched = false
       if (isUntouched) return
       await this.#writeRest(isClean)

@@ -4,8 +4,6 @@ import { fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { PairError, reasonOf } from '../api/errors.js'
 import type { Config } from '../config/index.js'
-import { lacksRecordedState } from '../core/cold-start.js'
-import type { CoreConfig, StartingState, State } from '../core/state.js'
 import { systemDisk } from '../files/disk.js'
 import { loadBinding } from '../native/load.js'
 import type { StorageOptions, StoragePlace } from '../ports/storage.js'
@@ -109,18 +107,4 @@ function compact(job: CompactionJob, signal: AbortSignal): Promise<void> {
     })
     child.send(job)
   })
-}
-
-/** Whether a member with `storage` has just found that only its peer or an operator can help. */
-export function hasBegunToWait(from: State, to: State, config: CoreConfig): to is StartingState {
-  return isStranded(to, config) && !isStranded(from, config)
-}
-
-function isStranded(state: State, config: CoreConfig): boolean {
-  if (state.role !== 'starting' || state.phase !== 'waiting') return false
-  const { stored, peer } = state
-  const theirs = peer?.condition === 'alive' ? peer.presence : undefined
-  const isPeerNoHelp = !theirs || theirs.role === 'stopped' || theirs.stored?.kind === 'unusable'
-  if (theirs?.role === 'starting' && lacksRecordedState(state, config)) return true
-  return isPeerNoHelp && (stored?.kind === 'empty' || stored?.kind === 'recovered')
 }

@@ -288,9 +288,9 @@ t.test(
       decide(primary({ mode: 'paired', kept: both, peer: peer(announced) }), asking, asA)
     const unheard = after(followingPresence())
     t.match(unheard.state, { mode: 'paired' })
-    t.strictSame(unheard.effects, [{ type: 'postpone-load' }])
+    t.strictSame(unheard.effects, [{ type: 'postpone-transfer' }])
     const claimed = followingPresence({ role: 'loading', renounced: epochOf(baseEpoch + 3) })
-    t.strictSame(after(claimed).effects, [{ type: 'postpone-load' }])
+    t.strictSame(after(claimed).effects, [{ type: 'postpone-transfer' }])
     t.match(after(followingPresence({ role: 'loading' })).state, { mode: 'solo' }, 'it has none')
   },
 )
@@ -361,7 +361,7 @@ t.test('an empty member decides again when the record has been read', async (t) 
 
 t.test('a primary does what the record was missing for', async (t) => {
   t.strictSame(decide(primary({ mode: 'pairing' }), kept(alone), asA).effects, [
-    { type: 'hold-outputs' },
+    { type: 'begin-pairing' },
   ])
   const left = decide(primary({ mode: 'paired', peer: lost() }), kept(both), asA)
   t.equal(left.state.claim?.purpose.type, 'go-solo')

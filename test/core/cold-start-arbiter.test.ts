@@ -36,9 +36,9 @@ t.test('the winner reads the record, claims, and begins only after the grant', a
   t.equal(a.last('claim'), undefined, 'the record may name a later process than the one heard')
   exchange(a, b)
   t.match(a.last('claim'), { expected: paired, next: { history, primary: 'a' } })
-  t.strictSame([a.last('begin'), b.last('claim')], [undefined, undefined])
+  t.strictSame([a.last('begin-history'), b.last('claim')], [undefined, undefined])
   const { epoch } = a.grant()
-  t.match(a.last('begin'), { history, epoch, over: 'stored' })
+  t.match(a.last('begin-history'), { history, epoch, over: 'stored' })
   t.equal(a.last('emit-role')?.cause, 'recovered')
 })
 
@@ -105,7 +105,7 @@ t.test('a forced member claims only after it has salvaged its log', async (t) =>
   a.apply({ type: 'recovered', stored: recovered({ isComplete: false }) }, read(paired))
   t.not(a.grant().history, history)
   t.match(a.last('emit-role'), { role: 'primary', cause: 'forced' })
-  t.equal(a.last('begin')?.over, 'stored')
+  t.equal(a.last('begin-history')?.over, 'stored')
 })
 
 t.test('a state that the record shows to be outdated waits beside an empty disk', async (t) => {

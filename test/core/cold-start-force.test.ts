@@ -26,9 +26,9 @@ const salvaged = recovered({ frames: 20, isComplete: false })
 t.test('a member that waits for its peer can be forced, into a new history', async (t) => {
   const a = new Core(asA).start(recovered()).apply(windowEnd, force)
   t.match(a.last('emit-role'), { role: 'primary', cause: 'forced' })
-  t.equal(a.last('begin')?.over, 'stored')
-  t.not(a.last('begin')?.history, history)
-  t.equal(new Core(asA).start(empty).apply(windowEnd, force).last('begin')?.over, 'nothing')
+  t.equal(a.last('begin-history')?.over, 'stored')
+  t.not(a.last('begin-history')?.history, history)
+  t.equal(new Core(asA).start(empty).apply(windowEnd, force).last('begin-history')?.over, 'nothing')
 })
 
 const refused: Readonly<Record<string, readonly [own: StoredState, peer: StoredState]>> = {
@@ -61,7 +61,7 @@ t.test('an older state can be forced over a newer log that is damaged', async (t
   const { a, b } = meet([recovered(), unusable({ frames: 51 })])
   exchange(a.apply(force), b)
   t.strictSame([a.state.role, b.state.role], ['primary', 'loading'])
-  t.not(a.last('begin')?.history, history)
+  t.not(a.last('begin-history')?.history, history)
 })
 
 t.test("either side of a split brain can be forced with reunion 'halt'", async (t) => {
@@ -80,7 +80,7 @@ t.test('force salvages a damaged log, and then continues from it', async (t) => 
   t.match(a.last('announce'), { presence: { role: 'starting', stored: recovering } })
   a.apply({ type: 'recovered', stored: salvaged })
   t.match(a.last('emit-role'), { role: 'primary', cause: 'forced' })
-  t.equal(a.last('begin')?.over, 'stored')
+  t.equal(a.last('begin-history')?.over, 'stored')
 })
 
 t.test('force ends without a primary if it is cancelled or the salvage fails', async (t) => {

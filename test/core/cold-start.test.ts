@@ -99,8 +99,8 @@ for (const [name, [newer, older]] of Object.entries(newerAndOlder)) {
         if (isFirst) exchange(winner, loser)
         else exchange(loser, winner)
         t.match(winner.last('emit-role'), { role: 'primary', cause: 'recovered' })
-        t.equal(winner.last('begin')?.over, 'stored')
-        t.strictSame([loser.state.role, loser.last('begin')], ['loading', undefined])
+        t.equal(winner.last('begin-history')?.over, 'stored')
+        t.strictSame([loser.state.role, loser.last('begin-history')], ['loading', undefined])
       }
     }
   })
@@ -109,19 +109,24 @@ for (const [name, [newer, older]] of Object.entries(newerAndOlder)) {
 t.test('of two equal states, that of the last primary wins', async (t) => {
   const { a } = meet([recovered(), recovered()])
   const { b } = meet([recovered({ epoch: e102 }), recovered({ epoch: e102 })])
-  for (const winner of [a, b]) t.match(winner.last('begin'), { history, wasLastPrimary: true })
+  for (const winner of [a, b])
+    t.match(winner.last('begin-history'), { history, wasLastPrimary: true })
 })
 
 t.test('a winner knows if its peer may have sent outputs after its log ended', async (t) => {
-  t.equal(meet([empty, recovered()]).b.last('begin')?.wasLastPrimary, false, 'it was standby')
+  t.equal(
+    meet([empty, recovered()]).b.last('begin-history')?.wasLastPrimary,
+    false,
+    'it was standby',
+  )
   const { a } = meet([recovered(), unusable({ epoch: e102 })])
-  t.equal(a.last('begin')?.wasLastPrimary, false, 'its peer took over')
+  t.equal(a.last('begin-history')?.wasLastPrimary, false, 'its peer took over')
 })
 
 t.test('of two empty members, the draw lets one begin from init()', async (t) => {
   const { a, b } = meet([empty, empty])
   t.match(a.last('emit-role'), { role: 'primary', cause: 'draw-won' })
-  t.equal(a.last('begin')?.over, 'nothing')
+  t.equal(a.last('begin-history')?.over, 'nothing')
   t.equal(b.state.role, 'loading')
 })
 
@@ -180,7 +185,7 @@ function brokenRule(
   const result = compareStored(viewOfA, withStorage('a', over))
   if (compareStored(viewOfB, withStorage('b', over)) !== opposite[result]) return 'they disagree'
   const { a, b } = meet(disks, over)
-  const begun = [a, b].flatMap((core) => core.apply(windowEnd).last('begin') ?? [])
+  const begun = [a, b].flatMap((core) => core.apply(windowEnd).last('begin-history') ?? [])
   const isDecided = result !== 'pending' && result !== 'stuck'
   if (begun.length !== Number(isDecided)) return `${begun.length} members began`
   const hasFiles = onA.kind !== 'empty' || onB.kind !== 'empty'
@@ -225,7 +230,7 @@ t.test('the history continues only if nothing can be missing', async (t) => {
   for (const [name, onA, onB, isContinued] of cases) {
     const { a } = meet([onA, onB])
     t.strictSame(
-      [a.state.role, a.last('begin')?.history === history],
+      [a.state.role, a.last('begin-history')?.history === history],
       ['primary', isContinued],
       name,
     )
@@ -234,7 +239,7 @@ t.test('the history continues only if nothing can be missing', async (t) => {
 
 t.test('the new epoch is above the stored one, even if the clock went back', async (t) => {
   const a = new Core(asA).start({ ...solo, epoch: epochOf(5_001) }).apply(windowEnd)
-  t.match(a.last('begin'), { history, epoch: 5_003, over: 'stored', wasLastPrimary: true })
+  t.match(a.last('begin-history'), { history, epoch: 5_003, over: 'stored', wasLastPrimary: true })
 })
 
 t.test('without its peer, only a former solo primary begins', async (t) => {
@@ -268,7 +273,7 @@ t.test('a solo log is no proof once a later epoch of the peer is known', async (
 t.test("onLoss 'go' begins a new history alone, but never over an unusable log", async (t) => {
   const config = withStorage('a', { onLoss: 'go' })
   const begin = (stored: StoredState) =>
-    new Core(config).start(stored).apply(windowEnd).last('begin')
+    new Core(config).start(stored).apply(windowEnd).last('begin-history')
   t.equal(begin(recovered())?.over, 'stored')
   t.not(begin(recovered())?.history, history)
   t.equal(begin(empty)?.over, 'nothing')
@@ -279,7 +284,7 @@ t.test('the report of a lost peer does not prove that nothing is missing', async
   const a = new Core(withStorage('a', { onLoss: 'go' })).start(recovered())
   a.apply(heard(reporting(recovered(), 0n)), { ...peerGone, verdict: 'unreachable' }, windowEnd)
   t.equal(a.state.role, 'primary')
-  t.not(a.last('begin')?.history, history)
+  t.not(a.last('begin-history')?.history, history)
 })
 
 t.test('a peer without storage counts as empty', async (t) => {
@@ -298,7 +303,7 @@ t.test('the disk of an observer does not count', async (t) => {
   const a = new Core(asA).start(empty)
   exchange(a, observer)
   t.equal(observer.apply(windowEnd).state.role, 'starting')
-  t.equal(a.apply(windowEnd).last('begin')?.over, 'nothing')
+  t.equal(a.apply(windowEnd).last('begin-history')?.over, 'nothing')
 })
 
 t.test('a fenced member compares its state with that of a restarted peer', async (t) => {

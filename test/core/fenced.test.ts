@@ -79,7 +79,7 @@ const asPrimary: PrimaryState = {
 const begin: readonly Effect[] = [
   ...(asPrimary.record ? [{ type: 'store-record', record: asPrimary.record } as const] : []),
   announce(asPrimary, a),
-  { type: 'begin', history: drawn, epoch, over: 'state' },
+  { type: 'begin-history', history: drawn, epoch, over: 'state' },
   { type: 'open-gate' },
   roleEmitted(fenced(), asPrimary, 'peer-lost'),
   { type: 'emit-mode', mode: 'solo', epoch },
@@ -229,7 +229,7 @@ t.test('over its state it leaves out what hung the former primary, unless it is 
     )
     t.match(behind.state, { role: 'fenced', suspect: 7, isHalted: onSuspect === 'halt' })
     const forced = decide(behind.state, { type: 'force-asked' }, config)
-    const begun = forced.effects.find(({ type }) => type === 'begin')
+    const begun = forced.effects.find(({ type }) => type === 'begin-history')
     t.match(begun, { over: 'state', ...(onSuspect !== 'retry' && { skip: 7 }) })
     t.equal(begun && 'skip' in begun, onSuspect !== 'retry')
   }

@@ -47,14 +47,14 @@ t.test('one that waits beside a record begins a history, over what it holds', as
   t.match(blank.state, { role: 'primary', mode: 'solo' })
   t.match(roleOf(blank.effects), { cause: 'forced' })
   t.match(
-    blank.effects.find(({ type }) => type === 'begin'),
+    blank.effects.find(({ type }) => type === 'begin-history'),
     { over: 'nothing' },
   )
   for (const isHalted of [false, true]) {
     const over = decide(fenced({ isHalted }), forced, b)
     t.match(over.state, { role: 'primary', mode: 'solo' })
     t.match(
-      over.effects.find(({ type }) => type === 'begin'),
+      over.effects.find(({ type }) => type === 'begin-history'),
       { over: 'state' },
     )
     t.not('history' in over.state && over.state.history, history, 'a new one')

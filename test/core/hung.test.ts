@@ -284,10 +284,10 @@ transition('a standby whose heartbeat thread has stepped down loads again', {
   effects: [
     { type: 'stop-acknowledging' },
     announce(again, b),
-    { type: 'drop-load' },
+    { type: 'abandon-transfer' },
     roleEmitted(standby(), again, 'renounced'),
     { type: 'emit-resync', member: 'b', reason: 'asked', inARow: 1, wait: millis(0) },
-    { type: 'ask-load' },
+    { type: 'request-transfer' },
   ],
 })
 

@@ -28,7 +28,7 @@ import {
 } from './states.js'
 
 const solo = primaryPresence({ mode: 'solo', inSync: undefined })
-const dropLoad: Effect = { type: 'drop-load' }
+const dropLoad: Effect = { type: 'abandon-transfer' }
 /** What is held stays so: it was accepted. */
 const keepLoad: Effect = { type: 'stop-acknowledging' }
 const noAsk: Effect = { type: 'clear-timer', name: 'ask' }
@@ -42,7 +42,7 @@ transition('it requests a transfer as soon as the link to its primary is up', {
   event: { type: 'link-up', incarnation: other },
   as: b,
   to: loading(),
-  effects: [noAsk, { type: 'ask-load' }],
+  effects: [noAsk, { type: 'request-transfer' }],
 })
 
 transition('it asks nobody else', {
@@ -178,7 +178,7 @@ transition('it asks when that time has come', {
   event: { type: 'timer', name: 'ask' },
   as: b,
   to: loading(),
-  effects: [{ type: 'ask-load' }],
+  effects: [{ type: 'request-transfer' }],
 })
 ignored(
   'not over a link that is down',
@@ -204,7 +204,7 @@ transition('a new epoch of its primary restarts the transfer', {
   event: heard(later),
   as: b,
   to: again,
-  effects: [dropLoad, noAsk, noStart, announce(again, b), { type: 'ask-load' }],
+  effects: [dropLoad, noAsk, noStart, announce(again, b), { type: 'request-transfer' }],
 })
 
 const lostPeer = peer(solo, { condition: 'unreachable' })

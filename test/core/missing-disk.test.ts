@@ -150,7 +150,7 @@ t.test('an empty disk waits beside an observer if its folder has a record', asyn
 t.test('force continues from an old copy, and overrules the peer', async (t) => {
   const { a, b } = meet([empty, recovered()], { folders: [undefined, aloneOnB] })
   t.notOk(mayBeForced(a.state), 'not from the empty disk')
-  t.hasStrict(b.apply(force).last('begin'), { over: 'stored', isOverriding: true })
+  t.hasStrict(b.apply(force).last('begin-history'), { over: 'stored', isOverriding: true })
 })
 
 t.test('either of two outdated members can be forced, and the record follows', async (t) => {
@@ -163,13 +163,13 @@ t.test('either of two outdated members can be forced, and the record follows', a
 
 t.test('without a record, an old copy of the peer does not vouch for the history', async (t) => {
   const historyIn = (epoch) =>
-    meet([recovered({ epoch: epochOf(epoch) }), closed]).a.last('begin').history
+    meet([recovered({ epoch: epochOf(epoch) }), closed]).a.last('begin-history').history
   t.not(historyIn(104), history)
   t.equal(historyIn(103), history, 'the peer may have closed before its successor took over')
 })
 
 t.test("a split brain and onLoss 'go' override the frames of the loser", async (t) => {
-  const overrides = (...args) => meet(...args).a.last('begin').isOverriding
+  const overrides = (...args) => meet(...args).a.last('begin-history').isOverriding
   t.equal(overrides([solo, recovered()]), undefined)
   t.equal(overrides([solo, recovered()], { onLoss: 'go' }), true)
   t.equal(overrides([{ ...solo, frames: 51 }, solo]), true)

@@ -68,7 +68,7 @@ transition('solo, it serves a transfer request', {
   event: loadAsked,
   as: a,
   to: primary({ mirror: other }),
-  effects: [{ type: 'send-load', to: other }],
+  effects: [{ type: 'start-transfer', to: other }],
 })
 
 transition('asked again, it begins anew', {
@@ -76,7 +76,7 @@ transition('asked again, it begins anew', {
   event: loadAsked,
   as: a,
   to: primary({ mirror: other }),
-  effects: [dropFeed, { type: 'send-load', to: other }],
+  effects: [dropFeed, { type: 'start-transfer', to: other }],
 })
 
 transition('asked again while it pairs, it gives the pairing up first', {
@@ -84,10 +84,10 @@ transition('asked again while it pairs, it gives the pairing up first', {
   event: loadAsked,
   as: a,
   to: primary({ mirror: other }),
-  effects: [dropFeed, { type: 'release-outputs' }, { type: 'send-load', to: other }],
+  effects: [dropFeed, { type: 'cancel-pairing' }, { type: 'start-transfer', to: other }],
 })
 
-const postponed: readonly Effect[] = [{ type: 'postpone-load' }]
+const postponed: readonly Effect[] = [{ type: 'postpone-transfer' }]
 function postpones(name: string, from: PrimaryState): void {
   transition(name, { from, event: loadAsked, as: a, to: from, effects: postponed })
 }
@@ -108,7 +108,7 @@ transition('paired, it goes solo when the standby itself requests a transfer', {
   event: loadAsked,
   as: a,
   to: handedBack,
-  effects: [...goingSolo(alone()), { type: 'send-load', to: other }],
+  effects: [...goingSolo(alone()), { type: 'start-transfer', to: other }],
 })
 
 const resume: CoreInput = { type: 'resume-asked', incarnation: other, epoch: baseEpoch, history }
@@ -146,7 +146,7 @@ transition('when the loader is near, it holds what is not acknowledged', {
   event: { type: 'near', incarnation: other },
   as: a,
   to: primary({ mode: 'pairing' }),
-  effects: [{ type: 'hold-outputs' }],
+  effects: [{ type: 'begin-pairing' }],
 })
 ignored('near is said once', primary({ mode: 'pairing' }), { type: 'near', incarnation: other }, a)
 ignored('near is said of its loader', primary(), { type: 'near', incarnation: other }, a)
@@ -255,7 +255,7 @@ transition('lost during pairing, all is released again in the same epoch', {
   event: { ...gone, verdict: 'unreachable' },
   as: a,
   to: primary({ peer: peer(loaderPresence, { condition: 'unreachable' }) }),
-  effects: [dropFeed, { type: 'release-outputs' }],
+  effects: [dropFeed, { type: 'cancel-pairing' }],
 })
 
 transition('alone, a verdict changes nothing', {
@@ -279,7 +279,7 @@ transition('a follower whose link is down starts again when it returns', {
   event: { type: 'link-down', incarnation: other },
   as: a,
   to: primary({ link: undefined }),
-  effects: [dropFeed, { type: 'release-outputs' }],
+  effects: [dropFeed, { type: 'cancel-pairing' }],
 })
 
 transition('another link that ends concerns nobody', {
@@ -333,7 +333,7 @@ transition('the peer took over from this member: it yields and loads', {
     { type: 'clear-timer', name: 'start' },
     announce(yielded, a),
     roleEmitted(primary({ mode: 'paired' }), yielded, 'higher-epoch'),
-    { type: 'ask-load' },
+    { type: 'request-transfer' },
   ],
 })
 
@@ -378,7 +378,7 @@ transition('one that pairs asks again whether all is covered', {
   event: { type: 'timer', name: 'reopen' },
   as: a,
   to: primary({ mode: 'pairing' }),
-  effects: [...reopened, { type: 'hold-outputs' }],
+  effects: [...reopened, { type: 'begin-pairing' }],
 })
 
 ignored('a gate that is open stays so', primary(), { type: 'timer', name: 'reopen' }, a)

@@ -31,7 +31,7 @@ import {
   transition,
 } from './states.js'
 
-const dropLoad: Effect = { type: 'drop-load' }
+const dropLoad: Effect = { type: 'abandon-transfer' }
 const gap: CoreInput = { type: 'out-of-step', reason: 'gap' }
 const window = b.window
 /** The wait that these tests' randomness makes of a bound in milliseconds. */
@@ -50,7 +50,7 @@ function losing(resyncs: number, lost: ResyncInfo): void {
   })
   const then: Effect = isHeldOff
     ? { type: 'set-timer', name: 'ask', delay: lost.wait }
-    : { type: 'ask-load' }
+    : { type: 'request-transfer' }
   transition(`lost ${lost.inARow} times in a row, it waits ${lost.wait} ms`, {
     from,
     event: gap,
@@ -107,7 +107,7 @@ transition('it asks when its time has come', {
   event: ask,
   as: b,
   to: { ...waiting, isHeldOff: false },
-  effects: [{ type: 'ask-load' }],
+  effects: [{ type: 'request-transfer' }],
 })
 transition('with no link at that time it asks over the next one', {
   from: { ...waiting, link: undefined },

@@ -244,7 +244,7 @@ transition('it loads from one that went on before this member knew', {
     { type: 'clear-timer', name: 'start' },
     announce(loads, a),
     roleEmitted(more, loads, 'reunion'),
-    { type: 'ask-load' },
+    { type: 'request-transfer' },
   ],
 })
 

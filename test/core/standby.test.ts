@@ -220,7 +220,7 @@ transition('it is superseded when its primary is in a higher epoch: it loads', {
     { type: 'clear-timer', name: 'start' },
     announce(behind, b),
     roleEmitted(standby(), behind, 'higher-epoch'),
-    { type: 'ask-load' },
+    { type: 'request-transfer' },
   ],
 })
 
@@ -261,10 +261,10 @@ function renounces(
     effects: [
       noAck,
       announce(to, b),
-      { type: 'drop-load' },
+      { type: 'abandon-transfer' },
       roleEmitted(from, to, cause),
       { type: 'emit-resync', member: 'b', ...lost },
-      ...(from.link === undefined ? [] : [{ type: 'ask-load' } as const]),
+      ...(from.link === undefined ? [] : [{ type: 'request-transfer' } as const]),
     ],
   })
 }
@@ -293,7 +293,7 @@ transition('it goes on over a new link', {
   event: { type: 'link-up', incarnation: other },
   as: b,
   to: standby(),
-  effects: [{ type: 'ask-resume' }],
+  effects: [{ type: 'request-resume' }],
 })
 
 transition('it asks nobody but its primary', {

@@ -61,7 +61,7 @@ function beginning(from: State, to: PrimaryState, cause: RoleCause): readonly Ef
     noStartTimer,
     { type: 'store-record', record },
     announce(to, a),
-    { type: 'begin', history: to.history, epoch, over: 'nothing' },
+    { type: 'begin-history', history: to.history, epoch, over: 'nothing' },
     { type: 'open-gate' },
     roleEmitted(from, to, cause),
     { type: 'emit-mode', mode: 'solo', epoch },
@@ -94,7 +94,7 @@ transition('it asks for the load at once over a link that stands', {
     noStartTimer,
     announce(loading(), b),
     roleEmitted(starting(), loading(), 'heard-primary'),
-    { type: 'ask-load' },
+    { type: 'request-transfer' },
   ],
 })
 

@@ -57,7 +57,7 @@ t.test('a frame and its results reach the disk within milliseconds', async (t) =
       ],
     },
   ])
-  replica.digest()
+  replica.digests.whole()
   await journal.close()
   await journal.close()
   const [closed = new Uint8Array(0)] = disk.files.values()

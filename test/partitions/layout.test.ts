@@ -3,14 +3,16 @@
 import { resolve } from 'node:path'
 import { connectPartitions, partitionOf } from 'hotpair/client'
 import t from 'tap'
+import { checkMemberSettings } from '#lib/cli/member-config.js'
+import { checkPartitionsFile } from '#lib/cli/partitions-file.js'
 import { parseLayout } from '#lib/partitions/layout.js'
-import { checkPartitionSettings, settingsOfMember } from '#lib/partitions/settings.js'
+import { settingsOfMember } from '#lib/partitions/settings.js'
 import { checkReload } from '#lib/partitions/supervisor.js'
 
 const hostsOf = (count) =>
   Object.fromEntries(Array.from({ length: count }, (_, at) => [`h${at}`, `127.0.0.${at + 1}`]))
 const base = { name: 'n', partitions: 8, hosts: hostsOf(3), arbiter: 'none' }
-const check = (changes) => checkPartitionSettings({ ...base, ...changes }, () => {})
+const check = (changes) => checkPartitionsFile({ ...base, ...changes }, () => {})
 const spreadOf = (names, hosts) => {
   const counts = hosts.map((host) => names.filter((name) => name === host).length)
   return Math.max(...counts) - Math.min(...counts)
@@ -70,7 +72,12 @@ t.test('a spare host and a placement change only the named partition', async (t)
 
 t.test('a member gets its own name, ports and folders', async (t) => {
   const file = check({ storage: { folder: 'data' }, service: {}, nats: { servers: 'localhost' } })
-  const { config, operatorConfig, service } = settingsOfMember(file, file.layout.partitions[1], 'b')
+  const { config, operatorConfig, service } = settingsOfMember(
+    file,
+    file.layout.partitions[1],
+    'b',
+    { check: checkMemberSettings },
+  )
   t.match(config, { pair: 'n-1of8', member: 'b', inFlight: 1_024, connector: { hasInput: true } })
   t.equal(config.storage.folder, resolve('data/n-1of8-b'))
   t.strictSame(file.folders, [resolve('data')])

@@ -6,16 +6,16 @@
 import type { Socket } from 'node:net'
 import { connect } from 'node:net'
 import type { Test } from 'tap'
-import type { DataAddress } from '#lib/peer/address.js'
 import { Peer, type PeerOptions } from '#lib/peer/peer.js'
 import type { ClockPort } from '#lib/ports/clock.js'
 import type { PeerHandlers, PeerLink, PeerRefusal } from '#lib/ports/peer.js'
 import { systemClock } from '#lib/runtime/clock.js'
 import { incarnationOf, millis } from '#lib/util/branded.js'
+import type { Address } from '#lib/util/net.js'
 import { PacketWriter } from '#lib/wire/packet.js'
 
 export const secret = 'sixteen letters and more'
-export const anyPort: DataAddress = { host: '127.0.0.1', port: 0 }
+export const anyPort: Address = { host: '127.0.0.1', port: 0 }
 
 /** Triples the handshake timeouts, which a busy machine might exceed. */
 const lenientClock: ClockPort = {

@@ -48,7 +48,7 @@ export async function journalOf(
   replica.init(history)
   for (let frameNo = 1; frameNo <= count; frameNo += 1) {
     feed(`article-${(frameNo * 7) % 23}`)
-    if (frameNo % 500 === 0) replica.digest()
+    if (frameNo % 500 === 0) replica.digests.whole()
   }
   await journal.close()
   const path = join(home, `${name}.journal`)

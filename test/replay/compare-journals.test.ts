@@ -58,7 +58,7 @@ async function compared(t: Test, one: Journaled<State>, other: Journaled<State>)
 function feed(members: readonly Journaled<State>[], ...texts: readonly string[]): void {
   for (const { feed, replica } of members) {
     feed(...texts)
-    replica.digest()
+    replica.digests.whole()
   }
 }
 
@@ -134,7 +134,7 @@ t.test('the slices of a large state are compared between journals and in a repla
     member.replica.init(history)
     member.feed(...Array.from({ length: 30 }, (_, at) => `input ${at}`))
     for (let index = 0; index < 6; index += 1) {
-      member.replica.digestSlice({ index, work: 5 })
+      member.replica.digests.slice({ index, work: 5 })
       member.feed('more')
     }
     return member

@@ -70,7 +70,7 @@ t.test('a journal reproduces any sequence of replica operations', async (t) => {
         replica.apply({ ...next(), kind: 'timer', source, seq, data })
       },
       skip: () => replica.skip(next()),
-      digest: () => replica.digest(),
+      digest: () => replica.digests.whole(),
       rename: () => replica.switchHistory(another()),
       init: () => replica.init(another()),
       load: () => {
@@ -92,7 +92,7 @@ t.test('a journal reproduces any sequence of replica operations', async (t) => {
       if (each === 'ccc') await written()
     }
     feed('end')
-    replica.digest()
+    replica.digests.whole()
     await journal.close()
     deepStrictEqual(errors, [])
     files += disk.files.size
@@ -113,9 +113,9 @@ t.test('the first frame with different outputs or state is reported', async (t) 
   const { replica, feed, journal, disk } = journaled(busy)
   replica.init(history)
   feed('a', 'bb')
-  replica.digest()
+  replica.digests.whole()
   feed('ccc', 'a')
-  replica.digest()
+  replica.digests.whole()
   feed('a')
   await journal.close()
   const [file = new Uint8Array(0)] = disk.files.values()
@@ -149,7 +149,7 @@ t.test('a journal truncated anywhere replays the frames before the cut', async (
   replica.init(history)
   for (const text of ['a', 'bb', 'set 1', 'throw']) {
     feed(text)
-    replica.digest()
+    replica.digests.whole()
     await written()
   }
   const [file = new Uint8Array(0)] = await written()
@@ -168,7 +168,7 @@ t.test('a player resumes from the checkpoint of another', async (t) => {
   feed('a', 'bb', 'set 1')
   replica.switchHistory(otherHistory)
   feed('a', 'bb', 'ccc', 'a')
-  replica.digest()
+  replica.digests.whole()
   await journal.close()
   const [file = new Uint8Array(0)] = disk.files.values()
   const first = playerOf(busy, stepsIn(file))

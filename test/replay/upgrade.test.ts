@@ -60,7 +60,7 @@ function day({ replica, feed }: ReturnType<typeof journaled>, ...texts: readonly
   const frame = frameOf(replica.frameNo + 1, '')
   replica.apply({ ...frame, stamp: due.due, kind: 'timer', source, seq, data })
   feed()
-  replica.digest()
+  replica.digests.whole()
 }
 
 t.test('a new version replays the journal of the former one', async (t) => {

@@ -9,6 +9,8 @@ import type { App } from '#lib/api/options.js'
 import { coreInputsFromServer } from '#lib/assembly/core-inputs.js'
 import { parseLimits } from '#lib/config/index.js'
 import type { ServerOptions } from '#lib/ports/server.js'
+import { PeerConnection } from '#lib/server/context.js'
+import { memoryOnly } from '#lib/server/durability.js'
 import { Replica } from '#lib/server/replica/replica.js'
 import { SoloLog } from '#lib/server/replica/solo-log.js'
 import { Standby } from '#lib/server/standby.js'
@@ -65,7 +67,8 @@ t.test('notices are applied while a takeover processes the backlog', (t) => {
     loop,
   }
   const versions = new VersionComparison({})
-  const standby = new Standby({ options, events, replica, soloLog: new SoloLog(0), versions })
+  const parts = { soloLog: new SoloLog(0), durability: memoryOnly, peer: new PeerConnection() }
+  const standby = new Standby({ options, events, replica, versions, ...parts })
   standby.followFrom(epoch, 0)
   const data = new Uint8Array(1)
   for (let frameNo = 1; frameNo <= lag; frameNo += 1) {

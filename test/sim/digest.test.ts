@@ -146,14 +146,14 @@ t.test('a snapshot that does not restore the original state is rejected', (t) =>
   damaged[at] = 4
   const into = replicaOf(appOf())
   const expected = { history: from.history, frameNo: 1 }
-  const before = into.digest()
+  const before = into.digests.whole()
   t.throws(() => into.restore(damaged, expected, instant(1)), {
     code: 'ERR_HOTPAIR_LOAD',
     message: /state digest mismatch/,
   })
-  t.equal(into.digest(), before)
+  t.equal(into.digests.whole(), before)
   into.restore(image, expected, instant(1))
-  t.equal(into.digest(), from.digest())
+  t.equal(into.digests.whole(), from.digests.whole())
   t.end()
 })
 

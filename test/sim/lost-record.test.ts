@@ -5,10 +5,10 @@
  */
 
 import t from 'tap'
-import { SimDisk } from '#lib//sim/record-disk.js'
 import { type MemberId, millis, peerOf } from '#lib/util/branded.js'
 import { SimArbiter } from './arbiter.js'
 import { Play, windowMs } from './play.js'
+import { SimDisk } from './record-disk.js'
 
 interface State {
   readonly taken: number[]

@@ -4,12 +4,12 @@
  */
 
 import t from 'tap'
-import { SimDisk } from '#lib//sim/record-disk.js'
 import type { App } from '#lib/api/options.js'
 import type { SimUnitOptions } from '#lib/sim/host.js'
 import { type MemberId, millis } from '#lib/util/branded.js'
 import { SimArbiter } from './arbiter.js'
 import { Play, type PlayOptions, windowMs } from './play.js'
+import { SimDisk } from './record-disk.js'
 
 type Options = Partial<PlayOptions<number[]>>
 type Fault = (play: Play<number[]>) => Promise<void> | void

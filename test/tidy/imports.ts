@@ -32,15 +32,14 @@ const inServer = (...folders: string[]): Allowed => ({
 
 /** What each folder of lib/ may import besides itself. The longest matching path applies. */
 const table: Readonly<Record<string, Allowed>> = {
-  api: { types: ['state'], packages: /^node:stream$/ },
-  util: {},
+  api: { packages: /^node:(crypto|stream)$/ },
+  util: { packages: /^node:(crypto|net)$/ },
   core: {},
-  state: { packages: /^node:crypto$/ },
   receiver: {},
   wire: { types: ['core'] },
   ports: { types: ['core', 'wire'] },
   config: {
-    values: ['server/input/standby-buffer', 'state'],
+    values: ['server/input/standby-buffer'],
     packages: /^node:(crypto|fs|net|path|tls|url)$/,
   },
   // The determinism guard replaces exports of `crypto`, `module` and `timers`.
@@ -50,18 +49,18 @@ const table: Readonly<Record<string, Allowed>> = {
     packages: /^node:(diagnostics_channel|crypto|module|timers)$/,
   },
   server: inServer(),
-  'server/storage': inServer(
-    'server',
-    'store/folder-watch',
-    'store/read-blocks',
-    'store/storage-folder',
-    'store/storage-log',
-    'store/snapshot-file',
-    'store/log-file',
-  ),
   'server/input': inServer('server/replication', 'server/replica', 'server/output'),
-  'server/replication': inServer('server/replica', 'server/output'),
-  'server/replica': inServer('server/output', 'runtime/replicated-globals'),
+  'server/replication': {
+    ...inServer('server/replica', 'server/output'),
+    types: ['core', 'ports', 'server/context'],
+  },
+  // The walks import no replica; the comparisons take theirs as an argument.
+  'server/inspect': { ...inServer('server/mixed-version'), types: ['core', 'ports', 'server'] },
+  'server/transfer': {
+    ...inServer('server/input/flow-control', 'server/replica'),
+    types: ['core', 'ports', 'server'],
+  },
+  'server/replica': inServer('server/inspect', 'server/output', 'runtime/replicated-globals'),
   'server/output': inServer(),
   // The clock retries a read of shared memory that collided with a write.
   native: { values: ['runtime/clock'], types: ['ports'], packages: /^(node-gyp-build|node:.*)$/ },
@@ -71,55 +70,57 @@ const table: Readonly<Record<string, Allowed>> = {
     types: ['ports'],
     packages: anyOfNode,
   },
-  store: { values: ['wire'], types: ['core', 'ports'], packages: anyOfNode },
+  files: { values: ['wire'], types: ['core', 'ports'], packages: anyOfNode },
+  // The last two are for the entry point of the compaction process.
+  storage: {
+    values: ['files', 'native', 'runtime', 'server', 'wire', 'replay/player', 'service/app-module'],
+    types: ['config', 'core', 'ports'],
+    packages: anyOfNode,
+  },
   arbiter: {
-    values: ['wire', 'peer', 'store'],
+    values: ['wire', 'peer', 'files'],
     types: ['config/arbiter', 'ports'],
     packages: anyOfNode,
   },
-  unit: { values: ['store', 'native', 'wire'], types: ['core', 'ports'], packages: anyOfNode },
-  assembly: { values: ['core', 'runtime', 'server', 'unit'], types: ['ports', 'store'] },
+  unit: { values: ['files', 'native', 'wire'], types: ['core', 'ports'], packages: anyOfNode },
+  assembly: { values: ['core', 'runtime', 'server', 'storage', 'unit'], types: ['ports', 'files'] },
   // The two modules of native/ load no addon.
   sim: {
     values: [
       'assembly',
       'server',
       'wire',
-      'store/record-store',
+      'files/record-store',
       'unit',
       'native/heartbeat-statistics',
       'native/sent-marks',
     ],
-    types: ['core', 'ports', 'runtime', 'native', 'store'],
+    types: ['core', 'ports', 'runtime', 'native', 'files'],
     packages: harmlessOfNode,
   },
   calls: {
     values: ['runtime/clock', 'wire/packet'],
     packages: /^(@msgpack\/msgpack|node:(net|util))$/,
   },
-  partitions: { values: ['config/addresses', 'config/check'], packages: /^node:net$/ },
+  partitions: { values: ['config', 'connectors/nats', 'operator'], packages: anyOfNode },
+  // Clients import it, so it may not load the addon.
+  'partitions/layout': { values: ['config/addresses', 'config/check'], packages: /^node:net$/ },
   connectors: { values: ['config', 'peer/backoff', 'runtime/clock'] },
   // A connector reaches its member only through `ConnectorHost`.
-  nats: {
-    values: ['config/check', 'connectors', 'runtime/clock', 'server/replica/broker-input'],
+  'connectors/nats': {
+    values: ['config/check', 'connectors', 'runtime/clock', 'wire/broker-input'],
     types: ['ports'],
     packages: /^(@nats-io\/(jetstream|transport-node)|node:(crypto|dns\/promises|events|net|tls))$/,
   },
-  mqtt: {
-    values: [
-      'config/check',
-      'connectors',
-      'receiver',
-      'runtime/clock',
-      'server/replica/broker-input',
-    ],
+  'connectors/mqtt': {
+    values: ['config/check', 'connectors', 'receiver', 'runtime/clock', 'wire/broker-input'],
     packages: /^(mqtt|node:(crypto|net))$/,
   },
   // Nothing here may load the addon.
   client: {
     values: [
       'calls',
-      'partitions',
+      'partitions/layout',
       'config/addresses',
       'config/check',
       'peer/backoff',
@@ -158,10 +159,11 @@ const table: Readonly<Record<string, Allowed>> = {
       'runtime/determinism-guard',
       'native',
       'server',
-      'store',
+      'files',
+      'storage',
       'wire',
     ],
-    types: ['ports', 'member/storage'],
+    types: ['ports'],
     packages:
       /^node:(buffer|child_process|fs|fs\/promises|inspector|net|os|path|stream|url|util|v8|worker_threads)$/,
   },
@@ -175,12 +177,11 @@ const table: Readonly<Record<string, Allowed>> = {
       'core',
       'native',
       'peer',
-      'replay/code-changes',
-      'replay/compact',
+      'storage',
       'runtime',
       'server',
       'sim',
-      'store',
+      'files',
       'unit',
       'wire',
     ],
@@ -188,7 +189,7 @@ const table: Readonly<Record<string, Allowed>> = {
     packages: anyOfNode,
   },
   operator: {
-    values: ['config', 'runtime/clock', 'store/own-folder'],
+    values: ['config', 'runtime/clock', 'files/own-folder'],
     types: ['ports'],
     packages: /./,
   },
@@ -197,15 +198,15 @@ const table: Readonly<Record<string, Allowed>> = {
       'arbiter',
       'config',
       'member',
-      'mqtt',
+      'connectors',
       'native',
-      'nats',
       'operator',
       'partitions',
       'replay',
       'runtime',
       'service',
-      'store',
+      'files',
+      'storage',
       'unit',
     ],
     types: ['ports'],
@@ -216,7 +217,7 @@ const forEverybody = ['api', 'util']
 
 /** The row of the table for a file of lib/. */
 function partOf(path: string): string {
-  const [, top = '', below] = path.split('/')
+  const [, top = '', below] = path.replace(/\.ts$/, '').split('/')
   return `${top}/${below}` in table ? `${top}/${below}` : top
 }
 
@@ -309,6 +310,8 @@ export const importTable: Rule = {
     },
     { 'lib/server/output/delivery.ts': "import * as threads from 'node:worker_threads'" },
     { 'lib/server/output/delivery.ts': "import 'node:worker_threads'" },
+    { 'lib/server/primary.ts': "import type { Storage } from '../storage/storage.js'" },
+    { 'lib/partitions/runner.ts': "import { print } from '../cli/output.js'" },
     { 'lib/peer/link.ts': "import { step } from '../core/step.js'" },
     { 'lib/somewhere/new.ts': "import { epochOf } from '../util/branded.js'" },
     { 'lib/runtime/runtime.ts': "const link = await import('../peer/link.js')" },

@@ -156,7 +156,7 @@ t.test('formerOutputs counts the outputs that earlier histories have sent', asyn
   const copy = copyOf(replica)
   t.strictSame([copy.formerOutputs('c'), copy.origin], [2, historyOf(1)])
   markSent(copy, 1)
-  copy.renumberOutputs(historyOf(3))
+  copy.renumber({ kind: 'series', id: historyOf(3), channels: [] })
   t.strictSame([copy.formerOutputs('c'), copy.formerOutputs('other')], [3, 0])
   copy.init(historyOf(4))
   t.strictSame([copy.formerOutputs('c'), copy.origin], [0, historyOf(4)])

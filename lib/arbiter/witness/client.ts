@@ -8,12 +8,13 @@
  */
 
 import type { PairError } from '../../api/errors.js'
-import { type DataAddress, formatAddress, Resolver } from '../../peer/address.js'
+import { Resolver } from '../../peer/address.js'
 import { Backoff } from '../../peer/backoff.js'
 import { type PacketReceiver, PacketSocket } from '../../peer/packet-socket.js'
 import type { ArbiterNotice, ArbiterPort, ArbiterRecord, SwapOutcome } from '../../ports/arbiter.js'
 import type { ClockPort, Timer } from '../../ports/clock.js'
 import { type MemberId, type Millis, millis } from '../../util/branded.js'
+import { type Address, formatAddress } from '../../util/net.js'
 import { decodeRecord, encodeRecord } from '../../wire/record.js'
 import { decodeWitnessResponse } from '../../wire/witness.js'
 import { closedError, invalidRecordError, unreachableError } from '../failures.js'
@@ -23,7 +24,7 @@ import { PendingRequests, type RecordRequest, witnessError } from './requests.js
 import { deriveKey, type PreSharedKey } from './tls.js'
 
 interface WitnessClientOptions {
-  readonly address: DataAddress
+  readonly address: Address
   readonly pair: string
   readonly member: MemberId
   /**

@@ -6,10 +6,11 @@
 
 import { connect, type Socket } from 'node:net'
 import type { PairError } from '../../api/errors.js'
-import type { DataAddress, Resolver } from '../../peer/address.js'
+import type { Resolver } from '../../peer/address.js'
 import { type PacketReceiver, PacketSocket } from '../../peer/packet-socket.js'
 import type { ClockPort, Timer } from '../../ports/clock.js'
 import { type MemberId, type Millis, millis } from '../../util/branded.js'
+import type { Address } from '../../util/net.js'
 import {
   decodeWitnessResponse,
   encodeWitness,
@@ -22,7 +23,7 @@ import { type PreSharedKey, secureAsMember } from './tls.js'
 interface DialOptions {
   /** Identifies the witness in error messages. */
   readonly name: string
-  readonly address: DataAddress
+  readonly address: Address
   readonly pair: string
   readonly member: MemberId
   /** Undefined for a plain TCP connection. */

@@ -8,10 +8,9 @@
  */
 
 import { createServer, type Server, type Socket } from 'node:net'
-import { NativeError } from '../../api/errors.js'
 import type { Files } from '../../files/atomic-file.js'
-import { type DataAddress, formatAddress } from '../../peer/address.js'
 import type { ClockPort } from '../../ports/clock.js'
+import { type Address, boundAddress, formatAddress, listen } from '../../util/net.js'
 import { type ArbiterRecord, decodeRecord } from '../../wire/record.js'
 import type { WitnessFailure } from '../../wire/witness.js'
 import { Admission } from './admission.js'
@@ -92,12 +91,8 @@ export class Witness implements SessionHost {
   }
 
   /** The bound addresses, with the actual port where port 0 was requested. */
-  get addresses(): DataAddress[] {
-    return this.#servers.flatMap((server) => {
-      const address = server.address()
-      if (address === null || typeof address === 'string') return []
-      return [{ host: address.address, port: address.port }]
-    })
+  get addresses(): Address[] {
+    return this.#servers.flatMap((server) => boundAddress(server) ?? [])
   }
 
   get connectionCount(): number {
@@ -105,7 +100,7 @@ export class Witness implements SessionHost {
   }
 
   /** Loads every pair's file, then listens. Call `close` if it rejects. */
-  async open(addresses: readonly DataAddress[]): Promise<void> {
+  async open(addresses: readonly Address[]): Promise<void> {
     for (const [pair, { keeper }] of this.#pairs) {
       await keeper.read().catch(({ code, message }: WitnessFailure) => {
         this.#emit({ type: 'unreadable', pair, code, message })
@@ -161,14 +156,10 @@ export class Witness implements SessionHost {
     if (record !== undefined) this.#emit({ type: 'record', pair, record })
   }
 
-  #listen(address: DataAddress): Promise<void> {
+  #listen(address: Address): Promise<void> {
     const server = createServer((socket) => this.#accept(socket))
     this.#servers.push(server)
-    return new Promise((resolve, reject) => {
-      // After `listen` has succeeded, an error is only a failed accept and is ignored.
-      server.on('error', (error) => reject(listenError(error, address)))
-      server.listen({ host: address.host, port: address.port, exclusive: true }, resolve)
-    })
+    return listen(server, address, `the witness's address ${formatAddress(address)}`)
   }
 
   #accept(socket: Socket): void {
@@ -181,14 +172,4 @@ export class Witness implements SessionHost {
     if (oldest !== undefined && this.#handshaking.size >= maxHandshakes) oldest.close()
     this.#handshaking.add(new Session(socket, this))
   }
-}
-
-function listenError(error: NodeJS.ErrnoException, address: DataAddress): NativeError {
-  const where = formatAddress(address)
-  const isInUse = error.code === 'EADDRINUSE'
-  const code = isInUse ? 'ERR_HOTPAIR_ADDRESS_IN_USE' : 'ERR_HOTPAIR_ADDRESS'
-  const reason = isInUse
-    ? 'the address is in use; stop the process that holds it, or change "listen"'
-    : error.message
-  return new NativeError(code, `the witness cannot listen on ${where}: ${reason}`, { cause: error })
 }

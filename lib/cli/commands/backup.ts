@@ -6,7 +6,6 @@ import { dirname, resolve } from 'node:path'
 import { ConfigError, isPairError, PairError, reasonOf } from '../../api/errors.js'
 import { counted, dayAndTime, duration, percent, size } from '../../operator/text/format.js'
 import { createFolder } from '../../partitions/folder.js'
-import { localMemberSettings } from '../../partitions/settings.js'
 import type { StoragePlace } from '../../ports/storage.js'
 import { backUp, type Contents, restore } from '../../storage/backup.js'
 import { openBackup } from '../../storage/backup-file.js'
@@ -19,6 +18,7 @@ import { probeMember } from '../backup/probe.js'
 import { missingFrames, type Warning } from '../backup/sync-check.js'
 import type { MemberSettings } from '../member-config.js'
 import { print, printError, printJson, printWarning } from '../output.js'
+import { localMemberSettings } from '../partitions-file.js'
 
 const optionsUsage = `options:
   --config FILE      The settings of a member on this host, with "storage"

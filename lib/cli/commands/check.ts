@@ -2,14 +2,15 @@
 
 import { agree, agreementOf, settingsOf } from '../../api/agreement.js'
 import { ConfigError } from '../../api/errors.js'
-import { type Address, isLoopback } from '../../config/addresses.js'
+import { isLoopback } from '../../config/addresses.js'
+import type { SettingsObject, Warn } from '../../config/check.js'
 import type { Config } from '../../config/index.js'
-import { checkPartitionSettings } from '../../partitions/settings.js'
+import { type Address, formatAddress } from '../../util/net.js'
 import { commonFlags, parseFlags, parseOrExit } from '../args.js'
-import { readSettings, type SettingsObject, type Warn } from '../config-file.js'
+import { readSettings } from '../config-file.js'
 import { checkMemberSettings, type MemberSettings } from '../member-config.js'
-import { formatAddress, print, printJson } from '../output.js'
-import { isPartitionsFile } from '../partitions-file.js'
+import { print, printJson } from '../output.js'
+import { checkPartitionsFile, isPartitionsFile } from '../partitions-file.js'
 
 const usage = `usage: hotpair check FILE [FILE] [--json]
 
@@ -59,7 +60,7 @@ function parseOptions(args: readonly string[]) {
 function settingsOrError(path: string, warnings: string[]): MemberSettings | string | undefined {
   const check = (given: SettingsObject, warn: Warn) =>
     isPartitionsFile(given)
-      ? void checkPartitionSettings(given, warn)
+      ? void checkPartitionsFile(given, warn)
       : checkMemberSettings(given, warn)
   try {
     return readSettings(path, check, (message) => warnings.push(message))

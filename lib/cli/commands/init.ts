@@ -4,11 +4,12 @@ import { randomBytes } from 'node:crypto'
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { ConfigError, reasonOf } from '../../api/errors.js'
-import { type Address, isLoopback, parseMembers } from '../../config/addresses.js'
+import { isLoopback, parseMembers } from '../../config/addresses.js'
 import { checkString } from '../../config/check.js'
 import { type MemberId, peerOf } from '../../util/branded.js'
+import { type Address, formatAddress } from '../../util/net.js'
 import { commonFlags, parseFlags, parseOrExit } from '../args.js'
-import { formatAddress, print, printError, printJson } from '../output.js'
+import { print, printError, printJson } from '../output.js'
 
 const usage = `usage: hotpair init PAIR [ADDRESS ADDRESS] [--folder PATH] [--json]
 

@@ -3,20 +3,20 @@
 import { ConfigError, isPairError, reasonOf } from '../../api/errors.js'
 import { openArbiter } from '../../arbiter/open.js'
 import { type ArbiterConfig, parseArbiter } from '../../config/arbiter.js'
+import type { SettingsObject, Warn } from '../../config/check.js'
 import { checkString, rejectUnknownKeys } from '../../config/check.js'
-import { checkPartitionSettings, settingsOfMember } from '../../partitions/settings.js'
+import { settingsOfMember } from '../../partitions/settings.js'
 import { systemClock } from '../../runtime/clock.js'
 import { commonFlags, parseFlags, parseOrExit } from '../args.js'
-import {
-  readSecrets,
-  readSettings,
-  type SettingsObject,
-  secretKeys,
-  type Warn,
-} from '../config-file.js'
+import { readSecrets, readSettings, secretKeys } from '../config-file.js'
 import { checkMemberSettings } from '../member-config.js'
 import { printError, printJson } from '../output.js'
-import { isPartitionsFile, partitionFlag, rejectPartitionFlag } from '../partitions-file.js'
+import {
+  checkPartitionsFile,
+  isPartitionsFile,
+  partitionFlag,
+  rejectPartitionFlag,
+} from '../partitions-file.js'
 
 const usage = `usage: hotpair record --config FILE [--json]
 
@@ -79,8 +79,10 @@ function recordSettings(args: readonly string[]): RecordSettings | 'help' {
 
 function checkFile(given: SettingsObject, warn: Warn, flag: string | undefined): RecordSettings {
   if (isPartitionsFile(given)) {
-    const file = checkPartitionSettings(given, warn)
-    return settingsOfMember(file, partitionFlag(file.layout, flag), 'a').config
+    const file = checkPartitionsFile(given, warn)
+    return settingsOfMember(file, partitionFlag(file.layout, flag), 'a', {
+      check: checkMemberSettings,
+    }).config
   }
   rejectPartitionFlag(flag)
   if ('members' in given) return checkMemberSettings(given, warn).config

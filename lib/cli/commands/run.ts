@@ -4,16 +4,18 @@
  */
 
 import { ConfigError, isPairError, reasonOf } from '../../api/errors.js'
-import { checkPartitionSettings } from '../../partitions/settings.js'
 import { type HostOptions, Supervisor } from '../../partitions/supervisor.js'
 import { loadAppModule } from '../../service/app-module.js'
 import { commonFlags, exitWithUsage, parseFlags, parseOrExit } from '../args.js'
 import { readSettings } from '../config-file.js'
 import { exitAfterClose } from '../exit.js'
 import { checkMemberSettings } from '../member-config.js'
-import { ignoreOutputErrors, printError, printWarning } from '../output.js'
-import { hostNameOf, isPartitionsFile } from '../partitions-file.js'
+import { ignoreOutputErrors, print, printError, printJson, printWarning } from '../output.js'
+import { checkPartitionsFile, hostNameOf, isPartitionsFile } from '../partitions-file.js'
 import { RunningMember, type RunOptions } from '../running-member.js'
+
+/** `config` is the path of the partitions file. */
+type HostFlags = HostOptions & { readonly config: string }
 
 const usage = `usage: hotpair run MODULE --config FILE [--host NAME] [--quiet] [--json]
 
@@ -48,9 +50,7 @@ export async function runCommand(args: readonly string[]): Promise<void> {
   const options = parseOrExit(() => parseOptions(args), usage)
   if (options === 'help') return console.log(usage)
   try {
-    await exitAfterClose(
-      await ('host' in options ? new Supervisor(options).run() : runMember(options)),
-    )
+    await exitAfterClose(await ('host' in options ? runHost(options) : runMember(options)))
   } catch (error) {
     if (error instanceof ConfigError) exitWithUsage(error.message, usage)
     const isPartitions = 'host' in options && isPairError(error)
@@ -72,7 +72,24 @@ async function runMember(options: RunOptions): Promise<number> {
   return running.hasLostInput ? 1 : code
 }
 
-function parseOptions(args: readonly string[]): RunOptions | HostOptions | 'help' {
+/** Resolves with the exit code. */
+function runHost({ config, ...options }: HostFlags): Promise<number> {
+  const { host, isQuiet, isJson } = options
+  ignoreOutputErrors()
+  return new Supervisor(options, {
+    workerProgram: new URL('../partitions-worker.js', import.meta.url),
+    reload: () => readSettings(config, checkPartitionsFile),
+    warn: printWarning,
+    placed(members, pids) {
+      if (isQuiet) return
+      if (isJson) return printJson({ type: 'placement', host, members, pids })
+      const names = members.join(' ') || 'no member'
+      print(`${host} runs ${names}; worker pids: ${pids.join(' ') || 'none'}`)
+    },
+  }).run()
+}
+
+function parseOptions(args: readonly string[]): RunOptions | HostFlags | 'help' {
   const options = {
     config: { type: 'string' },
     host: { type: 'string' },
@@ -90,7 +107,7 @@ function parseOptions(args: readonly string[]): RunOptions | HostOptions | 'help
   const common = { path, isQuiet: values.quiet, isJson: values.json }
   return readSettings(config, (given, warn) => {
     if (isPartitionsFile(given)) {
-      const file = checkPartitionSettings(given, warn)
+      const file = checkPartitionsFile(given, warn)
       return { ...common, config, file, host: hostNameOf(file.layout, host) }
     }
     if (host !== undefined) throw new ConfigError('--host', '--host needs a file with "partitions"')

@@ -11,6 +11,7 @@
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ConfigError, isPairError, reasonOf } from '../../api/errors.js'
+import type { SettingsObject } from '../../config/check.js'
 import { checkNumber, checkOneOf, checkString, rejectUnknownKeys } from '../../config/check.js'
 import { checkSocketPath } from '../../config/unit.js'
 import {
@@ -24,7 +25,7 @@ import { systemClock } from '../../runtime/clock.js'
 import { unitSocketPath } from '../../unit/socket-path.js'
 import { millis } from '../../util/branded.js'
 import { commonFlags, exitWithUsage, flag, parseFlags, parseOrExit } from '../args.js'
-import { readSettings, type SettingsObject } from '../config-file.js'
+import { readSettings } from '../config-file.js'
 import { ignoreOutputErrors, printError, printJson } from '../output.js'
 
 const usage = `usage: hotpair unit (--config FILE | --socket PATH) [OPTION...]

@@ -9,18 +9,14 @@ import { isAbsolute } from 'node:path'
 import { ConfigError, reasonOf } from '../../api/errors.js'
 import { lockFolder } from '../../arbiter/witness/folder.js'
 import { Witness, type WitnessPair } from '../../arbiter/witness/witness.js'
-import { type Address, isLoopback, parseHostPort } from '../../config/addresses.js'
+import { isLoopback, parseHostPort } from '../../config/addresses.js'
+import type { SettingsObject, Warn } from '../../config/check.js'
 import { checkString, invalidType, invalidValue, rejectUnknownKeys } from '../../config/check.js'
 import { systemFiles } from '../../files/atomic-file.js'
 import { systemClock } from '../../runtime/clock.js'
+import type { Address } from '../../util/net.js'
 import { commonFlags, flag, parseFlags, parseOrExit } from '../args.js'
-import {
-  readSecrets,
-  readSettings,
-  type SettingsObject,
-  secretKeys,
-  type Warn,
-} from '../config-file.js'
+import { readSecrets, readSettings, secretKeys } from '../config-file.js'
 import { ignoreOutputErrors, printError, printJson } from '../output.js'
 
 const usage = `usage: hotpair witness --config FILE [--quiet] [--json]

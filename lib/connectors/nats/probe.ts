@@ -7,6 +7,7 @@
 import { lookup } from 'node:dns/promises'
 import { setMaxListeners } from 'node:events'
 import { connect } from 'node:net'
+import { hostOf } from '../../util/net.js'
 
 const defaultPort = 4_222
 
@@ -19,7 +20,7 @@ export async function orderByAnswer(
   setMaxListeners(0, abort.signal)
   const probe = async (server: string) => {
     const { hostname, port } = new URL(`nats://${server}`)
-    const addresses = await lookup(hostname.replace(/^\[|\]$/g, ''), { all: true })
+    const addresses = await lookup(hostOf(hostname), { all: true })
     const options = { port: Number(port || defaultPort), timeout: timeoutMs, signal: abort.signal }
     await firstOf(addresses.map(({ address }) => greeting({ ...options, host: address })))
     return server

@@ -209,7 +209,7 @@ function reconsiderAsPrimary(
   if (isSuperseded(state, config)) return stepDownAndFence(state, config, 'higher-epoch')
   const { mode, mirror, peer } = state
   if (isOutranked(state)) return claimSolo(state, event, config)
-  if (mode === 'pairing') return go(state, { type: 'hold-outputs' })
+  if (mode === 'pairing') return go(state, { type: 'begin-pairing' })
   if (mode === 'solo' || mirror === undefined) return stay(state)
   const isStandbyAlive = peer?.incarnation === mirror && peer.condition === 'alive'
   const isLost = !isStandbyAlive || hasSteppedDown(peer.presence, state.epoch)

@@ -202,7 +202,7 @@ export function beginFromState(
     next,
     { type: 'store-record', record: next.record },
     announce(next, config),
-    { type: 'begin', history, epoch, over: 'state', ...(isSkipped && { skip: suspect }) },
+    { type: 'begin-history', history, epoch, over: 'state', ...(isSkipped && { skip: suspect }) },
     { type: 'open-gate' },
     emitRole(state, next, cause),
     { type: 'emit-mode', mode: 'solo', epoch },

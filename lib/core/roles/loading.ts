@@ -40,7 +40,7 @@ export function onLoading(
       return go({ ...state, distrustsBefore: event.seq })
     case 'link-up':
       return event.incarnation === state.primary && !state.isHeldOff
-        ? go(state, { type: 'clear-timer', name: 'ask' }, { type: 'ask-load' })
+        ? go(state, { type: 'clear-timer', name: 'ask' }, { type: 'request-transfer' })
         : stay(state)
     case 'link-down':
       // Buffered frames were accepted, so they are kept until the next transfer is requested.
@@ -100,7 +100,7 @@ function retryLater(state: LoadingState, isLasting = false): Transition<State> {
   const standsIn = state.phase === 'asking' ? state.standsIn : undefined
   return go(
     { ...state, phase: 'asking', failures: state.failures + 1, standsIn },
-    { type: 'drop-load' },
+    { type: 'abandon-transfer' },
     { type: 'set-timer', name: 'ask', delay },
   )
 }
@@ -109,7 +109,7 @@ function retryLater(state: LoadingState, isLasting = false): Transition<State> {
 function onRetryTimer(state: LoadingState): Transition<State> {
   const next: LoadingState = { ...state, isHeldOff: false }
   const shouldRequest = state.phase === 'asking' && state.link === state.primary
-  return shouldRequest ? go(next, { type: 'ask-load' }) : go(next)
+  return shouldRequest ? go(next, { type: 'request-transfer' }) : go(next)
 }
 
 /**
@@ -148,7 +148,11 @@ function onHeard(state: LoadingState, event: Event, config: CoreConfig): Transit
   const restarted = loadFrom(state, livePrimary, config, 'higher-epoch', state.renounced)
   const isHeldOff = restarted.state.role === 'loading' && restarted.state.isHeldOff
   const cleared: readonly Effect[] = isHeldOff ? [] : [{ type: 'clear-timer', name: 'ask' }]
-  const effects: readonly Effect[] = [{ type: 'drop-load' }, ...cleared, ...restarted.effects]
+  const effects: readonly Effect[] = [
+    { type: 'abandon-transfer' },
+    ...cleared,
+    ...restarted.effects,
+  ]
   return { state: restarted.state, effects }
 }
 
@@ -170,7 +174,7 @@ function onPrimaryLost(state: LoadingState, event: Event, config: CoreConfig): T
   const dropped: readonly Effect[] = [
     ...observerReport(state, event, config).effects,
     // Keep the buffered frames if this member may later continue from its state.
-    { type: keepsState ? 'stop-acknowledging' : 'drop-load' },
+    { type: keepsState ? 'stop-acknowledging' : 'abandon-transfer' },
     { type: 'clear-timer', name: 'ask' },
   ]
   // Step down from any epoch that the primary offered while this member was still in sync.

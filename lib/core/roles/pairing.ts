@@ -47,11 +47,11 @@ export function claimPair(
 export function dropFollower(state: PrimaryState): Transition<PrimaryState> {
   const next: PrimaryState = { ...state, mode: 'solo', mirror: undefined }
   const drop: Effect = { type: 'drop-stream' }
-  return state.mode === 'pairing' ? go(next, drop, { type: 'release-outputs' }) : go(next, drop)
+  return state.mode === 'pairing' ? go(next, drop, { type: 'cancel-pairing' }) : go(next, drop)
 }
 
 export function startTransfer(state: PrimaryState, to: Incarnation): Transition<State> {
-  return go({ ...state, mirror: to }, { type: 'send-load', to })
+  return go({ ...state, mirror: to }, { type: 'start-transfer', to })
 }
 
 /** Pairs. The record is stored before the follower learns that it is in sync. */

@@ -66,7 +66,7 @@ export function onPrimary(
         : go(state, { type: 'refuse-resume' })
     case 'near':
       return state.mode === 'solo' && event.incarnation === state.mirror
-        ? go({ ...state, mode: 'pairing' }, { type: 'hold-outputs' })
+        ? go({ ...state, mode: 'pairing' }, { type: 'begin-pairing' })
         : stay(state)
     case 'covered':
       return onCovered(state, event, config)
@@ -208,7 +208,7 @@ export function reopen(state: PrimaryState): Transition<PrimaryState> {
   if (state.distrustsBefore === undefined) return stay(state)
   const effects: Effect[] = [{ type: 'clear-timer', name: 'reopen' }, { type: 'open-gate' }]
   // `covered` is ignored after a stall, so request it again.
-  if (state.mode === 'pairing') effects.push({ type: 'hold-outputs' })
+  if (state.mode === 'pairing') effects.push({ type: 'begin-pairing' })
   return go({ ...state, distrustsBefore: undefined }, ...effects)
 }
 
@@ -226,13 +226,13 @@ function onLoadAsked(
   // Stream only to a peer whose heartbeats arrive: the detector could not report the loss of any
   // other.
   if (state.distrustsBefore !== undefined || !isAlive(state, from)) {
-    return go(state, { type: 'postpone-load' })
+    return go(state, { type: 'postpone-transfer' })
   }
   if (state.mode === 'paired') {
     // The standby's own request, on the authenticated link, proves that it has given up its in-sync
     // status. A request from another incarnation must wait for the verdict on the standby.
     if (state.mirror !== from || !isClaimKnown(state, config))
-      return go(state, { type: 'postpone-load' })
+      return go(state, { type: 'postpone-transfer' })
     return chain(goSolo(state, config), (solo) => startTransfer(solo, from))
   }
   const dropped = state.mirror === undefined ? stay(state) : dropFollower(state)

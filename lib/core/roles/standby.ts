@@ -54,7 +54,9 @@ export function onStandby(
     case 'stalled':
       return go({ ...state, distrustsBefore: event.seq })
     case 'link-up':
-      return event.incarnation === state.primary ? go(state, { type: 'ask-resume' }) : stay(state)
+      return event.incarnation === state.primary
+        ? go(state, { type: 'request-resume' })
+        : stay(state)
     case 'resume-refused':
       return stepDownAndResync(state, 'refused', event, config)
     case 'load-failed':
@@ -273,11 +275,11 @@ function stepDownAndResync(
   const effects: Effect[] = [
     { type: 'stop-acknowledging' },
     announce(next, config),
-    { type: 'drop-load' },
+    { type: 'abandon-transfer' },
     emitRole(state, next, cause),
     emitResync(config.self, lost),
   ]
   if (isHeldOff) effects.push({ type: 'set-timer', name: 'ask', delay: lost.wait })
-  else if (next.link === next.primary) effects.push({ type: 'ask-load' })
+  else if (next.link === next.primary) effects.push({ type: 'request-transfer' })
   return { state: next, effects }
 }

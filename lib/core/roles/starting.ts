@@ -330,7 +330,7 @@ export function beginAsFirst(
     { type: 'clear-timer', name: 'start' },
     { type: 'store-record', record: next.record },
     announce(next, config),
-    { type: 'begin', history, epoch, ...origin },
+    { type: 'begin-history', history, epoch, ...origin },
     { type: 'open-gate' },
     emitRole(state, next, cause),
     { type: 'emit-mode', mode: 'solo', epoch },

@@ -1,9 +1,10 @@
 /** Access control for the operator server, and rate-limited logging of refused requests. */
 
-import { createHash, timingSafeEqual } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
 import type { ClockPort, Timer } from '../../ports/clock.js'
 import { type Instant, type Millis, millis } from '../../util/branded.js'
+import { hostOf } from '../../util/net.js'
+import { bearerToken, isAccepted } from '../../util/tokens.js'
 import type { EventLog } from '../event-log.js'
 import { isLocalHost } from '../options.js'
 
@@ -29,13 +30,13 @@ export type Refusal = 401 | 403 | 429
  * be another site.
  */
 export class Authorizer {
-  readonly #tokenDigest: Buffer | undefined
+  readonly #token: string | undefined
   readonly #peer: URL | undefined
   readonly #clock: ClockPort
   readonly #failures = new Map<string, { readonly count: number; readonly at: Instant }>()
 
   constructor(token: string | undefined, peer: URL | undefined, clock: ClockPort) {
-    this.#tokenDigest = token === undefined ? undefined : digestOf(token)
+    this.#token = token
     this.#peer = peer
     this.#clock = clock
   }
@@ -43,14 +44,13 @@ export class Authorizer {
   /** Undefined if the request is allowed. */
   refusal(request: IncomingMessage): Refusal | undefined {
     const { host = '', origin, authorization } = request.headers
-    if (this.#tokenDigest === undefined) {
+    if (this.#token === undefined) {
       const isOriginAllowed = origin === undefined || this.allowedOrigin(request) !== undefined
       return isLocalHost(hostOf(host)) && isOriginAllowed ? undefined : 403
     }
     const address = request.socket.remoteAddress ?? ''
     if (this.#isLockedOut(address)) return 429
-    const token = /^Bearer +(.+)$/i.exec(authorization ?? '')?.[1]
-    if (token !== undefined && timingSafeEqual(digestOf(token), this.#tokenDigest)) {
+    if (isAccepted(bearerToken(authorization), [this.#token])) {
       this.#failures.delete(address)
       return undefined
     }
@@ -146,14 +146,4 @@ function isSameOrigin(one: URL, other: URL): boolean {
   if (one.origin === other.origin) return true
   const areLocal = [one, other].every(({ hostname }) => isLocalHost(hostOf(hostname)))
   return areLocal && one.protocol === other.protocol && one.port === other.port
-}
-
-/** Digests have equal lengths, which `timingSafeEqual` requires. */
-function digestOf(token: string): Buffer {
-  return createHash('sha256').update(token).digest()
-}
-
-/** Strips the port, and the brackets of an IPv6 address. */
-function hostOf(authority: string): string {
-  return /^\[(.+)\](?::\d+)?$/.exec(authority)?.[1] ?? authority.replace(/:\d+$/, '')
 }

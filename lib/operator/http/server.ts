@@ -4,9 +4,10 @@
  */
 
 import { createServer, type Server } from 'node:http'
-import { ClosedError, NativeError } from '../../api/errors.js'
+import { ClosedError } from '../../api/errors.js'
 import type { Member } from '../../api/member.js'
 import { systemClock as clock } from '../../runtime/clock.js'
+import { type Address, boundAddress, formatAddress, listen } from '../../util/net.js'
 import { OperatorClient } from '../client.js'
 import { EventLog } from '../event-log.js'
 import { logActions } from '../log.js'
@@ -98,27 +99,18 @@ class OperatorServer implements Operator {
   }
 
   get url(): string {
-    const bound = this.#server.address()
-    // A string would be the path of a Unix socket, which is never used here.
-    if (bound === null || typeof bound === 'string') throw new ClosedError()
-    const { address, port, family } = bound
-    return `http://${family === 'IPv6' ? `[${address}]` : address}:${port}`
+    const bound = boundAddress(this.#server)
+    if (bound === undefined) throw new ClosedError()
+    return `http://${formatAddress(bound)}`
   }
 
-  listen({ host, port }: OperatorSettings): Promise<void> {
-    return new Promise((resolve, reject) => {
-      this.#server.on('error', (cause: NodeJS.ErrnoException) => {
-        // A failed accept (EMFILE, ENOMEM) affects one connection only.
-        if (this.#server.listening) return
-        void this.close()
-        const isInUse = cause.code === 'EADDRINUSE'
-        const code = isInUse ? 'ERR_HOTPAIR_ADDRESS_IN_USE' : 'ERR_HOTPAIR_ADDRESS'
-        reject(
-          new NativeError(code, `cannot listen on ${host}:${port}: ${cause.message}`, { cause }),
-        )
-      })
-      this.#server.listen({ host, port }, resolve)
-    })
+  async listen(address: Address): Promise<void> {
+    try {
+      await listen(this.#server, address, `the operator address ${formatAddress(address)}`)
+    } catch (error) {
+      void this.close()
+      throw error
+    }
   }
 
   close(): Promise<void> {

@@ -1,6 +1,6 @@
 /**
- * Flow control for the input stage: when the primary stops numbering inputs, and how many frames it
- * takes per turn and per batch.
+ * Flow control: when the primary stops numbering inputs, and how many frames a member takes per turn
+ * and per batch.
  *
  * Inputs, and so their senders, wait once the unacknowledged frames or the outbox reach half of
  * their limit. The other half is room for what one turn adds, so a limit is never exceeded by more
@@ -8,7 +8,7 @@
  */
 
 import type { ClockPort } from '../../ports/clock.js'
-import { elapsed, type Instant, type Millis } from '../../util/branded.js'
+import { elapsed, type Instant, instant, type Millis } from '../../util/branded.js'
 import type { Ledger } from '../output/ledger.js'
 import type { OutboundStream } from '../replication/outbound.js'
 
@@ -17,7 +17,9 @@ import type { OutboundStream } from '../replication/outbound.js'
  * slow application, and far below `hangAfterMs` (500 by default).
  */
 export const turnMs = 10
-const maxFramesPerTurn = 512
+export const maxFramesPerTurn = 512
+/** Frames between a follower's clock reads, while that many take less than a quarter of a turn. */
+const framesPerClockRead = 16
 /**
  * Frames that are numbered and then processed without a check of the time. At 256 bytes per input
  * they make one write of 36 KiB. Half as many would double the system calls here and the wake-ups
@@ -130,4 +132,38 @@ export class FlowControl {
  */
 export function outboxCapacity(outboxBytes: number): number {
   return 2 * outboxBytes
+}
+
+/**
+ * Limits a follower's turn to `turnMs`. A clock read costs as much as a small frame, so while
+ * frames are fast there is one per `framesPerClockRead`. A slowdown is noticed within that many.
+ */
+export class TurnBudget {
+  readonly #clock: ClockPort
+  #startedAt: Instant = instant(0)
+  #lastReadAt: Instant = instant(0)
+  #framesUntilRead = 0
+
+  constructor(clock: ClockPort) {
+    this.#clock = clock
+  }
+
+  begin(): void {
+    this.#startedAt = this.#clock.now()
+    this.#lastReadAt = this.#startedAt
+    this.#framesUntilRead = 0
+  }
+
+  /** Call once after each frame. */
+  isSpent(): boolean {
+    if (this.#framesUntilRead > 0) {
+      this.#framesUntilRead -= 1
+      return false
+    }
+    const now = this.#clock.now()
+    const areFramesFast = elapsed(this.#lastReadAt, now) < turnMs / 4
+    this.#lastReadAt = now
+    if (areFramesFast) this.#framesUntilRead = framesPerClockRead - 1
+    return elapsed(this.#startedAt, now) >= turnMs
+  }
 }

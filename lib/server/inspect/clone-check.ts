@@ -33,9 +33,8 @@ export class CloneWalk {
   readonly #seen = new Set<AnyObject>()
   /** How many levels of the path are in `#seen`. */
   #sampledDepth = 0
-  /** The `values` at which the path is next sampled, and the heap next checked. */
+  /** The `values` at which the path is next sampled. */
   #sampleAt = 0
-  #checkHeapAt = checkHeapEvery
 
   /** Throws `ERR_HOTPAIR_NO_MEMORY`, or a RangeError if `value` is nested too deeply. */
   visit(value: unknown): void {
@@ -60,7 +59,9 @@ export class CloneWalk {
       if (this.#sampledDepth > path.length) this.#sampledDepth = path.length
     }
     if (this.values - values > sampleEvery) this.#seen.add(object)
-    if (!Object.isExtensible(object)) this.#recordLock(object)
+    if (Object.isExtensible(object)) return
+    this.safety.recordLock(object)
+    this.safety.watchHeap(this.values)
   }
 
   #countIfFlat(object: AnyObject): boolean {
@@ -78,18 +79,7 @@ export class CloneWalk {
     for (const object of this.#path.slice(this.#sampledDepth)) this.#seen.add(object)
     this.#sampledDepth = this.#path.length
     this.#sampleAt = this.values + sampleEvery
-    this.#watchHeap()
-  }
-
-  #recordLock(object: AnyObject): void {
-    this.safety.recordLock(object)
-    this.#watchHeap()
-  }
-
-  #watchHeap(): void {
-    if (this.values < this.#checkHeapAt) return
-    this.#checkHeapAt = this.values + checkHeapEvery
-    requireHeap(repairBytes * this.safety.count, 'the check of the state')
+    this.safety.watchHeap(this.values)
   }
 
   #enterSpecial(object: AnyObject, prototype: object | null): void {
@@ -138,6 +128,7 @@ export class CloneSafetyCheck implements Repairs {
   readonly #builtInCache = new Map<object | null, boolean>()
   readonly #ranges = new Map<ArrayBufferLike, [from: number, to: number][]>()
   #problem: string | undefined
+  #checkHeapAt = checkHeapEvery
 
   /** The first problem found. Completes "the state holds …". Read it after the last `check`. */
   get problem(): string | undefined {
@@ -145,11 +136,14 @@ export class CloneSafetyCheck implements Repairs {
     return this.#problem
   }
 
-  /** The number of objects recorded. */
-  get count(): number {
+  /** Throws `ERR_HOTPAIR_NO_MEMORY` before the lists outgrow the heap. `values` is the progress. */
+  watchHeap(values: number): void {
+    if (values < this.#checkHeapAt) return
+    this.#checkHeapAt = values + checkHeapEvery
     const { frozen, sealed, closed } = this.locked
     const lists = [frozen, sealed, closed, this.dictionaries, this.causes]
-    return lists.reduce((sum, { length }) => sum + length, this.#ranges.size)
+    const count = lists.reduce((sum, { length }) => sum + length, this.#ranges.size)
+    requireHeap(repairBytes * count, 'the check of the state')
   }
 
   /** Returns the first problem so far. Callers skip this realm's plain objects and arrays. */

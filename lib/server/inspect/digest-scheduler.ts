@@ -13,6 +13,7 @@ import type { ServerOptions } from '../../ports/server.js'
 import { elapsed, type Instant, instant, millis } from '../../util/branded.js'
 import type { Replica } from '../replica/replica.js'
 import type { OutboundStream } from '../replication/outbound.js'
+import type { SliceResult } from './state-digests.js'
 
 /** The longest acceptable pause: half of a visible stall, a fifth of the default `hangAfterMs`. */
 const maxDigestMs = 100
@@ -33,10 +34,7 @@ const digestBytesPerMs = 40_000
 const minRetryMs = 10_000
 const maxRetryMs = 3_600_000
 
-type DigestSource = Pick<
-  Replica<unknown>,
-  'frameNo' | 'lastFaultFrame' | 'digest' | 'digestSlice' | 'digestMs' | 'markEqual'
->
+type DigestSource = Pick<Replica<unknown>, 'frameNo' | 'lastFaultFrame' | 'digests' | 'markEqual'>
 type DigestTarget = Pick<OutboundStream, 'digest' | 'epoch' | 'isReadyForSlice' | 'pump'>
 type DigestOptions = Pick<
   ServerOptions<unknown>,
@@ -84,7 +82,7 @@ export class DigestScheduler {
   /** Why states are not being compared although `digestEvery` asks for it. */
   get failure(): string | undefined {
     const isStopped = this.#options.digestEvery > 0 && !this.#isSliced
-    return (isStopped ? this.#tooSlow(this.#replica.digestMs) : undefined) ?? this.#error
+    return (isStopped ? this.#tooSlow(this.#replica.digests.expectedMs) : undefined) ?? this.#error
   }
 
   /** A new stream starts after `frameNo`, where both states are equal. */
@@ -119,7 +117,10 @@ export class DigestScheduler {
     if (outbound === undefined || digestEvery === 0 || this.#pass !== undefined) return
     if (frameNo - this.#comparedAt < digestEvery && lastFaultFrame <= this.#comparedAt) return
     if (batchStartedAt < this.#pausedUntil) return
-    const expectedMs = Math.min(this.#replica.digestMs / 2, this.stateBytes / digestBytesPerMs)
+    const expectedMs = Math.min(
+      this.#replica.digests.expectedMs / 2,
+      this.stateBytes / digestBytesPerMs,
+    )
     const isAffordable = expectedMs <= this.#maxMs
     // The whole digest of a shared state reads only the changed pages, and lets a transfer skip
     // the others.
@@ -133,7 +134,7 @@ export class DigestScheduler {
   #sendWhole(outbound: DigestTarget, startedAt: Instant): void {
     const { frameNo } = this.#replica
     try {
-      outbound.digest({ frameNo, digest: this.#replica.digest() })
+      outbound.digest({ frameNo, digest: this.#replica.digests.whole() })
       // Safe before the comparison: a follower whose digest differs does not set the same mark.
       this.#replica.markEqual(outbound.epoch)
       this.#comparedAt = frameNo
@@ -142,7 +143,7 @@ export class DigestScheduler {
       this.#error = reasonOf(error)
     }
     const tookMs = elapsed(startedAt, this.#clock.now())
-    this.#replica.digestMs = tookMs
+    this.#replica.digests.estimate(tookMs)
     this.#slowDigests = tookMs > slowDigestMs ? this.#slowDigests + 1 : 0
     if (tookMs > this.#maxMs) this.#slowDigests = maxSlowDigests
     this.#rest(restFactor * tookMs)
@@ -167,9 +168,9 @@ export class DigestScheduler {
     const { outbound, work, nextIndex: index } = pass
     const { frameNo } = this.#replica
     const startedAt = this.#clock.now()
-    let result: ReturnType<DigestSource['digestSlice']>
+    let result: SliceResult | undefined
     try {
-      result = this.#replica.digestSlice({ index, work })
+      result = this.#replica.digests.slice({ index, work })
     } catch (error) {
       return this.#failPass(reasonOf(error))
     }

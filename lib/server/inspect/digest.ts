@@ -13,8 +13,7 @@
 import { types } from 'node:util'
 import { PairError } from '../../api/errors.js'
 import { Hash64 } from '../../util/hash64.js'
-import { type AnyObject, CloneSafetyCheck, isObject, namedKeysOf } from './clone-check.js'
-import type { Repairs } from './clone-repairs.js'
+import { type AnyObject, isObject } from './clone-check.js'
 import { requireHeap } from './heap-guard.js'
 
 /** Type tags. Their values enter the digest, so never change one; only append. */
@@ -71,17 +70,6 @@ export function digestOf(value: unknown): bigint {
   return new DigestWalk().run(value)
 }
 
-/** Computes the digest and runs the clone-safety check in the same traversal. */
-export function digestAndCheck(value: unknown): {
-  readonly digest: bigint
-  /** Describes a value that a snapshot would change. Completes "the state holds …". */
-  readonly problem: string | undefined
-  readonly repairs: Repairs
-} {
-  const safety = new CloneSafetyCheck()
-  return { digest: new DigestWalk(safety).run(value), problem: safety.problem, repairs: safety }
-}
-
 /**
  * Checks the heap before tracking more than `count` objects. The map doubles at each power of two;
  * the array grows at other times.
@@ -99,32 +87,18 @@ class DigestWalk {
   /** Each object's index in `#objects`. This map accounts for half of the traversal's cost. */
   readonly #indexes = new Map<AnyObject, number>()
   readonly #objects: AnyObject[] = []
-  #visited = 0
-  readonly #safety: CloneSafetyCheck | undefined
-  /** Named properties of arrays: a transfer carries them, but they are not part of the digest. */
-  readonly #extras: unknown[] = []
   /** The keys of the previous object. Runs of similar objects hash their keys only once. */
   #previousKeys: readonly string[] = []
 
-  constructor(safety?: CloneSafetyCheck) {
-    this.#safety = safety
-  }
-
   run(value: unknown): bigint {
-    this.#walk(value)
-    const digest = this.#hash.digest()
-    while (this.#extras.length > 0) this.#walk(this.#extras.pop())
-    return digest
-  }
-
-  #walk(value: unknown): void {
     this.#value(value)
     // Visiting an object may append more.
-    while (this.#visited < this.#objects.length) {
-      const object = this.#objects[this.#visited++]
-      if (this.#visited % checkHeapEvery === 0) requireHeap(0, purpose)
+    for (let visited = 1; visited <= this.#objects.length; visited += 1) {
+      const object = this.#objects[visited - 1]
+      if (visited % checkHeapEvery === 0) requireHeap(0, purpose)
       if (object !== undefined) this.#object(object)
     }
+    return this.#hash.digest()
   }
 
   #value(value: unknown): void {
@@ -146,9 +120,7 @@ class DigestWalk {
 
   #object(object: AnyObject): void {
     const prototype = Object.getPrototypeOf(object)
-    this.#safety?.recordLock(object)
     if (prototype === Object.prototype) return this.#properties(tag.plain, object)
-    if (prototype !== Array.prototype) this.#safety?.check(object)
     if (Array.isArray(object)) return this.#array(object)
     if (ArrayBuffer.isView(object)) return this.#view(object)
     if (types.isMap(object)) return this.#map(object)
@@ -199,7 +171,6 @@ class DigestWalk {
   #array(list: readonly unknown[]): void {
     const hash = this.#hash
     const { length } = list
-    if (this.#safety) for (const key of namedKeysOf(list)) this.#extras.push(Reflect.get(list, key))
     hash.word(tag.list)
     hash.word(length | 0)
     let holes = 0

@@ -34,6 +34,7 @@ export class StateScan {
   refused: string | undefined
   /** The first value that a transfer would alter without failing. */
   altered: string | undefined
+  readonly #recordsLocks: boolean
   readonly #path: Level[] = []
   readonly #seen = new Set<object>()
   /** How many levels of the path are in `#seen`. */
@@ -42,7 +43,9 @@ export class StateScan {
   #views = 0
   #untriedDepth = safeDepth
 
-  constructor(state: unknown) {
+  /** With `recordsLocks`, `advance` may throw `ERR_HOTPAIR_NO_MEMORY`. */
+  constructor(state: unknown, { recordsLocks = false }: { readonly recordsLocks?: boolean } = {}) {
+    this.#recordsLocks = recordsLocks
     this.#visit(state)
   }
 
@@ -77,6 +80,10 @@ export class StateScan {
     if (typeof value === 'function' || typeof value === 'symbol') this.#refuse(`a ${typeof value}`)
     if (!isObject(value) || this.#isVisited(value)) return
     if (types.isProxy(value)) return this.#refuse('a Proxy')
+    if (this.#recordsLocks) {
+      this.safety.recordLock(value)
+      this.safety.watchHeap(this.#steps)
+    }
     const children = this.#childrenOf(value)
     if (children === undefined) return
     this.#path.push({ object: value, children, key: undefined })

@@ -15,9 +15,9 @@ import type { LoopPort, ServerEvents } from '../../ports/server.js'
 import { Arena } from '../../util/arena.js'
 import { type Epoch, epochOf, frameNo, type HistoryId, type Instant } from '../../util/branded.js'
 import type { SegmentCause } from '../../wire/journal.js'
-import type { DigestSlice } from '../../wire/message.js'
-import { SlicedDigest } from '../inspect/sliced-digest.js'
-import type { Channel, ChannelEntry } from '../output/channels.js'
+import type { RenumberEntry } from '../../wire/storage-entries.js'
+import { StateDigests } from '../inspect/state-digests.js'
+import type { Channel } from '../output/channels.js'
 import { Ledger, type ProducedOutput } from '../output/ledger.js'
 import { Application, type FrameResult } from './application.js'
 import { DedupTable } from './dedup.js'
@@ -65,15 +65,11 @@ export class Replica<State> {
   readonly timers: Timers
   readonly clock: PairClock = new PairClock()
   readonly ledger: Ledger
+  readonly digests: StateDigests
   /** Those of the last frame. */
   readonly results: Results = new Results()
   /** Called after each frame, with its position since `init()`. */
   onEffects: ((position: number, effects: readonly Result[]) => void) | undefined
-  /**
-   * How long a state digest takes, or 0 if unknown. The roles set it to the last measurement, or
-   * to an estimate from the duration of a snapshot.
-   */
-  digestMs = 0
   /** Faults are not reported, because they were when the frames were first processed. */
   isMuted = false
   /** Refuses a snapshot that does not descend from the same `init()` as the current state. */
@@ -98,8 +94,6 @@ export class Replica<State> {
   #formerOutputs = new Map<string, number>()
   #lastFaultFrame = 0
   #endCollections: (() => void) | undefined
-  /** The sliced digest in progress, and the index of its next slice. */
-  #pass: { readonly walk: SlicedDigest; nextIndex: number } | undefined
 
   constructor(
     app: App<State>,
@@ -125,6 +119,14 @@ export class Replica<State> {
     const parts = { timers, results, outputBytes, arena: new Arena(), openChannel }
     this.#contextParts = parts
     this.#application = new Application(app, parts)
+    this.digests = new StateDigests({
+      journal,
+      isConverted: stateStore.isConverted,
+      frameNo: () => this.#frameNo,
+      whole: () => stateStore.digest(this.current?.state, timers.list()),
+      root: () => [this.stateData(), timers.list()],
+      runBlocking: (run) => this.runBlocking(run),
+    })
   }
 
   get limits(): ReplicaLimits {
@@ -224,7 +226,7 @@ export class Replica<State> {
     // Clearing a large existing state can take long.
     const state = this.current === undefined ? init() : this.runBlocking(init)
     this.#application.begin(history, state)
-    this.#pass = undefined
+    this.digests.cancelPass()
     this.#frameNo = 0
     this.#formerFrames = 0
     this.#epochs = []
@@ -241,6 +243,25 @@ export class Replica<State> {
     if (journal) this.#beginSegment(journal, this.#stateStore.isInSnapshot ? 'image' : 'init')
   }
 
+  /** Starts a history or a series of output numbers, or adopts the numbers of a switchover. */
+  renumber({ kind, id, channels }: Omit<RenumberEntry, 'type'>): void {
+    const { ledger } = this
+    ledger.store()
+    if (kind === 'history') this.switchHistory(id)
+    else if (kind === 'series') this.#beginSeries(id)
+    else {
+      const adopted = channels.map(({ name, sent }) => ({
+        name,
+        produced: sent,
+        sent,
+        firstOfEpoch: 1,
+      }))
+      ledger.reset(adopted, id)
+      this.#journal?.rename(this.history, ledger.channels.numbers())
+    }
+    ledger.store()
+  }
+
   /** Starts `history` from the current state. Pending outputs become its first outputs. */
   switchHistory(history: HistoryId): void {
     this.#application.setHistory(history)
@@ -249,23 +270,17 @@ export class Replica<State> {
     this.#skipped = []
     this.#lastFaultFrame = 0
     this.sources.reset(this.sources.list().map((entry) => ({ ...entry, frameNo: 0 })))
-    this.renumberOutputs(history)
+    this.#beginSeries(history)
   }
 
   /** Numbers the outputs from 1 in a new `series`, starting with the pending ones. */
-  renumberOutputs(series: HistoryId): void {
+  #beginSeries(series: HistoryId): void {
     const pending = [...this.#pendingOutputs((channel) => this.ledger.pending(channel))]
     for (const { name, sent } of this.ledger.channels) {
       if (sent > 0) this.#formerOutputs.set(name, this.formerOutputs(name) + sent)
     }
     this.ledger.reset([], series)
     for (const entry of pending) this.ledger.add(Math.min(entry.frameNo, this.#frameNo), [entry])
-    this.#journal?.rename(this.history, this.ledger.channels.numbers())
-  }
-
-  /** Continues from the peer's output numbers in a mixed-version switchover. None is pending. */
-  adoptOutputNumbers(entries: readonly ChannelEntry[], series: HistoryId): void {
-    this.ledger.reset(entries, series)
     this.#journal?.rename(this.history, this.ledger.channels.numbers())
   }
 
@@ -277,42 +292,6 @@ export class Replica<State> {
   /** Records that both members have the same state as of the last frame, in `epoch`. */
   markEqual(epoch: Epoch): void {
     this.#stateStore.mark([this.history, epoch, this.#frameNo])
-  }
-
-  /** Computes the digest of the state and the timers, and writes it to the journal. */
-  digest(): bigint {
-    const digest = this.runBlocking(() =>
-      this.#stateStore.digest(this.current?.state, this.timers.list()),
-    )
-    this.#journal?.digest(this.#frameNo, digest)
-    return digest
-  }
-
-  /**
-   * Computes one slice of a pass over the state and the timers, and writes it to the journal. Index
-   * 0 starts a pass. Returns undefined if the previous slice was not computed here.
-   */
-  digestSlice(
-    slice: DigestSlice,
-  ): { digest: bigint; isLast: boolean; mostKeys: number } | undefined {
-    if (slice.index === 0) {
-      this.#pass = {
-        walk: new SlicedDigest([this.runBlocking(() => this.stateData()), this.timers.list()]),
-        nextIndex: 0,
-      }
-    }
-    const pass = this.#pass
-    this.#pass = undefined
-    if (pass?.nextIndex !== slice.index) return undefined
-    const digest = this.runBlocking(() => pass.walk.advance(slice.work))
-    const isLast = pass.walk.isComplete
-    pass.nextIndex += 1
-    if (!isLast) this.#pass = pass
-    // A state that fits into one slice gets a whole digest instead.
-    if (!isLast || slice.index > 0) this.#journal?.digest(this.#frameNo, digest, slice)
-    // `app.snapshot` cannot be divided either.
-    const isConverted = slice.index === 0 && this.#stateStore.isConverted
-    return { digest, isLast, mostKeys: isConverted ? Number.POSITIVE_INFINITY : pass.walk.mostKeys }
   }
 
   /** Processes the next frame. Its outputs wait in the ledger until that is flushed. */
@@ -398,7 +377,7 @@ export class Replica<State> {
     const store = this.#stateStore
     const restored = this.runBlocking(() => store.restore(snapshot, check, pages, from))
     this.#application.begin(restored.meta.history, restored.state)
-    this.#pass = undefined
+    this.digests.cancelPass()
     const journal = this.#journal
     const unmigrated = from?.version === undefined ? snapshot : undefined
     if (journal) this.runBlocking(() => this.#beginRestoredSegment(journal, restored, unmigrated))

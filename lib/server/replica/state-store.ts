@@ -15,12 +15,11 @@ import type { IncomingTransfer, RegionPort } from '../../ports/region.js'
 import { withGlobals } from '../../runtime/replicated-globals.js'
 import { historyId } from '../../util/branded.js'
 import { isThenable } from '../../util/thenable.js'
-import { CloneWalk } from '../inspect/clone-check.js'
-import { type Repairs, repair, withoutCauses } from '../inspect/clone-repairs.js'
-import { digestAndCheck, digestOf } from '../inspect/digest.js'
+import { checkState } from '../inspect/check-state.js'
+import { repair, withoutCauses } from '../inspect/clone-repairs.js'
+import { digestOf } from '../inspect/digest.js'
 import { ifHeapAllows } from '../inspect/heap-guard.js'
 import { RoundTripCheck } from '../inspect/round-trip.js'
-import { StateScan } from '../inspect/state-scan.js'
 import { FrameRandom } from './application.js'
 import {
   deserializeState,
@@ -194,20 +193,17 @@ class PlainStateStore<State> implements StateStore<State> {
     state: unknown,
     maxVersion: SnapshotVersion,
   ): Uint8Array {
-    const root = [state, meta.timers]
-    // Without a digest, the checksums of the chunks still protect the transfer.
-    const {
-      problem,
-      digest,
-      repairs: found,
-    } = maxVersion === 5
-      ? digestAndCheck(root)
-      : (ifHeapAllows(() => checkState(root, this.#maxDigestedValues)) ?? scanState(state))
-    this.hasOmittedDigest = digest === undefined
+    const { problem, repairs: found, values } = checkState(state, meta.timers)
     if (problem !== undefined) {
       const text = `cannot send a snapshot: the state holds ${problem}; store plain data, or add snapshot() and restore()`
       throw new PairError('ERR_HOTPAIR_STATE', text)
     }
+    const digestState = () => digestOf([state, meta.timers])
+    const isSmall = values <= this.#maxDigestedValues
+    // Without a digest, the checksums of the chunks still protect the transfer.
+    const digest =
+      maxVersion === 5 ? digestState() : isSmall ? ifHeapAllows(digestState) : undefined
+    this.hasOmittedDigest = digest === undefined
     const repairs = {
       dictionaries: found.dictionaries,
       causes: maxVersion === 5 ? [] : found.causes,
@@ -365,37 +361,7 @@ function callInit<Value>(init: () => Value): Value {
 
 /** Describes what would keep `state` from being transferred, if anything. */
 function transferProblem(state: unknown): string | undefined {
-  return isThenable(state)
-    ? 'a promise'
-    : (ifHeapAllows(() => checkState(state, 0)) ?? scanState(state)).problem
-}
-
-interface CheckResult {
-  readonly problem: string | undefined
-  readonly repairs: Repairs
-  readonly digest?: bigint
-}
-
-/** The clone-safety check, with a digest if `root` has at most `maxDigestedValues` values. */
-function checkState(root: unknown, maxDigestedValues: number): CheckResult {
-  const walk = new CloneWalk()
-  try {
-    walk.visit(root)
-  } catch (error) {
-    // The digest's traversal needs no stack.
-    if (error instanceof RangeError) return digestAndCheck(root)
-    throw error
-  }
-  const { values, safety } = walk
-  if (values <= maxDigestedValues) return digestAndCheck(root)
-  return { problem: safety.problem, repairs: safety }
-}
-
-/** A slower clone-safety check that needs little memory, because it ignores locked objects. */
-function scanState(state: unknown): CheckResult {
-  const scan = new StateScan(state)
-  scan.advance(Number.POSITIVE_INFINITY)
-  return { problem: scan.refused, repairs: scan.safety }
+  return isThenable(state) ? 'a promise' : checkState(state).problem
 }
 
 /** Completes the snapshot of a shared state with the digest of the pages that were sent. */

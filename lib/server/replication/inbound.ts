@@ -1,6 +1,6 @@
 /**
- * The receiving half of replication: the follower's end of an `OutboundStream`. It stages the
- * snapshot, buffers and acknowledges frames, and passes them to the replica through its handlers.
+ * The receiving half of replication: the follower's end of an `OutboundStream`. It buffers and
+ * acknowledges frames, and holds them, their digests and their reports until `Standby` takes them.
  *
  * A frame is acknowledged once it is received in order. It is processed only after the primary has
  * processed it, so that a fatal input cannot kill both members at once (docs/PROTOCOL.md#13). A
@@ -8,61 +8,30 @@
  * acknowledgements, which slows the primary; above `lagFrames` the follower has lost sync.
  */
 
-import { PairError } from '../../api/errors.js'
 import type { SyncLossReason } from '../../core/event.js'
-import type { PeerLink } from '../../ports/peer.js'
 import { Arena } from '../../util/arena.js'
 import type { Epoch, HistoryId } from '../../util/branded.js'
 import { Deque } from '../../util/deque.js'
-import {
-  type FrameMessage,
-  type Message,
-  type ProgressMessage,
-  type SentNotice,
-  type StateDigest,
-  writeMessage,
+import type {
+  FrameMessage,
+  Message,
+  ProgressMessage,
+  SentNotice,
+  StateDigest,
 } from '../../wire/message.js'
 import type { MixedProgressMessage } from '../../wire/mixed-version.js'
-import { PacketWriter } from '../../wire/packet.js'
-import type { PositionMessage } from '../../wire/storage-messages.js'
+import type { PeerConnection } from '../context.js'
 import { FrameLog, type LoggedFrame } from '../replica/frame-log.js'
-import {
-  type SnapshotHeader,
-  SnapshotStaging,
-  type StagingParts,
-  type TransferMessage,
-} from '../transfer/receiver.js'
 
-/** A turn ends after this many frames, or earlier by `isTurnOver`. */
-const maxFramesPerTurn = 512
 /** At one digest per thousand frames, a follower reaches this by lagging a million frames. */
 const maxExpectedDigests = 1_024
 
-/** A handler that returns a reason has found that the follower lost sync. */
-export interface InboundHandlers {
+interface InboundHandlers {
   /** A frame has arrived in order and joined the backlog. */
   frameReceived(frame: LoggedFrame, epoch: Epoch): void
-  /** These frames of the backlog will never be processed. */
-  framesDiscarded(frames: Iterable<LoggedFrame>): void
-  process(frame: LoggedFrame): SyncLossReason | undefined
-  /** `expected` is a state digest that the primary computed after the last frame processed. */
-  compare(expected: StateDigest, epoch: Epoch): SyncLossReason | undefined
-  /** Stores and checks the outputs of the frames just processed. */
-  flushOutputs(): SyncLossReason | undefined
-  /** Called once all frames of the report are processed. */
-  applyReport(report: OutputReport): SyncLossReason | undefined
-  /** Installs a complete snapshot. Throws if it cannot be used. */
-  install(snapshot: Uint8Array, header: SnapshotHeader): void
-  /** The snapshot is installed, and the stream follows its epoch. */
-  installed(header: SnapshotHeader): void
-  transferFailed(error: PairError): void
   lostSync(reason: SyncLossReason): void
-  /** The last frame that the disk and the comparison allow to be acknowledged. Default: any. */
-  acknowledgeable?(): number
-  /** Whether the current turn has used up its time. */
-  isTurnOver(): boolean
-  /** Calls `turn()` as soon as the current code returns or, with `afterIo`, after pending I/O. */
-  schedule(afterIo: boolean): void
+  /** There may be something to acknowledge or to take. */
+  changed(): void
 }
 
 /** The outputs that the primary had delivered when it had processed the frame `processed`. */
@@ -74,38 +43,32 @@ export interface OutputReport {
 }
 
 interface InboundLimits {
-  readonly stateBytes: number
   readonly unacknowledgedBytes: number
   /** The largest backlog. Acknowledgements run at most half of this ahead of processing. */
   readonly lagFrames: number
-  readonly packetBytes: number
 }
 
 export class InboundStream {
   readonly #handlers: InboundHandlers
   readonly #limits: InboundLimits
-  readonly #writer: PacketWriter
-  readonly #staging: SnapshotStaging
+  readonly #peer: PeerConnection
   /** The frames that are received but not processed. Their data is copied into `#arena`. */
   readonly #backlog = new FrameLog()
   readonly #arena = new Arena()
   readonly #digests = new ExpectedDigests()
   readonly #reports = new ReportQueue()
   readonly #acks = new AckState()
-  #link: PeerLink | undefined
   #epoch: Epoch | undefined
   /** While following: `#lastProcessed <= #primaryProcessed <= #lastReceived`. */
   #lastReceived = 0
   #primaryProcessed = 0
   /** The last progress message received. The count restarts on each link. */
   #progressNo = 0
-  #isScheduled = false
 
-  constructor(parts: StagingParts, limits: InboundLimits, handlers: InboundHandlers) {
-    this.#staging = new SnapshotStaging(parts, limits.stateBytes)
+  constructor(peer: PeerConnection, limits: InboundLimits, handlers: InboundHandlers) {
+    this.#peer = peer
     this.#limits = limits
     this.#handlers = handlers
-    this.#writer = new PacketWriter(limits.packetBytes)
   }
 
   /** The epoch being followed; undefined until a snapshot is installed. */
@@ -122,64 +85,19 @@ export class InboundStream {
     return this.#backlog
   }
 
-  /** The transfer request whose stream is awaited or followed. */
-  get latestRequestNo(): number {
-    return this.#staging.latestRequestNo
-  }
-
   get #lastProcessed(): number {
     return this.#lastReceived - this.#backlog.length
   }
 
-  // The link and the follower's requests
+  // The link
 
-  attach(link: PeerLink): void {
-    this.#link = link
-  }
-
-  detach(): void {
-    this.#link = undefined
+  onLinkDown(): void {
     this.#acks.pause()
     this.#reports.detach()
-    this.#staging.detach()
-    this.#writer.take()
-  }
-
-  close(): void {
-    this.reset()
-    this.detach()
-  }
-
-  /** `preface` offers the stored state as a basis, or says that the results have differed. */
-  requestTransfer(
-    highest: Epoch,
-    preface?: Omit<PositionMessage, 'ask'> | { readonly type: 'differs' },
-  ): void {
-    this.reset()
-    const ask = this.#staging.nextRequest()
-    if (preface) this.send({ ...preface, ask })
-    this.send({ type: 'ask-load', ask, highest })
-  }
-
-  /** Asks the primary to stop the latest transfer. Protocol version 1 has no way to do so. */
-  rejectTransfer(reason: string): void {
-    if (this.#link === undefined || this.#link.hello.protocol < 2) return
-    this.send({ type: 'refuse-load', ask: this.#staging.latestRequestNo, reason })
   }
 
   requestResume(epoch: Epoch, history: HistoryId): void {
-    this.send({ type: 'ask-resume', epoch, history, frameNo: this.#lastReceived })
-  }
-
-  forward(source: string, seq: number, data: Uint8Array): void {
-    this.send({ type: 'forward', source, seq, data })
-  }
-
-  /** Does nothing without a link. */
-  send(message: Message): void {
-    if (this.#link === undefined) return
-    writeMessage(this.#writer, message)
-    this.#link.write(this.#writer.take())
+    this.#peer.send({ type: 'ask-resume', epoch, history, frameNo: this.#lastReceived })
   }
 
   // Receiving
@@ -191,13 +109,6 @@ export class InboundStream {
         return this.#onFrame(message)
       case 'progress':
         return this.#onProgress(message)
-      case 'begin-pages':
-      case 'begin-load':
-      case 'chunk':
-      case 'log':
-      case 'end-log':
-        this.#onTransferMessage(message)
-        return true
       case 'resume':
         return this.#onResume(message)
       case 'said':
@@ -205,7 +116,7 @@ export class InboundStream {
         return true
       case 'digest':
         if (message.epoch === this.#epoch) this.#digests.add(message)
-        this.#schedule(false)
+        this.#handlers.changed()
         return true
       default:
         return false
@@ -225,7 +136,7 @@ export class InboundStream {
     this.#lastReceived = frameNo
     this.#handlers.frameReceived(frame, message.epoch)
     if (this.#backlog.length === this.#limits.lagFrames + 1) this.#handlers.lostSync('lag')
-    this.#schedule(false)
+    this.#handlers.changed()
     return true
   }
 
@@ -236,7 +147,7 @@ export class InboundStream {
     this.#progressNo = message.progressNo
     this.#primaryProcessed = Math.max(this.#primaryProcessed, message.done)
     this.#reports.push(message)
-    this.#schedule(false)
+    this.#handlers.changed()
     return true
   }
 
@@ -246,114 +157,77 @@ export class InboundStream {
     if (message.epoch !== this.#epoch || message.frameNo !== this.#lastReceived) return false
     this.#progressNo = 0
     this.#acks.resume()
-    this.#schedule(false)
+    this.#handlers.changed()
     return true
-  }
-
-  #onTransferMessage(message: TransferMessage): void {
-    const result = this.#staging.onMessage(message, this.#link, this.#handlers.install)
-    if (result instanceof PairError) {
-      this.reset()
-      this.#handlers.transferFailed(result)
-    } else if (result !== undefined) {
-      this.#staging.cancel()
-      this.#start(result.epoch, result.frameNo)
-      this.#acks.forceNext()
-      this.#handlers.installed(result)
-      this.#schedule(false)
-    }
   }
 
   // Acknowledging and processing
 
-  #schedule(afterIo: boolean): void {
-    if (this.#isScheduled) return
-    this.#isScheduled = true
-    this.#handlers.schedule(afterIo)
-  }
-
-  /** Acknowledges before processing, so that the primary does not wait for the application. */
-  turn(): void {
-    this.#isScheduled = false
-    this.acknowledge()
-    if (!this.#process(maxFramesPerTurn)) return
-    this.acknowledge()
-    const next = this.#backlog.first
-    if (next !== undefined && next.frameNo <= this.#primaryProcessed) this.#schedule(true)
-  }
-
-  acknowledge(): void {
+  /** `allowed` is the last frame that the disk and the comparison of results allow. */
+  acknowledge(allowed: number): void {
     const epoch = this.#epoch
-    if (epoch === undefined || this.#link === undefined) return
+    if (epoch === undefined || this.#peer.link === undefined) return
     const { unacknowledgedBytes, lagFrames } = this.#limits
     // A slow follower withholds acknowledgements, which slows the primary to its pace.
-    const stored = this.#handlers.acknowledgeable?.() ?? this.#lastReceived
-    const maxFrameNo = Math.min(this.#lastReceived, this.#lastProcessed + lagFrames / 2, stored)
+    const maxFrameNo = Math.min(this.#lastReceived, this.#lastProcessed + lagFrames / 2, allowed)
     const isBacklogFull = this.#backlog.bytes > unacknowledgedBytes
     const frameNo = isBacklogFull ? this.acked : Math.max(this.acked, Math.floor(maxFrameNo))
     if (!this.#acks.advance(frameNo, this.#progressNo)) return
-    this.send({ type: 'acknowledge', epoch, frameNo, progressNo: this.#progressNo })
+    this.#peer.send({ type: 'acknowledge', epoch, frameNo, progressNo: this.#progressNo })
   }
 
-  /**
-   * Processes frames that the primary has processed, and applies their reports. Only a regular turn
-   * is limited in time. Returns false if the stream has ended or lost sync.
-   */
-  #process(maxFrames: number): boolean {
-    let reason = this.#compareDigests()
-    for (let count = 0; count < maxFrames && !reason && this.#epoch !== undefined; count += 1) {
-      const frame = this.#backlog.first
-      if (frame === undefined || frame.frameNo > this.#primaryProcessed) break
-      if (count > 0 && maxFrames === maxFramesPerTurn && this.#handlers.isTurnOver()) break
-      this.#backlog.shift()
-      reason = this.#handlers.process(frame) ?? this.#compareDigests()
-    }
-    // The application may have closed the member from `process`.
-    if (this.#epoch === undefined) return false
-    const { applyReport } = this.#handlers
-    reason ??=
-      this.#handlers.flushOutputs() ?? this.#reports.applyUpTo(this.#lastProcessed, applyReport)
-    if (reason) this.#handlers.lostSync(reason)
-    return reason === undefined
+  /** Whether the primary has processed the first frame of the backlog. */
+  get hasFrameDue(): boolean {
+    return this.#epoch !== undefined && this.#lastProcessed < this.#primaryProcessed
   }
 
-  /** Compares the state with the primary's digests for the last frame processed. */
-  #compareDigests(): SyncLossReason | undefined {
-    for (;;) {
-      const expected = this.#digests.take(this.#lastProcessed)
-      if (expected === undefined || this.#epoch === undefined) return undefined
-      const reason = this.#handlers.compare(expected, this.#epoch)
-      if (reason) return reason
-    }
+  /** No frame or report is left. */
+  get isEmpty(): boolean {
+    return this.#backlog.length === 0 && this.#reports.length === 0
   }
 
-  /** Processes the whole backlog at once. Returns false unless it ends, in sync, at `frameNo`. */
-  catchUp(frameNo: number): boolean {
-    if (this.#lastReceived !== frameNo) return false
-    this.#primaryProcessed = frameNo
-    const isInSync = this.#process(Number.POSITIVE_INFINITY)
-    return isInSync && this.#backlog.length === 0 && this.#reports.length === 0
+  /** The caller must process the frame before it takes anything else. */
+  takeFrame(): LoggedFrame | undefined {
+    return this.hasFrameDue ? this.#backlog.shift() : undefined
+  }
+
+  /** The primary's next digest for the last frame taken. */
+  takeDigest(): StateDigest | undefined {
+    return this.#digests.take(this.#lastProcessed)
+  }
+
+  /** The next report whose frames are all taken. */
+  takeReport(): OutputReport | undefined {
+    return this.#reports.take(this.#lastProcessed)
+  }
+
+  /** The primary has stopped after `frameNo`. Returns false unless that is the last one received. */
+  endAt(frameNo: number): boolean {
+    if (this.#lastReceived === frameNo) this.#primaryProcessed = frameNo
+    return this.#lastReceived === frameNo
   }
 
   // Starting and stopping
 
-  /** Follows `epoch` without a snapshot. The replica must be at `frameNo` already. */
-  followFrom(epoch: Epoch, frameNo: number): void {
-    this.reset()
-    this.#start(epoch, frameNo)
+  /** Follows `epoch` after `frameNo`. `isAcknowledged`: the primary knows that it has that frame. */
+  start(epoch: Epoch, frameNo: number, { isAcknowledged }: { isAcknowledged: boolean }): void {
+    this.#epoch = epoch
+    this.#lastReceived = frameNo
+    this.#primaryProcessed = frameNo
+    this.#progressNo = 0
+    this.#acks.start(frameNo, !isAcknowledged)
   }
 
-  /** Also cancels a transfer in progress. Frames of the current stream are still received. */
   stopAcknowledging(): void {
-    this.#staging.cancel()
     this.#acks.stop()
   }
 
-  /** Stops following and discards the backlog. The replica's state is not affected. */
-  reset(): void {
+  /** Stops following, and returns the backlog, which will never be taken. */
+  reset(): readonly LoggedFrame[] {
+    const frames = [...this.#backlog]
     this.#stop()
-    if (this.#backlog.length > 0) this.#handlers.framesDiscarded(this.#backlog)
     this.#backlog.clear()
+    return frames
   }
 
   /** Stops following, and removes all reports and the backlog before the frame `end`. */
@@ -366,14 +240,6 @@ export class InboundStream {
     const reports = this.#reports.drain()
     this.#stop()
     return { frames, reports }
-  }
-
-  #start(epoch: Epoch, frameNo: number): void {
-    this.#epoch = epoch
-    this.#lastReceived = frameNo
-    this.#primaryProcessed = frameNo
-    this.#progressNo = 0
-    this.#acks.start(frameNo)
   }
 
   /** Later messages of the stream are ignored. */
@@ -399,13 +265,13 @@ class AckState {
     return this.#frameNo
   }
 
-  /** Enables acknowledgements. The primary knows that the follower has all up to `frameNo`. */
-  start(frameNo: number): void {
+  /** Enables acknowledgements for the frames after `frameNo`. */
+  start(frameNo: number, isForced: boolean): void {
     this.#frameNo = frameNo
     this.#progressNo = 0
     this.#isEnabled = true
     this.#isPaused = false
-    this.#isForced = false
+    this.#isForced = isForced
   }
 
   stop(): void {
@@ -420,10 +286,6 @@ class AckState {
   resume(): void {
     this.#isPaused = false
     this.#progressNo = 0
-    this.#isForced = true
-  }
-
-  forceNext(): void {
     this.#isForced = true
   }
 
@@ -499,14 +361,9 @@ class ReportQueue {
     if (notices.length > 0 || said !== undefined) this.#queue.push({ processed, notices, said })
   }
 
-  /** Removes and applies the reports up to `frameNo`, stopping at the first that fails. */
-  applyUpTo(frameNo: number, apply: InboundHandlers['applyReport']): SyncLossReason | undefined {
-    while (this.#queue.first !== undefined && this.#queue.first.processed <= frameNo) {
-      const report = this.#queue.shift()
-      const reason = report && apply(report)
-      if (reason) return reason
-    }
-    return undefined
+  take(frameNo: number): OutputReport | undefined {
+    const { first } = this.#queue
+    return first !== undefined && first.processed <= frameNo ? this.#queue.shift() : undefined
   }
 
   drain(): OutputReport[] {

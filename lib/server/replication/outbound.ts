@@ -316,8 +316,8 @@ export class OutboundStream {
   }
 
   /** Queues the last frame on the primary's disk, if there is news. */
-  durable(frameNo: number | undefined): void {
-    this.#durable = frameNo ?? this.#durable
+  durable(frameNo: number): void {
+    this.#durable = frameNo
   }
 
   onWritable(): void {

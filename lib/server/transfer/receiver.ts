@@ -2,230 +2,210 @@
  * The follower's side of a state transfer, which starts a replication stream (docs/PROTOCOL.md#4).
  * The snapshot, and the pages of a shared state, are assembled beside the current state. The
  * replica is not touched until they are complete, so a cancelled transfer leaves it intact.
+ *
+ * Only the answer to the latest request is taken: an unrequested snapshot could overwrite a primary's
+ * state, and one for an earlier request belongs to a pairing that the later request has cancelled.
  */
 
 import { asPairError, PairError } from '../../api/errors.js'
 import type { RegionProgress } from '../../api/status.js'
-import type { ChunkReader, SnapshotPort } from '../../ports/outbox.js'
-import type { PeerLink } from '../../ports/peer.js'
-import type { IncomingTransfer, RegionBasis, RegionPort, SideStream } from '../../ports/region.js'
-import type { Epoch, HistoryId } from '../../util/branded.js'
+import type { ChunkReader } from '../../ports/outbox.js'
+import { type Epoch, elapsed, type HistoryId } from '../../util/branded.js'
 import type { BeginLoadMessage, Message } from '../../wire/message.js'
-import type { EndLogMessage } from '../../wire/storage-messages.js'
-import type { Replica } from '../replica/replica.js'
+import type { ServerContext } from '../context.js'
+import { replaceState } from '../replica/solo-log.js'
+import type { IncomingLog, TransferStorage } from './method.js'
+import { PageReceiver } from './pages.js'
 
-export type TransferMessage = Extract<
+const lastingCodes: readonly string[] = [
+  'ERR_HOTPAIR_NO_MEMORY',
+  'ERR_HOTPAIR_STORAGE_FOREIGN',
+  'ERR_HOTPAIR_STORAGE_NEWER',
+]
+
+type TransferMessage = Extract<
   Message,
   { type: 'begin-pages' | 'begin-load' | 'chunk' | 'log' | 'end-log' }
 >
 
-/** Takes the primary's log in place of a snapshot. Its methods throw to reject the transfer. */
-export interface LogTarget {
-  push(requestNo: number, bytes: Uint8Array): void
-  end(message: EndLogMessage): SnapshotHeader
-}
-
-export interface StagingParts {
-  readonly snapshot: SnapshotPort
-  /** Undefined unless the state is a shared one. */
-  readonly pages?: Pick<PageReceiver<unknown>, 'begin' | 'cancel'> | undefined
-  /** Undefined without `storage`. */
-  readonly log?: LogTarget | undefined
-}
-
-export interface SnapshotHeader {
-  /** The transfer request that the snapshot answers. */
-  readonly requestNo: number
+/** Where a completed transfer has left the replica. */
+export interface Installed {
   readonly epoch: Epoch
   readonly history: HistoryId
   readonly frameNo: number
+  /** The state results from the primary's log, and is not known to equal the primary's. */
+  readonly isReplayed?: boolean
 }
 
-/**
- * Numbers the transfer requests and assembles the snapshot that answers the latest one. Any other
- * is ignored: an unrequested snapshot could overwrite a primary's state, and one for an earlier
- * request belongs to a pairing that the later request has cancelled.
- */
-export class SnapshotStaging {
-  readonly #parts: StagingParts
-  readonly #maxBytes: number
-  #latestRequestNo = 0
-  /** The latest request, until its snapshot begins or it is cancelled. */
-  #awaitedRequestNo: number | undefined
-  #staged: { readonly reader: ChunkReader; readonly header: SnapshotHeader } | undefined
+interface ReceiverOwner {
+  installed(installed: Installed): void
+  /** Called before the failure is reported to the core. */
+  failed(): void
+}
 
-  constructor(parts: StagingParts, maxBytes: number) {
-    this.#parts = parts
-    this.#maxBytes = maxBytes
+export class TransferReceiver<State> {
+  /** Why the last transfer over this link failed, until one succeeds. */
+  failure: string | undefined
+  readonly #context: ServerContext<State>
+  readonly #storage: TransferStorage | undefined
+  readonly #owner: ReceiverOwner
+  /** Undefined unless the state is a shared one. */
+  readonly #pages: PageReceiver | undefined
+  #requestNo = 0
+  /** What has arrived for the latest request. Undefined once that is installed or cancelled. */
+  #current:
+    | { readonly type: 'awaited' }
+    | { readonly type: 'log'; readonly log: IncomingLog }
+    | { readonly type: 'snapshot'; readonly reader: ChunkReader; readonly header: Installed }
+    | undefined
+
+  constructor(
+    context: ServerContext<State>,
+    storage: TransferStorage | undefined,
+    owner: ReceiverOwner,
+  ) {
+    const { region } = context.options
+    this.#context = context
+    this.#storage = storage
+    this.#owner = owner
+    this.#pages = region && new PageReceiver(region, context.replica, (error) => this.#fail(error))
   }
 
-  get latestRequestNo(): number {
-    return this.#latestRequestNo
+  /** The latest request, whose stream is awaited or followed. */
+  get requestNo(): number {
+    return this.#requestNo
   }
 
-  /** Cancels the current transfer and returns the number for a new request. */
-  nextRequest(): number {
+  /** Undefined unless the pages of a shared state are being received. */
+  get pageProgress(): RegionProgress | undefined {
+    return this.#pages?.progress
+  }
+
+  /** `highest` is the highest epoch that this member may have used. */
+  request(highest: Epoch, haveResultsDiffered: boolean): void {
+    const { peer, replica, agreed, versions } = this.#context
     this.cancel()
-    this.#latestRequestNo += 1
-    this.#awaitedRequestNo = this.#latestRequestNo
-    return this.#latestRequestNo
+    this.#current = { type: 'awaited' }
+    this.#requestNo += 1
+    const ask = this.#requestNo
+    const logged = this.#storage?.continuableFrames
+    if (haveResultsDiffered) peer.send({ type: 'differs', ask })
+    else if (logged !== undefined && replica.hasLimits(agreed.current) && versions.hasPeerStorage) {
+      const { history, epoch, frames: processed, ledger } = replica
+      const { series } = ledger.channels
+      peer.send({ type: 'position', ask, history, series, epoch, processed, logged })
+    }
+    peer.send({ type: 'ask-load', ask, highest })
   }
 
   cancel(): void {
-    this.#parts.pages?.cancel()
-    this.#discard()
+    this.#pages?.cancel()
+    if (this.#current?.type === 'snapshot') this.#current.reader.close()
+    this.#current = undefined
   }
 
   /** The side connection for pages ends with the link. */
-  detach(): void {
-    this.#parts.pages?.cancel()
+  onLinkDown(): void {
+    this.failure = undefined
+    this.#pages?.cancel()
   }
 
-  /**
-   * Takes the next message of a transfer, and calls `install` when the snapshot is complete.
-   *
-   * @returns The header once installed, the error if the transfer failed, and otherwise undefined.
-   */
-  onMessage(
-    message: TransferMessage,
-    link: PeerLink | undefined,
-    install: (snapshot: Uint8Array, header: SnapshotHeader) => void,
-  ): SnapshotHeader | PairError | undefined {
-    if (message.type === 'begin-pages') return this.#beginPages(message.ask, link)
+  onMessage(message: TransferMessage): void {
+    const { peer } = this.#context
+    let installed: Installed | undefined
     try {
-      if (message.type === 'begin-load') return this.#beginSnapshot(message)
-      if (message.type !== 'chunk') return this.#onLog(message)
-      // Chunks of a cancelled transfer may still arrive.
-      if (this.#staged === undefined) return undefined
-      const { reader, header } = this.#staged
-      const status = reader.put(message.bytes)
-      if (status === 'ok') return undefined
-      if (status !== 'complete') {
-        throw new PairError('ERR_HOTPAIR_LOAD', `snapshot rejected: invalid chunk (${status})`)
-      }
-      install(reader.take(), header)
-      return header
+      installed = this.#take(message)
     } catch (cause) {
-      return asPairError(cause, 'ERR_HOTPAIR_LOAD')
+      const error = asPairError(cause, 'ERR_HOTPAIR_LOAD')
+      this.#pages?.countFailure()
+      // Protocol version 1 has no way to stop the primary's transfer.
+      if ((peer.link?.hello.protocol ?? 0) > 1) {
+        peer.send({ type: 'refuse-load', ask: this.#requestNo, reason: error.message })
+      }
+      return this.#fail(error)
     }
+    if (installed === undefined) return
+    this.cancel()
+    this.#pages?.resetFailures()
+    this.failure = undefined
+    this.#owner.installed(installed)
   }
 
-  #onLog(message: Extract<Message, { type: 'log' | 'end-log' }>): SnapshotHeader | undefined {
-    if (message.ask !== this.#awaitedRequestNo) return undefined
-    if (message.type === 'end-log') return this.#parts.log?.end(message)
-    this.#parts.log?.push(message.ask, message.bytes)
+  /** Returns a result once the transfer is complete. Throws if it cannot be used. */
+  #take(message: TransferMessage): Installed | undefined {
+    const current = this.#current
+    const { link } = this.#context.peer
+    // Messages of a cancelled transfer may still arrive.
+    if (current === undefined) return undefined
+    if (current.type === 'snapshot') {
+      if (message.type !== 'chunk') return undefined
+      const status = current.reader.put(message.bytes)
+      if (status === 'ok') return undefined
+      if (status === 'complete') return this.#install(current.reader.take(), current.header)
+      throw new PairError('ERR_HOTPAIR_LOAD', `snapshot rejected: invalid chunk (${status})`)
+    }
+    if (message.type === 'chunk' || message.ask !== this.#requestNo) return undefined
+    if (message.type === 'begin-load') return this.#beginSnapshot(message)
+    if (message.type !== 'begin-pages') return this.#takeLog(message)
+    if (link) this.#pages?.begin(message.ask, link)
     return undefined
   }
 
-  #beginPages(requestNo: number, link: PeerLink | undefined): undefined {
-    if (requestNo !== this.#awaitedRequestNo || link === undefined) return
-    this.#parts.pages?.begin(requestNo, link)
-  }
-
-  /** Throws if the snapshot cannot be staged. */
-  #beginSnapshot(message: BeginLoadMessage): undefined {
-    const { ask: requestNo, epoch, history, frameNo, snapshotBytes } = message
-    if (requestNo !== this.#awaitedRequestNo) return
-    this.#discard()
-    if (snapshotBytes > this.#maxBytes) {
+  #beginSnapshot({ epoch, history, frameNo, snapshotBytes }: BeginLoadMessage): undefined {
+    const { snapshot, limits } = this.#context.options
+    if (snapshotBytes > limits.stateBytes) {
       const text =
         `snapshot rejected: its ${snapshotBytes} bytes exceed limits.stateBytes ` +
-        `(${this.#maxBytes}); raise the limit or shrink the state`
+        `(${limits.stateBytes}); raise the limit or shrink the state`
       throw new PairError('ERR_HOTPAIR_LOAD', text, { cause: new RangeError(text) })
     }
-    const header: SnapshotHeader = { requestNo, epoch, history, frameNo }
-    this.#staged = { reader: this.#parts.snapshot.stage(snapshotBytes), header }
+    const header = { epoch, history, frameNo }
+    this.#current = { type: 'snapshot', reader: snapshot.stage(snapshotBytes), header }
   }
 
-  #discard(): void {
-    this.#awaitedRequestNo = undefined
-    this.#staged?.reader.close()
-    this.#staged = undefined
-  }
-}
-
-/**
- * Receives the pages of a shared state over a side connection, ahead of their snapshot
- * (docs/PROTOCOL.md#19). One transfer runs at a time. The complete pages of a cancelled one are
- * kept for the next.
- */
-export class PageReceiver<State> {
-  readonly #region: RegionPort
-  readonly #replica: Replica<State>
-  readonly #onFailed: (error: PairError) => void
-  #requestNo: number | undefined
-  #cancelSide: () => void = () => {}
-  #arrival: IncomingTransfer | undefined
-  /** Failed transfers since the last successful one. */
-  #failures = 0
-
-  constructor(region: RegionPort, replica: Replica<State>, onFailed: (error: PairError) => void) {
-    this.#region = region
-    this.#replica = replica
-    this.#onFailed = onFailed
+  /** Replaces the state. Throws, and changes nothing, if the snapshot cannot be used. */
+  #install(snapshot: Uint8Array, header: Installed): Installed {
+    const { replica, soloLog, versions, events, options } = this.#context
+    const startedAt = options.clock.now()
+    const pages = this.#pages?.arrivalFor(this.#requestNo)
+    const { peerProgram, match } = versions
+    const restore = () => replica.restore(snapshot, header, startedAt, pages, peerProgram)
+    const orphans = replaceState(replica, soloLog, restore, this.#storage?.held)
+    const isUnchanged = pages === undefined && peerProgram.version === undefined
+    this.#storage?.onInstalled(isUnchanged ? snapshot : undefined, match, orphans !== undefined)
+    if (orphans) events.orphaned(orphans)
+    const tookMs = elapsed(startedAt, options.clock.now())
+    // From a version 1 peer, the digest accounts for about a third of that time.
+    replica.digests.estimate(tookMs / 3)
+    replica.expectCollections(tookMs / 2)
+    return header
   }
 
-  get progress(): RegionProgress | undefined {
-    return this.#arrival?.progress()
-  }
-
-  begin(requestNo: number, link: PeerLink): void {
-    this.cancel()
-    this.#requestNo = requestNo
-    this.#cancelSide = link.openSide({
-      requestNo: requestNo,
-      end: 'receiver',
-      opened: (side) => this.#receive(requestNo, side),
-      failed: (reason) => this.#fail(new PairError('ERR_HOTPAIR_LOAD', reason)),
-    })
-  }
-
-  /** The pages that were received for this request. */
-  arrivalFor(requestNo: number): IncomingTransfer | undefined {
-    return requestNo === this.#requestNo ? this.#arrival : undefined
-  }
-
-  /** Idempotent. */
-  cancel(): void {
-    this.#requestNo = undefined
-    this.#cancelSide()
-    this.#cancelSide = () => {}
-    this.#arrival?.cancel()
-    this.#arrival = undefined
-  }
-
-  countFailure(): void {
-    this.#failures += 1
-  }
-
-  resetFailures(): void {
-    this.#failures = 0
-  }
-
-  #receive(requestNo: number, side: SideStream): void {
-    this.#arrival = this.#region.receive(requestNo, side, this.#basis(), {
-      // The pages are checked when their snapshot arrives.
-      done: () => {},
-      failed: (error) => this.#fail(error),
-    })
+  #takeLog(message: Extract<Message, { type: 'log' | 'end-log' }>): Installed | undefined {
+    const { replica, durability, peer, options } = this.#context
+    try {
+      const log = this.#current?.type === 'log' ? this.#current.log : this.#storage?.receiveLog()
+      if (log === undefined) return undefined
+      this.#current = { type: 'log', log }
+      if (message.type === 'log') log.push(message.bytes)
+      else log.end(message)
+    } catch (error) {
+      durability.mark('altered')
+      throw error
+    }
+    if (message.type === 'log') return void peer.send({ type: 'log-read', ask: message.ask })
+    const { epoch, frameNo, stamp } = message
+    replica.clock.observe(stamp, options.clock.now())
+    return { epoch, frameNo, history: replica.history, isReplayed: true }
   }
 
   #fail(error: PairError): void {
-    this.countFailure()
-    this.#onFailed(error)
-  }
-
-  /**
-   * Chooses how to avoid pages that this member has already. If its region was once marked as equal
-   * to the primary's, the first attempt fetches only what either has changed since. Otherwise page
-   * digests are compared, including those of pages kept from broken transfers.
-   */
-  #basis(): RegionBasis {
-    const mark = this.#region.marked
-    const hasState = this.#replica.current !== undefined
-    if (hasState && mark !== undefined && this.#failures === 0) return { type: 'changed', mark }
-    // Every fourth attempt fetches everything, in case the local pages cause the failures.
-    if (this.#failures % 4 === 3) return { type: 'nothing' }
-    return { type: 'digests', withLive: hasState }
+    const { events } = this.#context
+    this.cancel()
+    this.#owner.failed()
+    this.failure = error.message
+    events.fault(error)
+    // A RangeError means that the state is too large or too deep.
+    events.transferFailed(error.cause instanceof RangeError || lastingCodes.includes(error.code))
   }
 }

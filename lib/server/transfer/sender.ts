@@ -1,234 +1,254 @@
 /**
- * The primary's side of a state transfer, which starts a replication stream (docs/PROTOCOL.md#4).
- * `Replicator` runs the transfer with these parts: the sender for the pages of a shared state, the
- * back-off between snapshots, and the throttle that lets the follower catch up.
+ * The primary's side of a state transfer, which starts a replication stream (docs/PROTOCOL.md#4). The
+ * core decides whether a request is granted; this class picks the method and follows it to its end.
+ * There is one transfer at a time, and a failed one is refused with its reason.
  */
 
+import { asPairError, type PairError } from '../../api/errors.js'
 import type { RegionProgress } from '../../api/status.js'
-import type { ClockPort } from '../../ports/clock.js'
-import type { PeerLink } from '../../ports/peer.js'
-import type { OutgoingTransfer, RegionPort, SideStream } from '../../ports/region.js'
-import type { OutboundStream } from '../replication/outbound.js'
+import type { SenderPort } from '../../ports/server.js'
+import type { Incarnation } from '../../util/branded.js'
+import { chunkBytes } from '../../wire/limits.js'
+import type { Message } from '../../wire/message.js'
+import type { PositionMessage } from '../../wire/storage-messages.js'
+import type { ServerContext } from '../context.js'
+import type { Primary } from '../primary.js'
+import type { OutboundStream, StreamStart } from '../replication/outbound.js'
+import type { Transfer, TransferMethod, TransferStorage } from './method.js'
+import { PageSender } from './pages.js'
+import { SnapshotSender, Snapshots } from './snapshot.js'
 
-/** A page copy that keeps up with the writes converges in fewer rounds than this. */
-const outrunRounds = 16
+const postponedReason = 'not at the moment'
 
-/** After the second snapshot, further ones take at most a twentieth of the primary's time. */
-const backOffFactor = 19
-const maxBackOffMs = 60_000
-/** A state that could not be serialized is tried again after this long, or once it has changed. */
-const unchangedBackOffMs = 10_000
+type Current =
+  /** Granted to a follower whose results have differed. It is answered only for a switchover. */
+  | { readonly type: 'deferred'; readonly requestNo: number; readonly to: Incarnation }
+  | { readonly type: 'running'; readonly requestNo: number; readonly method: TransferMethod }
 
-/** Installing a snapshot shows no progress, and takes several times as long as making it. */
-const installFactor = 5
-/** The longest that a follower without progress can throttle the primary. */
-const maxStallMs = 30_000
+/** Starts replicating all frames after `start.frameNo`. They queue until the stream has a link. */
+type OpenStream = (to: Incarnation, start: StreamStart) => OutboundStream
 
-interface PageSenderHandlers {
-  /** Runs work that may block the event loop for as long as comparing the whole region takes. */
-  blocking<Result>(run: () => Result): Result
-  /** The last pages are copied: take the snapshot now, before another frame. May call `cancel`. */
-  captured(): void
-  /** The follower has all pages, with this digest. */
-  confirmed(digest: bigint): void
-  /** Precedes `failed` if the region was written faster than it could be sent. */
-  outrun(): void
-  failed(reason: string): void
-}
-
-/**
- * Sends the pages of a shared state over a side connection, ahead of their snapshot
- * (docs/PROTOCOL.md#19). A native thread sends while the application keeps running. When few
- * changed pages are left, they are copied between two frames, which defines the snapshot's frame.
- */
-export class PageSender {
-  /** The follower's transfer request that the pages answer. */
-  readonly requestNo: number
-  readonly #region: RegionPort
-  readonly #handlers: PageSenderHandlers
-  #cancelSide: () => void
-  #sending: OutgoingTransfer | undefined
-  #isCaptured = false
-
-  /** Opens the side connection at once. */
-  constructor(region: RegionPort, link: PeerLink, requestNo: number, handlers: PageSenderHandlers) {
-    this.#region = region
-    this.#handlers = handlers
-    this.requestNo = requestNo
-    this.#cancelSide = link.openSide({
-      requestNo: requestNo,
-      end: 'sender',
-      opened: (side) => this.#send(side),
-      failed: (reason) => handlers.failed(reason),
-    })
-  }
-
-  get progress(): RegionProgress | undefined {
-    return this.#sending?.progress()
-  }
-
-  /** No handler is called afterwards. Idempotent. */
-  cancel(): void {
-    this.#cancelSide()
-    this.#cancelSide = () => {}
-    this.#sending?.cancel()
-  }
-
-  #send(side: SideStream): void {
-    this.#sending = this.#region.send(this.requestNo, side, {
-      nearly: () => this.#capture(),
-      done: (digest) => {
-        if (this.#isCaptured) this.#handlers.confirmed(digest)
-      },
-      failed: (error) => {
-        if ((this.progress?.rounds ?? 0) >= outrunRounds) this.#handlers.outrun()
-        this.#handlers.failed(error.message)
-      },
-    })
-  }
-
-  /** Frames are processed synchronously, so none is half done when this runs. */
-  #capture(): void {
-    const sending = this.#sending
-    if (this.#isCaptured || sending === undefined) return
-    const finish = () => sending.finish()
-    // With write protection this takes less than a heartbeat interval and needs no announcement.
-    const isSlow = this.#region.way === 'shadow'
-    if ((isSlow ? this.#handlers.blocking(finish) : finish()) !== 'taken') return
-    this.#isCaptured = true
-    this.#handlers.captured()
-  }
-}
-
-/** Tracks the attempts to transfer the state to one peer. Each snapshot pauses the primary. */
-export class TransferAttempts {
-  /** Why the last attempt failed. */
+export class TransferSender<State> implements SenderPort {
+  /** Why the last transfer over this link failed, and how many have, until one succeeds. */
   failure: string | undefined
   failureCount = 0
-  /** How long the last snapshot took. */
-  snapshotMs = 0
-  readonly #clock: ClockPort
-  #snapshotCount = 0
-  #endedAt = 0
-  /** The frame at which serialization last failed. */
-  #failedFrameNo: number | undefined
+  readonly #context: ServerContext<State>
+  readonly #storage: TransferStorage | undefined
+  readonly #primary: Primary<State>
+  readonly #openStream: OpenStream
+  #snapshots: Snapshots
+  #current: Current | undefined
+  /** The latest request on this link, until it is answered. */
+  #requestNo: number | undefined
+  /** What preceded a request: the follower's stored frames, or that its results have differed. */
+  #preface: PositionMessage | Extract<Message, { type: 'differs' }> | undefined
 
-  constructor(clock: ClockPort) {
-    this.#clock = clock
+  constructor(
+    context: ServerContext<State>,
+    storage: TransferStorage | undefined,
+    stream: { readonly primary: Primary<State>; readonly open: OpenStream },
+  ) {
+    this.#context = context
+    this.#storage = storage
+    this.#primary = stream.primary
+    this.#openStream = stream.open
+    this.#snapshots = new Snapshots(context.replica, context.options.clock)
   }
 
-  failed(reason: string): void {
+  /** No transfer is under way, and more than one has failed. */
+  get isStuck(): boolean {
+    return this.failureCount > 1 && !this.#primary.outbound && this.#current?.type !== 'running'
+  }
+
+  /** The follower's results have differed, and it waits for a switchover to get the state. */
+  get isFollowerWaiting(): boolean {
+    return this.#current?.type === 'deferred'
+  }
+
+  /** Undefined unless the pages of a shared state are being sent. */
+  get pageProgress(): RegionProgress | undefined {
+    return this.#current?.type === 'running' ? this.#current.method.progress : undefined
+  }
+
+  onLinkDown(): void {
+    this.#requestNo = undefined
+    this.#preface = undefined
+    this.cancel()
+    this.forgetFailures()
+  }
+
+  /** Returns undefined if the message is not one for the sender. */
+  onMessage(message: Message, from: Incarnation): true | undefined {
+    const current = this.#current
+    if (message.type === 'position' || message.type === 'differs') this.#preface = message
+    else if (message.type === 'log-read') {
+      if (current?.type === 'running' && current.requestNo === message.ask)
+        current.method.onApplied?.()
+    } else if (message.type === 'ask-load') {
+      this.#requestNo = message.ask
+      this.#context.events.transferRequested(from, message.highest)
+    } else return undefined
+    return true
+  }
+
+  // Starting
+
+  startTransfer(to: Incarnation): void {
+    const { peer, versions, options } = this.#context
+    const [link, requestNo, primary] = [peer.link, this.#requestNo, this.#primary]
+    if (link?.hello.incarnation !== to || !primary.isActive || requestNo === undefined) return
+    const preface = this.#preface?.ask === requestNo ? this.#preface : undefined
+    this.cancel()
+    if (preface?.type === 'differs' && !primary.isHeld) {
+      this.#current = { type: 'deferred', requestNo, to }
+      return
+    }
+    this.#requestNo = undefined
+    if (versions.migrationError) return this.#fail(requestNo, versions.migrationError)
+    if (options.sharesArbiter?.() === false) return this.#refuse(requestNo, postponedReason)
+    if (primary.applyLimits()) this.#storage?.replaceLog()
+    const method = this.#chooseMethod(preface?.type === 'position' ? preface : undefined)
+    if (method === undefined) return this.#refuse(requestNo, postponedReason)
+    this.#current = { type: 'running', requestNo, method }
+    method.start(this.#transferFor({ requestNo, link }))
+  }
+
+  /** Call once input is held: no result can differ now. */
+  startDeferred(): void {
+    const current = this.#current
+    if (current?.type === 'deferred' && current.requestNo === this.#requestNo)
+      this.startTransfer(current.to)
+  }
+
+  postponeTransfer(): void {
+    if (this.#requestNo !== undefined) this.#refuse(this.#requestNo, postponedReason)
+    this.#requestNo = undefined
+  }
+
+  /** Returns undefined if the follower must ask again later. */
+  #chooseMethod(position: PositionMessage | undefined): TransferMethod | undefined {
+    const { replica, versions, options } = this.#context
+    const { region, clock } = options
+    const snapshots = this.#snapshots
+    if (this.#storage?.isResuming) return undefined
+    const mayUseLog = position && this.failureCount === 0 && !versions.differences
+    const log = mayUseLog ? this.#storage?.sendLog(position) : undefined
+    if (log) return log
+    if (region) return new PageSender({ region, replica, snapshots, throttle: this.#throttle })
+    return snapshots.isBackingOff ? undefined : new SnapshotSender(snapshots, clock)
+  }
+
+  /** An observer never slows the primary. */
+  get #throttle(): Primary<State>['throttle'] | undefined {
+    return this.#context.versions.isPeerObserver ? undefined : this.#primary.throttle
+  }
+
+  #transferFor({ requestNo, link }: Pick<Transfer, 'requestNo' | 'link'>): Transfer {
+    const { replica, peer } = this.#context
+    let outbound: OutboundStream | undefined
+    return {
+      requestNo,
+      link,
+      send: (message) => peer.send(message),
+      captured: (options) => {
+        const { epoch, frameNo } = replica
+        outbound = this.#openStream(link.hello.incarnation, { requestNo, epoch, frameNo })
+        if (options?.throttles) this.#throttle?.beginSnapshot(outbound, 0)
+        return outbound
+      },
+      done: (snapshot) => {
+        this.cancel()
+        // If the stream was dropped meanwhile, the follower has already been informed.
+        if (outbound && outbound === this.#primary.outbound) this.#begin(outbound, link, snapshot)
+      },
+      failed: (reason) => this.#fail(requestNo, reason),
+    }
+  }
+
+  #begin(outbound: OutboundStream, link: Transfer['link'], snapshot: Uint8Array | undefined): void {
+    const { replica, options } = this.#context
+    const { clock } = options
+    if (snapshot === undefined) {
+      outbound.beginAfterLog(link, replica.clock.stamp(clock.now(), clock.wall()))
+      return this.#primary.digests.verifyTransfer(outbound)
+    }
+    this.#throttle?.beginSnapshot(outbound, this.#snapshots.lastMs)
+    try {
+      const chunks = options.snapshot.cut(snapshot, chunkBytes)
+      outbound.begin(link, { history: replica.history, snapshotBytes: snapshot.length }, chunks)
+      const isVerifiable = replica.hasOmittedDigest && !outbound.isCompared
+      if (isVerifiable) this.#primary.digests.verifyTransfer(outbound)
+    } catch (error) {
+      this.#fail(outbound.requestNo, asPairError(error, 'ERR_HOTPAIR_LOAD'))
+    }
+  }
+
+  // Ending
+
+  /** Stops the current method, or forgets a deferred request. The follower is not informed. */
+  cancel(): void {
+    const current = this.#current
+    this.#current = undefined
+    if (current?.type === 'running') current.method.cancel()
+  }
+
+  /** Ends the transfer and its stream, and informs the follower, which would otherwise wait forever. */
+  abort(reason: string): void {
+    const { outbound } = this.#primary
+    const requestNo = this.#current?.requestNo
+    this.cancel()
+    if (outbound === undefined) {
+      if (requestNo !== undefined) this.#refuse(requestNo, reason)
+      return
+    }
+    const isConnected = this.#context.peer.link?.hello.incarnation === outbound.follower
+    if (isConnected) this.#refuse(outbound.requestNo, reason)
+    this.#primary.dropStream()
+  }
+
+  /** The follower cannot use what answered its request. */
+  onRejected(requestNo: number, reason: string): void {
+    const { outbound, isSolo } = this.#primary
+    const isRunning = this.#current?.type === 'running' && this.#current.requestNo === requestNo
+    const isStreaming = outbound?.requestNo === requestNo && outbound.isCatchingUp && isSolo
+    if (!isRunning && !isStreaming) return
+    if (isRunning) this.cancel()
+    this.#countFailure(reason)
+    this.#primary.dropStream()
+    this.#primary.schedule()
+  }
+
+  /** The follower catches up too slowly. */
+  onOverflow(): void {
+    const reason = 'the inputs behind the snapshot exceeded limits.unacknowledgedBytes'
+    this.#countFailure(reason)
+    this.#primary.throttle.overflowed()
+    this.abort(reason)
+  }
+
+  /** Call when a follower has nearly caught up. */
+  forgetFailures(): void {
+    this.failure = undefined
+    this.failureCount = 0
+    this.#snapshots = new Snapshots(this.#context.replica, this.#context.options.clock)
+    this.#primary.throttle.reset()
+  }
+
+  #fail(requestNo: number, cause: string | PairError): void {
+    const reason = typeof cause === 'string' ? cause : cause.message
+    this.#countFailure(reason)
+    this.cancel()
+    if (typeof cause !== 'string') this.#context.events.fault(cause)
+    this.#refuse(requestNo, reason)
+    if (this.#primary.outbound?.requestNo === requestNo) this.#primary.dropStream()
+  }
+
+  #countFailure(reason: string): void {
     this.failure = reason
     this.failureCount += 1
   }
 
-  /** Whether it is too early for another snapshot of the state at `frameNo`. */
-  isBackingOff(frameNo: number): boolean {
-    const waitedMs = this.#clock.now() - this.#endedAt
-    if (this.#snapshotCount < 2) return false
-    if (frameNo === this.#failedFrameNo && waitedMs < unchangedBackOffMs) return true
-    return waitedMs < Math.min(maxBackOffMs, backOffFactor * this.snapshotMs)
-  }
-
-  /** Times `snapshot`, which serializes the state as of `frameNo` and may throw. */
-  measure(frameNo: number, snapshot: () => Uint8Array): Uint8Array {
-    const startedAt = this.#clock.now()
-    this.#snapshotCount += 1
-    try {
-      return snapshot()
-    } catch (error) {
-      this.#failedFrameNo = frameNo
-      throw error
-    } finally {
-      this.#endedAt = this.#clock.now()
-      this.snapshotMs = this.#endedAt - startedAt
-    }
-  }
-}
-
-interface ThrottleOptions {
-  readonly clock: ClockPort
-  readonly unacknowledgedBytes: number
-  readonly ackTimeoutMs: number
-}
-
-/**
- * Slows the inputs of a solo primary so that a state transfer can finish (docs/PROTOCOL.md#13).
- *
- * Frames pile up behind a snapshot. They may fill a quarter of `unacknowledgedBytes` at once and
- * another half as the snapshot leaves; after that, one byte is admitted for every two acknowledged.
- * A peer that makes no progress stops slowing the primary, and its transfer overflows instead.
- *
- * The pages of a shared state are sent while they are written. Each attempt that the writes outrun
- * cuts the frame rate of the next to a quarter.
- */
-export class TransferThrottle {
-  readonly #options: ThrottleOptions
-  #outbound: OutboundStream | undefined
-  #snapshotMs = 0
-  #overflows = 0
-  #allowedBytes = 0
-  /** When `#allowedBytes` last changed, which shows that the follower is making progress. */
-  #progressAt = 0
-  /** When, and at which frame, the current page transfer began. */
-  #pages: { readonly since: number; readonly frameNo: number } | undefined
-  #framesPerMs = Number.POSITIVE_INFINITY
-
-  constructor(options: ThrottleOptions) {
-    this.#options = options
-  }
-
-  get isActive(): boolean {
-    return this.#pages !== undefined || this.#outbound?.isCatchingUp === true
-  }
-
-  /** Whether inputs must wait; `frameNo` is the last frame numbered. */
-  isThrottled(frameNo: number): boolean {
-    const { clock, unacknowledgedBytes, ackTimeoutMs } = this.#options
-    const pages = this.#pages
-    if (pages && frameNo - pages.frameNo > (clock.now() - pages.since) * this.#framesPerMs) {
-      return true
-    }
-    const outbound = this.#outbound
-    if (!outbound?.isCatchingUp) return false
-    const allowed =
-      unacknowledgedBytes * (0.25 + outbound.snapshotFraction / 2) - outbound.acknowledgedBytes / 2
-    if (allowed !== this.#allowedBytes) this.#progressAt = clock.now()
-    this.#allowedBytes = allowed
-    if (outbound.unacknowledgedBytes <= Math.max(0, allowed)) return false
-    const stallMs = (ackTimeoutMs + installFactor * this.#snapshotMs) * 2 ** this.#overflows
-    return clock.now() - this.#progressAt < Math.min(maxStallMs, stallMs)
-  }
-
-  beginSnapshot(outbound: OutboundStream, snapshotMs: number): void {
-    this.#outbound = outbound
-    this.#snapshotMs = snapshotMs
-    this.#progressAt = this.#options.clock.now()
-  }
-
-  /** Doubles how long the next transfer may go without progress. */
-  overflowed(): void {
-    this.#overflows += 1
-  }
-
-  beginPages(frameNo: number): void {
-    this.#pages = { since: this.#options.clock.now(), frameNo }
-  }
-
-  pagesOutrun(frameNo: number): void {
-    const pages = this.#pages
-    if (pages === undefined) return
-    this.#framesPerMs =
-      (frameNo - pages.frameNo + 1) / (this.#options.clock.now() - pages.since) / 4
-  }
-
-  endPages(): void {
-    this.#pages = undefined
-  }
-
-  /** Forgets the failed attempts. */
-  reset(): void {
-    this.#overflows = 0
-    this.#framesPerMs = Number.POSITIVE_INFINITY
+  #refuse(requestNo: number, reason: string): void {
+    this.#context.peer.send({ type: 'refuse-load', ask: requestNo, reason })
   }
 }

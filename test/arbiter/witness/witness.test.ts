@@ -223,6 +223,9 @@ t.test('a fifth connection of one member evicts its oldest', async (t) => {
 
 t.test('two witnesses cannot listen at one address', async (t) => {
   const { port } = await openWitness(t, [line4])
-  const taken = { code: 'ERR_HOTPAIR_ADDRESS_IN_USE', message: /address is in use/ }
+  const taken = {
+    code: 'ERR_HOTPAIR_ADDRESS_IN_USE',
+    message: /address 127\.0\.0\.1:\d+ is in use/,
+  }
   await t.rejects(openWitness(t, [line4], { port }), taken)
 })

@@ -136,7 +136,7 @@ function simplify(state: State, { hasSwitchovers }: Setup): State {
  * the arbiter stores get the same ID. A member reuses one only after its claim has failed for good.
  */
 function idOf(effect: Effect): bigint | undefined {
-  if (effect.type === 'begin') return BigInt(effect.epoch) << 8n
+  if (effect.type === 'begin-history') return BigInt(effect.epoch) << 8n
   if (effect.type !== 'claim') return undefined
   const { expected, next } = effect
   return expected?.epoch === next.epoch ? (expected.claim >> 64n) + 1n : BigInt(next.epoch) << 8n
@@ -284,7 +284,7 @@ class Server {
   #changeRole(effect: Effect): void {
     const data = this.#data
     switch (effect.type) {
-      case 'begin':
+      case 'begin-history':
         if (effect.over === 'nothing') data.log = ''
         this.#output({ type: 'begin', log: this.#log(0) })
         return this.#promote(effect.epoch, 'all')
@@ -334,12 +334,12 @@ class Server {
         for (const packet of this.#inbound.packets) this.#read(packet)
         this.#output({ type: 'read-out' })
         return this.#linkDown()
-      case 'ask-load':
+      case 'request-transfer':
         data.follow = undefined
         data.asked += 1
         data.awaited = data.asked
         return this.#send({ type: 'ask-load', ask: data.asked })
-      case 'drop-load':
+      case 'abandon-transfer':
         data.follow = undefined
         data.awaited = undefined
         return
@@ -347,7 +347,7 @@ class Server {
         data.awaited = undefined
         data.follow &&= { ...data.follow, mayAcknowledge: false }
         return
-      case 'ask-resume': {
+      case 'request-resume': {
         if (data.state.role !== 'standby') return
         const { epoch, history } = data.state
         return this.#send({ type: 'ask-resume', epoch, history, frames: data.log.length })
@@ -361,9 +361,9 @@ class Server {
     const data = this.#data
     const { feed } = data
     switch (effect.type) {
-      case 'send-load':
+      case 'start-transfer':
         return this.#sendLoad(effect.to)
-      case 'postpone-load':
+      case 'postpone-transfer':
         if (data.askedBy !== 0) this.#send({ type: 'refuse-load', ask: data.askedBy })
         data.askedBy = 0
         return
@@ -375,11 +375,11 @@ class Server {
         data.feed = undefined
         if (feed && data.link === feed.to) this.#send({ type: 'refuse-load', ask: feed.ask })
         return
-      case 'hold-outputs':
+      case 'begin-pairing':
         data.release = 'acknowledged'
         data.feed &&= { ...data.feed, barrier: data.log.length }
         return this.#checkBarrier()
-      case 'release-outputs':
+      case 'cancel-pairing':
         data.release = 'all'
         return this.#commit()
       case 'send-in-sync':

@@ -11,6 +11,21 @@ import { VirtualClock } from '#lib/sim/clock.js'
 import { type Epoch, epochOf, instant } from '#lib/util/branded.js'
 import type { StateDigest } from '#lib/wire/message.js'
 
+/** Presents the fixture's digest functions as its `StateDigests`. */
+function withDigests(replica) {
+  replica.digests = {
+    get expectedMs() {
+      return replica.digestMs
+    },
+    estimate(ms) {
+      replica.digestMs = ms
+    },
+    whole: () => replica.digest(),
+    slice: (slice) => replica.digestSlice(slice),
+  }
+  return replica
+}
+
 /** A primary whose digests take `costMs`, and the frames for which they were sent. */
 function primary(digestEvery: number, ackTimeoutMs = 500) {
   let now = 0
@@ -41,7 +56,7 @@ function primary(digestEvery: number, ackTimeoutMs = 500) {
       marked.push(state.frameNo)
     },
   }
-  const scheduler = new DigestScheduler(replica, { clock, digestEvery, ackTimeoutMs })
+  const scheduler = new DigestScheduler(withDigests(replica), { clock, digestEvery, ackTimeoutMs })
   const marked: number[] = []
   const outbound = {
     epoch: epochOf(7),
@@ -162,7 +177,7 @@ function sliced(slices: number, options: { isShared?: boolean; acceptsSlices?: b
   }
   const region = options.isShared ? ({} as RegionPort) : undefined
   const settings = { clock, digestEvery: 1, digestSliceWork: 10, ackTimeoutMs: 500, region }
-  const scheduler = new DigestScheduler(replica, settings)
+  const scheduler = new DigestScheduler(withDigests(replica), settings)
   scheduler.begin(0, options.acceptsSlices ?? true)
   /** Processes a frame, waits `ms` and returns what was sent. */
   const frame = async (ms: number) => {

@@ -2,8 +2,9 @@
 
 import { serialize } from 'node:v8'
 import t, { type Test } from 'tap'
+import { checkState } from '#lib/server/inspect/check-state.js'
 import { CloneWalk } from '#lib/server/inspect/clone-check.js'
-import { digestAndCheck, digestOf } from '#lib/server/inspect/digest.js'
+import { digestOf } from '#lib/server/inspect/digest.js'
 import { deserializeState } from '#lib/server/replica/snapshot.js'
 import { Hash64 } from '#lib/util/hash64.js'
 import { change, generator, grown, type State } from './any-state.js'
@@ -17,7 +18,7 @@ t.test('digest(state) is digest(restore(snapshot(state))), whatever was done to 
     const state: State = {}
     for (let round = 0; round < 20; round += 1) {
       for (let count = 0; count <= round; count += 1) change(state, random)
-      const { digest, problem } = digestAndCheck(state)
+      const [digest, { problem }] = [digestOf(state), checkState(state)]
       const after = digestOf(restored(state))
       cases += 1
       if (digest !== after || problem !== undefined) {
@@ -307,7 +308,7 @@ const unsafeValues: readonly [string, unknown, RegExp][] = [
 ]
 for (const [name, value, why] of unsafeValues) {
   t.test(`${name} would be changed by a snapshot, and is reported`, (t) => {
-    t.match(digestAndCheck(value).problem, why)
+    t.match(checkState(value).problem, why)
     t.match(checked(value).problem, why, 'also without a digest')
     t.end()
   })
@@ -322,7 +323,7 @@ t.test('similar but safe values are not reported', (t: Test) => {
     Object.assign(Object.create(null), { a: 1 }),
     'a'.match(/a/g) ?? [],
   )
-  t.equal(digestAndCheck(fine).problem, undefined)
+  t.equal(checkState(fine).problem, undefined)
   t.equal(checked(fine).problem, undefined)
   t.end()
 })

@@ -4,9 +4,19 @@
  */
 
 import t from 'tap'
+import { coreInputsFromServer } from '#lib/assembly/core-inputs.js'
+import { parseLimits } from '#lib/config/index.js'
 import type { ChunkWriter } from '#lib/ports/outbox.js'
 import type { PeerLink } from '#lib/ports/peer.js'
-import { ExpectedDigests, InboundStream } from '#lib/server/replication/inbound.js'
+import { PeerConnection } from '#lib/server/context.js'
+import { memoryOnly } from '#lib/server/durability.js'
+import { turnMs } from '#lib/server/input/flow-control.js'
+import { Replica } from '#lib/server/replica/replica.js'
+import { SoloLog } from '#lib/server/replica/solo-log.js'
+import { ExpectedDigests } from '#lib/server/replication/inbound.js'
+import { Standby } from '#lib/server/standby.js'
+import { VersionComparison } from '#lib/server/version-comparison.js'
+import { openReferenceOutbox } from '#lib/sim/outbox.js'
 import { referenceSnapshot } from '#lib/sim/snapshot.js'
 import { epochOf, historyId, incarnationOf } from '#lib/util/branded.js'
 import type { Message } from '#lib/wire/message.js'
@@ -16,53 +26,76 @@ import { readMessage } from '#lib/wire/read-message.js'
 const history = historyId('0123456789abcdef0123456789abcdef')
 const primaryEpoch = epochOf(101)
 const limits = {
+  ...parseLimits({}),
   stateBytes: 10_000,
   unacknowledgedBytes: 10_000,
-  packetBytes: 10_000,
   lagFrames: 20,
 }
 
-/** A follower whose primary is the test. */
+/** A follower whose primary is the test. Its replica only records what it is given. */
 class Bench {
   readonly events: string[] = []
   readonly sent: Message[] = []
-  due = false
+  readonly peer = new PeerConnection()
+  readonly standby: Standby<null>
   isTurnOver = false
-  flushResult: 'overflow' | undefined
-  readonly stream: InboundStream
+  isOutboxFull = false
+  #turn: (() => void) | undefined
 
   constructor() {
-    this.stream = new InboundStream({ snapshot: referenceSnapshot }, limits, {
-      frameReceived: ({ frameNo }) => this.events.push(`received ${frameNo}`),
-      framesDiscarded: (frames) => {
-        this.events.push(`discarded ${Array.from(frames, ({ frameNo }) => frameNo)}`)
-      },
-      process: ({ frameNo }) => void this.events.push(`processed ${frameNo}`),
-      compare: ({ frameNo, digest }) => {
-        this.events.push(`compared ${frameNo}`)
-        return digest === 0n ? 'state' : undefined
-      },
-      flushOutputs: () => this.flushResult,
-      applyReport: ({ notices }) => {
-        this.events.push(`sent ${notices.map(({ number }) => number)}`)
-        return undefined
-      },
-      install: (snapshot) => {
-        if (snapshot[0] === 0) throw new Error('cannot be used')
-      },
-      installed: ({ frameNo }) => this.events.push(`installed ${frameNo}`),
-      transferFailed: (error) => this.events.push(error.code),
-      lostSync: (reason) => this.events.push(`lost sync: ${reason}`),
-      isTurnOver: () => this.isTurnOver,
-      schedule: () => {
-        this.due = true
-      },
+    const note = (event: string) => void this.events.push(event)
+    let now = 0
+    const schedule = (turn) => {
+      this.#turn = turn
+    }
+    const readClock = () => (now += this.isTurnOver ? turnMs : 0)
+    const clock = { now: readClock, defer: schedule, nextTurn: schedule }
+    const events = {
+      ...coreInputsFromServer(incarnationOf(1n), () => {}),
+      fault: ({ code }) => note(code),
+      snapshotInstalled: () => note(`installed ${this.standby.acked}`),
+      lostSync: (reason) => note(`lost sync: ${reason}`),
+    }
+    const app = { init: () => null, process() {}, deliver() {} }
+    const loop = { markFrame() {}, announceBlock: () => () => {} }
+    const replica = new Replica(app, openReferenceOutbox(20_000), limits, loop, events)
+    replica.init(history)
+    replica.apply = ({ frameNo }) => note(`processed ${frameNo}`)
+    replica.restore = (snapshot) => {
+      if (snapshot[0] === 0) throw new Error('cannot be used')
+    }
+    replica.ledger.store = () => !this.isOutboxFull
+    replica.sources.markDiscarded = (frames) =>
+      note(`discarded ${Array.from(frames, ({ frameNo }) => frameNo)}`)
+    this.standby = new Standby({
+      options: { clock, limits, snapshot: referenceSnapshot },
+      events,
+      replica,
+      soloLog: new SoloLog(0),
+      versions: new VersionComparison({}),
+      durability: { ...memoryOnly, append: ({ frameNo }) => note(`received ${frameNo}`) },
+      peer: this.peer,
     })
+    this.standby.divergence.checkState = ({ frameNo, digest }) => {
+      note(`compared ${frameNo}`)
+      return digest === 0n ? 'state' : undefined
+    }
+    this.standby.divergence.applyReport = ({ notices }) =>
+      note(`sent ${notices.map(({ number }) => number)}`)
     this.attach()
   }
 
+  get due(): boolean {
+    return this.#turn !== undefined
+  }
+
+  detach(): void {
+    this.peer.link = undefined
+    this.standby.onLinkDown()
+  }
+
   attach(): void {
-    const decoder = new PacketDecoder(limits.packetBytes)
+    const decoder = new PacketDecoder(10_000)
     const hello = {
       protocol: 1,
       pair: 'p',
@@ -85,12 +118,14 @@ class Bench {
       openSide: () => () => {},
       close: () => {},
     }
-    this.stream.attach(link)
+    this.peer.link = link
+    this.standby.onLinkUp(link)
   }
 
   turn(): void {
-    this.due = false
-    this.stream.turn()
+    const turn = this.#turn
+    this.#turn = undefined
+    turn?.()
   }
 
   /** Sends the snapshot that answers `requestNo`, as of `frameNo`. */
@@ -108,16 +143,16 @@ class Bench {
       snapshotBytes: snapshotBytes,
       ask: requestNo,
     }
-    if (!this.stream.onMessage(header)) throw new Error('begin-load was refused')
+    this.standby.receiver.onMessage(header)
     const chunks: ChunkWriter = referenceSnapshot.cut(snapshot, 2)
     for (let bytes = chunks.next(); bytes; bytes = chunks.next()) {
-      this.stream.onMessage({ type: 'chunk', bytes })
+      this.standby.receiver.onMessage({ type: 'chunk', bytes })
     }
   }
 
   frame(frameNo: number, epoch = primaryEpoch): boolean {
     const data = new Uint8Array(1)
-    return this.stream.onMessage({
+    return this.standby.onMessage({
       type: 'frame',
       epoch,
       frameNo,
@@ -131,7 +166,7 @@ class Bench {
 
   progress(progressNo: number, done: number, ...numbers: readonly number[]): boolean {
     const sent = numbers.map((number) => ({ channel: 0, number, bytes: 1, digest: 0 }))
-    return this.stream.onMessage({ type: 'progress', epoch: primaryEpoch, progressNo, done, sent })
+    return this.standby.onMessage({ type: 'progress', epoch: primaryEpoch, progressNo, done, sent })
   }
 
   /** The events and messages since the last call. */
@@ -143,7 +178,7 @@ class Bench {
 /** In sync as of frame 5. */
 function following(): Bench {
   const bench = new Bench()
-  bench.stream.requestTransfer(epochOf(7))
+  bench.standby.requestTransfer(epochOf(7))
   bench.sendSnapshot(1, 5)
   bench.turn()
   bench.since()
@@ -155,12 +190,12 @@ const acknowledged = (frameNo: number, progressNo: number) =>
 
 t.test('a requested snapshot is installed and acknowledged', (t) => {
   const bench = new Bench()
-  bench.stream.requestTransfer(epochOf(7))
+  bench.standby.requestTransfer(epochOf(7))
   t.strictSame(bench.since().sent, [{ type: 'ask-load', ask: 1, highest: 7 }])
   bench.sendSnapshot(1, 5)
   bench.turn()
   t.strictSame(bench.since(), { events: ['installed 5'], sent: [acknowledged(5, 0)] })
-  t.equal(bench.stream.acked, 5)
+  t.equal(bench.standby.acked, 5)
   t.end()
 })
 
@@ -176,8 +211,8 @@ t.test('an unrequested snapshot is ignored, with all that follows it', (t) => {
 
 t.test('a snapshot for an earlier request is ignored', (t) => {
   const bench = new Bench()
-  bench.stream.requestTransfer(epochOf(7))
-  bench.stream.requestTransfer(epochOf(7))
+  bench.standby.requestTransfer(epochOf(7))
+  bench.standby.requestTransfer(epochOf(7))
   bench.since()
   bench.sendSnapshot(1, 5)
   bench.turn()
@@ -193,15 +228,15 @@ t.test('a request is answered only once', (t) => {
   bench.sendSnapshot(1, 9)
   bench.turn()
   t.strictSame(bench.since(), { events: [], sent: [] })
-  t.equal(bench.stream.acked, 5)
+  t.equal(bench.standby.acked, 5)
   t.end()
 })
 
-for (const cancel of ['reset', 'stopAcknowledging', 'drain'] as const) {
+for (const cancel of ['abandonTransfer', 'stopAcknowledging', 'finish'] as const) {
   t.test(`after ${cancel} no snapshot is installed`, (t) => {
     const bench = new Bench()
-    bench.stream.requestTransfer(epochOf(7))
-    bench.stream[cancel]()
+    bench.standby.requestTransfer(epochOf(7))
+    bench.standby[cancel]()
     bench.since()
     bench.sendSnapshot(1, 5)
     t.strictSame(bench.since(), { events: [], sent: [] })
@@ -215,17 +250,17 @@ t.test('an unusable snapshot fails the transfer and is not installed', (t) => {
     (bench) => bench.sendSnapshot(1, 5, Uint8Array.of(0, 1)),
     (bench) => {
       const header = { epoch: primaryEpoch, history, frameNo: 5 }
-      bench.stream.onMessage({ type: 'begin-load', ...header, snapshotBytes: 3, ask: 1 })
-      bench.stream.onMessage({ type: 'chunk', bytes: new Uint8Array(20) })
+      bench.standby.receiver.onMessage({ type: 'begin-load', ...header, snapshotBytes: 3, ask: 1 })
+      bench.standby.receiver.onMessage({ type: 'chunk', bytes: new Uint8Array(20) })
     },
   ]
   for (const fail of failing) {
     const bench = new Bench()
-    bench.stream.requestTransfer(epochOf(7))
+    bench.standby.requestTransfer(epochOf(7))
     bench.since()
     fail(bench)
     t.strictSame(bench.since(), { events: ['ERR_HOTPAIR_LOAD'], sent: [] })
-    t.equal(bench.stream.epoch, undefined)
+    t.equal(bench.standby.epoch, undefined)
   }
   t.end()
 })
@@ -239,11 +274,11 @@ t.test('a frame is acknowledged on receipt and processed after the primary', (t)
     events: ['received 6', 'received 7'],
     sent: [acknowledged(7, 0)],
   })
-  t.equal(bench.stream.backlog.length, 2)
+  t.equal(bench.standby.backlog.length, 2)
   bench.progress(1, 6, 1)
   bench.turn()
   t.strictSame(bench.since(), { events: ['processed 6', 'sent 1'], sent: [acknowledged(7, 1)] })
-  t.equal(bench.stream.backlog.length, 1)
+  t.equal(bench.standby.backlog.length, 1)
   t.end()
 })
 
@@ -266,7 +301,7 @@ t.test('a gap loses sync; a higher epoch is invalid, a lower one ignored', (t) =
   t.equal(bench.progress(2, 5), false, 'progress is counted without gaps')
   t.equal(bench.progress(1, 9), false, 'that frame was not received')
   t.equal(
-    bench.stream.onMessage({ type: 'ask-load', ask: 1, highest: epochOf(7) }),
+    bench.standby.onMessage({ type: 'ask-load', ask: 1, highest: epochOf(7) }),
     false,
     'not for a follower',
   )
@@ -276,7 +311,7 @@ t.test('a gap loses sync; a higher epoch is invalid, a lower one ignored', (t) =
 
 t.test('a full outbox loses sync', (t) => {
   const bench = following()
-  bench.flushResult = 'overflow'
+  bench.isOutboxFull = true
   bench.frame(6)
   bench.turn()
   t.strictSame(bench.since().events, ['received 6', 'lost sync: overflow'])
@@ -288,20 +323,17 @@ t.test('after stepping down it acknowledges nothing, and drains its backlog', (t
   bench.frame(6)
   bench.turn()
   bench.since()
-  bench.stream.stopAcknowledging()
+  bench.standby.stopAcknowledging()
   bench.frame(7)
   bench.progress(1, 5, 3)
   bench.turn()
   t.strictSame(bench.since().sent, [])
-  t.equal(bench.stream.acked, 6, 'outputs of frame 7 cannot have left')
-  const { frames, reports } = bench.stream.drain()
-  t.strictSame(
-    frames.map(({ frameNo }) => frameNo),
-    [6, 7],
-  )
-  t.strictSame(reports, [])
-  t.equal(bench.frame(8), true, 'and takes nothing any more')
-  t.equal(bench.stream.drain().frames.length, 0)
+  t.equal(bench.standby.acked, 6, 'outputs of frame 7 cannot have left')
+  bench.standby.finish()
+  t.strictSame(bench.since().events, ['processed 6', 'processed 7'])
+  t.equal(bench.frame(8), true)
+  bench.standby.finish()
+  t.strictSame(bench.since().events, [], 'and takes nothing any more')
   t.end()
 })
 
@@ -311,20 +343,24 @@ t.test('over a new link it repeats its acknowledgement and remembers the last on
   bench.turn()
   bench.since()
   bench.progress(1, 5)
-  bench.stream.detach()
+  bench.detach()
   bench.turn()
   t.strictSame(bench.since().sent, [])
   bench.attach()
-  bench.stream.requestResume(primaryEpoch, history)
+  bench.standby.requestResume(primaryEpoch, history)
   // The primary would misread the old link's progress numbers as acknowledging new notices.
   bench.turn()
   t.strictSame(bench.since().sent, [
     { type: 'ask-resume', epoch: primaryEpoch, history, frameNo: 6 },
   ])
-  t.equal(bench.stream.onMessage({ type: 'resume', epoch: primaryEpoch, frameNo: 5 }), false)
-  t.equal(bench.stream.onMessage({ type: 'resume', epoch: epochOf(99), frameNo: 6 }), false)
-  t.equal(bench.stream.onMessage({ type: 'resume', epoch: primaryEpoch, frameNo: 6 }), true)
-  t.equal(bench.stream.acked, 6, 'if the primary dies here, its outputs up to frame 6 are in doubt')
+  t.equal(bench.standby.onMessage({ type: 'resume', epoch: primaryEpoch, frameNo: 5 }), false)
+  t.equal(bench.standby.onMessage({ type: 'resume', epoch: epochOf(99), frameNo: 6 }), false)
+  t.equal(bench.standby.onMessage({ type: 'resume', epoch: primaryEpoch, frameNo: 6 }), true)
+  t.equal(
+    bench.standby.acked,
+    6,
+    'if the primary dies here, its outputs up to frame 6 are in doubt',
+  )
   bench.turn()
   t.strictSame(bench.since().sent, [acknowledged(6, 0)])
   bench.turn()
@@ -345,10 +381,14 @@ t.test('with too large a backlog it acknowledges nothing until it has processed'
 
 t.test('an input that only this member received is forwarded', (t) => {
   const bench = following()
-  bench.stream.forward('s', 3, Uint8Array.of(1))
+  const receive = (seq) => {
+    const answer = { resolve() {}, reject() {} }
+    bench.standby.receive({ data: Uint8Array.of(1), source: 's', seq, forward: true, answer }, 's')
+  }
+  receive(3)
   t.match(bench.since().sent, [{ type: 'forward', source: 's', seq: 3 }])
-  bench.stream.close()
-  bench.stream.forward('s', 4, Uint8Array.of(1))
+  bench.standby.close()
+  receive(4)
   t.strictSame(bench.since().sent, [], 'closed')
   t.end()
 })
@@ -378,7 +418,7 @@ t.test('a lagging follower delays acknowledgements, then loses sync', (t) => {
 t.test('a digest is compared after its frame, and a mismatch stops processing', (t) => {
   const bench = following()
   const sendDigest = (frameNo: number, digest: bigint, epoch = primaryEpoch) =>
-    t.ok(bench.stream.onMessage({ type: 'digest', epoch, frameNo, digest }))
+    t.ok(bench.standby.onMessage({ type: 'digest', epoch, frameNo, digest }))
   for (let frameNo = 6; frameNo <= 10; frameNo += 1) bench.frame(frameNo)
   sendDigest(4, 1n)
   sendDigest(7, 1n)
@@ -402,8 +442,8 @@ t.test('a digest is compared after its frame, and a mismatch stops processing', 
 t.test('a digest from before a state transfer is not compared after it', (t) => {
   const bench = following()
   bench.frame(6)
-  bench.stream.onMessage({ type: 'digest', epoch: primaryEpoch, frameNo: 6, digest: 0n })
-  bench.stream.requestTransfer(epochOf(7))
+  bench.standby.onMessage({ type: 'digest', epoch: primaryEpoch, frameNo: 6, digest: 0n })
+  bench.standby.requestTransfer(epochOf(7))
   bench.sendSnapshot(2, 5)
   bench.frame(6)
   bench.progress(1, 6)
@@ -419,7 +459,7 @@ t.test('slices for a frame that is already processed are compared before the nex
   bench.turn()
   for (const index of [0, 1]) {
     const slice = { index, work: 9 }
-    bench.stream.onMessage({ type: 'digest', epoch: primaryEpoch, frameNo: 6, digest: 1n, slice })
+    bench.standby.onMessage({ type: 'digest', epoch: primaryEpoch, frameNo: 6, digest: 1n, slice })
   }
   bench.frame(7)
   bench.progress(2, 7)
@@ -459,7 +499,6 @@ t.test('a turn that has used up its time leaves the rest to the next one', (t) =
   bench.isTurnOver = true
   bench.since()
   const turns = [1, 2, 3].map(() => {
-    bench.due = false
     bench.turn()
     const { events } = bench.since()
     return { processed: events.filter((text) => text.startsWith('process')), due: bench.due }

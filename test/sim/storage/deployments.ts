@@ -123,7 +123,7 @@ export class Deployments {
   /** As `/readyz` on both members. */
   get #isReady(): boolean {
     const { pair } = this.#world
-    return pair.isPaired || pair.primary?.server.replicator.isFollowerWaiting === true
+    return pair.isPaired || pair.primary?.server.sender.isFollowerWaiting === true
   }
 
   /** The new code cannot replay the log that the former code has left. */

@@ -117,7 +117,7 @@ export class DiskLoss {
   async #rejoin(back: readonly MemberId[], hasLostInputs: boolean): Promise<void> {
     const world = this.#world
     const isRefusing = (id) =>
-      /older state/.test(world.pair.member(id)?.server.standby.transferFailure)
+      /older state/.test(world.pair.member(id)?.server.standby.receiver.failure)
     await world.until(() => world.pair.isPaired || back.some(isRefusing))
     const id = back.find(isRefusing)
     if (world.pair.isPaired || id === undefined) {

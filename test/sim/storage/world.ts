@@ -6,8 +6,6 @@
  * computed, so it can list the inputs in a state without trusting that member.
  */
 
-import { SimDisk } from '#lib//sim/record-disk.js'
-import { SimStorageDisk } from '#lib//sim/storage/disk.js'
 import type { PairError } from '#lib/api/errors.js'
 import type { App, Output, ProcessContext } from '#lib/api/options.js'
 import { sharedState } from '#lib/api/shared-state.js'
@@ -21,8 +19,10 @@ import { referenceSnapshot } from '#lib/sim/snapshot.js'
 import { ClientNetwork } from '#lib/testing/client-network.js'
 import { type MemberId, millis } from '#lib/util/branded.js'
 import { SimArbiter } from '../arbiter.js'
+import { SimDisk } from '../record-disk.js'
 import { streamOf } from '../swarm/random.js'
 import { type Load, ServiceClients, Source } from './clients.js'
+import { SimStorageDisk } from './disk.js'
 import { Judge, type State } from './judge.js'
 import { type ReleaseName, releases, serviceOf } from './releases.js'
 

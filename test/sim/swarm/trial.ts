@@ -5,7 +5,6 @@
  * members must be paired, with all inputs accepted and all outputs delivered.
  */
 
-import { SimDisk } from '#lib//sim/record-disk.js'
 import type { App, Limits } from '#lib/api/options.js'
 import type { UntimedEvent } from '#lib/ports/runtime.js'
 import type { TakeoverReport } from '#lib/ports/server.js'
@@ -23,6 +22,7 @@ import { RoleCheck } from '../check/roles.js'
 import { StateCheck } from '../check/state.js'
 import { TimerCheck } from '../check/timers.js'
 import { Findings, type Violation } from '../check/violation.js'
+import { SimDisk } from '../record-disk.js'
 import { framesOf, logOf, makeApp, type State } from './app.js'
 import { Feeder } from './feeder.js'
 import { drawn, type Inputs } from './order.js'

@@ -1,0 +1,57 @@
+/**
+ * What the roles know of a member's disk (docs/PROTOCOL.md#26). `lib/storage` implements it with a
+ * log, and `memoryOnly` stands in for it in a member without `storage`.
+ */
+
+import type { RenumberEntry } from '../wire/storage-entries.js'
+import type { LoggedFrame } from './replica/frame-log.js'
+import type { ProgramMatch } from './version-comparison.js'
+
+export interface Durability {
+  /** Whether frames outlast the process. */
+  readonly isPersistent: boolean
+  /** The last frame that may be accepted or acknowledged. Infinite unless frames wait for the disk. */
+  readonly durableFrameNo: number
+  /** Whether the disk allows this member to accept and send in its epoch. */
+  readonly mayCommit: boolean
+  /** The disk says that this member may start alone after a stop, so pairing must wait. */
+  readonly isSoloOnDisk: boolean
+  /** Whether inputs must wait for the disk. */
+  readonly isCongested: boolean
+  /** Call when the primary numbers a frame, and when a follower receives it. */
+  append(frame: LoggedFrame): void
+  /** Call after a batch of frames. */
+  flush(): void
+  /** The replica has begun an epoch. `match` describes the program of the primary it follows. */
+  beginEpoch(as: 'solo' | 'paired' | 'follower', match?: ProgramMatch): void
+  /** Whether this member may start alone after a stop. Only a solo primary may set it. */
+  setSolo(isSolo: boolean): void
+  /**
+   * - `in-sync`: the member has become the standby.
+   * - `differing`: the replica has results that the primary does not give.
+   * - `altered`: a replay would not lead to the replica's state, so the next epoch needs a snapshot.
+   */
+  mark(condition: 'in-sync' | 'differing' | 'altered'): void
+  /** Call before the change. */
+  logRenumbering(entry: RenumberEntry): void
+  /**
+   * The member becomes primary from its recovered state, under a new history if `hasLoss`. Returns
+   * whether the log has every confirmed delivery, as it does after a clean close.
+   */
+  resume(hasLoss: boolean): boolean
+}
+
+export const memoryOnly: Durability = {
+  isPersistent: false,
+  durableFrameNo: Number.POSITIVE_INFINITY,
+  mayCommit: true,
+  isSoloOnDisk: false,
+  isCongested: false,
+  append() {},
+  flush() {},
+  beginEpoch() {},
+  setSolo() {},
+  mark() {},
+  logRenumbering() {},
+  resume: () => false,
+}

@@ -1,0 +1,64 @@
+/**
+ * The interface between a state transfer and its three methods (docs/PROTOCOL.md#4): a snapshot
+ * (`snapshot.ts`), the pages of a shared state (`pages.ts`), and the primary's log
+ * (`lib/storage/log-transfer.ts`). Types only.
+ */
+
+import type { PairError } from '../../api/errors.js'
+import type { RegionProgress } from '../../api/status.js'
+import type { PeerLink } from '../../ports/peer.js'
+import type { Message } from '../../wire/message.js'
+import type { EndLogMessage, PositionMessage } from '../../wire/storage-messages.js'
+import type { HeldFrames } from '../replica/lost-frames.js'
+import type { OutboundStream } from '../replication/outbound.js'
+import type { ProgramMatch } from '../version-comparison.js'
+
+/** One answer to a follower's request. A method reports `captured` and then `done`, or `failed`. */
+export interface Transfer {
+  readonly requestNo: number
+  readonly link: PeerLink
+  send(message: Message): void
+  /**
+   * The follower gets the state as of the last frame, and later ones queue in the returned stream.
+   * With `throttles`, that queue slows the inputs from now on, and not only from `done`.
+   */
+  captured(options?: { readonly throttles: boolean }): OutboundStream
+  /** The stream may begin, with `snapshot` unless the follower has the state already. */
+  done(snapshot?: Uint8Array): void
+  /** An error is also reported as a fault. */
+  failed(reason: string | PairError): void
+}
+
+export interface TransferMethod {
+  readonly progress?: RegionProgress | undefined
+  start(transfer: Transfer): void
+  /** The follower has applied one of the messages sent. */
+  onApplied?(): void
+  /** Nothing is reported afterwards. */
+  cancel(): void
+}
+
+/** Takes the primary's log in place of a snapshot. After an exception, only a snapshot helps. */
+export interface IncomingLog {
+  /** Copies `bytes`. */
+  push(bytes: Uint8Array): void
+  /** Throws unless the replica is where the primary's stream begins. */
+  end(message: EndLogMessage): void
+}
+
+/** What a transfer needs of a member's `storage`. */
+export interface TransferStorage {
+  /** What a transfer would replace. Undefined if that is nothing, or the end of the files is unknown. */
+  readonly held: HeldFrames | undefined
+  /** The frames in the log, if a primary's log may continue them. */
+  readonly continuableFrames: number | undefined
+  /** The recovered state continues in an epoch that a crash could erase and then reuse. */
+  readonly isResuming: boolean
+  /** Undefined if the log cannot continue the follower's state. */
+  sendLog(follower: PositionMessage): TransferMethod | undefined
+  receiveLog(): IncomingLog
+  /** Writes a snapshot now, because the log cannot record a change of the replica's limits. */
+  replaceLog(): void
+  /** A transfer has replaced the replica. `snapshot` is given if it can be stored as it is. */
+  onInstalled(snapshot: Uint8Array | undefined, match: ProgramMatch, hasOrphans: boolean): void
+}

@@ -1,0 +1,217 @@
+/**
+ * A member's storage until it becomes primary or follows one: runs the `Recovery` and tells the core
+ * what the disk holds. It starts over if an operator puts a newer state into the folder meanwhile.
+ */
+
+import { PairError } from '../api/errors.js'
+import type { RecoveryProgress } from '../api/status.js'
+import type { StoredState } from '../core/state.js'
+import type { StorageOptions } from '../ports/storage.js'
+import type { ServerContext } from '../server/context.js'
+import { epochOf } from '../util/branded.js'
+import { maxU48 } from '../wire/packet.js'
+import type { LogFlags, LogPosition } from '../wire/storage-entries.js'
+import type { Flags } from './flags.js'
+import { StorageFolder } from './folder.js'
+import type { StorageLog } from './log.js'
+import { LogPlayer } from './player.js'
+import { Recovery } from './recovery.js'
+
+/** The former code can still recover after these. */
+const otherCodeErrors = ['ERR_HOTPAIR_RESULTS_DIFFER', 'ERR_HOTPAIR_STORAGE_VERSION']
+
+interface StartupParts<State> {
+  readonly context: Pick<ServerContext<State>, 'options' | 'events' | 'replica'>
+  readonly options: StorageOptions
+  readonly folder: StorageFolder
+  readonly log: StorageLog
+  readonly flags: Flags
+  /** Whether anything has been logged since the member started. */
+  isLogging(): boolean
+  /** The last frame whose results have matched the primary's. */
+  matchedFrames(): number
+  onRecovered(recovery: Recovery<State>, player: LogPlayer<State>): void
+  /** The state is about to be reported, so the files matter from now on. */
+  watchFiles(): void
+}
+
+/** A recovery that cannot continue. */
+interface Blocked {
+  readonly stored: StoredState
+  readonly error: PairError
+  /** The last mark of the files, if they have one. */
+  readonly mark: (LogPosition & LogFlags) | undefined
+  readonly proceed: () => void
+}
+
+export class Startup<State> {
+  hasRecovered = false
+  blocked: Blocked | undefined
+  readonly #parts: StartupParts<State>
+  #recovery: Recovery<State> | undefined
+  #isReopening = false
+  /** The last result of `findNewerFiles`. */
+  #newerBytes: number | undefined
+
+  constructor(parts: StartupParts<State>) {
+    this.#parts = parts
+  }
+
+  /** A recovery is running or blocked. */
+  get isRecovering(): boolean {
+    return this.#recovery !== undefined
+  }
+
+  get progress(): RecoveryProgress | undefined {
+    return this.blocked ? undefined : this.#recovery?.progress
+  }
+
+  /** Nothing is being recovered, and nothing has been logged since the member started. */
+  get isIdle(): boolean {
+    return !this.#parts.isLogging() && !this.isRecovering && !this.#isReopening
+  }
+
+  recover(isSalvaging: boolean): void {
+    if (this.#newerBytes !== undefined && this.isIdle) return void this.#recoverAgain()
+    const { blocked } = this
+    if (blocked && !isSalvaging) return this.#parts.context.events.recovered(blocked.stored)
+    this.blocked = undefined
+    if (blocked) return blocked.proceed()
+    if (this.hasRecovered || this.#parts.folder.isEmpty) return this.#report()
+    this.#start()
+  }
+
+  cancel(): void {
+    this.hasRecovered = true
+    this.#recovery?.cancel()
+    this.#recovery = undefined
+    this.blocked?.proceed()
+    this.blocked = undefined
+  }
+
+  #start(): void {
+    const { context, options, folder } = this.#parts
+    const { clock, region } = context.options
+    const { settings } = options.head
+    const player = new LogPlayer(context.replica, { settings, region: region?.buffer })
+    const recovery = new Recovery(folder, context.replica, player, {
+      clock,
+      onSuspect: options.onSuspect ?? 'retry',
+      onBlocked: (error, isSalvageable) => this.#block(error, isSalvageable),
+    })
+    this.#recovery = recovery
+    void recovery.run().then((isDone) => {
+      if (isDone) clock.defer(() => this.#onRecovered(recovery, player))
+    })
+  }
+
+  #onRecovered(recovery: Recovery<State>, player: LogPlayer<State>): void {
+    if (recovery !== this.#recovery) return
+    const { context, options, folder, log, flags } = this.#parts
+    const { replica, events } = context
+    this.#recovery = undefined
+    flags.onRecovered(folder.validFlags(recovery.flags), folder.provenFlags)
+    log.keepFiles(recovery.isSalvaged || player.mismatch !== undefined)
+    log.resume({ epoch: replica.epoch, frameEpoch: player.frameEpoch, frames: replica.frames })
+    this.#parts.onRecovered(recovery, player)
+    replica.ledger.store()
+    if (player.mismatch !== undefined) {
+      const text = `the replay of ${options.folder} gave other results: ${player.mismatch}. Was the application changed without a new appVersion?`
+      events.fault(new PairError('ERR_HOTPAIR_DIVERGED', text))
+    }
+    this.#report()
+  }
+
+  #report(): void {
+    const { context, folder, flags } = this.#parts
+    const { replica, events } = context
+    this.hasRecovered = true
+    this.#parts.watchFiles()
+    if (replica.current === undefined) return events.recovered({ kind: 'empty' })
+    const { isSolo, isComplete, isClosed, areAccepted, isUnmatched } = flags.ofReplica
+    events.recovered({
+      kind: 'recovered',
+      history: replica.history,
+      epoch: replica.epoch,
+      frames: isUnmatched ? this.#parts.matchedFrames() : replica.frames,
+      isSolo,
+      isComplete,
+      ...((isSolo || areAccepted) && { areAccepted: true }),
+      ...(isClosed && { isClosed }),
+      ...(flags.isDormant && folder.isRestored && { isRestored: true }),
+    })
+  }
+
+  /** Resolves when the operator salvages the log, or when the recovery is cancelled. */
+  async #block(error: PairError, isSalvageable: boolean): Promise<void> {
+    const { context, folder, log, flags } = this.#parts
+    const recovery = this.#recovery
+    const found = await folder.lastMark().catch(() => undefined)
+    const mark = found && { ...found, ...folder.validFlags(found) }
+    const { epoch = 0, isComplete = false } = mark ?? {}
+    const frames = mark?.isUnmatched ? 0 : (mark?.frames ?? maxU48)
+    // A peer with other code may have the frames that this member answered alone, but other results.
+    const isIrreplaceable = mark?.isSolo && otherCodeErrors.includes(error.code)
+    const frameEpoch = mark === undefined || isIrreplaceable ? maxU48 : mark.frameEpoch
+    const end = { epoch: epochOf(epoch), frameEpoch: epochOf(frameEpoch), frames, isComplete }
+    const stored = { kind: 'unusable', ...end, isSalvageable } as const
+    await new Promise<void>((proceed) => {
+      context.options.clock.defer(() => {
+        if (recovery !== this.#recovery) return proceed()
+        this.blocked = { stored, error, mark, proceed }
+        flags.onUnusable(mark)
+        log.keepFiles(error.code === 'ERR_HOTPAIR_STORAGE_DAMAGED')
+        context.events.fault(error)
+        context.events.recovered(stored)
+      })
+    })
+  }
+
+  // Files that an operator brings
+
+  /** Asks the core to start over if a newer state has appeared, and has stopped growing. */
+  async readNewerFiles(): Promise<void> {
+    const { context, flags } = this.#parts
+    const before = this.#newerBytes
+    this.#newerBytes = await this.findNewerFiles()
+    if (this.#newerBytes === undefined || this.#newerBytes !== before) return
+    context.options.clock.defer(() => {
+      if (this.isIdle && !flags.isClosing) context.events.diskChanged()
+    })
+  }
+
+  /** The size of the files that someone has put into the folder, if their state is the newer. */
+  async findNewerFiles(): Promise<number | undefined> {
+    const { context, options, folder } = this.#parts
+    if (!this.isIdle || !folder.hasLoss) return undefined
+    const found = new StorageFolder(options)
+    const mark = await found
+      .open()
+      .then(() => found.lastMark())
+      .catch(() => undefined)
+    const { epoch, frames } = context.replica
+    return mark && (mark.epoch - epoch || mark.frames - frames) > 0 ? found.bytes : undefined
+  }
+
+  /** If the new files cannot be opened, the member keeps the state that it has. */
+  async #recoverAgain(): Promise<void> {
+    const { context, folder, log, flags } = this.#parts
+    const { clock, region } = context.options
+    this.#newerBytes = undefined
+    this.#isReopening = true
+    const isOpen = await folder.reopen().then(
+      () => true,
+      () => false,
+    )
+    clock.defer(() => {
+      this.#isReopening = false
+      if (flags.isClosing) return
+      if (!isOpen) return this.#report()
+      this.hasRecovered = false
+      log.reset()
+      // A snapshot omits the pages that are zero.
+      new Uint8Array(region?.buffer ?? new ArrayBuffer(0)).fill(0)
+      this.#start()
+    })
+  }
+}

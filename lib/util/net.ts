@@ -1,0 +1,45 @@
+/** Addresses and listening sockets, for every server of this package. */
+
+import type { Server } from 'node:net'
+import { NativeError } from '../api/errors.js'
+
+export interface Address {
+  /** A host name or an IP address. */
+  readonly host: string
+  readonly port: number
+}
+
+/** `host:port`, with an IPv6 host in brackets. */
+export function formatAddress({ host, port }: Address): string {
+  return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`
+}
+
+/** Strips the port, and the brackets of an IPv6 address. */
+export function hostOf(authority: string): string {
+  return /^\[(.+)\](?::\d+)?$/.exec(authority)?.[1] ?? authority.replace(/:\d+$/, '')
+}
+
+/** With the actual port where 0 was configured. Undefined unless `server` listens on TCP. */
+export function boundAddress(server: Server): Address | undefined {
+  const bound = server.address()
+  if (bound === null || typeof bound === 'string') return undefined
+  return { host: bound.address, port: bound.port }
+}
+
+/**
+ * `name` describes the address in an error. Rejects with `ERR_HOTPAIR_ADDRESS` or
+ * `ERR_HOTPAIR_ADDRESS_IN_USE`. Later errors concern single failed accepts, and are ignored.
+ */
+export function listen(server: Server, { host, port }: Address, name: string): Promise<void> {
+  return new Promise((resolve, reject) => {
+    server.on('error', (cause: NodeJS.ErrnoException) => {
+      const isInUse = cause.code === 'EADDRINUSE'
+      const code = isInUse ? 'ERR_HOTPAIR_ADDRESS_IN_USE' : 'ERR_HOTPAIR_ADDRESS'
+      const text = isInUse
+        ? `${name} is in use; stop the process that holds it, or choose another`
+        : `cannot listen on ${name}: ${cause.message}`
+      reject(new NativeError(code, text, { cause }))
+    })
+    server.listen({ host, port, exclusive: true }, resolve)
+  })
+}
