@@ -25,12 +25,20 @@ const parts = {
   lib: () =>
     update({
       name: 'dist',
-      inputs: ['lib', 'binding.gyp', 'scripts/copy-page.js', ...compiler],
+      inputs: [
+        'lib',
+        'binding.gyp',
+        'package.json',
+        'scripts/copy-page.js',
+        'scripts/hide-declarations.js',
+        ...compiler,
+      ],
       output: 'dist',
       build() {
         run('tsc', ['-p', 'tsconfig.json'])
         run('tsc', ['-p', 'lib/operator/page'])
         run(process.execPath, ['scripts/copy-page.js'])
+        run(process.execPath, ['scripts/hide-declarations.js'])
         chmodSync(join(root, 'dist/cli/main.js'), 0o755)
         // For `hotpair rebuild`. At the package root it would make npm and pnpm compile on install.
         copyFileSync(join(root, 'binding.gyp'), join(root, 'dist/native/addon.gyp'))

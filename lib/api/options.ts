@@ -138,7 +138,7 @@ export interface MemberOptions<State> {
   readonly digestEvery?: number
   /**
    * The interval of the background check that the state could still be transferred
-   * (docs/PROBLEMS.md). Default 5,000, up to 3,600,000; 0 disables it.
+   * (docs/MONITORING.md#problems). Default 5,000, up to 3,600,000; 0 disables it.
    */
   readonly stateCheckMs?: number
   /**

@@ -1,4 +1,4 @@
-/** Lasting conditions that weaken a pair, as listed in the status (docs/PROBLEMS.md). */
+/** Lasting conditions that weaken a pair, as listed in the status (docs/MONITORING.md#problems). */
 
 import type { MemberId } from '../util/branded.js'
 
@@ -23,7 +23,7 @@ export const problemKinds = [
   'settings-differ',
 ] as const
 
-/** The kind of a problem. docs/PROBLEMS.md gives the cause and the remedy of each. */
+/** The kind of a problem. docs/MONITORING.md#problems gives the cause and the remedy of each. */
 export type ProblemKind = (typeof problemKinds)[number]
 
 /** A condition that weakens the pair. It stays in `status().problems` for as long as it lasts. */

@@ -9,8 +9,8 @@
 import { join } from 'node:path'
 import { reasonOf } from '../api/errors.js'
 import type { JournalDisk } from '../ports/storage.js'
-import { bodyOf, LogFile, partBytes, partsOf } from '../storage/log-file.js'
 import { journalStart } from '../wire/journal.js'
+import { bodyOf, LogFile, partBytes, partsOf } from './log-file.js'
 
 export const journalSuffix = '.journal'
 

@@ -13,7 +13,6 @@ import { PairError, reasonOf } from '../api/errors.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import type { ChannelNumber, JournalPort, NumberedOutput } from '../ports/journal.js'
 import type { JournalDisk } from '../ports/storage.js'
-import { EntryBuffer } from '../storage/log-file.js'
 import { type HistoryId, type Millis, millis } from '../util/branded.js'
 import {
   type FrameOutcome,
@@ -27,6 +26,7 @@ import {
 import type { DigestSlice } from '../wire/message.js'
 import { fileStem } from './file-name.js'
 import { JournalFiles, journalSuffix } from './journal-files.js'
+import { EntryBuffer } from './log-file.js'
 import { waitForDisk } from './timeout.js'
 
 /** The longest that an entry stays buffered. A killed process loses buffered entries. */

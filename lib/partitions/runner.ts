@@ -7,7 +7,8 @@
 import { reasonOf } from '../api/errors.js'
 import type { Member } from '../api/member.js'
 import { OperatorClient } from '../operator/client.js'
-import { type MemberId, peerOf } from '../util/branded.js'
+import { systemClock } from '../runtime/clock.js'
+import { type MemberId, millis, peerOf } from '../util/branded.js'
 import type { Layout, Partition, Seat } from './layout.js'
 import { type CheckedMember, type CheckMember, settingsOfMember } from './settings.js'
 import type { Assignment } from './supervisor.js'
@@ -111,9 +112,9 @@ export class PartitionRunner<Settings extends CheckedMember> {
 
   #sleep(ms: number | undefined): Promise<void> {
     return new Promise((resolve) => {
-      const timer = ms === undefined ? undefined : setTimeout(resolve, ms)
+      const timer = ms === undefined ? undefined : systemClock.setTimer(millis(ms), resolve)
       this.#wake = () => {
-        clearTimeout(timer)
+        timer?.clear()
         resolve()
       }
     })
@@ -239,7 +240,7 @@ export class PartitionRunner<Settings extends CheckedMember> {
 
   /** Warns once per reason. */
   #wait(reason: string, patienceMs = warnAfterMs): number {
-    const now = performance.now()
+    const now = systemClock.now()
     if (this.#waiting?.reason !== reason) this.#waiting = { reason, warnAt: now + patienceMs }
     if (now >= this.#waiting.warnAt) {
       this.#owner.warn(`partition ${this.#index}: the member ${reason}`)

@@ -9,6 +9,8 @@ import { availableParallelism } from 'node:os'
 import { isDeepStrictEqual } from 'node:util'
 import { ConfigError, PairError, reasonOf } from '../api/errors.js'
 import type { SettingsObject } from '../config/check.js'
+import { systemClock } from '../runtime/clock.js'
+import { millis } from '../util/branded.js'
 import { checkFolder, createFolder, rememberPlacement } from './folder.js'
 import { membersOn, type PartitionSettings } from './settings.js'
 
@@ -58,7 +60,7 @@ interface Worker {
 /** A worker's exit code if its stop has lost input. Node.js itself does not use it. */
 export const lostInputCode = 74
 
-const restartMs = 1_000
+const restartMs = millis(1_000)
 /** The keys that a reload may change. */
 const placementKeys: readonly string[] = ['hosts', 'spareHosts', 'placement']
 
@@ -84,8 +86,6 @@ export class Supervisor {
       checkFolder(folder, layout)
     }
     for (const folder of folders) rememberPlacement(folder, layout)
-    // A spare host has nothing else to keep it running.
-    const keepAlive = setInterval(() => {}, 2 ** 30)
     const failure = await new Promise<StartFailure | undefined>((resolve) => {
       this.#stop = resolve
       for (const signal of ['SIGTERM', 'SIGINT'] as const)
@@ -95,7 +95,6 @@ export class Supervisor {
     })
     this.#isStopping = true
     await Promise.all(this.#workers.map(({ child }) => child && end(child)))
-    clearInterval(keepAlive)
     const hasLostInput = this.#workers.some(({ exitCode }) => exitCode === lostInputCode)
     if (failure === undefined) return hasLostInput ? 1 : 0
     throw failure.isConfig ? new ConfigError('module', failure.message) : new Error(failure.message)
@@ -155,7 +154,7 @@ export class Supervisor {
     this.#owner.warn(
       `the worker of partitions ${worker.partitions.join(', ')} ${cause}; restarting it`,
     )
-    setTimeout(() => this.#isStopping || this.#instruct(worker, false), restartMs)
+    systemClock.setTimer(restartMs, () => this.#isStopping || this.#instruct(worker, false))
   }
 
   #spawn(worker: Worker): ChildProcess {

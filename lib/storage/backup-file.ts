@@ -5,6 +5,7 @@ import type { Stats } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import { basename } from 'node:path'
 import { PairError, reasonOf } from '../api/errors.js'
+import { bodyOf } from '../files/log-file.js'
 import type { StoragePlace } from '../ports/storage.js'
 import { blockHeaderBytes } from '../wire/journal.js'
 import {
@@ -14,7 +15,6 @@ import {
   storageVersion,
   storageVersionOf,
 } from '../wire/storage-entries.js'
-import { bodyOf } from './log-file.js'
 import { checkVersion, damageError, type FileBlock, readBlocks } from './read-blocks.js'
 
 export interface BackupFile {

@@ -5,13 +5,13 @@
 
 import { dirname, join } from 'node:path'
 import { PairError } from '../api/errors.js'
+import { bodyOf } from '../files/log-file.js'
 import type { FileReader, StoragePlace } from '../ports/storage.js'
 import type { LogPosition } from '../wire/storage-entries.js'
 import { type BackupFile, readBackup } from './backup-file.js'
 import { DataTime } from './data-time.js'
 import { noFlags } from './flags.js'
 import { restoredName, StorageFolder, sizeOf } from './folder.js'
-import { bodyOf } from './log-file.js'
 import type { FileBlock } from './read-blocks.js'
 import { writeSnapshotFile } from './snapshot-file.js'
 

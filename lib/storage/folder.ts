@@ -1,5 +1,5 @@
 /**
- * The files of a member's `storage` (docs/STORAGE.md#format). `N.snapshot` is the state at the start
+ * The files of a member's `storage` (docs/PROTOCOL.md#storage-format). `N.snapshot` is the state at the start
  * of `N.log`, and each log continues the previous one. The newest snapshot and the logs from its
  * number on are the *chain*, which recovery reads. Earlier logs serve a returning peer.
  *
@@ -12,6 +12,7 @@
 
 import { basename, join } from 'node:path'
 import { PairError } from '../api/errors.js'
+import { bodyOf, LogFile } from '../files/log-file.js'
 import type { FileReader, FileStats, StoragePlace } from '../ports/storage.js'
 import type { JournalHead } from '../wire/journal.js'
 import {
@@ -24,7 +25,6 @@ import {
 } from '../wire/storage-entries.js'
 import type { RevocableFlag } from './flags.js'
 import { type CheckScope, FolderWatch } from './folder-watch.js'
-import { bodyOf, LogFile } from './log-file.js'
 import { LogTail } from './log-tail.js'
 import {
   checkVersion,

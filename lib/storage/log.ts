@@ -8,6 +8,7 @@
  */
 
 import { reasonOf } from '../api/errors.js'
+import { bodyOf, EntryBuffer, type LogFile } from '../files/log-file.js'
 import type { ClockPort } from '../ports/clock.js'
 import type { StorageOptions } from '../ports/storage.js'
 import type { JournalFrame } from '../wire/journal.js'
@@ -20,7 +21,6 @@ import {
 } from '../wire/storage-entries.js'
 import type { Flags, RevocableFlag } from './flags.js'
 import type { StorageFolder } from './folder.js'
-import { bodyOf, EntryBuffer, type LogFile } from './log-file.js'
 import { blocksOf, type StateImage, writeSnapshotFile } from './snapshot-file.js'
 
 /** Ticks that an entry may wait before the disk counts as stalled, and between two retries. */

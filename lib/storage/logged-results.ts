@@ -1,5 +1,5 @@
 /**
- * The digests of a service's effects in its log (docs/STORAGE.md#format). A frame is logged before it
+ * The digests of a service's effects in its log (docs/PROTOCOL.md#storage-format). A frame is logged before it
  * runs, so they follow it in an entry of their own. A replay compares its own effects with them.
  */
 

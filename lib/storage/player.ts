@@ -5,6 +5,7 @@
  */
 
 import { PairError } from '../api/errors.js'
+import { partBytes } from '../files/log-file.js'
 import { toLocalTimerFrame } from '../server/mixed-version.js'
 import type { LoggedFrame } from '../server/replica/frame-log.js'
 import type { Replica } from '../server/replica/replica.js'
@@ -13,7 +14,6 @@ import { epochOf, instant } from '../util/branded.js'
 import type { JournalBegin } from '../wire/journal.js'
 import { codeKey, quote, type Settings, versionKeys } from '../wire/settings.js'
 import type { InputEntry, SentMark, StorageEntry } from '../wire/storage-entries.js'
-import { partBytes } from './log-file.js'
 import { type ResultDifference, ResultVerifier } from './logged-results.js'
 import type { StateImage } from './snapshot-file.js'
 

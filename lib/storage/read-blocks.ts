@@ -1,4 +1,4 @@
-/** Reads and verifies the blocks of one snapshot, log or backup (docs/STORAGE.md#framing). */
+/** Reads and verifies the blocks of one snapshot, log or backup (docs/PROTOCOL.md#framing). */
 
 import { PairError, reasonOf } from '../api/errors.js'
 import type { StoragePlace } from '../ports/storage.js'

@@ -1,10 +1,10 @@
 /** Writes a snapshot file of `storage`: for compaction, a replaced state or a backup. */
 
+import { bodyOf, partsOf } from '../files/log-file.js'
 import type { StoragePlace } from '../ports/storage.js'
 import type { HistoryId } from '../util/branded.js'
 import type { LogFlags, LogPosition, MarkEntry, StorageEntry } from '../wire/storage-entries.js'
 import { createStorageFile, headOf } from './folder.js'
-import { bodyOf, partsOf } from './log-file.js'
 
 /** Each write waits for the disk, so that no large fsync holds up the log's writes. */
 const writeBytes = 1_048_576

@@ -1,5 +1,5 @@
 /**
- * The format of the files in a storage folder (docs/STORAGE.md#format). They have the blocks of a
+ * The format of the files in a storage folder (docs/PROTOCOL.md#storage-format). They have the blocks of a
  * journal (`journal.ts`) and its `head`, `begin`, `part` and `end` entries, under another magic.
  *
  * A journal records a frame after processing it, with its results. Storage must have it before it is

@@ -3,7 +3,7 @@
  */
 
 import t from 'tap'
-import { SlabPool } from '#lib/storage/log-file.js'
+import { SlabPool } from '#lib/files/log-file.js'
 import { PacketWriter, slabBytes } from '#lib/wire/packet.js'
 
 t.test('slabs are reused without overwriting unwritten blocks', async (t) => {

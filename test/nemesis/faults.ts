@@ -1,5 +1,5 @@
 /**
- * The network faults, called storms here. Each lasts for a given time and then restores the
+ * The network faults. Each lasts for a given time and then restores the
  * network. `allows` states which effects are correct:
  *
  *   calm    no change of role or mode, and no verdict
@@ -23,7 +23,7 @@ import type { RealArbiter } from './arbiters.js'
 export type Allowance = 'calm' | 'resync' | 'split' | 'stay' | 'move'
 
 /** The arguments of a network fault. */
-export interface StormContext {
+export interface NetworkFaultContext {
   readonly network: Namespaces
   readonly primary: 'a' | 'b'
   /** The link that carries replication. */
@@ -33,18 +33,18 @@ export interface StormContext {
   readonly signal: AbortSignal
 }
 
-export interface Storm {
+export interface NetworkFault {
   readonly description: string
   readonly allows: Allowance
   /** The fault requires an arbiter. */
   readonly needsArbiter?: true
-  inject(context: StormContext): Promise<void>
+  inject(context: NetworkFaultContext): Promise<void>
 }
 
 /** A flapping link is down, then up, for this long: less than the default detection window. */
 const flapMs = 300
 
-export const storms = {
+export const networkFaults = {
   cut: steady('nothing passes between the members', 'split', () => [links, 'both', { loss: 1 }]),
   unplug: {
     description: 'every cable between the members is pulled',
@@ -163,25 +163,26 @@ export const storms = {
   'cut-all': withArbiter('both members and the arbiter are isolated', 'split', () => [
     [[...links, 'arbiterA', 'arbiterB'], 'both', { loss: 1 }],
   ]),
-} satisfies Readonly<Record<string, Storm>>
+} satisfies Readonly<Record<string, NetworkFault>>
 
-export type StormName = keyof typeof storms
+export type NetworkFaultName = keyof typeof networkFaults
 
-export const isStormName = (name: string): name is StormName => Object.hasOwn(storms, name)
-export const stormNames = Object.keys(storms).filter(isStormName)
+export const isNetworkFaultName = (name: string): name is NetworkFaultName =>
+  Object.hasOwn(networkFaults, name)
+export const networkFaultNames = Object.keys(networkFaults).filter(isNetworkFaultName)
 
 /** Whether the fault requires an arbiter. */
-export function needsArbiter(name: StormName): boolean {
-  const storm: Storm = storms[name]
-  return storm.needsArbiter === true
+export function needsArbiter(name: NetworkFaultName): boolean {
+  const fault: NetworkFault = networkFaults[name]
+  return fault.needsArbiter === true
 }
 
 /** A fault that applies one constant impairment. */
 function steady(
   description: string,
   allows: Allowance,
-  impairmentOf: (context: StormContext) => readonly [readonly Wire[], Way, Weather],
-): Storm {
+  impairmentOf: (context: NetworkFaultContext) => readonly [readonly Wire[], Way, Weather],
+): NetworkFault {
   return {
     description,
     allows,
@@ -197,8 +198,10 @@ function steady(
 function withArbiter(
   description: string,
   allows: Allowance,
-  impairmentOf: (context: StormContext) => readonly (readonly [readonly Wire[], Way, Weather])[],
-): Storm {
+  impairmentOf: (
+    context: NetworkFaultContext,
+  ) => readonly (readonly [readonly Wire[], Way, Weather])[],
+): NetworkFault {
   return {
     description,
     allows,
@@ -213,8 +216,8 @@ function withArbiter(
 
 function firewall(
   description: string,
-  hostsOf: (context: StormContext) => readonly ('a' | 'b')[],
-): Storm {
+  hostsOf: (context: NetworkFaultContext) => readonly ('a' | 'b')[],
+): NetworkFault {
   return {
     description,
     allows: 'split',
@@ -227,7 +230,10 @@ function firewall(
 }
 
 /** A fault that takes links down and up in turn. */
-function flap(description: string, wiresOf: (context: StormContext) => readonly Wire[]): Storm {
+function flap(
+  description: string,
+  wiresOf: (context: NetworkFaultContext) => readonly Wire[],
+): NetworkFault {
   return {
     description,
     allows: 'resync',

@@ -1,16 +1,16 @@
 /**
- * Applies one network fault (a "storm") to a pair that is in sync, waits for recovery, and
+ * Applies one network fault to a pair that is in sync, waits for recovery, and
  * summarizes what the members reported. The caller decides whether that was correct.
  */
 
 import type { MemberId, Mode, Role } from 'hotpair'
 import type { Namespaces, Wire } from '../process/netns/namespaces.js'
-import { type StormName, storms } from './faults.js'
+import { type NetworkFaultName, networkFaults } from './faults.js'
 import type { RecordedEvent, Stage } from './stage.js'
 import { watchMachine } from './stall.js'
 
-export interface StormResult {
-  readonly storm: StormName
+export interface NetworkFaultResult {
+  readonly fault: NetworkFaultName
   /** The primary before the fault, and after recovery. */
   readonly before: MemberId
   readonly after: MemberId
@@ -38,43 +38,43 @@ export interface StormResult {
 }
 
 /** Requires a pair that is in sync and runs in network namespaces. */
-export async function runStorm(
+export async function runNetworkFault(
   stage: Stage,
-  storm: StormName,
+  fault: NetworkFaultName,
   { lastsMs, signal }: { readonly lastsMs: number; readonly signal: AbortSignal },
-): Promise<StormResult> {
+): Promise<NetworkFaultResult> {
   const { members, network } = stage
   const before = members.primary?.member
   if (network === undefined || before === undefined) {
-    throw new Error(`${storm} needs network namespaces and a primary`)
+    throw new Error(`${fault} needs network namespaces and a primary`)
   }
-  const { description, allows, inject } = storms[storm]
+  const { description, allows, inject } = networkFaults[fault]
   const wasOverloaded = watchMachine()
   const at = performance.now()
-  stage.log('main', `FAULT ${storm} for ${Math.round(lastsMs)} ms: ${description}`)
+  stage.log('main', `FAULT ${fault} for ${Math.round(lastsMs)} ms: ${description}`)
   const { arbiter } = stage
   // With an arbiter, no partition may cause a split brain.
   stage.isSplit = allows === 'split' && arbiter === undefined
-  if (storm === 'cut-world-primary') stage.ignoreNextGap()
+  if (fault === 'cut-world-primary') stage.ignoreNextGap()
   const data = dataLinkOf(stage, network)
   await inject({ network, primary: before, data, lastsMs, arbiter, signal })
   stage.log('main', 'the network is restored')
-  if (storm === 'cut-world-primary') stage.ignoreNextGap()
-  await members.until(() => members.isPaired, `the pair is in sync after ${storm}`, signal)
+  if (fault === 'cut-world-primary') stage.ignoreNextGap()
+  await members.until(() => members.isPaired, `the pair is in sync after ${fault}`, signal)
   const until = performance.now()
   const after = members.primary?.member ?? before
   // The report of discarded frames is written concurrently with the state transfer.
   const yielded = stage.since(at, 'reunion').find(({ event: { outcome } }) => outcome === 'yields')
   const isReported = () => stage.since(at, 'orphaned').length > 0
   if (yielded && yielded.event.alone > 0) {
-    await members.until(isReported, `the frames discarded after ${storm} are reported`, signal)
+    await members.until(isReported, `the frames discarded after ${fault} are reported`, signal)
   }
   const events = changesSince(stage, at)
   const promoted = events.roles.filter(({ role }) => role === 'primary').map(({ member }) => member)
   stage.gates.checkLateOutputs(stage.isSplit)
   stage.isSplit = false
   return {
-    storm,
+    fault,
     before,
     after,
     lastsMs,

@@ -3,7 +3,7 @@
  * sync, and collects the outcome.
  *
  * Process faults are those of the demo, sometimes on a mildly impaired network. Network faults are
- * defined in `storms.ts`. The pair must return to sync after each. Any incorrect behaviour is
+ * defined in `faults.ts`. The pair must return to sync after each. Any incorrect behaviour is
  * recorded as a violation.
  */
 
@@ -14,13 +14,19 @@ import { createRandom, type Random } from '../../examples/demo/random.js'
 import type { Print } from '../../examples/demo/timeline.js'
 import { links, Namespaces, type Weather } from '../process/netns/namespaces.js'
 import type { ArbiterKind } from './arbiters.js'
-import { isStormName, needsArbiter, type StormName, stormNames, storms } from './faults.js'
-import { runStorm, type StormResult } from './passage.js'
+import {
+  isNetworkFaultName,
+  type NetworkFaultName,
+  needsArbiter,
+  networkFaultNames,
+  networkFaults,
+} from './faults.js'
+import { type NetworkFaultResult, runNetworkFault } from './passage.js'
 import type { ServiceFault } from './service/faults.js'
 import type { SyncMode } from './service/pair.js'
 import { Stage } from './stage.js'
 
-export type NemesisFault = FaultName | StormName | ServiceFault
+export type NemesisFault = FaultName | NetworkFaultName | ServiceFault
 
 export interface NemesisSettings {
   readonly minutes: number
@@ -41,7 +47,7 @@ export interface NemesisSettings {
 
 /** A partition: a member could not hear its peer on any link. */
 export interface Split {
-  readonly storm: StormName
+  readonly fault: NetworkFaultName
   /** Seconds since the stream began. */
   readonly atS: number
   readonly ms: number
@@ -85,16 +91,16 @@ export function nemesisFaults(
   arbiter: 'none' | ArbiterKind,
 ): readonly NemesisFault[] {
   if (!hasNetwork) return faultsFor(unit)
-  const isFelt = (name: StormName) => arbiter !== 'none' || !needsArbiter(name)
-  return [...faultsFor(unit), ...stormNames.filter(isFelt)]
+  const isFelt = (name: NetworkFaultName) => arbiter !== 'none' || !needsArbiter(name)
+  return [...faultsFor(unit), ...networkFaultNames.filter(isFelt)]
 }
 
 /** No fault starts this close to the end, so that the last one can finish in time. */
 const quietEndMs = 4_000
 /** Time allowed beyond the stream for startup, a fault in progress and shutdown. */
 const graceMs = 60_000
-/** A storm's length in detection windows. One that ends within a window cannot cause a verdict. */
-const stormWindows = [1.4, 6] as const
+/** A network fault's length in detection windows. One that ends within a window cannot cause a verdict. */
+const networkFaultWindows = [1.4, 6] as const
 export const defaultWindowMs = 500
 /** hotpair's default. */
 const defaultHangAfterMs = 500
@@ -165,7 +171,7 @@ class Nemesis {
       await sleep(pauseMs, undefined, { signal })
       await this.#stage.untilInSync({ orElse: isOver, signal })
       if (name === undefined || isOver()) return
-      await (isStormName(name)
+      await (isNetworkFaultName(name)
         ? this.#injectNetworkFault(name, signal)
         : this.#injectProcessFault(name, signal))
       this.#stage.sink.trim()
@@ -225,23 +231,23 @@ class Nemesis {
     stage.gates.checkLateOutputs()
   }
 
-  async #injectNetworkFault(name: StormName, signal: AbortSignal): Promise<void> {
+  async #injectNetworkFault(name: NetworkFaultName, signal: AbortSignal): Promise<void> {
     const { windowMs = defaultWindowMs } = this.#settings
-    const lastsMs = Math.round(windowMs * this.#random.between(...stormWindows))
-    const passage = await runStorm(this.#stage, name, { lastsMs, signal })
+    const lastsMs = Math.round(windowMs * this.#random.between(...networkFaultWindows))
+    const passage = await runNetworkFault(this.#stage, name, { lastsMs, signal })
     this.#check(passage)
     this.#record(name, passage)
   }
 
   /** Records a violation for each effect that this network fault must not have. */
-  #check(passage: StormResult): void {
-    const { storm, before, lastsMs, promoted, bothRuled, orphans, changes, verdicts } = passage
-    const { allows } = storms[storm]
-    const when = `during ${storm} (${lastsMs} ms)`
+  #check(passage: NetworkFaultResult): void {
+    const { fault, before, lastsMs, promoted, bothRuled, orphans, changes, verdicts } = passage
+    const { allows } = networkFaults[fault]
+    const when = `during ${fault} (${lastsMs} ms)`
     const lacksArbiter = this.#stage.arbiter === undefined
     if (allows === 'split' && lacksArbiter) {
       const atS = Math.round((passage.at - this.#beganAt) / 100) / 10
-      this.#splits.push({ storm, atS, ms: lastsMs, bothRuled, orphans })
+      this.#splits.push({ fault, atS, ms: lastsMs, bothRuled, orphans })
       return
     }
     // A member starved of CPU looks hung, and its peer may rightly take over.

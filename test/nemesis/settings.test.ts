@@ -98,7 +98,7 @@ t.test('the last line has exactly these fields and at most 50 violations', async
     missed: 1,
     unjudged: 2,
     longestSilenceMs: 14,
-    splits: [{ storm: 'cut', atS: 3.5, ms: 900, bothRuled: true, orphans: 3 }],
+    splits: [{ fault: 'cut', atS: 3.5, ms: 900, bothRuled: true, orphans: 3 }],
     violations: Array.from({ length: 60 }, (_, index) => `violation ${index}`),
   }
   t.strictSame(JSON.parse(outcomeJson(2, outcome)), {

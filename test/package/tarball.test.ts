@@ -14,19 +14,14 @@ t.test('contents', async (t) => {
     .filter((path) => /^dist\/.*\.js$/.test(path))
     .flatMap((path) => readFileSync(root + path, 'utf8').match(/docs\/[\w/-]+\.md/g) ?? [])
   t.ok(cited.includes('docs/DETERMINISM.md'))
-  const needed = [
-    'LICENSE',
-    'lib/index.ts',
-    ...cited,
-    ...page.map((name) => `dist/operator/page/${name}`),
-  ]
+  const needed = ['LICENSE', ...cited, ...page.map((name) => `dist/operator/page/${name}`)]
   t.same(
     needed.filter((path) => !files.includes(path)),
     [],
     'nothing is missing',
   )
   const unwanted =
-    /^(test|build|build-dev|examples|benchmarks|scripts|native\/(test|fuzz))\/|^[^/]+\.gyp$/
+    /\.js\.map$|\.ts\.map$|^dist\/sim\/network\.d\.ts$|^(lib|test|build|build-dev|examples|benchmarks|scripts|native\/(test|fuzz))\/|^[^/]+\.gyp$/
   t.same(
     files.filter((path) => unwanted.test(path)),
     [],
@@ -85,6 +80,17 @@ for (const version of ['this', 'the latest']) {
     t.match(await app.run('node', 'pair.mjs'), '400 outputs')
   })
 }
+
+t.test('the shipped declarations are complete', async (t) => {
+  const app = new Project()
+  await app.run('npm', 'install', tarball)
+  const { exports } = JSON.parse(readFileSync(`${root}package.json`, 'utf8'))
+  const entries = Object.keys(exports).filter((name) => exports[name].types)
+  const lines = entries.map((name, at) => `export * as entry${at} from 'hotpair${name.slice(1)}'`)
+  app.write('entries.mts', lines.join('\n'))
+  const flags = `--noEmit --strict --module nodenext --types node --typeRoots ${root}node_modules/@types`
+  await t.resolves(app.run(`${root}node_modules/.bin/tsc`, ...flags.split(' '), 'entries.mts'))
+})
 
 t.test('pnpm 9', async (t) => {
   const app = new Project().withoutCompiler()

@@ -7,7 +7,7 @@
  * deduplicated stream still equals that of one uninterrupted process. No lesser fault may promote
  * the standby.
  *
- * With CI_LONG=1, each storm lasts three times as long, and a member is stopped for 60 s, not 10 s.
+ * With CI_LONG=1, each fault lasts three times as long, and a member is stopped for 60 s, not 10 s.
  */
 
 import { type ChildProcess, spawn } from 'node:child_process'
@@ -15,8 +15,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import t, { type Test } from 'tap'
 import { type ArbiterKind, whyNoArbiter } from '../nemesis/arbiters.js'
-import { type StormName, storms } from '../nemesis/faults.js'
-import { runStorm, type StormResult } from '../nemesis/passage.js'
+import { type NetworkFaultName, networkFaults } from '../nemesis/faults.js'
+import { type NetworkFaultResult, runNetworkFault } from '../nemesis/passage.js'
 import { Stage } from '../nemesis/stage.js'
 import { Namespaces, whyNoNamespaces } from './netns/namespaces.js'
 
@@ -32,8 +32,8 @@ const maxAttempts = 4
  * makes 1.6 s of silence. The window is longer, so that only network faults count.
  */
 const windowMs = 2_000
-/** A storm shorter than the window could not cause a verdict, even if it dropped every packet. */
-const stormMs = 2 * windowMs
+/** A fault shorter than the window could not cause a verdict, even if it dropped every packet. */
+const faultMs = 2 * windowMs
 
 t.setTimeout(isLong ? 900_000 : 300_000)
 t.jobs = 3
@@ -72,7 +72,7 @@ async function withPair(
 }
 
 /** No role or mode changed and there was no verdict. Under overload the standby may lag. */
-function assertUnchanged(t: Test, result: StormResult): void {
+function assertUnchanged(t: Test, result: NetworkFaultResult): void {
   const { changes, verdicts, isOverloaded } = result
   if (isOverloaded) assertPrimaryKept(t, result)
   else t.same({ changes, verdicts }, { changes: [], verdicts: [] }, 'nothing has changed')
@@ -81,7 +81,7 @@ function assertUnchanged(t: Test, result: StormResult): void {
 /** The primary kept its role. The standby may have lost sync and rejoined. */
 function assertPrimaryKept(
   t: Test,
-  { before, after, promoted, verdicts, isOverloaded }: StormResult,
+  { before, after, promoted, verdicts, isOverloaded }: NetworkFaultResult,
 ): void {
   t.equal(after, before, 'the primary is unchanged')
   t.same(
@@ -96,13 +96,13 @@ function assertPrimaryKept(
 }
 
 /** The primary kept its role, and the data connection moved to the second link. */
-function assertDataMoved(t: Test, result: StormResult): void {
+function assertDataMoved(t: Test, result: NetworkFaultResult): void {
   assertPrimaryKept(t, result)
   t.not(result.data.after, result.data.before, 'the data goes over the other link')
 }
 
 /** One member is primary afterwards, and its peer has resynced from it. */
-function assertRecovered(t: Test, result: StormResult): void {
+function assertRecovered(t: Test, result: NetworkFaultResult): void {
   const { after, changes, silenceMs, bothRuled, orphans } = result
   const yielded = after === 'a' ? 'b' : 'a'
   t.ok(changes.includes(`${yielded} loading`), `${yielded} has resynced: ${changes.join(', ')}`)
@@ -114,21 +114,21 @@ function assertRecovered(t: Test, result: StormResult): void {
 }
 
 interface Case {
-  readonly storm: StormName
+  readonly fault: NetworkFaultName
   readonly proves: string
-  /** Default: `stormMs`. */
+  /** Default: `faultMs`. */
   readonly ms?: number
-  readonly check: (t: Test, result: StormResult) => void
+  readonly check: (t: Test, result: NetworkFaultResult) => void
 }
 
-/** Runs the storms one after another against the same pair. */
+/** Runs the faults one after another against the same pair. */
 async function runCases(t: Test, cases: readonly Case[], world: World): Promise<void> {
   await withPair(t, world, async (stage, signal) => {
-    for (const { storm, proves, ms = stormMs, check } of cases) {
+    for (const { fault, proves, ms = faultMs, check } of cases) {
       const lastsMs = isLong ? 3 * ms : ms
-      t.ok(lastsMs >= stormMs, 'the storm outlasts the detection window')
-      const result = await runStorm(stage, storm, { lastsMs, signal })
-      await t.test(`${storms[storm].description}: ${proves}`, async (t) => {
+      t.ok(lastsMs >= faultMs, 'the fault outlasts the detection window')
+      const result = await runNetworkFault(stage, fault, { lastsMs, signal })
+      await t.test(`${networkFaults[fault].description}: ${proves}`, async (t) => {
         check(t, result)
         t.same(stage.gates.offences, [], 'no output passed a closed gate')
         t.comment(`in sync after ${result.tookMs} ms, silent for ${result.silenceMs} ms`)
@@ -138,15 +138,15 @@ async function runCases(t: Test, cases: readonly Case[], world: World): Promise<
 }
 
 const commonFaults: readonly Case[] = [
-  { storm: 'cut-link', proves: 'nothing happens', check: assertUnchanged },
-  { storm: 'double', proves: 'nothing counts twice', check: assertUnchanged },
-  { storm: 'reorder', proves: 'order is not needed', check: assertUnchanged },
-  { storm: 'loss', proves: 'one heartbeat per window is enough', check: assertPrimaryKept },
-  { storm: 'delay', proves: 'a delay is not a failure', check: assertPrimaryKept },
-  { storm: 'flap', proves: 'no silence lasts a window', check: assertPrimaryKept },
-  { storm: 'cut-data-link', proves: 'the data is moved', ms: 6_000, check: assertDataMoved },
+  { fault: 'cut-link', proves: 'nothing happens', check: assertUnchanged },
+  { fault: 'double', proves: 'nothing counts twice', check: assertUnchanged },
+  { fault: 'reorder', proves: 'order is not needed', check: assertUnchanged },
+  { fault: 'loss', proves: 'one heartbeat per window is enough', check: assertPrimaryKept },
+  { fault: 'delay', proves: 'a delay is not a failure', check: assertPrimaryKept },
+  { fault: 'flap', proves: 'no silence lasts a window', check: assertPrimaryKept },
+  { fault: 'cut-data-link', proves: 'the data is moved', ms: 6_000, check: assertDataMoved },
   {
-    storm: 'black-hole',
+    fault: 'black-hole',
     proves: 'heartbeats without data prevent a takeover',
     check: assertPrimaryKept,
   },
@@ -154,19 +154,22 @@ const commonFaults: readonly Case[] = [
 
 const cuts: readonly Case[] = [
   {
-    storm: 'cut',
+    fault: 'cut',
     proves: 'a split brain is resolved',
     check: assertRecovered,
   },
-  { storm: 'unplug', proves: 'a split brain is resolved', check: assertRecovered },
-  { storm: 'deaf-standby', proves: 'it takes over, and the pair recovers', check: assertRecovered },
-  { storm: 'deaf-primary', proves: 'it continues, and the pair recovers', check: assertRecovered },
-  { storm: 'cut-world-standby', proves: 'nothing changes', check: assertUnchanged },
-  { storm: 'cut-world-primary', proves: 'it stays primary and waits', check: assertUnchanged },
+  { fault: 'unplug', proves: 'a split brain is resolved', check: assertRecovered },
+  { fault: 'deaf-standby', proves: 'it takes over, and the pair recovers', check: assertRecovered },
+  { fault: 'deaf-primary', proves: 'it continues, and the pair recovers', check: assertRecovered },
+  { fault: 'cut-world-standby', proves: 'nothing changes', check: assertUnchanged },
+  { fault: 'cut-world-primary', proves: 'it stays primary and waits', check: assertUnchanged },
 ]
 
 /** Either member may be primary afterwards. A former primary must have resynced. */
-function assertOnePrimary(t: Test, { before, after, changes, silenceMs }: StormResult): void {
+function assertOnePrimary(
+  t: Test,
+  { before, after, changes, silenceMs }: NetworkFaultResult,
+): void {
   const moved = after === before ? 'the primary is unchanged' : 'the standby took over'
   if (after !== before)
     t.ok(changes.includes(`${before} loading`), 'the former primary has resynced')
@@ -174,7 +177,7 @@ function assertOnePrimary(t: Test, { before, after, changes, silenceMs }: StormR
 }
 
 /** The primary continued without its standby. */
-function assertPrimaryContinued(t: Test, result: StormResult): void {
+function assertPrimaryContinued(t: Test, result: NetworkFaultResult): void {
   const { before, after, promoted } = result
   t.equal(after, before, 'the primary is unchanged')
   t.notOk(
@@ -184,24 +187,24 @@ function assertPrimaryContinued(t: Test, result: StormResult): void {
 }
 
 /** The standby took over, and the former primary resynced from it. */
-function assertTakeover(t: Test, { before, after, changes }: StormResult): void {
+function assertTakeover(t: Test, { before, after, changes }: NetworkFaultResult): void {
   t.not(after, before, 'the standby took over')
   t.ok(changes.includes(`${before} loading`), changes.join(', '))
 }
 
 /** With an arbiter, no partition causes a split brain, and losing only the arbiter is harmless. */
 const arbitrated: readonly Case[] = [
-  { storm: 'arbiter-killed', proves: 'nothing happens', check: assertUnchanged },
-  { storm: 'arbiter-slow', proves: 'nothing happens', check: assertUnchanged },
-  { storm: 'arbiter-cut-standby', proves: 'nothing happens', check: assertUnchanged },
-  { storm: 'arbiter-cut-primary', proves: 'nothing happens', check: assertUnchanged },
-  { storm: 'cut', proves: 'one member is primary', check: assertOnePrimary },
-  { storm: 'deaf-standby', proves: 'one member is primary', check: assertOnePrimary },
-  { storm: 'deaf-primary', proves: 'one member is primary', check: assertOnePrimary },
-  { storm: 'alone-standby', proves: 'the primary goes on', check: assertPrimaryContinued },
-  { storm: 'alone-primary', proves: 'the standby takes over', ms: 5_500, check: assertTakeover },
-  { storm: 'cut-slowly', proves: 'one member is primary', ms: 5_500, check: assertOnePrimary },
-  { storm: 'cut-all', proves: 'there is no split brain', check: assertOnePrimary },
+  { fault: 'arbiter-killed', proves: 'nothing happens', check: assertUnchanged },
+  { fault: 'arbiter-slow', proves: 'nothing happens', check: assertUnchanged },
+  { fault: 'arbiter-cut-standby', proves: 'nothing happens', check: assertUnchanged },
+  { fault: 'arbiter-cut-primary', proves: 'nothing happens', check: assertUnchanged },
+  { fault: 'cut', proves: 'one member is primary', check: assertOnePrimary },
+  { fault: 'deaf-standby', proves: 'one member is primary', check: assertOnePrimary },
+  { fault: 'deaf-primary', proves: 'one member is primary', check: assertOnePrimary },
+  { fault: 'alone-standby', proves: 'the primary goes on', check: assertPrimaryContinued },
+  { fault: 'alone-primary', proves: 'the standby takes over', ms: 5_500, check: assertTakeover },
+  { fault: 'cut-slowly', proves: 'one member is primary', ms: 5_500, check: assertOnePrimary },
+  { fault: 'cut-all', proves: 'there is no split brain', check: assertOnePrimary },
 ]
 
 const skip = why ?? false

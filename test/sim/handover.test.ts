@@ -56,7 +56,7 @@ async function switchoverMs(): Promise<number> {
 async function atEachStep(
   t: Test,
   what: string,
-  harm: (stage: Stage, step: number) => Promise<void> | void,
+  inject: (stage: Stage, step: number) => Promise<void> | void,
   changes: Partial<Plan> = {},
 ): Promise<ReadonlySet<string>> {
   const whole = await switchoverMs()
@@ -65,7 +65,7 @@ async function atEachStep(
     const stage = await pairedStage({ seed: step + 1, ...changes })
     switchOver(stage)
     await stage.play(stage.clock.now() + (2 * whole * step) / steps)
-    await harm(stage, step)
+    await inject(stage, step)
     await finish(t, stage, `${what} at step ${step}`)
     for (const outcome of stage.switchovers) outcomes.add(outcome)
   }

@@ -45,7 +45,7 @@ async function apart(play: Play<State>): Promise<void> {
 /** What happens to a pair, `random` being below 1. */
 async function happen(play: Play<State>, random: () => number): Promise<void> {
   const any = (): MemberId => (random() < 0.5 ? 'a' : 'b')
-  for (let deed = 0; deed < 60; deed += 1) {
+  for (let step = 0; step < 60; step += 1) {
     const kind = random()
     if (kind < 0.8) {
       const texts = ['set', 'throw', 'some', 'other', 'text']

@@ -54,8 +54,11 @@ const table: Readonly<Record<string, Allowed>> = {
     ...inServer('server/replica', 'server/output'),
     types: ['core', 'ports', 'server/context'],
   },
-  // The walks import no replica; the comparisons take theirs as an argument.
-  'server/inspect': { ...inServer('server/mixed-version'), types: ['core', 'ports', 'server'] },
+  // The comparisons take their replica as an argument.
+  'server/inspect': {
+    ...inServer('server/mixed-version', 'server/replica/results', 'server/replica/snapshot'),
+    types: ['core', 'ports', 'server'],
+  },
   'server/transfer': {
     ...inServer('server/input/flow-control', 'server/replica'),
     types: ['core', 'ports', 'server'],
@@ -102,7 +105,10 @@ const table: Readonly<Record<string, Allowed>> = {
     values: ['runtime/clock', 'wire/packet'],
     packages: /^(@msgpack\/msgpack|node:(net|util))$/,
   },
-  partitions: { values: ['config', 'connectors/nats', 'operator'], packages: anyOfNode },
+  partitions: {
+    values: ['config', 'connectors/nats', 'operator', 'runtime/clock'],
+    packages: anyOfNode,
+  },
   // Clients import it, so it may not load the addon.
   'partitions/layout': { values: ['config/addresses', 'config/check'], packages: /^node:net$/ },
   connectors: { values: ['config', 'peer/backoff', 'runtime/clock'] },
@@ -144,7 +150,7 @@ const table: Readonly<Record<string, Allowed>> = {
     packages: /^node:(crypto|fs|https?|net|path|tls|url)$/,
   },
   testing: {
-    values: ['sim', 'config', 'server', 'calls', 'client', 'service'],
+    values: ['sim', 'config', 'server', 'calls', 'client', 'service', 'wire/broker-input'],
     types: ['ports'],
     packages: harmlessOfNode,
   },

@@ -1,7 +1,7 @@
 /** A damaged length costs no memory, and a block that is really that long is read. */
 
 import t from 'tap'
-import { bodyOf } from '#lib/storage/log-file.js'
+import { bodyOf } from '#lib/files/log-file.js'
 import { crc32c } from '#lib/wire/crc32c.js'
 import { blockHeader, journalStart } from '#lib/wire/journal.js'
 import { maxUnverifiedBytes, readJournalEntries } from '#lib/wire/read-journal.js'

@@ -76,6 +76,8 @@ async function runMember(options: RunOptions): Promise<number> {
 function runHost({ config, ...options }: HostFlags): Promise<number> {
   const { host, isQuiet, isJson } = options
   ignoreOutputErrors()
+  // A spare host has nothing else to keep it running.
+  const keepAlive = setInterval(() => {}, 2 ** 30)
   return new Supervisor(options, {
     workerProgram: new URL('../partitions-worker.js', import.meta.url),
     reload: () => readSettings(config, checkPartitionsFile),
@@ -86,7 +88,9 @@ function runHost({ config, ...options }: HostFlags): Promise<number> {
       const names = members.join(' ') || 'no member'
       print(`${host} runs ${names}; worker pids: ${pids.join(' ') || 'none'}`)
     },
-  }).run()
+  })
+    .run()
+    .finally(() => clearInterval(keepAlive))
 }
 
 function parseOptions(args: readonly string[]): RunOptions | HostFlags | 'help' {

@@ -9,7 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { MemberId } from 'hotpair'
 import type { Random } from '../../../examples/demo/random.js'
 import type { Namespaces } from '../../process/netns/namespaces.js'
-import { isStormName, type StormName, storms } from '../faults.js'
+import { isNetworkFaultName, type NetworkFaultName, networkFaults } from '../faults.js'
 import { peerOf, type ServicePair } from './pair.js'
 
 /** One fault of a round. */
@@ -49,7 +49,7 @@ const processFaults = {
 const partitions = [
   ...['cut', 'unplug', 'reject', 'deaf-standby', 'deaf-primary', 'flap', 'cut-world-primary'],
   ...['arbiter-cut-primary', 'cut-slowly', 'alone-standby', 'alone-primary', 'cut-all'],
-] as const satisfies readonly StormName[]
+] as const satisfies readonly NetworkFaultName[]
 
 export type ServiceFault =
   | keyof typeof processFaults
@@ -198,9 +198,9 @@ export class Injector {
 
   async #injectOne(step: Step): Promise<void> {
     const { name, lastsMs } = step
-    if (!isStormName(name)) return processFaults[name](this, step)
+    if (!isNetworkFaultName(name)) return processFaults[name](this, step)
     const { pair, network, primary, log, signal } = this.#parts
-    const { description, inject } = storms[name]
+    const { description, inject } = networkFaults[name]
     log(description)
     await inject({ network, primary, data: 'link0', lastsMs, arbiter: pair.arbiter, signal })
     log(`${name} is over`)

@@ -168,12 +168,12 @@ export class Namespaces {
   async reject(hosts: readonly ('a' | 'b')[]): Promise<() => Promise<unknown>> {
     const nft = (rules: string) =>
       Promise.all(hosts.map((host) => ip('netns', 'exec', this.#names[host], 'nft', rules)))
-    const rule = 'add rule inet storm input iifname "link*" meta l4proto'
-    await nft(`add table inet storm
-      add chain inet storm input { type filter hook input priority 0; }
+    const rule = 'add rule inet fault input iifname "link*" meta l4proto'
+    await nft(`add table inet fault
+      add chain inet fault input { type filter hook input priority 0; }
       ${rule} udp reject
       ${rule} tcp tcp flags & rst == 0 reject with tcp reset`)
-    return () => nft('delete table inet storm')
+    return () => nft('delete table inet fault')
   }
 
   /** Removes all faults from the wires. */

@@ -1,6 +1,6 @@
 /**
  * The operator of `npm run sim -- --deploy`, who changes code, settings, Node.js and the witness one
- * member at a time, and sometimes rolls back. Other faults strike meanwhile.
+ * member at a time, and sometimes rolls back. Other faults occur meanwhile.
  */
 
 import type { SimOverrides } from '#lib/sim/options.js'

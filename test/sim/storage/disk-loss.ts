@@ -37,7 +37,7 @@ export class DiskLoss {
     this.#images = { a: disks.a.image(), b: disks.b.image() }
   }
 
-  async strike(): Promise<void> {
+  async inject(): Promise<void> {
     const dice = this.#dice
     const id = dice.oneOf(...ids)
     // Without a record, nothing can tell that the only disk with the last inputs is an old copy.

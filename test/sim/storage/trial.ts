@@ -1,7 +1,7 @@
 /**
  * One seed of `npm run sim -- --storage`: a pair with storage, and often with a service and an
  * arbiter, goes through rounds of overlapping faults under load. A round may begin before the pair
- * has recovered from the one before, so many faults strike a recovery, a transfer or a compaction.
+ * has recovered from the one before, so many faults hit a recovery, a transfer or a compaction.
  * With `--deploy`, most rounds are deployments.
  */
 
@@ -110,7 +110,7 @@ export class StorageTrial {
     if (kind === 'both')
       return faults.stopBoth() + (this.#dice.oneOf(false, true) ? faults.overlap() : 0)
     if (!(await this.#untilSound())) return 0
-    await (kind === 'close' ? this.#closeBoth() : this.#diskLoss.strike())
+    await (kind === 'close' ? this.#closeBoth() : this.#diskLoss.inject())
     // A second loss before the pair has replaced the first could leave nothing.
     if (kind === 'disk') await this.#untilSound()
     return 1

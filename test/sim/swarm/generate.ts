@@ -8,7 +8,7 @@
  */
 
 import { generator, streamOf } from './random.js'
-import type { Deed, Script, Step, Who } from './script.js'
+import type { Action, Script, Step, Who } from './script.js'
 import { calm, differing, type Settings } from './settings.js'
 
 /** Virtual time of a seed, and how much of it has faults. */
@@ -275,8 +275,8 @@ class Episodes {
     return this.#steps
   }
 
-  #after(ms: number, deed: Deed): void {
-    this.#steps.push({ when: 'after', ms, ...deed })
+  #after(ms: number, action: Action): void {
+    this.#steps.push({ when: 'after', ms, ...action })
   }
 
   /**
@@ -353,8 +353,8 @@ class Episodes {
     this.#after(between(0, 50), { do: 'both-kill', who: 'other', forMs: undefined, ifSpare: false })
   }
 
-  #at(ms: number, deed: Deed): void {
-    this.#steps.push({ when: 'at', ms, ...deed })
+  #at(ms: number, action: Action): void {
+    this.#steps.push({ when: 'at', ms, ...action })
   }
 
   #feed(ms: number, count: number): void {
@@ -409,8 +409,8 @@ class Episodes {
       case 'kill standby':
       case 'close primary':
       case 'close standby': {
-        const deed = verb === 'kill' ? 'kill' : 'close'
-        return this.#at(at, { do: deed, who, forMs: this.#downMs(), ifSpare: true })
+        const action = verb === 'kill' ? 'kill' : 'close'
+        return this.#at(at, { do: action, who, forMs: this.#downMs(), ifSpare: true })
       }
       case 'moved primary': {
         // It dies under load, after its heartbeat has moved to a new unit.

@@ -31,7 +31,7 @@ export interface When {
   readonly ms: number
 }
 
-export type Deed =
+export type Action =
   /** So many more inputs, over all sources. */
   | { readonly do: 'feed'; readonly count: number }
   | { readonly do: 'start'; readonly who: Who }
@@ -99,7 +99,7 @@ export type Deed =
   /** Nothing but time. */
   | { readonly do: 'rest' }
 
-export type Step = When & Deed
+export type Step = When & Action
 
 export interface Script {
   /** What it tells, in sentences. */

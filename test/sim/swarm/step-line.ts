@@ -3,7 +3,7 @@
  * has no defaults, and a parse error quotes the line.
  */
 
-import type { Condition, Deed, Step, What, Who } from './script.js'
+import type { Action, Condition, Step, What, Who } from './script.js'
 
 const members: readonly Who[] = ['a', 'b', 'primary', 'standby', 'victim', 'other']
 const roles: readonly What[] = [
@@ -26,55 +26,55 @@ const ways: readonly (Who | 'both')[] = ['both', ...members]
 const hows = ['down', 'stuck'] as const
 
 export function printStep(step: Step): string {
-  return `${step.when} ${round(step.ms)} ${printDeed(step)}`
+  return `${step.when} ${round(step.ms)} ${printAction(step)}`
 }
 
-function printDeed(deed: Deed): string {
-  switch (deed.do) {
+function printAction(action: Action): string {
+  switch (action.do) {
     case 'feed':
-      return `feed ${deed.count}`
+      return `feed ${action.count}`
     case 'start':
-      return `start ${deed.who}`
+      return `start ${action.who}`
     case 'unit-kill':
     case 'unit-cut':
-      return `${deed.do} ${deed.who}${deed.ifSpare ? ' if spare' : ''}`
+      return `${action.do} ${action.who}${action.ifSpare ? ' if spare' : ''}`
     case 'kill':
     case 'both-kill':
     case 'close': {
-      const down = deed.forMs === undefined ? '' : ` for ${round(deed.forMs)}`
-      return `${deed.do} ${deed.who}${down}${deed.ifSpare ? ' if spare' : ''}`
+      const down = action.forMs === undefined ? '' : ` for ${round(action.forMs)}`
+      return `${action.do} ${action.who}${down}${action.ifSpare ? ' if spare' : ''}`
     }
     case 'stop':
     case 'block':
     case 'unit-stop':
-      return `${deed.do} ${deed.who} for ${round(deed.forMs)}${deed.ifSpare ? ' if spare' : ''}`
+      return `${action.do} ${action.who} for ${round(action.forMs)}${action.ifSpare ? ' if spare' : ''}`
     case 'slow':
-      return `slow ${deed.who} ${round(deed.eachMs)} for ${round(deed.forMs)}`
+      return `slow ${action.who} ${round(action.eachMs)} for ${round(action.forMs)}`
     case 'break':
     case 'heal':
     case 'rest':
-      return deed.do
+      return action.do
     case 'cut':
     case 'reject':
     case 'disk-down':
     case 'arbiter-gone':
     case 'arbiter-late':
-      return `${deed.do} ${deed.from} for ${round(deed.forMs)}`
+      return `${action.do} ${action.from} for ${round(action.forMs)}`
     case 'deaf':
-      return `deaf ${deed.who} for ${round(deed.forMs)}`
+      return `deaf ${action.who} for ${round(action.forMs)}`
     case 'receiver':
-      return `receiver ${deed.channel} ${deed.how} for ${round(deed.forMs)}`
+      return `receiver ${action.channel} ${action.how} for ${round(action.forMs)}`
     case 'switchover':
-      return `switchover ${deed.who} within ${round(deed.withinMs)}`
+      return `switchover ${action.who} within ${round(action.withinMs)}`
     case 'powercut':
-      return `powercut for ${round(deed.forMs)}`
+      return `powercut for ${round(action.forMs)}`
     case 'wall':
-      return `wall ${deed.who} ${round(deed.byMs)}`
+      return `wall ${action.who} ${round(action.byMs)}`
     case 'await':
     case 'seek':
-      return `${deed.do} ${deed.until} within ${round(deed.withinMs)}`
+      return `${action.do} ${action.until} within ${round(action.withinMs)}`
     case 'expect':
-      return `expect ${deed.isMeant ? '' : 'not '}${deed.that}`
+      return `expect ${action.isMeant ? '' : 'not '}${action.that}`
   }
 }
 
@@ -88,12 +88,12 @@ export function parseStep(line: string, sweep = 0): Step {
   const words = new Words(line, sweep)
   const when = words.oneOf(['at', 'after'] as const)
   const ms = words.number()
-  const deed = parseDeed(words)
+  const action = parseAction(words)
   words.end()
-  return { when, ms, ...deed }
+  return { when, ms, ...action }
 }
 
-function parseDeed(words: Words): Deed {
+function parseAction(words: Words): Action {
   const verb = words.next()
   switch (verb) {
     case 'feed':

@@ -9,7 +9,7 @@
 import type { State } from '#lib/core/state.js'
 import { type Incarnation, type MemberId, millis, peerOf } from '#lib/util/branded.js'
 import { channelName } from './app.js'
-import type { Deed, Step, Who } from './script.js'
+import type { Action, Step, Who } from './script.js'
 import { printStep } from './step-line.js'
 import type { Trial } from './trial.js'
 
@@ -32,7 +32,7 @@ export function hasAsked(state: State): boolean {
 }
 
 /** Faults that last and may hold a takeover up. */
-const unsettling: ReadonlySet<Deed['do']> = new Set([
+const unsettling: ReadonlySet<Action['do']> = new Set([
   ...(['stop', 'block', 'slow', 'cut', 'reject', 'unit-stop'] as const),
   ...(['arbiter-gone', 'arbiter-late'] as const),
 ])
@@ -49,9 +49,9 @@ const restartMs = 50
 /** How long a member that was closed waits for its receivers and for the other one. */
 const settleMs = 2_000
 
-type Harm = Exclude<Deed, { do: 'await' | 'seek' | 'expect' | 'heal' | 'rest' }>
+type Fault = Exclude<Action, { do: 'await' | 'seek' | 'expect' | 'heal' | 'rest' }>
 
-export class Deeds {
+export class StepRunner {
   /** Faults that were put in; what was left out does not count. */
   faults = 0
   /** When the last of them is over. */
@@ -77,7 +77,7 @@ export class Deeds {
     this.#trial = trial
   }
 
-  do(step: Step & Harm): void {
+  do(step: Step & Fault): void {
     const who = 'who' in step ? this.find(step.who) : undefined
     const isLeftOut =
       ('who' in step && who === undefined) ||
@@ -96,7 +96,7 @@ export class Deeds {
       const lastsMs = isLong ? 2 * step.forMs + arbiterMs : (step.forMs ?? 0)
       this.#unsteadyUntil = Math.max(this.#unsteadyUntil, this.#now + lastsMs)
     }
-    this.#harm(step, who ?? 'a', isCalm)
+    this.#inject(step, who ?? 'a', isCalm)
   }
 
   /** Who that is at this moment. */
@@ -179,79 +179,79 @@ export class Deeds {
   }
 
   /** `isCalm`: no fault lasts that may hold a takeover up. */
-  #harm(deed: Harm, who: MemberId, isCalm: boolean): void {
+  #inject(action: Fault, who: MemberId, isCalm: boolean): void {
     const { pair, feeder, sink, clock } = this.#trial
-    switch (deed.do) {
+    switch (action.do) {
       case 'feed':
-        return feeder.allow(deed.count)
+        return feeder.allow(action.count)
       case 'start':
         return this.startIfDown(who)
       case 'deaf':
-        return feeder.deafen(who, deed.forMs)
+        return feeder.deafen(who, action.forMs)
       case 'receiver': {
-        const channel = channelName(deed.channel)
-        sink[deed.how].add(channel)
-        if (deed.how === 'stuck') this.stuckUntil = this.#now + deed.forMs + this.#timeoutMs
-        clock.setTimer(millis(deed.forMs), () => sink[deed.how].delete(channel))
+        const channel = channelName(action.channel)
+        sink[action.how].add(channel)
+        if (action.how === 'stuck') this.stuckUntil = this.#now + action.forMs + this.#timeoutMs
+        clock.setTimer(millis(action.forMs), () => sink[action.how].delete(channel))
         return
       }
       case 'wall':
-        return pair.timeOf(who).stepWallClock(deed.byMs)
+        return pair.timeOf(who).stepWallClock(action.byMs)
       case 'unit-kill':
       case 'unit-cut': {
         const isUnnoticed = isCalm && this.#isUnitSpare(who)
-        this.disturbed(isUnnoticed ? 0 : this.#consequencesMs(deed))
-        return deed.do === 'unit-cut' ? pair.cutUnit(who) : pair.killUnit(who)
+        this.disturbed(isUnnoticed ? 0 : this.#consequencesMs(action))
+        return action.do === 'unit-cut' ? pair.cutUnit(who) : pair.killUnit(who)
       }
       default:
-        this.disturbed(this.#consequencesMs(deed))
-        if (isCalm) this.#expectTakeover(deed, who)
-        return this.#harmMember(deed, who)
+        this.disturbed(this.#consequencesMs(action))
+        if (isCalm) this.#expectTakeover(action, who)
+        return this.#harmMember(action, who)
     }
   }
 
   #harmMember(
-    deed: Exclude<
-      Harm,
+    action: Exclude<
+      Fault,
       { do: 'feed' | 'start' | 'deaf' | 'receiver' | 'wall' | 'unit-kill' | 'unit-cut' }
     >,
     who: MemberId,
   ): void {
     const { pair } = this.#trial
-    switch (deed.do) {
+    switch (action.do) {
       case 'kill':
         pair.kill(who)
-        return this.#comeBack(who, deed.forMs)
+        return this.#comeBack(who, action.forMs)
       case 'both-kill':
         pair.killUnit(who)
         pair.kill(who)
-        return this.#comeBack(who, deed.forMs)
+        return this.#comeBack(who, action.forMs)
       case 'unit-stop':
-        return pair.stallUnit(who, deed.forMs)
+        return pair.stallUnit(who, action.forMs)
       case 'close':
         pair.member(who)?.close()
-        return this.#comeBack(who, deed.forMs)
+        return this.#comeBack(who, action.forMs)
       case 'stop':
-        return pair.stall(who, deed.forMs)
+        return pair.stall(who, action.forMs)
       case 'block':
-        return pair.block(who, deed.forMs)
+        return pair.block(who, action.forMs)
       case 'slow':
-        return pair.slow(who, deed.eachMs, deed.forMs)
+        return pair.slow(who, action.eachMs, action.forMs)
       case 'break':
         return pair.breakLink()
       case 'switchover':
-        return pair.member(who)?.switchover(deed.withinMs)
+        return pair.member(who)?.switchover(action.withinMs)
       case 'powercut':
-        return this.#powerCut(deed.forMs)
+        return this.#powerCut(action.forMs)
       case 'arbiter-gone':
       case 'arbiter-late':
-        return this.#disturbArbiter(deed)
+        return this.#disturbArbiter(action)
       case 'disk-down':
-        return this.#breakDisk(deed)
+        return this.#breakDisk(action)
       case 'reject':
-        return this.#reject(deed.from, deed.forMs)
+        return this.#reject(action.from, action.forMs)
       default:
-        return this.#cut(deed.from, deed.forMs)
+        return this.#cut(action.from, action.forMs)
     }
   }
 
@@ -297,7 +297,7 @@ export class Deeds {
     return isKept && isNamed && pair.member(id)?.server.current === undefined
   }
 
-  #breakDisk({ from, forMs }: Extract<Harm, { do: 'disk-down' }>): void {
+  #breakDisk({ from, forMs }: Extract<Fault, { do: 'disk-down' }>): void {
     const { pair, clock } = this.#trial
     const one = from === 'both' ? undefined : this.find(from)
     this.#hasDiskFailed = true
@@ -311,7 +311,7 @@ export class Deeds {
     }
   }
 
-  #disturbArbiter({ do: how, from, forMs }: Extract<Harm, { do: `arbiter-${string}` }>): void {
+  #disturbArbiter({ do: how, from, forMs }: Extract<Fault, { do: `arbiter-${string}` }>): void {
     const { arbiter, clock } = this.#trial
     const one = from === 'both' ? undefined : this.find(from)
     const ways: readonly MemberId[] = one === undefined ? ['a', 'b'] : [one]
@@ -371,11 +371,11 @@ export class Deeds {
   }
 
   /** For so long the fault, or its end, may make somebody find, decide and take over. */
-  #consequencesMs(deed: Harm): number {
-    const lasts = 'forMs' in deed && unsettling.has(deed.do) ? (deed.forMs ?? 0) : 0
-    if (deed.do === 'arbiter-gone' || deed.do === 'arbiter-late')
-      return 2 * deed.forMs + arbiterMs + this.#findsMs
-    const ends = deed.do === 'close' ? settleMs : deed.do === 'switchover' ? deed.withinMs : 0
+  #consequencesMs(action: Fault): number {
+    const lasts = 'forMs' in action && unsettling.has(action.do) ? (action.forMs ?? 0) : 0
+    if (action.do === 'arbiter-gone' || action.do === 'arbiter-late')
+      return 2 * action.forMs + arbiterMs + this.#findsMs
+    const ends = action.do === 'close' ? settleMs : action.do === 'switchover' ? action.withinMs : 0
     return lasts + ends + this.#findsMs
   }
 
@@ -431,7 +431,7 @@ export class Deeds {
   }
 
   /** If only the primary fails, the standby must take over within a deadline. */
-  #expectTakeover(deed: Harm, who: MemberId): void {
+  #expectTakeover(action: Fault, who: MemberId): void {
     const { pair, settings, roles } = this.#trial
     const { windowMs, heartbeatMs, hangAfterMs } = settings
     if (!pair.isPaired || pair.primary?.id !== who || pair.net.isConnected === false) return
@@ -441,7 +441,7 @@ export class Deeds {
     const trips = this.#tripsMs
     const successor = peerOf(who)
     const lossMs = settings.heartbeatLoss > 0 ? settings.maxHeartbeatsLostInRow * heartbeatMs : 0
-    if (deed.do === 'close') {
+    if (action.do === 'close') {
       const withinMs = settleMs + windowMs + trips
       return roles.expectPrimary(successor, withinMs, `the clean stop of ${who}`)
     }
@@ -449,9 +449,9 @@ export class Deeds {
     const unheardMs = 1.02 * windowMs + 2 * heartbeatMs + trips
     const { incarnation } = pair.primary
     const isWatched = pair.hosts[who].unit?.serves(incarnation) === true
-    if (isWatched && deed.do === 'kill') {
+    if (isWatched && action.do === 'kill') {
       // The next server joins before its death was said often enough: then it is missed.
-      const { forMs = Number.POSITIVE_INFINITY } = deed
+      const { forMs = Number.POSITIVE_INFINITY } = action
       if (lossMs > 0 && forMs < settings.ipcMs + lossMs + heartbeatMs) {
         return roles.expectPrimary(
           successor,
@@ -464,23 +464,23 @@ export class Deeds {
       const goneMs = this.#goneMs + 2 * lossMs
       return roles.expectPrimary(successor, goneMs, `the death of ${who}, which its unit has seen`)
     }
-    if (deed.do === 'kill' || deed.do === 'both-kill') {
+    if (action.do === 'kill' || action.do === 'both-kill') {
       return roles.expectPrimary(successor, detectMs + trips, `the end of ${who}`)
     }
-    if (isWatched && deed.do === 'stop') {
+    if (isWatched && action.do === 'stop') {
       // Its unit keeps sending heartbeats, and finds the event loop unresponsive.
-      if (deed.forMs <= 1.05 * hungMs) return
+      if (action.forMs <= 1.05 * hungMs) return
       return roles.expectPrimary(
         successor,
         1.05 * hungMs,
         `the stop of ${who}, whose unit keeps running`,
       )
     }
-    const isSilent = deed.do === 'stop' || (deed.do === 'unit-stop' && isWatched)
-    if (isSilent && deed.forMs > unheardMs) {
+    const isSilent = action.do === 'stop' || (action.do === 'unit-stop' && isWatched)
+    if (isSilent && action.forMs > unheardMs) {
       return roles.expectPrimary(successor, unheardMs, `the stop of ${who}`)
     }
-    if (deed.do === 'block' && deed.forMs > hungMs) {
+    if (action.do === 'block' && action.forMs > hungMs) {
       roles.expectPrimary(successor, hungMs, `the block of ${who}`)
     }
   }

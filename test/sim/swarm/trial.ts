@@ -32,7 +32,7 @@ import { calm, type Settings } from './settings.js'
 import { breakSide, isSideBroken, makeSharedApp } from './shared-app.js'
 import { Sink } from './sink.js'
 import { snapshotOf } from './snapshot.js'
-import { Deeds, hasAsked } from './steps.js'
+import { hasAsked, StepRunner } from './steps.js'
 
 type RoleChange = Extract<UntimedEvent, { type: 'role' }>
 
@@ -111,7 +111,7 @@ export class Trial {
   readonly #states: StateCheck
   readonly #timers: TimerCheck
   readonly #replays: ReplayCheck<State>
-  readonly #deeds: Deeds
+  readonly #stepRunner: StepRunner
   /** Chance of a side connection to break. */
   readonly #sides: () => number
   readonly #around: (use: string) => (ms: number) => () => number
@@ -157,7 +157,7 @@ export class Trial {
     this.roles = new RoleCheck(findings, clock, (id) => this.pair.member(id)?.role ?? 'down')
     this.feeder = new Feeder(this.pair, settings, this.inputs, this.#inputCheck)
     this.#sides = streamOf(settings.seed, 'sides')
-    this.#deeds = new Deeds(this)
+    this.#stepRunner = new StepRunner(this)
     clock.watch(entriesALook, () => this.#look())
   }
 
@@ -195,7 +195,7 @@ export class Trial {
     if (condition === 'whole') return this.isWhole
     if (condition === 'no primary') return !pair.members.some(({ role }) => role === 'primary')
     const [who = '', what] = condition.split(' is ')
-    const id = this.#deeds.find(who as Who)
+    const id = this.#stepRunner.find(who as Who)
     const member = id && pair.member(id)
     return member?.mode === what || member?.role === what
   }
@@ -223,7 +223,7 @@ export class Trial {
       case 'expect':
         return this.#expect(step.that, step.isMeant)
       default:
-        return this.#deeds.do(step)
+        return this.#stepRunner.do(step)
     }
   }
 
@@ -258,7 +258,7 @@ export class Trial {
     const { windowMs, hangAfterMs, linkDelayMs, deliverMs } = this.settings
     const finds = 2 * (windowMs + hangAfterMs)
     const works = 500 + 3 * longestRetryMs + 30 * (linkDelayMs + deliverMs)
-    const waits = Math.max(this.#deeds.stuckUntil, this.#resyncAt) - this.clock.now()
+    const waits = Math.max(this.#stepRunner.stuckUntil, this.#resyncAt) - this.clock.now()
     return finds + works + this.#asksMs + Math.max(0, waits)
   }
 
@@ -277,9 +277,9 @@ export class Trial {
   async #heal(): Promise<void> {
     const { clock, settings, feeder, findings } = this
     if (findings.violations.length > 0) return
-    while (clock.now() < this.#deeds.faultsEndAt) await clock.run(this.#deeds.faultsEndAt)
+    while (clock.now() < this.#stepRunner.faultsEndAt) await clock.run(this.#stepRunner.faultsEndAt)
     this.#hasHealed = true
-    for (const id of ['a', 'b'] as const) this.#deeds.startIfDown(id)
+    for (const id of ['a', 'b'] as const) this.#stepRunner.startIfDown(id)
     feeder.finish()
     const healMs = this.#healMs
     let until = clock.now() + healMs
@@ -391,7 +391,7 @@ export class Trial {
         virtualMs: this.clock.now(),
         // Each accepted input is a frame; timers come on top.
         frames: Math.max(primary?.server.current?.frameNo ?? 0, this.#inputCheck.accepted.size),
-        faults: this.#deeds.faults,
+        faults: this.#stepRunner.faults,
         takeovers: this.takeovers.length,
         outputs: this.outputs.count,
         repeats: this.outputs.repeats,
@@ -517,9 +517,9 @@ export class Trial {
       onPacket: (heartbeatDelay, to) => this.#replays.heard(this.pair, heartbeatDelay, to),
       onBlocked: (member, ms) => {
         this.note(`${member.id} waits for its unit for ${ms.toFixed(1)} ms`)
-        this.#deeds.held(member.id, ms)
+        this.#stepRunner.held(member.id, ms)
       },
-      onKilled: (id) => this.#deeds.killed(id),
+      onKilled: (id) => this.#stepRunner.killed(id),
       onTakeover: (member, report) => {
         this.takeovers.push(report)
         this.outputs.takenOver(member.name, report)
@@ -536,8 +536,8 @@ export class Trial {
           this.note(`${member.id} moves its heartbeat to ${event.place}: ${event.reason}`)
           // It counts every silence anew, and may find what it finds a window later.
           this.roles.disturbed(0)
-          if (event.place === 'embedded') this.#deeds.lostUnit(member.id)
-          else this.#deeds.foundUnit(member.id)
+          if (event.place === 'embedded') this.#stepRunner.lostUnit(member.id)
+          else this.#stepRunner.foundUnit(member.id)
         }
         if (event.type === 'verdict') {
           const what = `finds its peer ${event.verdict}`
@@ -546,7 +546,7 @@ export class Trial {
         }
         const isPaired = event.type === 'mode' && event.mode === 'paired'
         const isInSync = isPaired || (event.type === 'role' && event.role === 'standby')
-        if (isInSync) this.#deeds.isPaired(member.id)
+        if (isInSync) this.#stepRunner.isPaired(member.id)
         if (event.type === 'mode') this.note(`${member.id} is ${event.mode} in ${event.epoch}`)
         if (event.type === 'switchover') {
           this.note(`${member.id}: switchover ${event.outcome}, ${event.tookMs.toFixed(1)} ms`)
