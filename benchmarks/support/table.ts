@@ -35,32 +35,38 @@ export function figure(value: number): string {
   })
 }
 
-const headOf = (unit: Unit, hasP999: boolean) => [
-  'case',
-  `subject (${unit})`,
-  'n',
-  unit === '/s' ? 'median' : 'p50',
-  ...(unit === '/s' ? ['min'] : hasP999 ? ['p99', 'p99.9'] : ['p99']),
-  'max',
-]
-
-function lineOf({ unit, ...row }: Row, hasP999: boolean): string[] {
-  const tail = unit === '/s' ? row.min : (row.p99 ?? Number.NaN)
-  const figures = [row.p50, tail, ...(hasP999 ? [row.p999 ?? Number.NaN] : []), row.max].map(figure)
-  return [row.case, row.subject, figure(row.n), ...figures]
+/** One table. It has only the columns in which some row has a value, and names each case once. */
+function tableOf(unit: Unit, rows: readonly Row[]): string {
+  const keys =
+    unit === '/s' ? (['p50', 'min', 'max'] as const) : (['p50', 'p99', 'p999', 'max'] as const)
+  const shown = keys.filter((key) => rows.some((row) => row[key] !== undefined))
+  const titles = {
+    p50: unit === '/s' ? 'median' : 'p50',
+    p99: 'p99',
+    p999: 'p99.9',
+    min: 'min',
+    max: 'max',
+  }
+  return table(
+    ['case', `subject (${unit})`, 'n', ...shown.map((key) => titles[key])],
+    rows.map((row, at) => [
+      row.case === rows[at - 1]?.case ? '' : row.case,
+      row.subject,
+      figure(row.n),
+      ...shown.map((key) => figure(row[key] ?? Number.NaN)),
+    ]),
+  )
 }
 
 /** Everything that was found, a table for each unit. */
 export function findingsText({ rows, targets, skipped, notes }: Findings): string {
   const units = [...new Set(rows.map(({ unit }) => unit))]
-  const parts = units.map((unit) => {
-    const own = rows.filter((row) => row.unit === unit)
-    const hasP999 = own.some(({ p999 }) => p999 !== undefined)
-    return table(
-      headOf(unit, hasP999),
-      own.map((row) => lineOf(row, hasP999)),
-    )
-  })
+  const parts = units.map((unit) =>
+    tableOf(
+      unit,
+      rows.filter((row) => row.unit === unit),
+    ),
+  )
   if (targets.length > 0) {
     const lines = targets.map(({ what, figure: value, target, isMet }) => {
       return [what, figure(value), target, isMet ? 'met' : 'missed']

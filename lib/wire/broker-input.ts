@@ -91,7 +91,7 @@ export function unpackMessage(bytes: Uint8Array): BrokerMessage | string {
     : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
   const end = headerBytes + 256 * (data[5] ?? 0) + (data[6] ?? 0)
   if (end > data.length) return 'source names that begin with $hotpair/ are reserved for connectors'
-  const flags = data[0] ?? 0
+  const flags = data.readUInt8(0)
   if (flags & skippedFlag) return data.toString('utf8', end)
   const topic = data.toString('utf8', headerBytes, end)
   return { topic, payload: data.subarray(end), isRetained: (flags & retainedFlag) !== 0 }

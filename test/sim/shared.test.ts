@@ -188,7 +188,7 @@ t.test('a closed region is detached, and does nothing', (t) => {
   to.close()
   to.close()
   t.equal(view.length, 0)
-  t.throws(() => to.digests.whole(), { code: 'ERR_HOTPAIR_CLOSED' })
+  t.throws(() => to.digest(), { code: 'ERR_HOTPAIR_CLOSED' })
   t.throws(() => to.mark(1), { code: 'ERR_HOTPAIR_CLOSED' })
   t.end()
 })
