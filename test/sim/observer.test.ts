@@ -178,7 +178,7 @@ t.test('whatever happens to the observer, a stays solo and answers at once', asy
       for (let round = 0; round < 12; round += 1) {
         if (play.pair.member('b') === undefined) play.pair.start('b')
         await play.run(play.random() * 2 * windowMs)
-        await faults[Math.floor(play.random() * storms.length)]?.(play)
+        await faults[Math.floor(play.random() * faults.length)]?.(play)
         for (let count = 0; count < 20; count += 1) {
           const seq = play.feed()
           await play.run(2)

@@ -145,10 +145,10 @@ t.test('one source feeds members whose clocks are off by -5 s and +1 h', async (
       const standby = pair.member(peerOf(primary.id))
       const victim = random() < 0.7 ? primary : standby
       changes += victim === primary ? 1 : 0
-      const harm = random()
-      if (victim && harm < 0.4) pair.kill(victim.id)
-      else if (victim && harm < 0.6) victim.close()
-      else if (victim === primary && harm < 0.8) primary.switchover(100)
+      const draw = random()
+      if (victim && draw < 0.4) pair.kill(victim.id)
+      else if (victim && draw < 0.6) victim.close()
+      else if (victim === primary && draw < 0.8) primary.switchover(100)
       else if (victim) pair.stall(victim.id, random() * 3 * windowMs)
       // The stall is over, and whoever was left behind has noticed.
       await play.run(5 * windowMs)
