@@ -163,9 +163,9 @@ async function skipsAtStart(world, id) {
   if (!(await world.until(() => storageOf(world, id).status.state === 'ok'))) {
     throw new Error(world.describe())
   }
-  const { isContinuable } = storageOf(world, id)
+  const { continuableFrames } = storageOf(world, id)
   world.kill(id)
-  return !isContinuable
+  return continuableFrames === undefined
 }
 
 for (const role of ['primary', 'standby']) {
