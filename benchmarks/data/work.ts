@@ -6,6 +6,13 @@
  * A value is the time of one message, in microseconds.
  */
 
+import { defaultEntries } from '../support/orders.js'
+
+/** What a key-value store is given. */
+export const value: string = Buffer.alloc(256, 'p').toString()
+let writes = 0
+export const nextKey = (): string => `order:${writes++ % defaultEntries}`
+
 /** Sends one message; the promise resolves when the other end has it. */
 export type Send = (data: Uint8Array) => Promise<unknown>
 
@@ -43,6 +50,29 @@ export function pipeline(
     }
     while (begun < Math.min(depth, count)) next()
   })
+}
+
+/**
+ * Calls at a fixed rate, whether or not earlier calls are answered. The result stops that, and
+ * resolves with the longest call in milliseconds.
+ */
+export function steadily(call: () => Promise<unknown>, perSecond: number): () => Promise<number> {
+  const began = performance.now()
+  let [count, longest] = [0, 0]
+  let last: Promise<unknown> | undefined
+  const timer = setInterval(() => {
+    const now = performance.now()
+    for (; count < ((now - began) * perSecond) / 1_000; count++) {
+      last = call().then(() => {
+        longest = Math.max(longest, performance.now() - now)
+      })
+    }
+  }, 1)
+  return async () => {
+    clearInterval(timer)
+    await last
+    return longest
+  }
 }
 
 /** What each subject's process is asked to do. */

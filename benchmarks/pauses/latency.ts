@@ -82,9 +82,12 @@ export async function measureLatencies(
 
 async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
   const rows = await measureLatencies(ownParts, scale, signal)
-  const [large = Number.NaN, tiny = Number.NaN] = rows.map(({ p999 }) => p999)
-  const target = atMost('100,000 entries / 10 entries, p99.9', large / tiny, 1.5)
-  return { rows, targets: [target], skipped: [], notes: [] }
+  const [large = Number.NaN, tiny = Number.NaN, cold = Number.NaN] = rows.map(({ p999 }) => p999)
+  const targets = [
+    atMost('100,000 entries / 10 entries, p99.9', large / tiny, 1.5),
+    atMost('with / without warm-up, p99.9', tiny / cold, 1.2),
+  ]
+  return { rows, targets, skipped: [], notes: [] }
 }
 
 export const latency: Benchmark = {

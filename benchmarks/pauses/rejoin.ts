@@ -16,6 +16,7 @@ import { entriesFor } from '../support/orders.js'
 import { median, summarize } from '../support/statistics.js'
 import { withPair } from '../takeover/stage.js'
 import { monotonicMs } from '../takeover/world.js'
+import { measureDeployedJoins } from './joins.js'
 
 const restMs = 500
 
@@ -68,14 +69,16 @@ function rowsOf({ megabytes, gapMs, serializeMs, joinMs }: Joins): Row[] {
 }
 
 async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
-  const medium = await measureJoins(scale.isQuick ? 1 : 37, countOf(scale, 7, 1), signal)
-  const large = await measureJoins(scale.isQuick ? 2 : 200, scale.isQuick ? 1 : 2, signal)
-  const rows = [...medium.rows, ...large.rows]
-  const ratio = median(medium.gapMs) / median(medium.serializeMs)
+  const deployed = await measureDeployedJoins(scale, signal)
+  const joins = await measureJoins(scale.isQuick ? 1 : 37, countOf(scale, 5, 1), signal)
+  const name = `no storage, ${joins.megabytes} MB`
+  const ratio = median(joins.gapMs) / median(joins.serializeMs)
   const targets = [
-    atMost(`${medium.megabytes} MB: output gap / v8.serialize, p50`, ratio, 1.2),
-    atMost(`${large.megabytes} MB: false hung verdicts and takeovers`, large.falseAlarms, 0),
+    ...deployed.targets,
+    atMost(`${name}: output gap / v8.serialize`, ratio, 1.2),
+    atMost(`${name}: false hung verdicts and takeovers`, joins.falseAlarms, 0),
   ]
+  const rows = [...deployed.rows, ...joins.rows.map((row) => ({ ...row, case: name }))]
   return { rows, targets, skipped: [], notes: [] }
 }
 

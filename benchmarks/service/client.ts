@@ -5,8 +5,7 @@ import type { Socket } from 'node:net'
 import { connect } from 'hotpair/client'
 import { Redis } from 'ioredis'
 import { batched } from '../data/redis-batches.js'
-import { type Block, pingPong, pipeline } from '../data/work.js'
-import { defaultEntries } from '../support/orders.js'
+import { type Block, nextKey, pingPong, pipeline, steadily, value } from '../data/work.js'
 import { serve } from '../support/serve.js'
 import type { store } from './store.js'
 
@@ -14,11 +13,9 @@ const connectionCount = 16
 const retryMs = 5
 const callsAfterKill = 100
 
-const value = Buffer.alloc(256, 'p').toString()
-let writes = 0
-const nextKey = () => `order:${writes++ % defaultEntries}`
 let set: () => Promise<unknown>
 let endpoints: readonly string[] = []
+let stopCalling: () => Promise<number>
 
 /** Half of the clients vanish without closing their sessions, as a killed process does. */
 async function shortLived(isVanishing: boolean): Promise<void> {
@@ -36,7 +33,7 @@ async function shortLived(isVanishing: boolean): Promise<void> {
 serve({
   async hotpair(addresses: readonly string[]) {
     endpoints = addresses
-    const client = await connect<typeof store>({ endpoints })
+    const client = await connect<typeof store>({ endpoints, timeoutMs: 600_000 })
     set = () => client.call('set', { key: nextKey(), value })
   },
   redis(port: number) {
@@ -82,6 +79,10 @@ serve({
     }
     return longest
   },
+  startCalling(perSecond: number) {
+    stopCalling = steadily(() => set(), perSecond)
+  },
+  stopCalling: () => stopCalling(),
   async clients(count: number) {
     let started = 0
     const work = async () => {

@@ -1,15 +1,35 @@
 /** One member of the measured service. */
 
+import { serialize } from 'node:v8'
 import type { Member } from 'hotpair'
 import { openService, type ServiceOptions } from 'hotpair/service'
+import { type Block, nextKey, pingPong, value } from '../data/work.js'
 import { serve } from '../support/serve.js'
 import { store } from './store.js'
 
 let member: Member<unknown> | undefined
+let set: () => Promise<unknown>
+let differs: Promise<void> | undefined
 
 serve({
   async open(options: ServiceOptions) {
-    member = (await openService(store, options)).member
+    const server = await openService(store, options)
+    member = server.member
+    set = () => server.call('set', { key: nextKey(), value })
+    differs = new Promise((resolve) => {
+      member?.on('fault', ({ error }) => error.code === 'ERR_HOTPAIR_RESULTS_DIFFER' && resolve())
+    })
+  },
+  ping: ({ count, bytes }: Block) => pingPong(() => set(), count, bytes),
+  differs: () => differs,
+  switchover: (deadlineMs: number) => member?.switchover({ deadlineMs }),
+  /** Returns the time of one serialization in milliseconds. */
+  serialize() {
+    const block = member?.announceBlock({ atMost: 120_000 })
+    const began = performance.now()
+    member?.read(serialize)
+    block?.[Symbol.dispose]()
+    return performance.now() - began
   },
   async paired() {
     await member?.until('paired')

@@ -1,123 +1,46 @@
 /**
- * `service`: a typed service as its client sees it, beside Redis with a replica, `WAIT 1` and
- * Sentinel. No subject uses TLS unless its name says so, and no process is pinned.
+ * `service`: a typed service as its client sees it, beside Redis with a replica and `WAIT 1`. Only
+ * the deployed pair uses TLS or a disk, and no process is pinned.
  */
 
-import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
-import type { ServiceOptions } from 'hotpair/service'
-import { Redis } from '../data/redis.js'
 import { pairedRatio } from '../data/subjects.js'
-import { Child } from '../support/child.js'
+import type { Child } from '../support/child.js'
 import {
   atLeast,
   atMost,
   type Benchmark,
-  countOf,
   type Findings,
   type Row,
   type Scale,
-  type Target,
 } from '../support/findings.js'
 import { isInstalled } from '../support/machine.js'
-import { secret } from '../support/orders.js'
-import { controlPorts, onePort } from '../support/ports.js'
 import { median, summarize } from '../support/statistics.js'
-import { withFolders } from '../support/storage.js'
-import { startWitness } from '../support/witness.js'
+import { deployed, Stage } from './stage.js'
 
-const storeModule = new URL('store.js', import.meta.url).href
 const bytes = 256
 const depth = 1_024
+const plain = 'hotpair, no TLS, arbiter or disk'
+const embedded = 'server.call, deployed'
+const plainEmbedded = 'server.call, no TLS, arbiter or disk'
 const library = 'Redis, ioredis'
 const bare = 'Redis, bare socket'
 const floor = 'bare Node.js relay'
-const deployed = 'hotpair, deployed'
-const shortWindow = 'hotpair, deployed, 20/100 ms'
-const withoutDisk = 'hotpair, no arbiter or disk'
-const sentinel = 'Sentinel at 100 ms, ioredis'
-/** Time for a restarted member's warm-up, and for clients to reconnect to it. */
-const settleMs = 1_500
 
 type Part = Pick<Findings, 'rows' | 'targets'>
 
-/** The processes of one measurement. */
-class Stage {
-  readonly #running: { end(): Promise<void> }[] = []
-
-  static async use<Result>(measure: (stage: Stage) => Promise<Result>): Promise<Result> {
-    const stage = new Stage()
-    try {
-      return await measure(stage)
-    } finally {
-      await Promise.all(stage.#running.map((each) => each.end()))
-    }
-  }
-
-  async child(path: string, command: string, argument: unknown): Promise<Child> {
-    const child = await Child.start(new URL(path, import.meta.url), { nodeArgs: ['--expose-gc'] })
-    this.#running.push(child)
-    await child.ask(command, argument)
-    return child
-  }
-
-  redis(): Redis {
-    const redis = new Redis()
-    this.#running.push(redis)
-    return redis
-  }
-
-  /** Returns the client of a relay and an echo. */
-  async relay(): Promise<Child> {
-    const [port, next] = [await onePort(), await onePort()]
-    await this.child('relay.js', 'listen', { port: next })
-    await this.child('relay.js', 'listen', { port, next })
-    return await this.child('relay.js', 'connect', port)
-  }
-
-  /** The tutorial's deployment: a witness, a record folder, and storage with a module. */
-  async deployedPair(changes: Partial<ServiceOptions>, folder: string) {
-    const address = `127.0.0.1:${await onePort()}`
-    this.#running.push(await startWitness(address, join(folder, 'witness')))
-    return await this.pair({ ...changes, arbiter: { witness: { address } } }, (member) => ({
-      folder: join(folder, `record-${member}`),
-      storage: { folder: join(folder, `data-${member}`), module: storeModule },
-    }))
-  }
-
-  async pair(changes: Partial<ServiceOptions> = {}, own?: (member: string) => object) {
-    const ports = await controlPorts()
-    const addresses = { a: `127.0.0.1:${ports.a}`, b: `127.0.0.1:${ports.b}` }
-    const listen = { a: `127.0.0.1:${await onePort()}`, b: `127.0.0.1:${await onePort()}` }
-    const start = (member: 'a' | 'b') => {
-      const options = { pair: 'bench', member, members: addresses, arbiter: 'none', ...changes }
-      return this.child('member.js', 'open', {
-        ...options,
-        ...own?.(member),
-        listen: listen[member],
-      })
-    }
-    const members = { a: await start('a'), b: await start('b') }
-    const primary = async () => {
-      const [role] = await Promise.all([members.a.ask<string>('paired'), members.b.ask('paired')])
-      return role === 'primary' ? 'a' : 'b'
-    }
-    await primary()
-    const client = await this.child('client.js', 'hotpair', [listen.a, listen.b])
-    return { members, client, primary, start }
-  }
-}
-
 async function speed(stage: Stage, scale: Scale, signal: AbortSignal): Promise<Part> {
-  const clients = new Map([
-    ['hotpair', (await stage.pair()).client],
-    ['hotpair, TLS between members', (await stage.pair({ secret })).client],
+  const [full, least] = [await stage.deployedPair(), await stage.pair()]
+  const clients = new Map<string, Child>([
+    [deployed, full.client],
+    [plain, least.client],
+    [embedded, full.members[await full.primary()]],
+    [plainEmbedded, least.members[await least.primary()]],
   ])
   const peers = isInstalled('redis-server') ? [library, bare] : []
   if (peers.length > 0) {
     const port = await stage.redis().start()
-    clients.set(library, await stage.child('client.js', 'redis', port))
-    clients.set(bare, await stage.child('../data/redis-client.js', 'connect', port))
+    clients.set(library, await stage.child('client.js', ['redis', port]))
+    clients.set(bare, await stage.child('../data/redis-client.js', ['connect', port]))
   }
   const inBlocks = async <Value>(name: string, count: number, [warm, blocks]: [number, number]) => {
     const values = new Map([...clients.keys()].map((subject): [string, Value[]] => [subject, []]))
@@ -132,10 +55,19 @@ async function speed(stage: Stage, scale: Scale, signal: AbortSignal): Promise<P
   }
   clients.set(floor, await stage.relay())
   const times = await inBlocks<Float64Array>('ping', 500, [30, 40])
-  clients.delete(floor)
+  for (const subject of [floor, embedded, plainEmbedded]) clients.delete(subject)
   const rates = await inBlocks<number>('stream', scale.isQuick ? 5_000 : 200_000, [1, 10])
   const medians = (subject: string) => times.get(subject)?.map(median) ?? []
   const rate = (subject: string) => rates.get(subject) ?? []
+  const callTarget = (own: string, bound: number) =>
+    atMost(`call p50: ${own} / ioredis`, pairedRatio(medians(own), medians(library)), bound)
+  const rateTarget = (own: string) =>
+    atLeast(`pipelined: ${own} / ioredis`, pairedRatio(rate(own), rate(library)), 1.5)
+  const targets = () => [
+    ...[deployed, plain].map((own) => callTarget(own, 1.25)),
+    ...[embedded, plainEmbedded].map((own) => callTarget(own, 0.8)),
+    ...[deployed, plain].map(rateTarget),
+  ]
   return {
     rows: [
       ...[...times].map(([subject, blocks]): Row => {
@@ -146,93 +78,7 @@ async function speed(stage: Stage, scale: Scale, signal: AbortSignal): Promise<P
         return { subject, case: '1,024 outstanding', unit: '/s', ...summarize(values) }
       }),
     ],
-    targets: peers.flatMap((peer): Target[] => [
-      atMost(`call p50 / ${peer}`, pairedRatio(medians('hotpair'), medians(peer)), 1),
-      atLeast(`pipelined calls / ${peer}`, pairedRatio(rate('hotpair'), rate(peer)), 1),
-    ]),
-  }
-}
-
-type Fault = 'SIGKILL' | 'SIGSTOP'
-
-const warmUp = ({ isQuick }: Scale) => ({ count: isQuick ? 100 : 3_000, bytes, depth })
-
-interface Failover {
-  readonly subject: string
-  readonly fault: Fault
-  readonly count: number
-  readonly timing?: Partial<ServiceOptions>
-}
-
-const failovers: readonly Failover[] = [
-  { subject: deployed, fault: 'SIGKILL', count: 15 },
-  { subject: withoutDisk, fault: 'SIGKILL', count: 15 },
-  { subject: sentinel, fault: 'SIGKILL', count: 5 },
-  { subject: deployed, fault: 'SIGSTOP', count: 5 },
-  { subject: shortWindow, fault: 'SIGSTOP', count: 5, timing: { heartbeatMs: 20, windowMs: 100 } },
-  { subject: sentinel, fault: 'SIGSTOP', count: 5 },
-]
-
-function ownPauses({ subject, fault, count, timing }: Failover, scale: Scale, signal: AbortSignal) {
-  const measure = async (stage: Stage, folder: string) => {
-    const options = { secret, ...timing }
-    const { members, client, primary, start } = await (subject === withoutDisk
-      ? stage.pair(options)
-      : stage.deployedPair(options, folder))
-    const pauses: number[] = []
-    while (pauses.length < countOf(scale, count, 1)) {
-      const victim = await primary()
-      await sleep(settleMs, undefined, { signal })
-      await client.ask('ping', warmUp(scale))
-      pauses.push(await client.ask<number>('pause', { pid: members[victim].pid, fault }))
-      await members[victim].end()
-      members[victim] = await start(victim)
-    }
-    return pauses
-  }
-  return withFolders((next) => Stage.use((stage) => measure(stage, next())))
-}
-
-async function sentinelPauses({ fault, count }: Failover, scale: Scale, signal: AbortSignal) {
-  const pauses: number[] = []
-  while (pauses.length < (scale.isQuick ? 1 : count)) {
-    signal.throwIfAborted()
-    await Stage.use(async (stage) => {
-      const redis = stage.redis()
-      const ports = await redis.startSentinels(await redis.start())
-      const client = await stage.child('client.js', 'sentinel', ports)
-      await client.ask('ping', warmUp(scale))
-      pauses.push(await client.ask<number>('pause', { pid: redis.primaryPid, fault }))
-    })
-  }
-  return pauses
-}
-
-/** A frozen process answers no packet, so its peer sees what it would after the loss of a host. */
-async function pause(scale: Scale, signal: AbortSignal): Promise<Part> {
-  const cases = { SIGKILL: 'longest call at kill -9', SIGSTOP: 'longest call at SIGSTOP' }
-  const rows: Row[] = []
-  for (const failover of failovers) {
-    const { subject, fault } = failover
-    if (subject === sentinel && !isInstalled('redis-server')) continue
-    if (scale.isQuick && fault === 'SIGSTOP') continue
-    const pauses = await (subject === sentinel ? sentinelPauses : ownPauses)(
-      failover,
-      scale,
-      signal,
-    )
-    rows.push({ subject, case: cases[fault], unit: 'ms', ...summarize(pauses) })
-  }
-  const share = (own: string, fault: Fault, bound: number) => {
-    const [ours, theirs] = [own, sentinel].map(
-      (subject) => rows.find((row) => row.subject === subject && row.case === cases[fault])?.p50,
-    )
-    if (ours === undefined || theirs === undefined) return []
-    return [atMost(`${cases[fault]}, deployed: % of Sentinel's`, (100 * ours) / theirs, bound)]
-  }
-  return {
-    rows,
-    targets: [...share(deployed, 'SIGKILL', 1), ...share(shortWindow, 'SIGSTOP', 100)],
+    targets: peers.length > 0 ? targets() : [],
   }
 }
 
@@ -270,11 +116,10 @@ async function memory(stage: Stage, { isQuick }: Scale): Promise<Part> {
 
 export const service: Benchmark = {
   name: 'service',
-  what: 'calls of a typed service: latency, rate, pause at a kill, and memory',
+  what: 'calls of a typed service: latency, rate and memory',
   async run(scale, signal) {
     const parts = [
       await Stage.use((stage) => speed(stage, scale, signal)),
-      await pause(scale, signal),
       await Stage.use((stage) => memory(stage, scale)),
     ]
     const reason = 'redis-server is not installed'

@@ -22,6 +22,10 @@ export interface ChildOptions {
   readonly nodeArgs?: readonly string[]
   /** Gives it a process group of its own and discards its stderr, so that it can crash. */
   readonly isIsolated?: boolean | undefined
+  /** A command that runs Node.js, which follows it. */
+  readonly wrapper?: readonly string[] | undefined
+  readonly env?: Readonly<Record<string, string>>
+  readonly gid?: number | undefined
   readonly onTold?: (value: never) => void
 }
 
@@ -43,13 +47,16 @@ export class Child {
   private constructor(program: URL, options: ChildOptions) {
     const { processor, args = [], nodeArgs = [], isIsolated = false, onTold } = options
     const isPinned = processor !== undefined && canPin
+    const wrapper = isPinned ? ['taskset', '-c', `${processor}`] : (options.wrapper ?? [])
+    const [execPath, ...execArgv] = [...wrapper, process.execPath, ...nodeArgs]
     const child = fork(program, args, {
       serialization: 'advanced',
       stdio: ['ignore', 'inherit', isIsolated ? 'ignore' : 'inherit', 'ipc'],
       detached: isIsolated,
-      ...(isPinned
-        ? { execPath: 'taskset', execArgv: ['-c', `${processor}`, process.execPath, ...nodeArgs] }
-        : { execArgv: [...nodeArgs] }),
+      execPath,
+      execArgv,
+      env: { ...process.env, ...options.env },
+      gid: options.gid,
     })
     living.add(child)
     this.#process = child

@@ -10,13 +10,18 @@ import { secret } from './orders.js'
 const command = fileURLToPath(import.meta.resolve('#lib/cli/main.js'))
 
 /** Resolves when the witness listens. It keeps its settings and records below `folder`. */
-export async function startWitness(listen: string, folder: string) {
+export async function startWitness(
+  listen: string,
+  folder: string,
+  wrapper: readonly string[] = [],
+) {
   const [config, secretFile] = [join(folder, 'witness.json'), join(folder, 'secret')]
   const settings = { listen, folder: join(folder, 'records'), pairs: { bench: { secretFile } } }
   mkdirSync(folder, { recursive: true })
   writeFileSync(secretFile, secret, { mode: 0o600 })
   writeFileSync(config, JSON.stringify(settings))
-  const child = spawn(process.execPath, [command, 'witness', '--config', config], {
+  const [program = '', ...args] = [...wrapper, process.execPath, command, 'witness']
+  const child = spawn(program, [...args, '--config', config], {
     stdio: ['ignore', 'pipe', 'inherit'],
   })
   const kill = () => void child.kill('SIGKILL')

@@ -14,6 +14,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Row, Skipped } from '../support/findings.js'
 import { isInstalled } from '../support/machine.js'
+import { ip } from '../support/namespace.js'
 import { summarize } from '../support/statistics.js'
 import { subjects } from './targets.js'
 import { monotonicMs } from './world.js'
@@ -69,10 +70,6 @@ interface Side {
   readonly fifo: Socket
   state: string
   child: ChildProcess | undefined
-}
-
-function ip(...args: string[]): void {
-  execFileSync('ip', args, { stdio: 'pipe' })
 }
 
 /** Two namespaces, a cable between them, and a directory; all of it is taken down by `end`. */

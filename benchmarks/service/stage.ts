@@ -1,0 +1,114 @@
+/** The processes of one measurement of a service: its members, their client, and the peers. */
+
+import { join } from 'node:path'
+import type { ServiceOptions } from 'hotpair/service'
+import { Redis } from '../data/redis.js'
+import { Child, type ChildOptions } from '../support/child.js'
+import type { Namespace } from '../support/namespace.js'
+import { secret } from '../support/orders.js'
+import { controlPorts, onePort } from '../support/ports.js'
+import { withFolders } from '../support/storage.js'
+import { startWitness } from '../support/witness.js'
+import type { StoreSettings } from './store.js'
+
+const storeModule = new URL('store.js', import.meta.url).href
+
+export const deployed = 'hotpair, deployed'
+export const withoutDisk = 'hotpair, no arbiter or disk'
+
+type MemberId = 'a' | 'b'
+
+export interface ServicePair {
+  readonly members: Record<MemberId, Child>
+  readonly client: Child
+  /** Resolves when the members are paired. */
+  primary(): Promise<MemberId>
+  /** Starts a member that has ended. */
+  start(member: MemberId, store?: StoreSettings): Promise<void>
+}
+
+export class Stage {
+  readonly #running: { end(): Promise<void> }[] = []
+  readonly #nextFolder: () => string
+  readonly #namespace: Namespace | undefined
+
+  private constructor(nextFolder: () => string, namespace: Namespace | undefined) {
+    this.#nextFolder = nextFolder
+    this.#namespace = namespace
+  }
+
+  /** With `namespace`, the members, the witness and the client run there. */
+  static use<Result>(measure: (stage: Stage) => Promise<Result>, namespace?: Namespace) {
+    return withFolders(async (nextFolder) => {
+      const stage = new Stage(nextFolder, namespace)
+      try {
+        return await measure(stage)
+      } finally {
+        await Promise.all(stage.#running.map((each) => each.end()))
+      }
+    })
+  }
+
+  async child(path: string, [command, argument]: [string, unknown], options: ChildOptions = {}) {
+    const nodeArgs = ['--expose-gc', '--max-old-space-size=8192']
+    const common = { nodeArgs, wrapper: this.#namespace?.wrapper }
+    const child = await Child.start(new URL(path, import.meta.url), { ...common, ...options })
+    this.#running.push(child)
+    await child.ask(command, argument)
+    return child
+  }
+
+  redis(): Redis {
+    const redis = new Redis()
+    this.#running.push(redis)
+    return redis
+  }
+
+  /** Returns the client of a relay and an echo. */
+  async relay(): Promise<Child> {
+    const [port, next] = [await onePort(), await onePort()]
+    await this.child('relay.js', ['listen', { port: next }])
+    await this.child('relay.js', ['listen', { port, next }])
+    return await this.child('relay.js', ['connect', port])
+  }
+
+  /** The tutorial's deployment: TLS, a witness, a record folder, and storage with a module. */
+  async deployedPair(changes: Partial<ServiceOptions> = {}, store: StoreSettings = {}) {
+    const [address, root] = [`127.0.0.1:${await onePort()}`, this.#nextFolder()]
+    const folderOf = (member: MemberId) => join(root, `data-${member}`)
+    this.#running.push(await startWitness(address, join(root, 'witness'), this.#namespace?.wrapper))
+    const common = { secret, arbiter: { witness: { address } }, ...changes }
+    const pair = await this.pair(common, store, (member) => ({
+      folder: join(root, `record-${member}`),
+      storage: { folder: folderOf(member), module: storeModule },
+    }))
+    return { ...pair, folderOf }
+  }
+
+  async pair(
+    changes: Partial<ServiceOptions> = {},
+    firstStore: StoreSettings = {},
+    own?: (member: MemberId) => object,
+  ): Promise<ServicePair> {
+    const ports = await controlPorts()
+    const addresses = { a: `127.0.0.1:${ports.a}`, b: `127.0.0.1:${ports.b}` }
+    const listen = { a: `127.0.0.1:${await onePort()}`, b: `127.0.0.1:${await onePort()}` }
+    const open = (member: MemberId, store = firstStore) => {
+      const common = { pair: 'bench', member, members: addresses, arbiter: 'none', ...changes }
+      const options = { ...common, ...own?.(member), listen: listen[member] }
+      const env = { BENCH_STORE: JSON.stringify(store) }
+      return this.child('member.js', ['open', options], { env, gid: this.#namespace?.gids[member] })
+    }
+    const members = { a: await open('a'), b: await open('b') }
+    const primary = async () => {
+      const [role] = await Promise.all([members.a.ask<string>('paired'), members.b.ask('paired')])
+      return role === 'primary' ? 'a' : 'b'
+    }
+    const start = async (member: MemberId, store?: StoreSettings) => {
+      members[member] = await open(member, store)
+    }
+    await primary()
+    const client = await this.child('client.js', ['hotpair', [listen.a, listen.b]])
+    return { members, client, primary, start }
+  }
+}
