@@ -1,76 +1,72 @@
-/** The real file system, for journals and `storage`. */
+/** The real file system, for journals, `storage` and a member's record. It runs on the addon's threads. */
 
-import { type BigIntStats, constants, writeSync } from 'node:fs'
-import { type FileHandle, open, readdir, rename, rm, stat } from 'node:fs/promises'
-import type { FileStats, JournalDisk, JournalWriter, StorageDisk } from '../ports/storage.js'
-import { systemFiles } from './atomic-file.js'
-import { createFile, ensureFolder } from './own-folder.js'
+import { constants, writeSync } from 'node:fs'
+import { dirname } from 'node:path'
+import { pathCalls, ThreadFile } from '../native/disk-threads.js'
+import type { JournalDisk, StorageDisk } from '../ports/storage.js'
+import type { Files } from './atomic-file.js'
+import { createFlags, ensureDurableFolder, ensureFolder } from './own-folder.js'
+
+const { O_APPEND, O_CREAT, O_DSYNC, O_EXCL, O_RDONLY, O_WRONLY } = constants
 
 /** NFS answers ESTALE for a file that another host has deleted. */
 const missingCodes: readonly unknown[] = ['ENOENT', 'ENOTDIR', 'ESTALE']
 
+function ignoreMissing(error: NodeJS.ErrnoException): undefined {
+  if (!missingCodes.includes(error.code)) throw error
+}
+
+async function withFile<Result>(path: string, use: (file: ThreadFile) => Promise<Result>) {
+  const file = await ThreadFile.open(path, O_RDONLY)
+  try {
+    return await use(file)
+  } finally {
+    await file.close()
+  }
+}
+
 export const systemDisk: JournalDisk & StorageDisk = {
   ensureFolder,
-  list: readdir,
-  remove: (path) => rm(path, { force: true }),
-  rename,
-  sync: systemFiles.sync,
+  list: pathCalls.list,
+  remove: (path) => pathCalls.unlink(path).catch(ignoreMissing),
+  rename: pathCalls.rename,
+  sync: (path) => withFile(path, (file) => file.sync()),
   // Append mode, so that this process and any other writer cannot overwrite each other.
-  create: async (path) => writerOf(await open(path, 'ax', 0o600)),
-  // With O_DSYNC, a write and its fdatasync take one trip to the thread pool. With O_APPEND, a
-  // file that was truncated stays too short, instead of regaining its size around a hole.
-  createSynced: async (path) =>
-    writerOf(await createFile(path, constants.O_DSYNC | constants.O_APPEND)),
-  stat: (path) =>
-    stat(path, { bigint: true }).then(statsOf, (error: NodeJS.ErrnoException) => {
-      if (!missingCodes.includes(error.code)) throw error
-      return undefined
-    }),
+  create: (path) => ThreadFile.open(path, O_WRONLY | O_CREAT | O_EXCL | O_APPEND),
+  // With O_DSYNC, a write and its fdatasync are one call. With O_APPEND, a file that was truncated
+  // stays too short, instead of regaining its size around a hole.
+  createSynced: (path) => ThreadFile.open(path, createFlags | O_DSYNC | O_APPEND),
+  stat: (path) => pathCalls.stat(path).catch(ignoreMissing),
   async createNote(path) {
-    const file = await createFile(path)
+    const file = await ThreadFile.open(path, createFlags)
     return {
       write: (bytes) => void writeSync(file.fd, bytes, 0, bytes.length, 0),
       close: () => file.close(),
     }
   },
-  async open(path) {
-    const file = await open(path, 'r')
-    const stats = await file.stat({ bigint: true }).catch(async (error: unknown) => {
-      await file.close()
-      throw error
+  open: (path) => ThreadFile.open(path, O_RDONLY),
+}
+
+export const memberFiles: Files = {
+  read: (path) =>
+    withFile(path, (file) => file.read(0, file.size)).catch((error: NodeJS.ErrnoException) => {
+      if (error.code !== 'ENOENT') throw error
+      return undefined
+    }),
+  async create(path) {
+    const create = () => ThreadFile.open(path, createFlags)
+    // Someone may have deleted the folder along with the file.
+    const file = await create().catch(async (error: NodeJS.ErrnoException) => {
+      if (error.code !== 'ENOENT') throw error
+      await ensureDurableFolder(dirname(path))
+      return create()
     })
     return {
-      ...statsOf(stats),
-      read: (at, length) => readAt(file, at, length),
+      write: (bytes) => file.append([bytes]),
+      sync: () => file.sync(),
       close: () => file.close(),
     }
   },
-}
-
-export function statsOf({ dev, ino, size }: BigIntStats): FileStats {
-  return { id: `${dev}:${ino}`, size: Number(size) }
-}
-
-function writerOf(file: FileHandle): JournalWriter {
-  return {
-    async append(parts) {
-      const length = parts.reduce((sum, part) => sum + part.length, 0)
-      const { bytesWritten } = await file.writev(parts)
-      // A nearly full disk accepts a partial write, and reports the error only on the next one.
-      if (bytesWritten < length) await file.appendFile(Buffer.concat(parts).subarray(bytesWritten))
-    },
-    truncate: (length) => file.truncate(length),
-    close: () => file.close(),
-  }
-}
-
-async function readAt(file: FileHandle, at: number, length: number): Promise<Uint8Array> {
-  const bytes = new Uint8Array(length)
-  let read = 0
-  while (read < length) {
-    const { bytesRead } = await file.read(bytes, read, length - read, at + read)
-    if (bytesRead === 0) break
-    read += bytesRead
-  }
-  return bytes.subarray(0, read)
+  rename: systemDisk.rename,
+  sync: systemDisk.sync,
 }

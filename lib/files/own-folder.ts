@@ -57,10 +57,13 @@ function isWritableThroughGroup({ mode, gid }: Stats): boolean {
 }
 
 /**
- * Creates or truncates a file with mode 0600. Rejects on a symbolic link, by which a member of the
- * folder's group could have a file outside the folder overwritten.
+ * Creates or truncates a file. Fails on a symbolic link, by which a member of the folder's group
+ * could have a file outside the folder overwritten.
  */
-export function createFile(path: string, flags = 0): Promise<FileHandle> {
-  const { O_CREAT, O_NOFOLLOW, O_TRUNC, O_WRONLY } = constants
-  return open(path, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | flags, 0o600)
+export const createFlags: number =
+  constants.O_WRONLY | constants.O_CREAT | constants.O_TRUNC | constants.O_NOFOLLOW
+
+/** Opens `path` with `createFlags`. A new file gets mode 0600. */
+export function createFile(path: string): Promise<FileHandle> {
+  return open(path, createFlags, 0o600)
 }

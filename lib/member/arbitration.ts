@@ -3,7 +3,6 @@
  * Both are optional, and a healthy pair waits for neither.
  */
 
-import { dirname } from 'node:path'
 import { PairError, reasonOf } from '../api/errors.js'
 import type { Status } from '../api/member.js'
 import type { ProblemMessages } from '../api/problems.js'
@@ -15,7 +14,7 @@ import { witnessNamed } from '../config/arbiter.js'
 import type { Config } from '../config/index.js'
 import { arbiterRecord } from '../core/claims.js'
 import type { State as CoreState } from '../core/state.js'
-import { type Files, systemFiles } from '../files/atomic-file.js'
+import { memberFiles } from '../files/disk.js'
 import { ensureDurableFolder } from '../files/own-folder.js'
 import { RecordStore } from '../files/record-store.js'
 import type { ArbiterPort } from '../ports/arbiter.js'
@@ -27,17 +26,6 @@ import { millis } from '../util/branded.js'
 
 /** Between two checks that the record file is still there. */
 const verifyEveryMs = millis(1_000)
-
-/** Someone may have deleted the folder along with the file. */
-const recordFiles: Files = {
-  ...systemFiles,
-  create: (path) =>
-    systemFiles.create(path).catch(async (error: NodeJS.ErrnoException) => {
-      if (error.code !== 'ENOENT') throw error
-      await ensureDurableFolder(dirname(path))
-      return systemFiles.create(path)
-    }),
-}
 
 interface ArbitrationOwner {
   readonly emit: (event: UntimedEvent) => void
@@ -104,7 +92,7 @@ export class Arbitration<State> {
     if (folder !== undefined) {
       await prepareFolder(folder)
       this.#assembly.store = await RecordStore.open({
-        files: recordFiles,
+        files: memberFiles,
         clock,
         folder,
         pair,

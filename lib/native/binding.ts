@@ -17,8 +17,19 @@
  * - vouch age: event loop stall time
  */
 
+export type FileCall = readonly [
+  operation: number,
+  descriptor: number,
+  number: number,
+  path: string,
+  target: string,
+  parts: readonly Uint8Array[],
+]
+
+export type FileFacts = readonly [descriptor: number, device: bigint, inode: bigint, size: number]
+
 /** The required `Binding.abi`. Raise it, here and in C++, with every incompatible change. */
-export const bindingAbi = 13
+export const bindingAbi = 14
 
 /**
  * The addon's exports. Methods of the handles that it returns throw a TypeError if `this` is not
@@ -63,6 +74,12 @@ export interface Binding {
   openKeeper(): KeeperHandle
   /** Takes an exclusive flock(2) without waiting. Returns 0, or else errno. */
   tryLock(descriptor: number): number
+  /**
+   * Makes one call of native/disk/file_call.hpp on `thread`, which is below `facts.diskThreads` and
+   * idle. The process stays alive until `done`, whose result is a number, names, or `FileFacts`.
+   * `parts` must not change until then. Throws `ERR_HOTPAIR_NATIVE` if the thread cannot start.
+   */
+  callFile(thread: number, call: FileCall, done: (errno: number, result: unknown) => void): void
   /** Two connected stream sockets, both owned by the caller. Throws `ERR_HOTPAIR_NATIVE`. */
   socketPair(): number[]
   /** Reserves `limitBytes`: `facts.outbox.blockBytes` to 2^43. Throws `ERR_HOTPAIR_NO_MEMORY`. */
@@ -83,6 +100,7 @@ export interface KeeperHandle {
 
 /** Constants that C++ defines: sizes, limits, byte offsets and status codes. */
 export interface Facts {
+  readonly diskThreads: number
   readonly presenceBytes: number
   readonly counterBytes: number
   /** The size of a heartbeat packet. */

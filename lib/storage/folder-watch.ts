@@ -46,7 +46,7 @@ export class FolderWatch {
     const needed = this.#watched.needed()
     const names = new Set(await disk.list(folder))
     const examined = new Set([needed[0], needed.at(-1), ...this.#select(needed, scope)])
-    // One call at a time, so that a stalled disk holds only one thread of the pool.
+    // One call at a time, so that a stalled disk holds only one thread.
     for (const file of needed) {
       const name = basename(file.path)
       let change = names.has(name) ? undefined : 'deleted'

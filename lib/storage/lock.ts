@@ -7,7 +7,7 @@ import { type FileHandle, open } from 'node:fs/promises'
 import { constants } from 'node:os'
 import { getSystemErrorName } from 'node:util'
 import { PairError } from '../api/errors.js'
-import { statsOf, systemDisk } from '../files/disk.js'
+import { systemDisk } from '../files/disk.js'
 import { ensureDurableFolder } from '../files/own-folder.js'
 import { loadBinding } from '../native/load.js'
 import type { StorageLock } from '../ports/storage.js'
@@ -33,10 +33,10 @@ export class SystemStorageLock implements StorageLock {
     await ensureDurableFolder(this.#folder)
     const handle = await open(this.#folder, 'r')
     try {
-      const { id } = statsOf(await handle.stat({ bigint: true }))
+      const { dev, ino } = await handle.stat({ bigint: true })
       this.#throwIfClosed()
       this.#lock(handle)
-      this.#held = { handle, id }
+      this.#held = { handle, id: `${dev}:${ino}` }
     } catch (error) {
       await handle.close()
       throw error

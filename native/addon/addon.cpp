@@ -4,6 +4,7 @@
 
 #include <memory>
 
+#include "addon/disk_threads.hpp"
 #include "addon/heartbeat_thread.hpp"
 #include "base/check.hpp"
 
@@ -20,6 +21,7 @@ Napi::Object initialise(Napi::Env env, Napi::Object exports) {
   register_region(env, exports, facts);
   register_unit(env, exports);
   register_file_lock(env, exports);
+  register_disk(env, exports, facts);
   register_keeper(env, exports);
   facts.Freeze();
   exports["facts"] = facts;

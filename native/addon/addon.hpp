@@ -12,8 +12,9 @@
 namespace hotpair::addon {
 
 // The contract of lib/native/binding.ts (`bindingAbi`) that this addon carries out.
-inline constexpr int kAbi = 13;
+inline constexpr int kAbi = 14;
 
+struct DiskThreads;
 class HeartbeatThread;
 class RegionObject;
 
@@ -35,6 +36,7 @@ struct AddonData {
   RegionObject* regions = nullptr;
   // The beat thread of this environment; null before its first pair.
   std::unique_ptr<HeartbeatThread> heartbeat_thread;
+  std::unique_ptr<DiskThreads> disk_threads;
   // The object that the running open function hands to the constructor it calls; else null.
   void* being_born = nullptr;
 
@@ -47,6 +49,7 @@ void register_outbox(Napi::Env env, Napi::Object exports, Napi::Object facts);
 void register_heartbeat(Napi::Env env, Napi::Object exports, Napi::Object facts);
 void register_unit(Napi::Env env, Napi::Object exports);
 void register_file_lock(Napi::Env env, Napi::Object exports);
+void register_disk(Napi::Env env, Napi::Object exports, Napi::Object facts);
 void register_keeper(Napi::Env env, Napi::Object exports);
 void register_region(Napi::Env env, Napi::Object exports, Napi::Object facts);
 void register_snapshot(Napi::Env env, Napi::Object exports, Napi::Object facts);

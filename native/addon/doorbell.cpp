@@ -35,6 +35,11 @@ bool Doorbell::open(napi_env env, Answer answer) noexcept {
   return true;
 }
 
+void Doorbell::keep_alive(napi_env env, bool is_kept) noexcept {
+  static_cast<void>(is_kept ? napi_ref_threadsafe_function(env, function_)
+                            : napi_unref_threadsafe_function(env, function_));
+}
+
 void Doorbell::close() noexcept {
   if (function_ == nullptr) return;
   // After napi_closing the ringer's share is gone already, and a release would be one too many.

@@ -26,6 +26,8 @@ class Doorbell {
 
   // It does not keep the process alive. False when Node refuses; nothing was made then.
   [[nodiscard]] bool open(napi_env env, Answer answer) noexcept;
+  // Whether the open bell keeps the process alive.
+  void keep_alive(napi_env env, bool is_kept) noexcept;
   // Requires: the ringing thread was joined. Idempotent.
   void close() noexcept;
 

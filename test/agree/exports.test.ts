@@ -237,6 +237,7 @@ t.test('the open functions require their arguments', async (t) => {
     openRegion: [regionOptions, () => {}],
     socketPair: [],
     tryLock: [2 ** 30],
+    callFile: [0, [6, 0, 0, '.', '', []], () => {}],
     openKeeper: [],
     openUnit: [socketPath(), noManager, () => {}],
   }

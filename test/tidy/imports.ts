@@ -73,7 +73,7 @@ const table: Readonly<Record<string, Allowed>> = {
     types: ['ports'],
     packages: anyOfNode,
   },
-  files: { values: ['wire'], types: ['core', 'ports'], packages: anyOfNode },
+  files: { values: ['native', 'wire'], types: ['core', 'ports'], packages: anyOfNode },
   // The last two are for the entry point of the compaction process.
   storage: {
     values: ['files', 'native', 'runtime', 'server', 'wire', 'replay/player', 'service/app-module'],
@@ -402,10 +402,11 @@ const includes: Readonly<Record<string, readonly string[]>> = {
   snapshot: ['snapshot', 'base'],
   outbox: ['outbox', 'base'],
   ipc: ['ipc', 'base'],
+  disk: ['disk', 'base'],
   vigil: ['vigil', 'base'],
   // Joins the parts for a process apart; each of them stays ignorant of the others.
   unit: ['unit', 'heartbeat', 'ipc', 'vigil', 'base'],
-  addon: ['addon', 'unit', 'heartbeat', 'snapshot', 'outbox', 'ipc', 'vigil', 'base'],
+  addon: ['addon', 'disk', 'unit', 'heartbeat', 'snapshot', 'outbox', 'ipc', 'vigil', 'base'],
   test: ['test', 'unit', 'heartbeat', 'snapshot', 'outbox', 'ipc', 'vigil', 'base'],
   fuzz: ['fuzz', 'test', 'unit', 'heartbeat', 'snapshot', 'outbox', 'ipc', 'vigil', 'base'],
 }
