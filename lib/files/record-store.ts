@@ -54,6 +54,8 @@ const headerBytes = 16
 const members: readonly MemberId[] = ['a', 'b']
 /** How many epochs each write reserves above the highest known one. */
 const epochsAhead = 1_000
+/** A write that nobody waits for stays out of the takeover that has caused it. */
+const unawaitedDelayMs = millis(20)
 const minRetryMs = 1_000
 const maxRetryMs = 60_000
 
@@ -77,6 +79,7 @@ export class RecordStore implements StorePort {
   #writing: Promise<void> | undefined
   #retryMs = 0
   #retryTimer: Timer | undefined
+  #delayTimer: Timer | undefined
   #isFailing = false
   #isClosed = false
 
@@ -125,7 +128,7 @@ export class RecordStore implements StorePort {
   save(record: PairRecord): Promise<void> | undefined {
     this.note(record, record.epoch)
     if (this.#covers(record) || this.#isFailing || this.#isClosed) return undefined
-    return new Promise((resolve) => {
+    const saved = new Promise<void>((resolve) => {
       const timer = this.#options.clock.setTimer(diskTimeoutMs, () => {
         this.#reportFailure(`writing ${this.path} has taken more than ${diskTimeoutMs} ms`)
         this.#releaseWaiters()
@@ -138,13 +141,16 @@ export class RecordStore implements StorePort {
         },
       })
     })
+    this.#write()
+    return saved
   }
 
   note(record: PairRecord | undefined, highest: Epoch, diskEpoch?: Epoch): void {
     this.#diskEpoch = diskEpoch ?? this.#diskEpoch
     this.#record = record ?? this.#record
     this.#highest = epochOf(Math.max(this.#highest, highest))
-    if (this.#retryTimer === undefined) this.#write()
+    if (this.#retryTimer !== undefined || this.#isClosed || !this.#needsWrite) return
+    this.#delayTimer ??= this.#options.clock.setTimer(unawaitedDelayMs, () => this.#write())
   }
 
   /** Writes the file again if someone has deleted or replaced it. Calls must not overlap. */
@@ -167,6 +173,7 @@ export class RecordStore implements StorePort {
 
   /** Resolves when the running write has finished, or after the disk timeout. */
   async close(): Promise<void> {
+    if (this.#delayTimer) this.#write()
     this.#isClosed = true
     this.#retryTimer?.clear()
     this.#releaseWaiters()
@@ -219,6 +226,8 @@ export class RecordStore implements StorePort {
   }
 
   #write(): void {
+    this.#delayTimer?.clear()
+    this.#delayTimer = undefined
     if (this.#writing !== undefined || this.#isClosed || !this.#needsWrite) return
     this.#writing = this.#writeOnce().finally(() => {
       this.#writing = undefined

@@ -6,7 +6,8 @@
  * (whole, cut or not at all) and names each for themselves, in any combination. `choose` decides.
  */
 
-import type { Files, FileWriter } from '#lib/files/atomic-file.js'
+import type { FileWriter } from '#lib/files/atomic-file.js'
+import type { OverwritingFiles } from '#lib/files/write-ahead-file.js'
 
 /** Thrown by the step at which the process ends; nothing that it does later has an effect. */
 export class Killed extends Error {}
@@ -16,7 +17,7 @@ interface Content {
   durable: Uint8Array
 }
 
-export class ModelDisk implements Files {
+export class ModelDisk implements OverwritingFiles {
   /** Steps done so far. */
   steps = 0
   /** The step that is not done any more: `kill` ends the process there, `fail` is an error. */
@@ -82,6 +83,18 @@ export class ModelDisk implements Files {
       },
       close: async () => {},
     }
+  }
+
+  async overwrite(path: string, bytes: Uint8Array): Promise<boolean> {
+    const content = this.#names.get(path)
+    if (content === undefined) return false
+    // A record is short, so the tear comes early.
+    content.cached = Buffer.concat([bytes.subarray(0, 200), content.cached.subarray(200)])
+    await this.#step()
+    content.cached = Uint8Array.from(bytes)
+    await this.#step()
+    content.durable = content.cached
+    return true
   }
 
   async rename(from: string, to: string): Promise<void> {

@@ -74,14 +74,17 @@ t.test('removing a member, or using a reserved epoch, does not wait for the disk
 })
 
 t.test('a noted record is written in the background', async (t) => {
-  const { open, disk } = worldOf()
+  const { open, disk, clock } = worldOf()
   const store = await open()
   store.note(recordOf(8, b1), epochOf(8))
+  await settle()
+  t.equal(await disk.read(store.path), undefined, 'not during the takeover')
+  await clock.run(clock.now() + 20)
   await settle()
   cutPower(disk)
   t.strictSame((await open()).remembered.record, recordOf(8, b1))
   store.note(undefined, epochOf(900))
-  await settle()
+  await store.close()
   t.equal((await open()).remembered.highest, 1_900, 'with the epochs that come after')
 })
 

@@ -2,10 +2,10 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { mqtt } from 'hotpair/mqtt'
 import t from 'tap'
+import { witnessFiles } from '#lib/arbiter/witness/files.js'
 import { Witness } from '#lib/arbiter/witness/witness.js'
 import { type WitnessSettings, witnessSettings } from '#lib/cli/commands/witness.js'
 import { memberSettings } from '#lib/cli/member-config.js'
-import { systemFiles } from '#lib/files/atomic-file.js'
 import { systemClock } from '#lib/runtime/clock.js'
 import { freePort } from '../free-port.js'
 import { echo, nextEvent, open, optionsOf, portsOfPair, soon } from '../member/support.js'
@@ -78,7 +78,7 @@ for (const { first, second, form, unit, isWitnessOld } of [
       ]) as WitnessSettings
       const parts = {
         clock: systemClock,
-        files: systemFiles,
+        files: witnessFiles,
         folder,
         pairs,
         tell() {},

@@ -10,19 +10,27 @@
  */
 
 import { PairError, reasonOf } from '../../api/errors.js'
-import { AtomicFile, type Files, SaveError } from '../../files/atomic-file.js'
+import { SaveError } from '../../files/atomic-file.js'
 import { recordFileName } from '../../files/file-name.js'
+import { type OverwritingFiles, WriteAheadFile } from '../../files/write-ahead-file.js'
+import type { ClockPort } from '../../ports/clock.js'
 import { areSameBytes, decodeRecord } from '../../wire/record.js'
 import { decodeRecordFile, encodeRecordFile } from '../../wire/record-file.js'
 
 const noRecord = new Uint8Array(0)
+
+interface RecordPlace {
+  readonly files: OverwritingFiles
+  readonly clock: ClockPort
+  readonly folder: string
+}
 
 export class RecordKeeper {
   /** Called when a write fails, and not again until one has succeeded. */
   onUnwritable: (message: string) => void = () => {}
   #isUnwritable = false
   readonly #pair: string
-  readonly #file: AtomicFile
+  readonly #file: WriteAheadFile
   readonly #onChange: (record: Uint8Array) => void
   /** The encoded record, empty if there is none. Undefined: the file must be read first. */
   #cached: Uint8Array | undefined
@@ -31,13 +39,12 @@ export class RecordKeeper {
 
   /** `onChange` is called with each new record once it is durable. */
   constructor(
-    files: Files,
-    folder: string,
+    { files, clock, folder }: RecordPlace,
     pair: string,
     onChange: (record: Uint8Array) => void = () => {},
   ) {
     this.#pair = pair
-    this.#file = new AtomicFile(files, folder, recordFileName(pair))
+    this.#file = new WriteAheadFile(files, clock, folder, recordFileName(pair))
     this.#onChange = onChange
   }
 
@@ -65,9 +72,9 @@ export class RecordKeeper {
     })
   }
 
-  /** Resolves when all requests queued so far have finished. */
-  async idle(): Promise<void> {
-    await this.#tail
+  /** Resolves when all requests queued so far have finished, and the file is current. */
+  idle(): Promise<void> {
+    return this.#enqueue(() => this.#file.idle())
   }
 
   #enqueue<Result>(run: () => Promise<Result>): Promise<Result> {

@@ -8,7 +8,7 @@
  */
 
 import { createServer, type Server, type Socket } from 'node:net'
-import type { Files } from '../../files/atomic-file.js'
+import type { OverwritingFiles } from '../../files/write-ahead-file.js'
 import type { ClockPort } from '../../ports/clock.js'
 import { type Address, boundAddress, formatAddress, listen } from '../../util/net.js'
 import { type ArbiterRecord, decodeRecord } from '../../wire/record.js'
@@ -32,7 +32,7 @@ export interface WitnessPair {
 
 interface WitnessOptions {
   readonly clock: ClockPort
-  readonly files: Files
+  readonly files: OverwritingFiles
   /** Holds the record files. It must exist and be locked by this process. */
   readonly folder: string
   readonly pairs: readonly WitnessPair[]
@@ -74,15 +74,13 @@ export class Witness implements SessionHost {
   #isClosed = false
 
   constructor(options: WitnessOptions) {
-    const { clock, files, folder, pairs } = options
+    const { clock, pairs } = options
     this.clock = clock
     this.#emit = options.onEvent
     this.#admission = new Admission(clock)
     const keys = new PairKeys()
     for (const { name, secrets } of pairs) {
-      const keeper = new RecordKeeper(files, folder, name, (record) =>
-        this.#onRecordChange(name, record),
-      )
+      const keeper = new RecordKeeper(options, name, (record) => this.#onRecordChange(name, record))
       keeper.onUnwritable = (message) => this.#emit({ type: 'unwritable', pair: name, message })
       this.#pairs.set(name, { keeper, sessions: new Set() })
       keys.add(name, secrets)

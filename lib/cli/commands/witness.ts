@@ -7,12 +7,12 @@
 
 import { isAbsolute } from 'node:path'
 import { ConfigError, reasonOf } from '../../api/errors.js'
+import { witnessFiles } from '../../arbiter/witness/files.js'
 import { lockFolder } from '../../arbiter/witness/folder.js'
 import { Witness, type WitnessPair } from '../../arbiter/witness/witness.js'
 import { isLoopback, parseHostPort } from '../../config/addresses.js'
 import type { SettingsObject, Warn } from '../../config/check.js'
 import { checkString, invalidType, invalidValue, rejectUnknownKeys } from '../../config/check.js'
-import { systemFiles } from '../../files/atomic-file.js'
 import { systemClock } from '../../runtime/clock.js'
 import type { Address } from '../../util/net.js'
 import { commonFlags, flag, parseFlags, parseOrExit } from '../args.js'
@@ -63,7 +63,7 @@ export async function witnessCommand(args: readonly string[]): Promise<void> {
   ignoreOutputErrors()
   const witness = new Witness({
     clock: systemClock,
-    files: systemFiles,
+    files: witnessFiles,
     folder,
     pairs,
     onEvent: log,

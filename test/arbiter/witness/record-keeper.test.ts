@@ -6,6 +6,7 @@
 import t from 'tap'
 import { RecordKeeper } from '#lib/arbiter/witness/record-keeper.js'
 import { recordFileName } from '#lib/files/file-name.js'
+import { VirtualClock } from '#lib/sim/clock.js'
 import { encodeRecord } from '#lib/wire/record.js'
 import { encodeRecordFile } from '#lib/wire/record-file.js'
 import { ModelDisk } from '../../files/model-disk.js'
@@ -13,6 +14,10 @@ import { recordOf } from '../records.js'
 
 const none = new Uint8Array(0)
 const same = (one: Uint8Array, other: Uint8Array) => Buffer.from(one).equals(other)
+
+/** Its clock stands still, so background work runs only before the next save or in `idle`. */
+const keeperOn = (files: ModelDisk) =>
+  new RecordKeeper({ files, clock: new VirtualClock(), folder: '/kept' }, 'line-4')
 
 /** A sequence of yes and no that follows from a seed. */
 function chance(seed: number): () => boolean {
@@ -30,14 +35,14 @@ t.test('what was acknowledged or read outlives every crash', async (t) => {
   for (let seed = 1; seed <= seeds; seed++) {
     const choose = chance(seed)
     const disk = new ModelDisk()
-    let keeper = new RecordKeeper(disk, '/kept', 'line-4')
+    let keeper = keeperOn(disk)
     // The newest record that was acknowledged or read, and those that may have come after it.
     let confirmed: Uint8Array = none
     let maybe: Uint8Array[] = []
     for (let round = 0; round < 12; round++) {
       if (round % 3 === 0) {
         const how = choose() ? 'kill' : 'fail'
-        disk.fault = { at: disk.steps + ((seed * 7 + round) % 9), how }
+        disk.fault = { at: disk.steps + ((seed * 7 + round) % 19), how }
       }
       const next = encodeRecord(recordOf({ epoch: round + 1 }))
       const asked = choose() ? 'swap' : 'read'
@@ -62,10 +67,11 @@ t.test('what was acknowledged or read outlives every crash', async (t) => {
         if (error.code === 'ERR_HOTPAIR_ARBITER_UNREACHABLE' && isSwapping) maybe = []
         if (error.code === 'ERR_HOTPAIR_ARBITER_RECORD') t.fail(`seed ${seed}: a torn file`)
       }
+      if (choose()) await keeper.idle()
       if (disk.isDead || (choose() && choose())) {
         crashes += 1
         disk.restart(choose() ? choose : undefined)
-        keeper = new RecordKeeper(disk, '/kept', 'line-4')
+        keeper = keeperOn(disk)
       }
     }
   }
@@ -73,7 +79,7 @@ t.test('what was acknowledged or read outlives every crash', async (t) => {
 })
 
 t.test('concurrent swaps are serialized', async (t) => {
-  const keeper = new RecordKeeper(new ModelDisk(), '/kept', 'line-4')
+  const keeper = keeperOn(new ModelDisk())
   const nexts = [1, 2, 3].map((epoch) => encodeRecord(recordOf({ epoch })))
   const found = await Promise.all(nexts.map((next) => keeper.swap(none, next)))
   t.equal(found[0], undefined, 'the first is done')
@@ -81,39 +87,73 @@ t.test('concurrent swaps are serialized', async (t) => {
   t.ok(found[2] && same(found[2], nexts[0] ?? none))
 })
 
+const [first = none, second = none, third = none] = [1, 2, 3].map((epoch) =>
+  encodeRecord(recordOf({ epoch })),
+)
+const path = `/kept/${recordFileName('line-4')}`
+const fileOf = (record: Uint8Array) => encodeRecordFile('witness', 'line-4', record)
+
+async function keeperWithFirst() {
+  const disk = new ModelDisk()
+  const keeper = keeperOn(disk)
+  await keeper.swap(none, first)
+  await keeper.idle()
+  return { disk, keeper }
+}
+
+t.test(
+  'a swap waits for one write, and the record file follows in its released format',
+  async (t) => {
+    const { disk, keeper } = await keeperWithFirst()
+    await keeper.swap(first, second)
+    t.same(disk.durable(path), new Uint8Array(fileOf(first)))
+    await keeper.idle()
+    t.same(disk.durable(path), new Uint8Array(fileOf(second)))
+  },
+)
+
+t.test('a power cut before the record file follows loses nothing', async (t) => {
+  const { disk, keeper } = await keeperWithFirst()
+  await keeper.swap(first, second)
+  disk.restart(() => false)
+  t.same(await keeperOn(disk).read(), second)
+})
+
+t.test('a record file that another release has replaced takes precedence', async (t) => {
+  const { disk, keeper } = await keeperWithFirst()
+  await keeper.swap(first, second)
+  disk.put(path, fileOf(third))
+  t.same(await keeperOn(disk).read(), third)
+})
+
 t.test('a write that fails before the rename leaves the record unchanged', async (t) => {
   const disk = new ModelDisk()
-  const keeper = new RecordKeeper(disk, '/kept', 'line-4')
-  const [first, second] = [1, 2].map((epoch) => encodeRecord(recordOf({ epoch })))
-  if (!first || !second) throw new Error('no records')
-  await keeper.swap(none, first)
+  const keeper = keeperOn(disk)
+  await keeper.read()
   disk.fault = { at: disk.steps + 2, how: 'fail' }
   const failed = { code: 'ERR_HOTPAIR_ARBITER_UNREACHABLE', message: /not changed.*EIO/ }
-  await t.rejects(keeper.swap(first, second), failed)
-  t.same(await keeper.read(), first)
-  t.equal(await keeper.swap(first, second), undefined)
+  await t.rejects(keeper.swap(none, first), failed)
+  t.same(await keeper.read(), none)
+  t.equal(await keeper.swap(none, first), undefined)
 })
 
 t.test('after a write with an unknown outcome the file is read again', async (t) => {
-  for (const step of [4, 5]) {
-    const disk = new ModelDisk()
-    const keeper = new RecordKeeper(disk, '/kept', 'line-4')
-    const [first, second] = [1, 2].map((epoch) => encodeRecord(recordOf({ epoch })))
-    if (!first || !second) throw new Error('no records')
-    await keeper.swap(none, first)
+  for (const [step, left] of [
+    [2, first],
+    [3, second],
+  ] as const) {
+    const { disk, keeper } = await keeperWithFirst()
     disk.fault = { at: disk.steps + step, how: 'fail' }
     await t.rejects(keeper.swap(first, second), { code: 'ERR_HOTPAIR_ARBITER_UNKNOWN' })
-    t.same(await keeper.read(), step === 4 ? first : second, 'as the disk has it')
+    t.same(await keeper.read(), left, 'as the disk has it')
     disk.restart(() => false)
-    t.same(await new RecordKeeper(disk, '/kept', 'line-4').read(), step === 4 ? first : second)
+    t.same(await keeperOn(disk).read(), left)
   }
 })
 
 t.test('what another witness has written is not overwritten', async (t) => {
   const disk = new ModelDisk()
-  const [here, there] = [1, 2].map(() => new RecordKeeper(disk, '/kept', 'line-4'))
-  const [first, second, third] = [1, 2, 3].map((epoch) => encodeRecord(recordOf({ epoch })))
-  if (!here || !there || !first || !second || !third) throw new Error('no records')
+  const [here, there] = [keeperOn(disk), keeperOn(disk)]
   const refused = { code: 'ERR_HOTPAIR_ARBITER_UNREACHABLE', message: /somebody else has written/ }
   t.same(await there.read(), none)
   t.equal(await here.swap(none, first), undefined)
@@ -127,7 +167,6 @@ t.test('what another witness has written is not overwritten', async (t) => {
 t.test('an invalid file is reported and not overwritten', async (t) => {
   const bytes = encodeRecord(recordOf({}))
   const file = encodeRecordFile('witness', 'line-4', bytes)
-  const path = `/kept/${recordFileName('line-4')}`
   const files = new Map([
     ['torn', file.subarray(0, file.length >> 1)],
     ['of another pair', encodeRecordFile('witness', 'line-5', bytes)],
@@ -137,7 +176,7 @@ t.test('an invalid file is reported and not overwritten', async (t) => {
   for (const [name, content] of files) {
     const disk = new ModelDisk()
     disk.put(path, content)
-    const keeper = new RecordKeeper(disk, '/kept', 'line-4')
+    const keeper = keeperOn(disk)
     const refused = { code: 'ERR_HOTPAIR_ARBITER_RECORD', message: new RegExp(path) }
     await t.rejects(keeper.read(), refused, name)
     await t.rejects(keeper.swap(none, bytes), refused, name)

@@ -176,7 +176,10 @@ t.test('a client that does not read its responses is closed', async (t) => {
   // A connection whose other end takes nothing any more: a real one would first fill the kernel.
   const stuck = new Duplex({ read: () => {}, write: (chunk) => void unread.push(chunk) })
   const raw = Object.assign(stuck, { setNoDelay: () => {}, setKeepAlive: () => {} })
-  const keeper = new RecordKeeper(new ModelDisk(), '/kept', 'line-4')
+  const keeper = new RecordKeeper(
+    { files: new ModelDisk(), clock: systemClock, folder: '/kept' },
+    'line-4',
+  )
   const ended = new Promise<void>((done) => {
     const host = { clock: systemClock, keys: undefined, keeperOf: () => keeper }
     // A session uses no more of a socket than this one has.

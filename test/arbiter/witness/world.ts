@@ -7,8 +7,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Test } from 'tap'
 import { WitnessClient } from '#lib/arbiter/witness/client.js'
+import { witnessFiles } from '#lib/arbiter/witness/files.js'
 import { Witness, type WitnessEvent, type WitnessPair } from '#lib/arbiter/witness/witness.js'
-import { systemFiles } from '#lib/files/atomic-file.js'
 import { systemClock } from '#lib/runtime/clock.js'
 import { millis } from '#lib/util/branded.js'
 
@@ -36,7 +36,7 @@ export async function openWitness(
 ): Promise<TestWitness> {
   const folder = given.folder ?? folderOf(t)
   const events: WitnessEvent[] = []
-  const parts = { clock: systemClock, files: systemFiles, folder, pairs }
+  const parts = { clock: systemClock, files: witnessFiles, folder, pairs }
   const witness = new Witness({ ...parts, onEvent: (event) => events.push(event) })
   t.teardown(() => witness.close())
   await witness.open([{ host: '127.0.0.1', port: given.port ?? 0 }])
