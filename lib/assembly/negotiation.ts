@@ -13,7 +13,7 @@ import type { Unit } from '../unit/unit.js'
 import { millis, peerOf } from '../util/branded.js'
 
 /** Heartbeat intervals for which a standby lets a primary that may be alive claim first. */
-export const headStartHeartbeats = 2
+export const headStartHeartbeats = 1
 
 const noArbiter = 'none'
 

@@ -24,6 +24,8 @@ import { millis } from '../util/branded.js'
 /** Counted in checks and not in time, so that a stall of this process drops no connection. */
 const maxSilentChecks = 4
 const maxRedialMs = millis(500)
+/** While another member takes the calls, dialing would only compete with its takeover. */
+const redialBesideLinkMs = 50
 /** Above the largest `limits.resultBytes`, plus the other replies of its message. */
 const maxResponseBytes = 64 * 1_048_576
 
@@ -186,7 +188,8 @@ export class Endpoints {
     this.#choose()
     link.close()
     endpoint.failure = new PairError(code, `${endpoint.name} ${text}`)
-    const delay = endpoint.backoff.next(maxRedialMs)
+    const least = this.link === undefined ? 0 : redialBesideLinkMs
+    const delay = millis(Math.max(least, endpoint.backoff.next(maxRedialMs)))
     endpoint.redial = this.#options.clock.setTimer(delay, () => this.#dial(endpoint))
     this.#owner.onChange()
   }
