@@ -279,7 +279,7 @@ export class Host<State> {
           region,
           journal: this.journal,
           storage: storageOptionsOf(config, this.incarnation),
-          outbox: openOutbox(outboxCapacity(config.limits.outboxBytes)),
+          openOutbox: () => openOutbox(outboxCapacity(config.limits.outboxBytes)),
           snapshot: nativeSnapshot,
           clock: systemClock,
           digestSliceWork,

@@ -61,7 +61,7 @@ export interface ServerOptions<State> {
   /** Computes a state digest. Default: the canonical walk (docs/PROTOCOL.md#16). */
   readonly digestOf?: ((value: unknown) => bigint) | undefined
   readonly clock: ClockPort
-  readonly outbox: OutboxPort
+  readonly openOutbox: () => OutboxPort
   readonly snapshot: SnapshotPort
   /** The memory of a shared state; undefined for a plain state. */
   readonly region?: RegionPort | undefined

@@ -80,6 +80,8 @@ export interface StorageOptions extends StoragePlace {
   readonly segmentBytes: number
   /** Unwritten entries above this size are dropped, and a snapshot replaces them later. */
   readonly maxQueuedBytes: number
+  /** A larger state reaches a follower from the files instead of a new snapshot. Default: none does. */
+  readonly inlineStateBytes?: number | undefined
   /**
    * Writes the state as of the start of log `no` to `path`, without using the event loop. Without
    * it, the member serializes its own state.

@@ -26,7 +26,11 @@ export class Replicator<State> implements ReplicatorPort {
   /** What pairing with the follower of the current stream still waits for. */
   #awaited = { catchUp: true, followerDisk: false, isDone: false }
 
-  constructor(context: ServerContext<State>, primary: Primary<State>, storage?: TransferStorage) {
+  constructor(
+    context: ServerContext<State>,
+    primary: Primary<State>,
+    storage?: TransferStorage<State>,
+  ) {
     this.#context = context
     this.#primary = primary
     const open = (to: Incarnation, start: StreamStart) => this.#openStream(to, start)

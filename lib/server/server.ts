@@ -32,6 +32,7 @@ import type {
 } from '../api/status.js'
 import type { HistoryStart } from '../core/effect.js'
 import type { Timer } from '../ports/clock.js'
+import type { OutboxPort } from '../ports/outbox.js'
 import type { PeerHello, PeerLink } from '../ports/peer.js'
 import type { ServerEvents, ServerOptions, ServerPort } from '../ports/server.js'
 import type { StoragePlace } from '../ports/storage.js'
@@ -68,7 +69,7 @@ export interface RelayListener {
 }
 
 /** A member's `storage`, with what only the server needs of it. */
-export interface StoragePort extends Durability, TransferStorage {
+export interface StoragePort<State> extends Durability, TransferStorage<State> {
   readonly place: StoragePlace
   readonly status: StorageStatus
   readonly problems: ProblemMessages
@@ -85,6 +86,14 @@ export interface StoragePort extends Durability, TransferStorage {
   close(isClean: boolean): Promise<boolean>
 }
 
+/** A second replica of a plain state, which reports nothing. */
+export interface SpareReplica<State> {
+  readonly replica: Replica<State>
+  /** Work on it has blocked the event loop, and may have left much garbage. */
+  onBlocked(tookMs: number): void
+  close(): void
+}
+
 /** What a storage needs of its server. */
 export interface StorageOwner<State>
   extends Pick<ServerContext<State>, 'options' | 'events' | 'replica' | 'soloLog'> {
@@ -94,6 +103,7 @@ export interface StorageOwner<State>
   matched(): number
   /** Processes the frames that were in the backlog when the server closed. */
   finishBacklog(): void
+  createSpare(): SpareReplica<State>
   /** More is durable, or the disk has failed. */
   changed(): void
 }
@@ -105,7 +115,7 @@ export class Server<State> implements ServerPort {
   readonly standby: Standby<State>
   readonly switchover: Switchover<State>
   readonly takeover: Takeover<State>
-  readonly storage: StoragePort | undefined
+  readonly storage: StoragePort<State> | undefined
   readonly versions: VersionComparison
   relayListener: RelayListener | undefined
   /** Called when the peer names the arbiter that it uses. */
@@ -117,6 +127,7 @@ export class Server<State> implements ServerPort {
   readonly #replica: Replica<State>
   readonly #stateStore: StateStore<State>
   readonly #soloLog: SoloLog
+  readonly #outbox: OutboxPort
   readonly #agreed: { current: Agreement }
   readonly #primary: Primary<State>
   readonly #diskWatch: DiskWatch<State>
@@ -131,9 +142,10 @@ export class Server<State> implements ServerPort {
   constructor(
     options: ServerOptions<State>,
     events: ServerEvents,
-    createStorage?: (owner: StorageOwner<State>) => StoragePort,
+    createStorage?: (owner: StorageOwner<State>) => StoragePort<State>,
   ) {
-    const { app, outbox, loop, journal, inFlight } = options
+    const { app, loop, journal, inFlight } = options
+    const outbox = options.openOutbox()
     const limits = { ...options.limits, inFlight }
     const stateStore = createStateStore(app, options.region, {
       ...options,
@@ -149,6 +161,7 @@ export class Server<State> implements ServerPort {
     const versions = new VersionComparison(options.settings ?? {}, !app.state && !!app.migrate)
     const agreed = { current: options.configured }
     this.#agreed = agreed
+    this.#outbox = outbox
     this.#options = options
     this.#events = events
     this.#replica = replica
@@ -161,6 +174,7 @@ export class Server<State> implements ServerPort {
       backlog: () => this.standby.backlog,
       matched: () => this.standby.resultCheck.matched,
       finishBacklog: () => this.standby.finishAfterClose(),
+      createSpare: () => this.createSpare(),
       changed: () => this.#onStorageChange(),
     })
     const parts = { options, events, replica, soloLog, versions, agreed, peer: this.peer }
@@ -174,6 +188,23 @@ export class Server<State> implements ServerPort {
     this.takeover = new Takeover(context, this.#primary, this.standby)
     this.#diskWatch = new DiskWatch(context, this.#primary, () => storage?.isBlocked === true)
     this.#scheduleTimeoutCheck()
+  }
+
+  createSpare(): SpareReplica<State> {
+    const { app, loop, limits, inFlight } = this.#options
+    const outbox = this.#options.openOutbox()
+    const ignore = () => {}
+    const store = createStateStore(app, undefined, this.#options)
+    const replica = new Replica(
+      app,
+      outbox,
+      { ...limits, inFlight },
+      loop,
+      { fault: ignore, skipped: ignore },
+      store,
+    )
+    const onBlocked = (tookMs: number) => this.#replica.expectCollections(tookMs / 2)
+    return { replica, onBlocked, close: () => outbox.close() }
   }
 
   // Inputs and the data link
@@ -244,7 +275,12 @@ export class Server<State> implements ServerPort {
       case 'chunk':
       case 'log':
       case 'end-log':
+      case 'begin-files':
         this.standby.receiver.onMessage(message)
+        return true
+      case 'files':
+        if (message.step === 'save') this.standby.receiver.onMessage(message)
+        else this.sender.onMessage(message, from)
         return true
       case 'refuse-resume':
         events.resumeRefused(from)
@@ -400,7 +436,7 @@ export class Server<State> implements ServerPort {
     this.sender.cancel()
     this.standby.close()
     this.#isClosed = true
-    if (this.storage === undefined) this.#options.outbox.close()
+    if (this.storage === undefined) this.#outbox.close()
   }
 
   /**
@@ -409,7 +445,7 @@ export class Server<State> implements ServerPort {
    */
   closeStorage(isClean: boolean): Promise<boolean> {
     const { storage } = this
-    this.#storageClosed ??= storage?.close(isClean).finally(() => this.#options.outbox.close())
+    this.#storageClosed ??= storage?.close(isClean).finally(() => this.#outbox.close())
     return this.#storageClosed ?? Promise.resolve(false)
   }
 

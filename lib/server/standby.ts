@@ -62,6 +62,7 @@ export class Standby<State> implements StandbyPort {
   #isDedupCurrent = false
   #isScheduled = false
   #isClosed = false
+  #hasDiverged = false
   #unfinished: Drained | undefined
   /**
    * With storage, the backlog of an abandoned stream. Its frames are in the log and may have been
@@ -77,7 +78,7 @@ export class Standby<State> implements StandbyPort {
   /** When the first frame since the last turn arrived. The others share this clock read. */
   #arrivedAt: Instant | undefined
 
-  constructor(context: ServerContext<State>, storage?: TransferStorage) {
+  constructor(context: ServerContext<State>, storage?: TransferStorage<State>) {
     const { options, replica, peer } = context
     this.#options = options
     this.#events = context.events
@@ -99,6 +100,10 @@ export class Standby<State> implements StandbyPort {
     this.receiver = new TransferReceiver(context, storage, {
       installed: (installed) => this.#onInstalled(installed),
       failed: () => this.abandonTransfer(),
+      differed: (difference, frameNo) => {
+        this.resultCheck.difference = difference
+        this.#reportDifference(frameNo)
+      },
     })
   }
 
@@ -247,7 +252,11 @@ export class Standby<State> implements StandbyPort {
   requestTransfer(highest: Epoch): void {
     this.#endStream()
     this.abandonTransfer()
-    this.receiver.request(highest, this.resultCheck.difference !== undefined)
+    const diverged = this.#hasDiverged ? 'divergence' : undefined
+    this.receiver.request(
+      highest,
+      this.resultCheck.difference === undefined ? diverged : 'other-results',
+    )
   }
 
   abandonTransfer(): void {
@@ -274,6 +283,7 @@ export class Standby<State> implements StandbyPort {
     this.#inbound.start(epoch, frameNo, { isAcknowledged: false })
     this.#beginStream(false)
     if (!isReplayed) this.divergence.markEqual(epoch)
+    this.#hasDiverged = false
     // Answer the buffered inputs that the snapshot already includes.
     for (const { source, seq, frameNo } of sources.list()) {
       this.#deferred.add({ source, seq, frameNo, epoch, awaits })
@@ -308,6 +318,7 @@ export class Standby<State> implements StandbyPort {
     // The log still leads to a replica whose results differ, so a close can leave a snapshot.
     const isExplained = reason === 'lag' || this.resultCheck.difference !== undefined
     if (!isExplained) this.#durability.mark('altered')
+    this.#hasDiverged = !isExplained && (reason === 'state' || reason === 'divergence')
     this.#events.lostSync(reason)
   }
 
@@ -403,9 +414,13 @@ export class Standby<State> implements StandbyPort {
 
   #onDifference({ frameNo }: LoggedFrame): SyncLossReason {
     this.#durability.mark('differing')
+    this.#reportDifference(frameNo)
+    return 'divergence'
+  }
+
+  #reportDifference(frameNo: number): void {
     const error = new PairError('ERR_HOTPAIR_RESULTS_DIFFER', this.differenceText ?? '')
     this.#events.fault(error, frameNo)
-    return 'divergence'
   }
 
   /** Says why this member is out of sync and what helps, if its results have differed. */

@@ -391,7 +391,8 @@ function serverOptionsOf<App>(
     digestEvery: options.digestEvery ?? defaultDigestEvery,
     digestSliceWork: options.digestSliceWork,
     digestOf: options.wraps?.digestOf,
-    outbox: (options.openOutbox ?? openReferenceOutbox)(outboxCapacity(limits.outboxBytes)),
+    openOutbox: () =>
+      (options.openOutbox ?? openReferenceOutbox)(outboxCapacity(limits.outboxBytes)),
     snapshot,
     region: regionOf(options, own),
     journal: options.wraps?.journal?.(),

@@ -32,7 +32,8 @@ export interface SimDisk {
 }
 
 export interface SimStorage
-  extends Pick<StorageOptions, 'sync' | 'compactBytes' | 'segmentBytes' | 'maxQueuedBytes'> {
+  extends Pick<StorageOptions, 'sync' | 'compactBytes' | 'segmentBytes' | 'maxQueuedBytes'>,
+    Pick<StorageOptions, 'inlineStateBytes' | 'buildSnapshot'> {
   readonly disk: { diskOf(clock: ClockPort): StorageDisk }
 }
 

@@ -16,9 +16,7 @@ import { Replica } from '../server/replica/replica.js'
 import { createStateStore } from '../server/replica/state-store.js'
 import { loadAppModule } from '../service/app-module.js'
 import { findChangedCode } from './code-changes.js'
-import { StorageFolder } from './folder.js'
-import { captureImage, LogPlayer } from './player.js'
-import { blocksOf, writeSnapshotFile } from './snapshot-file.js'
+import { buildSnapshot } from './compaction.js'
 import type { CompactionJob } from './system.js'
 
 async function compact(job: CompactionJob): Promise<void> {
@@ -39,17 +37,8 @@ async function compact(job: CompactionJob): Promise<void> {
   const outbox = openOutbox(outboxCapacity(limits.outboxBytes))
   const events = { fault: () => {}, skipped: () => {} }
   const replica = new Replica(app, outbox, limits, loop, events, createStateStore(app, memory))
-  const player = new LogPlayer(replica, { settings: head.settings, region: memory?.buffer })
   const place = { disk: systemDisk, folder: job.folder, head, crc32c: loadBinding().crc32c }
-  const folder = new StorageFolder(place)
-  await folder.open()
-  for await (const { entries } of folder.read(no)) {
-    for (const entry of entries) player.apply(entry)
-    replica.sources.computeChecksums()
-  }
-  if (player.difference) throw new Error(`${player.difference.text} differs from the logged one`)
-  if (player.mismatch !== undefined) throw new Error(player.mismatch)
-  await writeSnapshotFile(place, path, blocksOf(place, captureImage(replica, memory?.buffer)))
+  await buildSnapshot(place, replica, { no, path, region: memory?.buffer })
 }
 
 process.on('disconnect', () => process.exit(1))

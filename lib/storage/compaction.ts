@@ -5,9 +5,11 @@
 
 import { reasonOf } from '../api/errors.js'
 import type { ClockPort } from '../ports/clock.js'
-import type { StorageOptions } from '../ports/storage.js'
-import { type StorageFolder, sizeOf } from './folder.js'
+import type { StorageOptions, StoragePlace } from '../ports/storage.js'
+import type { Replica } from '../server/replica/replica.js'
+import { StorageFolder, sizeOf } from './folder.js'
 import type { StorageLog } from './log.js'
+import { captureImage, LogPlayer } from './player.js'
 import { blocksOf, type StateImage, writeSnapshotFile } from './snapshot-file.js'
 
 /**
@@ -22,6 +24,9 @@ const maxOvergrowth = 4
 /** A replay is given up at this many times the limit. It may hang, or never catch up. */
 const maxReplayOvergrowth = 8
 
+/** How many times the usual amount of old logs is kept for a transfer that is still reading them. */
+const keptForReaders = 4
+
 const tooSlow = 'it hangs, or is slower than the log grows'
 
 export class Compaction {
@@ -31,6 +36,8 @@ export class Compaction {
   count = 0
   /** Changes whenever part of a snapshot is written. */
   writes = 0
+  /** The transfers that are reading the logs. */
+  readers = 0
   readonly #folder: StorageFolder
   readonly #log: StorageLog
   readonly #options: StorageOptions & { readonly clock: ClockPort }
@@ -94,6 +101,17 @@ export class Compaction {
     return done
   }
 
+  get canReplay(): boolean {
+    return this.#usesReplay
+  }
+
+  /** Resolves once the snapshot is about as recent as this call, without a pause. */
+  async refresh(): Promise<void> {
+    const { count } = this
+    await (this.#running?.done ?? this.run(true))
+    if (this.count === count) throw new Error(this.failure ?? 'its compaction was cancelled')
+  }
+
   /** Call when the state is replaced or the member closes. Resolves once nothing is running. */
   async cancel(): Promise<void> {
     this.#running?.abort.abort()
@@ -118,11 +136,34 @@ export class Compaction {
       if (image) await writeSnapshotFile(place, path, blocksOf(place, image), { onProgress })
       else await this.#options.buildSnapshot?.(start.no, path, signal)
     })
-    if (!signal.aborted) await this.#folder.prune(this.#limitBytes)
+    if (!signal.aborted)
+      await this.#folder.prune((this.readers > 0 ? keptForReaders : 1) * this.#limitBytes)
     this.count += 1
     this.#retryAtBytes = 0
     // A failed replay stays reported until one succeeds.
     if (!this.#hasReplayFailed) this.failure = undefined
     this.#hasReplayFailed = false
   }
+}
+
+/** Replays the files before log `no` into the empty `replica`, and writes its snapshot to `path`. */
+export async function buildSnapshot<State>(
+  place: StoragePlace,
+  replica: Replica<State>,
+  {
+    no,
+    path,
+    region,
+  }: { readonly no: number; readonly path: string; readonly region?: ArrayBuffer | undefined },
+): Promise<void> {
+  const player = new LogPlayer(replica, { settings: place.head.settings, region })
+  const folder = new StorageFolder(place)
+  await folder.open()
+  for await (const { entries } of folder.read(no)) {
+    for (const entry of entries) player.apply(entry)
+    replica.sources.computeChecksums()
+  }
+  if (player.difference) throw new Error(`${player.difference.text} differs from the logged one`)
+  if (player.mismatch !== undefined) throw new Error(player.mismatch)
+  await writeSnapshotFile(place, path, blocksOf(place, captureImage(replica, region)))
 }

@@ -6,46 +6,46 @@
  * follower's position. The follower verifies them, and skips what it has.
  */
 
-import { PairError, reasonOf } from '../api/errors.js'
-import type { ClockPort } from '../ports/clock.js'
+import { PairError } from '../api/errors.js'
 import type { Durability } from '../server/durability.js'
 import { commonFrames } from '../server/replica/epoch-history.js'
 import type { LoggedFrame } from '../server/replica/frame-log.js'
 import type { Replica } from '../server/replica/replica.js'
-import type { OutboundStream } from '../server/replication/outbound.js'
-import type { IncomingLog, Transfer, TransferMethod } from '../server/transfer/method.js'
+import type { IncomingLog, TransferMethod } from '../server/transfer/method.js'
 import type { BlockReader } from '../wire/read-journal.js'
-import { type StorageEntry, storageBlocks, storageStart } from '../wire/storage-entries.js'
+import { type StorageEntry, storageBlocks } from '../wire/storage-entries.js'
 import type { EndLogMessage, PositionMessage } from '../wire/storage-messages.js'
-import type { Segment, StorageFolder } from './folder.js'
-import type { LogOffset, StorageLog } from './log.js'
+import type { Segment } from './folder.js'
+import type { LogOffset } from './log.js'
+import { LogFeed, type LogSource, type StoredFiles } from './log-feed.js'
 import { LogPlayer } from './player.js'
 
-const messageBytes = 131_072
-/** Messages that the follower may have left to apply. */
-const windowMessages = 4
-/** With less than this left to send, new frames queue for the follower instead of being read back. */
-const lastRoundBytes = 1_048_576
-
-interface StoredFiles {
-  readonly folder: StorageFolder
-  readonly log: StorageLog
+/** The primary's log from `offset` on continues the first `frames` frames of the follower. */
+export interface LogStart {
+  readonly offset: LogOffset
+  readonly frames: number
 }
 
-/** Where to start sending, or undefined if the log cannot continue the follower's state. */
+/** Undefined if the log continues no part of the follower's last epoch. */
 export function logStartFor<State>(
-  { folder, log }: StoredFiles,
+  files: StoredFiles,
   replica: Replica<State>,
   follower: PositionMessage,
-): LogOffset | undefined {
+): LogStart | undefined {
   const { epochHistory, history, ledger } = replica
   const start = epochHistory.epochs.find(({ epoch }) => epoch === follower.epoch)
   const isSameLine = follower.history === history && follower.series === ledger.channels.series
   if (!isSameLine || start === undefined || follower.processed < start.at) return undefined
-  const common = commonFrames(epochHistory, { epochs: [start], frames: follower.logged })
-  if (common !== follower.logged || !log.hasWritten || log.failure !== undefined) return undefined
+  if (!files.log.hasWritten || files.log.failure !== undefined) return undefined
+  const frames = commonFrames(epochHistory, { epochs: [start], frames: follower.logged })
+  const offset = offsetBefore(files, follower.epoch, Math.min(frames, follower.processed))
+  return offset && { offset, frames }
+}
+
+/** The start of the last log that begins no later than the given point. */
+function offsetBefore({ folder, log }: StoredFiles, maxEpoch: number, maxFrames: number) {
   const isEarlyEnough = ({ epoch, frames }: { epoch: number; frames: number }) =>
-    epoch <= follower.epoch && frames <= follower.processed
+    epoch <= maxEpoch && frames <= maxFrames
   // The first log after a snapshot does not exist until something is written to it.
   if (folder.chain.length === 0) {
     return folder.snapshot && isEarlyEnough(log.durable)
@@ -62,109 +62,10 @@ export function logStartFor<State>(
   return undefined
 }
 
-interface LogSource extends StoredFiles {
-  /** Makes the next write name the last delivery of every channel. */
-  repeatDeliveries(): void
-}
-
-/** Sends the log in rounds, each with what was written during the one before. */
-export class LogSender implements TransferMethod {
-  readonly #source: LogSource
-  readonly #clock: ClockPort
-  #cursor: LogOffset
-  #unappliedMessages = 0
-  #onApplied: (() => void) | undefined
-  #isCancelled = false
-
-  constructor(source: LogSource, clock: ClockPort, start: LogOffset) {
-    this.#source = source
-    this.#clock = clock
-    this.#cursor = start
-  }
-
-  start(transfer: Transfer): void {
-    this.#run(transfer).catch((error: unknown) => {
-      const reason = `the primary's log cannot be read: ${reasonOf(error)}`
-      this.#clock.defer(() => this.#isCancelled || transfer.failed(reason))
-    })
-  }
-
-  onApplied(): void {
-    this.#unappliedMessages -= 1
-    this.#onApplied?.()
-  }
-
-  cancel(): void {
-    this.#isCancelled = true
-    this.#onApplied?.()
-  }
-
-  /** Calls `run` between two frames, unless the transfer is cancelled by then. */
-  #act<Result>(run: () => Result): Promise<Result> {
-    return new Promise((resolve, reject) => {
-      this.#clock.defer(() => (this.#isCancelled ? reject(new Error('cancelled')) : resolve(run())))
-    })
-  }
-
-  async #run(transfer: Transfer): Promise<void> {
-    const { log } = this.#source
-    let outbound: OutboundStream | undefined
-    let previousBytes = Number.POSITIVE_INFINITY
-    for (let isLast = false; !isLast; ) {
-      const bytes = this.#bytesLeft + log.queuedBytes
-      // If the rounds stop shrinking, the primary's throttle must let the follower catch up.
-      isLast = bytes < lastRoundBytes || bytes > 0.75 * previousBytes
-      previousBytes = bytes
-      const end = await this.#act(() => {
-        if (isLast) outbound = transfer.captured({ throttles: true })
-        // The follower may have lost deliveries that an earlier file has.
-        if (isLast) this.#source.repeatDeliveries()
-        return log.checkpoint()
-      })
-      if (end === undefined) throw new Error(log.failure ?? 'it was replaced')
-      const send = (part: Uint8Array) => {
-        transfer.send({ type: 'log', ask: transfer.requestNo, bytes: part })
-        outbound?.setLogProgress(bytes - this.#bytesLeft, bytes)
-      }
-      while (this.#cursor.no < end.no || this.#cursor.bytes < end.bytes) {
-        await this.#sendFile(end, send)
-      }
-    }
-    await this.#act(() => transfer.done())
-  }
-
-  get #bytesLeft(): number {
-    const later = this.#source.folder.segments.filter(({ no }) => no >= this.#cursor.no)
-    return later.reduce((sum, { bytes }) => sum + bytes, -this.#cursor.bytes)
-  }
-
-  /** Sends the rest of the cursor's file, up to `end`. */
-  async #sendFile(end: LogOffset, send: (bytes: Uint8Array) => void): Promise<void> {
-    const { folder } = this.#source
-    const { no } = this.#cursor
-    const segment = folder.segments.find((each) => each.no === no)
-    if (segment === undefined) throw new Error('it was compacted')
-    const limit = no === end.no ? end.bytes : segment.bytes
-    const reader = await folder.place.disk.open(segment.path)
-    try {
-      for (let at = Math.max(storageStart.length, this.#cursor.bytes); at < limit; ) {
-        const bytes = await reader.read(at, Math.min(messageBytes, limit - at))
-        if (bytes.length === 0) throw new Error(`${segment.path} is truncated`)
-        while (this.#unappliedMessages >= windowMessages && !this.#isCancelled) {
-          await new Promise<void>((resolve) => {
-            this.#onApplied = resolve
-          })
-        }
-        at += bytes.length
-        this.#cursor = { no, bytes: at }
-        this.#unappliedMessages += 1
-        await this.#act(() => send(bytes))
-      }
-    } finally {
-      await reader.close()
-    }
-    if (no < end.no) this.#cursor = { no: no + 1, bytes: 0 }
-  }
+export function logSender(source: LogSource, start: LogOffset): TransferMethod {
+  return new LogFeed(source, (feed) => {
+    feed.cursor = start
+  })
 }
 
 /** Applies the primary's log to the follower's replica, and appends it to the follower's own log. */
@@ -211,6 +112,6 @@ export class LogReceiver<State> implements IncomingLog {
   }
 }
 
-function rejected(reason: string): PairError {
+export function rejected(reason: string): PairError {
   return new PairError('ERR_HOTPAIR_LOAD', `the primary's log was rejected: ${reason}`)
 }

@@ -154,7 +154,7 @@ export class StorageLog {
   }
 
   /** Copies the frame. Ignores one that the log already has. */
-  appendFrame(frame: JournalFrame, position: number, isMixed: boolean): void {
+  appendFrame(frame: Omit<JournalFrame, 'frameNo'>, position: number, isMixed: boolean): void {
     if (position <= this.#frames) return
     this.#frames = position
     this.#frameEpoch = this.#epoch
@@ -167,6 +167,13 @@ export class StorageLog {
 
   append(entry: StorageEntry): void {
     if (!this.hasGap) writeStorageEntry(this.#entries.writer, entry)
+  }
+
+  /** Appends an entry of another log. */
+  appendAny(entry: StorageEntry): void {
+    if (entry.type === 'input') this.appendFrame(entry, entry.position, entry.isMixed)
+    else if (entry.type === 'epoch') this.beginEpoch(entry.epoch)
+    else this.append(entry)
   }
 
   beginEpoch(epoch: number): void {

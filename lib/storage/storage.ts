@@ -17,18 +17,25 @@ import { type FrameLine, findLostFrames, type HeldFrames } from '../server/repli
 import type { Replica } from '../server/replica/replica.js'
 import type { SoloLog } from '../server/replica/solo-log.js'
 import type { StorageOwner, StoragePort } from '../server/server.js'
-import type { IncomingLog, TransferMethod } from '../server/transfer/method.js'
+import type {
+  FilesRequest,
+  IncomingFiles,
+  IncomingLog,
+  TransferMethod,
+} from '../server/transfer/method.js'
 import type { ProgramMatch } from '../server/version-comparison.js'
 import { epochOf, millis } from '../util/branded.js'
 import { codeKey } from '../wire/settings.js'
 import type { LogPosition, RenumberEntry, SentMark } from '../wire/storage-entries.js'
-import type { PositionMessage } from '../wire/storage-messages.js'
+import type { BeginFilesMessage, PositionMessage } from '../wire/storage-messages.js'
 import { Compaction } from './compaction.js'
+import { FileReceiver, fileSender, type ReceivedFiles } from './file-transfer.js'
 import { Flags } from './flags.js'
 import { StorageFolder } from './folder.js'
 import type { CheckScope } from './folder-watch.js'
 import { StorageLog } from './log.js'
-import { LogReceiver, LogSender, logStartFor } from './log-transfer.js'
+import type { LogSource } from './log-feed.js'
+import { LogReceiver, logSender, logStartFor } from './log-transfer.js'
 import { type FrameEffects, ResultRecorder } from './logged-results.js'
 import { captureImage, type LogPlayer } from './player.js'
 import type { Recovery } from './recovery.js'
@@ -45,7 +52,7 @@ const maxGapTicks = 600
 /** Between two checks that the files are still there. */
 const checkEveryMs = millis(500)
 
-export class Storage<State> implements StoragePort {
+export class Storage<State> implements StoragePort<State> {
   readonly isPersistent = true
   readonly folder: StorageFolder
   readonly log: StorageLog
@@ -214,11 +221,44 @@ export class Storage<State> implements StoragePort {
 
   sendLog(follower: PositionMessage): TransferMethod | undefined {
     const start = logStartFor(this, this.#replica, follower)
-    const repeatDeliveries = () => {
-      this.#loggedSent = []
-    }
+    return start?.frames === follower.logged ? logSender(this.#source, start.offset) : undefined
+  }
+
+  sendFiles({ position, match, stateBytes }: FilesRequest): TransferMethod | undefined {
     const { folder, log } = this
-    return start && new LogSender({ folder, log, repeatDeliveries }, this.#server.clock, start)
+    const { inlineStateBytes = Number.POSITIVE_INFINITY, head } = this.#options
+    const isLarge = (Number.isFinite(stateBytes) ? stateBytes : folder.bytes) > inlineStateBytes
+    const isWhole = log.hasWritten && log.failure === undefined && this.#isInStep
+    // Only a service logs the results that other code must match.
+    const isComparable =
+      match === 'compared' && codeKey in head.settings && this.#compaction.canReplay
+    if (!isLarge || !isWhole || (match !== 'equal' && !isComparable)) return undefined
+    return fileSender(this.#source, {
+      epochs: () => this.#replica.epochHistory.epochs,
+      cut: position && logStartFor(this, this.#replica, position),
+      // Other code repeats as few frames as possible, because each is one that it may answer differently.
+      refresh: isComparable ? () => this.#compaction.refresh() : undefined,
+    })
+  }
+
+  get #source(): LogSource {
+    return {
+      ...{ folder: this.folder, log: this.log, clock: this.#server.clock },
+      repeatDeliveries: () => {
+        this.#loggedSent = []
+      },
+      setReading: (isReading) => {
+        this.#compaction.readers += isReading ? 1 : -1
+      },
+    }
+  }
+
+  receiveFiles(begin: BeginFilesMessage, match: ProgramMatch): IncomingFiles<State> {
+    const { clock, limits } = this.#server
+    const store = (files: ReceivedFiles, hasOrphans: boolean) =>
+      this.onInstalled(files, match, hasOrphans)
+    const parts = { place: this.#options, clock, match, maxStateBytes: limits.stateBytes, store }
+    return new FileReceiver({ ...parts, spare: this.#owner.createSpare() }, begin)
   }
 
   /** The primary has every frame of this member. */
@@ -235,12 +275,16 @@ export class Storage<State> implements StoragePort {
     this.#rebase()
   }
 
-  onInstalled(snapshot: Uint8Array | undefined, match: ProgramMatch, hasOrphans: boolean): void {
+  onInstalled(
+    received: Uint8Array | ReceivedFiles | undefined,
+    match: ProgramMatch,
+    hasOrphans: boolean,
+  ): void {
     this.#startup.cancel()
     this.#flags.beginEpoch(false, match)
     this.#isMixed = match !== 'equal'
     if (hasOrphans) this.log.keepFiles(true)
-    this.#rebase(snapshot)
+    this.#rebase(received)
     this.#activate()
   }
 
@@ -342,7 +386,7 @@ export class Storage<State> implements StoragePort {
     return !this.#isAltered && this.log.frames === this.#replica.frames
   }
 
-  #rebase(snapshot?: Uint8Array): void {
+  #rebase(received?: Uint8Array | ReceivedFiles): void {
     const { epoch, frameEpoch, frames } = this.#replica
     void this.#compaction.cancel()
     this.#isAltered = false
@@ -350,7 +394,13 @@ export class Storage<State> implements StoragePort {
     this.#unloggedResults = []
     this.#results.clear()
     this.#forgetDeliveries()
-    const image = () => captureImage(this.#replica, this.#server.region?.buffer, snapshot)
+    if (received && 'rest' in received) {
+      this.#snapshotFrames = received.end.frames
+      this.log.rebase(received.image, received.end)
+      for (const entry of received.rest) this.log.appendAny(entry)
+      return
+    }
+    const image = () => captureImage(this.#replica, this.#server.region?.buffer, received)
     this.#tryRebase(image, { epoch, frameEpoch, frames })
   }
 

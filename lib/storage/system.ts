@@ -17,6 +17,9 @@ const MiB = 1_048_576
 /** A returning peer is sent up to this much that it has already. */
 const maxSegmentBytes = 8 * MiB
 
+/** Serializing this much pauses the primary for a few milliseconds. */
+const inlineStateBytes = MiB / 4
+
 /** What the compaction process is told (`storage/compaction-process.ts`). */
 export interface CompactionJob extends Pick<StoragePlace, 'folder' | 'head'> {
   readonly code: CodeOrigin
@@ -53,6 +56,7 @@ export function storageOptionsOf<State>(
     segmentBytes: Math.min(maxSegmentBytes, compactBytes / 4),
     // Above what a paired primary may send without an acknowledgement.
     maxQueuedBytes: Math.max(64 * MiB, limits.unacknowledgedBytes) + 2 * limits.inputBytes,
+    inlineStateBytes,
     buildSnapshot:
       code &&
       ((no, path, signal) => compact({ folder, head, code, limits, trap, no, path }, signal)),

@@ -16,7 +16,7 @@ import { type StorageMessage, writeStorageMessage } from './storage-messages.js'
 import { isUpgradeMessage, type UpgradeMessage, writeUpgradeMessage } from './upgrade-messages.js'
 
 /**
- * Type bytes, from `firstLinkType` on; `storage-messages.ts` has 36 to 40, and `upgrade-messages.ts`
+ * Type bytes, from `firstLinkType` on; `storage-messages.ts` has 36 to 40, 46 and 47, and `upgrade-messages.ts`
  * 41 to 45. Append only: a number never changes its meaning.
  */
 export const messageType = {

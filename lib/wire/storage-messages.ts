@@ -1,11 +1,28 @@
-/** The data link's messages about `storage` (docs/PROTOCOL.md#26). All need protocol version 2. */
+/** The data link's messages about `storage` (docs/PROTOCOL.md#26). All need protocol version 2, and those about files version 3. */
 
 import { type Epoch, epochOf, type HistoryId } from '../util/branded.js'
 import type { BodyReader } from './body.js'
 import { historyToBytes, readHistory } from './fields.js'
-import type { PacketWriter } from './packet.js'
+import { maxU48, type PacketWriter } from './packet.js'
 
-const messageType = { durable: 36, position: 37, log: 38, 'log-read': 39, 'end-log': 40 } as const
+const messageType = {
+  durable: 36,
+  position: 37,
+  log: 38,
+  'log-read': 39,
+  'end-log': 40,
+  'begin-files': 46,
+  files: 47,
+} as const
+
+/**
+ * - `offer` precedes `ask-load`: the follower can build a state from the primary's files.
+ * - `needs-base` answers `begin-files` in place of `log-read`: the follower needs the snapshot.
+ * - `save` tells the follower to serialize that state now. It answers with `log-read`.
+ */
+const fileSteps = ['offer', 'needs-base', 'save'] as const
+/** Indexed by the byte on the wire, as are `fileSteps`. */
+const causes = [undefined, 'failover', 'override'] as const
 
 /** Precedes `ask-load`: the follower has a state that the primary's log may continue. */
 export interface PositionMessage {
@@ -30,6 +47,20 @@ export interface EndLogMessage {
   readonly stamp: number
 }
 
+/** The `log` messages of this transfer build a new state. */
+export interface BeginFilesMessage {
+  readonly type: 'begin-files'
+  readonly ask: number
+  /** If the follower's own files lead to this many frames, the log alone is enough. */
+  readonly cut: number | undefined
+  /** The primary's epoch history, whose causes no log has. */
+  readonly epochs: readonly {
+    readonly epoch: number
+    readonly at: number
+    readonly cause?: NonNullable<(typeof causes)[number]>
+  }[]
+}
+
 export type StorageMessage =
   /**
    * From a primary with `sync: 'always'`: its disk has the frames up to `frameNo`. From a follower,
@@ -42,6 +73,8 @@ export type StorageMessage =
   /** The follower has applied one `log` message. */
   | { readonly type: 'log-read'; readonly ask: number }
   | EndLogMessage
+  | BeginFilesMessage
+  | { readonly type: 'files'; readonly ask: number; readonly step: (typeof fileSteps)[number] }
 
 export function writeStorageMessage(writer: PacketWriter, message: StorageMessage): void {
   writer.begin(messageType[message.type])
@@ -53,6 +86,12 @@ export function writeStorageMessage(writer: PacketWriter, message: StorageMessag
   }
   if (message.type === 'log') writer.raw(message.bytes)
   if (message.type === 'end-log') writer.u48(message.epoch).u48(message.frameNo).u48(message.stamp)
+  if (message.type === 'files') writer.u8(fileSteps.indexOf(message.step))
+  if (message.type === 'begin-files') {
+    writer.u48(message.cut ?? maxU48).u8(message.epochs.length)
+    for (const { epoch, at, cause } of message.epochs)
+      writer.u48(epoch).u48(at).u8(causes.indexOf(cause))
+  }
   writer.end()
 }
 
@@ -71,9 +110,24 @@ export function readStorageMessage(type: number, reader: BodyReader): StorageMes
       const epoch = epochOf(reader.u48())
       return { type: 'end-log', ask: first, epoch, frameNo: reader.u48(), stamp: reader.u48() }
     }
+    case messageType['begin-files']:
+      return readBeginFiles(first, reader)
+    case messageType.files: {
+      const step = fileSteps[reader.u8()]
+      return step && { type: 'files', ask: first, step }
+    }
     default:
       return undefined
   }
+}
+
+function readBeginFiles(ask: number, reader: BodyReader): BeginFilesMessage {
+  const cut = reader.u48()
+  const epochs = reader.list(reader.u8(), () => {
+    const [start, cause] = [{ epoch: reader.u48(), at: reader.u48() }, causes[reader.u8()]]
+    return cause ? { ...start, cause } : start
+  })
+  return { type: 'begin-files', ask, cut: cut === maxU48 ? undefined : cut, epochs }
 }
 
 function readPosition(ask: number, reader: BodyReader): PositionMessage | undefined {

@@ -333,26 +333,30 @@ export class Replica<State> {
   /** Serializes the replica as of the last frame. */
   snapshot(epoch: Epoch, listUnsent: ListUnsent, maxVersion?: SnapshotVersion): Uint8Array {
     return this.runBlocking(() => {
-      const meta = {
-        history: this.history,
-        epoch,
-        frameNo: this.#frameNo,
-        formerFrames: this.#formerFrames,
-        skipped: this.#skipped,
-        pending: this.#pendingOutputs(listUnsent),
-        reigns: this.#epochs,
-        stamp: this.clock.last,
-        sources: this.sources.list(),
-        archivedSources: this.sources.archive.rows(),
-        channels: this.ledger.channels.list(),
-        series: this.ledger.channels.series,
-        timers: this.timers.list(),
-        limits: this.#limits,
-        ...(this.#origin && this.#origin !== this.history && { origin: this.#origin }),
-        ...(this.#formerOutputs.size > 0 && { formerOutputs: [...this.#formerOutputs] }),
-      }
+      const meta = this.#meta(epoch, listUnsent)
       return this.#stateStore.snapshot(meta, this.current?.state, maxVersion)
     })
+  }
+
+  #meta(epoch: Epoch, listUnsent: ListUnsent): Omit<SnapshotMeta, 'digest'> {
+    return {
+      history: this.history,
+      epoch,
+      frameNo: this.#frameNo,
+      formerFrames: this.#formerFrames,
+      skipped: this.#skipped,
+      pending: this.#pendingOutputs(listUnsent),
+      reigns: this.#epochs,
+      stamp: this.clock.last,
+      sources: this.sources.list(),
+      archivedSources: this.sources.archive.rows(),
+      channels: this.ledger.channels.list(),
+      series: this.ledger.channels.series,
+      timers: this.timers.list(),
+      limits: this.#limits,
+      ...(this.#origin && this.#origin !== this.history && { origin: this.#origin }),
+      ...(this.#formerOutputs.size > 0 && { formerOutputs: [...this.#formerOutputs] }),
+    }
   }
 
   /**
@@ -370,17 +374,39 @@ export class Replica<State> {
       if (meta.history !== expected.history || meta.frameNo !== expected.frameNo) {
         throw snapshotRejected('its history or frame is not the announced one')
       }
-      this.#checkOrigin(meta)
-      const { history, reigns: epochs } = meta
-      this.checkSuccessor?.({ history, epochs, frames: meta.formerFrames + meta.frameNo })
+      this.#checkReplacement(meta)
     }
     const store = this.#stateStore
     const restored = this.runBlocking(() => store.restore(snapshot, check, pages, from))
+    this.#install(restored, from?.version === undefined ? snapshot : undefined, now)
+  }
+
+  /** Takes the contents of `other`, which must not be used afterwards. Throws as `restore` does. */
+  adopt(other: Replica<State>, now: Instant): void {
+    const { current } = other
+    if (current === undefined) throw snapshotRejected('it has no state')
+    const live = other.#meta(other.epoch, (channel) => other.ledger.pending(channel))
+    const meta = { ...live, pending: [...live.pending], digest: undefined }
+    this.#checkReplacement(meta)
+    this.runBlocking(() => this.#install({ meta, state: current.state }, undefined, now))
+  }
+
+  /** Takes the causes of its epochs from the primary's history, because a log has none. */
+  learnCauses(known: readonly EpochStart[]): void {
+    const find = ({ epoch, at }: EpochStart) =>
+      known.find((each) => each.epoch === epoch && each.at === at)
+    this.#epochs = this.#epochs.map((start) => find(start) ?? start)
+  }
+
+  #install(
+    restored: RestoredSnapshot<State>,
+    snapshot: Uint8Array | undefined,
+    now: Instant,
+  ): void {
     this.#application.begin(restored.meta.history, restored.state)
     this.digests.cancelPass()
     const journal = this.#journal
-    const unmigrated = from?.version === undefined ? snapshot : undefined
-    if (journal) this.runBlocking(() => this.#beginRestoredSegment(journal, restored, unmigrated))
+    if (journal) this.runBlocking(() => this.#beginRestoredSegment(journal, restored, snapshot))
     this.#restoreMeta(restored.meta, now)
   }
 
@@ -389,8 +415,8 @@ export class Replica<State> {
    * state is followed by garbage collections that can each exceed `hangAfterMs`.
    */
   expectCollections(tookMs: number): void {
-    this.endExpectedCollections()
     if (tookMs < minCollectedMs) return
+    this.endExpectedCollections()
     this.#endCollections = this.#loop.announceBlock(Math.min(maxBlockMs, 2 * tookMs))
   }
 
@@ -408,6 +434,12 @@ export class Replica<State> {
     } finally {
       end()
     }
+  }
+
+  #checkReplacement(meta: SnapshotMeta): void {
+    this.#checkOrigin(meta)
+    const { history, reigns: epochs } = meta
+    this.checkSuccessor?.({ history, epochs, frames: meta.formerFrames + meta.frameNo })
   }
 
   #checkOrigin(meta: SnapshotMeta): void {

@@ -1,15 +1,20 @@
 /**
- * The interface between a state transfer and its three methods (docs/PROTOCOL.md#4): a snapshot
- * (`snapshot.ts`), the pages of a shared state (`pages.ts`), and the primary's log
- * (`lib/storage/log-transfer.ts`). Types only.
+ * The interface between a state transfer and its methods (docs/PROTOCOL.md#4): a snapshot
+ * (`snapshot.ts`), the pages of a shared state (`pages.ts`), the primary's log
+ * (`lib/storage/log-transfer.ts`), and its snapshot file with that log (`file-transfer.ts` there).
  */
 
 import type { PairError } from '../../api/errors.js'
 import type { RegionProgress } from '../../api/status.js'
 import type { PeerLink } from '../../ports/peer.js'
 import type { Message } from '../../wire/message.js'
-import type { EndLogMessage, PositionMessage } from '../../wire/storage-messages.js'
+import type {
+  BeginFilesMessage,
+  EndLogMessage,
+  PositionMessage,
+} from '../../wire/storage-messages.js'
 import type { HeldFrames } from '../replica/lost-frames.js'
+import type { Replica } from '../replica/replica.js'
 import type { OutboundStream } from '../replication/outbound.js'
 import type { ProgramMatch } from '../version-comparison.js'
 
@@ -33,7 +38,7 @@ export interface TransferMethod {
   readonly progress?: RegionProgress | undefined
   start(transfer: Transfer): void
   /** The follower has applied one of the messages sent. */
-  onApplied?(): void
+  onApplied?(needsBase?: boolean): void
   /** Nothing is reported afterwards. */
   cancel(): void
 }
@@ -46,8 +51,41 @@ export interface IncomingLog {
   end(message: EndLogMessage): void
 }
 
+/** Builds a second replica from the primary's files. An exception leaves the member's own intact. */
+export interface IncomingFiles<State> {
+  /** Resolves with whether the follower's own files have replaced the primary's snapshot. */
+  readOwnFiles(): Promise<boolean>
+  /** Copies `bytes`. Throws `ResultsDiffer` if other code gives other results. */
+  push(bytes: Uint8Array): void
+  /** Serializes the second replica, for `store`. */
+  save(): void
+  /** Returns it, or throws unless it is where the primary's stream begins. */
+  end(message: EndLogMessage): Replica<State>
+  /** The member has adopted it. */
+  store(hasOrphans: boolean): void
+  close(): void
+}
+
+/** The message names the result. */
+export class ResultsDiffer extends Error {
+  readonly frameNo: number
+
+  constructor(message: string, frameNo: number) {
+    super(message)
+    this.frameNo = frameNo
+  }
+}
+
+export interface FilesRequest {
+  /** What the follower has stored, if it has said so. */
+  readonly position: PositionMessage | undefined
+  readonly match: ProgramMatch
+  /** An estimate. Infinite if there is none. */
+  readonly stateBytes: number
+}
+
 /** What a transfer needs of a member's `storage`. */
-export interface TransferStorage {
+export interface TransferStorage<State> {
   /** What a transfer would replace. Undefined if that is nothing, or the end of the files is unknown. */
   readonly held: HeldFrames | undefined
   /** The frames in the log, if a primary's log may continue them. */
@@ -57,6 +95,9 @@ export interface TransferStorage {
   /** Undefined if the log cannot continue the follower's state. */
   sendLog(follower: PositionMessage): TransferMethod | undefined
   receiveLog(): IncomingLog
+  /** Undefined if the files cannot serve, or the state is so small that a snapshot is cheaper. */
+  sendFiles(request: FilesRequest): TransferMethod | undefined
+  receiveFiles(begin: BeginFilesMessage, match: ProgramMatch): IncomingFiles<State>
   /** Writes a snapshot now, because the log cannot record a change of the replica's limits. */
   replaceLog(): void
   /** A transfer has replaced the replica. `snapshot` is given if it can be stored as it is. */

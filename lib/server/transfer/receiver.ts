@@ -1,6 +1,6 @@
 /**
  * The follower's side of a state transfer, which starts a replication stream (docs/PROTOCOL.md#4).
- * The snapshot, and the pages of a shared state, are assembled beside the current state. The
+ * A snapshot, the primary's files and the pages of a shared state are assembled beside the current state. The
  * replica is not touched until they are complete, so a cancelled transfer leaves it intact.
  *
  * Only the answer to the latest request is taken: an unrequested snapshot could overwrite a primary's
@@ -14,7 +14,12 @@ import { type Epoch, elapsed, type HistoryId } from '../../util/branded.js'
 import type { BeginLoadMessage, Message } from '../../wire/message.js'
 import type { ServerContext } from '../context.js'
 import { replaceState } from '../replica/solo-log.js'
-import type { IncomingLog, TransferStorage } from './method.js'
+import {
+  type IncomingFiles,
+  type IncomingLog,
+  ResultsDiffer,
+  type TransferStorage,
+} from './method.js'
 import { PageReceiver } from './pages.js'
 
 const lastingCodes: readonly string[] = [
@@ -25,7 +30,7 @@ const lastingCodes: readonly string[] = [
 
 type TransferMessage = Extract<
   Message,
-  { type: 'begin-pages' | 'begin-load' | 'chunk' | 'log' | 'end-log' }
+  { type: 'begin-pages' | 'begin-load' | 'chunk' | 'log' | 'end-log' | 'begin-files' | 'files' }
 >
 
 /** Where a completed transfer has left the replica. */
@@ -41,13 +46,15 @@ interface ReceiverOwner {
   installed(installed: Installed): void
   /** Called before the failure is reported to the core. */
   failed(): void
+  /** A frame in the primary's files has given other results here. */
+  differed(difference: string, frameNo: number): void
 }
 
 export class TransferReceiver<State> {
   /** Why the last transfer over this link failed, until one succeeds. */
   failure: string | undefined
   readonly #context: ServerContext<State>
-  readonly #storage: TransferStorage | undefined
+  readonly #storage: TransferStorage<State> | undefined
   readonly #owner: ReceiverOwner
   /** Undefined unless the state is a shared one. */
   readonly #pages: PageReceiver | undefined
@@ -56,12 +63,13 @@ export class TransferReceiver<State> {
   #current:
     | { readonly type: 'awaited' }
     | { readonly type: 'log'; readonly log: IncomingLog }
+    | { readonly type: 'files'; readonly files: IncomingFiles<State> }
     | { readonly type: 'snapshot'; readonly reader: ChunkReader; readonly header: Installed }
     | undefined
 
   constructor(
     context: ServerContext<State>,
-    storage: TransferStorage | undefined,
+    storage: TransferStorage<State> | undefined,
     owner: ReceiverOwner,
   ) {
     const { region } = context.options
@@ -81,33 +89,40 @@ export class TransferReceiver<State> {
     return this.#pages?.progress
   }
 
-  /** `highest` is the highest epoch that this member may have used. */
-  request(highest: Epoch, haveResultsDiffered: boolean): void {
+  /**
+   * `highest` is the highest epoch that this member may have used. After a divergence, a replay of
+   * the primary's files would not give its state either.
+   */
+  request(highest: Epoch, after: 'other-results' | 'divergence' | undefined): void {
     const { peer, replica, agreed, versions } = this.#context
     this.cancel()
     this.#current = { type: 'awaited' }
     this.#requestNo += 1
     const ask = this.#requestNo
     const logged = this.#storage?.continuableFrames
-    if (haveResultsDiffered) peer.send({ type: 'differs', ask })
+    if (after === 'other-results') peer.send({ type: 'differs', ask })
     else if (logged !== undefined && replica.hasLimits(agreed.current) && versions.hasPeerStorage) {
       const { history, epoch, frames: processed, ledger } = replica
       const { series } = ledger.channels
       peer.send({ type: 'position', ask, history, series, epoch, processed, logged })
     }
+    const takesFiles = after === undefined && this.#storage && versions.peerProtocol >= 3
+    if (takesFiles) peer.send({ type: 'files', ask, step: 'offer' })
     peer.send({ type: 'ask-load', ask, highest })
   }
 
   cancel(): void {
     this.#pages?.cancel()
     if (this.#current?.type === 'snapshot') this.#current.reader.close()
+    if (this.#current?.type === 'files') this.#current.files.close()
     this.#current = undefined
   }
 
-  /** The side connection for pages ends with the link. */
+  /** The side connection for pages ends with the link, and a second replica would only hold memory. */
   onLinkDown(): void {
     this.failure = undefined
     this.#pages?.cancel()
+    if (this.#current?.type === 'files') this.cancel()
   }
 
   onMessage(message: TransferMessage): void {
@@ -116,6 +131,7 @@ export class TransferReceiver<State> {
     try {
       installed = this.#take(message)
     } catch (cause) {
+      if (cause instanceof ResultsDiffer) return this.#onDifference(cause)
       const error = asPairError(cause, 'ERR_HOTPAIR_LOAD')
       this.#pages?.countFailure()
       // Protocol version 1 has no way to stop the primary's transfer.
@@ -145,6 +161,9 @@ export class TransferReceiver<State> {
       throw new PairError('ERR_HOTPAIR_LOAD', `snapshot rejected: invalid chunk (${status})`)
     }
     if (message.type === 'chunk' || message.ask !== this.#requestNo) return undefined
+    if (current.type === 'files') return this.#takeFiles(message, current.files)
+    if (message.type === 'begin-files') return this.#beginFiles(message)
+    if (message.type === 'files') return undefined
     if (message.type === 'begin-load') return this.#beginSnapshot(message)
     if (message.type !== 'begin-pages') return this.#takeLog(message)
     if (link) this.#pages?.begin(message.ask, link)
@@ -182,7 +201,7 @@ export class TransferReceiver<State> {
   }
 
   #takeLog(message: Extract<Message, { type: 'log' | 'end-log' }>): Installed | undefined {
-    const { replica, durability, peer, options } = this.#context
+    const { durability, peer } = this.#context
     try {
       const log = this.#current?.type === 'log' ? this.#current.log : this.#storage?.receiveLog()
       if (log === undefined) return undefined
@@ -194,9 +213,48 @@ export class TransferReceiver<State> {
       throw error
     }
     if (message.type === 'log') return void peer.send({ type: 'log-read', ask: message.ask })
-    const { epoch, frameNo, stamp } = message
+    return this.#afterLog(message)
+  }
+
+  #beginFiles(message: Extract<Message, { type: 'begin-files' }>): undefined {
+    const { peer, versions, options } = this.#context
+    const files = this.#storage?.receiveFiles(message, versions.match)
+    if (files === undefined) return
+    const [current, { ask }] = [{ type: 'files', files } as const, message]
+    this.#current = current
+    const answer = (hasBase: boolean) => {
+      if (this.#current !== current) return
+      peer.send(hasBase ? { type: 'log-read', ask } : { type: 'files', ask, step: 'needs-base' })
+    }
+    void files.readOwnFiles().then((hasBase) => options.clock.defer(() => answer(hasBase)))
+  }
+
+  #takeFiles(message: TransferMessage, files: IncomingFiles<State>): Installed | undefined {
+    const { replica, soloLog, peer, events, options } = this.#context
+    if (message.type === 'log') files.push(message.bytes)
+    else if (message.type === 'files') files.save()
+    if (message.type !== 'end-log')
+      return void peer.send({ type: 'log-read', ask: this.#requestNo })
+    const built = files.end(message)
+    const adopt = () => replica.adopt(built, options.clock.now())
+    const orphans = replaceState(replica, soloLog, adopt, this.#storage?.held)
+    files.store(orphans !== undefined)
+    if (orphans) events.orphaned(orphans)
+    return this.#afterLog(message)
+  }
+
+  #afterLog({ epoch, frameNo, stamp }: Extract<Message, { type: 'end-log' }>): Installed {
+    const { replica, options } = this.#context
     replica.clock.observe(stamp, options.clock.now())
     return { epoch, frameNo, history: replica.history, isReplayed: true }
+  }
+
+  /** The transfer has not failed: the next request waits for a switchover. */
+  #onDifference({ message, frameNo }: ResultsDiffer): void {
+    this.cancel()
+    this.#owner.failed()
+    this.#owner.differed(message, frameNo)
+    this.#context.events.transferFailed()
   }
 
   #fail(error: PairError): void {

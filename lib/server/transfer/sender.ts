@@ -33,7 +33,7 @@ export class TransferSender<State> implements SenderPort {
   failure: string | undefined
   failureCount = 0
   readonly #context: ServerContext<State>
-  readonly #storage: TransferStorage | undefined
+  readonly #storage: TransferStorage<State> | undefined
   readonly #primary: Primary<State>
   readonly #openStream: OpenStream
   #snapshots: Snapshots
@@ -42,10 +42,14 @@ export class TransferSender<State> implements SenderPort {
   #requestNo: number | undefined
   /** What preceded a request: the follower's stored frames, or that its results have differed. */
   #preface: PositionMessage | Extract<Message, { type: 'differs' }> | undefined
+  /** The last request for which the follower has offered to take files. */
+  #filesRequestNo: number | undefined
+  /** The last transfer used them. If it has failed, only a snapshot is left. */
+  #hasSentFiles = false
 
   constructor(
     context: ServerContext<State>,
-    storage: TransferStorage | undefined,
+    storage: TransferStorage<State> | undefined,
     stream: { readonly primary: Primary<State>; readonly open: OpenStream },
   ) {
     this.#context = context
@@ -73,6 +77,7 @@ export class TransferSender<State> implements SenderPort {
   onLinkDown(): void {
     this.#requestNo = undefined
     this.#preface = undefined
+    this.#filesRequestNo = undefined
     this.cancel()
     this.forgetFailures()
   }
@@ -81,9 +86,11 @@ export class TransferSender<State> implements SenderPort {
   onMessage(message: Message, from: Incarnation): true | undefined {
     const current = this.#current
     if (message.type === 'position' || message.type === 'differs') this.#preface = message
-    else if (message.type === 'log-read') {
+    else if (message.type === 'files' && message.step === 'offer')
+      this.#filesRequestNo = message.ask
+    else if (message.type === 'log-read' || message.type === 'files') {
       if (current?.type === 'running' && current.requestNo === message.ask)
-        current.method.onApplied?.()
+        current.method.onApplied?.(message.type === 'files')
     } else if (message.type === 'ask-load') {
       this.#requestNo = message.ask
       this.#context.events.transferRequested(from, message.highest)
@@ -107,7 +114,7 @@ export class TransferSender<State> implements SenderPort {
     if (versions.migrationError) return this.#fail(requestNo, versions.migrationError)
     if (options.sharesArbiter?.() === false) return this.#refuse(requestNo, postponedReason)
     if (primary.applyLimits()) this.#storage?.replaceLog()
-    const method = this.#chooseMethod(preface?.type === 'position' ? preface : undefined)
+    const method = this.#chooseMethod(requestNo, preface?.type === 'position' ? preface : undefined)
     if (method === undefined) return this.#refuse(requestNo, postponedReason)
     this.#current = { type: 'running', requestNo, method }
     method.start(this.#transferFor({ requestNo, link }))
@@ -126,16 +133,34 @@ export class TransferSender<State> implements SenderPort {
   }
 
   /** Returns undefined if the follower must ask again later. */
-  #chooseMethod(position: PositionMessage | undefined): TransferMethod | undefined {
+  #chooseMethod(
+    requestNo: number,
+    position: PositionMessage | undefined,
+  ): TransferMethod | undefined {
     const { replica, versions, options } = this.#context
     const { region, clock } = options
     const snapshots = this.#snapshots
     if (this.#storage?.isResuming) return undefined
     const mayUseLog = position && this.failureCount === 0 && !versions.differences
     const log = mayUseLog ? this.#storage?.sendLog(position) : undefined
-    if (log) return log
+    const files = log ? undefined : this.#files(requestNo, mayUseLog ? position : undefined)
+    this.#hasSentFiles = files !== undefined
+    if (log ?? files) return log ?? files
     if (region) return new PageSender({ region, replica, snapshots, throttle: this.#throttle })
     return snapshots.isBackingOff ? undefined : new SnapshotSender(snapshots, clock)
+  }
+
+  #files(requestNo: number, position: PositionMessage | undefined): TransferMethod | undefined {
+    const { versions, options } = this.#context
+    const { isHeld, digests } = this.#primary
+    // While the input is held, a pause costs nothing more.
+    if (this.#filesRequestNo !== requestNo || options.region || isHeld) return undefined
+    if (this.#hasSentFiles && this.failureCount > 0) return undefined
+    return this.#storage?.sendFiles({
+      position,
+      match: versions.match,
+      stateBytes: digests.stateBytes,
+    })
   }
 
   /** An observer never slows the primary. */
@@ -170,7 +195,8 @@ export class TransferSender<State> implements SenderPort {
     const { clock } = options
     if (snapshot === undefined) {
       outbound.beginAfterLog(link, replica.clock.stamp(clock.now(), clock.wall()))
-      return this.#primary.digests.verifyTransfer(outbound)
+      if (!outbound.isCompared) this.#primary.digests.verifyTransfer(outbound)
+      return
     }
     this.#throttle?.beginSnapshot(outbound, this.#snapshots.lastMs)
     try {

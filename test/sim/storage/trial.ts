@@ -42,6 +42,8 @@ function settingsOf(seed: number, deploys: boolean): Partial<Settings> {
     compactBytes: dice.oneOf(8_192, 32_768, 1_048_576),
     maxQueuedBytes: dice.oneOf(16_384, 1_048_576),
     paceMs: dice.oneOf(10, 30, 60),
+    sendsFiles: dice.oneOf(false, true, true),
+    compactsByReplay: dice.oneOf(false, true, true),
   }
 }
 

@@ -16,6 +16,7 @@ import type { SimMember, SimOptions, SimWraps } from '#lib/sim/member.js'
 import type { SimOverrides } from '#lib/sim/options.js'
 import { SimPair } from '#lib/sim/pair.js'
 import { referenceSnapshot } from '#lib/sim/snapshot.js'
+import { buildSnapshot } from '#lib/storage/compaction.js'
 import { ClientNetwork } from '#lib/testing/client-network.js'
 import { type MemberId, millis } from '#lib/util/branded.js'
 import { SimArbiter } from '../arbiter.js'
@@ -45,6 +46,10 @@ export interface Settings {
   readonly onLoss: 'wait' | 'go'
   /** The service has `migrate`, and an operator deploys. */
   readonly deploys: boolean
+  /** Even this small state reaches a follower from the primary's files. */
+  readonly sendsFiles: boolean
+  /** As with `storage.module`. */
+  readonly compactsByReplay: boolean
 }
 
 const calm: Settings = {
@@ -62,6 +67,8 @@ const calm: Settings = {
   onSuspect: 'retry',
   onLoss: 'wait',
   deploys: false,
+  sendsFiles: false,
+  compactsByReplay: false,
 }
 
 export const ids = ['a', 'b'] as const
@@ -341,17 +348,32 @@ export class World {
     })
   }
 
+  /** Stands for the compaction process. */
+  async #buildSnapshot(id: MemberId, no: number, path: string): Promise<void> {
+    const { server } = this.pair.member(id)
+    const spare = server.createSpare()
+    await buildSnapshot(server.storage.place, spare.replica, { no, path }).finally(spare.close)
+  }
+
   #pairOptions(delay: () => ReturnType<typeof millis>): SimOptions<State> {
     const { settings } = this
     const { sync, compactBytes, maxQueuedBytes, onSuspect, onLoss } = settings
     const sizes = { compactBytes, maxQueuedBytes, segmentBytes: compactBytes / 4 }
+    const storageOf = (id: MemberId) => ({
+      ...{ disk: this.disks[id], sync, ...sizes },
+      inlineStateBytes: settings.sendsFiles ? 0 : undefined,
+      buildSnapshot:
+        settings.compactsByReplay && settings.kind !== 'shared'
+          ? (no: number, path: string) => this.#buildSnapshot(id, no, path)
+          : undefined,
+    })
     const drift = () => ({ rate: 1, wallOffsetMs: (this.#random() - 0.5) * 4_000 })
     return {
       clock: this.clock,
       random: streamOf(settings.seed, 'pair'),
       app: (member) => this.changeApp(this.#app(member), member),
       appVersion: (id) => this.versions[id],
-      storage: (id) => (this.hasStorage[id] ? { disk: this.disks[id], sync, ...sizes } : undefined),
+      storage: (id) => (this.hasStorage[id] ? storageOf(id) : undefined),
       limits: parseLimits({ outboxBytes: 2_097_152 }),
       snapshot: {
         stage: referenceSnapshot.stage,

@@ -1,0 +1,184 @@
+/**
+ * Sends the bytes of the primary's files to a follower, as they are and as fast as it applies them
+ * (docs/PROTOCOL.md#26). The event loop only passes them on.
+ */
+
+import { reasonOf } from '../api/errors.js'
+import type { ClockPort } from '../ports/clock.js'
+import type { OutboundStream } from '../server/replication/outbound.js'
+import type { Transfer, TransferMethod } from '../server/transfer/method.js'
+import type { Message } from '../wire/message.js'
+import { storageStart } from '../wire/storage-entries.js'
+import type { StorageFolder } from './folder.js'
+import type { LogOffset, StorageLog } from './log.js'
+
+const messageBytes = 131_072
+/** Messages that the follower may have left to apply. */
+const windowMessages = 4
+/** With less than this left to send, new frames queue for the follower instead of being read back. */
+const lastRoundBytes = 1_048_576
+
+export interface StoredFiles {
+  readonly folder: StorageFolder
+  readonly log: StorageLog
+}
+
+export interface LogSource extends StoredFiles {
+  readonly clock: ClockPort
+  /** Makes the next write name the last delivery of every channel. */
+  repeatDeliveries(): void
+  /** Called with true before the first read, and with false after the last. */
+  setReading(isReading: boolean): void
+}
+
+/** Runs a `script`, which sets the cursor and may send more. The rest of the log follows it. */
+export class LogFeed implements TransferMethod {
+  /** The next byte of the log to send. */
+  cursor: LogOffset = { no: 0, bytes: 0 }
+  readonly #source: LogSource
+  readonly #script: (feed: LogFeed, requestNo: number) => Promise<void> | void
+  #transfer: Transfer | undefined
+  #unappliedMessages = 0
+  #onApplied: (() => void) | undefined
+  #needsBase = false
+  #isCancelled = false
+
+  constructor(
+    source: LogSource,
+    script: (feed: LogFeed, requestNo: number) => Promise<void> | void,
+  ) {
+    this.#source = source
+    this.#script = script
+  }
+
+  /** The follower's own files did not lead to the frame that `begin-files` named. */
+  get needsBase(): boolean {
+    return this.#needsBase
+  }
+
+  start(transfer: Transfer): void {
+    this.#transfer = transfer
+    this.#source.setReading(true)
+    this.#run(transfer)
+      .catch((error: unknown) => {
+        const reason = `the primary's log cannot be read: ${reasonOf(error)}`
+        this.#source.clock.defer(() => this.#isCancelled || transfer.failed(reason))
+      })
+      .finally(() => this.#source.setReading(false))
+  }
+
+  onApplied(needsBase = false): void {
+    this.#needsBase ||= needsBase
+    this.#unappliedMessages -= 1
+    this.#onApplied?.()
+  }
+
+  cancel(): void {
+    this.#isCancelled = true
+    this.#onApplied?.()
+  }
+
+  /** Sends a message, and resolves when the follower has applied it. */
+  async exchange(create: () => Message): Promise<void> {
+    await this.#send(create)
+    await this.#untilUnapplied(0)
+  }
+
+  /** Sends the log in rounds, each with what was written during the one before, until little is left. */
+  async catchUp(): Promise<void> {
+    for (let previous = Number.POSITIVE_INFINITY; ; ) {
+      const bytes = this.#bytesLeft + this.#source.log.queuedBytes
+      // If the rounds stop shrinking, the primary's throttle must let the follower catch up.
+      if (bytes < lastRoundBytes || bytes > 0.75 * previous) return
+      previous = bytes
+      await this.sendRound()
+    }
+  }
+
+  /** Sends everything that is logged when it has called `before`. */
+  async sendRound(before?: () => void, onProgress?: () => void): Promise<void> {
+    const { folder, log } = this.#source
+    const end = await this.#act(() => {
+      before?.()
+      return log.checkpoint()
+    })
+    if (end === undefined) throw new Error(log.failure ?? 'it was replaced')
+    while (this.cursor.no < end.no || this.cursor.bytes < end.bytes) {
+      const { no, bytes: from } = this.cursor
+      const segment = folder.segments.find((each) => each.no === no)
+      if (segment === undefined) throw new Error('it was compacted')
+      await this.sendFile(
+        segment.path,
+        { from, to: no === end.no ? end.bytes : segment.bytes },
+        (bytes) => {
+          this.cursor = { no, bytes }
+          onProgress?.()
+        },
+      )
+      if (no < end.no) this.cursor = { no: no + 1, bytes: 0 }
+    }
+  }
+
+  /** Sends the blocks in a range of a file. `onSent` is given the offset that it has reached. */
+  async sendFile(
+    path: string,
+    { from, to }: { readonly from: number; readonly to: number },
+    onSent?: (at: number) => void,
+  ): Promise<void> {
+    const ask = this.#transfer?.requestNo ?? 0
+    const reader = await this.#source.folder.place.disk.open(path)
+    try {
+      for (let at = Math.max(storageStart.length, from); at < to; ) {
+        const bytes = await reader.read(at, Math.min(messageBytes, to - at))
+        if (bytes.length === 0) throw new Error(`${path} is truncated`)
+        at += bytes.length
+        await this.#send(() => ({ type: 'log', ask, bytes }))
+        onSent?.(at)
+      }
+    } finally {
+      await reader.close()
+    }
+  }
+
+  async #run(transfer: Transfer): Promise<void> {
+    await this.#script(this, transfer.requestNo)
+    await this.catchUp()
+    const bytes = this.#bytesLeft + this.#source.log.queuedBytes
+    let outbound: OutboundStream | undefined
+    const capture = () => {
+      outbound = transfer.captured({ throttles: true })
+      // The follower may have lost deliveries that an earlier file has.
+      this.#source.repeatDeliveries()
+    }
+    await this.sendRound(capture, () => outbound?.setLogProgress(bytes - this.#bytesLeft, bytes))
+    await this.#act(() => transfer.done())
+  }
+
+  get #bytesLeft(): number {
+    const later = this.#source.folder.segments.filter(({ no }) => no >= this.cursor.no)
+    return later.reduce((sum, { bytes }) => sum + bytes, -this.cursor.bytes)
+  }
+
+  async #send(create: () => Message): Promise<void> {
+    await this.#untilUnapplied(windowMessages - 1)
+    this.#unappliedMessages += 1
+    await this.#act(() => this.#transfer?.send(create()))
+  }
+
+  async #untilUnapplied(count: number): Promise<void> {
+    while (this.#unappliedMessages > count && !this.#isCancelled) {
+      await new Promise<void>((resolve) => {
+        this.#onApplied = resolve
+      })
+    }
+  }
+
+  /** Calls `run` between two frames, unless the transfer is cancelled by then. */
+  #act<Result>(run: () => Result): Promise<Result> {
+    return new Promise((resolve, reject) => {
+      this.#source.clock.defer(() =>
+        this.#isCancelled ? reject(new Error('cancelled')) : resolve(run()),
+      )
+    })
+  }
+}

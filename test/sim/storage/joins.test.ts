@@ -1,0 +1,227 @@
+/** A standby that joins from the primary's files, so that the primary takes no snapshot. */
+
+import t from 'tap'
+import { ids, World } from './world.js'
+
+t.setTimeout(300_000)
+
+const deployed = {
+  ...{ kind: 'service', hasArbiter: true, hasFolder: true, deploys: true },
+  ...{ sendsFiles: true, compactsByReplay: true },
+}
+
+/** A pair under load, in which `a` is the primary. */
+async function running(settings = {}) {
+  const world = new World({ ...deployed, ...settings })
+  world.start(...ids)
+  await world.until(() => world.pair.isPaired)
+  if (world.pair.primary.id === 'b') world.pair.primary.switchover(1_000)
+  await world.until(() => world.pair.isPaired && world.pair.primary.id === 'a')
+  await world.run(600)
+  world.snapshotsSent = 0
+  return world
+}
+
+const codesOf = (world) => [...new Set(world.faults.map(({ error }) => error.code))]
+const storageOf = (world, id) => world.pair.member(id).server.storage
+
+/** Lists the storage messages that `id` receives from now on, and calls `onStep` before each. */
+function watch(world, id, onStep = (_step) => {}) {
+  const { receiver } = world.pair.member(id).server.standby
+  const take = receiver.onMessage.bind(receiver)
+  const steps = []
+  receiver.onMessage = (message) => {
+    steps.push(message)
+    onStep(message.step ?? message.type)
+    take(message)
+  }
+  return steps
+}
+
+async function emptyDisk(world, id) {
+  await world.close(id)
+  world.disks[id].wipe()
+  await world.run(300)
+  world.start(id)
+}
+
+async function assertClean(t, world) {
+  world.start(...ids)
+  await world.finish()
+  t.same([world.judge.violations, world.judge.lostInputs], [[], 0])
+}
+
+for (const kind of ['service', 'plain', 'converted']) {
+  for (const sync of ['interval', 'always']) {
+    t.test(
+      `an empty disk joins a ${kind} state with '${sync}', and then holds it alone`,
+      async (t) => {
+        const world = await running({ kind, sync })
+        await emptyDisk(world, 'b')
+        t.ok(await world.until(() => world.pair.isPaired))
+        t.same([world.snapshotsSent, codesOf(world)], [0, []])
+        await world.close('a')
+        world.disks.a.wipe()
+        await world.run(300)
+        await world.close('b')
+        await assertClean(t, world)
+      },
+    )
+  }
+}
+
+t.test('a compaction during the transfer keeps the logs that it still needs', async (t) => {
+  const world = await running({ compactBytes: 16_384, paceMs: 3 })
+  await emptyDisk(world, 'b')
+  let compactions: number | undefined
+  watch(world, 'b', (step) => {
+    if (step !== 'log' || compactions !== undefined) return
+    compactions = storageOf(world, 'a').status.compactions
+    world.pause('b', 400, 'block')
+  })
+  t.ok(await world.until(() => world.pair.isPaired))
+  t.ok(storageOf(world, 'a').status.compactions > compactions)
+  t.equal(world.snapshotsSent, 0)
+  await assertClean(t, world)
+})
+
+for (const kind of ['.snapshot', '.log']) {
+  t.test(`damage in the primary's ${kind} file is noticed, and a snapshot follows`, async (t) => {
+    const world = await running()
+    const [, bytes] = [...world.disks.a.files].find(([name]) => name.endsWith(kind))
+    bytes[bytes.length >> 1] ^= 1
+    await emptyDisk(world, 'b')
+    t.ok(await world.until(() => world.pair.isPaired))
+    t.same([world.snapshotsSent, codesOf(world)], [1, ['ERR_HOTPAIR_LOAD']])
+    await assertClean(t, world)
+  })
+}
+
+for (const step of ['begin-files', 'log', 'save', 'end-log']) {
+  for (const victim of ids) {
+    t.test(`a power cut of ${victim} at ${step} loses nothing`, async (t) => {
+      const world = await running({ sync: 'always' })
+      await emptyDisk(world, 'b')
+      let isDue = false
+      watch(world, 'b', (each) => {
+        if (each !== step || isDue) return
+        isDue = true
+        world.clock.setTimer(0, () => world.cutPower(victim))
+      })
+      t.ok(await world.until(() => world.pair.member(victim) === undefined))
+      await assertClean(t, world)
+    })
+  }
+}
+
+t.test(
+  "a joining member keeps its newer state until the primary's files have caught up",
+  async (t) => {
+    const world = await running()
+    await world.close('b')
+    world.install('b', 'migrated')
+    await world.run(300)
+    world.start('b')
+    const counts = []
+    watch(world, 'b', () => counts.push(world.stateOf(world.pair.member('b')).count))
+    t.ok(await world.until(() => world.pair.isPaired))
+    t.ok(counts.length > 3 && counts[0] > 0)
+    t.equal(new Set(counts).size, 1)
+    await assertClean(t, world)
+  },
+)
+
+/** Leaves `a` with frames on its disk that `b` has never received. */
+async function divergedTail(world) {
+  const { pair } = world
+  pair.cutFrom('a')
+  await world.until(
+    () => storageOf(world, 'a').log.durable.frames > storageOf(world, 'b').log.frames,
+  )
+  world.kill('a')
+  await world.until(() => pair.primary?.id === 'b')
+  await world.run(300)
+  pair.heal('a')
+}
+
+t.test("a diverged tail is cut, and the primary's snapshot is not sent", async (t) => {
+  const world = await running({ sync: 'always' })
+  await divergedTail(world)
+  const opened = []
+  const { disk } = storageOf(world, 'b').place
+  const { open } = disk
+  disk.open = (path) => opened.push(path) && open(path)
+  world.start('a')
+  const steps = watch(world, 'a')
+  t.ok(await world.until(() => world.pair.isPaired))
+  t.ok(steps[0].cut > 0)
+  t.same([opened.length > 0, opened.filter((path) => path.endsWith('.snapshot'))], [true, []])
+  t.same([world.snapshotsSent, codesOf(world), world.orphans], [0, [], []])
+  await world.close('b')
+  world.disks.b.wipe()
+  await world.run(300)
+  await world.close('a')
+  await assertClean(t, world)
+})
+
+t.test(
+  'a tail that cannot be cut is replaced from the snapshot file, without a fault',
+  async (t) => {
+    const world = await running({ sync: 'always' })
+    await divergedTail(world)
+    world.start('a')
+    watch(world, 'a', (step) => {
+      if (step !== 'begin-files') return
+      const [, bytes] = [...world.disks.a.files].find(([name]) => name.endsWith('.snapshot'))
+      bytes[bytes.length >> 1] ^= 1
+    })
+    t.ok(await world.until(() => world.pair.isPaired))
+    t.same([world.snapshotsSent, codesOf(world)], [0, []])
+    await assertClean(t, world)
+  },
+)
+
+for (const release of ['refactored', 'renamed', 'migrated']) {
+  t.test(`a rolling upgrade to a ${release} service takes no snapshot`, async (t) => {
+    const world = await running()
+    for (const id of ['b', 'a']) {
+      await world.close(id)
+      world.install(id, release)
+      world.start(id)
+      t.ok(await world.until(() => world.pair.isPaired))
+      await world.run(300)
+    }
+    t.same([world.snapshotsSent, codesOf(world)], [0, []])
+    await assertClean(t, world)
+  })
+}
+
+t.test(
+  'a version that answers a frame of the files differently waits for a switchover',
+  async (t) => {
+    const world = await running({ paceMs: 1, diskMs: 3 })
+    await world.close('b')
+    world.install('b', 'fee-always')
+    world.start('b')
+    const steps = watch(world, 'b')
+    await world.run(2_000)
+    t.notOk(steps.some(({ type }) => type === 'end-log'))
+    t.match(world.faults, [{ error: { code: 'ERR_HOTPAIR_RESULTS_DIFFER', message: /"append"/ } }])
+    t.same([world.faults.length, world.snapshotsSent], [1, 0])
+    t.ok(world.pair.members.every(({ server }) => server.awaitsHandover))
+    world.pair.primary.switchover(2_000)
+    t.ok(await world.until(() => world.pair.primary?.id === 'b'))
+    await world.close('a')
+    world.install('a', 'fee-always')
+    await assertClean(t, world)
+  },
+)
+
+t.test(
+  'a standby that has diverged gets a snapshot, which a replay could not give it',
+  async (t) => {
+    const world = await running({ kind: 'plain' })
+    world.stateOf(world.pair.member('b')).hash ^= 1
+    t.ok(await world.until(() => world.snapshotsSent === 1 && world.pair.isPaired))
+  },
+)
