@@ -48,6 +48,7 @@ export type {
   Milestone,
   PrimaryTask,
   Received,
+  ReceivedBatch,
   ReceiveOptions,
   RefusedCounts,
   Status,
@@ -56,6 +57,7 @@ export type {
 } from './api/member.js'
 export type {
   App,
+  BatchOptions,
   ConnectedApp,
   ConnectedOptions,
   Frame,

@@ -6,7 +6,7 @@
  * as JSON in the first argument.
  */
 
-import { type MemberOptions, openMember } from 'hotpair'
+import { type App, type BatchOptions, type MemberOptions, openMember } from 'hotpair'
 import { createOrders, defaultEntries, type Orders, updateOrder } from '../support/orders.js'
 import { serve } from '../support/serve.js'
 import { block } from '../takeover/own-faults.js'
@@ -32,7 +32,11 @@ const member = await openMember<Orders>({
       delivered++
       onDelivered()
     },
-  },
+    deliverBatch({ length }: readonly unknown[]) {
+      delivered += length
+      onDelivered()
+    },
+  } satisfies BatchOptions<Orders>['app'] as App<Orders>,
 })
 
 // Resolves when `count` outputs in all have been delivered.
@@ -50,6 +54,14 @@ function untilDelivered(count: number): Promise<void> {
 
 const send = (data: Uint8Array) => member.receive(data)
 
+/** As many as a Redis client sends before one `WAIT 1`. */
+const batchLength = 100
+
+function inBatches({ count, bytes, depth }: Block): Promise<number> {
+  const sendBatch = (data: Uint8Array) => member.receiveBatch(new Array(batchLength).fill(data))
+  return pipeline(sendBatch, count / batchLength, { bytes, depth: Math.floor(depth / batchLength) })
+}
+
 serve({
   block,
   untilPrimary: () => member.until('primary'),
@@ -58,7 +70,7 @@ serve({
   async stream(block: Block) {
     const before = delivered
     const began = performance.now()
-    await pipeline(send, block.count, block)
+    await (options.batchOutputs ? inBatches(block) : pipeline(send, block.count, block))
     if (!isSilent) await untilDelivered(before + block.count)
     return (block.count / (performance.now() - began)) * 1000
   },

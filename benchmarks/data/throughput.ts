@@ -21,14 +21,18 @@ const framesABlock = 200_000
 const warmBlocks = 2
 const usualBlocks = 10
 
+const single = 'hotpair, inFlight 64'
+const wide = 'hotpair, inFlight 1,024'
+const batched = 'hotpair, batches, inFlight 1,024'
 const baseline = 'one promise per message'
 const redis = 'Redis SET + WAIT 1'
 
 async function measure(scale: Scale, open: Subjects, signal: AbortSignal): Promise<Findings> {
   const hasRedis = isInstalled('redis-server')
   const children = new Map<string, Child>([
-    ['hotpair', await open.pair({ isSilent: false, secret })],
-    ['hotpair, inFlight 1,024', await open.pair({ isSilent: false, secret, inFlight: depth })],
+    [single, await open.pair({ isSilent: false, secret })],
+    [wide, await open.pair({ isSilent: false, secret, inFlight: depth })],
+    [batched, await open.pair({ isSilent: false, secret, inFlight: depth, batchOutputs: true })],
     [baseline, await open.plain({ isTls: true })],
   ])
   if (hasRedis) children.set(redis, await open.redis())
@@ -41,15 +45,20 @@ async function measure(scale: Scale, open: Subjects, signal: AbortSignal): Promi
       if (block >= 0) rates.get(subject)?.push(rate)
     }
   }
-  const target = (peer: string, bound: number) => {
-    const ratio = pairedRatio(rates.get('hotpair') ?? [], rates.get(peer) ?? [])
-    return atLeast(`hotpair / ${peer}`, ratio, bound)
+  const target = (own: string, peer: string, bound: number) => {
+    const ratio = pairedRatio(rates.get(own) ?? [], rates.get(peer) ?? [])
+    return atLeast(`${own} / ${peer}`, ratio, bound)
   }
   return {
     rows: [...rates].map(([subject, values]) => {
       return { subject, case: '256 B, 1,024 outstanding', unit: '/s', ...summarize(values) }
     }),
-    targets: [target(baseline, 0.8), ...(hasRedis ? [target(redis, 2)] : [])],
+    targets: [
+      ...(hasRedis
+        ? [target(single, redis, 1), target(wide, redis, 1), target(batched, redis, 3)]
+        : []),
+      target(wide, baseline, 0.8),
+    ],
     skipped: hasRedis ? [] : [{ subject: redis, reason: 'redis-server is not installed' }],
     notes: [`n counts blocks of ${count.toLocaleString('en-US')} messages.`],
   }

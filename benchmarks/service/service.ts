@@ -13,7 +13,7 @@ import {
   type Row,
   type Scale,
 } from '../support/findings.js'
-import { isInstalled } from '../support/machine.js'
+import { isInstalled, untilIdle } from '../support/machine.js'
 import { median, summarize } from '../support/statistics.js'
 import { deployed, Stage } from './stage.js'
 
@@ -48,6 +48,8 @@ async function speed(stage: Stage, scale: Scale, signal: AbortSignal): Promise<P
       for (const [subject, client] of clients) {
         signal.throwIfAborted()
         const value = await client.ask<Value>(name, { count, bytes, depth })
+        // A compaction process may still be running.
+        if (name === 'stream' && !scale.isQuick) await untilIdle()
         if (block >= 0) values.get(subject)?.push(value)
       }
     }

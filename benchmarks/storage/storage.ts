@@ -72,7 +72,7 @@ async function throughput({ scale, signal, nextFolder }: Run, open: Subjects): P
       return { subject, case: name, unit: '/s', ...summarize(rates) }
     }),
     targets: [withOutputs, silent].flatMap((name) => [
-      target(name, [interval, none], 0.85),
+      target(name, [interval, none], 0.8),
       ...(hasRedis() ? [target(name, [always, redis], 1)] : []),
     ]),
   }

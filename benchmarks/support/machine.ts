@@ -6,6 +6,7 @@
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { availableParallelism, cpus, loadavg, release, totalmem } from 'node:os'
+import { setTimeout as sleep } from 'node:timers/promises'
 
 export interface Machine {
   readonly processor: string
@@ -25,6 +26,16 @@ export function machine(): Machine {
     system: `Linux ${release()}`,
     node: process.version,
     load: Math.round((loadavg()[0] ?? 0) * 100) / 100,
+  }
+}
+
+/** Resolves when both CPUs are mostly idle, so that one subject's background work slows no other. */
+export async function untilIdle(): Promise<void> {
+  const idleMs = () => cpus().reduce((sum, { times }) => sum + times.idle, 0)
+  for (let round = 0; round < 100; round++) {
+    const before = idleMs()
+    await sleep(100)
+    if (idleMs() - before > 70 * cpus().length) return
   }
 }
 

@@ -13,6 +13,8 @@ export interface Connector {
   readonly hasInput: boolean
   /** Whether it takes the place of `app.deliver`. */
   readonly hasOutput: boolean
+  /** Whether it may be given several outputs at once, all of which are repeated after a failure. */
+  readonly takesBatches?: boolean
   create(host: ConnectorHost): OpenConnector
 }
 
@@ -22,7 +24,8 @@ export interface OpenConnector {
   open(): Promise<void>
   /** Called after each change of the member's role, and when it begins to close. */
   onRole(): void
-  deliver(output: Output, context: { readonly signal: AbortSignal }): Promise<void>
+  /** Takes consecutive outputs of one channel. */
+  deliver(outputs: readonly Output[], context: { readonly signal: AbortSignal }): Promise<void>
   /** Idempotent. */
   close(): Promise<void>
 }

@@ -41,6 +41,18 @@ export interface Member<State> {
    */
   receive(data: Uint8Array, id?: InputId, options?: ReceiveOptions): Promise<Received>
   /**
+   * Like `receive` for each of `inputs` in order, with one promise for all. `id` is that of the
+   * first, and the others have the following `seq` numbers. Each becomes a frame of its own.
+   *
+   * An invalid input or a full queue rejects the whole batch. After `ERR_HOTPAIR_DEMOTED` or a
+   * close, its first inputs may have been accepted; resend it with its `id`.
+   */
+  receiveBatch(
+    inputs: readonly Uint8Array[],
+    id?: InputId,
+    options?: ReceiveOptions,
+  ): Promise<ReceivedBatch>
+  /**
    * Returns a stream that passes `{ data, source, seq }` objects to `receive`, with up to
    * `highWaterMark` (default 256) pending. The first rejection destroys the stream with its error.
    */
@@ -163,6 +175,14 @@ export interface Received {
   readonly epoch: number
   /** Whether the input had been accepted before. */
   readonly duplicate: boolean
+}
+
+/** The result of `Member.receiveBatch`. */
+export interface ReceivedBatch {
+  /** The epoch in which the last input was answered. */
+  readonly epoch: number
+  /** How many of the inputs the pair had accepted before. */
+  readonly duplicates: number
 }
 
 /**

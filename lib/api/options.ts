@@ -131,6 +131,8 @@ export interface MemberOptions<State> {
    * Default 64, from 1 to 4,096. Must match.
    */
   readonly inFlight?: number
+  /** Calls `app.deliverBatch` in place of `app.deliver`. Default `false`. */
+  readonly batchOutputs?: boolean
   /**
    * Frames between comparisons of the members' state digests, which use at most 5 % of the event
    * loop's time. Default 1,000, up to 1,000,000,000; 0 disables them.
@@ -209,6 +211,21 @@ export interface ConnectedOptions<State> extends Omit<MemberOptions<State>, 'app
   readonly connector: Connector
   readonly app: ConnectedApp<State>
 }
+
+/** The options of a member that delivers in batches, so that `deliver` is optional. */
+export interface BatchOptions<State> extends Omit<MemberOptions<State>, 'app'> {
+  readonly batchOutputs: true
+  readonly app: ConnectedApp<State> & { readonly deliverBatch: DeliverBatch }
+}
+
+/**
+ * Like `deliver`, for up to `inFlight` outputs of one channel, in order. Resolve once the receiver has
+ * confirmed all of them. After a failure, all are delivered again.
+ */
+export type DeliverBatch = (
+  outputs: readonly Output[],
+  context: { readonly signal: AbortSignal },
+) => Promise<void> | void
 
 /** An application that may lack `deliver`. */
 export type ConnectedApp<State> = (

@@ -1,6 +1,6 @@
 /** The definition of a service, and the typed interface through which it is called. Types only. */
 
-import type { AppHooks, ProcessContext } from './options.js'
+import type { AppHooks, DeliverBatch, ProcessContext } from './options.js'
 
 /** The third argument of a command. Valid during the call; its functions may be destructured. */
 export interface CommandContext extends Pick<ProcessContext, 'now' | 'random' | 'uuid'> {
@@ -53,6 +53,8 @@ export interface Service<State, Commands, Queries>
   /** The present names of renamed commands and queries by their former ones, for older clients. */
   readonly renamed?: Readonly<Record<string, string>>
   readonly queries?: Queries
+  /** Takes the place of `deliver` on a member with `batchOutputs`. */
+  readonly deliverBatch?: DeliverBatch
   /** Handles a timer of `ctx.setTimer`, under the same rules as a command. */
   onTimer?(
     state: NoInfer<State>,

@@ -41,6 +41,19 @@ export class LocalLink implements Link {
     if (peer) peer.#peer = this
   }
 
+  /** Returns the end for `handler`. `accept` is given the other. */
+  static pair(
+    carry: (arrive: () => void) => void,
+    handler: LinkHandler,
+    accept: (far: Link) => LinkHandler,
+  ): Link {
+    const near = new LocalLink(carry)
+    const far = new LocalLink(carry, near)
+    near.handler = handler
+    far.handler = accept(far)
+    return near
+  }
+
   send(message: Uint8Array): void {
     const peer = this.#peer
     if (peer === undefined) return

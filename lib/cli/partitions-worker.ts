@@ -20,7 +20,7 @@ async function assign(assignment: Assignment): Promise<void> {
   const { warmup, unit } = assignment.given
   // The members share their compiled code, so one warm-up serves them all.
   if (module === undefined && warmup !== false) {
-    new Warmup(systemClock, () => true, unit === 'process').start()
+    new Warmup(systemClock, () => true, { hasUnit: unit === 'process', hasArbiter: true }).start()
   }
   module ??= loadAppModule(assignment.path)
   const [layout, loaded] = [parseLayout(assignment.given), await module]

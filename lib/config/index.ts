@@ -5,7 +5,7 @@
 
 import type { Connector } from '../api/connector.js'
 import { ConfigError } from '../api/errors.js'
-import type { App, Limits, MemberOptions } from '../api/options.js'
+import type { App, DeliverBatch, Limits, MemberOptions } from '../api/options.js'
 import { programOf } from '../api/program.js'
 import { SharedState } from '../api/shared-state.js'
 import { bufferedInputOverheadBytes } from '../server/input/standby-buffer.js'
@@ -61,8 +61,12 @@ export interface Config<State> extends Policies, UnitConfig {
   readonly stateCheckMs: number
   readonly closeTimeoutMs: number
   readonly warmup: boolean
+  /** `app.deliverBatch`, if `batchOutputs` is on. */
+  readonly deliverBatch: DeliverBatch | undefined
   readonly limits: Limits
   readonly signal: AbortSignal | undefined
+  /** A service's part of the warm-up. */
+  readonly warmUpMore?: () => Promise<void>
   /** How clients reach a service, as `describeAccess` gives it. */
   readonly clients?: string
   /** What the handshake compares with the peer. */
@@ -136,6 +140,7 @@ export const optionKeys: ReadonlySet<string> = new Set([
   'limits',
   'trap',
   'warmup',
+  'batchOutputs',
   'signal',
   ...Object.keys(numberBounds),
 ])
@@ -147,7 +152,7 @@ export function parseMemberOptions<State>(options: MemberOptions<State>): Config
     throw invalidValue('options', 'must be an object', options)
   }
   rejectUnknownKeys(options, optionKeys, '')
-  const { appVersion = '', folder, trap = 'off', warmup = true } = options
+  const { appVersion = '', folder, trap = 'off', warmup = true, batchOutputs = false } = options
   const pair = checkString('pair', options.pair, 1, 64)
   const member = checkOneOf('member', options.member, ['a', 'b'])
   const addresses = parseMembers(options.members, member)
@@ -158,6 +163,7 @@ export function parseMemberOptions<State>(options: MemberOptions<State>): Config
   const timing = parseDetectionTiming(options)
   const limits = parseLimits(options.limits)
   const connector = parseConnector(options, limits)
+  const isBatched = checkBoolean('batchOutputs', batchOutputs)
   const config = {
     pair,
     member,
@@ -167,7 +173,8 @@ export function parseMemberOptions<State>(options: MemberOptions<State>): Config
     certificate,
     arbiter,
     appVersion: checkString('appVersion', appVersion, 0, 200),
-    app: checkApp(options.app, limits.stateBytes, connector?.hasOutput === true),
+    app: checkApp(options.app, limits.stateBytes, connector?.hasOutput === true || isBatched),
+    deliverBatch: isBatched && !connector?.hasOutput ? batchHookOf(options.app) : undefined,
     connector,
     ...timing,
     ackTimeoutMs: parseNumber(options, 'ackTimeoutMs', Math.max(500, timing.windowMs)),
@@ -188,6 +195,12 @@ export function parseMemberOptions<State>(options: MemberOptions<State>): Config
     signal: checkSignal(options.signal),
   } as const
   return { ...config, settings: handshakeSettings(config) }
+}
+
+function batchHookOf(app: object): DeliverBatch {
+  const hook: unknown = Reflect.get(app, 'deliverBatch')
+  if (typeof hook === 'function') return (outputs, context) => hook.call(app, outputs, context)
+  throw invalidValue('app.deliverBatch', 'must be a function, because batchOutputs is on', hook)
 }
 
 /** Validates the option `limits` and fills in the defaults. Throws ConfigError. */

@@ -132,7 +132,11 @@ export class Host<State> {
 
     this.health = new Health(config, this)
     const isWarmupWanted = () => this.state.role !== 'primary'
-    this.#warmup = new Warmup(systemClock, isWarmupWanted, config.unit === 'process')
+    this.#warmup = new Warmup(systemClock, isWarmupWanted, {
+      hasUnit: config.unit === 'process',
+      hasArbiter: config.arbiter.kind !== 'none',
+      more: config.warmUpMore,
+    })
     this.#resolver = new PeerResolver(config.addresses.peer, systemResolve)
     // The region is the likeliest to fail, so it comes first and leaves nothing behind.
     const region = createRegion(config)

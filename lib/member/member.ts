@@ -14,12 +14,13 @@ import type {
   Milestone,
   PrimaryTask,
   Received,
+  ReceivedBatch,
   ReceiveOptions,
   Status,
   SwitchoverOptions,
   SwitchoverResult,
 } from '../api/member.js'
-import type { ConnectedOptions, MemberOptions } from '../api/options.js'
+import type { App, BatchOptions, ConnectedOptions, MemberOptions } from '../api/options.js'
 import type { BeatStatistics } from '../api/status.js'
 import { checkNumber, invalidValue } from '../config/check.js'
 import { type Config, parseMemberOptions } from '../config/index.js'
@@ -29,6 +30,7 @@ import { systemClock } from '../runtime/clock.js'
 import { isThenable } from '../util/thenable.js'
 import { maxSourceNameBytes } from '../wire/limits.js'
 import { maxU48 } from '../wire/packet.js'
+import { BatchAnswer } from './batch.js'
 import { connectorHostOf } from './connector-host.js'
 import { Emitter } from './emitter.js'
 import { force } from './force.js'
@@ -45,6 +47,8 @@ const defaultHighWaterMark = 256
 
 /** Opens a member whose connector publishes the outputs, so that `app.deliver` is optional. */
 export function openMember<State>(options: ConnectedOptions<State>): Promise<Member<State>>
+/** Opens a member with `batchOutputs`, so that `app.deliver` is optional. */
+export function openMember<State>(options: BatchOptions<State>): Promise<Member<State>>
 /**
  * Opens one member of a pair. Resolves once its ports are open; use `until` or the `role` event to
  * learn its role. Listeners added directly after the `await` receive every event. If it rejects,
@@ -61,9 +65,9 @@ export function openMember<State>(options: ConnectedOptions<State>): Promise<Mem
  */
 export function openMember<State>(options: MemberOptions<State>): Promise<Member<State>>
 export async function openMember<State>(
-  options: MemberOptions<State> | ConnectedOptions<State>,
+  options: MemberOptions<State> | ConnectedOptions<State> | BatchOptions<State>,
 ): Promise<Member<State>> {
-  // `parseMemberOptions` requires `deliver` unless the connector replaces it.
+  // `parseMemberOptions` requires `deliver` unless something replaces it.
   return await openPairMember(options as MemberOptions<State>)
 }
 
@@ -97,10 +101,16 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
     this.#onClosing = onClosing
     this.#config = config
     this.#select = select
-    const publish: OpenConnector['deliver'] = (output, context) =>
-      this.#connector?.deliver(output, context) ?? Promise.reject(new ClosedError())
-    const deliver = config.connector?.hasOutput ? publish : undefined
-    this.#host = new Host(config, (event) => this.#emit(event), deliver)
+    const publish: OpenConnector['deliver'] = (outputs, context) =>
+      this.#connector?.deliver(outputs, context) ?? Promise.reject(new ClosedError())
+    const { hasOutput, takesBatches } = config.connector ?? {}
+    const deliverBatch = hasOutput && takesBatches ? publish : config.deliverBatch
+    const deliver: App<State>['deliver'] = (output, context) => publish([output], context)
+    this.#host = new Host(
+      { ...config, deliverBatch },
+      (event) => this.#emit(event),
+      hasOutput ? deliver : undefined,
+    )
     const roleOf = () => (this.#isClosing ? undefined : this.role)
     const opened = new Promise<void>((resolve) => {
       this.#onOpened = resolve
@@ -185,6 +195,24 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
       const { source, seq } = id ?? { source: undefined, seq: 0 }
       const answer = { resolve, reject }
       this.#host.server.receive({ data, source, seq, answer, forward: options?.forward })
+    })
+  }
+
+  receiveBatch(
+    inputs: readonly Uint8Array[],
+    id?: InputId,
+    options?: ReceiveOptions,
+  ): Promise<ReceivedBatch> {
+    return new Promise((resolve, reject) => {
+      const error = this.#validateBatch(inputs, id)
+      if (error) return reject(error)
+      if (inputs.length === 0) return resolve({ epoch: this.epoch, duplicates: 0 })
+      const answer = new BatchAnswer(inputs.length, resolve, reject)
+      const { source, seq } = id ?? { source: undefined, seq: 0 }
+      const forward = options?.forward
+      this.#host.server.receiveAll(
+        inputs.map((data, index) => ({ data, source, seq: id ? seq + index : 0, answer, forward })),
+      )
     })
   }
 
@@ -317,8 +345,23 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
   }
 
   #validateInput(data: Uint8Array, id: InputId | undefined): Error | undefined {
+    if (this.#isClosing || this.#state.role === 'stopped') return new ClosedError()
+    return this.#validateData(data) ?? validateId(id, 1)
+  }
+
+  #validateBatch(inputs: readonly Uint8Array[], id: InputId | undefined): Error | undefined {
+    if (this.#isClosing || this.#state.role === 'stopped') return new ClosedError()
+    if (!Array.isArray(inputs))
+      return new InputError('ERR_HOTPAIR_INPUT', 'a batch must be an array of inputs')
+    for (const data of inputs) {
+      const error = this.#validateData(data)
+      if (error) return error
+    }
+    return validateId(id, inputs.length)
+  }
+
+  #validateData(data: Uint8Array): Error | undefined {
     const { inputBytes } = this.#config.limits
-    if (this.#isClosing || this.role === 'stopped') return new ClosedError()
     if (!(data instanceof Uint8Array)) {
       return new InputError('ERR_HOTPAIR_INPUT', 'an input must be a Uint8Array (a Buffer is one)')
     }
@@ -330,15 +373,7 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
       const message = `an input of ${data.length} bytes exceeds limits.inputBytes = ${inputBytes}`
       return new InputError('ERR_HOTPAIR_INPUT_TOO_LARGE', message)
     }
-    if (id === undefined) return undefined
-    const { source, seq } = id
-    if (isSourceName(source) && Number.isSafeInteger(seq) && seq >= 0 && seq <= maxU48) {
-      return undefined
-    }
-    const message =
-      `source must be a well-formed string of 1 to ${maxSourceNameBytes} bytes, ` +
-      'and seq a whole number from 0 to 2^48 - 1'
-    return new InputError('ERR_HOTPAIR_INPUT', message)
+    return undefined
   }
 
   #emit(event: UntimedEvent): void {
@@ -377,6 +412,19 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
       failed(error)
     }
   }
+}
+
+/** `id` is that of the first of `count` inputs. */
+function validateId(id: InputId | undefined, count: number): Error | undefined {
+  if (id === undefined) return undefined
+  const { source, seq } = id
+  if (isSourceName(source) && Number.isSafeInteger(seq) && seq >= 0 && seq + count - 1 <= maxU48) {
+    return undefined
+  }
+  const message =
+    `source must be a well-formed string of 1 to ${maxSourceNameBytes} bytes, ` +
+    'and seq a whole number from 0 to 2^48 - 1'
+  return new InputError('ERR_HOTPAIR_INPUT', message)
 }
 
 function isSourceName(source: unknown): boolean {

@@ -1,6 +1,7 @@
 /** The simulated pair of the warm-up. It is loaded on demand, together with `lib/sim`. */
 
 import { openOutbox } from '../native/outbox.js'
+import type { ArbiterNotice, ArbiterPort, ArbiterRecord } from '../ports/arbiter.js'
 import type { ClockPort } from '../ports/clock.js'
 import type { OutboxPort } from '../ports/outbox.js'
 import { VirtualClock } from '../sim/clock.js'
@@ -38,13 +39,18 @@ export class Simulation {
   #sliceStart: Instant
   #seq = 0
 
-  constructor(clock: ClockPort, isCancelled: () => boolean, hasUnit: boolean) {
+  constructor(
+    clock: ClockPort,
+    isCancelled: () => boolean,
+    { hasUnit, hasArbiter }: { readonly hasUnit?: boolean; readonly hasArbiter?: boolean },
+  ) {
     this.#clock = clock
     this.#isCancelled = isCancelled
     this.#sliceStart = clock.now()
     this.#pair = new SimPair({
       ...simulationOptions(this.#virtualClock),
       units: hasUnit ? { a: simulatedUnit, b: simulatedUnit } : {},
+      ...(hasArbiter && { arbiter: arbiterOn(this.#virtualClock) }),
       openOutbox: (limitBytes) => {
         const outbox = openOutbox(limitBytes)
         this.#outboxes.push(outbox)
@@ -120,6 +126,30 @@ export class Simulation {
     await new Promise<void>((resolve) => this.#clock.nextTurn(resolve))
     this.#sliceStart = this.#clock.now()
   }
+}
+
+/** A witness that never fails. Each call of the result connects a member to it. */
+function arbiterOn(clock: VirtualClock): () => ArbiterPort {
+  const listeners = new Set<(notice: ArbiterNotice) => void>()
+  const later = () => new Promise<void>((resolve) => clock.setTimer(millis(0.05), resolve))
+  let record: ArbiterRecord | undefined
+  const port: ArbiterPort = {
+    name: 'warm-up',
+    read: () => later().then(() => record),
+    async swap(expected, next) {
+      await later()
+      if (expected?.claim !== record?.claim) return { isSwapped: false, found: record }
+      record = next
+      for (const listener of listeners) listener({ kind: 'record', record })
+      return { isSwapped: true }
+    },
+    watch(listener) {
+      listeners.add(listener)
+      return () => listeners.delete(listener)
+    },
+    close: async () => {},
+  }
+  return () => port
 }
 
 function simulationOptions(clock: VirtualClock): SimOptions<{ frames: number }> {

@@ -15,13 +15,22 @@ import type { ClockPort, Timer } from '../ports/clock.js'
 import { systemClock } from '../runtime/clock.js'
 import { millis } from '../util/branded.js'
 
-/** The time between runs, short enough that V8 keeps the compiled code. */
+/** The least time between runs, short enough that V8 keeps the compiled code. */
 const intervalMs = 30_000
+
+/** What the member's takeover involves besides the core and the server. */
+export interface WarmupParts {
+  readonly hasUnit?: boolean
+  readonly hasArbiter?: boolean
+  readonly more?: (() => Promise<void>) | undefined
+}
 
 export class Warmup {
   readonly #clock: ClockPort
   readonly #isWanted: () => boolean
-  readonly #hasUnit: boolean
+  readonly #parts: WarmupParts
+  /** Only a full garbage collection clears it, and only that discards code. */
+  #canary = new WeakRef({})
   #timer: Timer | undefined
   #running: Promise<void> = Promise.resolve()
   #isClosed = false
@@ -29,9 +38,9 @@ export class Warmup {
   count = 0
 
   /** `isWanted` is checked before every run but the first: a primary does not need the warm-up. */
-  constructor(clock: ClockPort, isWanted: () => boolean, hasUnit = false) {
+  constructor(clock: ClockPort, isWanted: () => boolean, parts: WarmupParts = {}) {
     this.#clock = clock
-    this.#hasUnit = hasUnit
+    this.#parts = parts
     this.#isWanted = isWanted
   }
 
@@ -52,18 +61,20 @@ export class Warmup {
   #scheduleNext(): void {
     if (this.#isClosed) return
     this.#timer = this.#clock.setTimer(millis(intervalMs), () => {
-      if (this.#isWanted()) this.start()
+      if (this.#isWanted() && this.#canary.deref() === undefined) this.start()
       else this.#scheduleNext()
     })
   }
 
   async #runOnce(): Promise<void> {
+    this.#canary = new WeakRef({})
     const { Simulation } = await import('./warmup-simulation.js')
-    const simulation = new Simulation(this.#clock, () => this.#isClosed, this.#hasUnit)
+    const simulation = new Simulation(this.#clock, () => this.#isClosed, this.#parts)
     // Without memory for its outboxes a run fails, which only makes a takeover slower.
     if (await simulation.run().catch(() => false)) this.count += 1
     simulation.close()
     if (!this.#isClosed) await loseConnections()
+    if (!this.#isClosed) await this.#parts.more?.()
   }
 }
 

@@ -11,7 +11,7 @@ import type {
   TakeoverEvent,
   Verdict,
 } from '../api/events.js'
-import type { App, InDoubtPolicy, Limits } from '../api/options.js'
+import type { App, DeliverBatch, InDoubtPolicy, Limits } from '../api/options.js'
 import type { Agreement } from '../api/status.js'
 import type { HistoryStart, Suspect } from '../core/effect.js'
 import type { SyncLossReason } from '../core/event.js'
@@ -41,6 +41,8 @@ export interface ServerOptions<State> {
   readonly app: App<State>
   /** A connector's replacement for `app.deliver`. */
   readonly deliver?: App<State>['deliver'] | undefined
+  /** If given, it replaces `deliver`. */
+  readonly deliverBatch?: DeliverBatch | undefined
   /** The settings that this member sends in the handshake, including its versions. */
   readonly settings?: Readonly<Record<string, string>> | undefined
   readonly limits: Limits

@@ -33,6 +33,20 @@ export function timeoutSignal(ms: number): AbortSignal {
   return AbortSignal.timeout(timerDelay(ms))
 }
 
+/** `queueMicrotask` costs several times as much, because it creates an async resource. */
+const settled = Promise.resolve()
+
+/** An exception must be uncaught, which a handler for unhandled rejections would prevent. */
+function runDeferred(run: () => void): void {
+  try {
+    run()
+  } catch (error) {
+    queueMicrotask(() => {
+      throw error
+    })
+  }
+}
+
 export const systemClock: ClockPort = {
   now(): Instant {
     return instant(monotonic.now())
@@ -45,7 +59,7 @@ export const systemClock: ClockPort = {
     return { clear: () => clearTimeout(handle) }
   },
   defer(run: () => void): void {
-    queueMicrotask(run)
+    void settled.then(() => runDeferred(run))
   },
   nextTurn(run: () => void): void {
     setImmediate(run)

@@ -31,6 +31,8 @@ import { TransferThrottle } from './transfer/throttle.js'
 
 /** No event here says that the transfer throttle has opened, or that a stalled link has emptied. */
 const throttlePollMs = millis(5)
+/** The longest that the follower waits to learn that it may process a frame. */
+const maxProgressDelayMs = millis(1)
 
 export class Primary<State> {
   readonly queue: InputQueue
@@ -57,6 +59,7 @@ export class Primary<State> {
   #notices: SentNotice[] = []
   #isScheduled = false
   #throttlePoll: Timer | undefined
+  #progressTimer: Timer | undefined
 
   /** `onOverflow` is called when a loading follower lags by more than `unacknowledgedBytes`. */
   constructor(context: ServerContext<State>, onOverflow: () => void) {
@@ -79,9 +82,10 @@ export class Primary<State> {
       isGateOpen: options.isGateOpen,
       marks: options.marks,
       deliver: options.deliver ?? ((output, context) => app.deliver(output, context)),
+      deliverBatch: options.deliverBatch,
       wasReceived: (...args) => (app.wasReceived ? app.wasReceived(...args) : false),
       read: (channel, first) => replica.ledger.read(channel, first),
-      onSent: (channel, item) => this.#onSent(channel, item),
+      onSent: (channel, items) => this.#onSent(channel, items),
       onFault: (error, channel, frameNo) => events.fault(error, frameNo, channel),
       onStuck: (hasDelivered) => events.deliveryStuck(hasDelivered),
     })
@@ -217,7 +221,7 @@ export class Primary<State> {
   beginPairing(): void {
     this.#replica.endExpectedCollections()
     this.delivery.isBoundByNotices = true
-    this.#reportProgress()
+    this.#reportProgress(this.#options.clock.now())
     this.#outbound?.beginPairing()
   }
 
@@ -247,11 +251,14 @@ export class Primary<State> {
     this.#isScheduled = false
     if (this.#epoch === undefined) return
     const isGateOpen = this.#options.isGateOpen()
+    // All frames of a turn share this timestamp.
+    const now = this.#options.clock.now()
     // Notices leave with the first frames, so that their acknowledgement travels meanwhile.
-    this.#reportProgress()
-    if (isGateOpen) this.#runBatches()
-    this.#reportProgress()
+    this.#reportProgress(now)
+    if (isGateOpen) this.#runBatches(now)
+    this.#reportProgress(now)
     this.#outbound?.pump()
+    if (this.#outbound?.isProgressWaiting) this.#reportProgressSoon()
     this.#replica.sources.computeChecksums()
     // The throttle gives up on a stalled peer, and never applies to an observer.
     if (this.isSolo && this.#flowControl.isOverflowing(this.#outbound)) this.#onOverflow()
@@ -271,21 +278,19 @@ export class Primary<State> {
   }
 
   /** Numbers, replicates and processes batches until the turn's frames or time are used up. */
-  #runBatches(): void {
-    const { clock } = this.#options
-    // All frames of a turn share this timestamp.
-    const now = clock.now()
+  #runBatches(now: Instant): void {
     let remaining = this.#flowControl.framesForTurn(this.delivery.room)
     this.#sequencer.beginTurn(remaining, now)
     // Deliveries may have made room for outputs that did not fit into the outbox before.
     this.flushOutputs()
-    while (remaining > 0 && this.isActive && elapsed(now, clock.now()) < turnMs) {
+    for (let at = now; remaining > 0 && this.isActive && elapsed(now, at) < turnMs; ) {
+      if (!this.#sequencer.mayHaveWork) return
       if (this.#flowControl.mustWaitForLink(this.#outbound, !this.isSolo)) return
       const frames = this.#numberBatch(Math.min(remaining, this.#flowControl.maxPerBatch), now)
       if (frames.length === 0) return
       this.#outbound?.pump()
       this.#durability.flush()
-      this.#processBatch(frames)
+      at = this.#processBatch(frames)
       remaining -= frames.length
     }
   }
@@ -298,6 +303,7 @@ export class Primary<State> {
       if (frame === undefined) break
       this.#lastNumbered = frame.frameNo
       this.#outbound?.push(frame, now)
+      if (this.#sequencer.isForwarded) this.#outbound?.hurry(frame.frameNo)
       this.#durability.append(frame)
       frames.push(frame)
     }
@@ -311,7 +317,8 @@ export class Primary<State> {
     return this.drain.isInputPaused || this.#flowControl.isThrottled(this.#outbound, !this.isSolo)
   }
 
-  #processBatch(frames: readonly LoggedFrame[]): void {
+  /** Returns the time at its end. */
+  #processBatch(frames: readonly LoggedFrame[]): Instant {
     const { ledger, results } = this.#replica
     const startedAt = this.#options.clock.now()
     const { addedBytes, addedCount } = ledger
@@ -323,13 +330,14 @@ export class Primary<State> {
       if (ledger.isBatchLarge) this.flushOutputs()
     }
     this.flushOutputs()
-    const duration = elapsed(startedAt, this.#options.clock.now())
+    const endedAt = this.#options.clock.now()
     this.#flowControl.recordBatch(
       frames.length,
       ledger.addedBytes - addedBytes,
-      duration,
+      elapsed(startedAt, endedAt),
       ledger.addedCount - addedCount,
     )
+    return endedAt
   }
 
   /** Stores new outputs in the outbox and queues them for delivery. */
@@ -339,11 +347,19 @@ export class Primary<State> {
   }
 
   /** Reports to the follower which frames are processed and which outputs are delivered. */
-  #reportProgress(): void {
+  #reportProgress(now: Instant): void {
     const notices = this.#notices
     this.#notices = []
-    const hasOutputs = !this.isSolo && this.delivery.count('pending') > 0
-    this.#outbound?.progress(this.#replica.frameNo, notices, this.#options.clock.now(), hasOutputs)
+    this.#outbound?.progress(this.#replica.frameNo, notices, now)
+  }
+
+  /** One timer serves all turns of its time, so a steady load pays for few of them. */
+  #reportProgressSoon(): void {
+    this.#progressTimer ??= this.#options.clock.setTimer(maxProgressDelayMs, () => {
+      this.#progressTimer = undefined
+      this.#outbound?.hurry(this.#replica.frameNo)
+      this.#outbound?.pump()
+    })
   }
 
   /** Commits what the follower has acknowledged. Returns false for a protocol violation. */
@@ -394,11 +410,13 @@ export class Primary<State> {
     if (mayCommit && Number.isFinite(durableFrameNo)) this.#outbound?.durable(durableFrameNo)
   }
 
-  /** The receiver has confirmed an output. The follower gets a notice in the next turn. */
-  #onSent(channel: Channel, item: OutputItem): void {
-    this.#replica.ledger.markSent(channel, item.number)
-    releaseData(item)
-    if (this.#outbound) this.#notices.push(item)
+  /** The receiver has confirmed outputs. The follower gets their notices in the next turn. */
+  #onSent(channel: Channel, items: readonly OutputItem[]): void {
+    this.#replica.ledger.markSent(channel, channel.sent + items.length)
+    for (const item of items) {
+      releaseData(item)
+      if (this.#outbound) this.#notices.push(item)
+    }
     this.schedule()
   }
 

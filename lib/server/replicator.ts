@@ -71,7 +71,7 @@ export class Replicator<State> implements ReplicatorPort {
       this.#context.peer.send({ type: 'refuse-forward', source, seq, code, expected: expectedSeq })
     }
     const answer = { resolve: () => {}, reject }
-    this.#primary.receive({ data: new Uint8Array(data), source, seq, answer })
+    this.#primary.receive({ data: new Uint8Array(data), source, seq, answer, isForwarded: true })
   }
 
   // The stream

@@ -43,7 +43,8 @@ import { maxNames, type RelayMessage } from '../wire/upgrade-messages.js'
 import { PeerConnection, type ServerContext } from './context.js'
 import { DiskWatch } from './disk-watch.js'
 import { type Durability, memoryOnly } from './durability.js'
-import { bufferedSourceOf, type Input } from './input/queue.js'
+import { bufferedSourceOf, type Input, queueFullError } from './input/queue.js'
+import { bufferedInputOverheadBytes } from './input/standby-buffer.js'
 import { Primary } from './primary.js'
 import type { DedupTable } from './replica/dedup.js'
 import type { LoggedFrame } from './replica/frame-log.js'
@@ -219,6 +220,24 @@ export class Server<State> implements ServerPort {
       'this member is not the primary; send the input to the primary, ' +
       'or pass { source, seq } so that it can be forwarded'
     input.answer.reject(new InputError('ERR_HOTPAIR_NOT_PRIMARY', text))
+  }
+
+  /** Takes all of `inputs`, or none if they do not fit. They share their `answer`. */
+  receiveAll(inputs: readonly Input[]): void {
+    const { queueBytes } = this.#options.limits
+    const queued = this.isPrimary
+      ? this.#primary.queue.waitingBytes
+      : this.standby.bufferedInputBytes
+    const bytes = inputs.reduce(
+      (sum, { data }) => sum + data.length + bufferedInputOverheadBytes,
+      0,
+    )
+    if (bytes > queueBytes) {
+      const text = `a batch of ${bytes} bytes with its overhead exceeds limits.queueBytes = ${queueBytes}; split it`
+      return inputs[0]?.answer.reject(new InputError('ERR_HOTPAIR_INPUT_TOO_LARGE', text))
+    }
+    if (queued + bytes > queueBytes) return inputs[0]?.answer.reject(queueFullError(queueBytes))
+    for (const input of inputs) this.receive(input)
   }
 
   linkUp(link: PeerLink): void {

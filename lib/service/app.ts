@@ -78,7 +78,7 @@ export function appOf<State>(
   code: string = fingerprintOf(service.hooks, false),
 ): PlainApp<ServiceState<State>> & SkipAware<ServiceState<State>> & WithProgram {
   const { hooks } = service
-  const { snapshot, restore, migrate, deliver, wasReceived, prepare } = hooks
+  const { snapshot, restore, migrate, deliver, deliverBatch, wasReceived, prepare } = hooks
   const machine = new Machine(service, observer)
   return {
     [program]: programOf(service, code),
@@ -87,6 +87,7 @@ export function appOf<State>(
     [skipFrame]: (root, frame, ctx) => machine.skip(root, frame, contextOf(ctx)),
     replicateGlobals: hooks.replicateGlobals ?? false,
     deliver: deliver?.bind(hooks) ?? refuseOutput,
+    ...(deliverBatch && { deliverBatch: deliverBatch.bind(hooks) }),
     ...(wasReceived && { wasReceived: wasReceived.bind(hooks) }),
     ...(prepare && { prepare: prepare.bind(hooks) }),
     ...(snapshot &&
@@ -140,7 +141,9 @@ function programOf<State>(
 
 /** A service with `onMessage` may send without `deliver`, because it expects a connector. */
 function refuseOutput(): never {
-  throw new Error('the service has no deliver, and the member has no connector with an output')
+  throw new Error(
+    'the service has no deliver, and the member has neither batchOutputs nor a connector with an output',
+  )
 }
 
 /** Commands change the state in place, so a primitive or a promise could never change. */

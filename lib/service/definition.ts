@@ -54,6 +54,7 @@ const hookKeys = [
   'onTimer',
   'onMessage',
   'deliver',
+  'deliverBatch',
   'wasReceived',
   'prepare',
   'snapshot',

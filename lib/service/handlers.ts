@@ -304,7 +304,7 @@ export class FrameRun<State> {
       publish: (topic, value) => this.#publish(topic, value),
       send: (data, options) => {
         // This must not depend on the connector, which a replay does not have.
-        if (!hooks.deliver && !hooks.onMessage) {
+        if (!hooks.deliver && !hooks.deliverBatch && !hooks.onMessage) {
           throw new PairError('ERR_HOTPAIR_OUTPUT', 'the service has no deliver')
         }
         frame.send(data, options)

@@ -22,6 +22,7 @@ import { createHttpHandler, type HttpHandler, type HttpOptions } from './http.js
 import { Listener } from './listeners.js'
 import { type Access, accessKeys, parseAccess, type ServiceOptions } from './options.js'
 import { Relay } from './relay.js'
+import { warmUpGateway } from './warmup.js'
 
 /** One member of a service. Its own calls work on the primary and on the standby. */
 export interface ServiceServer<State, CommandMap extends object, QueryMap extends object>
@@ -124,7 +125,11 @@ class ServiceHost<State> {
     this.#access = access
     this.#inputBytes = inputBytes
     this.member = new PairMember(
-      { ...config, clients: describeAccess(access, config.pair) },
+      {
+        ...config,
+        clients: describeAccess(access, config.pair),
+        warmUpMore: () => warmUpGateway(service.limits),
+      },
       ({ state }) => state,
       () => this.#beginClose(),
     )
@@ -228,10 +233,8 @@ class ServiceHost<State> {
   }
 
   #dialLocally(handler: LinkHandler): Link {
-    const near = new LocalLink(systemClock.defer)
-    const far = new LocalLink(systemClock.defer, near)
-    near.handler = handler
-    far.handler = this.#gateway.accept(far, { isLocal: true })
-    return near
+    return LocalLink.pair(systemClock.defer, handler, (far) =>
+      this.#gateway.accept(far, { isLocal: true }),
+    )
   }
 }

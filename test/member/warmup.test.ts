@@ -3,14 +3,24 @@
  * nothing behind. Its benefit is measured, not tested (docs/BENCHMARKS.md).
  */
 import { setTimeout as sleep } from 'node:timers/promises'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import t from 'tap'
-import { Warmup } from '#lib/member/warmup.js'
+import { Warmup, type WarmupParts } from '#lib/member/warmup.js'
 import type { ClockPort } from '#lib/ports/clock.js'
 import { systemClock } from '#lib/runtime/clock.js'
+import { parseService } from '#lib/service/definition.js'
+import { warmUpGateway } from '#lib/service/warmup.js'
 import { instant } from '#lib/util/branded.js'
 
+async function collectGarbage(): Promise<void> {
+  setFlagsFromString('--expose-gc')
+  await sleep(1)
+  runInNewContext('gc')()
+}
+
 /** Real turns of the event loop; timers wait until they are fired here. */
-function setUp(isWanted = () => true) {
+function setUp(isWanted = () => true, parts: WarmupParts = {}) {
   const timers: { readonly delay: number; readonly fire: () => void }[] = []
   let turns = 0
   let now = 0
@@ -32,7 +42,7 @@ function setUp(isWanted = () => true) {
       systemClock.nextTurn(run)
     },
   }
-  const warmup = new Warmup(clock, isWanted)
+  const warmup = new Warmup(clock, isWanted, parts)
   const until = async (condition: () => boolean) => {
     for (let i = 0; i < 2_000 && !condition(); i += 1) await sleep(5)
     return condition()
@@ -40,26 +50,44 @@ function setUp(isWanted = () => true) {
   return { warmup, timers, until, turns: () => turns }
 }
 
-t.test('it finishes, yields to the event loop, and runs again', async (t) => {
-  const { warmup, timers, until, turns } = setUp()
+t.test(
+  'it finishes, yields to the event loop, and runs again after a full collection',
+  async (t) => {
+    const { warmup, timers, until, turns } = setUp()
+    warmup.start()
+    t.equal(turns(), 0, 'nothing of it runs in the caller')
+    t.ok(await until(() => timers.length > 0))
+    t.equal(warmup.count, 1)
+    t.ok(turns() > 20, `it yielded ${turns()} times`)
+    t.same(
+      timers.map(({ delay }) => delay),
+      [30_000],
+    )
+    await collectGarbage()
+    timers.shift()?.fire()
+    t.ok(await until(() => timers.length > 0))
+    t.equal(warmup.count, 2)
+  },
+)
+
+t.test('with an arbiter and a service, their parts run too', async (t) => {
+  const limits = parseService({ init: () => ({}), commands: { noop() {} } }).limits
+  let isDone = false
+  const more = async () => {
+    await warmUpGateway(limits)
+    isDone = true
+  }
+  const { warmup, timers, until } = setUp(() => true, { hasArbiter: true, more })
   warmup.start()
-  t.equal(turns(), 0, 'nothing of it runs in the caller')
   t.ok(await until(() => timers.length > 0))
-  t.equal(warmup.count, 1)
-  t.ok(turns() > 20, `it yielded ${turns()} times`)
-  t.same(
-    timers.map(({ delay }) => delay),
-    [30_000],
-  )
-  timers.shift()?.fire()
-  t.ok(await until(() => timers.length > 0))
-  t.equal(warmup.count, 2)
+  t.same([warmup.count, isDone], [1, true])
 })
 
 t.test('a primary skips the run, and is checked again later', async (t) => {
   const { warmup, timers, until } = setUp(() => false)
   warmup.start()
   t.ok(await until(() => timers.length > 0))
+  await collectGarbage()
   timers.shift()?.fire()
   t.equal(timers.length, 1)
   t.equal(warmup.count, 1)

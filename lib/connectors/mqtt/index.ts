@@ -79,11 +79,17 @@ class MqttConnector implements OpenConnector {
     this.#subscription.start()
   }
 
-  /** Throws at once while the broker is away, so that the member retries the outputs in order. */
-  deliver(output: Output, { signal }: { readonly signal: AbortSignal }): Promise<void> {
+  /**
+   * Throws at once while the broker is away, so that the member retries the outputs in order. It takes
+   * one output, because the broker would pass a repeated batch on to the subscribers again.
+   */
+  deliver(
+    [output]: readonly Output[],
+    { signal }: { readonly signal: AbortSignal },
+  ): Promise<void> {
     const { link, failure = new ClosedError() } = this.#publishing ?? {}
     if (link === undefined || this.#config.output === undefined) throw failure
-    return link.publish(output, this.#config.output, signal)
+    return output ? link.publish(output, this.#config.output, signal) : Promise.resolve()
   }
 
   async close(): Promise<void> {

@@ -15,6 +15,7 @@ export function natsConnector(config: NatsConfig): Connector {
     broker: 'nats',
     hasInput: config.input !== undefined,
     hasOutput: config.output !== undefined,
+    takesBatches: true,
     create: (host) => new NatsConnector(config, host),
   }
 }
@@ -71,7 +72,7 @@ class NatsConnector implements OpenConnector {
     if (this.#host.role() === 'standby') this.#resetWriters(new ClosedError('no longer primary'))
   }
 
-  deliver(output: Output, { signal }: { readonly signal: AbortSignal }): Promise<void> {
+  deliver(outputs: readonly Output[], { signal }: { readonly signal: AbortSignal }): Promise<void> {
     if (signal !== this.#watchedSignal) {
       this.#watchedSignal = signal
       signal.addEventListener('abort', () => {
@@ -79,7 +80,7 @@ class NatsConnector implements OpenConnector {
         if (signal.reason?.code === 'ERR_HOTPAIR_DEMOTED') this.#resetWriters(signal.reason)
       })
     }
-    return this.#writerOf(output.channel).write(output)
+    return this.#writerOf(outputs[0]?.channel ?? '').write(outputs)
   }
 
   async close(): Promise<void> {

@@ -28,8 +28,8 @@ const noData = new Uint8Array(0)
 class Job {
   readonly output: Output
   isTooLarge = false
-  resolve: () => void = () => {}
-  reject: (error: unknown) => void = () => {}
+  resolve: (() => void) | undefined
+  reject: ((error: unknown) => void) | undefined
 
   constructor(output: Output) {
     this.output = output
@@ -79,26 +79,33 @@ export class Writer {
     this.#stream = new OutputStream(host, config, channel)
   }
 
-  /** Resolves when the stream has `output`. It stays queued for as long as that takes. */
-  write(output: Output): Promise<void> {
+  /** Resolves when the stream has all `outputs`. They stay queued for as long as that takes. */
+  write(outputs: readonly Output[]): Promise<void> {
+    let last: Job | undefined
+    for (const output of outputs) last = this.#enqueue(output)
+    // Jobs complete in order.
+    return last?.done() ?? Promise.resolve()
+  }
+
+  /** Returns undefined if the stream has `output` already. */
+  #enqueue(output: Output): Job | undefined {
     const last = this.#last
     const continues = last?.history === output.history && output.number >= this.#firstNumber
     if (continues && output.number <= last.number) {
       // The member retries a delivery that has timed out.
       const index = output.number - (this.#jobs.first?.output.number ?? Number.POSITIVE_INFINITY)
-      return index < 0 ? Promise.resolve() : (this.#jobs.at(index)?.done() ?? Promise.resolve())
+      return this.#jobs.at(index)
     }
     if (last !== undefined && !(continues && output.number === last.number + 1)) {
       this.reset(new PairError('ERR_HOTPAIR_DEMOTED', 'the outputs were renumbered'))
     }
     const job = new Job(output)
-    const done = job.done()
     if (this.#last === undefined) this.#firstNumber = output.number
     this.#last = output
     this.#jobs.push(job)
     if (this.#pipeline) this.#send(this.#pipeline, job)
     else this.#locateSoon(false)
-    return done
+    return job
   }
 
   setLink(link: NatsLink | undefined): void {
@@ -112,7 +119,7 @@ export class Writer {
   /** Rejects the queued outputs, because this member may no longer send them. */
   reset(reason: unknown): void {
     this.#stop()
-    for (const job of this.#jobs) job.reject(reason)
+    for (const job of this.#jobs) job.reject?.(reason)
     this.#jobs.clear()
     this.#last = undefined
     this.#host.setProblem(this.#stream.name, undefined)
@@ -208,7 +215,7 @@ export class Writer {
   }
 
   #complete(): void {
-    this.#jobs.shift()?.resolve()
+    this.#jobs.shift()?.resolve?.()
     this.#retry.reset()
     this.#host.setProblem(this.#stream.name, undefined)
   }

@@ -45,8 +45,9 @@ export class FlowControl {
   #maxPerBatch = initialFrames
   #outputsPerFrame = 1
   #linkWaits = 0
-  /** When `isLoopStarved` was first read in the current iteration of the event loop. */
-  #iterationStartedAt: Instant | undefined
+  /** When `isLoopStarved` last asked the event loop for a turn, and whether that is still to come. */
+  #probedAt: Instant = instant(0)
+  #isProbing = false
 
   constructor(options: FlowControlOptions, ledger: Ledger) {
     this.#options = options
@@ -64,19 +65,21 @@ export class FlowControl {
   }
 
   /**
-   * Whether the event loop has not completed an iteration for `turnMs`, so that the next turn must
+   * Whether the event loop has not completed an iteration for up to `turnMs`, so that the next turn must
    * yield to it. Otherwise a sender that submits each input as soon as the previous one is answered
    * could keep a solo primary from all I/O, including the requests of a joining peer.
    */
   get isLoopStarved(): boolean {
     const now = this.#options.clock.now()
-    if (this.#iterationStartedAt === undefined) {
-      this.#iterationStartedAt = now
-      this.#options.clock.nextTurn(() => {
-        this.#iterationStartedAt = undefined
-      })
-    }
-    return elapsed(this.#iterationStartedAt, now) >= turnMs
+    // A probe for every input would cost a single call an iteration of the event loop.
+    if (elapsed(this.#probedAt, now) < turnMs / 2) return false
+    if (this.#isProbing) return true
+    this.#probedAt = now
+    this.#isProbing = true
+    this.#options.clock.nextTurn(() => {
+      this.#isProbing = false
+    })
+    return false
   }
 
   /**

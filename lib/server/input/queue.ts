@@ -28,6 +28,7 @@ export interface Input {
   readonly answer: InputResolver
   /** The primary has no copy, so a standby forwards it without waiting for its frame. */
   readonly forward?: boolean | undefined
+  readonly isForwarded?: boolean
 }
 
 /** The source under which a member that is not primary may buffer `input`, if it may. */

@@ -19,6 +19,8 @@ import type { Input, InputQueue } from './queue.js'
 const minWakeUpMs = 1
 
 export class Sequencer<State> {
+  /** The last input came from the follower, whose service answers it only after processing it. */
+  isForwarded = false
   readonly #replica: Replica<State>
   readonly #queue: InputQueue
   readonly #clock: ClockPort
@@ -28,6 +30,7 @@ export class Sequencer<State> {
   /** The start of the turn on the monotonic and wall clocks. All its frames share this time. */
   #turnStartedAt: Instant = instant(0)
   #turnWall = 0
+  #turnStamp: number | undefined
   #areTimersStopped = false
   /** Wakes the primary when the earliest timer is due, at the pair time `due`. */
   #wakeUp: { readonly due: number; readonly timer: Timer } | undefined
@@ -48,10 +51,16 @@ export class Sequencer<State> {
     return this.#queue.waitingCount > 0 || this.#isTimerDue
   }
 
+  /** False if `next` would certainly return undefined. */
+  get mayHaveWork(): boolean {
+    return this.#queue.waitingCount > 0 || this.#replica.timers.size > 0
+  }
+
   beginTurn(maxFrames: number, now: Instant): void {
     this.#timerBudget = Math.ceil(maxFrames / 2)
     this.#turnStartedAt = now
     this.#turnWall = this.#clock.wall()
+    this.#turnStamp = undefined
   }
 
   /** Returns the next frame, numbered `frameNo`, or undefined if there is no work. */
@@ -96,7 +105,8 @@ export class Sequencer<State> {
   }
 
   #stamp(): number {
-    return this.#replica.clock.stamp(this.#turnStartedAt, this.#turnWall)
+    this.#turnStamp ??= this.#replica.clock.stamp(this.#turnStartedAt, this.#turnWall)
+    return this.#turnStamp
   }
 
   #nextTimer(frameNo: number): LoggedFrame | undefined {
@@ -117,6 +127,7 @@ export class Sequencer<State> {
       const stamp = this.#stamp()
       if (source !== undefined) this.#replica.sources.record(source, seq, frameNo, data)
       this.#queue.awaitCommit(input, frameNo)
+      this.isForwarded = input.isForwarded === true
       return { frameNo, stamp, kind: 'input', source: source ?? '', seq, data }
     }
     return undefined

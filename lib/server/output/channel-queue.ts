@@ -148,3 +148,7 @@ export function firstFailed(queue: ChannelQueue): OutputItem | undefined {
   for (const item of queue.items) if (item.state === 'failed') return item
   return undefined
 }
+
+export function failedItems(queue: ChannelQueue): OutputItem[] {
+  return [...queue.items].filter(({ state }) => state === 'failed')
+}

@@ -15,7 +15,7 @@
 import { setMaxListeners } from 'node:events'
 import { markAsUntransferable } from 'node:worker_threads'
 import { PairError } from '../../api/errors.js'
-import type { App, Output } from '../../api/options.js'
+import type { App, DeliverBatch, Output } from '../../api/options.js'
 import type { ClockPort, Timer } from '../../ports/clock.js'
 import type { ChannelMarks, MarksPort } from '../../ports/heartbeat.js'
 import { type HistoryId, millis } from '../../util/branded.js'
@@ -25,6 +25,7 @@ import {
   createChannelQueue,
   deliverFault,
   type EpochContext,
+  failedItems,
   firstFailed,
   outputOf,
   shiftSent,
@@ -47,6 +48,8 @@ const maxQueuedItems = 2 * minBacklogLimit
 export interface DeliveryOptions {
   readonly pair: string
   readonly deliver: App<never>['deliver']
+  /** If given, it replaces `deliver`. */
+  readonly deliverBatch?: DeliverBatch | undefined
   readonly clock: ClockPort
   /** Maximum unconfirmed outputs per channel. */
   readonly inFlight: number
@@ -59,8 +62,8 @@ export interface DeliveryOptions {
   readonly marks?: MarksPort | undefined
   /** Reads one or more unsent outputs from the outbox, starting with the number `first`. */
   readonly read: (channel: Channel, first: number) => readonly OutputItem[]
-  /** `item` and all earlier outputs are sent. The callback must update `channel.sent`. */
-  readonly onSent: (channel: Channel, item: OutputItem) => void
+  /** The channel's next outputs are sent. The callback must update `channel.sent`. */
+  readonly onSent: (channel: Channel, items: readonly OutputItem[]) => void
   readonly onFault: (error: PairError, channel: string, frameNo: number) => void
   /** No delivery of a channel has settled for `timeoutMs`. */
   readonly onStuck: (hasDelivered: boolean) => void
@@ -208,6 +211,8 @@ export class Delivery {
   clear(): void {
     this.close()
     for (const queue of this.#queues.values()) {
+      // `deliver` itself may be the caller.
+      this.#reportSent(queue)
       queue.isClosed = true
       queue.retry?.clear()
       queue.query?.cancel()
@@ -229,7 +234,9 @@ export class Delivery {
   #pump(queue: ChannelQueue): void {
     if (queue.isPumping) return
     queue.isPumping = true
-    this.#beginAll(queue)
+    // Deliveries that succeed at once are reported together, which may make room for more.
+    do this.#beginAll(queue)
+    while (this.#reportSent(queue))
     queue.isPumping = false
   }
 
@@ -242,10 +249,16 @@ export class Delivery {
       if (frameNo === undefined || frameNo > this.#releasedFrame) return
       const base = this.isBoundByNotices ? queue.ackedNotice : channel.sent
       if (channel.sent + queue.begun >= base + inFlight) return
-      const item = this.#itemAt(queue, queue.begun)
-      queue.begun += 1
-      if (this.#begin(queue, item)) continue
-      queue.begun -= 1
+      const items = [this.#itemAt(queue, queue.begun++)]
+      if (this.#options.deliverBatch) {
+        const end = Math.min(
+          base + inFlight - channel.sent,
+          channel.pending.countUpTo(this.#releasedFrame),
+        )
+        while (queue.begun < end) items.push(this.#itemAt(queue, queue.begun++))
+      }
+      if (this.#begin(queue, items)) continue
+      queue.begun -= items.length
       return
     }
   }
@@ -296,26 +309,36 @@ export class Delivery {
     this.#retry(queue)
   }
 
-  /** Calls `deliver`. Returns false, without calling it, if the gate is closed. */
-  #begin(queue: ChannelQueue, item: OutputItem): boolean {
-    const { deliver, isGateOpen } = this.#options
+  /**
+   * Calls `deliver` for the one item, or `deliverBatch` for all. Returns false, without calling it,
+   * if the gate is closed.
+   */
+  #begin(queue: ChannelQueue, items: readonly OutputItem[]): boolean {
+    const { deliver, deliverBatch, isGateOpen } = this.#options
     const epochContext = this.#epochContext
     const interval = this.#intervals.current
     if (epochContext === undefined || interval === undefined) return false
-    const output = this.#outputOf(queue, item, epochContext)
-    item.startInterval = interval.number
+    const last = items[items.length - 1]
+    if (last === undefined) return true
+    const outputs = deliverBatch && items.map((item) => this.#outputOf(queue, item, epochContext))
+    const output = this.#outputOf(queue, last, epochContext)
     // Check the gate as late as possible: a process suspended after this line still sends when it
     // resumes.
     if (!isGateOpen()) return false
-    item.state = 'running'
-    if (item.isRepeat) this.repeatCount += 1
-    this.#options.marks?.begun(queue.channel.index, item.number)
+    for (const item of items) {
+      item.state = 'running'
+      item.startInterval = interval.number
+      if (item.isRepeat) this.repeatCount += 1
+    }
+    this.#options.marks?.begun(queue.channel.index, last.number)
     try {
-      const running: unknown = deliver(output, interval.context)
-      if (isThenable(running)) this.#await(running, queue, item, interval)
-      else this.#succeed(queue, item)
+      const running: unknown = outputs
+        ? deliverBatch(outputs, interval.context)
+        : deliver(output, interval.context)
+      if (isThenable(running)) this.#await(running, queue, items, interval)
+      else this.#succeed(queue, items)
     } catch (error) {
-      this.#onRejected(queue, item, error)
+      this.#onRejected(queue, items, error)
     }
     return true
   }
@@ -332,7 +355,7 @@ export class Delivery {
   #await(
     running: PromiseLike<unknown>,
     queue: ChannelQueue,
-    item: OutputItem,
+    items: readonly OutputItem[],
     interval: Interval,
   ): void {
     interval.running += 1
@@ -341,37 +364,49 @@ export class Delivery {
     Promise.resolve(running).then(
       () => {
         interval.running -= 1
-        this.#succeed(queue, item)
+        this.#succeed(queue, items)
       },
       (error) => {
         interval.running -= 1
         // A delivery that timed out has already failed. Rejecting on abort is not progress.
-        if (interval.number >= this.#intervals.firstUnexpired) this.#onRejected(queue, item, error)
+        if (interval.number >= this.#intervals.firstUnexpired) this.#onRejected(queue, items, error)
       },
     )
   }
 
-  #onRejected(queue: ChannelQueue, item: OutputItem, cause: unknown): void {
+  #onRejected(queue: ChannelQueue, items: readonly OutputItem[], cause: unknown): void {
     queue.settledInterval = this.#intervals.number
-    this.#fail(queue, item, cause)
+    for (const item of items) this.#fail(queue, item, cause)
   }
 
-  #succeed(queue: ChannelQueue, item: OutputItem): void {
-    if (queue.isClosed || item.state === 'sent') return
-    item.state = 'sent'
+  #succeed(queue: ChannelQueue, items: readonly OutputItem[]): void {
+    let isNew = false
+    for (const item of items) {
+      isNew ||= item.state !== 'sent'
+      item.state = 'sent'
+    }
+    if (queue.isClosed || !isNew) return
     queue.failures = 0
     queue.lastFault = undefined
     queue.hasDelivered = true
     queue.settledInterval = this.#intervals.number
-    this.#reportSent(queue)
+    // A unit's marks must not lag, or a crash would leave more outputs in doubt.
+    if (!queue.isPumping || this.#options.marks) this.#reportSent(queue)
     this.#pump(queue)
   }
 
-  #reportSent(queue: ChannelQueue): void {
+  /** Returns whether there was anything to report. */
+  #reportSent(queue: ChannelQueue): boolean {
+    let last = queue.isClosed ? undefined : shiftSent(queue)
+    if (last === undefined) return false
+    const items = [last]
     for (let sent = shiftSent(queue); sent; sent = shiftSent(queue)) {
-      this.#options.marks?.sent(queue.channel.index, sent.number)
-      this.#options.onSent(queue.channel, sent)
+      items.push(sent)
+      last = sent
     }
+    this.#options.marks?.sent(queue.channel.index, last.number)
+    this.#options.onSent(queue.channel, items)
+    return true
   }
 
   #fail(queue: ChannelQueue, item: OutputItem, cause: unknown): void {
@@ -399,8 +434,9 @@ export class Delivery {
     // `isPumping` keeps new outputs from starting in between.
     queue.isPumping = true
     for (let item = firstFailed(queue); item && !queue.retry; item = firstFailed(queue)) {
-      item.isRepeat = true
-      if (!this.#begin(queue, item)) {
+      const items = this.#options.deliverBatch ? failedItems(queue) : [item]
+      for (const each of items) each.isRepeat = true
+      if (!this.#begin(queue, items)) {
         queue.retry = this.#options.clock.setTimer(millis(minRetryMs), () => this.#retry(queue))
       }
     }

@@ -256,9 +256,11 @@ export class FrameContext implements ProcessContext {
       )
     }
     this.#bytes = bytes
-    this.#outputs ??= []
     // The application may reuse its buffer before the output is flushed.
-    this.#outputs.push({ channel, data: this.#parts.arena.copy(data) })
+    const output = { channel, data: this.#parts.arena.copy(data) }
+    // The first `push` to an empty array would allocate room for 17.
+    if (this.#outputs) this.#outputs.push(output)
+    else this.#outputs = [output]
   }
 
   setTimer(name: string, delayMs: number, data: Uint8Array = noData): void {

@@ -64,6 +64,8 @@ export class InboundStream {
   #primaryProcessed = 0
   /** The last progress message received. The count restarts on each link. */
   #progressNo = 0
+  /** The last of them whose acknowledgement the primary waits for. */
+  #awaitedProgressNo = 0
 
   constructor(peer: PeerConnection, limits: InboundLimits, handlers: InboundHandlers) {
     this.#peer = peer
@@ -145,6 +147,9 @@ export class InboundStream {
     if (message.epoch > this.#epoch || message.progressNo !== this.#progressNo + 1) return false
     if (message.done > this.#lastReceived) return false
     this.#progressNo = message.progressNo
+    // Before version 3, pairing waits for every one.
+    const isAwaited = message.sent.length > 0 || (this.#peer.link?.hello.protocol ?? 0) < 3
+    if (isAwaited) this.#awaitedProgressNo = message.progressNo
     this.#primaryProcessed = Math.max(this.#primaryProcessed, message.done)
     this.#reports.push(message)
     this.#handlers.changed()
@@ -156,6 +161,7 @@ export class InboundStream {
     if (this.#epoch === undefined) return true
     if (message.epoch !== this.#epoch || message.frameNo !== this.#lastReceived) return false
     this.#progressNo = 0
+    this.#awaitedProgressNo = 0
     this.#acks.resume()
     this.#handlers.changed()
     return true
@@ -172,7 +178,7 @@ export class InboundStream {
     const maxFrameNo = Math.min(this.#lastReceived, this.#lastProcessed + lagFrames / 2, allowed)
     const isBacklogFull = this.#backlog.bytes > unacknowledgedBytes
     const frameNo = isBacklogFull ? this.acked : Math.max(this.acked, Math.floor(maxFrameNo))
-    if (!this.#acks.advance(frameNo, this.#progressNo)) return
+    if (!this.#acks.advance(frameNo, this.#awaitedProgressNo)) return
     this.#peer.send({ type: 'acknowledge', epoch, frameNo, progressNo: this.#progressNo })
   }
 
@@ -215,6 +221,7 @@ export class InboundStream {
     this.#lastReceived = frameNo
     this.#primaryProcessed = frameNo
     this.#progressNo = 0
+    this.#awaitedProgressNo = 0
     this.#acks.start(frameNo, !isAcknowledged)
   }
 

@@ -41,12 +41,12 @@ const maxResultFrames = 128
 const noticeBytes = 32
 
 /**
- * While up to this much is unacknowledged, a progress message waits for the notices that will follow
- * that acknowledgement, which saves both members a read and a write. A follower withholds
- * acknowledgements only beyond these amounts, even at the lowest limits.
+ * While up to this much is unreported, a progress message without notices waits for the next write,
+ * which saves both members a read, a write and a wake-up. With more, the follower had better start to
+ * process them.
  */
-const maxQuietFrames = 256
-const maxQuietBytes = 32_768
+const maxQuietFrames = 8
+const maxQuietBytes = 4_096
 
 /** Shared, to save an allocation per acknowledgement. Never modified. */
 const noNotices = new Map<number, number>()
@@ -110,7 +110,11 @@ export class OutboundStream {
   #progressNo = 0
   #ackedProgressNo = 0
   #isProgressDue = false
-  #expectsNotices = false
+  /** At least the size of the frames after `#reportedFrameNo`. */
+  #unreportedBytes = 0
+  /** The follower needs the progress up to this frame at once. */
+  #urgentFrameNo = 0
+  #reportedFrameNo: number
   readonly #notices = new NoticeQueue()
   /** The results of unacknowledged frames, and how many of them this link has carried. */
   readonly #results = new Deque<FrameResults>()
@@ -141,6 +145,7 @@ export class OutboundStream {
     this.#lastPushed = frameNo
     this.#nextToWrite = frameNo + 1
     this.#processed = frameNo
+    this.#reportedFrameNo = frameNo
   }
 
   /** The last frame that the follower has acknowledged. */
@@ -151,10 +156,16 @@ export class OutboundStream {
   /** Whether `pump` has a progress message to write, even with nothing else to send. */
   get isProgressDue(): boolean {
     if (!this.#isProgressDue) return false
-    const { length, bytes } = this.#unacked
-    const canWait =
-      this.#expectsNotices && length > 0 && length <= maxQuietFrames && bytes <= maxQuietBytes
+    const isSmall =
+      this.#lastPushed - this.#reportedFrameNo <= maxQuietFrames &&
+      this.#unreportedBytes <= maxQuietBytes
+    const canWait = isSmall && this.#reportedFrameNo >= this.#urgentFrameNo
     return !canWait || this.isCompared || this.#notices.hasUnsent || !this.#isNearlyCaughtUp
+  }
+
+  /** Whether a progress message is waiting for another write. */
+  get isProgressWaiting(): boolean {
+    return this.#isProgressDue && this.#reportedFrameNo >= this.#urgentFrameNo
   }
 
   /** The unacknowledged frames, in order. */
@@ -261,6 +272,7 @@ export class OutboundStream {
     this.#progressNo = 0
     this.#ackedProgressNo = 0
     this.#isProgressDue = true
+    this.#reportedFrameNo = -1
     this.pump()
     return true
   }
@@ -288,20 +300,24 @@ export class OutboundStream {
     this.#waitingSince ??= now
     this.#unacked.push(frame)
     this.#lastPushed = frame.frameNo
+    this.#unreportedBytes += frame.data.length
   }
 
   /**
-   * Queues the last frame processed and the new `notices`. Takes ownership of that array. With
-   * `expectsNotices`, there are outputs that await delivery.
+   * Queues the last frame processed and the new `notices`. Takes ownership of that array.
    */
-  progress(processed: number, notices: SentNotice[], now: Instant, expectsNotices = false): void {
-    this.#expectsNotices = expectsNotices
+  progress(processed: number, notices: SentNotice[], now: Instant): void {
     if (processed === this.#processed && notices.length === 0) return
     // Unacknowledged notices stall delivery even without new frames, so they can time out too.
     if (notices.length > 0) this.#waitingSince ??= now
     this.#processed = processed
     this.#notices.add(notices)
     this.#isProgressDue = true
+  }
+
+  /** The progress up to `frameNo` will not wait for another write. */
+  hurry(frameNo: number): void {
+    this.#urgentFrameNo = Math.max(this.#urgentFrameNo, frameNo)
   }
 
   /** Queues a digest of the last frame processed. It is written before any further progress. */
@@ -376,6 +392,8 @@ export class OutboundStream {
     this.#progressNo += 1
     const notices = this.#notices.takeBatch(this.#progressNo)
     this.#isProgressDue = this.#notices.hasUnsent
+    this.#reportedFrameNo = this.#processed
+    if (this.#processed === this.#lastPushed) this.#unreportedBytes = 0
     this.#writeResults()
     for (const message of this.#handlers.saidMessages(this.#processed)) {
       writeMessage(this.#writer, message)
@@ -449,7 +467,8 @@ export class OutboundStream {
    * standby must know of all delivered outputs but the last `inFlight` per channel.
    */
   beginPairing(): void {
-    const progressNo = this.#progressNo + this.#notices.unsentBatchCount
+    const unsent = this.#notices.unsentBatchCount
+    const progressNo = unsent > 0 ? this.#progressNo + unsent : this.#notices.lastProgressNo
     this.#barrier = { frameNo: this.#lastPushed, progressNo }
     this.#checkBarrier()
   }
@@ -493,6 +512,11 @@ class NoticeQueue {
 
   get bytes(): number {
     return noticeBytes * (this.#unsent.length + this.#unackedCount)
+  }
+
+  /** The last progress message with unacknowledged notices, or 0. */
+  get lastProgressNo(): number {
+    return this.#unacked.last?.progressNo ?? 0
   }
 
   get unsentBatchCount(): number {

@@ -416,7 +416,7 @@ export class StepRunner {
   /** The head start, a read, a claim that finds another record, and one that is granted. */
   get #rightMs(): number {
     const { hasArbiter, arbiterMs: oneWayMs, heartbeatMs } = this.#trial.settings
-    return hasArbiter ? 2.1 * heartbeatMs + 9 * oneWayMs + turnsMs : 0
+    return hasArbiter ? 1.1 * heartbeatMs + 9 * oneWayMs + turnsMs : 0
   }
 
   get #tripsMs(): number {
