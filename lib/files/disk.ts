@@ -44,7 +44,11 @@ export const systemDisk: JournalDisk & StorageDisk = {
       close: () => file.close(),
     }
   },
-  open: (path) => ThreadFile.open(path, O_RDONLY),
+  async open(path) {
+    const file = await ThreadFile.open(path, O_RDONLY)
+    const { id, size } = file
+    return { id, size, read: (at, length) => file.read(at, length), close: () => file.close() }
+  },
 }
 
 export const memberFiles: Files = {

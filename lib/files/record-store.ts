@@ -54,8 +54,8 @@ const headerBytes = 16
 const members: readonly MemberId[] = ['a', 'b']
 /** How many epochs each write reserves above the highest known one. */
 const epochsAhead = 1_000
-/** A write that nobody waits for stays out of the takeover that has caused it. */
-const unawaitedDelayMs = millis(20)
+/** A write that no restart depends on stays out of the takeover that has caused it. */
+const safeDelayMs = millis(20)
 const minRetryMs = 1_000
 const maxRetryMs = 60_000
 
@@ -128,7 +128,7 @@ export class RecordStore implements StorePort {
   save(record: PairRecord): Promise<void> | undefined {
     this.note(record, record.epoch)
     if (this.#covers(record) || this.#isFailing || this.#isClosed) return undefined
-    const saved = new Promise<void>((resolve) => {
+    return new Promise((resolve) => {
       const timer = this.#options.clock.setTimer(diskTimeoutMs, () => {
         this.#reportFailure(`writing ${this.path} has taken more than ${diskTimeoutMs} ms`)
         this.#releaseWaiters()
@@ -141,8 +141,6 @@ export class RecordStore implements StorePort {
         },
       })
     })
-    this.#write()
-    return saved
   }
 
   note(record: PairRecord | undefined, highest: Epoch, diskEpoch?: Epoch): void {
@@ -150,7 +148,8 @@ export class RecordStore implements StorePort {
     this.#record = record ?? this.#record
     this.#highest = epochOf(Math.max(this.#highest, highest))
     if (this.#retryTimer !== undefined || this.#isClosed || !this.#needsWrite) return
-    this.#delayTimer ??= this.#options.clock.setTimer(unawaitedDelayMs, () => this.#write())
+    if (!this.#isRestartSafe) return this.#write()
+    this.#delayTimer ??= this.#options.clock.setTimer(safeDelayMs, () => this.#write())
   }
 
   /** Writes the file again if someone has deleted or replaced it. Calls must not overlap. */
@@ -191,10 +190,21 @@ export class RecordStore implements StorePort {
 
   /** True if the record has changed, a caller waits, or half of the reserved epochs are used. */
   get #needsWrite(): boolean {
-    const { record, reserved, diskEpoch } = this.#durable
+    const { record, diskEpoch } = this.#durable
     if (this.#waiters.length > 0 || this.#record !== record) return true
     if (this.#diskEpoch !== diskEpoch) return true
-    return this.#highest + epochsAhead / 2 > reserved
+    return this.#lacksEpochs
+  }
+
+  get #lacksEpochs(): boolean {
+    return this.#highest + epochsAhead / 2 > this.#durable.reserved
+  }
+
+  /** Whether a restart from the file as it is would at most wait for a member in vain. */
+  get #isRestartSafe(): boolean {
+    const [record, durable] = [this.#record, this.#durable]
+    if (record === undefined || record.history !== durable.record?.history) return false
+    return this.#covers(record) && this.#diskEpoch === durable.diskEpoch && !this.#lacksEpochs
   }
 
   /**

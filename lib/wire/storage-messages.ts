@@ -121,12 +121,16 @@ export function readStorageMessage(type: number, reader: BodyReader): StorageMes
   }
 }
 
-function readBeginFiles(ask: number, reader: BodyReader): BeginFilesMessage {
+function readBeginFiles(ask: number, reader: BodyReader): BeginFilesMessage | undefined {
+  let isValid = true
   const cut = reader.u48()
   const epochs = reader.list(reader.u8(), () => {
-    const [start, cause] = [{ epoch: reader.u48(), at: reader.u48() }, causes[reader.u8()]]
+    const [start, code] = [{ epoch: reader.u48(), at: reader.u48() }, reader.u8()]
+    const cause = causes[code]
+    isValid &&= code < causes.length
     return cause ? { ...start, cause } : start
   })
+  if (!isValid) return undefined
   return { type: 'begin-files', ask, cut: cut === maxU48 ? undefined : cut, epochs }
 }
 

@@ -74,18 +74,31 @@ t.test('removing a member, or using a reserved epoch, does not wait for the disk
 })
 
 t.test('a noted record is written in the background', async (t) => {
-  const { open, disk, clock } = worldOf()
+  const { open, disk } = worldOf()
   const store = await open()
   store.note(recordOf(8, b1), epochOf(8))
-  await settle()
-  t.equal(await disk.read(store.path), undefined, 'not during the takeover')
-  await clock.run(clock.now() + 20)
   await settle()
   cutPower(disk)
   t.strictSame((await open()).remembered.record, recordOf(8, b1))
   store.note(undefined, epochOf(900))
-  await store.close()
+  await settle()
   t.equal((await open()).remembered.highest, 1_900, 'with the epochs that come after')
+})
+
+t.test('a takeover that the file covers is written a little later, or at a close', async (t) => {
+  for (const isClosed of [false, true]) {
+    const { open, disk, clock } = worldOf()
+    const store = await open()
+    await store.save(recordOf(8, a1, b1))
+    await settle()
+    const { steps } = disk
+    t.equal(store.save(recordOf(9, a1)), undefined)
+    await settle()
+    t.equal(disk.steps, steps)
+    await (isClosed ? store.close() : clock.run(clock.now() + 20))
+    await settle()
+    t.strictSame((await open()).remembered.record, recordOf(9, a1))
+  }
 })
 
 t.test('an unreserved epoch waits for the disk', async (t) => {

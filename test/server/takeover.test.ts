@@ -48,7 +48,7 @@ async function takenOver(
     timeoutMs: 1_000,
     isGateOpen: () => true,
     read: (channel, first) => ledger.read(channel, first),
-    onSent: (channel, { number }) => ledger.markSent(channel, number),
+    onSent: (channel, { length }) => ledger.markSent(channel, channel.sent + length),
     onFault: (error) => t.fail(error.message),
     onStuck: () => t.fail('stuck'),
   })

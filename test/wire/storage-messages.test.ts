@@ -28,6 +28,20 @@ const golden: readonly (readonly [StorageMessage, string])[] = [
     { type: 'end-log', ask: 1, epoch, frameNo: 2, stamp: 3 },
     '28 010000000000 650000000000 020000000000 030000000000',
   ],
+  [{ type: 'begin-files', ask: 1, cut: undefined, epochs: [] }, '2e 010000000000 ffffffffffff 00'],
+  [
+    {
+      type: 'begin-files',
+      ask: 1,
+      cut: 2,
+      epochs: [
+        { epoch: 3, at: 4 },
+        { epoch: 5, at: 6, cause: 'failover' },
+      ],
+    },
+    '2e 010000000000 020000000000 02 030000000000 040000000000 00 050000000000 060000000000 01',
+  ],
+  [{ type: 'files', ask: 1, step: 'save' }, '2f 010000000000 02'],
 ]
 
 function bodyOf(message: StorageMessage): Uint8Array {
@@ -55,6 +69,15 @@ for (const [message, hex] of golden) {
 t.test('a position without a history or a series is rejected', async (t) => {
   t.equal(readMessage(bodyOf(position).fill(0, 7, 23)), undefined)
   t.equal(readMessage(bodyOf(position).fill(0, 23, 39)), undefined)
+})
+
+t.test('an unknown cause or step is rejected', async (t) => {
+  const epochs = [{ epoch: 1, at: 0 }]
+  t.equal(
+    readMessage(bodyOf({ type: 'begin-files', ask: 1, cut: 0, epochs }).fill(3, -1)),
+    undefined,
+  )
+  t.equal(readMessage(bodyOf({ type: 'files', ask: 1, step: 'save' }).fill(3, -1)), undefined)
 })
 
 t.test('every message round-trips', async (t) => {

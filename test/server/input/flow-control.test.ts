@@ -32,8 +32,9 @@ t.test('a slow application gets smaller batches, a fast one at most 128 frames',
 t.test('the event loop is starved after a turn without an iteration', async (t) => {
   const clock = new VirtualClock()
   const flow = new FlowControl({ outboxBytes: 1, unacknowledgedBytes: 1, clock }, {} as Ledger)
+  clock.spend(millis(turnMs))
   t.equal(flow.isLoopStarved, false)
-  clock.spend(millis(turnMs - 1))
+  clock.spend(millis(turnMs / 2 - 1))
   t.equal(flow.isLoopStarved, false)
   clock.spend(millis(1))
   t.equal(flow.isLoopStarved, true)

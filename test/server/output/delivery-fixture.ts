@@ -52,9 +52,9 @@ export class Bench {
           return itemOf(channel, first + at, frameNo)
         })
       },
-      onSent: (channel, { number }) => {
-        this.sent.push(`${channel.name} ${number}`)
-        this.channels.markSent(channel, number)
+      onSent: (channel, items) => {
+        this.sent.push(...items.map(({ number }) => `${channel.name} ${number}`))
+        this.channels.markSent(channel, channel.sent + items.length)
       },
       onFault: (error) => this.faults.push(error),
       onStuck: (hasDelivered) => this.stuck.push(hasDelivered),

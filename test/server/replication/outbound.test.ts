@@ -199,27 +199,26 @@ t.test('a digest is written before the progress that lets its frame be processed
   t.end()
 })
 
-t.test('progress waits for the notices that follow an acknowledgement, if any will', async (t) => {
+t.test('the progress of a few frames waits for the next write, unless it is hurried', async (t) => {
   const { stream, link, acknowledge, push } = startStream()
   const written = () => {
     stream.pump()
     return link.messages.splice(0).map(({ type }) => type)
   }
-  const process = (from: number, to: number, expectsNotices: boolean) => {
+  const process = (from: number, to: number) => {
     for (let frameNo = from; frameNo <= to; frameNo += 1) push(frameNo)
     written()
-    stream.progress(to, [], now, expectsNotices)
+    stream.progress(to, [], now)
     return written()
   }
   acknowledge(10, 0)
-  t.strictSame(process(11, 11, false), ['progress'])
-  t.strictSame(process(12, 12, true), [])
-  acknowledge(12, 1)
-  t.strictSame(written(), ['progress'], 'at the latest when everything is acknowledged')
-  t.strictSame(process(13, 13, true), [])
-  push(14)
-  t.strictSame(written(), ['frame', 'progress'], 'or with the next frame')
-  t.strictSame(process(15, 600, true), ['progress'], 'the follower may need it to acknowledge')
+  t.strictSame([process(11, 11), stream.isProgressWaiting], [[], true])
+  stream.hurry(11)
+  t.strictSame([written(), stream.isProgressWaiting], [['progress'], false])
+  t.strictSame(process(12, 12), [])
+  push(13)
+  t.strictSame(written(), ['frame', 'progress'])
+  t.strictSame(process(14, 600), ['progress'], 'the follower may need it to acknowledge')
 })
 
 t.test('a slice that waits when the link breaks is not sent over the next', async (t) => {
