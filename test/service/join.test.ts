@@ -1,37 +1,30 @@
 /** A large state reaches a joining member from the primary's real files and compaction process. */
 
-import { rmSync, utimesSync, writeFileSync } from 'node:fs'
+import { rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
 import t from 'tap'
 import { collect, portsOfPair } from '../member/support.js'
+import { service } from './join-module.js'
 import { openClient, openServer } from './support.js'
 
 t.setTimeout(120_000)
 
-/** `snapshots.count` shows how often this process has serialized the state. */
-const sourceOf = (version: string) => `
-  export const snapshots = { count: 0 }
-  export const service = {
-    version: '${version}',
-    init: () => ({ text: 'x'.repeat(400_000), count: 0 }),
-    snapshot: (state) => (snapshots.count++, state),
-    restore: (state) => state,
-    migrate: (state) => state,
-    commands: { add: (state) => ++state.count },
-  }`
+const module = new URL('join-module.js', import.meta.url).href
 
 t.test('an empty disk and a new version join while the primary takes no snapshot', async (t) => {
   const [root, ports] = [t.testdir(), await portsOfPair()]
   const start = async (member: string, version: string) => {
-    const module = join(root, `${member}-${version}.mjs`)
-    writeFileSync(module, sourceOf(version))
-    // A module that is newer than the process counts as changed.
-    utimesSync(module, 0, 0)
-    const { service, snapshots } = await import(pathToFileURL(module).href)
+    const snapshots = { count: 0 }
+    const snapshot = (state) => {
+      snapshots.count += 1
+      return state
+    }
     const storage = { folder: join(root, member), module }
     const options = { storage, digestEvery: 0, stateCheckMs: 0 }
-    return { ...(await openServer(t, service, [member, ports], options)), snapshots }
+    return {
+      ...(await openServer(t, { ...service, version, snapshot }, [member, ports], options)),
+      snapshots,
+    }
   }
   const servers = { a: await start('a', '1'), b: await start('b', '1') }
   await Promise.all([servers.a.member.until('paired'), servers.b.member.until('paired')])
