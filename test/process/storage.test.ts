@@ -124,5 +124,6 @@ t.test('a member whose disk is stalled still ends at SIGTERM', async (t) => {
   )
   spawnSync('mkfifo', pipes, { cwd: folder })
   await pair.stop('SIGTERM', ['a'])
-  t.equal(pair.running.a.child.signalCode, 'SIGKILL')
+  const { exitCode, signalCode } = pair.running.a.child
+  t.same([exitCode, signalCode], [0, null], 'its peer has taken over')
 })
