@@ -309,7 +309,7 @@ test('a refusal or timeout rejects the later outputs too, and a demotion ends it
     const data = Buffer.alloc(0)
     const identity = { pair: site.name, history: '0'.repeat(32), epoch: 1, firstOfEpoch: 1 }
     const output = { ...identity, channel, number, data, digest: checksum(data), isRepeat: false }
-    return codeOf(connector.deliver(output, { signal }))
+    return codeOf(connector.deliver([output], { signal }))
   }
   const expired = { signal: AbortSignal.abort('late') }
   t.same(await Promise.all([deliver('open', 1, expired), deliver('open', 2)]), ['late', 'late'])

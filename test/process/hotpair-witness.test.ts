@@ -94,7 +94,7 @@ t.test('a clean shutdown leaves nothing but the records', async (t) => {
   const [first] = readdirSync(place.folder).filter((name) => name.endsWith('.record'))
   child.kill('SIGTERM')
   t.same(await once(child, 'exit'), [0, null])
-  t.same(readdirSync(place.folder), [first])
+  t.same(readdirSync(place.folder).sort(), [first, `${first}.next`])
 })
 
 t.test('a second witness on the same folder is refused, on any address', async (t) => {

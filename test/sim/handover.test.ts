@@ -12,7 +12,7 @@ import { Stage, windowMs } from './stage.js'
 
 t.setTimeout(240_000)
 
-const steps = 8
+const usualSteps = 8
 const deadlineMs = 5 * windowMs
 /** A slower link, so that a switchover has many moments. */
 const slow: Partial<Plan> = { linkDelayMs: 1, heartbeatDelayMs: 1, deliverMs: 1, pace: 0.5 }
@@ -58,6 +58,7 @@ async function atEachStep(
   what: string,
   inject: (stage: Stage, step: number) => Promise<void> | void,
   changes: Partial<Plan> = {},
+  steps = usualSteps,
 ): Promise<ReadonlySet<string>> {
   const whole = await switchoverMs()
   const outcomes = new Set<string>()
@@ -95,7 +96,14 @@ t.test('repeated switchovers under load send nothing twice', async (t) => {
 })
 
 t.test('the link breaks at any step', async (t) => {
-  const outcomes = await atEachStep(t, 'the link breaks', (stage) => stage.pair.breakLink())
+  // The hand-over is in transit for less than one usual step.
+  const outcomes = await atEachStep(
+    t,
+    'the link breaks',
+    (stage) => stage.pair.breakLink(),
+    {},
+    3 * usualSteps,
+  )
   t.ok(outcomes.has('standby-lost'), 'before the hand-over it is rolled back')
   t.ok(outcomes.has('refused'), 'the standby gives up on a lost hand-over')
   t.ok(outcomes.has('done'), 'and one that has arrived is taken')
@@ -155,11 +163,11 @@ function holdsAll(stage: Stage, id: MemberId): boolean {
 t.test('the new primary dies after its first output: the former has its frame', async (t) => {
   let deaths = 0
   const whole = await switchoverMs()
-  for (let step = 0; step < steps; step += 1) {
+  for (let step = 0; step < usualSteps; step += 1) {
     const stage = await pairedStage({ seed: step + 1 })
     const epoch = epochOf(stage)
     switchOver(stage)
-    await stage.play(stage.clock.now() + (2 * whole * step) / steps)
+    await stage.play(stage.clock.now() + (2 * whole * step) / usualSteps)
     if (step % 2 === 1) stage.pair.breakLink()
     const speaks = () => [...stage.sink.begun.values()].flat().find((one) => one.epoch > epoch)
     const until = stage.clock.now() + 5 * windowMs
@@ -174,7 +182,7 @@ t.test('the new primary dies after its first output: the former has its frame', 
     }
     await finish(t, stage, `died after an output of the switchover, step ${step}`)
   }
-  t.ok(deaths >= steps / 2, `${deaths} deaths`)
+  t.ok(deaths >= usualSteps / 2, `${deaths} deaths`)
 })
 
 function epochOf(stage: Stage): number {

@@ -124,6 +124,7 @@ t.test('nor does it once the crashed primary has the new code too', async (t) =>
   await world.run(2_000)
   t.equal(world.pair.primary, undefined)
   await restart(world, 'a', 'first')
+  t.ok(await world.until(() => world.pair.isPaired))
   await restart(world, 'a', 'fee-always')
   await assertClean(t, world)
 })
