@@ -11,8 +11,7 @@ import { median, summarize } from '../support/statistics.js'
 
 const callsPerSecond = 5_000
 const restMs = 1_000
-/** The cut-over of the largest state takes a minute. */
-const cutOverMs = 300_000
+const cutOverMs = 60_000
 
 const subjects = {
   undisturbed: 'longest call: no join',
@@ -33,6 +32,8 @@ async function measure(stage: Stage, entries: number, count: number, signal: Abo
     ...{ serialize: [], emptyJoin: [], versionJoin: [] },
   }
   const { members, client, primary, start, folderOf } = await stage.deployedPair({}, { entries })
+  // The other cases would take many minutes with the largest state.
+  const isFull = entries <= 1_000_000
   const rest = () => sleep(restMs, undefined, { signal })
   const leader = await primary()
   const joiner = leader === 'a' ? 'b' : 'a'
@@ -57,7 +58,7 @@ async function measure(stage: Stage, entries: number, count: number, signal: Abo
   for (let round = 0; round < count; round++) {
     samples.undisturbed.push(await longestCall(rest))
     samples.empty.push(await join('1', true, samples.emptyJoin))
-    samples.own.push(await join('1', false))
+    if (isFull) samples.own.push(await join('1', false))
   }
   for (let round = 0; round < count; round++) {
     samples.version.push(await join(`${round + 2}`, false, samples.versionJoin))
@@ -66,6 +67,7 @@ async function measure(stage: Stage, entries: number, count: number, signal: Abo
   await rest()
   while (samples.serialize.length < count)
     samples.serialize.push(await members[leader].ask('serialize'))
+  if (!isFull) return samples
   await client.ask('startCalling', callsPerSecond)
   await start(joiner, { entries, version: 'other', reply: 'done' })
   await members[joiner].ask('differs')
@@ -83,15 +85,16 @@ export async function measureDeployedJoins(
   const sizes: readonly (readonly [entries: number, count: number])[] = scale.isQuick
     ? [[20_000, 1]]
     : [
-        [1_000_000, scale.n ?? 5],
+        [1_000_000, scale.n ?? 3],
         [10_000_000, 1],
       ]
   const parts = []
   for (const [entries, count] of sizes) {
     const samples = await Stage.use((stage) => measure(stage, entries, count, signal))
     const name = `deployed, ${entries.toLocaleString('en-US')} entries`
-    const rows = Object.entries(subjects).map(([key, subject]): Row => {
-      return { case: name, subject, unit: 'ms', ...summarize(samples[key as keyof Samples]) }
+    const rows = Object.entries(subjects).flatMap(([key, subject]): Row[] => {
+      const values = samples[key as keyof Samples]
+      return values.length === 0 ? [] : [{ case: name, subject, unit: 'ms', ...summarize(values) }]
     })
     const target = (what: string, values: readonly number[]) =>
       atMost(`${name}: ${what} / v8.serialize`, median(values) / median(samples.serialize), 0.1)

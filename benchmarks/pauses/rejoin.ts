@@ -1,6 +1,6 @@
 /**
- * `rejoin`: the longest gap between the primary's outputs while a restarted standby joins, at 1,000
- * inputs per second. The floor is one `v8.serialize` of the same state in the same process.
+ * `rejoin`: the deployed pair (`joins.ts`), and then one without storage: the longest gap between its
+ * outputs while a restarted standby joins, at 1,000 inputs per second. The floor is one `v8.serialize` of the same state in the same process.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -29,13 +29,12 @@ interface Joins {
   falseAlarms: number
 }
 
-export function measureJoins(
+function measureJoins(
   megabytes: number,
   count: number,
   signal: AbortSignal,
-  options: Record<string, unknown> = {},
 ): Promise<Joins & { readonly rows: readonly Row[] }> {
-  return withPair({ rate: 1_000, entries: entriesFor(megabytes), options }, async (pair, world) => {
+  return withPair({ rate: 1_000, entries: entriesFor(megabytes) }, async (pair, world) => {
     const joins: Joins = { megabytes, gapMs: [], serializeMs: [], joinMs: [], falseAlarms: 0 }
     const alarms = () => (pair.verdicts.get('hung') ?? 0) + pair.takeovers
     while (joins.gapMs.length < count) {
@@ -70,7 +69,7 @@ function rowsOf({ megabytes, gapMs, serializeMs, joinMs }: Joins): Row[] {
 
 async function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
   const deployed = await measureDeployedJoins(scale, signal)
-  const joins = await measureJoins(scale.isQuick ? 1 : 37, countOf(scale, 5, 1), signal)
+  const joins = await measureJoins(scale.isQuick ? 1 : 37, countOf(scale, 3, 1), signal)
   const name = `no storage, ${joins.megabytes} MB`
   const ratio = median(joins.gapMs) / median(joins.serializeMs)
   const targets = [

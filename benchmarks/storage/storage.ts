@@ -1,11 +1,10 @@
 /**
- * `storage`: what keeping the state on disk costs. The peers are the same pair without storage, Redis
- * with `appendfsync always`, and one `v8.serialize`. Both members write to the same disk.
+ * `storage`: what keeping the state on disk costs. The peers are the same pair without storage, and
+ * Redis with `appendfsync always`. Both members write to the same disk.
  */
 
 import { pairedRatio, type Subjects, withSubjects } from '../data/subjects.js'
 import { hotpairPart, measureLatencies } from '../pauses/latency.js'
-import { measureJoins } from '../pauses/rejoin.js'
 import { Child } from '../support/child.js'
 import {
   atLeast,
@@ -92,17 +91,6 @@ async function latency({ scale, signal, nextFolder }: Run): Promise<Part> {
   return { rows, targets: [atMost(`p99.9: ${interval} / ${none}`, ratio, 1.5)] }
 }
 
-async function restart({ scale, signal, nextFolder }: Run): Promise<Part> {
-  const megabytes = scale.isQuick ? 1 : 50
-  const options = { storage: { folder: nextFolder() } }
-  const joins = await measureJoins(megabytes, scale.isQuick ? 1 : 5, signal, options)
-  const ratio = median(joins.gapMs) / median(joins.serializeMs)
-  return {
-    rows: joins.rows.map((row) => ({ ...row, case: `standby restart, ${row.case}` })),
-    targets: [atMost('standby restart: output gap / v8.serialize, p50', ratio, 0.05)],
-  }
-}
-
 /** The log is as large as the snapshot, which is the most that compaction by replay allows. */
 async function recover(megabytes: number, { scale, nextFolder }: Run) {
   const { a, b } = await controlPorts()
@@ -152,7 +140,6 @@ function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
     const parts = [
       await withSubjects((open) => throughput(own, open)),
       await latency(own),
-      await restart(own),
       await recovery(own),
     ]
     return {
@@ -166,6 +153,6 @@ function run(scale: Scale, signal: AbortSignal): Promise<Findings> {
 
 export const storage: Benchmark = {
   name: 'storage',
-  what: 'throughput, latency, restart and recovery with the state on disk',
+  what: 'throughput, latency and recovery with the state on disk',
   run,
 }

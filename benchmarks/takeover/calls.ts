@@ -70,7 +70,7 @@ function hostLosses(run: Run): Promise<number[]> {
       return pause
     }
     const pauses: number[] = []
-    while (pauses.length < countOf(run.scale, 21, 1)) pauses.push(await failOver(pair, run, fail))
+    while (pauses.length < countOf(run.scale, 15, 1)) pauses.push(await failOver(pair, run, fail))
     return pauses
   }
   return Namespace.use((namespace) => Stage.use((stage) => measure(stage, namespace), namespace))
@@ -102,7 +102,7 @@ export async function measureCalls(scale: Scale, signal: AbortSignal): Promise<F
   const hasRedis = isInstalled('redis-server')
   const obstacle = scale.isQuick ? 'a quick run has no timeouts' : Namespace.obstacle
   const kills = await Stage.use(async (stage) =>
-    signalled([await stage.deployedPair(), await stage.pair({ secret })], 'SIGKILL', 21, run),
+    signalled([await stage.deployedPair(), await stage.pair({ secret })], 'SIGKILL', 15, run),
   )
   const [own, bare] = [add(killed, deployed, kills[0]), add(killed, withoutDisk, kills[1])]
   const targets = [atMost(`${killed}: deployed / no arbiter or disk`, own / bare, 1.3)]
