@@ -130,7 +130,7 @@ export class ThreadFile implements FileStats {
   }
 
   async #call<Result>(...[operation, args]: Parameters<typeof call>): Promise<Result> {
-    if (this.#closed) throw new Error('the file is closed')
+    if (this.#closed !== undefined) throw new Error('the file is closed')
     const running = call<Result>(operation, { ...args, fd: this.#fd })
     this.#running.add(running)
     try {

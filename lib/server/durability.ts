@@ -3,7 +3,7 @@
  * log, and `memoryOnly` stands in for it in a member without `storage`.
  */
 
-import type { RenumberEntry } from '../wire/storage-entries.js'
+import type { RenumberEntry, SentMark } from '../wire/storage-entries.js'
 import type { LoggedFrame } from './replica/frame-log.js'
 import type { ProgramMatch } from './version-comparison.js'
 
@@ -20,6 +20,8 @@ export interface Durability {
   readonly isCongested: boolean
   /** Call when the primary numbers a frame, and when a follower receives it. */
   append(frame: LoggedFrame): void
+  /** Call on the primary when the receiver has confirmed these outputs. */
+  onSent(outputs: readonly SentMark[]): void
   /** Call after a batch of frames. */
   flush(): void
   /** The replica has begun an epoch. `match` describes the program of the primary it follows. */
@@ -48,6 +50,7 @@ export const memoryOnly: Durability = {
   isSoloOnDisk: false,
   isCongested: false,
   append() {},
+  onSent() {},
   flush() {},
   beginEpoch() {},
   setSolo() {},

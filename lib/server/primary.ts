@@ -413,6 +413,7 @@ export class Primary<State> {
   /** The receiver has confirmed outputs. The follower gets their notices in the next turn. */
   #onSent(channel: Channel, items: readonly OutputItem[]): void {
     this.#replica.ledger.markSent(channel, channel.sent + items.length)
+    this.#durability.onSent(items)
     for (const item of items) {
       releaseData(item)
       if (this.#outbound) this.#notices.push(item)

@@ -105,10 +105,17 @@ export class Compaction {
     return this.#usesReplay
   }
 
-  /** Resolves once the snapshot is about as recent as this call, without a pause. */
-  async refresh(): Promise<void> {
-    const { count } = this
-    await (this.#running?.done ?? this.run(true))
+  /** Builds a snapshot of a point after this call, without a pause. `act` may reject to prevent that. */
+  async refresh(act: (start: () => Promise<void> | undefined) => Promise<unknown>): Promise<void> {
+    let count: number | undefined
+    while (count === undefined) {
+      await this.#running?.done
+      await act(() => {
+        if (this.#running) return undefined
+        count = this.count
+        return this.run(true)
+      })
+    }
     if (this.count === count) throw new Error(this.failure ?? 'its compaction was cancelled')
   }
 

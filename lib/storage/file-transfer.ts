@@ -34,7 +34,7 @@ interface FileSenderOptions {
   /** Where the log continues the follower's own files, if it does. */
   readonly cut: LogStart | undefined
   /** Makes the snapshot recent. Rejects if it cannot. */
-  readonly refresh: (() => Promise<void>) | undefined
+  readonly refresh: ((act: LogFeed['act']) => Promise<void>) | undefined
 }
 
 export function fileSender(
@@ -42,7 +42,7 @@ export function fileSender(
   { epochs, cut, refresh }: FileSenderOptions,
 ): TransferMethod {
   return new LogFeed(source, async (feed, ask) => {
-    await refresh?.()
+    await refresh?.((run) => feed.act(run))
     await feed.exchange(() => ({ type: 'begin-files', ask, cut: cut?.frames, epochs: epochs() }))
     const { snapshot } = source.folder
     if (cut && !feed.needsBase) feed.cursor = cut.offset

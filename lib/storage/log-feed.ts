@@ -98,7 +98,7 @@ export class LogFeed implements TransferMethod {
   /** Sends everything that is logged when it has called `before`. */
   async sendRound(before?: () => void, onProgress?: () => void): Promise<void> {
     const { folder, log } = this.#source
-    const end = await this.#act(() => {
+    const end = await this.act(() => {
       before?.()
       return log.checkpoint()
     })
@@ -151,7 +151,7 @@ export class LogFeed implements TransferMethod {
       this.#source.repeatDeliveries()
     }
     await this.sendRound(capture, () => outbound?.setLogProgress(bytes - this.#bytesLeft, bytes))
-    await this.#act(() => transfer.done())
+    await this.act(() => transfer.done())
   }
 
   get #bytesLeft(): number {
@@ -162,7 +162,7 @@ export class LogFeed implements TransferMethod {
   async #send(create: () => Message): Promise<void> {
     await this.#untilUnapplied(windowMessages - 1)
     this.#unappliedMessages += 1
-    await this.#act(() => this.#transfer?.send(create()))
+    await this.act(() => this.#transfer?.send(create()))
   }
 
   async #untilUnapplied(count: number): Promise<void> {
@@ -174,7 +174,7 @@ export class LogFeed implements TransferMethod {
   }
 
   /** Calls `run` between two frames, unless the transfer is cancelled by then. */
-  #act<Result>(run: () => Result): Promise<Result> {
+  act<Result>(run: () => Result): Promise<Result> {
     return new Promise((resolve, reject) => {
       this.#source.clock.defer(() =>
         this.#isCancelled ? reject(new Error('cancelled')) : resolve(run()),

@@ -87,6 +87,8 @@ export class Storage<State> implements StoragePort<State> {
   #loggedSent: number[] = []
   /** The effects of the last recovered frames, which the log lacks. */
   #unloggedResults: readonly FrameEffects[] = []
+  /** Transfers to other code, which must match every output. Otherwise a write has only the last. */
+  #comparedTransfers = 0
   /** Set while the log is being written. */
   #timer: Timer | undefined
   #checkTimer: Timer | undefined
@@ -221,7 +223,9 @@ export class Storage<State> implements StoragePort<State> {
 
   sendLog(follower: PositionMessage): TransferMethod | undefined {
     const start = logStartFor(this, this.#replica, follower)
-    return start?.frames === follower.logged ? logSender(this.#source, start.offset) : undefined
+    return start?.frames === follower.logged
+      ? logSender(this.#sourceFor(false), start.offset)
+      : undefined
   }
 
   sendFiles({ position, match, stateBytes }: FilesRequest): TransferMethod | undefined {
@@ -233,15 +237,15 @@ export class Storage<State> implements StoragePort<State> {
     const isComparable =
       match === 'compared' && codeKey in head.settings && this.#compaction.canReplay
     if (!isLarge || !isWhole || (match !== 'equal' && !isComparable)) return undefined
-    return fileSender(this.#source, {
+    return fileSender(this.#sourceFor(isComparable), {
       epochs: () => this.#replica.epochHistory.epochs,
       cut: position && logStartFor(this, this.#replica, position),
       // Other code repeats as few frames as possible, because each is one that it may answer differently.
-      refresh: isComparable ? () => this.#compaction.refresh() : undefined,
+      refresh: isComparable ? (act) => this.#compaction.refresh(act) : undefined,
     })
   }
 
-  get #source(): LogSource {
+  #sourceFor(isCompared: boolean): LogSource {
     return {
       ...{ folder: this.folder, log: this.log, clock: this.#server.clock },
       repeatDeliveries: () => {
@@ -249,6 +253,7 @@ export class Storage<State> implements StoragePort<State> {
       },
       setReading: (isReading) => {
         this.#compaction.readers += isReading ? 1 : -1
+        if (isCompared) this.#comparedTransfers += isReading ? 1 : -1
       },
     }
   }
@@ -331,6 +336,10 @@ export class Storage<State> implements StoragePort<State> {
 
   append(frame: LoggedFrame): void {
     this.log.appendFrame(frame, this.#replica.formerFrames + frame.frameNo, this.#isMixed)
+  }
+
+  onSent(marks: readonly SentMark[]): void {
+    if (this.#comparedTransfers > 0) this.log.append({ type: 'sent', epoch: this.log.epoch, marks })
   }
 
   flush(): void {

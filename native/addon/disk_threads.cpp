@@ -117,42 +117,40 @@ Result<void> DiskThread::open() {
   return {};
 }
 
-bool DiskThread::is_idle() const noexcept {
-  return phase_.load(std::memory_order_acquire) == kIdle;
-}
+bool DiskThread::is_idle() const noexcept { return phase_.load() == kIdle; }
 
 void DiskThread::start(disk::FileCall call, const Napi::Object& parts, const Napi::Function& done) {
   call_ = std::move(call);
   parts_ = Napi::Persistent(parts);
   done_ = Napi::Persistent(done);
   bell_.keep_alive(env_, true);
-  phase_.store(kRunning, std::memory_order_release);
+  phase_.store(kRunning);
   wake_all(phase_);
 }
 
 void DiskThread::answer(Napi::Env env) {
-  if (phase_.load(std::memory_order_acquire) != kDone) return;
+  if (phase_.load() != kDone) return;
   const Napi::Function done = done_.Value();
   const Napi::Value error = Napi::Number::New(env, call_.error);
   const Napi::Value result = result_of(env, call_);
   done_.Reset();
   parts_.Reset();
   bell_.keep_alive(env_, false);
-  phase_.store(kIdle, std::memory_order_release);
+  phase_.store(kIdle);
   done.Call({error, result});
 }
 
 void DiskThread::run(void* self) {
   DiskThread& own = *static_cast<DiskThread*>(self);
   for (;;) {
-    std::uint32_t phase = own.phase_.load(std::memory_order_acquire);
+    std::uint32_t phase = own.phase_.load();
     if (phase == kEnded) return;
     if (phase != kRunning) {
       wait_on(own.phase_, phase, kLongestSleep);
       continue;
     }
     disk::perform(own.call_);
-    if (own.phase_.compare_exchange_strong(phase, kDone, std::memory_order_acq_rel)) {
+    if (own.phase_.compare_exchange_strong(phase, kDone)) {
       own.bell_.ring();
     }
   }
@@ -160,7 +158,7 @@ void DiskThread::run(void* self) {
 
 void DiskThread::end() noexcept {
   if (!thread_) return;
-  phase_.store(kEnded, std::memory_order_release);
+  phase_.store(kEnded);
   wake_all(phase_);
   thread_->join();
   thread_.reset();

@@ -225,3 +225,24 @@ t.test(
     t.ok(await world.until(() => world.snapshotsSent === 1 && world.pair.isPaired))
   },
 )
+
+t.test('other code must match every output that is delivered during the transfer', async (t) => {
+  const world = await running({ paceMs: 1, diskMs: 3 })
+  await world.close('b')
+  world.install('b', 'refactored')
+  const { log } = storageOf(world, 'a')
+  const [append, numbers] = [log.append.bind(log), new Set<number>()]
+  let isTransferring = false
+  log.append = (entry) => {
+    const marks = entry.type === 'sent' && isTransferring ? entry.marks : []
+    for (const { channel, number } of marks) if (channel === 0) numbers.add(number)
+    append(entry)
+  }
+  world.start('b')
+  watch(world, 'b', (step) => {
+    isTransferring = step === 'begin-files' || step === 'log'
+  })
+  t.ok(await world.until(() => world.pair.isPaired))
+  const gaps = [...numbers].filter((number) => !numbers.has(number + 1)).length - 1
+  t.ok(numbers.size > 5 && gaps === 0, `${[...numbers]}`)
+})
