@@ -47,7 +47,7 @@ export const systemDisk: JournalDisk & StorageDisk = {
   async open(path) {
     const file = await ThreadFile.open(path, O_RDONLY)
     const { id, size } = file
-    return { id, size, read: (at, length) => file.read(at, length), close: () => file.close() }
+    return { id, size, read: (...range) => file.read(...range), close: () => file.close() }
   },
 }
 

@@ -109,9 +109,9 @@ export class ThreadFile implements FileStats {
     return this.#call('write', { parts })
   }
 
-  /** Resolves with new memory, which is shorter than `length` only at the end of the file. */
-  async read(at: number, length: number): Promise<Uint8Array> {
-    const bytes = new Uint8Array(length)
+  /** Reads into `spare` or new memory. The result is shorter than `length` only at the file's end. */
+  async read(at: number, length: number, spare?: Uint8Array): Promise<Uint8Array> {
+    const bytes = spare?.subarray(0, length) ?? new Uint8Array(length)
     return bytes.subarray(0, await this.#call<number>('read', { number: at, parts: [bytes] }))
   }
 

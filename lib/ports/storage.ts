@@ -18,8 +18,11 @@ export interface FileStats {
 
 /** The stats are as of when the file was opened. */
 export interface FileReader extends FileStats {
-  /** Resolves with new memory, which is shorter than `length` only at the end of the file. */
-  read(at: number, length: number): Promise<Uint8Array>
+  /**
+   * Resolves with fewer bytes than `length` only at the end of the file. They are in new memory, or
+   * may be in `spare` if that is given.
+   */
+  read(at: number, length: number, spare?: Uint8Array): Promise<Uint8Array>
   close(): Promise<void>
 }
 

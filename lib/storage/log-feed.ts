@@ -7,14 +7,16 @@ import { reasonOf } from '../api/errors.js'
 import type { ClockPort } from '../ports/clock.js'
 import type { OutboundStream } from '../server/replication/outbound.js'
 import type { Transfer, TransferMethod } from '../server/transfer/method.js'
-import type { Message } from '../wire/message.js'
+import { type Message, writeMessage } from '../wire/message.js'
+import { PacketWriter, slabBytes } from '../wire/packet.js'
 import { storageStart } from '../wire/storage-entries.js'
 import type { StorageFolder } from './folder.js'
 import type { LogOffset, StorageLog } from './log.js'
 
-const messageBytes = 131_072
+/** Leaves room in a slab for the packet's header. */
+const messageBytes = slabBytes - 64
 /** Messages that the follower may have left to apply. */
-const windowMessages = 4
+const windowMessages = 8
 /** With less than this left to send, new frames queue for the follower instead of being read back. */
 const lastRoundBytes = 1_048_576
 
@@ -37,6 +39,11 @@ export class LogFeed implements TransferMethod {
   cursor: LogOffset = { no: 0, bytes: 0 }
   readonly #source: LogSource
   readonly #script: (feed: LogFeed, requestNo: number) => Promise<void> | void
+  // New buffers at the speed of a disk would make V8 collect the whole heap, which pauses the primary.
+  // The follower has applied the messages in a slab before its turn comes again.
+  readonly #readBuffer = new Uint8Array(messageBytes)
+  readonly #slabs: Buffer[] = []
+  readonly #writer = new PacketWriter(slabBytes, () => this.#nextSlab())
   #transfer: Transfer | undefined
   #unappliedMessages = 0
   #onApplied: (() => void) | undefined
@@ -129,7 +136,7 @@ export class LogFeed implements TransferMethod {
     const reader = await this.#source.folder.place.disk.open(path)
     try {
       for (let at = Math.max(storageStart.length, from); at < to; ) {
-        const bytes = await reader.read(at, Math.min(messageBytes, to - at))
+        const bytes = await reader.read(at, Math.min(messageBytes, to - at), this.#readBuffer)
         if (bytes.length === 0) throw new Error(`${path} is truncated`)
         at += bytes.length
         await this.#send(() => ({ type: 'log', ask, bytes }))
@@ -162,7 +169,17 @@ export class LogFeed implements TransferMethod {
   async #send(create: () => Message): Promise<void> {
     await this.#untilUnapplied(windowMessages - 1)
     this.#unappliedMessages += 1
-    await this.act(() => this.#transfer?.send(create()))
+    await this.act(() => {
+      writeMessage(this.#writer, create())
+      this.#transfer?.link.write(this.#writer.take())
+    })
+  }
+
+  #nextSlab(): Buffer {
+    const oldest = this.#slabs.length > windowMessages ? this.#slabs.shift() : undefined
+    const slab = oldest ?? Buffer.allocUnsafeSlow(slabBytes)
+    this.#slabs.push(slab)
+    return slab
   }
 
   async #untilUnapplied(count: number): Promise<void> {
