@@ -2,7 +2,7 @@
 
 export const service = {
   version: '1',
-  init: () => ({ text: 'x'.repeat(400_000), count: 0 }),
+  init: () => ({ text: 'x'.repeat(2_000_000), count: 0 }),
   snapshot: (state) => state,
   restore: (state) => state,
   migrate: (state) => state,
