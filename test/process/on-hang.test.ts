@@ -32,6 +32,7 @@ async function startAgain(
   hung: Party,
   successor: Party,
 ): Promise<Party> {
+  await outside.until(() => !hung.isAlive, 'the hung server ends')
   t.equal(await hung.ended, 'SIGKILL', 'its unit kills it')
   const again = outside.start(hung.member)
   await outside.untilPaired(successor, again)
@@ -86,7 +87,7 @@ t.test('a hung standby is killed when its primary has gone on alone', async (t) 
   const { outside } = await open(t)
   const { primary, standby } = await outside.startPair()
   await outside.feedThrough(50)
-  standby.send({ type: 'block', milliseconds: forEver })
+  await outside.block(standby, forEver)
   outside.feed(50)
   await startAgain(t, outside, standby, primary)
   t.ok(

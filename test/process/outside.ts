@@ -48,6 +48,8 @@ export class Party {
   readonly errors: string[] = []
   /** The reply to the last `delays` request. */
   delays: Delays | undefined
+  /** How many blocks have begun. */
+  blocks = 0
   isClosed = false
 
   constructor(member: 'a' | 'b', child: ChildProcess) {
@@ -178,6 +180,16 @@ export class Outside {
     }
   }
 
+  /**
+   * Blocks an event loop, and waits until the block has begun. Until then a standby can still
+   * acknowledge later inputs, because they reach it on another socket than the order.
+   */
+  async block(party: Party, milliseconds: number): Promise<void> {
+    const { blocks } = party
+    party.send({ type: 'block', milliseconds })
+    await this.until(() => party.blocks > blocks, `${party.member} blocks`)
+  }
+
   /** Feeds, and waits until every output that is expected so far has been handed on. */
   async feedThrough(count: number): Promise<void> {
     this.feed(count)
@@ -251,6 +263,9 @@ export class Outside {
         break
       case 'delays':
         party.delays = report
+        break
+      case 'blocked':
+        party.blocks += 1
         break
       case 'closed':
         party.isClosed = true

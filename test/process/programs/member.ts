@@ -72,6 +72,7 @@ async function run(options: Omit<MemberOptions<Sum>, 'app'>): Promise<void> {
         confirmations.delete(order.attempt)
         return
       case 'block':
+        report({ type: 'blocked' })
         return standStill(order.milliseconds)
       case 'slow':
         frameMs = order.milliseconds

@@ -49,6 +49,8 @@ export type Report =
       readonly code: string
     }
   | ({ readonly type: 'delays' } & Delays)
+  /** The event loop handles nothing more until the block is over. */
+  | { readonly type: 'blocked' }
   | { readonly type: 'closed' }
 
 /** An event with its error reduced to code and message, for IPC. */
