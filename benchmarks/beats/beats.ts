@@ -18,7 +18,7 @@ import { median, summarize } from '../support/statistics.js'
 
 const memberProgram = new URL('../data/member.js', import.meta.url)
 /** The kernel's name for the heartbeat thread. */
-const threadName = /^hotpair/
+const threadName = 'hotpair-beat'
 
 const intervalMs = 10
 const blockMs = 200
@@ -164,7 +164,7 @@ async function pairCost(count: number): Promise<number> {
 function threadNanos(pid: number): number {
   for (const task of readdirSync(`/proc/${pid}/task`)) {
     const folder = `/proc/${pid}/task/${task}`
-    if (!threadName.test(readFileSync(`${folder}/comm`, 'utf8'))) continue
+    if (readFileSync(`${folder}/comm`, 'utf8').trim() !== threadName) continue
     return Number(readFileSync(`${folder}/schedstat`, 'utf8').split(' ')[0])
   }
   throw new Error(`process ${pid} has no heartbeat thread`)
