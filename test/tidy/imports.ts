@@ -143,11 +143,12 @@ const table: Readonly<Record<string, Allowed>> = {
       'member/client-access',
       'member/member',
       'runtime/clock',
+      'server/inspect/clone-check',
       'server/replica/application',
       'wire/limits',
     ],
     types: ['ports', 'server/server', 'wire/upgrade-messages'],
-    packages: /^node:(crypto|fs|https?|net|path|tls|url)$/,
+    packages: /^node:(async_hooks|crypto|diagnostics_channel|fs|https?|net|path|tls|url|util)$/,
   },
   testing: {
     values: ['sim', 'config', 'server', 'calls', 'client', 'service', 'wire/broker-input'],

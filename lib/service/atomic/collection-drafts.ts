@@ -1,0 +1,299 @@
+/**
+ * The drafts of maps and sets. Their views are ordinary objects, which are faster than proxies.
+ *
+ * Deleted keys stay in the collection until the commit. From the first deletion on, new keys wait in
+ * a *tail*, because a deleted key may return at the end.
+ */
+
+import { inspect } from 'node:util'
+import {
+  type DeferringDraft,
+  draftKey,
+  isObject,
+  type Resolve,
+  rawOf,
+  type Tracker,
+} from './draft.js'
+
+type Collection = Map<unknown, unknown> | Set<unknown>
+
+class Deferred {
+  readonly deleted = new Set<unknown>()
+  readonly tail = new Map<unknown, unknown>()
+  isCleared = false
+  /**
+   * The collection's first keys, of which `#skipped` are known to be deleted. Iterators share them, or
+   * a loop that removes the oldest entry would pass all deleted keys each time.
+   */
+  readonly #listed: unknown[] = []
+  readonly #unlisted: Iterator<unknown>
+  #skipped = 0
+
+  constructor(raw: Collection) {
+    this.#unlisted = raw.keys()
+  }
+
+  hides(key: unknown): boolean {
+    return this.isCleared || this.deleted.has(key)
+  }
+
+  *remainingKeys(): Generator<unknown> {
+    for (let at = this.#skipped; !this.isCleared; at += 1) {
+      if (at === this.#listed.length) {
+        const { done, value } = this.#unlisted.next()
+        if (done) return
+        this.#listed.push(value)
+      }
+      if (!this.deleted.has(this.#listed[at])) yield this.#listed[at]
+      else if (at === this.#skipped) this.#skipped += 1
+    }
+  }
+}
+
+/** Takes and returns the handler's values. A set is treated as a map without values. */
+class CollectionDraft implements DeferringDraft {
+  readonly tracker: Tracker
+  readonly raw: Collection
+  readonly view: object
+  readonly #map: Map<unknown, unknown> | undefined
+  #deferred: Deferred | undefined
+
+  constructor(tracker: Tracker, raw: Collection, view: object) {
+    this.tracker = tracker
+    this.raw = raw
+    this.view = view
+    this.#map = 'get' in raw ? raw : undefined
+  }
+
+  get size(): number {
+    if (this.#deferred === undefined) return this.raw.size
+    const { isCleared, deleted, tail } = this.#deferred
+    return tail.size + (isCleared ? 0 : this.raw.size - deleted.size)
+  }
+
+  has(given: unknown): boolean {
+    const key = rawOf(given)
+    return this.#isInRaw(key) || this.#deferred?.tail.has(key) === true
+  }
+
+  get(given: unknown): unknown {
+    const key = rawOf(given)
+    const holder = this.#deferred && !this.#isInRaw(key) ? this.#deferred.tail : this.#map
+    return this.tracker.read(holder?.get(key))
+  }
+
+  set(givenKey: unknown, given: unknown): void {
+    const { tracker, raw } = this
+    const key = tracker.store(givenKey)
+    const value = tracker.store(given)
+    if (this.#isInRaw(key)) {
+      const former = this.#map?.get(key)
+      tracker.onRollback(() => this.#put(key, former))
+    } else if (this.#deferred || (isObject(key) && key === givenKey)) {
+      // The commit may replace a new object, and a key cannot be replaced in its place.
+      return void this.#defer().tail.set(key, value)
+    } else tracker.onRollback(() => raw.delete(key))
+    this.#put(key, value)
+    if (!isObject(value) || value !== given) return
+    tracker.onReplace((resolve) => this.#put(key, resolve(this.#map?.get(key))))
+  }
+
+  delete(given: unknown): boolean {
+    if (!this.has(given)) return false
+    const key = rawOf(given)
+    const { tail, deleted } = this.#defer()
+    if (!tail.delete(key)) deleted.add(key)
+    return true
+  }
+
+  clear(): void {
+    const deferred = this.#defer()
+    deferred.isCleared = true
+    deferred.tail.clear()
+  }
+
+  /** Yields `itemOf` each raw key. Like a built-in iterator, it sees the changes made meanwhile. */
+  iterate<Item>(itemOf: (key: unknown) => Item): IterableIterator<Item> {
+    const items = this.#items(itemOf)
+    // A built-in iterator can continue after a `break`.
+    return Object.defineProperty(items, 'return', { value: undefined })
+  }
+
+  commit(resolve: Resolve): void {
+    const { isCleared = false, deleted = [], tail = [] } = this.#deferred ?? {}
+    this.#deferred = undefined
+    if (isCleared) this.raw.clear()
+    for (const key of deleted) this.raw.delete(key)
+    for (const [key, value] of tail) this.#put(resolve(key), resolve(value))
+  }
+
+  *#items<Item>(itemOf: (key: unknown) => Item): Generator<Item> {
+    for (const key of this.#deferred?.remainingKeys() ?? this.raw.keys()) {
+      if (this.#deferred?.isCleared) break
+      if (!this.#deferred?.hides(key)) yield itemOf(key)
+    }
+    for (const key of this.#deferred?.tail.keys() ?? []) yield itemOf(key)
+  }
+
+  #isInRaw(key: unknown): boolean {
+    return this.raw.has(key) && !this.#deferred?.hides(key)
+  }
+
+  #put(key: unknown, value: unknown): void {
+    const { raw } = this
+    if ('get' in raw) raw.set(key, value)
+    else raw.add(key)
+  }
+
+  #defer(): Deferred {
+    this.tracker.defer(this)
+    this.#deferred ??= new Deferred(this.raw)
+    return this.#deferred
+  }
+}
+
+type Visit = (value: unknown, key: unknown, collection: unknown) => void
+
+class MapView {
+  readonly #draft: CollectionDraft
+
+  constructor(tracker: Tracker, raw: Collection) {
+    this.#draft = new CollectionDraft(tracker, raw, this)
+  }
+
+  get [draftKey](): CollectionDraft {
+    return this.#draft
+  }
+
+  get(key: unknown): unknown {
+    return this.#draft.get(key)
+  }
+
+  set(key: unknown, value: unknown): this {
+    this.#draft.set(key, value)
+    return this
+  }
+
+  values(): IterableIterator<unknown> {
+    return this.#draft.iterate((key) => this.get(key))
+  }
+
+  entries(): IterableIterator<unknown[]> {
+    return this.#draft.iterate((key) => [this.#draft.tracker.read(key), this.get(key)])
+  }
+
+  [Symbol.iterator](): IterableIterator<unknown> {
+    return this.entries()
+  }
+}
+
+class SetView {
+  readonly #draft: CollectionDraft
+
+  constructor(tracker: Tracker, raw: Collection) {
+    this.#draft = new CollectionDraft(tracker, raw, this)
+  }
+
+  get [draftKey](): CollectionDraft {
+    return this.#draft
+  }
+
+  add(value: unknown): this {
+    this.#draft.set(value, undefined)
+    return this
+  }
+
+  values(): IterableIterator<unknown> {
+    return common.keys.call(this)
+  }
+
+  entries(): IterableIterator<unknown[]> {
+    const { tracker } = this.#draft
+    return this.#draft.iterate((key) => [tracker.read(key), tracker.read(key)])
+  }
+
+  [Symbol.iterator](): IterableIterator<unknown> {
+    return this.values()
+  }
+}
+
+type View = MapView | SetView
+
+/** The methods of both views. They cannot have a base class, because they inherit from Map and Set. */
+const common = {
+  has(this: View, key: unknown): boolean {
+    return this[draftKey].has(key)
+  },
+  delete(this: View, key: unknown): boolean {
+    return this[draftKey].delete(key)
+  },
+  clear(this: View): void {
+    this[draftKey].clear()
+  },
+  keys(this: View): IterableIterator<unknown> {
+    return this[draftKey].iterate((key) => this[draftKey].tracker.read(key))
+  },
+  forEach(this: View, visit: Visit, thisArg?: unknown): void {
+    for (const [key, value] of this.entries()) visit.call(thisArg, value, key, this)
+  },
+  [inspect.custom](this: View): unknown {
+    return this[draftKey].tracker.clone(this)
+  },
+}
+
+const setOperations = [
+  ...['union', 'intersection', 'difference', 'symmetricDifference'],
+  ...['isSubsetOf', 'isSupersetOf', 'isDisjointFrom'],
+]
+
+/** Methods that only later versions of Node.js have. */
+const later = {
+  getOrInsert(this: MapView, key: unknown, value: unknown): unknown {
+    return later.getOrInsertComputed.call(this, key, () => value)
+  },
+  getOrInsertComputed(this: MapView, key: unknown, compute: (key: unknown) => unknown): unknown {
+    if (!this[draftKey].has(key)) this.set(key, compute(key))
+    return this.get(key)
+  },
+  ...Object.fromEntries(
+    setOperations.map((name) => [
+      name,
+      function (this: SetView, other: unknown): unknown {
+        return Reflect.get(Set.prototype, name).call(new Set(this), other)
+      },
+    ]),
+  ),
+}
+
+/** Makes the instances of a view pass for those of `builtIn`. */
+function imitate(
+  { prototype }: { readonly prototype: View },
+  builtIn: typeof Map | typeof Set,
+): void {
+  const available = Object.entries(later).filter(([name]) => name in builtIn.prototype)
+  const methods = { ...common, ...Object.fromEntries(available), constructor: builtIn }
+  for (const name of Reflect.ownKeys(methods)) {
+    Object.defineProperty(prototype, name, { value: Reflect.get(methods, name) })
+  }
+  Object.defineProperty(prototype, 'size', {
+    get(this: View) {
+      return this[draftKey].size
+    },
+  })
+  // A property of the view would vanish with it.
+  const set = (_target: object, key: PropertyKey) => {
+    throw new TypeError(`a ${builtIn.name} in the state cannot have the property ${String(key)}`)
+  }
+  Object.setPrototypeOf(prototype, new Proxy(Object.create(builtIn.prototype), { set }))
+}
+
+imitate(MapView, Map)
+imitate(SetView, Set)
+
+export function viewOfMap(tracker: Tracker, raw: Map<unknown, unknown>): object {
+  return new MapView(tracker, raw)
+}
+
+export function viewOfSet(tracker: Tracker, raw: Set<unknown>): object {
+  return new SetView(tracker, raw)
+}

@@ -1,0 +1,58 @@
+/** What a transaction and its drafts know of each other. */
+
+/** Stands between a handler and one object of the state. */
+export interface Draft {
+  readonly raw: object
+  /** What the handler gets in place of `raw`. */
+  readonly view: object
+}
+
+/** Gives the value that the state may keep in place of one that a handler has held. */
+export type Resolve = (value: unknown) => unknown
+
+/** A draft with changes that could not be undone, and that `raw` therefore lacks until the commit. */
+export interface DeferringDraft extends Draft {
+  commit(resolve: Resolve): void
+}
+
+export interface Tracker {
+  /** Turns a value of the state into what a handler may hold. */
+  read(value: unknown): unknown
+  /** Turns a handler's value into what the state may hold until the commit. */
+  store(value: unknown): unknown
+  /** Throws once the handler has ended, as the next two methods do. */
+  checkOpen(): void
+  /** Call before each change of the state. */
+  onRollback(undo: () => void): void
+  /** Call before each deferred change. */
+  defer(draft: DeferringDraft): void
+  /** Call for each place that takes a new object, which the commit may have to replace by a copy. */
+  onReplace(update: (resolve: Resolve) => void): void
+  clone(value: unknown): unknown
+}
+
+export type Properties = Record<PropertyKey, unknown>
+
+/** A view has its draft under this key. */
+export const draftKey: unique symbol = Symbol('draft')
+
+export function isObject(value: unknown): value is Properties {
+  return typeof value === 'object' && value !== null
+}
+
+export function draftOf(value: unknown): Draft | undefined {
+  // Only views, and objects that inherit from one, have this key.
+  const draft = isObject(value) ? (value[draftKey] as Draft | undefined) : undefined
+  return draft?.view === value ? draft : undefined
+}
+
+export function rawOf<Value>(value: Value): Value {
+  // A view has the type of its object.
+  return (draftOf(value)?.raw as Value | undefined) ?? value
+}
+
+/** An index argument as `slice` reads it. */
+export function clampIndex(index: unknown, length: number): number {
+  const whole = Math.trunc(Number(index)) || 0
+  return whole < 0 ? Math.max(0, length + whole) : Math.min(whole, length)
+}

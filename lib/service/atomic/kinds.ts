@@ -1,0 +1,42 @@
+/** The kinds of object that a plain state may hold (docs/DETERMINISM.md#what-the-state-may-hold). */
+
+import { types } from 'node:util'
+
+/** An error is an `object`. A `leaf` holds no other object: bytes, a date, a RegExp or a box. */
+export type Kind = 'object' | 'array' | 'map' | 'set' | 'leaf'
+
+/** `raw` must not be a view. The slower tests at the end also work for another realm's objects. */
+export function kindOf(raw: object): Kind {
+  if (Array.isArray(raw)) return 'array'
+  // This takes a fraction of the time of `Object.getPrototypeOf`.
+  const { constructor: type } = raw
+  if (type === Object || type === undefined) return 'object'
+  if (raw instanceof Map) return 'map'
+  if (raw instanceof Set || types.isSet(raw)) return 'set'
+  if (types.isMap(raw)) return 'map'
+  const isBytes = ArrayBuffer.isView(raw) || types.isAnyArrayBuffer(raw)
+  const isLeaf = isBytes || types.isDate(raw) || types.isRegExp(raw) || types.isBoxedPrimitive(raw)
+  return isLeaf ? 'leaf' : 'object'
+}
+
+/** An array, error or object like `raw`, without its properties. */
+export function emptyLike(
+  raw: object,
+  prototype: object | null = Object.getPrototypeOf(raw),
+): object {
+  if (Array.isArray(raw)) return []
+  if (!types.isNativeError(raw)) return Object.create(prototype)
+  return Object.setPrototypeOf(Object.assign(new Error(), { stack: raw.stack }), prototype)
+}
+
+/** Copies the own properties of `from` with their attributes, and passes each value through `map`. */
+export function copyProperties(from: object, to: object, map: (value: unknown) => unknown): void {
+  for (const key of Reflect.ownKeys(from)) {
+    const property = Reflect.getOwnPropertyDescriptor(from, key) ?? {}
+    if ('value' in property) property.value = map(property.value)
+    Reflect.defineProperty(to, key, property)
+  }
+}
+
+/** The attributes that an assignment gives a new property. */
+export const ordinary = { writable: true, enumerable: true, configurable: true } as const
