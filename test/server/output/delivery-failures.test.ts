@@ -59,7 +59,7 @@ t.test('an unreachable receiver is reported once, and again each minute', async 
     if (number === 64) throw new Error('ETIMEDOUT')
   }
   await bench.clock.run(66_000)
-  t.equal(bench.faults.length, 4, 'and when it was there meanwhile')
+  t.equal(bench.faults.length, 3, 'but not because other outputs were delivered meanwhile')
 })
 
 t.test('several that failed are begun again in order, before anything new', async (t) => {
