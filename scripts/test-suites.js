@@ -55,6 +55,7 @@ const assignments = [
   ['integration', 'member/rotation', 'member/rejections', 'member/lifecycle', 'member/folder'],
   ['integration', 'member/problems', 'member/large-state', 'native/keeper', 'nemesis/service/run'],
   ['integration', 'member/shared-state', 'member/refused', 'cli/commands/doctor-advice', 'runner.'],
+  ['integration', 'service/external-calls'],
   // Thousands of generated cases.
   ['integration', 'server/inspect/digest.', 'replay/player'],
   // Long simulations.
@@ -65,7 +66,7 @@ const assignments = [
 
 /** Started first, so that no long job is left running alone at the end. */
 const longest =
-  /^(sim\/(scenarios|swarm|storage\/seeds)|package\/|compat\/|process\/(demo|former|service|storage))/
+  /^(sim\/(scenarios|swarm|storage\/seeds)|package\/|compat\/|examples\/checkout|process\/(demo|former|service|storage))/
 /** Tests whose coverage counts. Collecting it slows a test down, so the others run without. */
 const covering = /^(core|wire)\//
 export const coverageFolder = join(root, '.cache/coverage')

@@ -118,19 +118,28 @@ export const errorCodes = {
     "the arbiter's record is unreadable, foreign or older than before; nothing changed",
   ERR_HOTPAIR_NOTIFY: 'the notify program did not start, failed or timed out; the pair continues',
   ERR_HOTPAIR_OPERATOR: 'an operator request was unanswered or refused',
-  ERR_HOTPAIR_UNKNOWN_COMMAND: 'the service has no command or query of that name',
+  ERR_HOTPAIR_UNKNOWN_COMMAND:
+    'the service has no command or query of that name, or does not expose it',
   ERR_HOTPAIR_ARGUMENTS:
     'the arguments cannot be encoded, are malformed or nested too deeply, or fail their schema',
-  ERR_HOTPAIR_HANDLER: 'the command or query threw; its changes to the state remain',
-  ERR_HOTPAIR_RESULT: 'the command or query ran, but its result cannot be encoded or is too large',
+  ERR_HOTPAIR_HANDLER:
+    'the command or query threw; without `atomic`, its changes to the state remain',
+  ERR_HOTPAIR_RESULT:
+    'the command, query or effect ran, but its result cannot be encoded or is too large',
+  ERR_HOTPAIR_UNKNOWN_EFFECT:
+    'the code has no effect of that name; a pending one is kept until it has',
+  ERR_HOTPAIR_EFFECTS_FULL:
+    'the pending effects have reached `limits.effects` or `limits.effectBytes`',
+  ERR_HOTPAIR_EFFECT: "an effect's `run` failed; it is retried, or its `done` gets the error",
   ERR_HOTPAIR_KEY_REUSED: 'the idempotency key belongs to a call with another name or arguments',
   ERR_HOTPAIR_KEYS_FULL: 'the table of idempotency keys is full of unexpired keys',
   ERR_HOTPAIR_EVICTED:
     "the pair no longer has the call's session or reply, and will not run it again",
-  ERR_HOTPAIR_TIMEOUT: 'the call was not answered within `timeoutMs`',
+  ERR_HOTPAIR_TIMEOUT: 'the call, or an attempt of an effect, did not end within `timeoutMs`',
   ERR_HOTPAIR_EVENTS_LOST: 'the subscriber fell too far behind, or the pair began a new history',
   ERR_HOTPAIR_UNREACHABLE: 'no endpoint of the service answered',
-  ERR_HOTPAIR_UNAUTHORIZED: "the client's token or the member's certificate was rejected",
+  ERR_HOTPAIR_UNAUTHORIZED:
+    "the client's token or the member's certificate was rejected, or a topic is not exposed",
   ERR_HOTPAIR_TOO_MANY_CLIENTS: 'the member already has `maxClients` connections',
   ERR_HOTPAIR_CLIENT_PROTOCOL: 'a client or service sent a malformed or oversized message',
   ERR_HOTPAIR_HTTP_REQUEST: 'the HTTP request has a wrong path, method, header or body',
@@ -208,6 +217,9 @@ export class CallError extends PairError {
   readonly outcome: CallOutcome
   /** What the schema of a `validated` handler found wrong with the arguments. */
   readonly issues: readonly { readonly message: string; readonly path: string }[] | undefined
+  /** The name and the data of an error from `ctx.error`. `isError` gives them their types. */
+  declare readonly declared?: string
+  declare readonly data?: unknown
 
   constructor(
     code: ErrorCode,

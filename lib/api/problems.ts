@@ -21,6 +21,9 @@ export const problemKinds = [
   'results-differ',
   'standby-unusable',
   'settings-differ',
+  'deliveries-overdue',
+  'effects-overdue',
+  'effect-unknown',
 ] as const
 
 /** The kind of a problem. docs/MONITORING.md#problems gives the cause and the remedy of each. */
@@ -55,5 +58,7 @@ export function isWarning({ kind }: Problem): boolean {
     'storage-failing',
     'compaction-failing',
     'settings-differ',
+    'deliveries-overdue',
+    'effects-overdue',
   ].includes(kind)
 }

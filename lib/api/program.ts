@@ -6,7 +6,7 @@ export const program: unique symbol = Symbol('program')
 export interface Program {
   /** The fingerprint of the code. */
   readonly code: string
-  /** What can be called, each as `nameOfCall` gives it. */
+  /** What can be called or started, each as `nameOfCall` gives it. */
   readonly names: readonly string[]
   /** Describes why `data`, which the code `from` has written, does not fit this code. */
   findMisfit(data: unknown, from: string): string | undefined
@@ -16,7 +16,7 @@ export interface WithProgram {
   readonly [program]?: Program | undefined
 }
 
-export function nameOfCall(kind: 'command' | 'query', name: string): string {
+export function nameOfCall(kind: 'command' | 'query' | 'effect', name: string): string {
   return `${kind} ${name}`
 }
 

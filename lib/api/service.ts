@@ -1,9 +1,65 @@
 /** The definition of a service, and the typed interface through which it is called. Types only. */
 
+import type { CallError } from './errors.js'
 import type { AppHooks, DeliverBatch, ProcessContext } from './options.js'
 
+/** What `error<Data>()` returns. */
+export interface ErrorDeclaration<Data = unknown> {
+  /** The HTTP status, from 400 to 599. Default 400. */
+  readonly status?: number
+  /** Only a type. */
+  readonly types?: { readonly value: Data }
+}
+
+/** What `event<Value>()` returns. */
+export interface EventDeclaration<Value = unknown> {
+  /** Only a type. */
+  readonly types?: { readonly value: Value }
+}
+
+type DeclaredType<Declaration> = Declaration extends EventDeclaration<infer Value> ? Value : unknown
+
+/** The types of a service's `errors`, `events` and `effects`. The defaults allow any name. */
+export interface Declarations<
+  Errors = Readonly<Record<string, ErrorDeclaration>>,
+  Events = Readonly<Record<string, EventDeclaration>>,
+  Effects = Readonly<Record<string, unknown>>,
+> {
+  readonly errors: Errors
+  readonly events: Events
+  readonly effects: Effects
+}
+
+export type AnyDeclarations = Declarations<unknown, unknown, unknown>
+
+/** Return it from a command or from `done`, and the caller gets what the effect's `done` returns. */
+export interface StartedEffect<Name extends string = string> {
+  readonly [Symbol.toStringTag]: 'StartedEffect'
+  readonly name: Name
+  /** The `key` that `run` will get. */
+  readonly key: string
+}
+
+type ErrorParameters<Data> = undefined extends Data
+  ? [data?: Data, message?: string]
+  : [data: Data, message?: string]
+
+/** The third argument of a query. */
+export interface QueryContext<Of extends AnyDeclarations = Declarations>
+  extends Pick<ProcessContext, 'now'> {
+  /** Who has made the call, as a member has established it (docs/SERVICES.md#callers). */
+  readonly caller: string | undefined
+  /** Returns one of the service's `errors`, to be thrown. */
+  error<Name extends keyof Of['errors'] & string>(
+    name: Name,
+    ...rest: ErrorParameters<DeclaredType<Of['errors'][Name]>>
+  ): Error
+}
+
 /** The third argument of a command. Valid during the call; its functions may be destructured. */
-export interface CommandContext extends Pick<ProcessContext, 'now' | 'random' | 'uuid'> {
+export interface CommandContext<Of extends AnyDeclarations = Declarations>
+  extends QueryContext<Of>,
+    Pick<ProcessContext, 'random' | 'uuid'> {
   /**
    * Sends `value` to the subscribers of `topic`, which has 1 to 256 characters, once both members
    * have this call.
@@ -11,7 +67,19 @@ export interface CommandContext extends Pick<ProcessContext, 'now' | 'random' | 
    * @throws PairError `ERR_HOTPAIR_OUTPUT` for an invalid topic, or a value that cannot be encoded
    * or exceeds `limits.resultBytes`.
    */
-  publish(topic: string, value: unknown): void
+  publish<Topic extends keyof Of['events'] & string>(
+    topic: Topic,
+    value: DeclaredType<Of['events'][Topic]>,
+  ): void
+  /**
+   * Starts one of the service's `effects` with a copy of `args`, if this handler succeeds.
+   *
+   * @throws PairError `ERR_HOTPAIR_UNKNOWN_EFFECT`, `ERR_HOTPAIR_EFFECTS_FULL`, or
+   * `ERR_HOTPAIR_ARGUMENTS` if `args` cannot be encoded or exceeds `limits.resultBytes`.
+   */
+  start<Name extends keyof Of['effects'] & string>(name: Name, args?: unknown): StartedEffect<Name>
+  /** A deep copy. With `atomic`, `structuredClone` does not accept the objects of the state. */
+  clone<Value>(value: Value): Value
   /** Queues an output for `deliver`, like `ProcessContext.send`. */
   send(data: Uint8Array, options?: { readonly channel?: string }): void
   /** Schedules `onTimer`, like `ProcessContext.setTimer`. `value` encodes to at most 4,096 bytes. */
@@ -19,18 +87,77 @@ export interface CommandContext extends Pick<ProcessContext, 'now' | 'random' | 
   clearTimer(name: string): void
 }
 
-/** The third argument of a query. */
-export type QueryContext = Pick<ProcessContext, 'now'>
-
 /**
  * Changes `state` in place and returns the caller's result. It runs on both members, so it must be
- * synchronous and deterministic. If it throws, the caller gets the error, its events and outputs are
- * dropped, and its changes to the state and the timers remain.
+ * synchronous and deterministic. If it throws, the caller gets the error, and its events, outputs and
+ * effects are dropped. With `atomic`, so are its changes to the state and the timers.
  */
-export type Command<State> = (state: State, args: never, ctx: CommandContext) => unknown
+export type Command<State, Context = CommandContext> = (
+  state: State,
+  args: never,
+  ctx: Context,
+) => unknown
 
 /** Reads `state`, which reflects every call that was answered before this one was made. */
-export type Query<State> = (state: State, args: never, ctx: QueryContext) => unknown
+export type Query<State, Context = QueryContext> = (
+  state: State,
+  args: never,
+  ctx: Context,
+) => unknown
+
+/** The second argument of an effect's `run`. */
+export interface EffectContext {
+  /** A UUID that is the same in every attempt, on any member. Use it as the idempotency key. */
+  readonly key: string
+  /** Aborts after `timeoutMs`, and when this member stops being primary. */
+  readonly signal: AbortSignal
+  /** Counts from 1, and anew on each primary. */
+  readonly attempt: number
+}
+
+/** `error` is plain data: the name, message and primitive properties of the last failure. */
+export type EffectResult<Value = unknown> =
+  | { readonly ok: true; readonly value: Value }
+  | {
+      readonly ok: false
+      readonly error: Error & {
+        readonly code?: string | number
+        readonly [property: string]: unknown
+      }
+    }
+
+/** An external call whose result changes the state (docs/EFFECTS.md). */
+export interface Effect<
+  State,
+  Args = unknown,
+  Value = unknown,
+  Result = unknown,
+  Context = CommandContext,
+> {
+  /** Runs on the primary, at least once. */
+  run(args: Args, context: EffectContext): Value | PromiseLike<Value>
+  /**
+   * Runs on both members, exactly once, under the same rules as a command. Default: returns the value
+   * or throws the error.
+   */
+  done?(state: State, args: Args, result: EffectResult<Value>, ctx: Context): Result
+  readonly retry?: {
+    /** Including the first. Default 5; `Infinity` never gives up. */
+    readonly attempts?: number
+    /** The first delay, which then doubles. Default 200. */
+    readonly delayMs?: number
+    /** Default 30,000. */
+    readonly maxDelayMs?: number
+    /** Whether to try again after `error`. Default: always. */
+    when?(error: unknown): boolean
+  }
+  /** For each attempt. Default 10,000. */
+  readonly timeoutMs?: number
+  /** Attempts of this effect that run at once. Default 64. */
+  readonly concurrency?: number
+  /** The age at which a pending one shows in the status. Default: `timeoutMs`. */
+  readonly overdueMs?: number
+}
 
 /** A message from a broker, with the properties of the same names in `Frame`. */
 export interface BrokerMessage {
@@ -40,8 +167,13 @@ export interface BrokerMessage {
 }
 
 /** A replicated state with the functions that clients may call (docs/SERVICES.md). */
-export interface Service<State, Commands, Queries>
-  extends Partial<Omit<AppHooks<NoInfer<State>>, 'process'>> {
+export interface Service<
+  State,
+  Commands,
+  Queries,
+  Of extends AnyDeclarations = Declarations,
+  Context = CommandContext,
+> extends Partial<Omit<AppHooks<NoInfer<State>>, 'process'>> {
   /** Returns the initial state of a new history. Changed code also calls it to check a state. */
   readonly init: () => State
   /**
@@ -49,8 +181,16 @@ export interface Service<State, Commands, Queries>
    * it together with `migrate`.
    */
   readonly version?: string
+  /** Undoes what a handler has changed if it fails. Not with `snapshot`. Default `false`. */
+  readonly atomic?: boolean
   readonly commands: Commands
-  /** The present names of renamed commands and queries by their former ones, for older clients. */
+  /** What `ctx.start` can start: each an `Effect`, or the result of `effect()`. */
+  readonly effects?: Of['effects']
+  /** What `ctx.error` can make: each the result of `error()`. */
+  readonly errors?: Of['errors']
+  /** The topics of `ctx.publish`: each the result of `event()`. */
+  readonly events?: Of['events']
+  /** The present names of renamed commands, queries and effects by their former ones. */
   readonly renamed?: Readonly<Record<string, string>>
   readonly queries?: Queries
   /** Takes the place of `deliver` on a member with `batchOutputs`. */
@@ -59,10 +199,10 @@ export interface Service<State, Commands, Queries>
   onTimer?(
     state: NoInfer<State>,
     timer: { readonly name: string; readonly value: unknown },
-    ctx: CommandContext,
+    ctx: Context,
   ): void
   /** Handles a message from the member's `connector`, under the same rules as a command. */
-  onMessage?(state: NoInfer<State>, message: BrokerMessage, ctx: CommandContext): void
+  onMessage?(state: NoInfer<State>, message: BrokerMessage, ctx: Context): void
   /** As on `app`. Set both `snapshot` and `restore`, or neither. */
   snapshot?(state: NoInfer<State>): unknown
   restore?(data: never): NoInfer<State>
@@ -89,6 +229,10 @@ export interface ServiceLimits {
   readonly events: number
   /** The size of those events. Default 16 MiB. */
   readonly eventBytes: number
+  /** Pending effects. A command that starts a further one fails. Default 10,000. */
+  readonly effects: number
+  /** The size of their arguments. Default 64 MiB. */
+  readonly effectBytes: number
 }
 
 type UntypedHandlers = Readonly<Record<string, (state: never, args: unknown) => unknown>>
@@ -98,6 +242,16 @@ export interface ServiceShape {
   readonly commands: object
   readonly queries?: object
 }
+
+/** The shape of a service with these parts. */
+export type ShapeOf<Commands, Queries, Of> = {
+  readonly commands: Commands
+  readonly queries: Queries
+} & Of
+
+type Part<Of, Key extends keyof Declarations> = Key extends keyof Of
+  ? NonNullable<Of[Key]>
+  : Declarations[Key]
 
 /** A service with any names, arguments and results. */
 export interface UntypedService {
@@ -122,6 +276,18 @@ export interface CallOptions extends QueryOptions {
   readonly idempotencyKey?: string | undefined
 }
 
+/** The further option of a member's own calls. */
+export interface CallerOption {
+  /** Becomes `ctx.caller`. Each caller has its own idempotency keys. */
+  readonly caller?: string | undefined
+}
+
+/** The failure of a call whose handler has thrown `ctx.error(declared, data)`. */
+export type DeclaredCallError<Name extends string = string, Data = unknown> = CallError & {
+  readonly declared: Name
+  readonly data: Data
+}
+
 export type ArgsOf<Handler> = Handler extends (
   state: never,
   args: infer Args,
@@ -132,6 +298,23 @@ export type ArgsOf<Handler> = Handler extends (
 
 export type ResultOf<Handler> = Handler extends (...args: never) => infer Result ? Result : never
 
+type DoneOf<Definition> = Definition extends () => { done?(...args: never): infer Result }
+  ? Result
+  : Definition extends { done(...args: never): infer Result }
+    ? Result
+    : Definition extends { run(...args: never): infer Value }
+      ? Awaited<Value>
+      : unknown
+
+/** Follows started effects to the result of the last `done`. An effect may start itself. */
+type AnswerOf<Result, Effects, Seen = never> = unknown extends Result
+  ? Result
+  : Result extends StartedEffect<infer Name>
+    ? Name extends Seen
+      ? never
+      : AnswerOf<DoneOf<Effects[Name & keyof Effects]>, Effects, Seen | Name>
+    : Result
+
 type CallParameters<Handler, Options> =
   undefined extends ArgsOf<Handler>
     ? [args?: ArgsOf<Handler>, options?: Options]
@@ -140,7 +323,7 @@ type CallParameters<Handler, Options> =
 type QueriesOf<Of extends ServiceShape> = NonNullable<Of['queries']>
 
 /** Calls a service. The calls of one caller run in the order in which they were made. */
-export interface Caller<Of extends ServiceShape = UntypedService> {
+export interface Caller<Of extends ServiceShape = UntypedService, MoreOptions = unknown> {
   /**
    * Runs a command once, through any takeover, and resolves with its result.
    *
@@ -148,8 +331,8 @@ export interface Caller<Of extends ServiceShape = UntypedService> {
    */
   call<Name extends keyof Of['commands'] & string>(
     name: Name,
-    ...rest: CallParameters<Of['commands'][Name], CallOptions>
-  ): Promise<ResultOf<Of['commands'][Name]>>
+    ...rest: CallParameters<Of['commands'][Name], CallOptions & MoreOptions>
+  ): Promise<AnswerOf<ResultOf<Of['commands'][Name]>, Part<Of, 'effects'>>>
   /**
    * Runs a linearizable query.
    *
@@ -157,17 +340,25 @@ export interface Caller<Of extends ServiceShape = UntypedService> {
    */
   query<Name extends keyof QueriesOf<Of> & string>(
     name: Name,
-    ...rest: CallParameters<QueriesOf<Of>[Name], QueryOptions>
+    ...rest: CallParameters<QueriesOf<Of>[Name], QueryOptions & MoreOptions>
   ): Promise<ResultOf<QueriesOf<Of>[Name]>>
   /**
    * Yields the values published on `topic` after this caller's earlier calls, in order and without a
    * gap or repeat. It ends when `signal` aborts or the caller closes, and throws
    * `ERR_HOTPAIR_EVENTS_LOST` if it falls behind by more than `limits.events`.
    */
-  subscribe<Value = unknown>(
-    topic: string,
+  subscribe<
+    Value = unknown,
+    Topic extends keyof Part<Of, 'events'> & string = keyof Part<Of, 'events'> & string,
+  >(
+    topic: Topic,
     options?: { readonly signal?: AbortSignal | undefined },
-  ): AsyncIterableIterator<Value>
+  ): AsyncIterableIterator<Value & DeclaredType<Part<Of, 'events'>[Topic]>>
+  /** Whether a call has failed with the declared error `name`. */
+  isError<Name extends keyof Part<Of, 'errors'> & string>(
+    error: unknown,
+    name: Name,
+  ): error is DeclaredCallError<Name, DeclaredType<Part<Of, 'errors'>[Name]>>
 }
 
 /** The part of a Standard Schema (https://standardschema.dev) that `validated` uses. */

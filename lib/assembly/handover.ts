@@ -4,6 +4,9 @@
  * A peer with other code can fall out of sync at any frame. The primary therefore holds its input
  * until the peer is in sync and has matched every frame, by a state transfer if necessary. Only then
  * is the core asked, which changes the roles as in any switchover.
+ *
+ * A service's `deliver` may call the service, and so cannot end while input waits. Before all else,
+ * its primary therefore starts no further output and lets the running ones end (docs/PROTOCOL.md#17).
  */
 
 import type { SwitchoverOutcome } from '../api/events.js'
@@ -33,7 +36,7 @@ interface HandoverParts<State> {
   readonly emit: (event: UntimedEvent) => void
 }
 
-/** A switchover for which the input is held. */
+/** A switchover for which input or outputs are held. */
 interface Attempt {
   readonly startedAt: number
   readonly deadline: number
@@ -41,6 +44,7 @@ interface Attempt {
   /** Set until the core is asked. */
   timer: Timer | undefined
   preparedMs: number
+  awaitsDeliveries: boolean
 }
 
 export class Handover<State> {
@@ -57,7 +61,9 @@ export class Handover<State> {
   switchover(deadlineMs: number): void {
     const { runtime, server } = this.#parts
     if (this.#attempt !== undefined) return
-    if (server.versions.match === 'compared' && this.#canPeerTakeState) this.#begin(deadlineMs)
+    const { match, passesOutputs } = server.versions
+    const needsPreparing = match === 'compared' || (passesOutputs && this.#isPaired)
+    if (needsPreparing && this.#canPeerTakeState) this.#begin(deadlineMs)
     else runtime.post({ type: 'switchover-asked', deadline: millis(deadlineMs) })
   }
 
@@ -130,9 +136,13 @@ export class Handover<State> {
     const { clock, server } = this.#parts
     const startedAt = clock.now()
     const times = { startedAt, deadline: startedAt + timeoutMs, preparedMs: 0 }
-    const attempt = { ...times, failuresBefore: server.sender.failureCount, timer: undefined }
+    // A closing member takes no calls, so waiting would not help a delivery.
+    const awaitsDeliveries = server.versions.passesOutputs && !this.#isClosing
+    const failuresBefore = server.sender.failureCount
+    const attempt = { ...times, failuresBefore, awaitsDeliveries, timer: undefined }
     this.#attempt = attempt
-    server.switchover.holdInput()
+    if (awaitsDeliveries) server.switchover.holdOutputs()
+    else server.switchover.holdInput()
     this.#prepare(attempt)
   }
 
@@ -143,7 +153,12 @@ export class Handover<State> {
     attempt.timer = undefined
     attempt.preparedMs = clock.now() - attempt.startedAt
     if (role !== 'primary') return this.#fail(role === 'stopped' ? 'closed' : 'unknown')
-    if (this.#isReady) {
+    const isEqual = server.versions.match === 'equal'
+    if (attempt.awaitsDeliveries && (this.#isClosing || !server.switchover.isDelivering)) {
+      attempt.awaitsDeliveries = false
+      if (!isEqual) server.switchover.holdInput()
+    }
+    if (!attempt.awaitsDeliveries && (isEqual || this.#isReady)) {
       const deadline = millis(this.#isClosing ? closingDrainMs : Math.max(1, remainingMs))
       return runtime.post({ type: 'switchover-asked', deadline })
     }
@@ -169,6 +184,6 @@ export class Handover<State> {
     this.#attempt?.timer?.clear()
     this.#attempt = undefined
     this.#lastOutcome = outcome
-    if (!this.#isClosing) this.#parts.server.switchover.releaseInput()
+    this.#parts.server.switchover.release({ keepsInput: this.#isClosing })
   }
 }

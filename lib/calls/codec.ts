@@ -14,11 +14,13 @@ export class Codec {
   /** For the messages around the values. */
   readonly messages: MessagePack = new MessagePack()
 
-  /** Throws if `value` cannot be encoded. */
-  encode(value: unknown): string {
+  /** Throws if `value` cannot be encoded. With `source`, it may hold views, which only JSON can read. */
+  encode(value: unknown, source?: { clone(value: unknown): unknown }): string {
     if (value === undefined) return ''
     if (isJson(value, 0)) return JSON.stringify(value)
-    const { buffer, byteOffset, length } = this.messages.encode(value)
+    const { buffer, byteOffset, length } = this.messages.encode(
+      source ? source.clone(value) : value,
+    )
     return `#${Buffer.from(buffer, byteOffset, length).toString('base64')}`
   }
 

@@ -1,6 +1,6 @@
 /**
  * The messages between a client and a member (docs/SERVICES.md#protocol). Each is a MessagePack
- * array that starts with its type. `open`, `calls`, `end` and `barrier` become frames unchanged, so
+ * array that starts with its type. `open`, `calls`, `end`, `barrier` and `result` become frames, so
  * journals hold them too: never renumber a type or a kind. Readers ignore further fields.
  */
 
@@ -18,6 +18,10 @@ export const maxPendingCalls = 1_024
 export const maxCallsPerMessage = 64
 /** The longest name of a command, query or topic, and the longest idempotency key. */
 export const maxNameLength = 256
+/** The longest token. A `hello` with it stays within 4 KiB. */
+export const maxTokenLength = 4_000
+/** A flag in `hello`: the client understands a pending reply. */
+export const waitsFeature = 1
 /** The most that a `calls` message adds to the arguments of a single call. */
 export const callOverheadBytes = 2_048
 
@@ -32,6 +36,8 @@ export const requestTypes = {
   barrier: 4,
   poll: 5,
   unsubscribe: 6,
+  wait: 7,
+  result: 8,
 } as const
 
 export const responseTypes = {
@@ -42,11 +48,13 @@ export const responseTypes = {
   evicted: 4,
   events: 5,
   eventsLost: 6,
+  answer: 7,
 } as const
 
 /**
  * `position` returns the end of the event log, where a subscription starts. `cancel` takes the place
- * of a call that nobody waits for any more, because sequence numbers have no gaps.
+ * of a call that nobody waits for any more, because sequence numbers have no gaps. With a ticket
+ * as its argument, it says that one caller needs that answer no longer.
  */
 export const callKinds = { command: 0, query: 1, position: 2, cancel: 3 } as const
 
@@ -59,6 +67,8 @@ export interface EncodedCall {
   readonly args: string
   /** Empty without an idempotency key. */
   readonly key: string
+  /** Only a member may set it. */
+  readonly caller?: string | undefined
 }
 
 export interface CallsRequest {
@@ -77,6 +87,14 @@ export type LoggedRequest =
   | { readonly type: 'open'; readonly client: string }
   | { readonly type: 'end'; readonly client: string; readonly session: number }
   | { readonly type: 'barrier' }
+  | ResultRequest
+
+/** What the effect with `key` has returned or thrown. Only the primary submits it. */
+export interface ResultRequest {
+  readonly type: 'result'
+  readonly key: string
+  readonly reply: string
+}
 
 /** Asks for the events of `topic` from the position `from` on, as soon as there are any. */
 export interface PollRequest {
@@ -95,7 +113,9 @@ export type Request =
       readonly protocol: number
       readonly token: string
       readonly pair: string
+      readonly features: number
     }
+  | { readonly type: 'wait'; readonly ticket: string }
   | { readonly type: 'unsubscribe'; readonly id: number }
 
 export type Response =
@@ -123,7 +143,13 @@ export type Response =
       readonly next: number
       readonly values: readonly string[]
     }
-  | { readonly type: 'eventsLost'; readonly id: number; readonly message: string }
+  | {
+      readonly type: 'eventsLost'
+      readonly id: number
+      readonly message: string
+      readonly code: ErrorCode
+    }
+  | { readonly type: 'answer'; readonly ticket: string; readonly reply: string }
 
 /** Reads the fields of a message in order. Each method throws a RangeError for a wrong type. */
 class Fields {
@@ -190,9 +216,33 @@ export function packTexts(texts: readonly string[]): [number[], Uint8Array] {
 /** The fields of a `calls` message. The bytes in them are valid until the next `packTexts`. */
 export function fieldsOfCalls(request: Omit<CallsRequest, 'type'>): readonly unknown[] {
   const { client, session, unanswered, first, calls } = request
-  const heads = calls.flatMap(({ kind, name, key }) => [kind, name, key])
+  const heads: unknown[] = []
+  for (const { kind, name, key } of calls) heads.push(kind, name, key)
   const args = packTexts(calls.map((call) => call.args))
-  return [requestTypes.calls, client, session, unanswered, first, heads, ...args]
+  return [
+    requestTypes.calls,
+    client,
+    session,
+    unanswered,
+    first,
+    heads,
+    ...args,
+    ...fieldsOfCallers(calls),
+  ]
+}
+
+/** Nothing, or the JSON of the one caller or of a list. Unlike UTF-8, that keeps any string. */
+function fieldsOfCallers(calls: readonly EncodedCall[]): readonly string[] {
+  const first = calls[0]?.caller
+  if (calls.some(({ caller }) => caller !== first)) {
+    return [JSON.stringify(calls.map(({ caller }) => caller))]
+  }
+  return first === undefined ? [] : [JSON.stringify(first)]
+}
+
+/** The most that `caller` adds to a `calls` message. */
+export function callerBytes(caller: string | undefined): number {
+  return caller === undefined ? 0 : Buffer.byteLength(JSON.stringify(caller)) + 8
 }
 
 /** Throws if `bytes` is no request. The arguments of calls are not decoded. */
@@ -202,8 +252,9 @@ export function readRequest(codec: Codec, bytes: Uint8Array): Request {
     case requestTypes.calls:
       return readCalls(fields)
     case requestTypes.hello: {
-      const [protocol, token] = [fields.count(), fields.text(1_000)]
-      return { type: 'hello', protocol, token, pair: fields.isDone ? '' : fields.text(64) }
+      const [protocol, token] = [fields.count(), fields.text(maxTokenLength)]
+      const pair = fields.isDone ? '' : fields.text(64)
+      return { type: 'hello', protocol, token, pair, features: fields.isDone ? 0 : fields.count() }
     }
     case requestTypes.open:
       return { type: 'open', client: fields.text(64) }
@@ -215,6 +266,10 @@ export function readRequest(codec: Codec, bytes: Uint8Array): Request {
       const [id, topic] = [fields.count(), fields.text()]
       return { type: 'poll', id, topic, history: fields.text(), from: fields.count() }
     }
+    case requestTypes.wait:
+      return { type: 'wait', ticket: fields.text(64) }
+    case requestTypes.result:
+      return { type: 'result', key: fields.text(64), reply: fields.packed().join('') }
     case requestTypes.unsubscribe:
       return { type: 'unsubscribe', id: fields.count() }
     default:
@@ -228,10 +283,13 @@ function readCalls(fields: Fields): CallsRequest {
   const unanswered = fields.count()
   const first = fields.count()
   const heads = fields.list()
-  const calls = fields.packed().map((args): EncodedCall => {
+  const allArgs = fields.packed()
+  const callers: unknown = fields.isDone ? undefined : JSON.parse(fields.text(2 ** 26))
+  const calls = allArgs.map((args, at): EncodedCall => {
+    const caller: unknown = Array.isArray(callers) ? callers[at] : callers
     const call = { kind: heads.count(), name: heads.text(), key: heads.text(), args }
     if (call.kind > callKinds.cancel) throw malformed()
-    return call
+    return typeof caller === 'string' ? Object.assign(call, { caller }) : call
   })
   if (unanswered > first || calls.length > maxCallsPerMessage || !heads.isDone) throw malformed()
   return { type: 'calls', client, session, unanswered, first, calls }
@@ -261,8 +319,13 @@ export function readResponse(codec: Codec, bytes: Uint8Array): Response {
       const [id, from, next] = [fields.count(), fields.count(), fields.count()]
       return { type: 'events', id, from, next, values: fields.packed() }
     }
-    case responseTypes.eventsLost:
-      return { type: 'eventsLost', id: fields.count(), message: fields.text(1_000) }
+    case responseTypes.eventsLost: {
+      const [id, message] = [fields.count(), fields.text(1_000)]
+      const code = fields.isDone ? 'ERR_HOTPAIR_EVENTS_LOST' : knownCode(fields.text())
+      return { type: 'eventsLost', id, message, code }
+    }
+    case responseTypes.answer:
+      return { type: 'answer', ticket: fields.text(64), reply: fields.packed().join('') }
     default:
       throw malformed()
   }
@@ -274,6 +337,21 @@ const failureMark = '!'
 /** The reply to a query whose frame has too many other results. The client makes it again. */
 export const retryReply = '?'
 
+/** The reply to a command that waits for an effect is this mark and the *ticket* of its answer. */
+const pendingMark = '@'
+
+export function pendingReply(ticket: string): string {
+  return pendingMark + ticket
+}
+
+export function isPending(reply: string): boolean {
+  return reply.startsWith(pendingMark)
+}
+
+export function ticketOf(reply: string): string {
+  return reply.slice(pendingMark.length)
+}
+
 export interface Failure {
   readonly code: ErrorCode
   readonly outcome: CallOutcome
@@ -281,6 +359,8 @@ export interface Failure {
   /** The name, message and primitive properties of what the handler threw. */
   readonly thrown?: Readonly<Record<string, unknown>>
   readonly issues?: CallError['issues']
+  /** From `ctx.error`, with the data encoded. */
+  readonly declared?: { readonly name: string; readonly data: string }
 }
 
 export function failureReply(codec: Codec, failure: Failure): string {
@@ -294,11 +374,15 @@ export function isFailure(reply: string): boolean {
 /** Throws if `reply` is malformed. */
 export function readFailure(codec: Codec, reply: string): CallError {
   const failure: Partial<Failure> = Object(codec.decode(reply.slice(1)))
-  const { code, outcome, message, thrown, issues } = failure
+  const { code, outcome, message, thrown, issues, declared } = failure
   if (typeof code !== 'string' || typeof message !== 'string') throw malformed()
   const known = outcome === 'executed' || outcome === 'not-executed' ? outcome : 'unknown'
   const cause = thrown && Object.assign(new Error(message), thrown)
-  return new CallError(knownCode(code), known, message, { ...(cause && { cause }), issues })
+  const error = new CallError(knownCode(code), known, message, { ...(cause && { cause }), issues })
+  return Object.assign(
+    error,
+    declared && { declared: declared.name, data: codec.decode(declared.data) },
+  )
 }
 
 /** A newer member may send a code that this client does not know. */

@@ -7,7 +7,7 @@ import { ConfigError } from '../api/errors.js'
 import type { App, MemberOptions } from '../api/options.js'
 import type { Addresses } from '../config/addresses.js'
 import type { SettingsObject, Warn } from '../config/check.js'
-import { checkObject, invalidValue } from '../config/check.js'
+import { checkBoolean, checkObject, invalidValue } from '../config/check.js'
 import { type Config, parseMemberOptions } from '../config/index.js'
 import { NormalizedSecret } from '../config/secret.js'
 import { type MqttOptions, mqtt } from '../connectors/mqtt/index.js'
@@ -23,12 +23,15 @@ import {
   warnIfDubious,
 } from './config-file.js'
 
+/** `authenticate` switches on the module's export of that name. */
+type ServiceSettings = Omit<AccessOptions, 'authenticate'> & { readonly authenticate?: boolean }
+
 export interface MemberSettings {
   readonly options: Omit<MemberOptions<unknown>, 'app'>
   /** `options` after validation, with defaults filled in. */
   readonly config: Config<unknown>
   /** How clients connect, if the module exports a service. */
-  readonly service: AccessOptions
+  readonly service: ServiceSettings
   /** Undefined if the member serves no operator endpoint. */
   readonly operatorConfig: OperatorSettings | undefined
   /** The section from which `options.connector` was made. The module may add `messageId`. */
@@ -91,10 +94,10 @@ function serviceSection(
   given: unknown,
   config: Config<unknown>,
   operator: OperatorSettings | undefined,
-): AccessOptions {
+): ServiceSettings {
   if (given === undefined) return {}
   const keys = [...accessKeys, 'tokenFile']
-  const { tokenFile, ...rest } = checkObject<AccessOptions & { tokenFile: unknown }>(
+  const { tokenFile, ...rest } = checkObject<ServiceSettings & { tokenFile: unknown }>(
     'service',
     given,
     keys,
@@ -109,8 +112,10 @@ function serviceSection(
   const readAll = () => (Array.isArray(tokenFile) ? tokenFile.map(read) : read(tokenFile))
   const token = tokenFile === undefined ? rest.token : readAll()
   // `parseAccess` validates this cast.
-  const options = { ...rest, token } as AccessOptions
-  const { listen, http } = parseAccess(options, config, 'service.')
+  const options = { ...rest, token } as ServiceSettings
+  const isOn = checkBoolean('service.authenticate', options.authenticate ?? false)
+  const authenticate = isOn ? () => undefined : undefined
+  const { listen, http } = parseAccess({ ...options, authenticate }, config, 'service.')
   const bound = [listen, http, operator].flatMap((each) =>
     each?.port ? [`${each.host} ${each.port}`] : [],
   )

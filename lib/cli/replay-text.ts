@@ -55,7 +55,13 @@ function callsLine({ apps, comparedCalls, differingCalls }: LogReport): string {
 }
 
 function othersLines({ apps, results }: LogReport, isService: boolean): readonly string[] {
-  const labels = { event: 'Events', output: 'Outputs', fault: 'Failures of frames' }
+  const labels = {
+    event: 'Events',
+    effect: 'Started effects',
+    done: 'Results of done()',
+    output: 'Outputs',
+    fault: 'Failures of frames',
+  }
   const lines = Object.entries(labels).flatMap(([kind, label]) => {
     const counts = results.filter((each) => each.kind === kind)
     const sum = (key: 'compared' | 'differing') => counts.reduce((all, each) => all + each[key], 0)

@@ -4,6 +4,7 @@ import { resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ConfigError, type PairError, reasonOf } from '../api/errors.js'
 import type { Member } from '../api/member.js'
+import type { AnyDeclarations } from '../api/service.js'
 import { type MqttOptions, mqtt } from '../connectors/mqtt/index.js'
 import { openPairMember } from '../member/member.js'
 import { EventLog } from '../operator/event-log.js'
@@ -11,6 +12,7 @@ import { type Operator, serveWithEventLog } from '../operator/http/server.js'
 import { type Notifier, notifyRoles } from '../operator/notify/index.js'
 import { describeCause, eventText } from '../operator/text/events.js'
 import type { AppModule } from '../service/app-module.js'
+import type { Authenticate } from '../service/callers.js'
 import { openServiceHost, type ServiceServer } from '../service/server.js'
 import { printableBlock } from '../util/printable.js'
 import { noteFailingDisk } from './exit.js'
@@ -24,13 +26,14 @@ const thrownCodes: readonly string[] = [
   'ERR_HOTPAIR_PROCESS_THREW',
   'ERR_HOTPAIR_HANDLER',
   'ERR_HOTPAIR_PRIMARY_TASK',
+  'ERR_HOTPAIR_EFFECT',
 ]
 
 /** Printed even with `--quiet`. */
 const warningCodes =
-  /^ERR_HOTPAIR_(LAST_COPY|STATE_LOST|STORAGE|RESULTS_DIFFER|MIGRATE|SUSPECT|INPUTS_LOST|OUTPUT_CONFLICT|OUTPUTS_REPEATED|MESSAGE|STREAM|BROKER_REFUSED|PARTITIONS)/
+  /^ERR_HOTPAIR_(LAST_COPY|STATE_LOST|STORAGE|RESULTS_DIFFER|MIGRATE|UNKNOWN_EFFECT|SUSPECT|INPUTS_LOST|OUTPUT_CONFLICT|OUTPUTS_REPEATED|MESSAGE|STREAM|BROKER_REFUSED|PARTITIONS)/
 
-type Server = ServiceServer<unknown, object, object>
+type Server = ServiceServer<unknown, object, object, AnyDeclarations>
 type MovableMember = Member<unknown> & { movePeer(host: string): void }
 
 /** Called once the member is open. `signal` aborts just before the member is closed. */
@@ -76,6 +79,13 @@ export class RunningMember {
     // Without MQTT the name has no meaning here, and the module may use it for anything.
     const messageId =
       settings.mqtt && exportedFunction<MqttOptions['messageId']>(exports, 'messageId', path)
+    const authenticate = settings.service.authenticate
+      ? exportedFunction<Authenticate>(exports, 'authenticate', path)
+      : undefined
+    if (settings.service.authenticate && authenticate === undefined) {
+      const text = `service.authenticate is true, but ${path} exports no function \`authenticate\``
+      throw new ConfigError('service.authenticate', text)
+    }
     const { storage } = settings.options
     const memberOptions = {
       ...settings.options,
@@ -84,7 +94,8 @@ export class RunningMember {
       ...(settings.mqtt && { connector: mqtt({ ...settings.mqtt, messageId }) }),
     }
     const server =
-      service && (await openServiceHost(service, { ...memberOptions, ...settings.service }))
+      service &&
+      (await openServiceHost(service, { ...memberOptions, ...settings.service, authenticate }))
     const member = server?.member ?? (await openPairMember({ ...memberOptions, app }))
     const running = new RunningMember(member, server, options)
     void running.#run(feed)

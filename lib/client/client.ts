@@ -3,10 +3,12 @@
  * simulator all use it. This module validates arguments; `Session` and `Endpoints` do the work.
  */
 
-import { CallError, type ErrorCode, PairError, reasonOf } from '../api/errors.js'
+import { CallError, type ErrorCode, isPairError, PairError, reasonOf } from '../api/errors.js'
 import type {
   Caller,
+  CallerOption,
   CallOptions,
+  DeclaredCallError,
   QueryOptions,
   ServiceShape,
   UntypedService,
@@ -23,6 +25,13 @@ export const defaultTimeoutMs = 30_000
 
 const queryKeys: ReadonlySet<string> = new Set(['timeoutMs', 'signal'])
 const commandKeys: ReadonlySet<string> = new Set([...queryKeys, 'idempotencyKey'])
+const optionKeys = {
+  client: { query: queryKeys, command: commandKeys },
+  member: {
+    query: new Set([...queryKeys, 'caller']),
+    command: new Set([...commandKeys, 'caller']),
+  },
+}
 const subscribeKeys: ReadonlySet<string> = new Set(['signal'])
 
 /** A connection to both members of a service. It keeps the process alive until it is closed. */
@@ -36,6 +45,8 @@ export interface Client<Of extends ServiceShape = UntypedService> extends Caller
 export interface ClientSettings extends EndpointOptions {
   readonly timeoutMs: number
   readonly createId: () => string
+  /** The client is a member's own, whose calls may name their `caller`. */
+  readonly isTrusted?: boolean
 }
 
 export class ServiceClient implements Client {
@@ -97,12 +108,19 @@ export class ServiceClient implements Client {
     })
   }
 
-  call(name: string, args?: unknown, options?: CallOptions): Promise<unknown> {
+  call(name: string, args?: unknown, options?: CallOptions & CallerOption): Promise<unknown> {
     return this.#call(callKinds.command, { name, args }, options)
   }
 
-  query(name: string, args?: unknown, options?: QueryOptions): Promise<unknown> {
+  query(name: string, args?: unknown, options?: QueryOptions & CallerOption): Promise<unknown> {
     return this.#call(callKinds.query, { name, args }, options)
+  }
+
+  isError<Name extends string>(
+    error: unknown,
+    name: Name,
+  ): error is DeclaredCallError<Name, never> {
+    return isPairError(error) && 'declared' in error && error.declared === name
   }
 
   subscribe<Value>(topic: string, options: QueryOptions = {}): AsyncIterableIterator<Value> {
@@ -162,12 +180,12 @@ export class ServiceClient implements Client {
   #call(
     kind: number,
     { name, args }: { readonly name: string; readonly args: unknown },
-    options: CallOptions | undefined,
+    options: (CallOptions & CallerOption) | undefined,
   ): Promise<unknown> {
     return new Promise((resolve, reject) => {
       let code: ErrorCode = 'ERR_HOTPAIR_CONFIG'
       try {
-        if (options !== undefined) checkCallOptions(options, kind)
+        if (options !== undefined) checkCallOptions(options, kind, this.#settings)
         code = 'ERR_HOTPAIR_UNKNOWN_COMMAND'
         checkString('the name', name, 1, maxNameLength)
         if (this.#closed !== undefined) throw refusal('ERR_HOTPAIR_CLOSED', 'the client is closed')
@@ -179,6 +197,7 @@ export class ServiceClient implements Client {
           name,
           args: this.#codec.encode(args),
           key: options?.idempotencyKey ?? '',
+          caller: options?.caller,
           deadline: this.#settings.clock.now() + (options?.timeoutMs ?? this.#settings.timeoutMs),
           signal,
           resolve,
@@ -186,6 +205,7 @@ export class ServiceClient implements Client {
           sends: 0,
           isSettled: false,
           isAnswered: false,
+          ticket: undefined,
         })
       } catch (error) {
         const prefix = code === 'ERR_HOTPAIR_ARGUMENTS' ? 'the argument cannot be encoded: ' : ''
@@ -203,6 +223,7 @@ export class ServiceClient implements Client {
     if (response.type === 'replies') this.#session.onReplies(response)
     else if (response.type === 'opened') this.#session.onOpened(response)
     else if (response.type === 'evicted') this.#session.onEvicted(response)
+    else if (response.type === 'answer') this.#session.onAnswer(response)
     else if ('id' in response) this.#subscriptions.get(response.id)?.onResponse(response)
   }
 }
@@ -231,9 +252,19 @@ export function checkOptions<Options extends object>(
   throw invalidValue('signal', 'must be an AbortSignal', signal)
 }
 
-function checkCallOptions(options: CallOptions, kind: number): void {
-  const keys = kind === callKinds.command ? commandKeys : queryKeys
-  const { timeoutMs, idempotencyKey: key } = checkOptions(options, keys)
+function checkCallOptions(
+  options: CallOptions & CallerOption,
+  kind: number,
+  { isTrusted }: ClientSettings,
+): void {
+  const { command, query } = isTrusted ? optionKeys.member : optionKeys.client
+  const {
+    timeoutMs,
+    idempotencyKey: key,
+    caller,
+  } = checkOptions(options, kind === callKinds.command ? command : query)
+  if (caller !== undefined && typeof caller !== 'string')
+    throw invalidValue('caller', 'must be a string', caller)
   if (timeoutMs !== undefined) checkTimeout(timeoutMs)
   if (key === undefined) return
   // UTF-8 would turn different keys with lone surrogates into the same one.

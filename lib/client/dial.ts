@@ -5,6 +5,7 @@ import { connect as connectTcp, isIP } from 'node:net'
 import { type ConnectionOptions, connect as connectTls, createSecureContext } from 'node:tls'
 import { ConfigError, PairError, reasonOf } from '../api/errors.js'
 import type { Dial } from '../calls/link.js'
+import { maxTokenLength } from '../calls/messages.js'
 import { SocketLink } from '../calls/socket-link.js'
 import { isLoopback, parseHostPort } from '../config/addresses.js'
 import { checkSecretString, invalidType } from '../config/check.js'
@@ -14,8 +15,11 @@ import { checkTimeout, defaultTimeoutMs, ServiceClient } from './client.js'
 
 /** The options that `connect` and `connectPartitions` share. */
 export interface AccessOptions {
-  /** The service's `token`. Default: none. */
-  readonly token?: string | undefined
+  /**
+   * The service's `token`, or one for its `authenticate`: 16 to 4,000 characters. A function is called
+   * for each new connection, so that it can renew one that expires. Default: none.
+   */
+  readonly token?: string | (() => string) | undefined
   /**
    * `true`, or options of `tls.connect` such as `ca`. Required unless all endpoints are loopback.
    * Default: no TLS.
@@ -42,7 +46,7 @@ export function createClients(
     clock: systemClock,
     random: Math.random,
     createId: () => randomBytes(12).toString('base64url'),
-    token: token === undefined ? '' : checkSecretString('token', token, 16, 1_000),
+    token: parseToken(token),
     timeoutMs: checkTimeout(timeoutMs ?? defaultTimeoutMs),
   }
   for (const name of endpoints) {
@@ -55,6 +59,12 @@ export function createClients(
     dial: dialer(parseHostPort('endpoints', name), tls),
   })
   return (names, pair) => new ServiceClient({ ...settings, pair, endpoints: names.map(endpointOf) })
+}
+
+function parseToken(token: AccessOptions['token']): string | (() => string) {
+  const check = (value: unknown) => checkSecretString('token', value, 16, maxTokenLength)
+  if (typeof token === 'function') return () => check(token())
+  return token === undefined ? '' : check(token)
 }
 
 function parseTls(tls: AccessOptions['tls']): ConnectionOptions | undefined {

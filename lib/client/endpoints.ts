@@ -16,6 +16,7 @@ import {
   readResponse,
   requestTypes,
   statusIntervalMs,
+  waitsFeature,
 } from '../calls/messages.js'
 import { Backoff } from '../peer/backoff.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
@@ -32,7 +33,8 @@ const maxResponseBytes = 64 * 1_048_576
 export interface EndpointOptions {
   readonly clock: ClockPort
   readonly random: () => number
-  readonly token: string
+  /** A function is called for each connection, and may throw. */
+  readonly token: string | (() => string)
   /** If set, a member of any other pair refuses the client. */
   readonly pair?: string | undefined
   readonly endpoints: readonly { readonly name: string; readonly dial: Dial }[]
@@ -156,9 +158,15 @@ export class Endpoints {
     }
     const link = endpoint.dial(handler)
     Object.assign(endpoint, { link, silentChecks: 0, checkedBytes: 0 })
-    const { token, pair } = this.#options
-    const hello = [requestTypes.hello, clientProtocol, token, ...(pair === undefined ? [] : [pair])]
-    link.send(this.#codec.messages.encode(hello))
+    const { token, pair = '', clock } = this.#options
+    try {
+      const text = typeof token === 'string' ? token : token()
+      const hello = [requestTypes.hello, clientProtocol, text, pair, waitsFeature]
+      link.send(this.#codec.messages.encode(hello))
+    } catch (error) {
+      const text = `got no token: ${reasonOf(error)}`
+      clock.defer(() => this.#drop(endpoint, 'ERR_HOTPAIR_UNAUTHORIZED', text))
+    }
   }
 
   #onResponse(endpoint: Endpoint, response: Response): void {

@@ -6,7 +6,7 @@ import { type Client, checkOptions } from './client.js'
 import { type AccessOptions, accessKeys, createClients } from './dial.js'
 
 export { CallError, type CallOutcome, ConfigError, isPairError, PairError } from '../api/errors.js'
-export type { Caller, CallOptions, QueryOptions } from '../api/service.js'
+export type { Caller, CallOptions, DeclaredCallError, QueryOptions } from '../api/service.js'
 export { type PartitionLayout, partitionOf } from '../partitions/layout.js'
 export type { Client } from './client.js'
 export { connectPartitions, type PartitionsClient, type PartitionsOptions } from './partitions.js'

@@ -17,6 +17,8 @@ export interface PendingCall extends EncodedCall {
   isSettled: boolean
   /** The pair has answered, perhaps after the caller gave up. */
   isAnswered: boolean
+  /** Set once the command has run, if its answer waits for an effect. */
+  ticket: string | undefined
 }
 
 /** The error for a call that is given up. Only one that was never sent has certainly not run. */

@@ -2,23 +2,29 @@
  * The client's half of exactly-once calls (docs/SERVICES.md#protocol). Calls are numbered within a
  * session, and all unanswered ones are sent again whenever the connection changes. The pair runs each
  * number once, and keeps its reply until a later request confirms it.
+ *
+ * A call that waits for an effect gives up its number for a ticket, so that it holds up no other.
  */
 
 import { CallError } from '../api/errors.js'
 import type { Codec } from '../calls/codec.js'
 import type { Link } from '../calls/link.js'
 import {
+  callerBytes,
   callKinds,
   callOverheadBytes,
+  type EncodedCall,
+  fieldsOfCalls,
   isFailure,
+  isPending,
   maxCallsPerMessage,
   maxPendingCalls,
   maxUtf8Bytes,
-  packTexts,
   type Response,
   readFailure,
   requestTypes,
   retryReply,
+  ticketOf,
 } from '../calls/messages.js'
 import type { ClockPort } from '../ports/clock.js'
 import { Deque } from '../util/deque.js'
@@ -34,6 +40,11 @@ const maxSharedMessageBytes = 131_072
 
 /** Slow messages in a row after which a name is no longer cheap. One may be a garbage collection. */
 const maxCredit = 3
+
+const cancelled: EncodedCall = { kind: callKinds.cancel, name: '', args: '', key: '' }
+/** An answer that is not released is evicted in time, so `close()` need not wait long for that. */
+const releaseTimeoutMs = 1_000
+const ignore = () => {}
 
 interface SessionOptions {
   readonly clock: ClockPort
@@ -62,6 +73,10 @@ export class Session {
   #unanswered = 0
   /** How many of `#numbered` have been sent over the current connection. */
   #sentCount = 0
+  /** By ticket. Calls with one idempotency key have the same. */
+  readonly #waiting = new Map<string, Set<PendingCall>>()
+  /** The tickets that have not been sent over the current connection. */
+  #unsentTickets: string[] = []
   #unsettledCount = 0
   #isFlushDue = false
 
@@ -69,9 +84,9 @@ export class Session {
     this.#options = options
     this.#client = options.createId()
     this.#watchdog = new CallWatchdog(options.clock, {
-      calls: () => [...this.#numbered, ...this.#compactQueue()],
+      calls: () => [...this.#numbered, ...this.#compactQueue(), ...this.#waitingCalls()],
       onTimeout: (call) => {
-        const text = `timed out (${options.endpoints.describe()})`
+        const text = `timed out (${call.ticket ? 'its effect is still pending' : options.endpoints.describe()})`
         this.#fail(call, givenUp(call, 'ERR_HOTPAIR_TIMEOUT', text))
       },
       onAbort: (call) =>
@@ -99,6 +114,7 @@ export class Session {
   /** Sends everything unanswered again at the next `flush`. */
   rewind(): void {
     this.#sentCount = 0
+    this.#unsentTickets = [...this.#waiting.keys()]
     this.#isOpening = false
     // A shared frame may be why the last member failed.
     this.#cheap.clear()
@@ -109,6 +125,7 @@ export class Session {
     this.#isFlushDue = false
     const { link } = this.#options.endpoints
     if (link === undefined) return
+    if (this.#unsentTickets.length > 0) this.#sendTickets(link)
     if (this.#session === undefined) return this.#open(link)
     while (this.#numbered.length < maxPendingCalls && this.#numberedBytes < maxSentBytes) {
       const call = this.#queued.shift()
@@ -120,7 +137,7 @@ export class Session {
       this.#numbered.push(call)
       this.#numberedBytes += sizeOf(call)
     }
-    while (this.#sentCount < this.#numbered.length) this.#sendMessage(link)
+    while (this.#sentCount < this.#numbered.length) this.#sendMessage(link, this.#session)
   }
 
   onOpened({ client, session }: Extract<Response, { type: 'opened' }>): void {
@@ -145,7 +162,8 @@ export class Session {
         this.#requeue(index - 1, call)
         continue
       }
-      if (!call.isSettled) this.#settle(call, reply)
+      if (isPending(reply)) this.#wait(call, ticketOf(reply))
+      else if (!call.isSettled) this.#settle(call, reply)
       call.isAnswered = true
     }
     for (let call = this.#numbered.first; call?.isAnswered; call = this.#numbered.first) {
@@ -157,6 +175,10 @@ export class Session {
     if (this.#queued.length > 0) this.#scheduleFlush()
   }
 
+  onAnswer({ ticket, reply }: Extract<Response, { type: 'answer' }>): void {
+    for (const call of this.#waiting.get(ticket) ?? []) this.#settle(call, reply)
+  }
+
   /**
    * The pair refused the calls from `first` on, because it does not know the session. A command whose
    * only copy was refused has not run, and moves to a new session. Any other may have run.
@@ -166,6 +188,7 @@ export class Session {
     const queued = new Deque<PendingCall>()
     const text = "may have run before the pair lost this client's session, and is not sent again"
     for (const [index, call] of [...this.#numbered].entries()) {
+      if (call.isAnswered) continue
       const hasNotRun = call.sends === 0 || (call.sends === 1 && this.#unanswered + index >= first)
       if (!hasNotRun && call.kind !== callKinds.query) {
         this.#fail(call, givenUp(call, 'ERR_HOTPAIR_EVICTED', text))
@@ -191,12 +214,44 @@ export class Session {
     const { codec, endpoints } = this.#options
     this.onIdle = undefined
     this.#watchdog.close()
-    for (const call of [...this.#numbered, ...this.#queued]) {
+    for (const call of [...this.#numbered, ...this.#queued, ...this.#waitingCalls()]) {
       if (call.isSettled) continue
+      // It is too late to release an answer.
+      call.ticket = undefined
       this.#fail(call, givenUp(call, 'ERR_HOTPAIR_CLOSED', 'was cut short by close()'))
     }
     if (this.#session === undefined) return
     endpoints.link?.send(codec.messages.encode([requestTypes.end, this.#client, this.#session]))
+  }
+
+  #waitingCalls(): PendingCall[] {
+    return [...this.#waiting.values()].flatMap((calls) => [...calls])
+  }
+
+  #wait(call: PendingCall, ticket: string): void {
+    if (call.isSettled) return this.#release(call, ticket)
+    call.ticket = ticket
+    this.#waiting.set(ticket, (this.#waiting.get(ticket) ?? new Set<PendingCall>()).add(call))
+    this.#unsentTickets.push(ticket)
+    this.#scheduleFlush()
+  }
+
+  #sendTickets(link: Link): void {
+    for (const ticket of this.#unsentTickets.splice(0)) {
+      link.send(this.#options.codec.messages.encode([requestTypes.wait, ticket]))
+    }
+  }
+
+  /** The pair counts the callers of an answer, so this is a numbered call, which runs once. */
+  #release(call: PendingCall, ticket: string): void {
+    const calls = this.#waiting.get(ticket)
+    if (calls?.delete(call) && calls.size === 0) this.#waiting.delete(ticket)
+    this.add({
+      ...{ ...cancelled, args: ticket, caller: undefined },
+      deadline: this.#options.clock.now() + releaseTimeoutMs,
+      ...{ signal: undefined, resolve: ignore, reject: ignore },
+      ...{ sends: 0, isSettled: false, isAnswered: false, ticket: undefined },
+    })
   }
 
   #scheduleFlush(): void {
@@ -215,34 +270,24 @@ export class Session {
    * A message becomes one frame, which a member processes without yielding. Only cheap calls share
    * one, so that a pipeline of slow calls does not look like a hang.
    */
-  #sendMessage(link: Link): void {
+  #sendMessage(link: Link, session: number): void {
     const first = this.#unanswered + this.#sentCount
-    const heads: unknown[] = []
-    const args: string[] = []
+    const calls: EncodedCall[] = []
     let room = Math.min(maxSharedMessageBytes, this.#options.endpoints.maxBytes - callOverheadBytes)
     for (let count = 0; count < maxCallsPerMessage; count += 1) {
       const call = this.#numbered.at(this.#sentCount)
       if (call === undefined) break
-      const isCheap = call.isSettled || this.#cheap.has(call.name)
+      const isCheap = call.isSettled || call.kind === callKinds.cancel || this.#cheap.has(call.name)
       room -= maxUtf8Bytes * (call.args.length + call.name.length + call.key.length) + 16
+      room -= callerBytes(call.caller)
       if (count > 0 && (!isCheap || room < 0)) break
-      if (call.isSettled) heads.push(callKinds.cancel, '', '')
-      else heads.push(call.kind, call.name, call.key)
-      args.push(call.isSettled ? '' : call.args)
+      calls.push(call.isSettled ? cancelled : call)
       call.sends += 1
       this.#sentCount += 1
       if (!isCheap) break
     }
-    const { calls } = requestTypes
-    const message = [
-      calls,
-      this.#client,
-      this.#session,
-      this.#unanswered,
-      first,
-      heads,
-      ...packTexts(args),
-    ]
+    const [client, unanswered] = [this.#client, this.#unanswered]
+    const message = fieldsOfCalls({ client, session, unanswered, first, calls })
     link.send(this.#options.codec.messages.encode(message))
   }
 
@@ -277,6 +322,7 @@ export class Session {
   #onSettled(call: PendingCall): void {
     call.isSettled = true
     this.#watchdog.remove(call)
+    if (call.ticket !== undefined) this.#release(call, call.ticket)
     this.#unsettledCount -= 1
     if (this.isIdle) this.onIdle?.()
   }
@@ -292,13 +338,13 @@ export class Session {
     return this.#queued
   }
 
-  #isTooLarge({ args }: PendingCall): boolean {
-    const room = this.#options.endpoints.maxBytes - callOverheadBytes
+  #isTooLarge({ args, caller }: PendingCall): boolean {
+    const room = this.#options.endpoints.maxBytes - callOverheadBytes - callerBytes(caller)
     return maxUtf8Bytes * args.length > room && Buffer.byteLength(args) > room
   }
 
-  #tooLargeError({ name, args }: PendingCall): CallError {
-    const maxBytes = this.#options.endpoints.maxBytes - callOverheadBytes
+  #tooLargeError({ name, args, caller }: PendingCall): CallError {
+    const maxBytes = this.#options.endpoints.maxBytes - callOverheadBytes - callerBytes(caller)
     const text =
       `the arguments of ${JSON.stringify(name)} have ${Buffer.byteLength(args)} bytes, above the limit of ` +
       `${maxBytes}; send less, or raise the members' limits.inputBytes`

@@ -59,7 +59,7 @@ export class Subscription<Value> implements AsyncIterableIterator<Value> {
   onResponse(response: Extract<Response, { type: 'events' | 'eventsLost' }>): void {
     if (response.type === 'eventsLost') {
       const text = `the subscription to ${JSON.stringify(this.#options.topic)} ${response.message}`
-      return this.end(new PairError('ERR_HOTPAIR_EVENTS_LOST', text))
+      return this.end(new PairError(response.code, text))
     }
     if (response.from !== this.#cursor?.from) return
     // The type of the values is the subscriber's claim.

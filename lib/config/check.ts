@@ -143,3 +143,7 @@ export function checkBoolean(key: string, value: unknown): boolean {
   if (typeof value === 'boolean') return value
   throw invalidValue(key, 'must be true or false', value)
 }
+
+export function checkFunction(key: string, value: unknown): void {
+  if (typeof value !== 'function') throw invalidValue(key, 'must be a function', value)
+}

@@ -6,6 +6,7 @@
 import type { Connector } from '../api/connector.js'
 import { ConfigError } from '../api/errors.js'
 import type { App, DeliverBatch, Limits, MemberOptions } from '../api/options.js'
+import type { ProblemMessages } from '../api/problems.js'
 import { programOf } from '../api/program.js'
 import { SharedState } from '../api/shared-state.js'
 import { bufferedInputOverheadBytes } from '../server/input/standby-buffer.js'
@@ -67,6 +68,7 @@ export interface Config<State> extends Policies, UnitConfig {
   readonly signal: AbortSignal | undefined
   /** A service's part of the warm-up. */
   readonly warmUpMore?: () => Promise<void>
+  readonly serviceProblems?: () => ProblemMessages
   /** How clients reach a service, as `describeAccess` gives it. */
   readonly clients?: string
   /** What the handshake compares with the peer. */

@@ -9,6 +9,7 @@ export interface ClientAccess {
   readonly listen: unknown
   readonly http: unknown
   readonly tls: unknown
+  readonly authenticate?: unknown
   readonly tokens: readonly string[]
 }
 
@@ -18,7 +19,9 @@ const digestLength = 6
 
 /** Words, of which each token has one with its digest. */
 export function describeAccess(access: ClientAccess, pair: string): string {
-  const features = (['listen', 'http', 'tls'] as const).filter((key) => access[key] !== undefined)
+  const features = (['listen', 'http', 'tls', 'authenticate'] as const).filter(
+    (key) => access[key] !== undefined,
+  )
   const digestOf = (token: string) => createHmac('sha256', token).update(pair).digest('hex')
   const tokens = access.tokens.map((token) => tokenPrefix + digestOf(token).slice(0, digestLength))
   return [...features, ...tokens].join(' ')
@@ -33,6 +36,9 @@ export function findAccessProblem(ofPrimary: string, ofStandby: string): string 
   if (missing !== undefined) return `it lacks the service option ${missing}; set that`
   if (primary.includes('tls') !== standby.includes('tls')) {
     return 'only one member has the service option tls; set it on both'
+  }
+  if (primary.includes('authenticate') && !standby.includes('authenticate')) {
+    return 'it lacks the service option authenticate; set that'
   }
   const tokens = standby.filter((word) => word.startsWith(tokenPrefix))
   if (tokens.length === 0 || tokens.some((token) => primary.includes(token))) return undefined

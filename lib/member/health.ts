@@ -72,13 +72,15 @@ export class Health<State> {
 
   get #ownProblems(): ProblemMessages {
     const { server, arbitration } = this.#owner
+    const ofService = this.#config.serviceProblems?.()
     return {
       ...server.causes,
+      ...ofService,
       ...arbitration.problems,
       ...this.connectorProblems,
       ...this.#stateCheck?.problems,
       'peer-refused': this.#refusal,
-      'standby-unusable': this.#accessProblem,
+      'standby-unusable': this.#accessProblem ?? ofService?.['standby-unusable'],
       'settings-differ': this.#owner.settingDifferences,
     }
   }

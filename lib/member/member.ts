@@ -42,6 +42,9 @@ import { Switchovers } from './switchover.js'
 /** The longest block that the heartbeat thread accepts. */
 const maxBlockMs = 600_000
 
+/** How long a closing service waits for running deliveries, while it still answers calls. */
+const closingSwitchoverMs = 2_000
+
 /** The default number of pending inputs in an intake stream. */
 const defaultHighWaterMark = 256
 
@@ -94,6 +97,7 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
   #isPrepared = false
   #isClosing = false
   #closed: Promise<void> | undefined
+  #handedOver: Promise<void> | undefined
 
   /** `onClosing` is called when `close` is, by whichever way. */
   constructor(config: Config<State>, select: (state: State) => Shown, onClosing?: () => void) {
@@ -160,8 +164,11 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
     return this.#host.server.current
   }
 
-  /** For a service: what it knows of its peer, and the link on which it relays calls. */
-  get server(): Pick<Host<State>['server'], 'versions' | 'peerHello' | 'peer' | 'relayListener'> {
+  /** For a service: its peer, the link on which it relays calls, and what its effects wait for. */
+  get server(): Pick<
+    Host<State>['server'],
+    'versions' | 'peerHello' | 'peer' | 'relayListener' | 'maySend' | 'storage'
+  > {
     return this.#host.server
   }
 
@@ -316,6 +323,23 @@ export class PairMember<State, Shown = State> implements Member<Shown> {
   }
 
   close(): Promise<void> {
+    if (this.#handedOver === undefined && !this.#isClosing && this.#mustPassOutputs) {
+      const deadlineMs = Math.min(closingSwitchoverMs, this.#config.closeTimeoutMs)
+      const close = () => this.#close()
+      this.#handedOver = this.switchover({ deadlineMs }).then(close, close)
+    }
+    return this.#handedOver ?? this.#close()
+  }
+
+  /** A service's `deliver` may call the service, which a closing member would not answer. */
+  get #mustPassOutputs(): boolean {
+    const { server } = this.#host
+    if (this.role !== 'primary' || !server.versions.passesOutputs) return false
+    const hasSuccessor = this.mode === 'paired' || server.awaitsHandover
+    return hasSuccessor && server.counts.pending > 0 && !this.#config.connector?.hasOutput
+  }
+
+  #close(): Promise<void> {
     this.#onClosing?.()
     this.#isClosing = true
     this.#primaryWork.setPrimary(false)

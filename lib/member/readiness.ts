@@ -43,6 +43,7 @@ export function readinessOf(state: State, self: MemberId, conditions: Conditions
       kind === 'storage-blocking' ||
       kind === 'stream-unusable' ||
       kind === 'standby-unusable' ||
+      kind === 'effect-unknown' ||
       // A standby does not publish, so only the primary may notice a missing permission.
       kind === 'broker-refused' ||
       (member === standby && blockingOnStandby.includes(kind)),

@@ -1,6 +1,6 @@
 /** Compares the results of a new version with the log or with a former version, and counts them. */
 
-import type { ResultKind } from '../server/replica/results.js'
+import { isLogged, type ResultKind } from '../server/replica/results.js'
 import { Deque } from '../util/deque.js'
 import { maxFrameResults } from '../wire/upgrade-messages.js'
 import { alignDigests } from './align-digests.js'
@@ -82,7 +82,7 @@ export class ResultComparison {
 
   #compareDigests(frame: ReplayedFrame, logged: readonly number[]): void {
     this.comparedFrames += 1
-    const effects = frame.results.filter(({ kind }) => kind === 'command' || kind === 'event')
+    const effects = frame.results.filter(({ kind }) => isLogged(kind))
     for (const effect of effects.slice(0, maxFrameResults)) this.#countOf(effect).compared += 1
     for (const { type, at } of alignDigests(effects, logged)) {
       const effect = effects[at]

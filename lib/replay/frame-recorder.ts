@@ -8,19 +8,20 @@ import {
   type CallsRequest,
   callKinds,
   isFailure,
+  isPending,
   readFailure,
   readRequest,
   retryReply,
 } from '../calls/messages.js'
 import type { LoggedFrame } from '../server/replica/frame-log.js'
-import type { Result } from '../server/replica/results.js'
+import { isLogged, type Result } from '../server/replica/results.js'
 import type { Awaited, Observer } from '../service/app.js'
 import { sourceKindOf, unpackMessage } from '../wire/broker-input.js'
 import { crc32c } from '../wire/crc32c.js'
 
 /** A call, or else the frame's input. Part of the JSON report. */
 export interface Cause {
-  readonly kind: 'command' | 'query' | 'timer' | 'message' | 'input'
+  readonly kind: 'command' | 'query' | 'timer' | 'message' | 'input' | 'effect'
   /** The command, query, timer, topic or source. */
   readonly name: string
   /** The arguments or the data. */
@@ -53,11 +54,14 @@ export class FrameRecorder implements Observer {
   #added: { readonly result: Result; readonly value: string }[] = []
   #answered: { readonly request: CallsRequest; readonly replies: readonly string[] } | undefined
   #fault = ''
+  /** What the effect of this frame has given its `done`. */
+  #effectResult: string | undefined
 
   /** For `Results.onAdd`. The reply to a command comes from the answer, which has all of an error. */
   readonly add = (result: Result, value: string | Uint8Array): void => {
     if (typeof value !== 'string') this.#added.push({ result, value: bytesText(value) })
-    else if (result.kind === 'event') this.#added.push({ result, value: this.#valueText(value) })
+    else if (result.kind !== 'command' && isLogged(result.kind))
+      this.#added.push({ result, value: this.#valueText(value) })
     else this.#added.push({ result, value: this.#fault })
   }
 
@@ -69,6 +73,7 @@ export class FrameRecorder implements Observer {
   claim({ data }: Frame): Awaited | undefined {
     try {
       const request = readRequest(this.#codec, data)
+      if (request.type === 'result') this.#effectResult = this.#valueText(request.reply)
       return {
         request,
         answer: (answer) => {
@@ -87,7 +92,10 @@ export class FrameRecorder implements Observer {
   /** Returns what was collected since the last call. */
   take(frame: LoggedFrame, position: number): ReplayedFrame {
     const calls = this.#calls()
-    const input = inputOf(frame, calls.length > 0)
+    const name = this.#added.find(({ result }) => result.kind === 'done')?.result.name ?? ''
+    const args = this.#effectResult
+    const input: Cause =
+      args === undefined ? inputOf(frame, calls.length > 0) : { kind: 'effect', name, args }
     // Commands that a client has repeated do not run again. They come first in a request.
     const runCount = this.#added.filter(({ result }) => result.kind === 'command').length
     const commands = calls.filter(({ kind }) => kind === 'command')
@@ -97,13 +105,14 @@ export class FrameRecorder implements Observer {
       const command = result.kind === 'command' ? commands[next++] : undefined
       if (command) origin = { cause: command.cause, call: command.call }
       if (command) return { ...command, digest: result.digest }
-      if (result.kind === 'event') return { ...result, value, ...origin }
+      if (isLogged(result.kind)) return { ...result, value, ...origin }
       // Outputs are known only per frame.
       return { ...result, value, cause: runCount === 1 ? origin.cause : input, call: -1 }
     })
     results.push(...calls.filter(({ kind }) => kind === 'query'))
     this.#added = []
     this.#answered = undefined
+    this.#effectResult = undefined
     return { position, frameNo: frame.frameNo, stamp: frame.stamp, input, results }
   }
 
@@ -120,6 +129,7 @@ export class FrameRecorder implements Observer {
   }
 
   #valueText(encoded: string): string {
+    if (isPending(encoded)) return '(waits for an effect)'
     try {
       if (isFailure(encoded)) {
         const { code, message, cause } = readFailure(this.#codec, encoded)

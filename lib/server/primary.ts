@@ -42,6 +42,8 @@ export class Primary<State> {
   readonly drain: DrainTracker
   /** No input is numbered, whatever the core says, because a handover is being prepared. */
   isHeld = false
+  /** Outputs that have not started are left to the next primary. */
+  areOutputsHeld = false
   readonly #options: ServerOptions<State>
   readonly #agreed: ServerContext<State>['agreed']
   readonly #replica: Replica<State>
@@ -80,6 +82,8 @@ export class Primary<State> {
       timeoutMs: options.deliverTimeoutMs,
       askTimeoutMs: options.askReceiverTimeoutMs,
       isGateOpen: options.isGateOpen,
+      // A full outbox cannot be handed over.
+      isHeld: () => this.areOutputsHeld && !replica.ledger.isFull,
       marks: options.marks,
       deliver: options.deliver ?? ((output, context) => app.deliver(output, context)),
       deliverBatch: options.deliverBatch,
@@ -430,6 +434,7 @@ export class Primary<State> {
       isGateOpen: this.#options.isGateOpen(),
       isOutboxFull: this.#replica.ledger.isFull,
       isSolo: this.isSolo,
+      areOutputsHeld: this.areOutputsHeld,
     }
   }
 }
@@ -442,6 +447,7 @@ interface DrainState {
   /** Outputs are waiting for room in the outbox, so delivery does not count them yet. */
   readonly isOutboxFull: boolean
   readonly isSolo: boolean
+  readonly areOutputsHeld: boolean
 }
 
 /**
@@ -450,7 +456,7 @@ interface DrainState {
  * - Before closing, it must be *settled*: all inputs are answered, all outputs are delivered, and
  *   the standby, if any, has acknowledged their notices.
  * - Before a switchover, it must be *drained*: the same holds for all numbered inputs while the
- *   others stay queued, and the standby has acknowledged every frame.
+ *   others stay queued, and the standby has acknowledged every frame. Held outputs stay pending.
  */
 class DrainTracker {
   readonly #queue: InputQueue
@@ -517,8 +523,12 @@ class DrainTracker {
   }
 
   get #isDrained(): boolean {
-    if (this.#queue.hasUncommitted || this.#delivery.count('pending') > 0) return false
-    const { isGateOpen, isSolo, isOutboxFull, areNoticesAcked, areFramesAcked } = this.#getState()
+    const state = this.#getState()
+    const awaited = state.areOutputsHeld
+      ? this.#delivery.maxInDoubt
+      : this.#delivery.count('pending')
+    if (this.#queue.hasUncommitted || awaited > 0) return false
+    const { isGateOpen, isSolo, isOutboxFull, areNoticesAcked, areFramesAcked } = state
     return isGateOpen && !isSolo && !isOutboxFull && areNoticesAcked && areFramesAcked
   }
 }

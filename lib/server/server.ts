@@ -76,6 +76,8 @@ export interface StoragePort<State> extends Durability, TransferStorage<State> {
   readonly problems: ProblemMessages
   /** The disk has failed, and no frame can be accepted without it. */
   readonly isBlocked: boolean
+  /** Resolves once the disk has every accepted frame, or has failed. */
+  sync(): Promise<unknown>
   /** Checks the folder's files. Rejects if they are foreign, too new or unreadable. */
   open(): Promise<void>
   /** Applies the effect `recover`. The caller has processed the backlog. */
@@ -480,6 +482,11 @@ export class Server<State> implements ServerPort {
     return this.#primary.isActive
   }
 
+  /** False on a primary that may have been replaced. */
+  get maySend(): boolean {
+    return this.isPrimary && this.#options.isGateOpen()
+  }
+
   /** Whether the peer is an observer, which never becomes primary. */
   get isPeerObserver(): boolean {
     return this.versions.isPeerObserver
@@ -614,6 +621,7 @@ export class Server<State> implements ServerPort {
       'transfer-failing': transfer && `the state transfer failed: ${transfer}`,
       'comparison-stopped': digest && `state comparison has stopped: ${digest}`,
       'results-differ': isActive ? undefined : this.standby.differenceText,
+      'deliveries-overdue': this.#primary.delivery.overdue,
       'clock-offset': Math.abs(offsetMs) > maxClockOffsetMs ? offset : undefined,
     }
   }

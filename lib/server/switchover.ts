@@ -45,14 +45,25 @@ export class Switchover<State> implements SwitchoverPort {
 
   // On the primary
 
-  /** Numbers no input until `releaseInput`, and lets a follower whose results differ catch up. */
+  /** Numbers no input until `release`, and lets a follower whose results differ catch up. */
   holdInput(): void {
     this.#primary.isHeld = true
     this.#replicator.sender.startDeferred()
   }
 
-  releaseInput(): void {
-    this.#primary.isHeld = false
+  /** Starts no further output until `release`. */
+  holdOutputs(): void {
+    this.#primary.areOutputsHeld = true
+  }
+
+  /** Whether an output has started and is not confirmed. */
+  get isDelivering(): boolean {
+    return this.#primary.delivery.maxInDoubt > 0
+  }
+
+  release({ keepsInput }: { readonly keepsInput: boolean }): void {
+    this.#primary.areOutputsHeld = false
+    this.#primary.isHeld &&= keepsInput
     this.#primary.schedule()
   }
 
@@ -123,7 +134,9 @@ export class Switchover<State> implements SwitchoverPort {
     if (isMixed && !this.#adoptPeerNumbers(former)) return false
     if (replica.frameNo !== frameNo || replica.ledger.isFull) return false
     const { sentCount, pendingCount } = replica.ledger.channels
-    return pendingCount === 0 && sentCount === outputs
+    const isComplete = [...replica.ledger.channels].every(({ produced, sent }) => produced >= sent)
+    const mayBePending = this.#context.versions.passesOutputs && isComplete
+    return (pendingCount === 0 || mayBePending) && sentCount === outputs
   }
 
   /** Continues each channel after the primary's last number, since receivers saw only those. */
@@ -139,6 +152,7 @@ export class Switchover<State> implements SwitchoverPort {
 
   acceptHandOver(epoch: Epoch, formerPrimary: Incarnation): void {
     this.#standby.finish()
+    for (const channel of this.#replica.ledger.channels) this.#primary.delivery.inherit(channel, 0)
     this.#primary.beginEpoch(epoch, 'paired', 'failover')
     const start = { requestNo: this.#peerRequestNo, epoch, frameNo: this.#replica.frameNo }
     this.#replicator.replicateToFormerPrimary(formerPrimary, start)

@@ -64,6 +64,15 @@ export class VersionComparison {
     return this.#peer?.protocol ?? 1
   }
 
+  /** Whether a switchover may pass on outputs that have not started: both members run a service. */
+  get passesOutputs(): boolean {
+    return (
+      codeKey in this.#local &&
+      this.#peer?.settings[codeKey] !== undefined &&
+      this.match !== 'mixed'
+    )
+  }
+
   get hasPeerStorage(): boolean {
     return this.#peer?.settings['storage'] !== undefined
   }

@@ -19,6 +19,7 @@ import {
 } from '../calls/messages.js'
 import { FrameContext, type SkipAware, skipFrame } from '../server/replica/application.js'
 import type { ParsedService } from './definition.js'
+import { releaseAnswer } from './effects/tables.js'
 import { fingerprintOf, hasSameInit } from './fingerprint.js'
 import { FrameRun, Handlers, type ServiceState } from './handlers.js'
 import { findMissingProperty } from './state-shape.js'
@@ -35,6 +36,7 @@ import {
   type Tables,
   useSession,
 } from './tables.js'
+import { outsideRequests } from './tracing.js'
 
 /**
  * Calls that share a frame were cheap until now, but each may return `limits.resultBytes`. These
@@ -69,6 +71,10 @@ export interface Observer {
   claim(frame: Frame): Awaited | undefined
   /** The event log has changed. */
   onEvents(): void
+  /** The effects with these keys have become pending. */
+  onStarted?(keys: readonly string[]): void
+  /** An effect's `done` has run, and has produced the answer for `ticket`, if any. */
+  onDone?(ticket: string | undefined, faults: readonly PairError[]): void
 }
 
 /** Without an observer the service answers nobody, which is enough for a replay. */
@@ -83,12 +89,12 @@ export function appOf<State>(
   return {
     [program]: programOf(service, code),
     init: () => ({ state: checkInitial(hooks.init()), tables: createTables() }),
-    process: (root, frame, ctx) => machine.process(root, frame, contextOf(ctx)),
+    process: outsideRequests((root, frame, ctx) => machine.process(root, frame, contextOf(ctx))),
     [skipFrame]: (root, frame, ctx) => machine.skip(root, frame, contextOf(ctx)),
     replicateGlobals: hooks.replicateGlobals ?? false,
-    deliver: deliver?.bind(hooks) ?? refuseOutput,
-    ...(deliverBatch && { deliverBatch: deliverBatch.bind(hooks) }),
-    ...(wasReceived && { wasReceived: wasReceived.bind(hooks) }),
+    deliver: deliver ? outsideRequests(deliver.bind(hooks)) : refuseOutput,
+    ...(deliverBatch && { deliverBatch: outsideRequests(deliverBatch.bind(hooks)) }),
+    ...(wasReceived && { wasReceived: outsideRequests(wasReceived.bind(hooks)) }),
     ...(prepare && { prepare: prepare.bind(hooks) }),
     ...(snapshot &&
       restore && {
@@ -117,7 +123,7 @@ function partsOf(data: unknown): ServiceState<never> {
 }
 
 function programOf<State>(
-  { hooks, commands, queries }: ParsedService<State>,
+  { hooks, commands, queries, effects }: ParsedService<State>,
   code: string,
 ): Program {
   return {
@@ -125,6 +131,7 @@ function programOf<State>(
     names: [
       ...Array.from(commands.keys(), (name) => nameOfCall('command', name)),
       ...Array.from(queries.keys(), (name) => nameOfCall('query', name)),
+      ...Array.from(effects.keys(), (name) => nameOfCall('effect', name)),
     ],
     findMisfit: (data, from) => {
       try {
@@ -176,23 +183,27 @@ class Machine<State> {
   process(root: ServiceState<State>, frame: Frame, ctx: FrameContext): unknown {
     const { tables } = root
     const eventsEnd = endOf(tables.events)
-    const run = new FrameRun(this.#handlers, root, ctx)
+    const run = new FrameRun(this.#handlers, root, frame, ctx)
     if (tables.history !== ctx.history) enterHistory(tables, ctx.history)
     let returned: unknown
     const { timer, topic, data, isRetained = false } = frame
     if (timer !== undefined) returned = run.timer(timer, data)
     else if (topic !== undefined) returned = run.message({ topic, data, isRetained })
-    else this.#request({ tables, ctx, run }, frame)
+    else this.#request({ tables, ctx, run, isSkipped: false }, frame)
+    const { started } = run
+    if (started.length > 0) this.#observer?.onStarted?.(started)
     if (endOf(tables.events) !== eventsEnd) this.#observer?.onEvents()
     return returned
   }
 
   /** Fails the calls of a skipped frame. Their clients would otherwise send them again. */
-  skip({ tables }: ServiceState<State>, frame: Frame, ctx: FrameContext): void {
+  skip(root: ServiceState<State>, frame: Frame, ctx: FrameContext): void {
+    const { tables } = root
+    const run = new FrameRun(this.#handlers, root, frame, ctx)
     if (tables.history !== ctx.history) enterHistory(tables, ctx.history)
     if (frame.topic !== undefined) return
     try {
-      this.#request({ tables, ctx, run: undefined }, frame)
+      this.#request({ tables, ctx, run, isSkipped: true }, frame)
     } catch {
       // The frame was no request, so nobody waits for it.
     }
@@ -201,10 +212,14 @@ class Machine<State> {
   #request(scope: Scope<State>, frame: Frame): void {
     const awaited = this.#observer?.claim(frame)
     const request = awaited?.request ?? this.#read(frame.data)
-    const { tables, ctx } = scope
+    const { tables, ctx, run } = scope
     let answer: Answer = { type: 'done', eventsEnd: endOf(tables.events) }
     if (request.type === 'calls') {
       answer = this.#calls(scope, request, awaited !== undefined)
+    } else if (request.type === 'result') {
+      if (scope.isSkipped) run.skipResult(request)
+      else run.result(request)
+      this.#observer?.onDone?.(run.answered, run.faults)
     } else if (request.type === 'open') {
       const { sessions } = this.#handlers.service.limits
       const id = Math.floor(ctx.random() * 2 ** 48)
@@ -245,22 +260,26 @@ class Machine<State> {
       const mayRun = isNew || isQuery
       const reply = kept ?? (mayRun ? this.#run(scope, call, isAwaited && hasRoom) : undefined)
       // A query can be run again, unless it was skipped.
-      if (isNew) addReply(tables, session, isQuery && scope.run ? null : (reply ?? null))
+      if (isNew) addReply(tables, session, isQuery && !scope.isSkipped ? null : (reply ?? null))
       limitReplies(tables, this.#handlers.service.limits.replyBytes)
       seq += 1
       if (!isAwaited) continue
       replies.push((hasRoom ? reply : undefined) ?? (isQuery ? retryReply : this.#evicted()))
       if (hasRoom) bytes += reply?.length ?? 0
     }
-    return { type: 'replies', replies, faults: scope.run?.faults ?? [] }
+    return { type: 'replies', replies, faults: scope.run.faults }
   }
 
-  #run({ tables, run }: Scope<State>, call: EncodedCall, isAwaited: boolean): string {
-    if (call.kind === callKinds.cancel) return ''
+  #run({ tables, run, isSkipped }: Scope<State>, call: EncodedCall, isAwaited: boolean): string {
+    if (call.kind === callKinds.cancel) {
+      releaseAnswer(tables, call.args)
+      return ''
+    }
     if (call.kind === callKinds.position) {
       return this.#handlers.codec.encode([tables.history, endOf(tables.events)])
     }
-    if (run) return call.kind === callKinds.command ? run.command(call) : run.query(call, isAwaited)
+    if (!isSkipped)
+      return call.kind === callKinds.command ? run.command(call) : run.query(call, isAwaited)
     const text = "the former primary hung or crashed in this call's frame, so it was skipped"
     return this.#handlers.failure('ERR_HOTPAIR_SUSPECT', 'not-executed', text)
   }
@@ -274,6 +293,7 @@ class Machine<State> {
 interface Scope<State> {
   readonly tables: Tables
   readonly ctx: FrameContext
-  /** Undefined for a skipped frame. */
-  readonly run: FrameRun<State> | undefined
+  readonly run: FrameRun<State>
+  /** No handler may run. */
+  readonly isSkipped: boolean
 }

@@ -3,7 +3,8 @@
  * code, and later replays, all run the same commands.
  *
  * A command that the primary lacks is replaced by one without a name, which no version has. A renamed
- * command goes by its old name while the peer knows only that.
+ * command goes by its old name while the peer knows only that. A command or query that is not
+ * exposed to its caller is replaced too.
  */
 
 import { nameOfCall } from '../api/program.js'
@@ -13,8 +14,10 @@ import {
   callKinds,
   type EncodedCall,
   isFailure,
+  maxNameLength,
   readFailure,
 } from '../calls/messages.js'
+import type { Exposed } from './callers.js'
 import { otherNamesOf, type ParsedService } from './definition.js'
 import { unknownReply } from './handlers.js'
 import type { ServiceMember } from './submissions.js'
@@ -36,17 +39,22 @@ export class CommandNames {
   }
 
   /** Returns `request` itself if nothing needs to change. */
-  settle(request: CallsRequest): CallsRequest {
+  settle(request: CallsRequest, exposed: Exposed): CallsRequest {
     const { commands } = this.#service
-    const isPlain = ({ kind, name }: EncodedCall) =>
-      kind !== callKinds.command || commands.has(name)
+    const isHidden = (call: EncodedCall) => isNamed(call) && exposed?.has(call.name) === false
+    const isPlain = (call: EncodedCall) =>
+      (call.kind !== callKinds.command || commands.has(call.name)) && !isHidden(call)
     if (this.#member.peerNames === undefined && request.calls.every(isPlain)) return request
-    const calls = request.calls.map((call) => this.#settle(call))
+    const calls = request.calls.map((call) => (isHidden(call) ? replace(call) : this.#settle(call)))
     return calls.every((call, at) => call === request.calls[at]) ? request : { ...request, calls }
   }
 
   /** Puts the names of the replaced commands into the errors that they have caused. */
-  explain({ calls }: CallsRequest, replies: readonly string[]): readonly string[] {
+  explain(
+    { calls }: CallsRequest,
+    replies: readonly string[],
+    exposed: Exposed,
+  ): readonly string[] {
     if (!calls.some(isReplaced)) return replies
     return replies.map((reply, at) => {
       const call = calls[at]
@@ -58,9 +66,12 @@ export class CommandNames {
       const isQuery = queries.has(call.args) && !isNew
       const hint = isQuery ? '; it is a query' : ''
       const where = isNew ? ' in the code that the primary runs' : hint
-      return isUnknown
-        ? unknownReply(this.#codec, `command ${JSON.stringify(call.args)}${where}`)
-        : reply
+      const what = `${call.kind === callKinds.query ? 'query' : 'command'} ${JSON.stringify(call.args.slice(0, maxNameLength))}`
+      if (!isUnknown) return reply
+      return unknownReply(
+        this.#codec,
+        exposed?.has(call.args) === false ? `exposed ${what}` : what + where,
+      )
     })
   }
 
@@ -72,11 +83,19 @@ export class CommandNames {
     const names = [call.name, ...otherNamesOf(this.#service, call.name)]
     const name = names.find(isPeers) ?? call.name
     const isKnown = role === 'primary' ? isOwn(name) : isPeers(name)
-    if (!isKnown) return { kind: call.kind, name: '', args: call.name, key: '' }
+    if (!isKnown) return replace(call)
     return name === call.name ? call : { ...call, name }
   }
 }
 
-function isReplaced({ kind, name }: EncodedCall): boolean {
-  return kind === callKinds.command && name === ''
+function isNamed({ kind }: EncodedCall): boolean {
+  return kind === callKinds.command || kind === callKinds.query
+}
+
+function replace({ kind, name, caller }: EncodedCall): EncodedCall {
+  return { kind, name: '', key: '', args: name, caller }
+}
+
+function isReplaced(call: EncodedCall): boolean {
+  return call.name === '' && isNamed(call)
 }

@@ -2,8 +2,12 @@
 
 import { CallError, ConfigError } from '../api/errors.js'
 import type {
+  AnyDeclarations,
   Command,
+  CommandContext,
+  Declarations,
   Query,
+  QueryContext,
   SchemaIssue,
   Service,
   ServiceLimits,
@@ -12,6 +16,7 @@ import type {
 import { maxNameLength } from '../calls/messages.js'
 import {
   checkBoolean,
+  checkFunction,
   checkNumber,
   checkObject,
   checkString,
@@ -19,18 +24,31 @@ import {
   rejectUnknownKeys,
 } from '../config/check.js'
 import { isThenable } from '../util/thenable.js'
+import { checkHandler, entriesOf, parseErrors, parseEvents } from './declarations.js'
+import { type Effects, type ParsedEffect, parseEffects } from './effects/definition.js'
 import { callerOf, setSourceFile, wrappedHandler } from './fingerprint.js'
 
-export type Commands<State> = Readonly<Record<string, Command<State>>>
-export type Queries<State> = Readonly<Record<string, Query<State>>>
-export type AnyService<State> = Service<State, Commands<State>, Queries<State>>
+/** Without a `Context`, these admit the handlers of any service. */
+export type Commands<State, Context = never> = Readonly<Record<string, Command<State, Context>>>
+export type Queries<State, Context = never> = Readonly<Record<string, Query<State, Context>>>
+export type AnyService<State> = Service<State, Commands<State>, Queries<State>, AnyDeclarations>
+
+/** The handlers' types may depend only on the names of the effects, whose `done` is a handler too. */
+type ContextOf<Errors, Events, EffectName extends string> = CommandContext<
+  Declarations<Errors, Events, Readonly<Record<EffectName, unknown>>>
+>
 
 /** A validated definition. The maps keep names such as `constructor` from finding anything. */
 export interface ParsedService<State> {
   readonly hooks: AnyService<State>
-  readonly commands: ReadonlyMap<string, Command<State>>
-  readonly queries: ReadonlyMap<string, Query<State>>
-  /** The present name by the former one. `commands` and `queries` have both. */
+  readonly commands: ReadonlyMap<string, Command<State, never>>
+  readonly queries: ReadonlyMap<string, Query<State, never>>
+  readonly effects: ReadonlyMap<string, ParsedEffect>
+  /** The HTTP status of each declared error. */
+  readonly errors: ReadonlyMap<string, number>
+  readonly events: ReadonlySet<string>
+  readonly isAtomic: boolean
+  /** The present name by the former one. `commands`, `queries` and `effects` have both. */
   readonly renamed: ReadonlyMap<string, string>
   readonly limits: ServiceLimits
 }
@@ -48,6 +66,8 @@ export const serviceLimitBounds: Readonly<
   keyRetentionMs: [60_000, 0, 31_536_000_000],
   events: [100_000, 1, 10_000_000],
   eventBytes: [16 * MiB, 1_024, 1_024 * MiB],
+  effects: [10_000, 1, 100_000],
+  effectBytes: [64 * MiB, 1_024, 1_024 * MiB],
 }
 
 const hookKeys = [
@@ -66,6 +86,10 @@ const definitionKeys: ReadonlySet<string> = new Set([
   'version',
   'commands',
   'queries',
+  'atomic',
+  'effects',
+  'errors',
+  'events',
   'renamed',
   ...hookKeys,
   'replicateGlobals',
@@ -86,12 +110,29 @@ const invalidArguments = Symbol.for('hotpair.invalidArguments')
  */
 export function defineService<
   State,
-  CommandMap extends Commands<State>,
-  QueryMap extends Queries<State> = Record<never, never>,
+  CommandMap extends Commands<State, ContextOf<Errors, Events, EffectName>>,
+  QueryMap extends Queries<State, QueryContext<Declarations<Errors>>> = Record<never, never>,
+  Errors extends Declarations['errors'] = Declarations['errors'],
+  Events extends Declarations['events'] = Declarations['events'],
+  EffectName extends string = string,
+  EffectMap = Declarations['effects'],
 >(
-  service: Service<State, CommandMap & Commands<State>, QueryMap & Queries<State>>,
-): Service<State, CommandMap, QueryMap> {
-  parseService<State>(service)
+  service: Service<
+    State,
+    CommandMap & Commands<State, ContextOf<Errors, Events, EffectName>>,
+    QueryMap & Queries<State, QueryContext<Declarations<Errors>>>,
+    Declarations<
+      Errors,
+      Events,
+      EffectMap &
+        Record<EffectName, unknown> &
+        Effects<State, ContextOf<Errors, Events, EffectName>>
+    >,
+    ContextOf<Errors, Events, EffectName>
+  >,
+): Service<State, CommandMap, QueryMap, Declarations<Errors, Events, EffectMap>>
+export function defineService<State>(service: AnyService<State>): AnyService<State> {
+  parseService(service)
   setSourceFile(service, callerOf(defineService))
   return service
 }
@@ -167,14 +208,26 @@ export function parseService<State>(hooks: AnyService<State>): ParsedService<Sta
   if ((hooks.snapshot === undefined) !== (hooks.restore === undefined)) {
     throw new ConfigError('snapshot', 'set both snapshot and restore, or neither')
   }
+  const isAtomic = checkBoolean('atomic', hooks.atomic ?? false)
+  if (isAtomic && hooks.snapshot !== undefined) {
+    const text =
+      'atomic cannot be combined with snapshot and restore, because it cannot undo changes to ' +
+      'class instances; keep plain data in the state, or remove atomic'
+    throw new ConfigError('atomic', text)
+  }
   if (hooks.version !== undefined) checkString('version', hooks.version, 0, 200)
   const commands = parseHandlers('commands', hooks.commands)
   const queries = parseHandlers('queries', hooks.queries ?? {})
-  const renamed = parseRenamed(hooks.renamed ?? {}, [commands, queries])
+  const effects = parseEffects(hooks.effects ?? {})
+  const renamed = parseRenamed(hooks.renamed ?? {}, [commands, queries, effects])
   return {
     hooks,
     commands: withFormerNames(commands, renamed),
     queries: withFormerNames(queries, renamed),
+    effects: withFormerNames(effects, renamed),
+    errors: parseErrors(hooks.errors ?? {}),
+    events: parseEvents(hooks.events ?? {}),
+    isAtomic,
     renamed,
     limits: parseServiceLimits(hooks.limits ?? {}),
   }
@@ -200,7 +253,8 @@ function parseRenamed(
   for (const [former, present] of Object.entries(option)) {
     const key = `renamed.${checkString('a name in renamed', former, 1, maxNameLength)}`
     const owners = tables.filter((table) => table.has(present))
-    if (owners.length === 0) throw invalidValue(key, 'must name a command or a query', present)
+    if (owners.length === 0)
+      throw invalidValue(key, 'must name a command, a query or an effect', present)
     if (owners.some((table) => table.has(former))) {
       throw new ConfigError(
         key,
@@ -223,24 +277,12 @@ function withFormerNames<Handler>(
   return all
 }
 
-function parseHandlers<Handler extends Query<never> | Command<never>>(
+function parseHandlers<Handler>(
   key: string,
   handlers: Readonly<Record<string, Handler>>,
 ): Map<string, Handler> {
-  if (typeof handlers !== 'object' || handlers === null || Array.isArray(handlers)) {
-    throw invalidValue(key, 'must be an object of functions', handlers)
-  }
-  const entries = Object.entries(handlers).map(([name, handler]): [string, Handler] => {
-    checkString(`a name in ${key}`, name, 1, maxNameLength)
-    checkFunction(`${key}.${name}`, handler)
-    if (handler.constructor.name === 'AsyncFunction') {
-      const text =
-        'must not be async: it runs on both members, so do I/O in deliver or in the caller'
-      throw new ConfigError(`${key}.${name}`, `${key}.${name} ${text}`)
-    }
-    return [name, handler]
-  })
-  return new Map(entries)
+  for (const [name, handler] of entriesOf(key, handlers)) checkHandler(`${key}.${name}`, handler)
+  return new Map(Object.entries(handlers))
 }
 
 function parseServiceLimits(option: Partial<ServiceLimits>): ServiceLimits {
@@ -258,9 +300,7 @@ function parseServiceLimits(option: Partial<ServiceLimits>): ServiceLimits {
     keyRetentionMs: limit('keyRetentionMs'),
     events: limit('events'),
     eventBytes: limit('eventBytes'),
+    effects: limit('effects'),
+    effectBytes: limit('effectBytes'),
   }
-}
-
-function checkFunction(key: string, value: unknown): void {
-  if (typeof value !== 'function') throw invalidValue(key, 'must be a function', value)
 }

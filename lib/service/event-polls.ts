@@ -7,8 +7,7 @@
  */
 
 import type { ServiceLimits } from '../api/service.js'
-import type { Codec } from '../calls/codec.js'
-import { type PollRequest, packTexts, requestTypes, responseTypes } from '../calls/messages.js'
+import { type PollRequest, packTexts, responseTypes } from '../calls/messages.js'
 import type { ClockPort } from '../ports/clock.js'
 import type { ServiceMember, Submissions } from './submissions.js'
 import type { EventLog, Tables } from './tables.js'
@@ -43,7 +42,6 @@ interface EventPollsOptions {
   readonly member: ServiceMember
   readonly submissions: Submissions
   readonly clock: ClockPort
-  readonly codec: Codec
   readonly limits: ServiceLimits
 }
 
@@ -95,11 +93,11 @@ export class EventPolls {
 
   #submitBarrier(): void {
     if (this.#isBarrierPending || !this.#isStale || this.#polls.size === 0) return
-    const { member, submissions, codec } = this.#options
+    const { member, submissions } = this.#options
     const barrierNo = ++this.#barrierNo
     this.#isBarrierPending = true
     this.#isStale = false
-    submissions.submit({ type: 'barrier' }, codec.messages.encode([requestTypes.barrier]).slice(), {
+    submissions.barrier({
       onAnswer: (answer) => {
         const tables = member.current?.state.tables
         if (tables && answer.type === 'done') {

@@ -11,7 +11,7 @@ import { readFileSync, statSync } from 'node:fs'
 import { dirname, isAbsolute, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
-/** The function that `validated` has wrapped. Registered, as the CLI may be another copy. */
+/** What `validated` or `effect` has wrapped. Registered, as the CLI may be another copy. */
 export const wrappedHandler: unique symbol = Symbol.for('hotpair.wrappedHandler')
 
 const maxFiles = 2_000
@@ -61,7 +61,8 @@ export function hasSameInit(one: string, other: string): boolean {
 
 function textOf(value: unknown): string {
   if (typeof value === 'function') {
-    return Function.prototype.toString.call(Reflect.get(value, wrappedHandler) ?? value)
+    const wrapped: unknown = Reflect.get(value, wrappedHandler)
+    return wrapped ? textOf(wrapped) : Function.prototype.toString.call(value)
   }
   if (typeof value !== 'object' || value === null) return String(value)
   const entries = Object.entries(value).filter(([, each]) => each !== undefined)

@@ -1,10 +1,11 @@
 /**
- * Runs the application's commands, queries and timers within one frame, and turns whatever they
- * return or throw into a reply. A call that fails leaves no events and no outputs.
+ * Runs the application's handlers within one frame, and turns whatever they return or throw into a
+ * reply.
  */
 
 import { createHash } from 'node:crypto'
 import { type CallOutcome, type ErrorCode, PairError, reasonOf } from '../api/errors.js'
+import type { Frame } from '../api/options.js'
 import type { BrokerMessage, CommandContext } from '../api/service.js'
 import { Codec } from '../calls/codec.js'
 import {
@@ -12,14 +13,34 @@ import {
   type Failure,
   failureReply,
   isFailure,
-  maxNameLength,
+  isPending,
+  pendingReply,
+  type ResultRequest,
   readFailure,
+  ticketOf,
 } from '../calls/messages.js'
 import { MessagePack } from '../calls/msgpack.js'
 import type { FrameContext } from '../server/replica/application.js'
 import { isThenable } from '../util/thenable.js'
 import { isRefusalOf, otherNamesOf, type ParsedService } from './definition.js'
-import { addEvent, addKey, makeRoomForKey, type Tables } from './tables.js'
+import {
+  addAnswer,
+  addWaitingCall,
+  joinWaitingCall,
+  type PendingEffect,
+  removeEffect,
+} from './effects/tables.js'
+import { HandlerScope } from './handler-scope.js'
+import { addKey, makeRoomForKey, settleKey, type Tables } from './tables.js'
+import {
+  bugNames,
+  DeclaredError,
+  isEffectError,
+  messageOf,
+  propertiesOf,
+  readEffectResult,
+  StartError,
+} from './thrown.js'
 
 /** The state of a service's member. */
 export interface ServiceState<State> {
@@ -58,38 +79,46 @@ export function unknownReply(codec: Codec, what: string): string {
   })
 }
 
-const maxThrownLength = 2_000
-const maxThrownProperties = 20
-/** Errors that usually mean a bug in the handler, and not a refusal by it. */
-const bugNames: readonly unknown[] = ['TypeError', 'ReferenceError', 'RangeError', 'SyntaxError']
-
 export class FrameRun<State> {
   /** Failures that the application's author should see, with their stack as `cause`. */
   readonly faults: PairError[] = []
+  /** The ticket whose answer this frame has produced. */
+  answered: string | undefined
   readonly #handlers: Handlers<State>
   readonly #root: ServiceState<State>
   readonly #frame: FrameContext
-  #context: CommandContext | undefined
-  /** The events of the running command; undefined while none runs. */
-  #events: (readonly [topic: string, value: string])[] | undefined
-  #hasFailed = false
+  readonly #scope: HandlerScope<State>
+  /** The last handler has failed without a trace, so its call may be repeated. */
   #wasRefused = false
 
-  constructor(handlers: Handlers<State>, root: ServiceState<State>, frame: FrameContext) {
+  constructor(
+    handlers: Handlers<State>,
+    root: ServiceState<State>,
+    input: Frame,
+    frame: FrameContext,
+  ) {
+    const { service, codec } = handlers
     this.#handlers = handlers
     this.#root = root
     this.#frame = frame
+    this.#scope = new HandlerScope({ service, codec, root, input, frame })
+  }
+
+  /** The keys of the effects that this frame has started. */
+  get started(): readonly string[] {
+    return this.#scope.started
   }
 
   /** Runs a command, unless its idempotency key is known. */
   command(call: EncodedCall): string {
     const reply = this.#command(call)
     this.#record('command', call.name, reply)
-    this.#endCommand(!this.#hasFailed)
+    this.#scope.end()
+    if (isPending(reply)) joinWaitingCall(this.#root.tables, ticketOf(reply))
     return reply
   }
 
-  #command({ name, args: encoded, key }: EncodedCall): string {
+  #command({ name, args: encoded, key, caller }: EncodedCall): string {
     const { service, codec } = this.#handlers
     const handler = service.commands.get(name)
     if (handler === undefined) return this.#unknown(name, 'command')
@@ -103,17 +132,15 @@ export class FrameRun<State> {
     }
     const known = key === '' ? undefined : this.#replyForKey(key, { name, args, digest })
     if (known !== undefined) return known
-    const outputCount = this.#frame.outputs.length
-    this.#events = []
-    const reply = this.#run(name, handler, {
-      args,
-      context: this.#commandContext(),
-      isNeeded: true,
-    })
-    if (this.#hasFailed) this.#frame.truncateOutputs(outputCount)
-    if (key !== '' && !this.#wasRefused) {
-      addKey(this.#root.tables, key, { digest, at: this.#frame.now, reply })
-    }
+    const { tables } = this.#root
+    const at = this.#frame.now
+    const state = this.#scope.begin('command')
+    // As `this`, through which one handler can call another.
+    const owner = service.hooks.commands
+    const context = this.#scope.commandContext(caller)
+    const reply = this.#run(name, handler, { owner, state, args, context, isNeeded: true })
+    if (key !== '' && !this.#wasRefused) addKey(tables, key, { digest, at, reply })
+    if (isPending(reply)) addWaitingCall(tables, ticketOf(reply), { name, at, key, callers: 0 })
     return reply
   }
 
@@ -129,7 +156,7 @@ export class FrameRun<State> {
     return reply
   }
 
-  #query({ name, args: encoded }: EncodedCall, isNeeded: boolean): string {
+  #query({ name, args: encoded, caller }: EncodedCall, isNeeded: boolean): string {
     const handler = this.#handlers.service.queries.get(name)
     if (handler === undefined) return this.#unknown(name, 'query')
     let args: unknown
@@ -138,7 +165,61 @@ export class FrameRun<State> {
     } catch (error) {
       return this.#malformed(error)
     }
-    return this.#run(name, handler, { args, context: { now: this.#frame.now }, isNeeded })
+    const owner = this.#handlers.service.hooks.queries
+    const context = this.#scope.queryContext(caller)
+    return this.#run(name, handler, { owner, state: this.#root.state, args, context, isNeeded })
+  }
+
+  /** Runs `done`, unless an earlier result has. An effect that this code lacks stays pending. */
+  result({ key, reply: outcome }: ResultRequest): void {
+    const { service, codec } = this.#handlers
+    const pending = this.#root.tables.effects?.pending.get(key)
+    const effect = pending && service.effects.get(pending.name)
+    if (pending === undefined || effect === undefined) return
+    removeEffect(this.#root.tables, key)
+    const name = `done() of effect ${JSON.stringify(pending.name)}`
+    const handler = (state: State, _args: unknown, ctx: CommandContext) =>
+      effect.done(state, codec.decode(pending.args), readEffectResult(codec, outcome), ctx)
+    const state = this.#scope.begin({ key, ticket: pending.ticket })
+    const context = this.#scope.commandContext(pending.caller)
+    const isNeeded = pending.ticket !== undefined
+    const reply = this.#run(name, handler, {
+      owner: undefined,
+      state,
+      args: undefined,
+      context,
+      isNeeded,
+    })
+    this.#record('done', pending.name, reply)
+    this.#scope.end()
+    if (isPending(reply)) return
+    const isAwaited = this.#answer(pending, reply)
+    if (!isFailure(reply)) return
+    const { code, message } = readFailure(codec, reply)
+    const bug = this.faults.pop()
+    // Either a caller gets the error, or it is that of `run`, which has been reported.
+    const isKnown = isAwaited || code === 'ERR_HOTPAIR_EFFECT' || code === 'ERR_HOTPAIR_RESULT'
+    if (isKnown && bug === undefined) return
+    const text = `${bug?.message ?? `${name} threw: ${message}`} (key ${key}, whose run ${isFailure(outcome) ? 'failed' : 'succeeded'})`
+    this.faults.push(new PairError(code, text, { cause: bug?.cause }))
+  }
+
+  /** Ends an effect without its `done`, which would hang or crash this member too. */
+  skipResult({ key }: ResultRequest): void {
+    const pending = removeEffect(this.#root.tables, key)
+    const text = "the former primary hung or crashed in the effect's done(), so that was skipped"
+    if (pending)
+      this.#answer(pending, this.#handlers.failure('ERR_HOTPAIR_SUSPECT', 'executed', text))
+  }
+
+  /** Returns whether a caller waits for `reply`. */
+  #answer({ ticket }: PendingEffect, reply: string): boolean {
+    if (ticket === undefined) return false
+    const { tables } = this.#root
+    const call = addAnswer(tables, { ticket, reply }, this.#handlers.service.limits.replyBytes)
+    if (call) settleKey(tables, call.key, { at: this.#frame.now, reply })
+    this.answered = ticket
+    return call !== undefined && call.callers > 0
   }
 
   timer(name: string, data: Uint8Array): unknown {
@@ -154,7 +235,7 @@ export class FrameRun<State> {
   }
 
   /** The wording of an error counts only if it is the application's, not ours or the engine's. */
-  #record(kind: 'command' | 'query', name: string, reply: string): void {
+  #record(kind: 'command' | 'query' | 'done', name: string, reply: string): void {
     if (!isFailure(reply)) return this.#frame.results?.add(kind, name, reply)
     const { code, outcome, cause } = readFailure(this.#handlers.codec, reply)
     const thrown = Reflect.get(Object(cause), 'name')
@@ -165,55 +246,54 @@ export class FrameRun<State> {
 
   /** Nobody waits for a timer or message, so a failure is left to the member, which reports it. */
   #runHook(hook: (state: State, ctx: CommandContext) => unknown): unknown {
-    let isDone = false
-    this.#events = []
+    const scope = this.#scope
     try {
-      const returned = hook(this.#root.state, this.#commandContext())
-      isDone = !isThenable(returned)
+      const returned = hook(scope.begin('hook'), scope.commandContext(undefined))
+      if (!isThenable(returned)) scope.succeed()
       return returned
     } finally {
-      this.#endCommand(isDone)
+      scope.end()
     }
   }
 
-  #run<Context>(
+  #run(
     name: string,
-    handler: (state: State, args: never, ctx: Context) => unknown,
-    call: { readonly args: unknown; readonly context: Context; readonly isNeeded: boolean },
+    handler: (state: State, args: never, ctx: never) => unknown,
+    call: Readonly<{
+      owner: unknown
+      state: State
+      args: unknown
+      context: unknown
+      isNeeded: boolean
+    }>,
   ): string {
-    this.#hasFailed = false
     this.#wasRefused = false
-    // As `this`, through which one handler can call another.
-    const { commands, queries } = this.#handlers.service.hooks
-    const owner = this.#events === undefined ? queries : commands
-    let result: unknown
     try {
       // Only a `validated` handler checks the type of its arguments.
-      result = handler.call(owner, this.#root.state, call.args as never, call.context)
-      if (isThenable(result)) {
-        // An unhandled rejection would end the process.
-        result.then(undefined, () => {})
-        return this.#bug(
-          'ERR_HOTPAIR_PROCESS_ASYNC',
-          `${name} returned a promise but must be synchronous`,
-        )
-      }
+      const result = handler.call(call.owner, call.state, call.args as never, call.context as never)
+      const reply = this.#replyOf(name, result, call.isNeeded)
+      if (!isFailure(reply)) this.#scope.succeed()
+      return reply
     } catch (thrown) {
       return this.#threw(name, handler, thrown)
     }
-    try {
-      return call.isNeeded ? this.#encode(result) : ''
-    } catch (cause) {
-      const text = `the result of ${name} cannot be sent: ${reasonOf(cause)}`
-      return this.#bug('ERR_HOTPAIR_RESULT', text.slice(0, maxThrownLength))
-    }
   }
 
-  #encode(value: unknown): string {
-    const { codec, service } = this.#handlers
-    const text = codec.encode(value)
-    if (text.length <= service.limits.resultBytes) return text
-    throw new RangeError(`${text.length} bytes exceed limits.resultBytes of the service`)
+  #replyOf(name: string, result: unknown, isNeeded: boolean): string {
+    if (isThenable(result)) {
+      // An unhandled rejection would end the process.
+      result.then(undefined, () => {})
+      const text = `${name} returned a promise but must be synchronous`
+      return this.#bug('ERR_HOTPAIR_PROCESS_ASYNC', text)
+    }
+    if (!isNeeded) return ''
+    const ticket = this.#scope.ticketFor(result)
+    try {
+      return ticket === undefined ? this.#scope.encode(result) : pendingReply(ticket)
+    } catch (cause) {
+      const text = `the result of ${name} cannot be sent: ${reasonOf(cause)}`
+      return this.#bug('ERR_HOTPAIR_RESULT', messageOf(text))
+    }
   }
 
   /** Returns undefined if the command may run. */
@@ -254,15 +334,13 @@ export class FrameRun<State> {
   }
 
   #bug(code: ErrorCode, text: string): string {
-    this.#hasFailed = true
     this.faults.push(new PairError(code, text))
     return this.#handlers.failure(code, 'executed', text)
   }
 
   #threw(name: string, handler: unknown, cause: unknown): string {
     const { codec } = this.#handlers
-    this.#hasFailed = true
-    const message = reasonOf(cause).slice(0, maxThrownLength)
+    const message = messageOf(cause)
     const failure: Failure = { code: 'ERR_HOTPAIR_HANDLER', outcome: 'executed', message }
     try {
       if (isRefusalOf(handler, cause)) {
@@ -270,7 +348,20 @@ export class FrameRun<State> {
         const { code, outcome, issues } = cause
         return failureReply(codec, { code, outcome, message, issues })
       }
+      if (cause instanceof StartError) return this.#notStarted(name, cause)
       const thrown = propertiesOf(cause)
+      if (isEffectError(cause)) {
+        const code = thrown['code'] === 'ERR_HOTPAIR_RESULT' ? thrown['code'] : 'ERR_HOTPAIR_EFFECT'
+        return failureReply(codec, { ...failure, code, thrown })
+      }
+      if (cause instanceof DeclaredError) {
+        const declared = { name: cause.code, data: cause.encodedData }
+        return failureReply(codec, { ...failure, thrown, declared })
+      }
+      if (this.#scope.isAtomic && thrown['name'] === 'DataCloneError') {
+        const text = `${name} threw a DataCloneError; with atomic, copy the state with ctx.clone()`
+        return this.#bug('ERR_HOTPAIR_HANDLER', text)
+      }
       if (bugNames.includes(thrown['name']) || cause instanceof PairError) {
         this.faults.push(
           new PairError('ERR_HOTPAIR_HANDLER', `${name} threw: ${message}`, { cause }),
@@ -283,74 +374,9 @@ export class FrameRun<State> {
     }
   }
 
-  #endCommand(hasSucceeded: boolean): void {
-    const events = this.#events
-    this.#events = undefined
-    if (!hasSucceeded || events === undefined) return
-    const { limits } = this.#handlers.service
-    for (const [topic, value] of events) {
-      addEvent(this.#root.tables.events, topic, value, limits)
-      this.#frame.results?.add('event', topic, value)
-    }
+  #notStarted(name: string, { code, message }: StartError): string {
+    if (code !== 'ERR_HOTPAIR_EFFECTS_FULL') return this.#bug(code, `${name} failed: ${message}`)
+    this.#wasRefused = this.#scope.isAtomic && this.#scope.isCommand
+    return this.#handlers.failure(code, this.#wasRefused ? 'not-executed' : 'executed', message)
   }
-
-  #commandContext(): CommandContext {
-    const frame = this.#frame
-    const { hooks } = this.#handlers.service
-    this.#context ??= {
-      now: frame.now,
-      random: () => frame.random(),
-      uuid: () => frame.uuid(),
-      publish: (topic, value) => this.#publish(topic, value),
-      send: (data, options) => {
-        // This must not depend on the connector, which a replay does not have.
-        if (!hooks.deliver && !hooks.deliverBatch && !hooks.onMessage) {
-          throw new PairError('ERR_HOTPAIR_OUTPUT', 'the service has no deliver')
-        }
-        frame.send(data, options)
-        frame.checkLastChannel()
-      },
-      setTimer: (name, delayMs, value) => {
-        if (!hooks.onTimer) throw new PairError('ERR_HOTPAIR_TIMER', 'the service has no onTimer')
-        frame.setTimer(name, delayMs, Buffer.from(this.#handlers.codec.encode(value)))
-      },
-      clearTimer: (name) => frame.clearTimer(name),
-    }
-    return this.#context
-  }
-
-  #publish(topic: string, value: unknown): void {
-    if (this.#events === undefined) {
-      const text = 'publish() was called after its command had returned; the event was dropped'
-      throw new PairError('ERR_HOTPAIR_SEND_OUTSIDE', text)
-    }
-    if (typeof topic !== 'string' || topic.length < 1 || topic.length > maxNameLength) {
-      throw new PairError(
-        'ERR_HOTPAIR_OUTPUT',
-        `a topic must have 1 to ${maxNameLength} characters`,
-      )
-    }
-    try {
-      this.#events.push([topic, this.#encode(value)])
-    } catch (cause) {
-      const text = `the event cannot be published: ${reasonOf(cause)}`
-      throw new PairError('ERR_HOTPAIR_OUTPUT', text, { cause })
-    }
-  }
-}
-
-/** The name and primitive properties of an error, such as `code`. Stacks differ between members. */
-function propertiesOf(thrown: unknown): Record<string, unknown> {
-  if (typeof thrown !== 'object' || thrown === null) return {}
-  const entries: [string, unknown][] = [
-    ['name', Reflect.get(thrown, 'name')],
-    ...Object.entries(thrown),
-  ]
-  const isKept = ([key, value]: [string, unknown]) =>
-    key !== 'stack' &&
-    key !== '__proto__' &&
-    (typeof value === 'string'
-      ? value.length <= maxThrownLength
-      : /^(number|boolean)$/.test(typeof value))
-  return Object.fromEntries(entries.filter(isKept).slice(0, maxThrownProperties))
 }

@@ -3,23 +3,25 @@
  * IETF draft "The Idempotency-Key HTTP Header Field", and errors are problem details (RFC 9457).
  */
 
-import { createHash } from 'node:crypto'
 import { type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:http'
 import { CallError, type ErrorCode, reasonOf } from '../api/errors.js'
 import { maxNameLength } from '../calls/messages.js'
-import { type Client, checkOptions, checkTimeout } from '../client/client.js'
+import { checkOptions, checkTimeout, type ServiceClient } from '../client/client.js'
 import { isLoopback } from '../config/addresses.js'
 import { checkBoolean, invalidValue } from '../config/check.js'
 import { hostOf } from '../util/net.js'
-import { bearerToken, isAccepted } from '../util/tokens.js'
+import { bearerToken } from '../util/tokens.js'
+import { type Credentials, type Exposable, type Exposed, identify, parseExpose } from './callers.js'
 
 /** The options of `ServiceServer.httpHandler`. */
 export interface HttpOptions {
   /**
-   * Authenticates a request in place of the service's `token`. Returns the caller's name, or
+   * Authenticates a request in place of the service's `token`. Returns `ctx.caller`, or
    * undefined to refuse with 401. Each caller has its own idempotency keys. Default: none.
    */
   caller?(request: IncomingMessage): string | undefined | Promise<string | undefined>
+  /** The commands and queries that this handler serves. Default: the service's `expose`. */
+  readonly expose?: readonly string[]
   /** Refuses a command without an `Idempotency-Key` with 400. Default `false`. */
   readonly requireKey?: boolean
   /** Accepts plain HTTP from other hosts, because a proxy in front ends TLS. Default `false`. */
@@ -35,14 +37,17 @@ export type HttpHandler = (
   next?: () => void,
 ) => void
 
-interface HttpTarget {
-  readonly client: Client
-  readonly tokens: readonly string[]
+export interface HttpTarget {
+  readonly client: Pick<ServiceClient, 'call' | 'query'>
+  readonly service: Exposable
+  readonly credentials: Credentials
+  readonly exposed: Exposed
   readonly maxBytes: number
 }
 
 const optionKeys: ReadonlySet<string> = new Set([
   'caller',
+  'expose',
   'requireKey',
   'behindTlsProxy',
   'timeoutMs',
@@ -80,11 +85,12 @@ export function createHttpHandler(target: HttpTarget, options: HttpOptions = {})
   checkBoolean('requireKey', requireKey)
   checkBoolean('behindTlsProxy', behindTlsProxy)
   if (timeoutMs !== undefined) checkTimeout(timeoutMs)
+  const exposed = parseExpose(options.expose, target.service) ?? target.exposed
   return (request, response, next) => {
     const [, kind, name = '', search] =
       /^\/(commands|queries)\/([^/?]+)(?:\?(.*))?$/s.exec(request.url ?? '') ?? []
     if (kind === undefined && next !== undefined) return next()
-    void serve(request, { kind, name, search }, { ...options, ...target })
+    void serve(request, { kind, name, search }, { ...options, ...target, exposed })
       .then((result) => respond(response, 200, { result: result ?? null }))
       .catch((error) => respondWithError(response, error, kind))
   }
@@ -105,20 +111,24 @@ async function serve(
   const isGet = request.method === 'GET' && kind === 'queries'
   if (request.method !== 'POST' && !isGet) throw new Refusal(405, 'use POST, or GET for a query')
   const name = decodeName(encodedName)
+  if (settings.exposed?.has(name) === false) {
+    const what = `${kind === 'queries' ? 'query' : 'command'} ${JSON.stringify(name.slice(0, maxNameLength))}`
+    throw new Refusal(404, `the service has no exposed ${what}`, 'ERR_HOTPAIR_UNKNOWN_COMMAND')
+  }
   const args = isGet ? argsInQuery(search) : await readArgs(request, maxBytes)
-  if (kind === 'queries') return await client.query(name, args, { timeoutMs })
-  const idempotencyKey = keyOf(request, caller)
+  if (kind === 'queries') return await client.query(name, args, { timeoutMs, caller })
+  const idempotencyKey = keyOf(request)
   if (idempotencyKey === undefined && settings.requireKey) {
     throw new Refusal(400, 'a command needs the header Idempotency-Key')
   }
-  return await client.call(name, args, { timeoutMs, idempotencyKey })
+  return await client.call(name, args, { timeoutMs, idempotencyKey, caller })
 }
 
-/** Returns the caller's name, which is empty without the option `caller`. */
+/** Returns the caller's name, if it has one. */
 async function authenticate(
   request: IncomingMessage,
-  { caller, tokens, behindTlsProxy }: HttpTarget & HttpOptions,
-): Promise<string> {
+  { caller, credentials, behindTlsProxy }: HttpTarget & HttpOptions,
+): Promise<string | undefined> {
   const refusal = (status: number, text: string) =>
     new Refusal(status, text, 'ERR_HOTPAIR_UNAUTHORIZED')
   const { socket, headers } = request
@@ -133,14 +143,15 @@ async function authenticate(
     if (typeof name === 'string') return name
     throw refusal(401, 'the caller is not authenticated')
   }
-  if (tokens.length > 0) {
-    if (isAccepted(bearerToken(headers.authorization), tokens)) return ''
+  if (credentials.tokens.length > 0 || credentials.authenticate) {
+    const identity = await identify(bearerToken(headers.authorization) ?? '', credentials)
+    if (identity) return identity.caller
     throw refusal(401, 'the header "Authorization: Bearer TOKEN" is missing or wrong')
   }
   // A page of any site in a local browser can reach loopback, directly or by DNS rebinding.
   const host = hostOf(headers.host ?? '')
   const isOwnOrigin = headers.origin?.replace(/^https?:\/\//, '') === headers.host
-  if (isLocal && isLoopback(host) && (headers.origin === undefined || isOwnOrigin)) return ''
+  if (isLocal && isLoopback(host) && (headers.origin === undefined || isOwnOrigin)) return undefined
   throw refusal(403, 'other hosts and sites need the option token or caller')
 }
 
@@ -153,7 +164,7 @@ function decodeName(encoded: string): string {
 }
 
 /** The draft asks for a quoted string. Many clients send the bare key. */
-function keyOf({ headersDistinct }: IncomingMessage, caller: string): string | undefined {
+function keyOf({ headersDistinct }: IncomingMessage): string | undefined {
   const [header, second] = headersDistinct['idempotency-key'] ?? []
   if (header === undefined) return undefined
   const quoted = /^"((?:[ !#-[\]-~]|\\["\\])*)"$/.exec(header)?.[1]?.replace(/\\(.)/g, '$1')
@@ -162,10 +173,7 @@ function keyOf({ headersDistinct }: IncomingMessage, caller: string): string | u
     const text = `Idempotency-Key must be one quoted string of 1 to ${maxNameLength} ASCII characters`
     throw new Refusal(400, text)
   }
-  if (caller === '') return key
-  return createHash('sha256')
-    .update(JSON.stringify([caller, key]))
-    .digest('base64url')
+  return key
 }
 
 function argsInQuery(search: string | undefined): unknown {
@@ -234,7 +242,7 @@ function respondWithError(
 ): void {
   // Anything else comes from the option `caller`, whose errors are not for clients to read.
   const error = thrown instanceof CallError ? thrown : new Refusal(500, 'authentication failed')
-  const { code, outcome, message, issues } = error
+  const { code, outcome, message, issues, declared, data } = error
   const cause =
     code === 'ERR_HOTPAIR_HANDLER' && error.cause instanceof Error ? { ...error.cause } : undefined
   const wanted = error instanceof Refusal ? error.status : Reflect.get(cause ?? {}, 'status')
@@ -247,7 +255,17 @@ function respondWithError(
   if (status === 413) response.setHeader('connection', 'close')
   if (status === 503) response.setHeader('retry-after', '1')
   const title = STATUS_CODES[status]
-  respond(response, status, { title, status, detail: message, code, outcome, issues, cause })
+  respond(response, status, {
+    title,
+    status,
+    detail: message,
+    code,
+    outcome,
+    issues,
+    cause,
+    declared,
+    data,
+  })
 }
 
 function respond(response: ServerResponse, status: number, body: object): void {

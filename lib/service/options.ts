@@ -4,16 +4,17 @@ import { createSecureContext, type SecureContextOptions } from 'node:tls'
 import { ConfigError, reasonOf } from '../api/errors.js'
 import type { MemberOptions } from '../api/options.js'
 import { isLoopback, parseListen } from '../config/addresses.js'
-import { checkNumber, checkObject, checkToken } from '../config/check.js'
+import { checkFunction, checkNumber, checkObject, checkToken } from '../config/check.js'
 import { maxFileBytes, readOptionFile } from '../config/files.js'
 import type { Config } from '../config/index.js'
 import type { Address } from '../util/net.js'
+import { type Authenticate, checkExpose } from './callers.js'
 
 /** How clients reach a member. */
 export interface AccessOptions {
   /**
    * The `host:port` for `hotpair/client`; port 0 picks a free one. Any host but loopback requires
-   * `tls` and `token`. Default: none, so that only this process can call the service.
+   * `tls`, and `token` or `authenticate`. Default: none, so that only this process can call.
    */
   readonly listen?: string | undefined
   /** The `host:port` on which to serve `httpHandler()`, under the same rules. Default: none. */
@@ -23,6 +24,10 @@ export interface AccessOptions {
    * not the pair's `secret`. During a rotation, two of which either is accepted. Default: none.
    */
   readonly token?: string | readonly [string, string] | undefined
+  /** Names the caller of any token other than `token` (docs/SERVICES.md#callers). Default: none. */
+  readonly authenticate?: Authenticate | undefined
+  /** The commands, queries and declared events that clients and HTTP may use. Default: all. */
+  readonly expose?: readonly string[] | undefined
   /** This member's certificate chain and private key, each as PEM or as the path of a PEM file. */
   readonly tls?:
     | { readonly cert: string | Uint8Array; readonly key: string | Uint8Array }
@@ -38,11 +43,20 @@ export interface Access {
   readonly listen: Address | undefined
   readonly http: Address | undefined
   readonly tokens: readonly string[]
+  readonly authenticate: Authenticate | undefined
   readonly tls: SecureContextOptions | undefined
   readonly maxClients: number
 }
 
-export const accessKeys = ['listen', 'http', 'token', 'tls', 'maxClients'] as const
+export const accessKeys = [
+  'listen',
+  'http',
+  'token',
+  'tls',
+  'maxClients',
+  'authenticate',
+  'expose',
+] as const
 
 /** Twice the overhead of a call. */
 const minInputBytes = 4_096
@@ -59,6 +73,9 @@ export function parseAccess(
     throw new ConfigError(`${prefix}token`, `${prefix}token ${text}`)
   }
   checkNumber('limits.inputBytes', config.limits.inputBytes, minInputBytes, 2 ** 26, true)
+  const { authenticate, expose } = options
+  if (authenticate !== undefined) checkFunction(`${prefix}authenticate`, authenticate)
+  if (expose !== undefined) checkExpose(`${prefix}expose`, expose)
   const tls = options.tls === undefined ? undefined : parseTls(`${prefix}tls`, options.tls)
   const [listen, http] = (['listen', 'http'] as const).map((name) => {
     if (options[name] === undefined) return undefined
@@ -66,11 +83,11 @@ export function parseAccess(
     const address = parseListen(key, options[name])
     checkFreePort(key, address, config)
     const missing = prefix + (tls === undefined ? 'tls' : 'token')
-    if (isLoopback(address.host) || (tls && tokens.length > 0)) return address
+    if (isLoopback(address.host) || (tls && (tokens.length > 0 || authenticate))) return address
     throw new ConfigError(missing, `${missing} is required, because other hosts can reach ${key}`)
   })
   const maxClients = checkNumber(`${prefix}maxClients`, options.maxClients ?? 1_024, 1, 1e5, true)
-  return { listen, http, tokens, tls, maxClients }
+  return { listen, http, tokens, authenticate, tls, maxClients }
 }
 
 function parseTokens(key: string, option: unknown): readonly string[] {

@@ -4,29 +4,44 @@ import { randomBytes } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { ConfigError } from '../api/errors.js'
 import type { Member } from '../api/member.js'
-import type { Caller, Service } from '../api/service.js'
+import type {
+  AnyDeclarations,
+  Caller,
+  CallerOption,
+  CommandContext,
+  Declarations,
+  QueryContext,
+  Service,
+  ShapeOf,
+} from '../api/service.js'
 import { type Dial, type Link, type LinkHandler, LocalLink } from '../calls/link.js'
 import { SocketLink } from '../calls/socket-link.js'
-import { type Client, defaultTimeoutMs, ServiceClient } from '../client/client.js'
+import { defaultTimeoutMs, ServiceClient } from '../client/client.js'
 import { invalidValue, rejectUnknownKeys } from '../config/check.js'
 import { optionKeys, parseMemberOptions } from '../config/index.js'
 import { describeAccess } from '../member/client-access.js'
 import { PairMember } from '../member/member.js'
 import { systemClock } from '../runtime/clock.js'
 import { appOf, type Observer } from './app.js'
+import { guardAuthenticate, parseExpose } from './callers.js'
 import { type Commands, type ParsedService, parseService, type Queries } from './definition.js'
 import { fingerprintOf } from './fingerprint.js'
 import { Gateway } from './gateway.js'
 import type { ServiceState } from './handlers.js'
-import { createHttpHandler, type HttpHandler, type HttpOptions } from './http.js'
+import { createHttpHandler, type HttpHandler, type HttpOptions, type HttpTarget } from './http.js'
 import { Listener } from './listeners.js'
 import { type Access, accessKeys, parseAccess, type ServiceOptions } from './options.js'
 import { Relay } from './relay.js'
+import { CallTracer, outsideRequests } from './tracing.js'
 import { warmUpGateway } from './warmup.js'
 
 /** One member of a service. Its own calls work on the primary and on the standby. */
-export interface ServiceServer<State, CommandMap extends object, QueryMap extends object>
-  extends Caller<{ readonly commands: CommandMap; readonly queries: QueryMap }> {
+export interface ServiceServer<
+  State,
+  CommandMap extends object,
+  QueryMap extends object,
+  Of extends AnyDeclarations = Declarations,
+> extends Caller<ShapeOf<CommandMap, QueryMap, Of>, CallerOption> {
   readonly member: Member<State>
   /** The option `listen`, with the port that was bound. */
   readonly address: string | undefined
@@ -52,13 +67,14 @@ export interface ServiceServer<State, CommandMap extends object, QueryMap extend
  */
 export async function openService<
   State,
-  CommandMap extends Commands<State>,
-  QueryMap extends Queries<State> = Record<never, never>,
+  CommandMap extends Commands<State, CommandContext>,
+  QueryMap extends Queries<State, QueryContext> = Record<never, never>,
+  Of extends AnyDeclarations = Declarations,
 >(
-  service: Service<State, CommandMap, QueryMap>,
+  service: Service<State, CommandMap, QueryMap, Of>,
   options: ServiceOptions,
-): Promise<ServiceServer<State, CommandMap, QueryMap>> {
-  return await openServiceHost(service, options)
+): Promise<ServiceServer<State, CommandMap, QueryMap, Of>> {
+  return await openServiceHost<State, CommandMap, QueryMap, Of>(service, options)
 }
 
 /** `openService` for `hotpair run`, which also uses the member's internal methods. */
@@ -66,21 +82,27 @@ export async function openServiceHost<
   State,
   CommandMap extends Commands<State>,
   QueryMap extends Queries<State>,
+  Of extends AnyDeclarations,
 >(
-  service: Service<State, CommandMap, QueryMap>,
+  service: Service<State, CommandMap, QueryMap, Of>,
   options: ServiceOptions,
 ): Promise<
-  ServiceServer<State, CommandMap, QueryMap> & { member: PairMember<ServiceState<State>, State> }
+  ServiceServer<State, CommandMap, QueryMap, Of> & {
+    member: PairMember<ServiceState<State>, State>
+  }
 > {
   const host = new ServiceHost(parseService<State>(service), options)
   await host.open()
-  const client = host.client.typed<{ commands: CommandMap; queries: QueryMap }>()
+  const client = host.client.typed<ShapeOf<CommandMap, QueryMap, Of>>()
+  // The types are those of `service`.
+  const { call, query } = host.calls as unknown as typeof client
   return {
     member: host.member,
     address: host.clientListener?.address,
     httpAddress: host.httpListener?.address,
-    call: client.call.bind(client),
-    query: client.query.bind(client),
+    call,
+    query,
+    isError: client.isError,
     subscribe: client.subscribe.bind(client),
     httpHandler: (httpOptions) => host.httpHandler(httpOptions),
     close: () => host.close(),
@@ -90,13 +112,35 @@ export async function openServiceHost<
 
 const createId = () => randomBytes(12).toString('base64url')
 
+function parseOptions<State>(
+  service: ParsedService<State>,
+  options: ServiceOptions,
+  observer: Observer,
+) {
+  if (typeof options !== 'object' || options === null) {
+    throw invalidValue('options', 'must be an object', options)
+  }
+  const memberKeys = [...optionKeys].filter((key) => key !== 'app')
+  rejectUnknownKeys(options, new Set([...accessKeys, ...memberKeys]), '')
+  const { listen, http, token, tls, maxClients, authenticate, expose, ...memberOptions } = options
+  const app = appOf(service, observer, fingerprintOf(service.hooks, true))
+  const { appVersion = service.hooks.version ?? '' } = memberOptions
+  const config = parseMemberOptions({ ...memberOptions, appVersion, app })
+  if (config.connector?.hasInput && service.hooks.onMessage === undefined) {
+    throw new ConfigError('onMessage', 'a service needs onMessage to take inputs from a broker')
+  }
+  return { config, access: parseAccess(options, config), exposed: parseExpose(expose, service) }
+}
+
 class ServiceHost<State> {
   readonly member: PairMember<ServiceState<State>, State>
   readonly client: ServiceClient
+  /** Those of `client`, with tracing. */
+  readonly calls: Pick<ServiceClient, 'call' | 'query'>
   readonly clientListener: Listener | undefined
   readonly httpListener: Listener | undefined
   readonly #access: Access
-  readonly #inputBytes: number
+  readonly #httpTarget: HttpTarget
   readonly #gateway: Gateway
   readonly #relay: Relay
   /** The connection of `client`, and whether it leads to the peer. */
@@ -104,38 +148,37 @@ class ServiceHost<State> {
   #closed: Promise<void> | undefined
 
   constructor(service: ParsedService<State>, options: ServiceOptions) {
-    if (typeof options !== 'object' || options === null) {
-      throw invalidValue('options', 'must be an object', options)
-    }
-    const memberKeys = [...optionKeys].filter((key) => key !== 'app')
-    rejectUnknownKeys(options, new Set([...accessKeys, ...memberKeys]), '')
-    const { listen, http, token, tls, maxClients, ...memberOptions } = options
-    const observer: Observer = {
+    const { config, access, exposed } = parseOptions(service, options, {
       claim: (frame) => this.#gateway.claim(frame),
       onEvents: () => this.#gateway.onEvents(),
-    }
-    const app = appOf(service, observer, fingerprintOf(service.hooks, true))
-    const { appVersion = service.hooks.version ?? '' } = memberOptions
-    const config = parseMemberOptions({ ...memberOptions, appVersion, app })
-    if (config.connector?.hasInput && service.hooks.onMessage === undefined) {
-      throw new ConfigError('onMessage', 'a service needs onMessage to take inputs from a broker')
-    }
+      onStarted: (keys) => this.#gateway.onStarted(keys),
+      onDone: (ticket, faults) => this.#gateway.onDone(ticket, faults),
+    })
     const { inputBytes, queueBytes } = config.limits
-    const access = parseAccess({ listen, http, token, tls, maxClients }, config)
     this.#access = access
-    this.#inputBytes = inputBytes
     this.member = new PairMember(
       {
         ...config,
         clients: describeAccess(access, config.pair),
+        serviceProblems: () => this.#gateway.problems,
         warmUpMore: () => warmUpGateway(service.limits),
       },
       ({ state }) => state,
       () => this.#beginClose(),
     )
-    const common = { clock: systemClock, createId }
-    const limits = { service, inputBytes, queueBytes }
-    this.#gateway = new Gateway(this.member, { ...common, ...access, ...limits, pair: config.pair })
+    const common = { clock: systemClock, createId, random: Math.random }
+    const limits = { inputBytes, queueBytes, maxClients: access.maxClients }
+    const authenticate =
+      access.authenticate && guardAuthenticate(outsideRequests(access.authenticate), this.member)
+    const rules = { service, exposed, credentials: { tokens: access.tokens, authenticate } }
+    const tracer = new CallTracer(config)
+    this.#gateway = new Gateway(this.member, {
+      ...common,
+      ...limits,
+      ...rules,
+      tracer,
+      pair: config.pair,
+    })
     this.#relay = new Relay({
       clock: systemClock,
       send: (message) => this.member.server.peer.send(message),
@@ -144,11 +187,13 @@ class ServiceHost<State> {
     this.member.server.relayListener = this.#relay
     this.client = new ServiceClient({
       ...common,
-      random: Math.random,
+      isTrusted: true,
       token: '',
       timeoutMs: defaultTimeoutMs,
       endpoints: [{ name: `member ${config.member}`, dial: this.#dial }],
     })
+    this.calls = tracer.wrap(this.client)
+    this.#httpTarget = { ...rules, client: this.calls, maxBytes: inputBytes }
     this.clientListener = access.listen && Listener.forClients(access, (each) => this.#accept(each))
     this.httpListener = access.http && Listener.forHttp(access, this.httpHandler())
   }
@@ -175,11 +220,7 @@ class ServiceHost<State> {
   }
 
   httpHandler(options?: HttpOptions): HttpHandler {
-    const client: Client = this.client
-    return createHttpHandler(
-      { client, tokens: this.#access.tokens, maxBytes: this.#inputBytes },
-      options,
-    )
+    return createHttpHandler(this.#httpTarget, options)
   }
 
   close(): Promise<void> {

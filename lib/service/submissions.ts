@@ -10,7 +10,8 @@
 import type { PairError } from '../api/errors.js'
 import type { InputId, Received } from '../api/member.js'
 import type { Frame } from '../api/options.js'
-import type { Request } from '../calls/messages.js'
+import { Codec } from '../calls/codec.js'
+import { type Request, requestTypes } from '../calls/messages.js'
 import type { ClockPort } from '../ports/clock.js'
 import type { Answer, Awaited } from './app.js'
 import type { Tables } from './tables.js'
@@ -25,7 +26,11 @@ export interface ServiceMember {
   readonly current:
     | { readonly state: { readonly tables: Tables }; readonly frameNo: number }
     | undefined
-  receive(data: Uint8Array, id: InputId, options: { readonly forward: true }): Promise<Received>
+  readonly server: {
+    readonly maySend: boolean
+    readonly storage?: { sync(): Promise<unknown> } | undefined
+  }
+  receive(data: Uint8Array, id?: InputId, options?: { readonly forward: true }): Promise<Received>
   report(error: PairError): void
 }
 
@@ -37,6 +42,8 @@ export interface Submitter {
 }
 
 const forward = { forward: true } as const
+
+const barrierData = new Codec().messages.encode([requestTypes.barrier]).slice()
 
 class Submission implements Awaited {
   readonly request: Request
@@ -108,6 +115,11 @@ export class Submissions {
         if (this.#remove(submission)) submitter.onLost()
       },
     )
+  }
+
+  /** Submits an empty request. Its answer shows that the pair has accepted every earlier frame. */
+  barrier(submitter: Submitter): void {
+    this.submit({ type: 'barrier' }, barrierData, submitter)
   }
 
   claim({ source, seq }: Frame): Awaited | undefined {

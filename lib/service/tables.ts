@@ -8,7 +8,8 @@
  */
 
 import type { ServiceLimits } from '../api/service.js'
-import { maxPendingCalls } from '../calls/messages.js'
+import { isPending, maxPendingCalls } from '../calls/messages.js'
+import type { EffectTables } from './effects/tables.js'
 
 export interface Tables {
   /** The history in which the sessions and event positions are valid. */
@@ -20,6 +21,8 @@ export interface Tables {
   readonly keys: Map<string, KeyEntry>
   keyBytes: number
   readonly events: EventLog
+  /** Absent until the first effect, so that other services have the tables of release 0.2.0. */
+  effects?: EffectTables
 }
 
 export interface Session {
@@ -142,6 +145,8 @@ export function makeRoomForKey(tables: Tables, now: number, limits: ServiceLimit
   if (isBelow(1)) return true
   for (const [key, { at, reply }] of tables.keys) {
     if (isBelow(keptShare) || now - at < limits.keyRetentionMs) break
+    // A retry would start the effect again.
+    if (isPending(reply)) continue
     tables.keys.delete(key)
     tables.keyBytes -= key.length + reply.length
   }
@@ -151,6 +156,15 @@ export function makeRoomForKey(tables: Tables, now: number, limits: ServiceLimit
 export function addKey(tables: Tables, key: string, entry: KeyEntry): void {
   tables.keys.set(key, entry)
   tables.keyBytes += key.length + entry.reply.length
+}
+
+/** Replaces a pending reply. The key's retention begins anew. */
+export function settleKey(tables: Tables, key: string, final: Omit<KeyEntry, 'digest'>): void {
+  const entry = tables.keys.get(key)
+  if (entry === undefined) return
+  tables.keys.delete(key)
+  tables.keyBytes -= key.length + entry.reply.length
+  addKey(tables, key, { digest: entry.digest, at: final.at, reply: final.reply })
 }
 
 // Events

@@ -20,7 +20,9 @@ export async function warmUpGateway(limits: GatewayOptions['service']['limits'])
   const member: ServiceMember = {
     ...{ role: 'primary', epoch: 1, history: tables.history },
     current: { state: { tables }, frameNo: 0 },
-    async receive(data, { source, seq }) {
+    server: { maySend: false },
+    async receive(data, id) {
+      const { source, seq } = id ?? {}
       const frame: Frame = { frameNo: 0, now: 0, source, seq, timer: undefined, data }
       const awaited = gateway.claim(frame)
       const replies = { type: 'replies', replies: ['0'], faults: [] } as const
@@ -33,9 +35,21 @@ export async function warmUpGateway(limits: GatewayOptions['service']['limits'])
     report() {},
   }
   const common = { clock: systemClock, createId: () => name }
-  const service = { commands: new Map([[name, 0]]), queries: new Map(), renamed: new Map(), limits }
+  const service = {
+    commands: new Map([[name, 0]]),
+    queries: new Map(),
+    effects: new Map(),
+    renamed: new Map(),
+    limits,
+  }
   const sizes = { inputBytes: 65_536, queueBytes: 65_536, maxClients: 1 }
-  const gateway: Gateway = new Gateway(member, { ...common, ...sizes, service, tokens: [] })
+  const gateway: Gateway = new Gateway(member, {
+    ...common,
+    ...sizes,
+    service,
+    random: () => 0,
+    credentials: { tokens: [] },
+  })
   const client = new ServiceClient({
     ...{ ...common, random: () => 0, token: '', timeoutMs: 1_000 },
     endpoints: [

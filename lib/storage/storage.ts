@@ -348,6 +348,12 @@ export class Storage<State> implements StoragePort<State> {
     if (this.#awaitsProof) this.#server.clock.defer(() => this.log.flushProof())
   }
 
+  sync(): Promise<unknown> {
+    return this.#isAlways || this.log.failure !== undefined
+      ? Promise.resolve()
+      : this.log.checkpoint()
+  }
+
   beginEpoch(as: 'solo' | 'paired' | 'follower', match: ProgramMatch = 'equal'): void {
     this.#flags.beginEpoch(as === 'solo', match)
     this.#isMixed = match !== 'equal'

@@ -7,6 +7,7 @@ import { type Dial, LocalLink } from '../calls/link.js'
 import { ServiceClient } from '../client/client.js'
 import { parseLimits } from '../config/index.js'
 import { appOf } from '../service/app.js'
+import { parseExpose } from '../service/callers.js'
 import type { ParsedService } from '../service/definition.js'
 import { Gateway } from '../service/gateway.js'
 import type { ServiceState } from '../service/handlers.js'
@@ -14,6 +15,7 @@ import type { ServiceMember } from '../service/submissions.js'
 import type { VirtualClock } from '../sim/clock.js'
 import type { SimMember } from '../sim/member.js'
 import { type MemberId, millis } from '../util/branded.js'
+import { type EffectStubs, withStubs } from './effect-stubs.js'
 import {
   type MemberHooks,
   type SimulatedApp,
@@ -21,7 +23,10 @@ import {
   seededRandom,
 } from './simulate-pair.js'
 
-type NetworkOptions = Pick<SimulatedPairOptions<unknown>, 'seed' | 'limits' | 'latencyMs'>
+type NetworkOptions = Pick<SimulatedPairOptions<unknown>, 'seed' | 'limits' | 'latencyMs'> & {
+  readonly effects?: EffectStubs
+  readonly expose?: readonly string[]
+}
 
 /** One start of a member, as its clients see it. */
 interface Site<State> {
@@ -51,8 +56,11 @@ export class ClientNetwork<State> implements MemberHooks<ServiceState<State>> {
       ...parseLimits(this.#options.limits),
       clock: member.clock,
       createId: this.#createId,
-      service,
-      tokens: [],
+      random: this.#random,
+      service: { ...service, effects: withStubs(service.effects, this.#options.effects, member) },
+      // A simulated client's token is its caller.
+      credentials: { tokens: [''], authenticate: (token) => token },
+      exposed: parseExpose(this.#options.expose, service),
       maxClients: Number.POSITIVE_INFINITY,
     })
     this.#sites.set(member.id, { member, gateway, connections: new Set() })
@@ -76,18 +84,31 @@ export class ClientNetwork<State> implements MemberHooks<ServiceState<State>> {
     for (const reset of [...(this.#sites.get(id)?.connections ?? [])]) reset()
   }
 
-  connect(clock: VirtualClock, timeoutMs: number): ServiceClient {
+  connect(
+    clock: VirtualClock,
+    timeoutMs: number,
+    {
+      caller = '',
+      isTrusted = false,
+    }: { readonly caller?: string | undefined; readonly isTrusted?: boolean } = {},
+  ): ServiceClient {
     const endpoints = (['a', 'b'] as const).map((id) => ({
       name: id,
-      dial: this.#dialer(clock, id),
+      dial: this.#dialer(clock, id, isTrusted),
     }))
-    const settings = { clock, random: this.#random, createId: this.#createId, token: '', timeoutMs }
-    return new ServiceClient({ ...settings, endpoints })
+    const settings = {
+      clock,
+      random: this.#random,
+      createId: this.#createId,
+      token: caller,
+      timeoutMs,
+    }
+    return new ServiceClient({ ...settings, endpoints, isTrusted })
   }
 
   readonly #createId = (): string => `id-${++this.#lastId}`
 
-  #dialer(clock: VirtualClock, id: MemberId): Dial {
+  #dialer(clock: VirtualClock, id: MemberId, isLocal: boolean): Dial {
     return (handler) => {
       const site = this.#sites.get(id)
       const toMember = this.#wire(clock)
@@ -104,7 +125,7 @@ export class ClientNetwork<State> implements MemberHooks<ServiceState<State>> {
         site?.member.act(() => far.handler?.onClose(undefined))
       }
       near.handler = handler
-      far.handler = site?.gateway.accept(far)
+      far.handler = site?.gateway.accept(far, { isLocal })
       if (site === undefined) reset()
       else site.connections.add(reset)
       return near
@@ -140,7 +161,10 @@ function serviceMemberOf<State>(member: SimMember<ServiceState<State>>): Service
     get current() {
       return member.server.current
     },
-    receive: (data, { source, seq }) => member.receive(data, source, seq, true),
+    get server() {
+      return member.server
+    },
+    receive: (data, id) => member.receive(data, id?.source, id?.seq ?? 0, true),
     report: (error) => member.fault(error),
   }
 }

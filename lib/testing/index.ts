@@ -4,6 +4,7 @@
  */
 
 export type { Delivered } from './clients.js'
+export type { EffectStub } from './effect-stubs.js'
 export type { Program, SimulatedApp, SimulatedPairOptions } from './simulate-pair.js'
 export { SimulatedPair, type SimulatedRole, simulatePair } from './simulate-pair.js'
 export {

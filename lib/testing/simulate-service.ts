@@ -1,15 +1,21 @@
 /** A service on a simulated pair, with clients in virtual time. */
 
-import type { Caller, CallOptions, Service } from '../api/service.js'
-import {
-  type Client,
-  checkTimeout,
-  defaultTimeoutMs,
-  type ServiceClient,
-} from '../client/client.js'
+import type {
+  AnyDeclarations,
+  Caller,
+  CallerOption,
+  CallOptions,
+  CommandContext,
+  Declarations,
+  QueryContext,
+  Service,
+  ShapeOf,
+} from '../api/service.js'
+import { maxNameLength } from '../calls/messages.js'
+import { type Client, checkTimeout, defaultTimeoutMs, ServiceClient } from '../client/client.js'
+import { checkString } from '../config/check.js'
 import { appOf } from '../service/app.js'
 import {
-  type AnyService,
   type Commands,
   type ParsedService,
   parseService,
@@ -18,12 +24,16 @@ import {
 import type { ServiceState } from '../service/handlers.js'
 import type { MemberId } from '../util/branded.js'
 import { ClientNetwork } from './client-network.js'
+import { checkStubs, type EffectStubs } from './effect-stubs.js'
 import { PairSimulation, type SimulatedPairOptions } from './simulate-pair.js'
 
 /** Options of {@link simulateService}. */
-export type SimulatedServiceOptions = Omit<SimulatedPairOptions<unknown>, 'app'>
-
-type Shape<CommandMap, QueryMap> = { readonly commands: CommandMap; readonly queries: QueryMap }
+export type SimulatedServiceOptions = Omit<SimulatedPairOptions<unknown>, 'app'> & {
+  /** Takes the place of each effect's `run`, which is never called. Required for every effect. */
+  readonly effects?: EffectStubs
+  /** As in `openService`, for the clients of `connect`. */
+  readonly expose?: readonly string[]
+}
 
 /**
  * Starts both members of `service` in virtual time, and resolves once they are paired.
@@ -32,12 +42,13 @@ type Shape<CommandMap, QueryMap> = { readonly commands: CommandMap; readonly que
  */
 export async function simulateService<
   State,
-  CommandMap extends Commands<State>,
-  QueryMap extends Queries<State> = Record<never, never>,
+  CommandMap extends Commands<State, CommandContext>,
+  QueryMap extends Queries<State, QueryContext> = Record<never, never>,
+  Of extends AnyDeclarations = Declarations,
 >(
-  service: Service<State, CommandMap, QueryMap>,
+  service: Service<State, CommandMap, QueryMap, Of>,
   options: SimulatedServiceOptions = {},
-): Promise<SimulatedService<State, CommandMap, QueryMap>> {
+): Promise<SimulatedService<State, CommandMap, QueryMap, Of>> {
   const pair = new SimulatedService(service, options)
   pair.start('a')
   pair.start('b')
@@ -50,37 +61,44 @@ export class SimulatedService<
   State,
   CommandMap extends Commands<State>,
   QueryMap extends Queries<State>,
+  Of extends AnyDeclarations = Declarations,
 > extends PairSimulation<ServiceState<State>> {
-  /** Runs a command from a built-in client, and advances time until it is answered. */
-  readonly call: Caller<Shape<CommandMap, QueryMap>>['call']
+  /** Runs a command as `server.call` does, and advances time until it is answered. */
+  readonly call: Caller<ShapeOf<CommandMap, QueryMap, Of>, CallerOption>['call']
   /** The same for a query. */
-  readonly query: Caller<Shape<CommandMap, QueryMap>>['query']
+  readonly query: Caller<ShapeOf<CommandMap, QueryMap, Of>, CallerOption>['query']
+  readonly isError: Caller<ShapeOf<CommandMap, QueryMap, Of>, CallerOption>['isError']
+  readonly #stubs: EffectStubs | undefined
   readonly #network: ClientNetwork<State>
 
   /** Creates a pair with both members down. {@link simulateService} also starts them. */
   constructor(
-    service: Service<State, CommandMap, QueryMap>,
+    service: Service<State, CommandMap, QueryMap, Of>,
     options: SimulatedServiceOptions = {},
   ) {
     const parsed = parseService<State>(service)
+    checkStubs(parsed.effects, options.effects)
     const network = new ClientNetwork(parsed, options)
     super({ appVersion: service.version ?? '', ...options, app: appOf(parsed) }, network)
     this.#network = network
+    this.#stubs = options.effects
     let own: ServiceClient | undefined
     const ownClient = () => {
-      own ??= network.connect(this.clock, defaultTimeoutMs)
+      own ??= network.connect(this.clock, defaultTimeoutMs, { isTrusted: true })
       return own
     }
     const untyped = {
+      isError: ServiceClient.prototype.isError,
       call: (name: string, args?: unknown, callOptions?: CallOptions) =>
         this.run(ownClient().call(name, args, callOptions)),
       query: (name: string, args?: unknown, callOptions?: CallOptions) =>
         this.run(ownClient().query(name, args, callOptions)),
     }
     // The types are those of `service`.
-    const typed = untyped as unknown as Caller<Shape<CommandMap, QueryMap>>
+    const typed = untyped as unknown as Caller<ShapeOf<CommandMap, QueryMap, Of>, CallerOption>
     this.call = typed.call
     this.query = typed.query
+    this.isError = typed.isError
   }
 
   /** The live state of `id`, or undefined if it has none. Do not modify it. */
@@ -91,10 +109,16 @@ export class SimulatedService<
   /** Returns a new client. Its calls make progress only while time passes, as in {@link run}. */
   connect({
     timeoutMs,
+    caller,
   }: {
+    /** What `authenticate` would return for this client. */
+    readonly caller?: string
     readonly timeoutMs?: number
-  } = {}): Client<Shape<CommandMap, QueryMap>> {
-    return this.#network.connect(this.clock, checkTimeout(timeoutMs ?? defaultTimeoutMs)).typed()
+  } = {}): Client<ShapeOf<CommandMap, QueryMap, Of>> {
+    if (caller !== undefined) checkString('caller', caller, 1, maxNameLength)
+    return this.#network
+      .connect(this.clock, checkTimeout(timeoutMs ?? defaultTimeoutMs), { caller })
+      .typed()
   }
 
   /**
@@ -115,13 +139,29 @@ export class SimulatedService<
   /** Sets the version that `id` runs from its next start, to test an upgrade (docs/UPGRADING.md). */
   install<Next>(
     id: MemberId,
-    version: { readonly service: AnyService<Next>; readonly appVersion?: string },
+    version: {
+      readonly service: Service<
+        Next,
+        Commands<Next, CommandContext>,
+        Queries<Next, QueryContext>,
+        AnyDeclarations
+      >
+      readonly appVersion?: string
+    },
   ): void {
     // `migrate` converts between the states of the two versions.
     const service = parseService(version.service) as unknown as ParsedService<State>
+    checkStubs(service.effects, this.#stubs)
     this.#network.services[id] = service
     const { appVersion = service.hooks.version ?? '' } = version
     this.programs[id] = { app: appOf(service), appVersion }
+  }
+
+  /** Also waits until no effect is pending. */
+  override async assertWhole(withinMs?: number): Promise<void> {
+    const pendingAt = (id: MemberId) => this.wholeState(id)?.tables.effects?.pending.size ?? 0
+    await this.until(() => pendingAt('a') + pendingAt('b') === 0, withinMs)
+    await super.assertWhole(withinMs)
   }
 
   /** Breaks the clients' connections to `id`, or to both members. Messages in transit are lost. */

@@ -87,8 +87,14 @@ t.test('the shipped declarations are complete', async (t) => {
   const { exports } = JSON.parse(readFileSync(`${root}package.json`, 'utf8'))
   const entries = Object.keys(exports).filter((name) => exports[name].types)
   const lines = entries.map((name, at) => `export * as entry${at} from 'hotpair${name.slice(1)}'`)
+  // The inferred type of an exported service must be nameable from the entry points.
+  lines.push(
+    "import { defineService, effect, error } from 'hotpair/service'",
+    `export const service = defineService({ init: () => ({}), errors: { NO: error() },
+      commands: { go: (_state, _args, ctx) => ctx.start('go') }, effects: { go: effect({ run() {} }) } })`,
+  )
   app.write('entries.mts', lines.join('\n'))
-  const flags = `--noEmit --strict --module nodenext --types node --typeRoots ${root}node_modules/@types`
+  const flags = `--noEmit --declaration --strict --module nodenext --types node --typeRoots ${root}node_modules/@types`
   await t.resolves(app.run(`${root}node_modules/.bin/tsc`, ...flags.split(' '), 'entries.mts'))
 })
 

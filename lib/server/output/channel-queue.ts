@@ -6,14 +6,13 @@
 import { PairError, reasonOf } from '../../api/errors.js'
 import type { Output } from '../../api/options.js'
 import type { Timer } from '../../ports/clock.js'
-import { elapsed, type Instant } from '../../util/branded.js'
+import type { Instant } from '../../util/branded.js'
 import { Deque } from '../../util/deque.js'
+import { RepeatFilter } from '../../util/repeat-filter.js'
 import type { Channel, OutputItem, PendingOutput } from './channels.js'
 import type { ReceiverQuery } from './receiver-query.js'
 
 const noData = new Uint8Array(0)
-/** How often a channel's fault is reported again while its reason stays the same. */
-const faultRepeatMs = 60_000
 
 export interface ChannelQueue {
   readonly channel: Channel
@@ -29,8 +28,9 @@ export interface ChannelQueue {
   ackedNotice: number
   /** Retry rounds since the last success, which determine the backoff. */
   failures: number
-  /** The last fault reported since a successful delivery, to suppress repeats. */
-  lastFault: { readonly reason: string; readonly at: Instant } | undefined
+  readonly faults: RepeatFilter
+  /** The first unsent output, and the timeout interval in which it was first seen in that place. */
+  oldest: { readonly number: number; readonly interval: number } | undefined
   /** The timeout interval in which a delivery last succeeded or failed, other than by timeout. */
   settledInterval: number
   /** Whether a delivery has succeeded since this member became primary. */
@@ -57,7 +57,8 @@ export function createChannelQueue(channel: Channel): ChannelQueue {
     begun: 0,
     ackedNotice: channel.sent,
     failures: 0,
-    lastFault: undefined,
+    faults: new RepeatFilter(),
+    oldest: undefined,
     settledInterval: -1,
     hasDelivered: false,
     retry: undefined,
@@ -123,10 +124,7 @@ export function timedOutItems(queue: ChannelQueue, before: number): readonly Out
   return begun.filter(({ state, startInterval }) => state === 'running' && startInterval < before)
 }
 
-/**
- * The fault to report for a failed delivery, or undefined if the same reason was reported recently.
- * Without this limit, retries would report hundreds of faults per second.
- */
+/** The fault to report for a failed delivery, or undefined if its reason was reported recently. */
 export function deliverFault(
   queue: ChannelQueue,
   item: OutputItem,
@@ -134,9 +132,7 @@ export function deliverFault(
   now: Instant,
 ): PairError | undefined {
   const reason = reasonOf(cause)
-  if (queue.lastFault?.reason === reason && elapsed(queue.lastFault.at, now) < faultRepeatMs)
-    return undefined
-  queue.lastFault = { reason, at: now }
+  if (!queue.faults.admits(reason, now)) return undefined
   return new PairError(
     'ERR_HOTPAIR_DELIVER',
     `output ${item.number} of channel ${JSON.stringify(queue.channel.name)} could not be delivered: ${reason}. It will be retried, and later outputs of the channel wait.`,

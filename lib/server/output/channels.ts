@@ -89,6 +89,15 @@ export class Channels {
     return this.#lastOpened
   }
 
+  has(name: string): boolean {
+    return this.#byName.has(name)
+  }
+
+  /** How many more channels can be created. */
+  get room(): number {
+    return this.maxChannels - this.#list.length
+  }
+
   /** The number of outputs known to be sent, over all channels. */
   get sentCount(): number {
     return this.#list.reduce((sum, { sent }) => sum + sent, 0)

@@ -59,6 +59,8 @@ export interface DeliveryOptions {
   readonly askTimeoutMs: number
   /** Checked immediately before each `deliver`. */
   readonly isGateOpen: () => boolean
+  /** While true, only outputs that may have been sent before are started. */
+  readonly isHeld?: () => boolean
   readonly marks?: MarksPort | undefined
   /** Reads one or more unsent outputs from the outbox, starting with the number `first`. */
   readonly read: (channel: Channel, first: number) => readonly OutputItem[]
@@ -100,7 +102,10 @@ export class Delivery {
     this.#options = options
     this.inFlight = options.inFlight
     this.#intervals = new TimeoutIntervals(options.clock, options.timeoutMs, () => {
-      for (const queue of this.#queues.values()) this.#failTimedOut(queue)
+      for (const queue of this.#queues.values()) {
+        this.#noteOldest(queue)
+        this.#failTimedOut(queue)
+      }
     })
   }
 
@@ -110,6 +115,18 @@ export class Delivery {
     for (const queue of this.#queues.values())
       sum += of === 'begun' ? queue.begun : queue.channel.pending.length
     return sum
+  }
+
+  /** Describes the channels whose first output has been unsent for longer than the timeout. */
+  get overdue(): string | undefined {
+    const [first, ...others] = [...this.#queues.values()].filter(
+      ({ oldest, channel }) =>
+        oldest?.number === channel.sent + 1 && oldest.interval <= this.#intervals.firstUnexpired,
+    )
+    if (first === undefined) return undefined
+    const { name, sent } = first.channel
+    const more = others.length > 0 ? `, like those of ${others.length} more channels` : ''
+    return `output ${sent + 1} of channel ${JSON.stringify(name)} is undelivered after ${this.#options.timeoutMs} ms${more}`
   }
 
   /** The most unconfirmed outputs that any channel may have sent, here or on a former primary. */
@@ -249,6 +266,7 @@ export class Delivery {
       if (frameNo === undefined || frameNo > this.#releasedFrame) return
       const base = this.isBoundByNotices ? queue.ackedNotice : channel.sent
       if (channel.sent + queue.begun >= base + inFlight) return
+      if (this.#options.isHeld?.() && channel.sent + queue.begun >= queue.lastInDoubt) return
       const items = [this.#itemAt(queue, queue.begun++)]
       if (this.#options.deliverBatch) {
         const end = Math.min(
@@ -387,7 +405,6 @@ export class Delivery {
     }
     if (queue.isClosed || !isNew) return
     queue.failures = 0
-    queue.lastFault = undefined
     queue.hasDelivered = true
     queue.settledInterval = this.#intervals.number
     // A unit's marks must not lag, or a crash would leave more outputs in doubt.
@@ -442,6 +459,12 @@ export class Delivery {
     }
     queue.isPumping = false
     this.#pump(queue)
+  }
+
+  #noteOldest(queue: ChannelQueue): void {
+    const { sent, pending } = queue.channel
+    if (pending.length === 0 || queue.oldest?.number === sent + 1) return
+    queue.oldest = { number: sent + 1, interval: this.#intervals.number }
   }
 
   /** Fails timed-out deliveries. The channel is stuck if nothing else settled in that time. */

@@ -13,10 +13,17 @@ import { Arena } from '../../util/arena.js'
 import type { HistoryId } from '../../util/branded.js'
 import { isThenable } from '../../util/thenable.js'
 import { sourceKindOf, unpackMessage } from '../../wire/broker-input.js'
+import type { Channels } from '../output/channels.js'
 import type { ProducedOutput } from '../output/ledger.js'
 import type { LoggedFrame } from './frame-log.js'
 import type { Results } from './results.js'
-import { maxDelayMs, maxTimerDataBytes, maxTimerNameLength, type Timers } from './timers.js'
+import {
+  maxDelayMs,
+  maxTimerDataBytes,
+  maxTimerNameLength,
+  TimerChanges,
+  type Timers,
+} from './timers.js'
 
 const defaultChannel = 'default'
 /** In UTF-16 code units. The name is repeated in every snapshot and envelope. */
@@ -35,8 +42,7 @@ interface ContextParts {
   readonly results?: Results
   /** Holds the copies of outputs. */
   readonly arena: Arena
-  /** Creates a channel if it is new. Returns false if it would exceed `limits.channels`. */
-  readonly openChannel?: (name: string) => boolean
+  readonly channels?: Pick<Channels, 'open' | 'has' | 'room'>
 }
 
 /**
@@ -180,6 +186,10 @@ export class FrameContext implements ProcessContext {
   /** Total size of the outputs so far. */
   #bytes = 0
   #isEnded = false
+  #isAtomic = false
+  /** What waits for `endAtomic`. */
+  #timerChanges: TimerChanges | undefined
+  #newChannels: Set<string> | undefined
 
   constructor(frame: Frame, history: HistoryId, parts: ContextParts) {
     this.frameNo = frame.frameNo
@@ -201,6 +211,21 @@ export class FrameContext implements ProcessContext {
     this.#isEnded = true
   }
 
+  /** Holds back changes to the timers, and new channels, until `endAtomic`. */
+  beginAtomic(): void {
+    this.#isAtomic = true
+  }
+
+  endAtomic(hasSucceeded: boolean): void {
+    if (hasSucceeded) {
+      this.#timerChanges?.apply()
+      this.#newChannels?.forEach((name) => void this.#parts.channels?.open(name))
+    }
+    this.#isAtomic = false
+    this.#timerChanges = undefined
+    this.#newChannels = undefined
+  }
+
   /** Keeps only the first `count` outputs. With this, one call of a frame can fail alone. */
   truncateOutputs(count: number): void {
     for (const { data } of this.#outputs?.splice(count) ?? []) this.#bytes -= data.length
@@ -209,7 +234,7 @@ export class FrameContext implements ProcessContext {
   /** Rejects the last output now if its channel would make the ledger drop the whole frame's. */
   checkLastChannel(): void {
     const last = this.outputs.at(-1)
-    if (last === undefined || this.#parts.openChannel?.(last.channel) !== false) return
+    if (last === undefined || this.#openChannel(last.channel)) return
     this.truncateOutputs(this.outputs.length - 1)
     const text = 'too many channels; use fewer, or raise limits.channels'
     throw new PairError('ERR_HOTPAIR_OUTPUT', text)
@@ -272,15 +297,31 @@ export class FrameContext implements ProcessContext {
       throw timerError(`timer data must be a Uint8Array of at most ${maxTimerDataBytes} bytes`)
     }
     const due = this.now + Math.ceil(delayMs)
-    if (this.#parts.timers.set(name, due, new Uint8Array(data))) return
+    if (this.#timers.set(name, due, new Uint8Array(data))) return
     throw timerError(
-      `${this.#parts.timers.size} timers are already set; clear some, or raise limits.timers`,
+      `${this.#timers.size} timers are already set; clear some, or raise limits.timers`,
     )
   }
 
   clearTimer(name: string): void {
     this.#checkTimer(name)
-    this.#parts.timers.clear(name)
+    this.#timers.clear(name)
+  }
+
+  get #timers(): Timers | TimerChanges {
+    if (this.#isAtomic) this.#timerChanges ??= new TimerChanges(this.#parts.timers)
+    return this.#timerChanges ?? this.#parts.timers
+  }
+
+  /** Returns false if a new channel would exceed the limit. */
+  #openChannel(name: string): boolean {
+    const { channels } = this.#parts
+    if (channels === undefined) return true
+    if (!this.#isAtomic) return channels.open(name) !== undefined
+    if (channels.has(name)) return true
+    this.#newChannels ??= new Set()
+    if (this.#newChannels.size < channels.room) this.#newChannels.add(name)
+    return this.#newChannels.has(name)
   }
 
   #checkTimer(name: string): void {

@@ -114,9 +114,9 @@ export class Replica<State> {
     this.timers = new Timers(limits.timers)
     this.ledger = new Ledger(outbox, limits.channels, journal)
     const outputBytes = maxOutputBytes(limits)
-    const openChannel = (name: string) => this.ledger.channels.open(name) !== undefined
+    const { channels } = this.ledger
     const { timers, results } = this
-    const parts = { timers, results, outputBytes, arena: new Arena(), openChannel }
+    const parts = { timers, results, outputBytes, arena: new Arena(), channels }
     this.#contextParts = parts
     this.#application = new Application(app, parts)
     this.digests = new StateDigests({

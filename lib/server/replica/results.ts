@@ -2,8 +2,9 @@
  * Digests of what the current frame tells the outside (docs/PROTOCOL.md#27). They show whether other
  * code, on the peer or in a replay, gives the answers that clients were given.
  *
- * *Effects* are a service's replies to commands and its events, and are always recorded. The results
- * of queries, outputs and faults are recorded only while they are compared with the peer's.
+ * A frame's *effects* are always recorded: a service's replies to commands, its events, the external
+ * calls that it starts (`effect`), and what their `done` returns. The results of queries, outputs and
+ * faults are recorded only while they are compared with the peer's.
  *
  * Logs hold the digests of effects, so the hash function must not change.
  */
@@ -15,11 +16,15 @@ import { maxFrameResults } from '../../wire/upgrade-messages.js'
 const factor = 0x9e37_79b1
 
 /** What a digest stands for. */
-export type ResultKind = 'command' | 'query' | 'event' | 'output' | 'fault'
+export type ResultKind = 'command' | 'query' | 'event' | 'output' | 'fault' | 'effect' | 'done'
+
+export function isLogged(kind: ResultKind): boolean {
+  return kind === 'command' || kind === 'event' || kind === 'effect' || kind === 'done'
+}
 
 export interface Result {
   readonly kind: ResultKind
-  /** The command, query, topic, channel or error code. */
+  /** The command, query, effect, topic, channel or error code. */
   readonly name: string
   readonly digest: number
 }
@@ -66,7 +71,7 @@ export class Results {
 
   /** The name of a command or query is not part of the digest, because it may be renamed. */
   add(kind: ResultKind, name: string, value: string | Uint8Array): void {
-    const isEffect = kind === 'command' || kind === 'event'
+    const isEffect = isLogged(kind)
     if (!isEffect && !this.isCompared) return
     const isCall = kind === 'command' || kind === 'query'
     const seed = isCall ? 0 : hashText(1, name)
@@ -98,13 +103,15 @@ export function findDifference(
   if (result?.kind === 'command' || result?.kind === 'query') {
     return `the reply to ${result.kind} ${JSON.stringify(result.name)}`
   }
-  const earlier = result?.kind === 'event' ? own.slice(0, at) : own
+  const earlier = result && isLogged(result.kind) ? own.slice(0, at) : own
   const call = earlier.findLast(({ kind }) => kind === 'command')
   const origin = call === undefined ? '' : ` after command ${JSON.stringify(call.name)}`
-  return (result ? describeResult(result) : 'the number of events or outputs') + origin
+  return (result ? describeResult(result) : 'the number of events, effects or outputs') + origin
 }
 
 function describeResult({ kind, name }: Result): string {
+  if (kind === 'effect') return `the start of effect ${JSON.stringify(name)}`
+  if (kind === 'done') return `the result of done() of effect ${JSON.stringify(name)}`
   if (kind === 'fault') return `the failure ${name}`
   return `an ${kind} on ${kind === 'event' ? 'topic' : 'channel'} ${JSON.stringify(name)}`
 }

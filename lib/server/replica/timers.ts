@@ -49,6 +49,10 @@ export class Timers {
     return this.#table.size
   }
 
+  has(name: string): boolean {
+    return this.#table.has(name)
+  }
+
   /** The last setting number used. */
   get settings(): number {
     return this.#settings
@@ -129,6 +133,44 @@ export class Timers {
     const isMostlyStale = this.#heap.length > 2 * this.#table.size + 64
     if (isMostlyStale) this.#heap.filter((each) => !this.#isStale(each))
     this.#heap.push(entry)
+  }
+}
+
+/** Changes to the timers that take effect together, or not at all. */
+export class TimerChanges {
+  size: number
+  readonly #timers: Timers
+  readonly #isSet = new Map<string, boolean>()
+  readonly #steps: (() => void)[] = []
+
+  constructor(timers: Timers) {
+    this.#timers = timers
+    this.size = timers.size
+  }
+
+  set(name: string, due: number, data: Uint8Array): boolean {
+    if (!this.#has(name) && this.size >= this.#timers.maxTimers) return false
+    this.#note(name, true)
+    this.#steps.push(() => this.#timers.set(name, due, data))
+    return true
+  }
+
+  clear(name: string): void {
+    this.#note(name, false)
+    this.#steps.push(() => this.#timers.clear(name))
+  }
+
+  apply(): void {
+    for (const step of this.#steps) step()
+  }
+
+  #has(name: string): boolean {
+    return this.#isSet.get(name) ?? this.#timers.has(name)
+  }
+
+  #note(name: string, isSet: boolean): void {
+    this.size += Number(isSet) - Number(this.#has(name))
+    this.#isSet.set(name, isSet)
   }
 }
 

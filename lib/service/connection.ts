@@ -1,0 +1,360 @@
+/**
+ * One client's connection to a gateway: it admits the client, passes its requests to the pair and
+ * sends the answers back. Whenever it is unsure about a request it closes, and the client sends the
+ * request again.
+ */
+
+import type { ErrorCode } from '../api/errors.js'
+import type { Codec } from '../calls/codec.js'
+import type { Link, LinkHandler } from '../calls/link.js'
+import {
+  type CallsRequest,
+  callerBytes,
+  clientProtocol,
+  fieldsOfCalls,
+  isPending,
+  type PollRequest,
+  packTexts,
+  type Request,
+  ranks,
+  readRequest,
+  responseTypes,
+  ticketOf,
+  waitsFeature,
+} from '../calls/messages.js'
+import type { ClockPort } from '../ports/clock.js'
+import { Deque } from '../util/deque.js'
+import type { Answer } from './app.js'
+import {
+  type Credentials,
+  type Exposed,
+  hasCaller,
+  type Identity,
+  identify,
+  withCallers,
+} from './callers.js'
+import type { CommandNames } from './command-names.js'
+import type { AnswerWaits, Waiter } from './effects/answer-waits.js'
+import type { WaitingCall } from './effects/tables.js'
+import type { EventPolls, Subscriber } from './event-polls.js'
+import type { ServiceMember, Submissions, Submitter } from './submissions.js'
+import type { CallTracer } from './tracing.js'
+
+/** Bounds the replies that one client can make this member buffer, and its share of a turn. */
+const maxSubmittedPerClient = 32
+/**
+ * A member processes what it is given without yielding, so this bounds the stall if cheap calls
+ * suddenly become slow. It equals the member's own bound on the frames of a batch.
+ */
+const maxCallsPerTurn = 128
+/** Status intervals within which a client must send `hello`. */
+const maxHelloIntervals = 10
+/** Replies beyond this go into a further message. */
+const maxRepliesBytes = 1_048_576
+/** Calls are cheap below these averages. A window of them then takes about 20 ms. */
+const cheapMs = 0.02
+const cheapBytes = 4_096
+
+/** More than the calls that a client can have pending. */
+const maxWaitsPerClient = 500_000
+
+export interface ConnectionOptions {
+  readonly clock: ClockPort
+  /** The member's `limits.inputBytes` and `limits.queueBytes`. */
+  readonly inputBytes: number
+  readonly queueBytes: number
+  /** Lets a client of partitions check that it has reached the right one. */
+  readonly pair?: string
+  readonly credentials: Credentials
+  readonly exposed?: Exposed
+  readonly tracer?: CallTracer
+  readonly maxClients: number
+}
+
+/** What the connections of a gateway share. */
+export interface Shared extends ConnectionOptions {
+  readonly member: ServiceMember
+  readonly codec: Codec
+  readonly submissions: Submissions
+  readonly names: CommandNames
+  readonly polls: EventPolls
+  readonly waits: AnswerWaits
+  readonly connections: Set<Connection>
+  /** The authenticated connections that count against `maxClients`. */
+  readonly clients: Set<Connection>
+  /** The connections that wait for the next turn or for room in the member's queue, in order. */
+  readonly waiting: Set<Connection>
+  /** The calls submitted since the gateway last yielded to the event loop. */
+  callCount: number
+  isClosing: boolean
+}
+
+export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
+  readonly #shared: Shared
+  readonly #link: Link
+  readonly #isLocal: boolean
+  /** Requests that are read and not yet submitted. Reading pauses while there are any. */
+  readonly #inbox = new Deque<{ readonly request: Request; readonly data: Uint8Array }>()
+  /** The awaited tickets. For a client that cannot wait by itself, each with the calls to answer. */
+  readonly #tickets = new Map<string, Pick<CallsRequest, 'session' | 'first'>[]>()
+  readonly #exposed: Exposed
+  #caller: string | undefined
+  /** False for a client of release 0.2.0. */
+  #canWait = false
+  #hasHello = false
+  #submittedCount = 0
+  #intervals = 0
+  #isAccepted = false
+  #isPaused = false
+  #isClosed = false
+
+  constructor(shared: Shared, link: Link, isLocal: boolean) {
+    this.#shared = shared
+    this.#link = link
+    this.#isLocal = isLocal
+    this.#exposed = isLocal ? undefined : shared.exposed
+  }
+
+  get isCongested(): boolean {
+    return this.#link.isCongested
+  }
+
+  onMessage(message: Uint8Array): void {
+    const { codec, polls } = this.#shared
+    const data = Buffer.from(message)
+    let request: Request
+    try {
+      request = readRequest(codec, data)
+    } catch {
+      return this.#refuse('ERR_HOTPAIR_CLIENT_PROTOCOL', 'a message is malformed')
+    }
+    if (request.type === 'hello' ? this.#hasHello : !this.#isAccepted) {
+      this.#refuse('ERR_HOTPAIR_CLIENT_PROTOCOL', 'the first message, and only that, must be hello')
+    } else if (request.type === 'result' || (!this.#isLocal && hasCaller(request))) {
+      this.#refuse(
+        'ERR_HOTPAIR_CLIENT_PROTOCOL',
+        'only a member may send a result or name a caller',
+      )
+    } else if (request.type === 'hello') this.#onHello(request)
+    else if (request.type === 'unsubscribe') polls.remove(this, request.id)
+    else if (request.type === 'poll') this.#poll(request)
+    else if (request.type === 'wait') this.#wait(request.ticket)
+    else this.#inbox.push({ request, data })
+    this.#submit()
+  }
+
+  onInvalid(): void {
+    this.#refuse('ERR_HOTPAIR_CLIENT_PROTOCOL', 'a message is empty or too long, or uses TLS')
+  }
+
+  onDrain(): void {
+    this.#shared.polls.serve(this)
+    this.#shared.waits.check(this.#tickets.keys())
+    this.#submit()
+  }
+
+  onClose(): void {
+    this.drop()
+  }
+
+  onInterval(): void {
+    this.#intervals += 1
+    if (!this.#isAccepted && this.#intervals > maxHelloIntervals) this.drop()
+    else if (!this.isCongested) this.sendStatus()
+  }
+
+  onAnswer(answer: Answer, request: Request, tookMs: number): void {
+    if (answer.type === 'gap') this.drop()
+    else if (request.type === 'open' && answer.type === 'opened') {
+      this.send([responseTypes.opened, request.client, answer.session])
+    } else if (request.type === 'calls' && answer.type === 'evicted') {
+      this.send([responseTypes.evicted, request.session, request.first])
+    } else if (request.type === 'calls' && answer.type === 'replies') {
+      const replies = this.#shared.names.explain(request, answer.replies, this.#exposed)
+      this.#sendReplies(request, replies, tookMs)
+      this.#tracer?.onReplies(request, replies)
+      for (const fault of answer.faults) this.#shared.member.report(fault)
+    }
+    this.#onSettled()
+  }
+
+  onEffectAnswer(ticket: string, reply: string, call: WaitingCall | undefined): void {
+    if (this.#canWait) this.send([responseTypes.answer, ticket, ...packTexts([reply])])
+    for (const { session, first } of this.#tickets.get(ticket) ?? []) {
+      this.send([responseTypes.replies, session, first, 0, ...packTexts([reply])])
+    }
+    this.#tickets.delete(ticket)
+    if (call) this.#tracer?.onAnswer({ ...call, caller: this.#caller }, reply)
+  }
+
+  onLost(): void {
+    this.drop()
+    this.#onSettled()
+  }
+
+  send(response: readonly unknown[]): void {
+    if (!this.#isClosed) this.#link.send(this.#shared.codec.messages.encode(response))
+  }
+
+  sendStatus(): void {
+    const { member, isClosing, inputBytes } = this.#shared
+    const { role, epoch } = member
+    const rank = !isClosing && (role === 'primary' || role === 'standby') ? role : 'unavailable'
+    const maxBytes = inputBytes - callerBytes(this.#caller)
+    if (this.#isAccepted) this.send([responseTypes.status, ranks[rank], epoch, maxBytes])
+  }
+
+  drop(): void {
+    const { connections, clients, waiting, polls } = this.#shared
+    this.#isClosed = true
+    for (const set of [connections, clients, waiting]) set.delete(this)
+    for (const ticket of this.#tickets.keys()) this.#shared.waits.remove(this, ticket)
+    this.#tickets.clear()
+    polls.remove(this)
+    this.#inbox.clear()
+    this.#link.close()
+  }
+
+  /** A member's own calls are traced where they are made. */
+  get #tracer(): CallTracer | undefined {
+    return this.#isLocal ? undefined : this.#shared.tracer
+  }
+
+  #poll(request: PollRequest): void {
+    if (this.#exposed?.has(request.topic) !== false) return this.#shared.polls.add(this, request)
+    const text = 'was refused, because the topic is not exposed'
+    this.send([responseTypes.eventsLost, request.id, text, 'ERR_HOTPAIR_UNAUTHORIZED'])
+  }
+
+  #wait(ticket: string, call?: Pick<CallsRequest, 'session' | 'first'>): void {
+    if (this.#isClosed || this.#tickets.size >= maxWaitsPerClient) return this.drop()
+    const calls = this.#tickets.get(ticket) ?? []
+    if (
+      call &&
+      !calls.some(({ session, first }) => session === call.session && first === call.first)
+    )
+      calls.push(call)
+    this.#tickets.set(ticket, calls)
+    this.#shared.waits.add(this, ticket)
+  }
+
+  #onHello({ protocol, token, pair, features }: Extract<Request, { type: 'hello' }>): void {
+    this.#hasHello = true
+    this.#canWait = (features & waitsFeature) !== 0
+    if (protocol !== clientProtocol) {
+      const text = `this member speaks protocol ${clientProtocol}, not ${protocol}`
+      return this.#refuse('ERR_HOTPAIR_CLIENT_PROTOCOL', text)
+    }
+    const found = this.#isLocal ? { caller: undefined } : identify(token, this.#shared.credentials)
+    if (found instanceof Promise) void found.then((identity) => this.#admit(identity, pair))
+    else this.#admit(found, pair)
+  }
+
+  #admit(identity: Identity | undefined, pair: string): void {
+    const { clients, maxClients, inputBytes } = this.#shared
+    if (this.#isClosed) return
+    if (identity === undefined) {
+      return this.#refuse('ERR_HOTPAIR_UNAUTHORIZED', 'the token is missing or wrong')
+    }
+    if (pair !== '' && pair !== this.#shared.pair) {
+      const text = `it is ${this.#shared.pair}, not ${pair}; give the client the hosts' partitions file`
+      return this.#refuse('ERR_HOTPAIR_PARTITIONS', text)
+    }
+    if (!this.#isLocal && clients.size >= maxClients) {
+      return this.#refuse(
+        'ERR_HOTPAIR_TOO_MANY_CLIENTS',
+        `it has ${maxClients} clients (maxClients)`,
+      )
+    }
+    if (!this.#isLocal) clients.add(this)
+    this.#caller = identity.caller
+    this.#isAccepted = true
+    this.#link.setLimit(inputBytes)
+    this.sendStatus()
+  }
+
+  #refuse(code: ErrorCode, message: string): void {
+    this.send([responseTypes.refused, code, message])
+    this.drop()
+  }
+
+  /** The rest of the member's queue is left to the peer's clients. */
+  get #mustWait(): boolean {
+    const { submissions, queueBytes, callCount } = this.#shared
+    return callCount >= maxCallsPerTurn || submissions.bytes > queueBytes / 4
+  }
+
+  #submit(): void {
+    const { waiting, isClosing } = this.#shared
+    while (!isClosing && this.#submittedCount < maxSubmittedPerClient && !this.isCongested) {
+      if (this.#inbox.length > 0 && this.#mustWait) waiting.add(this)
+      const next = this.#mustWait ? undefined : this.#inbox.shift()
+      if (next === undefined) break
+      this.#submittedCount += 1
+      this.#submitSettled(next.request, next.data)
+      if (next.request.type === 'calls') this.#countCalls(next.request.calls.length)
+    }
+    const shouldPause = this.#inbox.length > 0 || this.isCongested
+    if (shouldPause === this.#isPaused || this.#isClosed) return
+    this.#isPaused = shouldPause
+    this.#link.setPaused(shouldPause)
+  }
+
+  #submitSettled(request: Request, data: Uint8Array): void {
+    const { submissions, names, codec } = this.#shared
+    if (request.type !== 'calls') return submissions.submit(request, data, this)
+    const settled = names.settle(withCallers(request, this.#caller), this.#exposed)
+    this.#tracer?.onRequest(settled)
+    if (settled === request) return submissions.submit(request, data, this)
+    submissions.submit(settled, Buffer.from(codec.messages.encode(fieldsOfCalls(settled))), this)
+  }
+
+  #countCalls(count: number): void {
+    const shared = this.#shared
+    shared.callCount += count
+    if (shared.callCount < maxCallsPerTurn) return
+    shared.clock.nextTurn(() => {
+      shared.callCount = 0
+      this.#resumeWaiting()
+    })
+  }
+
+  #resumeWaiting(): void {
+    const { waiting } = this.#shared
+    for (const connection of waiting) {
+      if (this.#mustWait) break
+      waiting.delete(connection)
+      connection.#submit()
+    }
+  }
+
+  #onSettled(): void {
+    this.#submittedCount -= 1
+    this.#resumeWaiting()
+    this.#submit()
+  }
+
+  #sendReplies({ session, first }: CallsRequest, replies: readonly string[], tookMs: number): void {
+    let total = 0
+    for (const { length } of replies) total += length
+    // A frame has a fixed cost of about one cheap call.
+    const isCheap = tookMs <= cheapMs * (replies.length + 1) && total <= cheapBytes * replies.length
+    const withholds = !this.#canWait && replies.some(isPending)
+    const isWhole = total <= maxRepliesBytes && !withholds
+    const parts = isWhole ? [replies] : replies.map((reply) => [reply])
+    for (const [index, part] of parts.entries()) {
+      const [reply = ''] = part
+      if (withholds && isPending(reply)) {
+        this.#wait(ticketOf(reply), { session, first: first + index })
+        continue
+      }
+      this.send([
+        responseTypes.replies,
+        session,
+        first + index,
+        Number(isCheap),
+        ...packTexts(part),
+      ])
+    }
+  }
+}

@@ -1,0 +1,125 @@
+/**
+ * The replicated tables of effects, and of the calls that wait for them. Snapshots hold them, so keep
+ * the field names. Unlike sessions, they outlast a change of the history.
+ */
+
+export interface EffectTables {
+  /** By key, oldest first. */
+  readonly pending: Map<string, PendingEffect>
+  /** How many are pending, by name. */
+  readonly counts: Map<string, number>
+  bytes: number
+  /** By ticket. Each belongs to one pending effect. */
+  readonly waiting: Map<string, WaitingCall>
+  /** By ticket, oldest first. An answer stays until all its callers have released it. */
+  readonly answers: Map<string, StoredAnswer>
+  answerBytes: number
+}
+
+export interface PendingEffect {
+  readonly name: string
+  readonly args: string
+  readonly caller: string | undefined
+  /** In pair time. */
+  readonly at: number
+  /** Set if a call waits for the result of `done`. */
+  ticket: string | undefined
+}
+
+export interface WaitingCall {
+  /** The command, and when it ran in pair time. */
+  readonly name: string
+  readonly at: number
+  /** The idempotency key, or empty. */
+  readonly key: string
+  /** The calls that were given the ticket and have not released it. */
+  callers: number
+}
+
+export interface StoredAnswer extends WaitingCall {
+  readonly reply: string
+}
+
+interface Holder {
+  effects?: EffectTables
+}
+
+/** Counted for each answer, so that the number of small ones is bounded too. */
+const answerOverheadBytes = 512
+
+function tablesOf(holder: Holder): EffectTables {
+  holder.effects ??= {
+    pending: new Map(),
+    counts: new Map(),
+    bytes: 0,
+    waiting: new Map(),
+    answers: new Map(),
+    answerBytes: 0,
+  }
+  return holder.effects
+}
+
+export function bytesOf({ args, caller = '' }: Pick<PendingEffect, 'args' | 'caller'>): number {
+  return args.length + caller.length
+}
+
+export function addEffect(holder: Holder, key: string, effect: PendingEffect): void {
+  const tables = tablesOf(holder)
+  tables.pending.set(key, effect)
+  tables.counts.set(effect.name, (tables.counts.get(effect.name) ?? 0) + 1)
+  tables.bytes += bytesOf(effect)
+}
+
+export function removeEffect({ effects: tables }: Holder, key: string): PendingEffect | undefined {
+  const effect = tables?.pending.get(key)
+  if (tables === undefined || effect === undefined) return undefined
+  const count = (tables.counts.get(effect.name) ?? 0) - 1
+  if (count > 0) tables.counts.set(effect.name, count)
+  else tables.counts.delete(effect.name)
+  tables.pending.delete(key)
+  tables.bytes -= bytesOf(effect)
+  return effect
+}
+
+export function addWaitingCall(holder: Holder, ticket: string, call: WaitingCall): void {
+  tablesOf(holder).waiting.set(ticket, call)
+}
+
+export function joinWaitingCall({ effects }: Holder, ticket: string): void {
+  const call = effects?.waiting.get(ticket)
+  if (call) call.callers += 1
+}
+
+/** Ends the wait. Beyond `maxBytes` it evicts the oldest answers, whose callers are probably gone. */
+export function addAnswer(
+  holder: Holder,
+  { ticket, reply }: Readonly<Record<'ticket' | 'reply', string>>,
+  maxBytes: number,
+): WaitingCall | undefined {
+  const tables = tablesOf(holder)
+  const call = tables.waiting.get(ticket)
+  tables.waiting.delete(ticket)
+  if (call === undefined || call.callers <= 0) return call
+  tables.answerBytes += reply.length + answerOverheadBytes
+  // A fraction at once, because finding the first entry of a large Map is slow after deletions.
+  for (const oldest of tables.answerBytes > maxBytes ? tables.answers.keys() : []) {
+    if (tables.answerBytes <= maxBytes - maxBytes / 16) break
+    removeAnswer(tables, oldest)
+  }
+  tables.answers.set(ticket, { ...call, reply })
+  return call
+}
+
+/** One caller has its answer, or has given up. */
+export function releaseAnswer({ effects: tables }: Holder, ticket: string): void {
+  const call = tables?.answers.get(ticket) ?? tables?.waiting.get(ticket)
+  if (tables === undefined || call === undefined) return
+  call.callers = Math.max(0, call.callers - 1)
+  if (call.callers === 0) removeAnswer(tables, ticket)
+}
+
+function removeAnswer(tables: EffectTables, ticket: string): void {
+  const answer = tables.answers.get(ticket)
+  if (answer) tables.answerBytes -= answer.reply.length + answerOverheadBytes
+  tables.answers.delete(ticket)
+}
