@@ -77,6 +77,12 @@ const comparisonSkipped: SimWraps<State>['server'] = (server) => {
   return server
 }
 
+/** An effect runs while its command is only in memory. */
+const effectBeforeDisk: SimWraps<State>['server'] = (server) => {
+  server.storage.sync = async () => {}
+  return server
+}
+
 export const storageCanaries: Readonly<Record<string, Canary>> = {
   'fsync-skipped': {
     breaks: 'S2',
@@ -92,5 +98,6 @@ export const storageCanaries: Readonly<Record<string, Canary>> = {
   },
   'arbiter-not-told-of-solo': { breaks: 'S2', firstSeed: 27, wraps: { step: soloUnrecorded } },
   'replaced-primary-keeps-sending': { breaks: 'S1', firstSeed: 43, plant: acknowledgeAll },
+  'effect-before-disk': { breaks: 'S2', wraps: { server: effectBeforeDisk } },
   'results-not-compared': { breaks: 'S2', deploys: true, wraps: { server: comparisonSkipped } },
 }

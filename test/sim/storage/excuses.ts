@@ -45,6 +45,13 @@ export class Excuses {
     this.#lossMs = 100 + 40 * diskMs
   }
 
+  /** Whether even what a member has tried to sync may be gone. */
+  get hasDiskFailed(): boolean {
+    const isLost = ({ id, excuse, from }: Period) =>
+      excuse !== 'crash' || from <= this.#failingUntil[id]
+    return this.#periods.some(isLost)
+  }
+
   /** The process writes nothing for `ms`. That loses nothing unless it also dies. */
   onStall(id: MemberId, ms: number): void {
     const to = Math.max(this.#behind[id].to, this.#clock.now() + ms + this.#lossMs)

@@ -8,6 +8,7 @@ import type { ProcessContext } from '#lib/api/options.js'
 import { parseService } from '#lib/service/definition.js'
 import { wrappedHandler } from '#lib/service/fingerprint.js'
 import type { State } from './judge.js'
+import { charge, checkout } from './orders.js'
 
 export interface Release {
   /** The fee of the call at this position in the ledger, from 0 to 9. */
@@ -38,9 +39,13 @@ interface Parts {
   readonly process: (state: State, input: string | undefined, ctx: ProcessContext, salt?) => void
   readonly isTight: boolean
   readonly canMigrate: boolean
+  readonly hasOrders?: boolean
 }
 
-export function serviceOf(name: ReleaseName, { init, process, isTight, canMigrate }: Parts) {
+export function serviceOf(
+  name: ReleaseName,
+  { init, process, isTight, canMigrate, hasOrders }: Parts,
+) {
   const { fee: feeAt, altersOutputs, command = 'append' }: Release = releases[name]
   const append = (state, id, ctx) => {
     const fee = feeAt?.(state.calls + 1) ?? 0
@@ -56,7 +61,9 @@ export function serviceOf(name: ReleaseName, { init, process, isTight, canMigrat
     // The fingerprint is made of the handlers' text, which is the same in all of these.
     commands: {
       [command]: Object.assign(append, { [wrappedHandler]: new Function(`// ${name}`) }),
+      ...(hasOrders && { checkout }),
     },
+    ...(hasOrders && { atomic: true, effects: { charge } }),
     ...(command !== 'append' && { renamed: { append: command } }),
     ...(canMigrate && { migrate: (state) => state }),
     queries: { length: ({ calls }) => calls },

@@ -19,7 +19,7 @@ const roundsWithDeployments = 4
 
 /** Faults that the injected ones cause. */
 const expectedCodes = new Set(
-  ['DELIVER', 'RESYNC', 'STORAGE', 'STORAGE_LOSS', 'STORAGE_NEWER'].map(
+  ['DELIVER', 'EFFECT', 'RESYNC', 'STORAGE', 'STORAGE_LOSS', 'STORAGE_NEWER'].map(
     (code) => `ERR_HOTPAIR_${code}`,
   ),
 )
@@ -44,6 +44,7 @@ function settingsOf(seed: number, deploys: boolean): Partial<Settings> {
     paceMs: dice.oneOf(10, 30, 60),
     sendsFiles: dice.oneOf(false, true, true),
     compactsByReplay: dice.oneOf(false, true, true),
+    hasOrders: dice.oneOf(false, true),
   }
 }
 

@@ -25,6 +25,7 @@ import { streamOf } from '../swarm/random.js'
 import { type Load, ServiceClients, Source } from './clients.js'
 import { SimStorageDisk } from './disk.js'
 import { Judge, type State } from './judge.js'
+import { Orders } from './orders.js'
 import { type ReleaseName, releases, serviceOf } from './releases.js'
 
 export interface Settings {
@@ -50,6 +51,8 @@ export interface Settings {
   readonly sendsFiles: boolean
   /** As with `storage.module`. */
   readonly compactsByReplay: boolean
+  /** The service is atomic, and also takes orders with a payment effect. */
+  readonly hasOrders: boolean
 }
 
 const calm: Settings = {
@@ -69,6 +72,7 @@ const calm: Settings = {
   deploys: false,
   sendsFiles: false,
   compactsByReplay: false,
+  hasOrders: false,
 }
 
 export const ids = ['a', 'b'] as const
@@ -132,12 +136,16 @@ export class World {
     this.recordDisks = { a: recordDisk(), b: recordDisk() }
     const { seed, kind } = settings
     this.arbiter = settings.hasArbiter ? this.#arbiterAt('witness') : undefined
-    this.network = new ClientNetwork(this.#service('first'), { seed })
+    const effects = { charge: (id, context) => orders.provide(id, context) }
+    this.network = new ClientNetwork(this.#service('first'), { seed, effects })
     this.pair = new SimPair({ ...this.#pairOptions(around(0.2)), ...this.#callbacks(), wraps })
     this.#loads =
       kind === 'service'
         ? [new ServiceClients(this, streamOf(seed, 'clients'))]
         : [0, 1].map((index) => new Source(this, index))
+    const orders =
+      kind === 'service' && settings.hasOrders && new Orders(this, streamOf(seed, 'orders'))
+    if (orders) this.#loads = [...this.#loads, orders]
     this.#feed()
   }
 
@@ -306,9 +314,15 @@ export class World {
   }
 
   #service(name: ReleaseName) {
-    const { isTight, deploys: canMigrate } = this.settings
+    const { isTight, deploys: canMigrate, hasOrders } = this.settings
     const process = this.#process.bind(this)
-    return serviceOf(name, { init: () => ({ ...numbers }), process, isTight, canMigrate })
+    return serviceOf(name, {
+      init: () => ({ ...numbers }),
+      process,
+      isTight,
+      canMigrate,
+      hasOrders,
+    })
   }
 
   /** `input` is undefined for a timer. */
@@ -417,7 +431,8 @@ export class World {
   > {
     return {
       onFault: ({ id }, error) => {
-        if (error.code !== 'ERR_HOTPAIR_DELIVER') this.note(`${id} ${error.code} ${error.message}`)
+        if (!/_(DELIVER|EFFECT)$/.test(error.code))
+          this.note(`${id} ${error.code} ${error.message}`)
         this.faults.push({ id, error })
         if (error.code === 'ERR_HOTPAIR_STORAGE_LOSS') this.judge.isLossReported = true
       },
