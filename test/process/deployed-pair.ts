@@ -32,6 +32,8 @@ export class DeployedPair {
   factor = 1
   settings = { arbiter: 'none' }
   token = token
+  service = {}
+  moduleText = moduleText
   #runs = []
 
   /** Creates the folder `name` in the working directory. Starts nothing. */
@@ -55,13 +57,13 @@ export class DeployedPair {
     const { folder, members, listen, http, operator } = this
     const module = `${folder}/bank-${this.factor}.mjs`
     if (!this.#runs.some((run) => run.module === module)) {
-      writeFileSync(module, moduleText(this.factor))
+      writeFileSync(module, this.moduleText(this.factor))
     }
     const file = writeJson(`${folder}/${member}.json`, {
       ...{ pair: 'bank', member, members, secret, ...patient, warmup: false, ...this.settings },
       folder: `${folder}/record-${member}`,
       storage: { folder: `${folder}/data-${member}`, sync: 'interval' },
-      service: { listen: listen[member], http: http[member], token: this.token },
+      service: { listen: listen[member], http: http[member], token: this.token, ...this.service },
       operator: {
         listen: operator[member],
         peer: `http://${operator[member === 'a' ? 'b' : 'a']}`,

@@ -1,0 +1,107 @@
+/** examples/checkout under `hotpair run`, with TLS between the members, a witness and storage. */
+
+import { setTimeout as sleep } from 'node:timers/promises'
+import { fileURLToPath } from 'node:url'
+import { connect } from 'hotpair/client'
+import t from 'tap'
+import { enterScratchFolder, freeAddress } from '../compat/support.js'
+import { eventually } from '../member/support.js'
+import { start, startProgram } from '../process/commands.js'
+import { DeployedPair } from '../process/deployed-pair.js'
+
+t.setTimeout(600_000)
+enterScratchFolder()
+
+const urlOf = (name) => new URL(`../../examples/checkout/${name}.js`, import.meta.url)
+const kills = 30
+
+t.test('every order is settled once, under one key', { timeout: 600_000 }, async (t) => {
+  const address = await freeAddress()
+  process.env.PROVIDER_URL = `http://${address}`
+  const provider = startProgram(t, fileURLToPath(urlOf('provider')), [address.split(':')[1], '80'])
+  await eventually(() => provider.out.includes('listening'), 'the provider listens')
+
+  const pair = await DeployedPair.create(t, 'shop')
+  pair.service = { authenticate: true, expose: ['checkout', 'status', 'totals', 'paid'] }
+  pair.moduleText = (version) => `import { shop } from '${urlOf('shop')}'
+    export const service = { ...shop, version: '${version}', migrate: (state) => state }
+    export const authenticate = (token) => /^fake-token-of-user-(.+)/.exec(token)?.[1]`
+  await pair.useWitness('witness')
+  await pair.startBoth()
+
+  const stop = new AbortController()
+  const { signal } = stop
+  const endpoints = Object.values(pair.listen)
+  const [alice, bob] = await Promise.all(
+    ['alice', 'bob'].map((name) =>
+      connect({ endpoints, token: `fake-token-of-user-${name}`, timeoutMs: 120_000 }),
+    ),
+  )
+  t.teardown(() => Promise.all([stop.abort(), alice.close(), bob.close()]))
+  const events = []
+  void (async () => {
+    for await (const id of alice.subscribe('paid')) events.push(id)
+  })()
+  const answers = new Map()
+  let [count, isBuying] = [0, true]
+  const buy = async () => {
+    for (; isBuying && !signal.aborted; await sleep(10)) {
+      const order = {
+        id: `order-${++count}`,
+        items: ['tea'],
+        card: count % 7 ? 'good' : 'declined',
+      }
+      answers.set(
+        order.id,
+        await alice.call('checkout', order, { signal }).catch(({ code }) => code),
+      )
+    }
+  }
+  const buying = Promise.all(Array.from({ length: 6 }, buy))
+
+  for (let round = 1; round <= kills; round += 1) {
+    const { primary, standby } = await pair.roles()
+    const victim = round % 6 === 0 ? standby : primary
+    await pair.untilStatus(primary, ({ readiness }) => readiness.isReady)
+    await pair.stop(victim, 'SIGKILL')
+    pair.start(victim)
+    await pair.untilReady(victim)
+    if (round === kills / 2) {
+      pair.factor = 2
+      await pair.roll()
+    }
+    if (round % 5 !== 0) continue
+    for (const member of 'ab') await pair.untilStatus(member, ({ readiness }) => readiness.isReady)
+    const { code, err } = await start(t, ['switchover', '--config', `${pair.folder}/a.json`]).ended
+    t.equal(code, 0, 'a switchover', { err })
+  }
+  isBuying = false
+  await buying
+
+  const refused = await alice
+    .call('checkout', { id: 'x', items: ['tea', 'teapot', 'teapot'] })
+    .catch((error) => error)
+  t.match(refused, { declared: 'SOLD_OUT', data: { item: 'teapot' } })
+  t.equal(await alice.query('status', 'order-1'), 'paid')
+  await t.rejects(bob.query('status', 'order-1'), { declared: 'NOT_FOUND' })
+
+  const charges = await (await fetch(process.env.PROVIDER_URL)).json()
+  const paid = charges.filter(({ card }) => card === 'good').map(({ id }) => id)
+  t.comment(`${count} orders, ${charges.filter(({ requests }) => requests > 1).length} sent again`)
+  t.same(charges.map(({ id }) => id).sort(), [...answers.keys()].sort(), 'one key for each order')
+  t.same(
+    charges.map(({ id }) => answers.get(id)),
+    charges.map(({ card, receipt }) =>
+      card === 'good' ? { status: 'paid', receipt } : { status: 'declined' },
+    ),
+    "each caller has the provider's answer",
+  )
+  const stock = new Map(Object.entries({ tea: 1_000_000 - paid.length, teapot: 1 }))
+  t.same(await alice.query('totals'), { stock, revenue: 500 * paid.length }, 'each is settled once')
+  await eventually(() => events.length >= paid.length, 'the events arrive')
+  t.same(events.sort(), paid.sort())
+  t.same(
+    pair.faults.filter((code) => /DIVERGED|DIFFER|STATE|HANDLER/.test(code)),
+    [],
+  )
+})
