@@ -14,6 +14,7 @@ const retryMs = 5
 const callsAfterKill = 100
 
 let set: () => Promise<unknown>
+let transfer: (entries: number) => Promise<unknown>
 let endpoints: readonly string[] = []
 let stopCalling: () => Promise<number>
 
@@ -35,6 +36,9 @@ serve({
     endpoints = addresses
     const client = await connect<typeof store>({ endpoints, timeoutMs: 600_000 })
     set = () => client.call('set', { key: nextKey(), value })
+    const any = (entries: number) => Math.floor(Math.random() * entries)
+    transfer = (entries) =>
+      client.call('transfer', { from: any(entries), to: any(entries), amount: 1 })
   },
   redis(port: number) {
     const connections = Array.from({ length: connectionCount }, () => new Redis(port, '127.0.0.1'))
@@ -67,6 +71,8 @@ serve({
   },
   ping: ({ count, bytes }: Block) => pingPong(() => set(), count, bytes),
   stream: (block: Block) => pipeline(() => set(), block.count, block),
+  transfers: (block: Block & { entries: number }) =>
+    pipeline(() => transfer(block.entries), block.count, block),
   /** Signals `pid` during a call, and returns the longest that a call then took, in milliseconds. */
   async pause({ pid, fault }: { pid: number; fault: NodeJS.Signals }) {
     let longest = 0

@@ -84,6 +84,50 @@ async function speed(stage: Stage, scale: Scale, signal: AbortSignal): Promise<P
   }
 }
 
+/** Two deployed pairs that differ only in `atomic`, in alternating blocks. */
+async function atomic(
+  stage: Stage,
+  entries: number,
+  { isQuick }: Scale,
+  signal: AbortSignal,
+): Promise<Part> {
+  const without = await stage.deployedPair({}, { entries })
+  const withIt = await stage.deployedPair({}, { entries, atomic: true })
+  const load = { count: isQuick ? 5_000 : 200_000, bytes, depth, entries }
+  const rateOf = async (client: Child, request: string) => {
+    signal.throwIfAborted()
+    if (!isQuick) await untilIdle()
+    return await client.ask<number>(request, load)
+  }
+  const parts: Part[] = []
+  for (const [command, request] of Object.entries({ set: 'stream', transfer: 'transfers' })) {
+    const [off, on]: [number[], number[]] = [[], []]
+    for (let block = isQuick ? 0 : -1; block < (isQuick ? 1 : 10); block++) {
+      off[Math.max(0, block)] = await rateOf(without.client, request)
+      on[Math.max(0, block)] = await rateOf(withIt.client, request)
+    }
+    const what = `${command}, ${entries.toLocaleString('en-US')} entries`
+    const rowOf = (subject: string, rates: number[]): Row => ({
+      subject,
+      case: what,
+      unit: '/s',
+      ...summarize(rates),
+    })
+    parts.push({
+      rows: [rowOf(deployed, off), rowOf(`${deployed}, atomic`, on)],
+      targets: [atLeast(`pipelined ${what}: atomic / not`, pairedRatio(on, off), 0.8)],
+    })
+  }
+  return joined(parts)
+}
+
+function joined(parts: readonly Part[]): Part {
+  return {
+    rows: parts.flatMap(({ rows }) => rows),
+    targets: parts.flatMap(({ targets }) => targets),
+  }
+}
+
 /** The first round of clients fills the table of sessions, which has a bound of 10,000. */
 async function memory(stage: Stage, { isQuick }: Scale): Promise<Part> {
   const { members, client } = await stage.pair()
@@ -118,16 +162,18 @@ async function memory(stage: Stage, { isQuick }: Scale): Promise<Part> {
 
 export const service: Benchmark = {
   name: 'service',
-  what: 'calls of a typed service: latency, rate and memory',
+  what: 'calls of a typed service: latency, rate, memory and the cost of atomic',
   async run(scale, signal) {
     const parts = [
       await Stage.use((stage) => speed(stage, scale, signal)),
       await Stage.use((stage) => memory(stage, scale)),
     ]
+    for (const entries of scale.isQuick ? [10_000] : [10_000, 1_000_000]) {
+      parts.push(await Stage.use((stage) => atomic(stage, entries, scale, signal)))
+    }
     const reason = 'redis-server is not installed'
     return {
-      rows: parts.flatMap(({ rows }) => rows),
-      targets: parts.flatMap(({ targets }) => targets),
+      ...joined(parts),
       skipped: isInstalled('redis-server') ? [] : [{ subject: 'Redis', reason }],
       notes: [],
     }

@@ -9,20 +9,29 @@ export interface StoreSettings {
   readonly entries?: number
   readonly version?: string
   readonly reply?: string
+  readonly atomic?: boolean
 }
 
 const settings: StoreSettings = JSON.parse(process.env['BENCH_STORE'] ?? '{}')
-const { entries = 0, version = '1', reply = 'OK' } = settings
+const { entries = 0, version = '1', reply = 'OK', atomic = false } = settings
 const init = () => ({ values: new Map<string, string>(), orders: createOrders(entries) })
 
 export const store = defineService({
   version,
+  atomic,
   init,
   migrate: (state) => state as ReturnType<typeof init>,
   commands: {
     set({ values }, { key, value }: { key: string; value: string }) {
       values.set(key, value)
       return reply
+    },
+    transfer({ orders }, { from, to, amount }: Record<'from' | 'to' | 'amount', number>) {
+      const [source, target] = [orders.get(from), orders.get(to)]
+      if (source === undefined || target === undefined) throw new Error('no such entry')
+      source.quantity -= amount
+      target.quantity += amount
+      return source.quantity
     },
   },
 })
