@@ -66,7 +66,7 @@ const assignments = [
 
 /** Started first, so that no long job is left running alone at the end. */
 const longest =
-  /^(sim\/(scenarios|swarm|storage\/seeds)|package\/|compat\/|examples\/checkout|process\/(demo|former|service|storage))/
+  /^(sim\/(scenarios|swarm|storage\/seeds)|package\/|compat\/|process\/(demo|former|service|storage))/
 /** Tests whose coverage counts. Collecting it slows a test down, so the others run without. */
 const covering = /^(core|wire)\//
 export const coverageFolder = join(root, '.cache/coverage')
@@ -132,6 +132,7 @@ export const suites = {
     jobs: [
       ...filesOf('full'),
       command('seeds 61 to 1,000', `${sim} --seed 61 --seeds 940`),
+      command('checkout with 30 kills', 'build-dev/test/examples/checkout.test.js 30'),
       command('canaries', `${sim} --canaries`),
       command('storage seeds 16 to 500', `${sim} --storage --seed 16 --seeds 485`),
       command('deployment seeds 16 to 500', `${sim} --deploy --seed 16 --seeds 485`),

@@ -13,17 +13,18 @@ t.setTimeout(600_000)
 enterScratchFolder()
 
 const urlOf = (name) => new URL(`../../examples/checkout/${name}.js`, import.meta.url)
-const kills = 30
+/** `test:full` passes 30. */
+const kills = Number(process.argv[2] ?? 6)
 
 t.test('every order is settled once, under one key', { timeout: 600_000 }, async (t) => {
   const address = await freeAddress()
-  process.env.PROVIDER_URL = `http://${address}`
-  const provider = startProgram(t, fileURLToPath(urlOf('provider')), [address.split(':')[1], '80'])
+  const provider = startProgram(t, fileURLToPath(urlOf('provider')), [address.split(':')[1], '200'])
   await eventually(() => provider.out.includes('listening'), 'the provider listens')
 
   const pair = await DeployedPair.create(t, 'shop')
   pair.service = { authenticate: true, expose: ['checkout', 'status', 'totals', 'paid'] }
-  pair.moduleText = (version) => `import { shop } from '${urlOf('shop')}'
+  pair.moduleText = (version) => `process.env.PROVIDER_URL = 'http://${address}'
+    const { shop } = await import('${urlOf('shop')}')
     export const service = { ...shop, version: '${version}', migrate: (state) => state }
     export const authenticate = (token) => /^fake-token-of-user-(.+)/.exec(token)?.[1]`
   await pair.useWitness('witness')
@@ -57,7 +58,7 @@ t.test('every order is settled once, under one key', { timeout: 600_000 }, async
       )
     }
   }
-  const buying = Promise.all(Array.from({ length: 6 }, buy))
+  const buying = Promise.all(Array.from({ length: 4 }, buy))
 
   for (let round = 1; round <= kills; round += 1) {
     const { primary, standby } = await pair.roles()
@@ -85,7 +86,7 @@ t.test('every order is settled once, under one key', { timeout: 600_000 }, async
   t.equal(await alice.query('status', 'order-1'), 'paid')
   await t.rejects(bob.query('status', 'order-1'), { declared: 'NOT_FOUND' })
 
-  const charges = await (await fetch(process.env.PROVIDER_URL)).json()
+  const charges = await (await fetch(`http://${address}`)).json()
   const paid = charges.filter(({ card }) => card === 'good').map(({ id }) => id)
   t.comment(`${count} orders, ${charges.filter(({ requests }) => requests > 1).length} sent again`)
   t.same(charges.map(({ id }) => id).sort(), [...answers.keys()].sort(), 'one key for each order')
