@@ -139,8 +139,10 @@ export const errorCodes = {
   ERR_HOTPAIR_EVENTS_LOST: 'the subscriber fell too far behind, or the pair began a new history',
   ERR_HOTPAIR_UNREACHABLE: 'no endpoint of the service answered',
   ERR_HOTPAIR_UNAUTHORIZED:
-    "the client's token or the member's certificate was rejected, or a topic is not exposed",
-  ERR_HOTPAIR_TOO_MANY_CLIENTS: 'the member already has `maxClients` connections',
+    "the client's token or the member's certificate was rejected, or a topic or origin is not allowed",
+  ERR_HOTPAIR_TOO_MANY_CLIENTS:
+    'the member has reached `maxClients` or `maxViewers`, or a client has 1,024 watches',
+  ERR_HOTPAIR_WRONG_PAIR: "one of a client's endpoints belongs to another pair, and is not used",
   ERR_HOTPAIR_CLIENT_PROTOCOL: 'a client or service sent a malformed or oversized message',
   ERR_HOTPAIR_HTTP_REQUEST: 'the HTTP request has a wrong path, method, header or body',
   ERR_HOTPAIR_MISSING_PACKAGE: 'a connector needs a package that is not installed',

@@ -6,6 +6,7 @@ import type { PairError } from './errors.js'
 import type { Mode, PairEvent, PairEvents, Role, SkippedFrame } from './events.js'
 import type { Limits } from './options.js'
 import type { Problem } from './problems.js'
+import type { ServiceStatus } from './service-status.js'
 import type {
   Agreement,
   BeatStatistics,
@@ -293,6 +294,8 @@ export interface Status {
   readonly journal: { readonly path: string | undefined; readonly hasEnded: boolean } | undefined
   /** Undefined without the option `storage`. */
   readonly storage: StorageStatus | undefined
+  /** Absent unless the member was opened by `openService`. */
+  readonly service?: ServiceStatus
   /** Frames discarded with superseded states since this member was opened. */
   readonly orphanedFrames: number
   /** The versions, timings and limits that the handshake compares. */

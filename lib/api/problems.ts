@@ -24,6 +24,8 @@ export const problemKinds = [
   'deliveries-overdue',
   'effects-overdue',
   'effect-unknown',
+  'service-certificate-expiring',
+  'service-certificate-invalid',
 ] as const
 
 /** The kind of a problem. docs/MONITORING.md#problems gives the cause and the remedy of each. */
@@ -60,5 +62,6 @@ export function isWarning({ kind }: Problem): boolean {
     'settings-differ',
     'deliveries-overdue',
     'effects-overdue',
+    'service-certificate-expiring',
   ].includes(kind)
 }

@@ -322,6 +322,19 @@ type CallParameters<Handler, Options> =
 
 type QueriesOf<Of extends ServiceShape> = NonNullable<Of['queries']>
 
+/** The options of `watch`. */
+export type WatchOptions<Name = string, Args = unknown> = {
+  /** The query whose result is the state. */
+  readonly query: Name
+  /** Ends the watch. */
+  readonly signal?: AbortSignal | undefined
+} & (undefined extends Args ? { readonly args?: Args } : { readonly args: Args })
+
+/** What `watch` yields. `'state' in item` tells the two apart, even if a value is undefined. */
+export type Watched<State = unknown, Event = unknown> =
+  | { readonly state: State; readonly event?: never }
+  | { readonly event: Event; readonly state?: never }
+
 /** Calls a service. The calls of one caller run in the order in which they were made. */
 export interface Caller<Of extends ServiceShape = UntypedService, MoreOptions = unknown> {
   /**
@@ -354,11 +367,32 @@ export interface Caller<Of extends ServiceShape = UntypedService, MoreOptions = 
     topic: Topic,
     options?: { readonly signal?: AbortSignal | undefined },
   ): AsyncIterableIterator<Value & DeclaredType<Part<Of, 'events'>[Topic]>>
+  /**
+   * Yields the result of a query as `{ state }`, and then exactly the later values of `topic` as
+   * `{ event }`, through any failover. If it falls behind the event log, or the pair starts a new
+   * history, it goes on with a fresh `{ state }`. It ends when `signal` aborts or the caller closes.
+   *
+   * @throws CallError if the query fails, or PairError if the topic is refused.
+   */
+  watch<Topic extends keyof Part<Of, 'events'> & string, Name extends keyof QueriesOf<Of> & string>(
+    topic: Topic,
+    options: WatchOptions<Name, ArgsOf<QueriesOf<Of>[Name]>> & MoreOptions,
+  ): AsyncIterableIterator<
+    Watched<ResultOf<QueriesOf<Of>[Name]>, DeclaredType<Part<Of, 'events'>[Topic]>>
+  >
   /** Whether a call has failed with the declared error `name`. */
   isError<Name extends keyof Part<Of, 'errors'> & string>(
     error: unknown,
     name: Name,
   ): error is DeclaredCallError<Name, DeclaredType<Part<Of, 'errors'>[Name]>>
+}
+
+/** A connection to both members of a service. It keeps the process alive until it is closed. */
+export interface Client<Of extends ServiceShape = UntypedService> extends Caller<Of> {
+  /** Ends the subscriptions, waits until all calls are settled, and disconnects. Idempotent. */
+  close(): Promise<void>
+  /** The same as `close()`, for `await using`. */
+  [Symbol.asyncDispose](): Promise<void>
 }
 
 /** The part of a Standard Schema (https://standardschema.dev) that `validated` uses. */

@@ -40,8 +40,13 @@ export class Codec {
   }
 }
 
+/** Whether an encoded value is JSON. */
+export function isJsonText(text: string): boolean {
+  return text !== '' && !text.startsWith('#')
+}
+
 /** Whether JSON preserves `value`, apart from `undefined`. Throws if it is too deep. */
-function isJson(value: unknown, depth: number): boolean {
+export function isJson(value: unknown, depth = 0): boolean {
   if (typeof value === 'number') return Number.isFinite(value)
   if (typeof value !== 'object') {
     return typeof value === 'string' || typeof value === 'boolean' || value === undefined

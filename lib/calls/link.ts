@@ -5,6 +5,9 @@ export interface Link {
   send(message: Uint8Array): void
   /** Whether so much is unsent that the sender should wait for `onDrain`. */
   readonly isCongested: boolean
+  /** Only a socket has these. */
+  readonly unsentBytes?: number
+  readonly remoteAddress?: string | undefined
   /** Grows while data arrives, also within a long message. */
   readonly receivedBytes: number
   /** Stops or resumes reading. Messages that were already read still arrive. */

@@ -16,6 +16,8 @@ export const statusIntervalMs = 500
 /** The most calls that a client has sent and not seen answered. */
 export const maxPendingCalls = 1_024
 export const maxCallsPerMessage = 64
+/** The largest message in which a client sends several calls. */
+export const maxSharedMessageBytes = 131_072
 /** The longest name of a command, query or topic, and the longest idempotency key. */
 export const maxNameLength = 256
 /** The longest token. A `hello` with it stays within 4 KiB. */
@@ -124,6 +126,8 @@ export type Response =
       readonly rank: number
       readonly epoch: number
       readonly maxBytes: number
+      /** Empty from release 0.2.0. */
+      readonly pair: string
     }
   | { readonly type: 'refused'; readonly code: ErrorCode; readonly message: string }
   | { readonly type: 'opened'; readonly client: string; readonly session: number }
@@ -306,8 +310,8 @@ export function readResponse(codec: Codec, bytes: Uint8Array): Response {
       return { type: 'replies', session, first, isCheap, replies: fields.packed() }
     }
     case responseTypes.status: {
-      const rank = fields.count()
-      return { type: 'status', rank, epoch: fields.count(), maxBytes: fields.count() }
+      const [rank, epoch, maxBytes] = [fields.count(), fields.count(), fields.count()]
+      return { type: 'status', rank, epoch, maxBytes, pair: fields.isDone ? '' : fields.text() }
     }
     case responseTypes.refused:
       return { type: 'refused', code: knownCode(fields.text()), message: fields.text(1_000) }

@@ -35,7 +35,15 @@ export class SocketLink implements Link {
   }
 
   get isCongested(): boolean {
-    return this.#socket.writableLength + this.#unsentBytes > congestedBytes
+    return this.unsentBytes > congestedBytes
+  }
+
+  get unsentBytes(): number {
+    return this.#socket.writableLength + this.#unsentBytes
+  }
+
+  get remoteAddress(): string | undefined {
+    return this.#socket.remoteAddress
   }
 
   readonly receive = (chunk: Uint8Array): void => {

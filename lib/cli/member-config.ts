@@ -23,8 +23,9 @@ import {
   warnIfDubious,
 } from './config-file.js'
 
-/** `authenticate` switches on the module's export of that name. */
-type ServiceSettings = Omit<AccessOptions, 'authenticate'> & { readonly authenticate?: boolean }
+/** Each switches on the module's export of that name. */
+type Hook = 'authenticate' | 'canWatch'
+type ServiceSettings = Omit<AccessOptions, Hook> & { readonly [Name in Hook]?: boolean }
 
 export interface MemberSettings {
   readonly options: Omit<MemberOptions<unknown>, 'app'>
@@ -115,7 +116,12 @@ function serviceSection(
   const options = { ...rest, token } as ServiceSettings
   const isOn = checkBoolean('service.authenticate', options.authenticate ?? false)
   const authenticate = isOn ? () => undefined : undefined
-  const { listen, http } = parseAccess({ ...options, authenticate }, config, 'service.')
+  checkBoolean('service.canWatch', options.canWatch ?? false)
+  const { listen, http } = parseAccess(
+    { ...options, authenticate, canWatch: undefined },
+    config,
+    'service.',
+  )
   const bound = [listen, http, operator].flatMap((each) =>
     each?.port ? [`${each.host} ${each.port}`] : [],
   )

@@ -12,7 +12,7 @@ import { type Operator, serveWithEventLog } from '../operator/http/server.js'
 import { type Notifier, notifyRoles } from '../operator/notify/index.js'
 import { describeCause, eventText } from '../operator/text/events.js'
 import type { AppModule } from '../service/app-module.js'
-import type { Authenticate } from '../service/callers.js'
+import type { Authenticate, CanWatch } from '../service/callers.js'
 import { openServiceHost, type ServiceServer } from '../service/server.js'
 import { printableBlock } from '../util/printable.js'
 import { noteFailingDisk } from './exit.js'
@@ -79,12 +79,17 @@ export class RunningMember {
     // Without MQTT the name has no meaning here, and the module may use it for anything.
     const messageId =
       settings.mqtt && exportedFunction<MqttOptions['messageId']>(exports, 'messageId', path)
-    const authenticate = settings.service.authenticate
-      ? exportedFunction<Authenticate>(exports, 'authenticate', path)
-      : undefined
-    if (settings.service.authenticate && authenticate === undefined) {
-      const text = `service.authenticate is true, but ${path} exports no function \`authenticate\``
-      throw new ConfigError('service.authenticate', text)
+    const hook = <Type>(name: 'authenticate' | 'canWatch') => {
+      const found = settings.service[name] ? exportedFunction<Type>(exports, name, path) : undefined
+      if (found !== undefined || !settings.service[name]) return found
+      throw new ConfigError(
+        `service.${name}`,
+        `service.${name} is true, but ${path} exports no function \`${name}\``,
+      )
+    }
+    const hooks = {
+      authenticate: hook<Authenticate>('authenticate'),
+      canWatch: hook<CanWatch>('canWatch'),
     }
     const { storage } = settings.options
     const memberOptions = {
@@ -95,7 +100,7 @@ export class RunningMember {
     }
     const server =
       service &&
-      (await openServiceHost(service, { ...memberOptions, ...settings.service, authenticate }))
+      (await openServiceHost(service, { ...memberOptions, ...settings.service, ...hooks }))
     const member = server?.member ?? (await openPairMember({ ...memberOptions, app }))
     const running = new RunningMember(member, server, options)
     void running.#run(feed)
@@ -171,7 +176,8 @@ export class RunningMember {
 
   #logAddresses(): void {
     const { address, httpAddress } = this.#server ?? {}
-    const scheme = this.#options.settings.service.tls ? 'https' : 'http'
+    const { tls, behindTlsProxy } = this.#options.settings.service
+    const scheme = tls && !behindTlsProxy ? 'https' : 'http'
     const url = httpAddress && connectableUrl(`${scheme}://${httpAddress}`)
     if (address) this.#log({ type: 'service', address }, `service: ${address}`)
     if (url) this.#log({ type: 'service-http', url }, `service over HTTP: ${url}/`)

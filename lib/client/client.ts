@@ -3,43 +3,50 @@
  * simulator all use it. This module validates arguments; `Session` and `Endpoints` do the work.
  */
 
-import { CallError, type ErrorCode, isPairError, PairError, reasonOf } from '../api/errors.js'
+import { CallError, type ErrorCode, PairError, reasonOf } from '../api/errors.js'
 import type {
-  Caller,
   CallerOption,
   CallOptions,
+  Client,
   DeclaredCallError,
   QueryOptions,
   ServiceShape,
-  UntypedService,
+  Watched,
+  WatchOptions,
 } from '../api/service.js'
 import { Codec } from '../calls/codec.js'
-import { callKinds, maxNameLength, type Response } from '../calls/messages.js'
-import { checkNumber, checkString, invalidValue, rejectUnknownKeys } from '../config/check.js'
+import type { Link } from '../calls/link.js'
+import { callKinds, maxNameLength, type Response, requestTypes } from '../calls/messages.js'
+import { checkString, invalidValue } from '../config/check.js'
 import { millis } from '../util/branded.js'
 import { type EndpointOptions, Endpoints } from './endpoints.js'
+import {
+  checkOptions,
+  checkTimeout,
+  commandKeys,
+  isDeclaredError,
+  queryKeys,
+  refusal,
+  subscribeKeys,
+  watchKeys,
+} from './options.js'
+import type { PendingCall } from './pending-call.js'
 import { Session } from './session.js'
-import { Subscription } from './subscription.js'
+import { type Cursor, type Feed, Subscription } from './subscription.js'
 
-export const defaultTimeoutMs = 30_000
-
-const queryKeys: ReadonlySet<string> = new Set(['timeoutMs', 'signal'])
-const commandKeys: ReadonlySet<string> = new Set([...queryKeys, 'idempotencyKey'])
 const optionKeys = {
-  client: { query: queryKeys, command: commandKeys },
+  client: { query: queryKeys, command: commandKeys, watch: watchKeys },
   member: {
     query: new Set([...queryKeys, 'caller']),
     command: new Set([...commandKeys, 'caller']),
+    watch: new Set([...watchKeys, 'caller']),
   },
 }
-const subscribeKeys: ReadonlySet<string> = new Set(['signal'])
 
-/** A connection to both members of a service. It keeps the process alive until it is closed. */
-export interface Client<Of extends ServiceShape = UntypedService> extends Caller<Of> {
-  /** Ends the subscriptions, waits until all calls are settled, and disconnects. Idempotent. */
-  close(): Promise<void>
-  /** The same as `close()`, for `await using`. */
-  [Symbol.asyncDispose](): Promise<void>
+interface CallParts {
+  readonly name: string
+  readonly args?: unknown
+  readonly joint?: PendingCall['joint']
 }
 
 export interface ClientSettings extends EndpointOptions {
@@ -64,7 +71,7 @@ export class ServiceClient implements Client {
   constructor(settings: ClientSettings) {
     this.#settings = settings
     const endpoints = new Endpoints(settings, this.#codec, {
-      onRerouted: () => this.#rewind(),
+      onRerouted: (former) => this.#rewind(former),
       onAvailable: () => {
         this.#session.flush()
         for (const subscription of this.#subscriptions.values()) subscription.poll()
@@ -120,18 +127,76 @@ export class ServiceClient implements Client {
     error: unknown,
     name: Name,
   ): error is DeclaredCallError<Name, never> {
-    return isPairError(error) && 'declared' in error && error.declared === name
+    return isDeclaredError(error, name)
   }
 
   subscribe<Value>(topic: string, options: QueryOptions = {}): AsyncIterableIterator<Value> {
     checkString('topic', topic, 1, maxNameLength)
     const { signal } = checkOptions(options, subscribeKeys)
+    const feed: Feed<Value> = {
+      topic,
+      // The start is fixed in the order of calls, so the events of the next call are included.
+      start: async (signal) => ({
+        cursor: (await this.locate(undefined, { signal })).cursor,
+        values: [],
+      }),
+      // The type of the values is the subscriber's claim.
+      read: (events) => events.map((event) => this.#codec.decode(event) as Value),
+    }
+    return this.follow(feed, signal)
+  }
+
+  watch<State, Event>(
+    topic: string,
+    options: WatchOptions & CallerOption,
+  ): AsyncIterableIterator<Watched<State, Event>> {
+    checkString('topic', topic, 1, maxNameLength)
+    const keys = optionKeys[this.#settings.isTrusted ? 'member' : 'client'].watch
+    const { query, args, signal, ...callerOption } = checkOptions(options, keys)
+    const call = { name: checkString('query', query, 1, maxNameLength), args: this.#copy(args) }
+    const start = async (signal: AbortSignal, timeoutMs?: number) => {
+      const { cursor, state } = await this.locate(call, { ...callerOption, signal, timeoutMs })
+      return { cursor, values: [{ state }] }
+    }
+    const feed: Feed<Watched> = {
+      topic,
+      start,
+      restart: (signal) => start(signal, Number.POSITIVE_INFINITY),
+      read: (events) => events.map((event) => ({ event: this.#codec.decode(event) })),
+    }
+    // The types are the watcher's claim.
+    return this.follow(feed, signal) as AsyncIterableIterator<Watched<State, Event>>
+  }
+
+  /** The end of the event log and, from the same frame, the result of `query`. */
+  async locate(
+    query: Omit<CallParts, 'joint'> | undefined,
+    options: QueryOptions & CallerOption,
+  ): Promise<{ readonly cursor: Cursor; readonly state: unknown }> {
+    const { clock } = this.#settings
+    const deadline = clock.now() + (options.timeoutMs ?? this.#settings.timeoutMs)
+    for (;;) {
+      const rest = { ...options, timeoutMs: Math.max(1, deadline - clock.now()) }
+      try {
+        const [state, position] = await Promise.all([
+          query && this.#call(callKinds.query, { ...query, joint: 'first' }, rest),
+          this.#call(callKinds.position, { name: 'subscribe', joint: query && 'second' }, rest),
+        ])
+        const [history, from] = Array.isArray(position) ? position : []
+        return { cursor: { history, from }, state }
+      } catch (error) {
+        if (!(query && error instanceof CallError && error.code === 'ERR_HOTPAIR_EVICTED'))
+          throw error
+      }
+    }
+  }
+
+  follow<Value>(feed: Feed<Value>, signal: AbortSignal | undefined): AsyncIterableIterator<Value> {
     const id = ++this.#lastSubscriptionId
     const end = () => subscription.end()
     const subscription = new Subscription<Value>({
       id,
-      topic,
-      codec: this.#codec,
+      feed,
       send: (request) => {
         const { link } = this.#endpoints
         if (link === undefined) subscription.rewind()
@@ -145,11 +210,6 @@ export class ServiceClient implements Client {
     this.#subscriptions.set(id, subscription)
     signal?.addEventListener('abort', end)
     if (signal?.aborted) end()
-    // The start is fixed in the order of calls, so the events of the next call are included.
-    this.#call(callKinds.position, { name: 'subscribe', args: undefined }, { signal }).then(
-      (position) => subscription.start(position),
-      (error) => subscription.end(error),
-    )
     return subscription
   }
 
@@ -177,9 +237,18 @@ export class ServiceClient implements Client {
     this.#onClosed?.()
   }
 
+  /** The caller may change `args` later. What cannot be copied is left for the call to refuse. */
+  #copy(args: unknown): unknown {
+    try {
+      return this.#codec.decode(this.#codec.encode(args))
+    } catch {
+      return args
+    }
+  }
+
   #call(
     kind: number,
-    { name, args }: { readonly name: string; readonly args: unknown },
+    { name, args, joint }: CallParts,
     options: (CallOptions & CallerOption) | undefined,
   ): Promise<unknown> {
     return new Promise((resolve, reject) => {
@@ -206,6 +275,7 @@ export class ServiceClient implements Client {
           isSettled: false,
           isAnswered: false,
           ticket: undefined,
+          joint,
         })
       } catch (error) {
         const prefix = code === 'ERR_HOTPAIR_ARGUMENTS' ? 'the argument cannot be encoded: ' : ''
@@ -214,9 +284,12 @@ export class ServiceClient implements Client {
     })
   }
 
-  #rewind(): void {
+  #rewind(former: Link | undefined): void {
     this.#session.rewind()
-    for (const subscription of this.#subscriptions.values()) subscription.rewind()
+    for (const [id, subscription] of this.#subscriptions) {
+      former?.send(this.#codec.messages.encode([requestTypes.unsubscribe, id]))
+      subscription.rewind()
+    }
   }
 
   #onResponse(response: Response): void {
@@ -226,30 +299,6 @@ export class ServiceClient implements Client {
     else if (response.type === 'answer') this.#session.onAnswer(response)
     else if ('id' in response) this.#subscriptions.get(response.id)?.onResponse(response)
   }
-}
-
-function refusal(code: ErrorCode, reason: string, cause?: unknown): CallError {
-  const options = cause === undefined ? {} : { cause }
-  return new CallError(code, 'not-executed', `the call was refused: ${reason}`, options)
-}
-
-/** `Infinity` means no timeout. Throws ConfigError. */
-export function checkTimeout(timeoutMs: unknown): number {
-  return checkNumber('timeoutMs', timeoutMs, 1, Number.POSITIVE_INFINITY, false)
-}
-
-/** Validates the keys and the signal. Throws ConfigError. */
-export function checkOptions<Options extends object>(
-  options: Options,
-  keys: ReadonlySet<string>,
-): Options {
-  if (typeof options !== 'object' || options === null) {
-    throw invalidValue('options', 'must be an object', options)
-  }
-  rejectUnknownKeys(options, keys, '')
-  const signal = 'signal' in options ? options.signal : undefined
-  if (signal === undefined || signal instanceof AbortSignal) return options
-  throw invalidValue('signal', 'must be an AbortSignal', signal)
 }
 
 function checkCallOptions(

@@ -11,13 +11,15 @@ import { isLoopback, parseHostPort } from '../config/addresses.js'
 import { checkSecretString, invalidType } from '../config/check.js'
 import { systemClock } from '../runtime/clock.js'
 import type { Address } from '../util/net.js'
-import { checkTimeout, defaultTimeoutMs, ServiceClient } from './client.js'
+import { ServiceClient } from './client.js'
+import { checkTimeout, defaultTimeoutMs } from './options.js'
 
 /** The options that `connect` and `connectPartitions` share. */
 export interface AccessOptions {
   /**
-   * The service's `token`, or one for its `authenticate`: 16 to 4,000 characters. A function is called
-   * for each new connection, so that it can renew one that expires. Default: none.
+   * The service's `token`, or one for its `authenticate`: 16 to 4,000 characters. Surrounding
+   * whitespace is dropped. A function is called for each new connection, so that it can renew a
+   * token that expires. Default: none.
    */
   readonly token?: string | (() => string) | undefined
   /**
@@ -40,6 +42,7 @@ export const accessKeys = ['token', 'tls', 'timeoutMs', 'signal'] as const
 export function createClients(
   { token, timeoutMs, tls: tlsOption }: AccessOptions,
   endpoints: readonly string[],
+  expectedPair?: string,
 ): (endpoints: readonly string[], pair?: string) => ServiceClient {
   const tls = parseTls(tlsOption)
   const settings = {
@@ -47,6 +50,8 @@ export function createClients(
     random: Math.random,
     createId: () => randomBytes(12).toString('base64url'),
     token: parseToken(token),
+    expectedPair,
+    warn: (error: PairError) => process.emitWarning(error),
     timeoutMs: checkTimeout(timeoutMs ?? defaultTimeoutMs),
   }
   for (const name of endpoints) {
@@ -62,7 +67,7 @@ export function createClients(
 }
 
 function parseToken(token: AccessOptions['token']): string | (() => string) {
-  const check = (value: unknown) => checkSecretString('token', value, 16, maxTokenLength)
+  const check = (value: unknown) => checkSecretString('token', value, 16, maxTokenLength).trim()
   if (typeof token === 'function') return () => check(token())
   return token === undefined ? '' : check(token)
 }

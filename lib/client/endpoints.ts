@@ -37,12 +37,16 @@ export interface EndpointOptions {
   readonly token: string | (() => string)
   /** If set, a member of any other pair refuses the client. */
   readonly pair?: string | undefined
+  /** The pair to stay with. Default: the first that answers. */
+  readonly expectedPair?: string | undefined
+  /** Called once for each endpoint that belongs to another pair. */
+  readonly warn?: (error: PairError) => void
   readonly endpoints: readonly { readonly name: string; readonly dial: Dial }[]
 }
 
 export interface EndpointsOwner {
   /** Calls now go over another connection, so whatever is unanswered must be sent again. */
-  onRerouted(): void
+  onRerouted(former: Link | undefined): void
   /** `link` has become available. */
   onAvailable(): void
   /** From the chosen member only. May throw if the response is invalid. */
@@ -59,6 +63,7 @@ class Endpoint {
   failure: PairError | undefined
   redial: Timer | undefined
   silentChecks = 0
+  isReported = false
   checkedBytes = 0
   readonly name: string
   readonly dial: Dial
@@ -85,12 +90,14 @@ export class Endpoints {
   readonly #owner: EndpointsOwner
   readonly #endpoints: readonly Endpoint[]
   #chosen: Endpoint | undefined
+  #pair: string
   #check: Timer | undefined
 
   constructor(options: EndpointOptions, codec: Codec, owner: EndpointsOwner) {
     this.#options = options
     this.#codec = codec
     this.#owner = owner
+    this.#pair = options.expectedPair ?? ''
     this.#endpoints = options.endpoints.map((each) => new Endpoint(each, options.random))
   }
 
@@ -177,6 +184,9 @@ export class Endpoints {
       if (endpoint === this.#chosen) this.#owner.onResponse(response)
       return
     }
+    this.#pair ||= response.pair
+    if (response.pair !== '' && response.pair !== this.#pair)
+      return this.#dropForeign(endpoint, response.pair)
     const isNew = endpoint.status === undefined
     if (isNew) endpoint.link?.setLimit(maxResponseBytes)
     else endpoint.backoff.reset()
@@ -185,6 +195,13 @@ export class Endpoints {
     this.maxBytes = response.maxBytes
     this.#choose()
     if (isNew) this.#owner.onChange()
+  }
+
+  #dropForeign(endpoint: Endpoint, pair: string): void {
+    const text = `belongs to the pair ${JSON.stringify(pair)}, and this client stays with ${JSON.stringify(this.#pair)}; check its endpoints`
+    this.#drop(endpoint, 'ERR_HOTPAIR_WRONG_PAIR', text)
+    if (endpoint.failure && !endpoint.isReported) this.#options.warn?.(endpoint.failure)
+    endpoint.isReported = true
   }
 
   #drop(endpoint: Endpoint, code: PairError['code'], text: string): void {
@@ -208,7 +225,7 @@ export class Endpoints {
     for (const endpoint of this.#endpoints) {
       if (endpoint.score > (this.#chosen?.score ?? 0)) this.#chosen = endpoint
     }
-    if (this.#chosen !== former) this.#owner.onRerouted()
+    if (this.#chosen !== former) this.#owner.onRerouted(former?.link)
     if (this.link !== undefined) this.#owner.onAvailable()
   }
 

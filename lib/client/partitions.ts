@@ -9,8 +9,9 @@ import {
   parseLayout,
   partitionOf,
 } from '../partitions/layout.js'
-import { checkOptions, type ServiceClient } from './client.js'
+import type { ServiceClient } from './client.js'
 import { type AccessOptions, accessKeys, createClients } from './dial.js'
+import { checkOptions } from './options.js'
 
 /** The options of `connectPartitions`. */
 export interface PartitionsOptions extends AccessOptions {

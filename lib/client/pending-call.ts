@@ -19,6 +19,11 @@ export interface PendingCall extends EncodedCall {
   isAnswered: boolean
   /** Set once the command has run, if its answer waits for an effect. */
   ticket: string | undefined
+  /**
+   * The place among two reads that must see the same state. They share one message, and fail with
+   * `ERR_HOTPAIR_EVICTED` instead of being sent again.
+   */
+  readonly joint: 'first' | 'second' | undefined
 }
 
 /** The error for a call that is given up. Only one that was never sent has certainly not run. */

@@ -19,6 +19,7 @@ import {
   isPending,
   maxCallsPerMessage,
   maxPendingCalls,
+  maxSharedMessageBytes,
   maxUtf8Bytes,
   type Response,
   readFailure,
@@ -36,7 +37,6 @@ const maxSentBytes = 4 * 1_048_576
 const maxQueuedBytes = 128 * 1_048_576
 /** Roughly the memory of a pending call without its arguments. */
 const pendingCallBytes = 256
-const maxSharedMessageBytes = 131_072
 
 /** Slow messages in a row after which a name is no longer cheap. One may be a garbage collection. */
 const maxCredit = 3
@@ -113,6 +113,7 @@ export class Session {
 
   /** Sends everything unanswered again at the next `flush`. */
   rewind(): void {
+    for (const call of this.#numbered) this.#failIfJoint(call)
     this.#sentCount = 0
     this.#unsentTickets = [...this.#waiting.keys()]
     this.#isOpening = false
@@ -127,7 +128,7 @@ export class Session {
     if (link === undefined) return
     if (this.#unsentTickets.length > 0) this.#sendTickets(link)
     if (this.#session === undefined) return this.#open(link)
-    while (this.#numbered.length < maxPendingCalls && this.#numberedBytes < maxSentBytes) {
+    while (this.#hasRoomFor(this.#queued.first)) {
       const call = this.#queued.shift()
       if (call === undefined) break
       this.#queuedBytes -= sizeOf(call)
@@ -158,6 +159,7 @@ export class Session {
         rated = call.name
         this.#rate(rated, isCheap)
       }
+      if (reply === retryReply) this.#failIfJoint(call)
       if (reply === retryReply && !call.isSettled) {
         this.#requeue(index - 1, call)
         continue
@@ -189,6 +191,7 @@ export class Session {
     const text = "may have run before the pair lost this client's session, and is not sent again"
     for (const [index, call] of [...this.#numbered].entries()) {
       if (call.isAnswered) continue
+      this.#failIfJoint(call)
       const hasNotRun = call.sends === 0 || (call.sends === 1 && this.#unanswered + index >= first)
       if (!hasNotRun && call.kind !== callKinds.query) {
         this.#fail(call, givenUp(call, 'ERR_HOTPAIR_EVICTED', text))
@@ -224,6 +227,17 @@ export class Session {
     endpoints.link?.send(codec.messages.encode([requestTypes.end, this.#client, this.#session]))
   }
 
+  #hasRoomFor(call: PendingCall | undefined): boolean {
+    const count = this.#numbered.length + (call?.joint === 'first' ? 2 : 1)
+    return (
+      count <= maxPendingCalls && (this.#numberedBytes < maxSentBytes || call?.joint === 'second')
+    )
+  }
+
+  #failIfJoint(call: PendingCall): void {
+    if (call.joint) this.#fail(call, givenUp(call, 'ERR_HOTPAIR_EVICTED', 'must be made again'))
+  }
+
   #waitingCalls(): PendingCall[] {
     return [...this.#waiting.values()].flatMap((calls) => [...calls])
   }
@@ -250,7 +264,7 @@ export class Session {
       ...{ ...cancelled, args: ticket, caller: undefined },
       deadline: this.#options.clock.now() + releaseTimeoutMs,
       ...{ signal: undefined, resolve: ignore, reject: ignore },
-      ...{ sends: 0, isSettled: false, isAnswered: false, ticket: undefined },
+      ...{ sends: 0, isSettled: false, isAnswered: false, ticket: undefined, joint: undefined },
     })
   }
 
@@ -280,11 +294,13 @@ export class Session {
       const isCheap = call.isSettled || call.kind === callKinds.cancel || this.#cheap.has(call.name)
       room -= maxUtf8Bytes * (call.args.length + call.name.length + call.key.length) + 16
       room -= callerBytes(call.caller)
-      if (count > 0 && (!isCheap || room < 0)) break
+      const isSecond =
+        call.joint === 'second' && this.#numbered.at(this.#sentCount - 1)?.joint === 'first'
+      if (count > 0 && !isSecond && (!isCheap || room < 0 || call.joint)) break
       calls.push(call.isSettled ? cancelled : call)
       call.sends += 1
       this.#sentCount += 1
-      if (!isCheap) break
+      if (!isCheap && call.joint !== 'first') break
     }
     const [client, unanswered] = [this.#client, this.#unanswered]
     const message = fieldsOfCalls({ client, session, unanswered, first, calls })

@@ -4,14 +4,33 @@
  */
 
 import { PairError } from '../api/errors.js'
-import type { Codec } from '../calls/codec.js'
 import { type Response, requestTypes } from '../calls/messages.js'
 import { Deque } from '../util/deque.js'
 
-interface SubscriptionOptions {
-  readonly id: number
+/** The next position in the event log of a history. */
+export interface Cursor {
+  readonly history: string
+  readonly from: number
+}
+
+/** Where a subscription starts, and what it yields. */
+export interface Feed<Value> {
   readonly topic: string
-  readonly codec: Codec
+  /** `values` come before the events. `signal` aborts when the subscription ends. */
+  start(
+    signal: AbortSignal,
+  ): Promise<{ readonly cursor: Cursor; readonly values: readonly Value[] }>
+  /** Takes the place of `ERR_HOTPAIR_EVENTS_LOST`. */
+  readonly restart?: Feed<Value>['start'] | undefined
+  /** Converts the encoded events between `cursor` and the position `next`. */
+  read(events: readonly string[], cursor: Cursor, next: number): readonly Value[]
+  /** Asks for events only while a reader waits. */
+  readonly isLazy?: boolean
+}
+
+interface SubscriptionOptions<Value> {
+  readonly id: number
+  readonly feed: Feed<Value>
   /** Sends a request if a member is available. */
   readonly send: (request: readonly unknown[]) => void
   readonly onEnd: () => void
@@ -23,25 +42,20 @@ interface Reader<Value> {
 }
 
 export class Subscription<Value> implements AsyncIterableIterator<Value> {
-  readonly #options: SubscriptionOptions
+  readonly #options: SubscriptionOptions<Value>
   readonly #values = new Deque<Value>()
   readonly #readers = new Deque<Reader<Value>>()
-  /** The next position in the event log of a history. */
-  #cursor: { readonly history: string; readonly from: number } | undefined
+  #cursor: Cursor | undefined
+  /** Set while the feed starts. */
+  #starting: AbortController | undefined
   #isPolling = false
   #isEnded = false
   /** Thrown once, after the values. */
   #error: unknown
 
-  constructor(options: SubscriptionOptions) {
+  constructor(options: SubscriptionOptions<Value>) {
     this.#options = options
-  }
-
-  /** `position` is the result of a `position` call. */
-  start(position: unknown): void {
-    const [history, from] = Array.isArray(position) ? position : []
-    this.#cursor = { history, from }
-    this.poll()
+    void this.#start(options.feed.start)
   }
 
   /** The poll was sent over a connection that is no longer used. */
@@ -51,19 +65,17 @@ export class Subscription<Value> implements AsyncIterableIterator<Value> {
 
   poll(): void {
     if (this.#isPolling || this.#isEnded || !this.#cursor || this.#values.length > 0) return
-    const { id, topic, send } = this.#options
+    const { id, feed, send } = this.#options
+    if (feed.isLazy && this.#readers.length === 0) return
     this.#isPolling = true
-    send([requestTypes.poll, id, topic, this.#cursor.history, this.#cursor.from])
+    send([requestTypes.poll, id, feed.topic, this.#cursor.history, this.#cursor.from])
   }
 
   onResponse(response: Extract<Response, { type: 'events' | 'eventsLost' }>): void {
-    if (response.type === 'eventsLost') {
-      const text = `the subscription to ${JSON.stringify(this.#options.topic)} ${response.message}`
-      return this.end(new PairError(response.code, text))
-    }
-    if (response.from !== this.#cursor?.from) return
-    // The type of the values is the subscriber's claim.
-    const values = response.values.map((value) => this.#options.codec.decode(value) as Value)
+    if (this.#cursor === undefined) return
+    if (response.type === 'eventsLost') return this.#onLost(response)
+    if (response.from !== this.#cursor.from) return
+    const values = this.#options.feed.read(response.values, this.#cursor, response.next)
     this.#cursor = { history: this.#cursor.history, from: response.next }
     this.#isPolling = false
     for (const value of values) this.#values.push(value)
@@ -76,12 +88,14 @@ export class Subscription<Value> implements AsyncIterableIterator<Value> {
     if (this.#isEnded) return
     this.#isEnded = true
     this.#error = error
-    if (this.#isPolling) this.#options.send([requestTypes.unsubscribe, this.#options.id])
+    this.#starting?.abort()
+    if (this.#cursor) this.#options.send([requestTypes.unsubscribe, this.#options.id])
     this.#options.onEnd()
     this.#serve()
   }
 
   next(): Promise<IteratorResult<Value>> {
+    if (this.#values.length > 1) return Promise.resolve(this.#take())
     return new Promise((resolve, reject) => {
       this.#readers.push({ resolve, reject })
       this.#serve()
@@ -98,11 +112,40 @@ export class Subscription<Value> implements AsyncIterableIterator<Value> {
     return this
   }
 
-  #serve(): void {
-    while (this.#readers.length > 0 && this.#values.length > 0) {
-      // The deque is not empty, and `undefined` is a valid value.
-      this.#readers.shift()?.resolve({ done: false, value: this.#values.shift() as Value })
+  async #start(start: Feed<Value>['start']): Promise<void> {
+    this.#cursor = undefined
+    this.#isPolling = false
+    this.#starting = new AbortController()
+    try {
+      const { cursor, values } = await start(this.#starting.signal)
+      this.#starting = undefined
+      if (this.#isEnded) return
+      this.#cursor = cursor
+      for (const value of values) this.#values.push(value)
+      this.#serve()
+    } catch (error) {
+      this.end(error)
     }
+  }
+
+  #onLost({ code, message }: Extract<Response, { type: 'eventsLost' }>): void {
+    const { topic, restart } = this.#options.feed
+    // Release 0.2.0 gives a refusal the code of a lost position, and `subscribe` keeps to that.
+    const isOverLimit = code === 'ERR_HOTPAIR_EVENTS_LOST' && message.startsWith('was refused')
+    if (restart && code === 'ERR_HOTPAIR_EVENTS_LOST' && !isOverLimit)
+      return void this.#start(restart)
+    const text = `the subscription to ${JSON.stringify(topic)} ${message}`
+    this.end(new PairError(restart && isOverLimit ? 'ERR_HOTPAIR_TOO_MANY_CLIENTS' : code, text))
+  }
+
+  #take(): IteratorResult<Value> {
+    // The deque is not empty, and `undefined` is a valid value.
+    return { done: false, value: this.#values.shift() as Value }
+  }
+
+  #serve(): void {
+    while (this.#readers.length > 0 && this.#values.length > 0)
+      this.#readers.shift()?.resolve(this.#take())
     if (!this.#isEnded) return this.poll()
     for (let reader = this.#readers.shift(); reader; reader = this.#readers.shift()) {
       if (this.#error === undefined) reader.resolve({ done: true, value: undefined })

@@ -8,6 +8,7 @@ import { ConfigError } from '../api/errors.js'
 import type { App, DeliverBatch, Limits, MemberOptions } from '../api/options.js'
 import type { ProblemMessages } from '../api/problems.js'
 import { programOf } from '../api/program.js'
+import type { ServiceStatus } from '../api/service-status.js'
 import { SharedState } from '../api/shared-state.js'
 import { bufferedInputOverheadBytes } from '../server/input/standby-buffer.js'
 import type { MemberId } from '../util/branded.js'
@@ -68,6 +69,7 @@ export interface Config<State> extends Policies, UnitConfig {
   readonly signal: AbortSignal | undefined
   /** A service's part of the warm-up. */
   readonly warmUpMore?: () => Promise<void>
+  readonly serviceStatus?: () => ServiceStatus
   readonly serviceProblems?: () => ProblemMessages
   /** How clients reach a service, as `describeAccess` gives it. */
   readonly clients?: string

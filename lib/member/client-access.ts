@@ -10,6 +10,8 @@ export interface ClientAccess {
   readonly http: unknown
   readonly tls: unknown
   readonly authenticate?: unknown
+  readonly canWatch?: unknown
+  readonly origins?: unknown
   readonly tokens: readonly string[]
 }
 
@@ -19,9 +21,9 @@ const digestLength = 6
 
 /** Words, of which each token has one with its digest. */
 export function describeAccess(access: ClientAccess, pair: string): string {
-  const features = (['listen', 'http', 'tls', 'authenticate'] as const).filter(
-    (key) => access[key] !== undefined,
-  )
+  const features = (
+    ['listen', 'http', 'tls', 'authenticate', 'canWatch', 'origins'] as const
+  ).filter((key) => access[key] !== undefined)
   const digestOf = (token: string) => createHmac('sha256', token).update(pair).digest('hex')
   const tokens = access.tokens.map((token) => tokenPrefix + digestOf(token).slice(0, digestLength))
   return [...features, ...tokens].join(' ')
@@ -32,13 +34,12 @@ export function findAccessProblem(ofPrimary: string, ofStandby: string): string 
   const [primary, standby] = [ofPrimary.split(' '), ofStandby.split(' ')]
   const listeners = ['listen', 'http'].filter((key) => primary.includes(key))
   if (listeners.length === 0) return undefined
-  const missing = listeners.find((key) => !standby.includes(key))
+  const missing = [...listeners, 'authenticate', 'canWatch', 'origins'].find(
+    (key) => primary.includes(key) && !standby.includes(key),
+  )
   if (missing !== undefined) return `it lacks the service option ${missing}; set that`
   if (primary.includes('tls') !== standby.includes('tls')) {
     return 'only one member has the service option tls; set it on both'
-  }
-  if (primary.includes('authenticate') && !standby.includes('authenticate')) {
-    return 'it lacks the service option authenticate; set that'
   }
   const tokens = standby.filter((word) => word.startsWith(tokenPrefix))
   if (tokens.length === 0 || tokens.some((token) => primary.includes(token))) return undefined

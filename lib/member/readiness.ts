@@ -44,6 +44,7 @@ export function readinessOf(state: State, self: MemberId, conditions: Conditions
       kind === 'stream-unusable' ||
       kind === 'standby-unusable' ||
       kind === 'effect-unknown' ||
+      kind === 'service-certificate-invalid' ||
       // A standby does not publish, so only the primary may notice a missing permission.
       kind === 'broker-refused' ||
       (member === standby && blockingOnStandby.includes(kind)),

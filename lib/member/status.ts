@@ -65,6 +65,7 @@ export function statusOf<State>(
     ...arbitration.status,
     journal: host.journal?.status,
     storage: server.storage?.status,
+    ...(config.serviceStatus && { service: config.serviceStatus() }),
     orphanedFrames: host.orphans.frameCount,
     settings: config.settings,
     agreed: server.agreement,

@@ -62,6 +62,8 @@ export type Answer =
 /** A request that this member submitted. */
 export interface Awaited {
   readonly request: Request
+  /** False while the member holds too many answers. Queries are then made again later. */
+  readonly hasRoom?: boolean
   answer(answer: Answer, tables: Tables): void
 }
 
@@ -215,7 +217,7 @@ class Machine<State> {
     const { tables, ctx, run } = scope
     let answer: Answer = { type: 'done', eventsEnd: endOf(tables.events) }
     if (request.type === 'calls') {
-      answer = this.#calls(scope, request, awaited !== undefined)
+      answer = this.#calls(scope, request, awaited)
     } else if (request.type === 'result') {
       if (scope.isSkipped) run.skipResult(request)
       else run.result(request)
@@ -238,7 +240,9 @@ class Machine<State> {
     }
   }
 
-  #calls(scope: Scope<State>, request: CallsRequest, isAwaited: boolean): Answer {
+  #calls(scope: Scope<State>, request: CallsRequest, awaited: Awaited | undefined): Answer {
+    const isAwaited = awaited !== undefined
+    const queryBytes = awaited?.hasRoom === false ? -1 : maxBytesBeforeQuery
     const { tables } = scope
     const session = useSession(tables, request.client, request.session)
     if (session === undefined) return { type: 'evicted' }
@@ -256,7 +260,7 @@ class Machine<State> {
       const isNew = seq === nextSeq(session)
       const kept = isNew ? undefined : session.replies[seq - session.first]
       const isQuery = call.kind === callKinds.query
-      const hasRoom = bytes <= (isQuery ? maxBytesBeforeQuery : maxBytesBeforeCommand)
+      const hasRoom = bytes <= (isQuery ? queryBytes : maxBytesBeforeCommand)
       const mayRun = isNew || isQuery
       const reply = kept ?? (mayRun ? this.#run(scope, call, isAwaited && hasRoom) : undefined)
       // A query can be run again, unless it was skipped.

@@ -5,20 +5,23 @@
  */
 
 import type { ErrorCode } from '../api/errors.js'
+import type { RefusalReason } from '../api/service-status.js'
 import type { Codec } from '../calls/codec.js'
 import type { Link, LinkHandler } from '../calls/link.js'
 import {
   type CallsRequest,
   callerBytes,
+  callKinds,
   clientProtocol,
   fieldsOfCalls,
   isPending,
-  type PollRequest,
+  maxSharedMessageBytes,
   packTexts,
   type Request,
   ranks,
   readRequest,
   responseTypes,
+  retryReply,
   ticketOf,
   waitsFeature,
 } from '../calls/messages.js'
@@ -26,19 +29,24 @@ import type { ClockPort } from '../ports/clock.js'
 import { Deque } from '../util/deque.js'
 import type { Answer } from './app.js'
 import {
+  type Admission,
   type Credentials,
   type Exposed,
   hasCaller,
-  type Identity,
   identify,
+  throttledText,
   withCallers,
 } from './callers.js'
 import type { CommandNames } from './command-names.js'
 import type { AnswerWaits, Waiter } from './effects/answer-waits.js'
 import type { WaitingCall } from './effects/tables.js'
-import type { EventPolls, Subscriber } from './event-polls.js'
-import type { ServiceMember, Submissions, Submitter } from './submissions.js'
+import type { EventPolls, Subscriber } from './events/polls.js'
+import { PollFilter, type TopicRules } from './events/topic-access.js'
+import { ReplyQueue } from './reply-queue.js'
+import type { Statistics } from './statistics.js'
+import type { Measured, ServiceMember, Submissions, Submitter } from './submissions.js'
 import type { CallTracer } from './tracing.js'
+import { smallBytes, type TurnBudget } from './turn-budget.js'
 
 /** Bounds the replies that one client can make this member buffer, and its share of a turn. */
 const maxSubmittedPerClient = 32
@@ -54,19 +62,19 @@ const maxRepliesBytes = 1_048_576
 /** Calls are cheap below these averages. A window of them then takes about 20 ms. */
 const cheapMs = 0.02
 const cheapBytes = 4_096
+const maxRatedNames = 1_024
 
 /** More than the calls that a client can have pending. */
 const maxWaitsPerClient = 500_000
 
-export interface ConnectionOptions {
+export interface ConnectionOptions extends TopicRules {
   readonly clock: ClockPort
   /** The member's `limits.inputBytes` and `limits.queueBytes`. */
   readonly inputBytes: number
   readonly queueBytes: number
-  /** Lets a client of partitions check that it has reached the right one. */
+  /** Lets a client check that it has reached the right pair. */
   readonly pair?: string
   readonly credentials: Credentials
-  readonly exposed?: Exposed
   readonly tracer?: CallTracer
   readonly maxClients: number
 }
@@ -79,6 +87,10 @@ export interface Shared extends ConnectionOptions {
   readonly names: CommandNames
   readonly polls: EventPolls
   readonly waits: AnswerWaits
+  readonly budget: TurnBudget
+  readonly statistics: Statistics
+  /** By name, the size of the last reply if it was large. The next call is expected to cost as much. */
+  readonly largeReplies: Map<string, number>
   readonly connections: Set<Connection>
   /** The authenticated connections that count against `maxClients`. */
   readonly clients: Set<Connection>
@@ -98,6 +110,9 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
   /** The awaited tickets. For a client that cannot wait by itself, each with the calls to answer. */
   readonly #tickets = new Map<string, Pick<CallsRequest, 'session' | 'first'>[]>()
   readonly #exposed: Exposed
+  readonly #replies: ReplyQueue
+  /** Undefined for a local connection. */
+  #pollFilter: PollFilter | undefined
   #caller: string | undefined
   /** False for a client of release 0.2.0. */
   #canWait = false
@@ -113,6 +128,11 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
     this.#link = link
     this.#isLocal = isLocal
     this.#exposed = isLocal ? undefined : shared.exposed
+    this.#replies = new ReplyQueue(shared.budget, shared.submissions)
+  }
+
+  get unsentBytes(): number {
+    return this.#isClosed ? 0 : (this.#link.unsentBytes ?? 0)
   }
 
   get isCongested(): boolean {
@@ -136,8 +156,11 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
         'only a member may send a result or name a caller',
       )
     } else if (request.type === 'hello') this.#onHello(request)
-    else if (request.type === 'unsubscribe') polls.remove(this, request.id)
-    else if (request.type === 'poll') this.#poll(request)
+    else if (request.type === 'unsubscribe') {
+      this.#pollFilter?.remove(request.id)
+      polls.remove(this, request.id)
+    } else if (request.type === 'poll' && this.#pollFilter) this.#pollFilter.add(request)
+    else if (request.type === 'poll') polls.add(this, request)
     else if (request.type === 'wait') this.#wait(request.ticket)
     else this.#inbox.push({ request, data })
     this.#submit()
@@ -148,7 +171,7 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
   }
 
   onDrain(): void {
-    this.#shared.polls.serve(this)
+    this.#shared.polls.onDrain(this)
     this.#shared.waits.check(this.#tickets.keys())
     this.#submit()
   }
@@ -159,11 +182,16 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
 
   onInterval(): void {
     this.#intervals += 1
+    this.#shared.polls.forgetIdle(this)
     if (!this.#isAccepted && this.#intervals > maxHelloIntervals) this.drop()
     else if (!this.isCongested) this.sendStatus()
   }
 
-  onAnswer(answer: Answer, request: Request, tookMs: number): void {
+  onAnswer(answer: Answer, request: Request, measured: Measured): void {
+    this.#replies.add(measured.answerBytes, () => this.#sendAnswer(answer, request, measured))
+  }
+
+  #sendAnswer(answer: Answer, request: Request, measured: Measured): void {
     if (answer.type === 'gap') this.drop()
     else if (request.type === 'open' && answer.type === 'opened') {
       this.send([responseTypes.opened, request.client, answer.session])
@@ -171,7 +199,8 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
       this.send([responseTypes.evicted, request.session, request.first])
     } else if (request.type === 'calls' && answer.type === 'replies') {
       const replies = this.#shared.names.explain(request, answer.replies, this.#exposed)
-      this.#sendReplies(request, replies, tookMs)
+      if (!this.#isClosed) this.#sendReplies(request, replies, measured)
+      this.#record(request, replies, measured)
       this.#tracer?.onReplies(request, replies)
       for (const fault of answer.faults) this.#shared.member.report(fault)
     }
@@ -179,12 +208,22 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
   }
 
   onEffectAnswer(ticket: string, reply: string, call: WaitingCall | undefined): void {
-    if (this.#canWait) this.send([responseTypes.answer, ticket, ...packTexts([reply])])
-    for (const { session, first } of this.#tickets.get(ticket) ?? []) {
-      this.send([responseTypes.replies, session, first, 0, ...packTexts([reply])])
-    }
+    const { statistics, clock } = this.#shared
+    const calls = this.#tickets.get(ticket) ?? []
     this.#tickets.delete(ticket)
-    if (call) this.#tracer?.onAnswer({ ...call, caller: this.#caller }, reply)
+    this.#replies.add(reply.length, () => {
+      if (this.#canWait) this.send([responseTypes.answer, ticket, ...packTexts([reply])])
+      for (const { session, first } of calls) {
+        this.send([responseTypes.replies, session, first, 0, ...packTexts([reply])])
+      }
+    })
+    if (call === undefined) return
+    statistics.add(
+      [{ kind: callKinds.command, name: call.name }],
+      [reply],
+      Math.max(0, clock.wall() - call.at),
+    )
+    this.#tracer?.onAnswer({ ...call, caller: this.#caller }, reply)
   }
 
   onLost(): void {
@@ -197,11 +236,11 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
   }
 
   sendStatus(): void {
-    const { member, isClosing, inputBytes } = this.#shared
+    const { member, isClosing, inputBytes, pair = '' } = this.#shared
     const { role, epoch } = member
     const rank = !isClosing && (role === 'primary' || role === 'standby') ? role : 'unavailable'
     const maxBytes = inputBytes - callerBytes(this.#caller)
-    if (this.#isAccepted) this.send([responseTypes.status, ranks[rank], epoch, maxBytes])
+    if (this.#isAccepted) this.send([responseTypes.status, ranks[rank], epoch, maxBytes, pair])
   }
 
   drop(): void {
@@ -210,7 +249,8 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
     for (const set of [connections, clients, waiting]) set.delete(this)
     for (const ticket of this.#tickets.keys()) this.#shared.waits.remove(this, ticket)
     this.#tickets.clear()
-    polls.remove(this)
+    polls.removeAll(this)
+    this.#pollFilter?.close()
     this.#inbox.clear()
     this.#link.close()
   }
@@ -218,12 +258,6 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
   /** A member's own calls are traced where they are made. */
   get #tracer(): CallTracer | undefined {
     return this.#isLocal ? undefined : this.#shared.tracer
-  }
-
-  #poll(request: PollRequest): void {
-    if (this.#exposed?.has(request.topic) !== false) return this.#shared.polls.add(this, request)
-    const text = 'was refused, because the topic is not exposed'
-    this.send([responseTypes.eventsLost, request.id, text, 'ERR_HOTPAIR_UNAUTHORIZED'])
   }
 
   #wait(ticket: string, call?: Pick<CallsRequest, 'session' | 'first'>): void {
@@ -245,16 +279,18 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
       const text = `this member speaks protocol ${clientProtocol}, not ${protocol}`
       return this.#refuse('ERR_HOTPAIR_CLIENT_PROTOCOL', text)
     }
-    const found = this.#isLocal ? { caller: undefined } : identify(token, this.#shared.credentials)
+    const given = { token, address: this.#link.remoteAddress ?? '' }
+    const found = this.#isLocal ? { caller: undefined } : identify(given, this.#shared.credentials)
     if (found instanceof Promise) void found.then((identity) => this.#admit(identity, pair))
     else this.#admit(found, pair)
   }
 
-  #admit(identity: Identity | undefined, pair: string): void {
+  #admit(identity: Admission, pair: string): void {
     const { clients, maxClients, inputBytes } = this.#shared
     if (this.#isClosed) return
-    if (identity === undefined) {
-      return this.#refuse('ERR_HOTPAIR_UNAUTHORIZED', 'the token is missing or wrong')
+    if (typeof identity === 'string') {
+      const text = identity === 'throttled' ? throttledText : 'the token is missing or wrong'
+      return this.#refuse('ERR_HOTPAIR_UNAUTHORIZED', text, identity)
     }
     if (pair !== '' && pair !== this.#shared.pair) {
       const text = `it is ${this.#shared.pair}, not ${pair}; give the client the hosts' partitions file`
@@ -264,16 +300,21 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
       return this.#refuse(
         'ERR_HOTPAIR_TOO_MANY_CLIENTS',
         `it has ${maxClients} clients (maxClients)`,
+        'overloaded',
       )
     }
-    if (!this.#isLocal) clients.add(this)
+    if (!this.#isLocal) {
+      clients.add(this)
+      this.#pollFilter = new PollFilter(this.#shared, this, identity.caller)
+    }
     this.#caller = identity.caller
     this.#isAccepted = true
     this.#link.setLimit(inputBytes)
     this.sendStatus()
   }
 
-  #refuse(code: ErrorCode, message: string): void {
+  #refuse(code: ErrorCode, message: string, reason: RefusalReason = 'invalid'): void {
+    this.#shared.statistics.refused[reason] += 1
     this.send([responseTypes.refused, code, message])
     this.drop()
   }
@@ -284,11 +325,24 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
     return callCount >= maxCallsPerTurn || submissions.bytes > queueBytes / 4
   }
 
-  #submit(): void {
+  /** Charges the budget for a request that is large, or whose reply is expected to be. */
+  #affordsNext(): boolean {
+    const { budget, largeReplies } = this.#shared
+    const { request, data } = this.#inbox.first ?? {}
+    const isRated = largeReplies.size > 0 && request?.type === 'calls'
+    let bytes = data && data.length > maxSharedMessageBytes ? data.length : 0
+    for (const { name } of isRated ? request.calls : []) bytes += largeReplies.get(name) ?? 0
+    const mustWait = bytes > 0 && budget.isSpent
+    if (mustWait) budget.run(this.#submit)
+    else budget.spend(bytes)
+    return !mustWait
+  }
+
+  readonly #submit = (): void => {
     const { waiting, isClosing } = this.#shared
     while (!isClosing && this.#submittedCount < maxSubmittedPerClient && !this.isCongested) {
       if (this.#inbox.length > 0 && this.#mustWait) waiting.add(this)
-      const next = this.#mustWait ? undefined : this.#inbox.shift()
+      const next = this.#mustWait || !this.#affordsNext() ? undefined : this.#inbox.shift()
       if (next === undefined) break
       this.#submittedCount += 1
       this.#submitSettled(next.request, next.data)
@@ -334,9 +388,23 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
     this.#submit()
   }
 
-  #sendReplies({ session, first }: CallsRequest, replies: readonly string[], tookMs: number): void {
-    let total = 0
-    for (const { length } of replies) total += length
+  #record({ calls }: CallsRequest, replies: readonly string[], measured: Measured): void {
+    const { statistics, largeReplies, clock } = this.#shared
+    statistics.add(calls, replies, clock.now() - measured.submittedAt)
+    if (largeReplies.size === 0 && measured.answerBytes <= smallBytes) return
+    for (const [at, { name }] of calls.entries()) {
+      const reply = replies[at] ?? ''
+      const isLarge = reply.length > smallBytes && largeReplies.size < maxRatedNames
+      if (isLarge) largeReplies.set(name, reply.length)
+      else if (reply !== retryReply) largeReplies.delete(name)
+    }
+  }
+
+  #sendReplies(
+    { session, first }: CallsRequest,
+    replies: readonly string[],
+    { tookMs, answerBytes: total }: Measured,
+  ): void {
     // A frame has a fixed cost of about one cheap call.
     const isCheap = tookMs <= cheapMs * (replies.length + 1) && total <= cheapBytes * replies.length
     const withholds = !this.#canWait && replies.some(isPending)

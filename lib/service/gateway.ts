@@ -6,6 +6,8 @@
 import type { PairError } from '../api/errors.js'
 import type { Frame } from '../api/options.js'
 import type { ProblemMessages } from '../api/problems.js'
+import type { ServiceLimits } from '../api/service.js'
+import type { ServiceStatus } from '../api/service-status.js'
 import { Codec } from '../calls/codec.js'
 import type { Link, LinkHandler } from '../calls/link.js'
 import { statusIntervalMs } from '../calls/messages.js'
@@ -17,17 +19,25 @@ import { Connection, type ConnectionOptions, type Shared } from './connection.js
 import type { ParsedService } from './definition.js'
 import { AnswerWaits } from './effects/answer-waits.js'
 import { EffectSupervisor } from './effects/supervisor.js'
-import { EventPolls } from './event-polls.js'
+import { Backlog } from './events/backlog.js'
+import { EventPolls } from './events/polls.js'
+import { Statistics, usageOfTables } from './statistics.js'
 import { type ServiceMember, Submissions } from './submissions.js'
+import { broadcast, TurnBudget } from './turn-budget.js'
 
 export interface GatewayOptions extends ConnectionOptions {
   /** Returns an ID that no other start of a member has. */
   readonly createId: () => string
   readonly random: () => number
-  readonly service: ServiceNames & Pick<ParsedService<never>, 'limits' | 'effects'>
+  readonly service: ServiceNames & Pick<ParsedService<never>, 'limits' | 'effects' | 'events'>
 }
 
 export class Gateway implements Observer {
+  /** The HTTP handlers share these. */
+  readonly budget: TurnBudget
+  readonly backlog: Backlog
+  readonly statistics: Statistics
+  readonly #limits: ServiceLimits
   readonly #shared: Shared
   readonly #effects: EffectSupervisor
   #statusTimer: Timer | undefined
@@ -37,7 +47,12 @@ export class Gateway implements Observer {
     const { limits } = service
     const codec = new Codec()
     const submissions = new Submissions(member, clock, createId)
-    const polls = new EventPolls({ member, submissions, clock, limits })
+    this.budget = new TurnBudget(clock)
+    this.backlog = new Backlog(clock)
+    this.statistics = new Statistics(service)
+    this.#limits = limits
+    const { budget, backlog, statistics } = this
+    const polls = new EventPolls({ member, submissions, clock, budget, backlog, limits })
     const sets = {
       connections: new Set<never>(),
       clients: new Set<never>(),
@@ -50,6 +65,9 @@ export class Gateway implements Observer {
       submissions,
       names: new CommandNames(service, member, codec),
       polls,
+      budget,
+      statistics,
+      largeReplies: new Map(),
       waits: new AnswerWaits({ member, submissions, clock, codec }),
       ...sets,
       callCount: 0,
@@ -61,6 +79,17 @@ export class Gateway implements Observer {
 
   get problems(): ProblemMessages {
     return this.#effects.problems
+  }
+
+  get status(): Omit<ServiceStatus, 'viewers' | 'bodyBytes' | 'certificate'> {
+    const { clients, maxClients, polls, member } = this.#shared
+    return {
+      ...this.statistics.status,
+      clients: { used: clients.size, limit: maxClients },
+      subscriptions: polls.subscriptionCount,
+      eventsDelivered: polls.deliveredCount,
+      tables: usageOfTables(member.current?.state.tables, this.#limits),
+    }
   }
 
   /** Takes a new connection. A local one needs no token and does not count as a client. */
@@ -92,7 +121,7 @@ export class Gateway implements Observer {
   /** Call after each `role` and `mode` event of the member. */
   onRoleChange(): void {
     const { connections, submissions, polls, clock } = this.#shared
-    for (const connection of connections) connection.sendStatus()
+    broadcast(clock, connections, (each) => each.sendStatus())
     this.#shared.waits.checkAll()
     this.#effects.update()
     polls.onChange()
@@ -103,13 +132,14 @@ export class Gateway implements Observer {
   beginClose(): void {
     this.#effects.close()
     this.#shared.isClosing = true
-    for (const connection of this.#shared.connections) connection.sendStatus()
+    broadcast(this.#shared.clock, this.#shared.connections, (each) => each.sendStatus())
   }
 
   close(): void {
     this.#effects.close()
     this.#shared.isClosing = true
     this.#statusTimer?.clear()
+    this.backlog.close()
     for (const connection of this.#shared.connections) connection.drop()
   }
 
@@ -118,7 +148,7 @@ export class Gateway implements Observer {
       this.#scheduleStatus()
       this.#shared.submissions.checkAll()
       this.#effects.update()
-      for (const connection of this.#shared.connections) connection.onInterval()
+      broadcast(this.#shared.clock, this.#shared.connections, (each) => each.onInterval())
     })
   }
 }

@@ -22,12 +22,22 @@ export type {
   ServiceLimits,
   ShapeOf,
   StartedEffect,
+  Watched,
+  WatchOptions,
 } from '../api/service.js'
-export type { Authenticate } from './callers.js'
+export type {
+  CallStatus,
+  RefusalReason,
+  ServiceStatus,
+  ServiceTable,
+  Usage,
+} from '../api/service-status.js'
+export type { Authenticate, CanWatch } from './callers.js'
 export { error, event } from './declarations.js'
 export { defineService, validated } from './definition.js'
 export { effect } from './effects/definition.js'
-export type { HttpHandler, HttpOptions } from './http.js'
+export type { HttpHandler } from './http/handler.js'
+export type { HttpOptions } from './http/options.js'
 export type { AccessOptions, ServiceOptions } from './options.js'
 export { openService, type ServiceServer } from './server.js'
 export type { CallTrace } from './tracing.js'

@@ -3,7 +3,11 @@
 import { createServer as createHttpServer, type RequestListener } from 'node:http'
 import { createServer as createHttpsServer } from 'node:https'
 import { createServer, type Server, type Socket } from 'node:net'
-import { createServer as createTlsServer } from 'node:tls'
+import {
+  createServer as createTlsServer,
+  type SecureContextOptions,
+  Server as TlsServer,
+} from 'node:tls'
 import { systemClock } from '../runtime/clock.js'
 import { millis } from '../util/branded.js'
 import { type Address, boundAddress, formatAddress, listen } from '../util/net.js'
@@ -33,7 +37,7 @@ export class Listener {
   static forClients({ tls, maxClients }: Access, accept: (socket: Socket) => void): Listener {
     const options = { keepAlive: true, keepAliveInitialDelay: 10_000 }
     const server = tls
-      ? createTlsServer({ ...options, ...tls, handshakeTimeout }, accept)
+      ? createTlsServer({ ...options, ...tls.initial.options, handshakeTimeout }, accept)
       : createServer(options, accept)
     // Node.js only reports a handshake that has timed out.
     server.on('tlsClientError', (_error, socket: Socket) => socket.destroy())
@@ -41,9 +45,11 @@ export class Listener {
     return new Listener(server)
   }
 
-  static forHttp({ tls }: Access, handler: RequestListener): Listener {
+  static forHttp({ tls, behindTlsProxy }: Access, handler: RequestListener): Listener {
     return new Listener(
-      tls ? createHttpsServer({ ...tls, handshakeTimeout }, handler) : createHttpServer(handler),
+      tls && !behindTlsProxy
+        ? createHttpsServer({ ...tls.initial.options, handshakeTimeout }, handler)
+        : createHttpServer(handler),
     )
   }
 
@@ -52,6 +58,11 @@ export class Listener {
     await listen(this.#server, address, `the address ${formatAddress(address)} (${key})`)
     const { port } = boundAddress(this.#server) ?? address
     this.address = formatAddress({ host: address.host, port })
+  }
+
+  /** Applies to new connections. */
+  setCertificate(options: SecureContextOptions): void {
+    if (this.#server instanceof TlsServer) this.#server.setSecureContext(options)
   }
 
   /** Refuses new connections. */

@@ -1,14 +1,15 @@
 /** The options of `openService` beyond those of a member: defaults and validation. */
 
-import { createSecureContext, type SecureContextOptions } from 'node:tls'
-import { ConfigError, reasonOf } from '../api/errors.js'
+import { ConfigError } from '../api/errors.js'
 import type { MemberOptions } from '../api/options.js'
 import { isLoopback, parseListen } from '../config/addresses.js'
-import { checkFunction, checkNumber, checkObject, checkToken } from '../config/check.js'
-import { maxFileBytes, readOptionFile } from '../config/files.js'
+import { checkBoolean, checkFunction, checkNumber, checkToken } from '../config/check.js'
 import type { Config } from '../config/index.js'
+import type { CertificateSource } from '../peer/certificate-watcher.js'
 import type { Address } from '../util/net.js'
-import { type Authenticate, checkExpose } from './callers.js'
+import { type Authenticate, type CanWatch, checkExpose } from './callers.js'
+import { parseTls, type ServiceCertificate } from './certificate.js'
+import { checkOrigins } from './http/options.js'
 
 /** How clients reach a member. */
 export interface AccessOptions {
@@ -28,12 +29,20 @@ export interface AccessOptions {
   readonly authenticate?: Authenticate | undefined
   /** The commands, queries and declared events that clients and HTTP may use. Default: all. */
   readonly expose?: readonly string[] | undefined
-  /** This member's certificate chain and private key, each as PEM or as the path of a PEM file. */
+  /** Allows or refuses each subscription and watch of a client, also over HTTP. Default: none. */
+  readonly canWatch?: CanWatch | undefined
+  /** The other sites whose pages may use HTTP, such as `'https://app.example'`. Default: none. */
+  readonly origins?: readonly string[] | undefined
+  /** Serves `http` without TLS, also to other hosts, because a proxy ends it. Default `false`. */
+  readonly behindTlsProxy?: boolean | undefined
+  /** This member's certificate chain and private key, as PEM or as paths, which are reloaded. */
   readonly tls?:
     | { readonly cert: string | Uint8Array; readonly key: string | Uint8Array }
     | undefined
   /** Connections of `hotpair/client`; further ones are refused. Default 1,024, up to 100,000. */
   readonly maxClients?: number | undefined
+  /** Event streams over HTTP; further ones are refused. Default 10,000, up to 100,000. */
+  readonly maxViewers?: number | undefined
 }
 
 /** The options of `openService`: those of `openMember` without `app`, and how clients connect. */
@@ -44,7 +53,11 @@ export interface Access {
   readonly http: Address | undefined
   readonly tokens: readonly string[]
   readonly authenticate: Authenticate | undefined
-  readonly tls: SecureContextOptions | undefined
+  readonly canWatch: CanWatch | undefined
+  readonly origins: readonly string[] | undefined
+  readonly behindTlsProxy: boolean
+  readonly tls: CertificateSource<ServiceCertificate> | undefined
+  readonly maxViewers: number
   readonly maxClients: number
 }
 
@@ -56,6 +69,10 @@ export const accessKeys = [
   'maxClients',
   'authenticate',
   'expose',
+  'canWatch',
+  'origins',
+  'behindTlsProxy',
+  'maxViewers',
 ] as const
 
 /** Twice the overhead of a call. */
@@ -73,21 +90,45 @@ export function parseAccess(
     throw new ConfigError(`${prefix}token`, `${prefix}token ${text}`)
   }
   checkNumber('limits.inputBytes', config.limits.inputBytes, minInputBytes, 2 ** 26, true)
-  const { authenticate, expose } = options
+  const { authenticate, expose, canWatch } = options
   if (authenticate !== undefined) checkFunction(`${prefix}authenticate`, authenticate)
   if (expose !== undefined) checkExpose(`${prefix}expose`, expose)
+  if (canWatch !== undefined) checkFunction(`${prefix}canWatch`, canWatch)
+  const origins =
+    options.origins === undefined ? undefined : checkOrigins(`${prefix}origins`, options.origins)
+  const behindTlsProxy = checkBoolean(`${prefix}behindTlsProxy`, options.behindTlsProxy ?? false)
   const tls = options.tls === undefined ? undefined : parseTls(`${prefix}tls`, options.tls)
   const [listen, http] = (['listen', 'http'] as const).map((name) => {
     if (options[name] === undefined) return undefined
     const key = prefix + name
     const address = parseListen(key, options[name])
     checkFreePort(key, address, config)
-    const missing = prefix + (tls === undefined ? 'tls' : 'token')
-    if (isLoopback(address.host) || (tls && (tokens.length > 0 || authenticate))) return address
-    throw new ConfigError(missing, `${missing} is required, because other hosts can reach ${key}`)
+    const isProxied = name === 'http' && behindTlsProxy
+    const isEncrypted = isProxied || tls !== undefined
+    const isPrivate = isLoopback(address.host) && !isProxied
+    if (isPrivate || (isEncrypted && (tokens.length > 0 || authenticate))) return address
+    const missing = prefix + (isEncrypted ? 'token' : 'tls')
+    const hint =
+      name === 'http' && !isEncrypted ? `; set ${prefix}behindTlsProxy if a proxy ends TLS` : ''
+    throw new ConfigError(
+      missing,
+      `${missing} is required, because other hosts can reach ${key}${hint}`,
+    )
   })
   const maxClients = checkNumber(`${prefix}maxClients`, options.maxClients ?? 1_024, 1, 1e5, true)
-  return { listen, http, tokens, authenticate, tls, maxClients }
+  const maxViewers = checkNumber(`${prefix}maxViewers`, options.maxViewers ?? 10_000, 1, 1e5, true)
+  return {
+    listen,
+    http,
+    tokens,
+    authenticate,
+    canWatch,
+    origins,
+    behindTlsProxy,
+    tls,
+    maxClients,
+    maxViewers,
+  }
 }
 
 function parseTokens(key: string, option: unknown): readonly string[] {
@@ -110,23 +151,4 @@ function checkFreePort(
     key,
     `${key} must use a port other than a member's port and the one above it`,
   )
-}
-
-function parseTls(key: string, option: unknown): SecureContextOptions {
-  const given = checkObject<Record<'cert' | 'key', unknown>>(key, option, ['cert', 'key'])
-  const pemOf = (name: 'cert' | 'key') => {
-    const value = given[name]
-    if (value instanceof Uint8Array) return Buffer.from(value)
-    if (typeof value === 'string' && value.includes('-----BEGIN')) return value
-    return readOptionFile(`${key}.${name}`, value, maxFileBytes.pem)
-  }
-  const options = { cert: pemOf('cert'), key: pemOf('key'), minVersion: 'TLSv1.2' } as const
-  try {
-    if (options.cert.length === 0 || options.key.length === 0) throw new Error('one is empty')
-    createSecureContext(options)
-  } catch (error) {
-    const text = `${key} needs a PEM certificate and its unencrypted key: ${reasonOf(error)}`
-    throw new ConfigError(key, text)
-  }
-  return options
 }

@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { ConfigError } from '../api/errors.js'
 import type { Member } from '../api/member.js'
+import type { ProblemMessages } from '../api/problems.js'
 import type {
   AnyDeclarations,
   Caller,
@@ -14,24 +15,32 @@ import type {
   Service,
   ShapeOf,
 } from '../api/service.js'
+import type { ServiceStatus } from '../api/service-status.js'
 import { type Dial, type Link, type LinkHandler, LocalLink } from '../calls/link.js'
 import { SocketLink } from '../calls/socket-link.js'
-import { defaultTimeoutMs, ServiceClient } from '../client/client.js'
+import { ServiceClient } from '../client/client.js'
+import { defaultTimeoutMs } from '../client/options.js'
 import { invalidValue, rejectUnknownKeys } from '../config/check.js'
 import { optionKeys, parseMemberOptions } from '../config/index.js'
 import { describeAccess } from '../member/client-access.js'
 import { PairMember } from '../member/member.js'
+import { CertificateWatcher } from '../peer/certificate-watcher.js'
 import { systemClock } from '../runtime/clock.js'
 import { appOf, type Observer } from './app.js'
-import { guardAuthenticate, parseExpose } from './callers.js'
+import { guardAuthenticate, guardCanWatch, parseExpose, type Reporter } from './callers.js'
+import { certificateProblems, type ServiceCertificate } from './certificate.js'
 import { type Commands, type ParsedService, parseService, type Queries } from './definition.js'
 import { fingerprintOf } from './fingerprint.js'
 import { Gateway } from './gateway.js'
 import type { ServiceState } from './handlers.js'
-import { createHttpHandler, type HttpHandler, type HttpOptions, type HttpTarget } from './http.js'
+import { Bodies } from './http/bodies.js'
+import { createHttpHandler, type HttpHandler, type HttpTarget } from './http/handler.js'
+import type { HttpOptions } from './http/options.js'
+import { Viewers } from './http/viewers.js'
 import { Listener } from './listeners.js'
 import { type Access, accessKeys, parseAccess, type ServiceOptions } from './options.js'
 import { Relay } from './relay.js'
+import { TokenThrottle } from './token-throttle.js'
 import { CallTracer, outsideRequests } from './tracing.js'
 import { warmUpGateway } from './warmup.js'
 
@@ -48,7 +57,7 @@ export interface ServiceServer<
   /** The option `http`, with the port that was bound. */
   readonly httpAddress: string | undefined
   /**
-   * Returns a request handler for `node:http` or Express (docs/SERVICES.md#http).
+   * Returns a request handler for `node:http`, Express, Fastify or Hono (docs/WEB.md).
    *
    * @throws ConfigError if an option is invalid.
    */
@@ -96,6 +105,8 @@ export async function openServiceHost<
   const client = host.client.typed<ShapeOf<CommandMap, QueryMap, Of>>()
   // The types are those of `service`.
   const { call, query } = host.calls as unknown as typeof client
+  // The member's own client also takes a `caller`.
+  const watch = host.client.watch.bind(host.client) as unknown as typeof client.watch
   return {
     member: host.member,
     address: host.clientListener?.address,
@@ -104,6 +115,7 @@ export async function openServiceHost<
     query,
     isError: client.isError,
     subscribe: client.subscribe.bind(client),
+    watch,
     httpHandler: (httpOptions) => host.httpHandler(httpOptions),
     close: () => host.close(),
     [Symbol.asyncDispose]: () => host.close(),
@@ -122,7 +134,8 @@ function parseOptions<State>(
   }
   const memberKeys = [...optionKeys].filter((key) => key !== 'app')
   rejectUnknownKeys(options, new Set([...accessKeys, ...memberKeys]), '')
-  const { listen, http, token, tls, maxClients, authenticate, expose, ...memberOptions } = options
+  const { listen, http, token, tls, maxClients, authenticate, expose, ...rest } = options
+  const { canWatch, origins, behindTlsProxy, maxViewers, ...memberOptions } = rest
   const app = appOf(service, observer, fingerprintOf(service.hooks, true))
   const { appVersion = service.hooks.version ?? '' } = memberOptions
   const config = parseMemberOptions({ ...memberOptions, appVersion, app })
@@ -130,6 +143,17 @@ function parseOptions<State>(
     throw new ConfigError('onMessage', 'a service needs onMessage to take inputs from a broker')
   }
   return { config, access: parseAccess(options, config), exposed: parseExpose(expose, service) }
+}
+
+function guardsOf({ tokens, authenticate, canWatch }: Access, member: Reporter) {
+  return {
+    canWatch: canWatch && guardCanWatch(canWatch, member),
+    credentials: {
+      tokens,
+      authenticate: authenticate && guardAuthenticate(outsideRequests(authenticate), member),
+      throttle: new TokenThrottle(systemClock),
+    },
+  }
 }
 
 class ServiceHost<State> {
@@ -143,6 +167,7 @@ class ServiceHost<State> {
   readonly #httpTarget: HttpTarget
   readonly #gateway: Gateway
   readonly #relay: Relay
+  readonly #certificate: CertificateWatcher<ServiceCertificate> | undefined
   /** The connection of `client`, and whether it leads to the peer. */
   #own: { link: Link; handler: LinkHandler; isRelayed: boolean } | undefined
   #closed: Promise<void> | undefined
@@ -160,7 +185,8 @@ class ServiceHost<State> {
       {
         ...config,
         clients: describeAccess(access, config.pair),
-        serviceProblems: () => this.#gateway.problems,
+        serviceProblems: () => this.#problems,
+        serviceStatus: () => this.#status,
         warmUpMore: () => warmUpGateway(service.limits),
       },
       ({ state }) => state,
@@ -168,9 +194,7 @@ class ServiceHost<State> {
     )
     const common = { clock: systemClock, createId, random: Math.random }
     const limits = { inputBytes, queueBytes, maxClients: access.maxClients }
-    const authenticate =
-      access.authenticate && guardAuthenticate(outsideRequests(access.authenticate), this.member)
-    const rules = { service, exposed, credentials: { tokens: access.tokens, authenticate } }
+    const rules = { service, exposed, ...guardsOf(access, this.member) }
     const tracer = new CallTracer(config)
     this.#gateway = new Gateway(this.member, {
       ...common,
@@ -193,14 +217,45 @@ class ServiceHost<State> {
       endpoints: [{ name: `member ${config.member}`, dial: this.#dial }],
     })
     this.calls = tracer.wrap(this.client)
-    this.#httpTarget = { ...rules, client: this.calls, maxBytes: inputBytes }
+    const { budget, backlog, statistics } = this.#gateway
+    const { origins, behindTlsProxy, maxViewers, tls } = access
+    this.#httpTarget = {
+      ...{ ...rules, origins, behindTlsProxy, budget, statistics },
+      client: this.calls,
+      member: this.member,
+      greeting: { pair: config.pair, keyRetentionMs: service.limits.keyRetentionMs },
+      viewers: new Viewers({ client: this.client, backlog, maxViewers }),
+      bodies: new Bodies(inputBytes),
+    }
+    const onFault = this.member.report.bind(this.member)
+    this.#certificate = tls && new CertificateWatcher(tls, { clock: systemClock, onFault })
     this.clientListener = access.listen && Listener.forClients(access, (each) => this.#accept(each))
     this.httpListener = access.http && Listener.forHttp(access, this.httpHandler())
+  }
+
+  get #status(): ServiceStatus {
+    const { viewers, bodies } = this.#httpTarget
+    const certificate = this.#certificate?.status
+    return { ...this.#gateway.status, viewers: viewers.usage, bodyBytes: bodies.usage, certificate }
+  }
+
+  get #problems(): ProblemMessages {
+    const { listen, http, behindTlsProxy } = this.#access
+    const certificate = listen || (http && !behindTlsProxy) ? this.#certificate : undefined
+    return {
+      ...this.#gateway.problems,
+      ...(certificate && certificateProblems(certificate, systemClock.wall())),
+    }
   }
 
   /** The member opens last, so that the caller's listeners miss none of its events. */
   async open(): Promise<void> {
     const { listen, http } = this.#access
+    const certificate = this.#certificate
+    certificate?.open(() => {
+      for (const each of [this.clientListener, this.httpListener])
+        each?.setCertificate(certificate.current.options)
+    })
     this.member.on('mode', () => this.#gateway.onRoleChange())
     this.member.on('link', () => this.#reroute())
     this.member.on('role', ({ role }) => {
@@ -230,6 +285,7 @@ class ServiceHost<State> {
 
   #beginClose(): void {
     this.#gateway.beginClose()
+    this.#httpTarget.viewers.close()
     this.clientListener?.stop()
     this.httpListener?.stop()
   }
@@ -237,6 +293,8 @@ class ServiceHost<State> {
   async #closeConnections(): Promise<void> {
     // The last answers of the local link arrive first.
     await new Promise<void>((resolve) => systemClock.nextTurn(resolve))
+    this.#certificate?.close()
+    this.#httpTarget.viewers.close()
     this.client.destroy()
     this.#gateway.close()
     await Promise.all([this.clientListener?.close(), this.httpListener?.close()])

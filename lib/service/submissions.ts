@@ -34,24 +34,37 @@ export interface ServiceMember {
   report(error: PairError): void
 }
 
+export interface Measured {
+  readonly submittedAt: number
+  /** The time that this member spent processing the request. */
+  readonly tookMs: number
+  /** The size of the replies. */
+  readonly answerBytes: number
+}
+
 /** Exactly one of the two methods is called. */
 export interface Submitter {
-  /** `tookMs` is the time that this member spent processing the request. */
-  onAnswer(answer: Answer, request: Request, tookMs: number): void
+  onAnswer(answer: Answer, request: Request, measured: Measured): void
   onLost(): void
 }
+
+/** Of the answers that wait to be accepted or sent. */
+const maxAnswerBytes = 32 * 1_048_576
 
 const forward = { forward: true } as const
 
 const barrierData = new Codec().messages.encode([requestTypes.barrier]).slice()
 
-class Submission implements Awaited {
+class Submission implements Awaited, Measured {
   readonly request: Request
   readonly id: InputId
   readonly bytes: number
   readonly submitter: Submitter
   readonly history: string | undefined
+  submittedAt = 0
   startedAt = 0
+  answerBytes = 0
+  hasRoom = true
   tookMs = 0
   processed: { readonly answer: Answer; readonly tables: Tables } | undefined
   /** With the tables that this member had when it learned of the acceptance. */
@@ -81,6 +94,8 @@ class Submission implements Awaited {
 export class Submissions {
   /** The size of the requests that are neither answered nor lost. */
   bytes = 0
+  /** The size of the answers that have not left. Whoever holds one back adds it again. */
+  answerBytes = 0
   readonly #member: ServiceMember
   readonly #clock: ClockPort
   readonly #createId: () => string
@@ -102,6 +117,7 @@ export class Submissions {
     const id = { source: this.#source, seq: this.#nextSeq++ }
     const parts = { request, id, bytes: data.length, submitter, history: member.history }
     const submission = new Submission(parts, this.#onProcessed)
+    submission.submittedAt = this.#clock.now()
     this.#pending.set(id.seq, submission)
     this.bytes += data.length
     member.receive(data, id, forward).then(
@@ -126,6 +142,7 @@ export class Submissions {
     const submission = seq === undefined ? undefined : this.#pending.get(seq)
     if (submission === undefined || submission.id.source !== source) return undefined
     submission.startedAt = this.#clock.now()
+    submission.hasRoom = this.answerBytes < maxAnswerBytes
     return submission
   }
 
@@ -136,6 +153,11 @@ export class Submissions {
 
   readonly #onProcessed = (submission: Submission): void => {
     submission.tookMs = this.#clock.now() - submission.startedAt
+    const answer = submission.processed?.answer
+    for (const { length } of answer?.type === 'replies' ? answer.replies : []) {
+      submission.answerBytes += length
+      this.answerBytes += length
+    }
     // This runs inside a frame, where nothing may be submitted.
     if (submission.accepted) this.#clock.defer(() => this.#check(submission))
   }
@@ -149,16 +171,17 @@ export class Submissions {
       if (!this.#remove(submission)) return
       // In a new history, a refusal would not show that the request has never run.
       if (tables.history !== submission.history) return submitter.onLost()
-      return submitter.onAnswer(processed.answer, submission.request, submission.tookMs)
+      return submitter.onAnswer(processed.answer, submission.request, submission)
     }
     const isAhead = current !== undefined && (accepted.frameNo ?? 0) > current.frameNo
     if (isAhead && accepted.tables === tables) return
     if (this.#remove(submission)) submitter.onLost()
   }
 
-  #remove({ id, bytes }: Submission): boolean {
+  #remove({ id, bytes, answerBytes }: Submission): boolean {
     if (!this.#pending.delete(id.seq)) return false
     this.bytes -= bytes
+    this.answerBytes -= answerBytes
     return true
   }
 }

@@ -39,6 +39,7 @@ export async function warmUpGateway(limits: GatewayOptions['service']['limits'])
     commands: new Map([[name, 0]]),
     queries: new Map(),
     effects: new Map(),
+    events: new Set<string>(),
     renamed: new Map(),
     limits,
   }

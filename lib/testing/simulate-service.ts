@@ -5,6 +5,7 @@ import type {
   Caller,
   CallerOption,
   CallOptions,
+  Client,
   CommandContext,
   Declarations,
   QueryContext,
@@ -12,7 +13,8 @@ import type {
   ShapeOf,
 } from '../api/service.js'
 import { maxNameLength } from '../calls/messages.js'
-import { type Client, checkTimeout, defaultTimeoutMs, ServiceClient } from '../client/client.js'
+import { ServiceClient } from '../client/client.js'
+import { checkTimeout, defaultTimeoutMs } from '../client/options.js'
 import { checkString } from '../config/check.js'
 import { appOf } from '../service/app.js'
 import {

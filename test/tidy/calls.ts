@@ -39,10 +39,11 @@ export const timeAndChance: Rule = {
     { 'lib/config/crl.ts': 'new Date(Date.parse(text)).toISOString()' },
   ],
   check: (sources) =>
-    scriptsIn(sources, /^lib\/(?!runtime\/|cli\/|operator\/page\/clock)/).flatMap((source) =>
-      matches(source, 'code', clocks, (found) => {
-        return `${found} is used; take time and chance from the clock that is handed in`
-      }),
+    scriptsIn(sources, /^lib\/(?!runtime\/|cli\/|(?:operator\/page|web)\/clock)/).flatMap(
+      (source) =>
+        matches(source, 'code', clocks, (found) => {
+          return `${found} is used; take time and chance from the clock that is handed in`
+        }),
     ),
 }
 

@@ -135,8 +135,13 @@ const table: Readonly<Record<string, Allowed>> = {
     types: ['ports'],
     packages: /^node:(crypto|net|tls)$/,
   },
+  // Runs in browsers, so none of these may import anything of Node.js.
+  web: { values: ['calls/structure', 'client/options', 'config/check'] },
   service: {
     values: [
+      'web/protocol',
+      'web/values',
+      'peer/certificate-watcher',
       'calls',
       'client',
       'config',

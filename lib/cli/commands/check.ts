@@ -148,7 +148,16 @@ function serviceErrors(first: MemberSettings, second: MemberSettings): readonly 
   const [one, other] = [first.service, second.service]
   const isShared = [one.token].flat().some((token) => [other.token].flat().includes(token))
   const errors = isShared ? [] : ['service.token differs']
-  for (const key of ['listen', 'http', 'tls', 'authenticate', 'expose'] as const) {
+  for (const key of [
+    'listen',
+    'http',
+    'tls',
+    'authenticate',
+    'expose',
+    'canWatch',
+    'origins',
+    'behindTlsProxy',
+  ] as const) {
     if (!one[key] !== !other[key]) errors.push(`only one member has service.${key}`)
   }
   const { self, peer } = first.config.addresses

@@ -1,0 +1,255 @@
+/** A service over HTTP, for browsers, curl and other languages (docs/WEB.md): the routes. */
+
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import { CallError } from '../../api/errors.js'
+import type { RefusalReason } from '../../api/service-status.js'
+import { maxNameLength } from '../../calls/messages.js'
+import type { ServiceClient } from '../../client/client.js'
+import { defaultTimeoutMs } from '../../client/options.js'
+import { describeValue } from '../../config/check.js'
+import { type Greeting, greetingPath, pairHeader } from '../../web/protocol.js'
+import { type Exposable, guardCanWatch, parseExpose, type Reporter } from '../callers.js'
+import { isTopicExposed, type TopicRules } from '../events/topic-access.js'
+import type { Statistics } from '../statistics.js'
+import type { TurnBudget } from '../turn-budget.js'
+import { type AccessRules, admitOrigin, authenticate, unauthorized } from './access.js'
+import { decodePercent, keyOf, Parameters, readArgs } from './arguments.js'
+import { type Bodies, Body } from './bodies.js'
+import { parseEventId } from './event-format.js'
+import { checkHttpOptions, checkOrigins, type HttpOptions } from './options.js'
+import { problemOf, Refusal, respond, stringify } from './responses.js'
+import { failStream, type Viewers } from './viewers.js'
+
+/** With `next`, as in Express, it passes on the paths that are not its own. */
+export type HttpHandler = (
+  request: IncomingMessage,
+  response: ServerResponse,
+  next?: () => void,
+) => void
+
+/** What the handlers of one member share, with the defaults of their options. */
+export interface HttpTarget extends AccessRules, TopicRules {
+  readonly client: Pick<ServiceClient, 'call' | 'query'>
+  readonly member: Reporter
+  readonly service: Exposable
+  readonly greeting: Greeting
+  readonly viewers: Viewers
+  readonly bodies: Bodies
+  readonly budget: TurnBudget
+  readonly statistics: Statistics
+}
+
+type Settings = HttpTarget & Required<Pick<HttpOptions, 'timeoutMs' | 'requireKey' | 'prefix'>>
+
+interface Route {
+  /** A key of `methods`, or empty. */
+  readonly kind: string
+  /** Percent-encoded. */
+  readonly name: string
+  readonly search: string
+}
+
+const methods: Readonly<Record<string, readonly string[]>> = {
+  commands: ['POST'],
+  queries: ['GET', 'POST'],
+  watch: ['GET'],
+  greeting: ['GET'],
+}
+
+const reasons: Readonly<Record<number, RefusalReason>> = {
+  401: 'unauthorized',
+  403: 'unauthorized',
+  429: 'throttled',
+  503: 'overloaded',
+}
+
+export function createHttpHandler(target: HttpTarget, options: HttpOptions = {}): HttpHandler {
+  checkHttpOptions(options)
+  const {
+    caller,
+    canWatch,
+    origins,
+    requireKey = false,
+    prefix = '',
+    timeoutMs = defaultTimeoutMs,
+  } = options
+  const settings: Settings = {
+    ...target,
+    ...{ caller, requireKey, prefix, timeoutMs },
+    exposed: parseExpose(options.expose, target.service) ?? target.exposed,
+    behindTlsProxy: options.behindTlsProxy ?? target.behindTlsProxy,
+    origins: origins ? checkOrigins('origins', origins) : target.origins,
+    canWatch: canWatch ? guardCanWatch(canWatch, target.member) : target.canWatch,
+  }
+  // Otherwise /watch/ may be a route of the application.
+  const ownsWatch = settings.canWatch || settings.origins || target.service.events.size > 0
+  return (request, response, next) => {
+    const route = routeOf(request, prefix)
+    if (next && (route.kind === '' || (route.kind === 'watch' && !ownsWatch))) return next()
+    void new Exchange({ request, response }, route, settings).run()
+  }
+}
+
+function routeOf({ url = '' }: IncomingMessage, prefix: string): Route {
+  const own = url.startsWith(prefix) ? url.slice(prefix.length) : ''
+  const [path = ''] = own.split('?', 1)
+  // Topics often have slashes.
+  const [, kind = '', name = ''] =
+    /^\/(commands|queries)\/([^/]+)$/.exec(path) ?? /^\/(watch)\/(.+)$/.exec(path) ?? []
+  return {
+    kind: path === greetingPath ? 'greeting' : kind,
+    name,
+    search: own.slice(path.length + 1),
+  }
+}
+
+class Exchange {
+  readonly #request: IncomingMessage
+  readonly #response: ServerResponse
+  readonly #route: Route
+  readonly #settings: Settings
+  readonly #parameters: Parameters
+  readonly #body: Body
+  #caller: string | undefined
+
+  constructor(
+    { request, response }: { request: IncomingMessage; response: ServerResponse },
+    route: Route,
+    settings: Settings,
+  ) {
+    this.#request = request
+    this.#response = response
+    this.#route = route
+    this.#settings = settings
+    this.#parameters = new Parameters(route.search)
+    this.#body = new Body(settings.bodies, request, settings.timeoutMs)
+  }
+
+  /** Never rejects. */
+  async run(): Promise<void> {
+    const { origins, viewers, greeting } = this.#settings
+    const { kind } = this.#route
+    try {
+      if (origins && admitOrigin(this.#request, this.#response, origins)) return
+      this.#checkPair()
+      this.#caller = await authenticate(this.#request, this.#settings)
+      this.#checkRoute()
+      viewers.checkOpen()
+      const name = decodePercent(this.#route.name, { of: 'the name in the path' })
+      if (kind === 'watch') return await this.#watch(name)
+      const result = await (kind === 'greeting'
+        ? viewers.confirm().then(() => greeting)
+        : this.#call(name))
+      respond(this.#response, {
+        status: 200,
+        text: `{"result":${stringify(result, this.#request)}}`,
+      })
+    } catch (error) {
+      // Anything else comes from the option `caller`, whose errors are not for clients to read.
+      this.#fail(error instanceof CallError ? error : new Refusal(500, 'authentication failed'))
+    } finally {
+      this.#body.release()
+    }
+  }
+
+  /** Comes before authentication, because another pair would also refuse the token. */
+  #checkPair(): void {
+    const expected = this.#request.headers[pairHeader]
+    if (expected === undefined || expected === encodeURIComponent(this.#settings.greeting.pair))
+      return
+    throw new Refusal(
+      421,
+      `this member does not belong to the pair ${describeValue(expected)}`,
+      'ERR_HOTPAIR_WRONG_PAIR',
+    )
+  }
+
+  #checkRoute(): void {
+    const allowed = methods[this.#route.kind]
+    if (allowed === undefined) {
+      const paths = ['commands/NAME', 'queries/NAME', 'watch/TOPIC'].map(
+        (path) => `${this.#settings.prefix}/${path}`,
+      )
+      throw new Refusal(404, `the paths are ${paths.join(', ')}; the option prefix moves them`)
+    }
+    if (allowed.includes(this.#request.method ?? '')) return
+    this.#response.setHeader('allow', allowed.join(', '))
+    throw new Refusal(405, `use ${allowed.join(' or ')}`)
+  }
+
+  #checkExposed(kind: 'command' | 'query', name: string): void {
+    if (this.#settings.exposed?.has(name) !== false) return
+    throw new Refusal(
+      404,
+      `the service has no exposed ${kind} ${describeValue(name)}`,
+      'ERR_HOTPAIR_UNKNOWN_COMMAND',
+    )
+  }
+
+  async #readArgs(): ReturnType<typeof readArgs> {
+    const { budget, caller } = this.#settings
+    const args = await readArgs(this.#request, {
+      parameters: this.#parameters,
+      body: this.#body,
+      budget,
+    })
+    // Without arguments, other parameters are probably meant as such, unless `caller` may read them.
+    const isGetOfQuery = this.#route.kind === 'queries' && this.#request.method === 'GET'
+    if (args === undefined && (caller === undefined || isGetOfQuery))
+      this.#parameters.refuseUnread()
+    return args
+  }
+
+  async #call(name: string): Promise<unknown> {
+    const { client, timeoutMs, requireKey } = this.#settings
+    const isQuery = this.#route.kind === 'queries'
+    this.#checkExposed(isQuery ? 'query' : 'command', name)
+    const args = await this.#readArgs()
+    const options = { timeoutMs, caller: this.#caller }
+    // An `await` here or below would keep the parsed arguments alive.
+    if (isQuery) return client.query(name, args?.(), options)
+    const idempotencyKey = keyOf(this.#request)
+    if (idempotencyKey === undefined && requireKey)
+      throw new Refusal(400, 'a command needs the header Idempotency-Key')
+    return client.call(name, args?.(), { ...options, idempotencyKey })
+  }
+
+  async #watch(topic: string): Promise<void> {
+    const { viewers, timeoutMs } = this.#settings
+    const [name, inUrl] = [this.#parameters.take('query'), this.#parameters.take('lastEventId')]
+    // An `EventSource` keeps its first URL, and sends later IDs in the header.
+    const lastId = parseEventId(this.#request.headers['last-event-id']?.toString() ?? inUrl)
+    if (topic.length > maxNameLength)
+      throw new Refusal(400, `a topic has at most ${maxNameLength} characters`)
+    if (this.#body.declaredBytes !== 0 && this.#request.httpVersionMajor === 1)
+      throw new Refusal(400, 'a watch has no body; use ?args=JSON')
+    const args = await this.#readArgs()
+    if (name !== undefined) this.#checkExposed('query', name)
+    else if (args) throw new Refusal(400, 'the arguments need a query: ?query=NAME')
+    await this.#checkTopic(topic)
+    const query = name === undefined ? undefined : { name, args: () => args?.() }
+    await viewers.serve(this.#response, { topic, query, lastId, caller: this.#caller, timeoutMs })
+  }
+
+  async #checkTopic(topic: string): Promise<void> {
+    const { canWatch, service } = this.#settings
+    const caller = this.#caller
+    const refuse = (reason: string) =>
+      unauthorized(403, `the topic ${describeValue(topic)} ${reason}`)
+    if (!isTopicExposed(topic, this.#settings)) throw refuse('is not exposed')
+    if (canWatch && !(await canWatch(topic, { caller, request: this.#request })))
+      throw refuse('is refused by canWatch')
+    // Such a topic may belong to one user.
+    if (!canWatch && caller !== undefined && !service.events.has(topic))
+      throw refuse('must be declared in events, or allowed by canWatch')
+  }
+
+  #fail(error: CallError): void {
+    if (error instanceof Refusal && error.code !== 'ERR_HOTPAIR_CLOSED') {
+      this.#settings.statistics.refused[reasons[error.status] ?? 'invalid'] += 1
+    }
+    const problem = problemOf(error, this.#request)
+    if (this.#route.kind !== 'watch' || !failStream(this.#response, problem))
+      respond(this.#response, problem)
+  }
+}

@@ -1,0 +1,29 @@
+/** Time, timers and randomness for `hotpair/web`, from what browsers have too. */
+
+/** Unlike the monotonic clock, the wall clock goes on while a laptop sleeps. */
+export function wallMs(): number {
+  return Date.now()
+}
+
+export function isDate(value: unknown): value is Date {
+  return value instanceof Date
+}
+
+/** Returns a function that cancels the timer. `Infinity` never fires. */
+export function setTimer(delayMs: number, fire: () => void): () => void {
+  if (!Number.isFinite(delayMs)) return () => {}
+  const handle = setTimeout(fire, Math.min(delayMs, 2 ** 31 - 1))
+  return () => clearTimeout(handle)
+}
+
+/** From half of `delayMs` to all of it, so that clients do not retry in step. */
+export function jittered(delayMs: number): number {
+  return (delayMs * (1 + Math.random())) / 2
+}
+
+/** `crypto.randomUUID` exists only on pages from HTTPS. */
+export function randomKey(): string {
+  return Array.from(crypto.getRandomValues(new Uint32Array(4)), (word) => word.toString(36)).join(
+    '-',
+  )
+}

@@ -1,0 +1,190 @@
+/**
+ * Gets one answer from the pair. A request goes to the member that answered last, and to the next one
+ * if that fails or is slow. Both may then have it, which a command's idempotency key makes harmless.
+ */
+
+import { CallError, type ErrorCode, reasonOf } from '../api/errors.js'
+import { refusal } from '../client/options.js'
+import { attempt, bareMessage, type Failure } from './attempt.js'
+import { jittered, setTimer, wallMs } from './clock.js'
+
+/** A frozen member keeps its connections open. */
+const hedgeMs = 1_000
+const minRetryMs = 50
+const maxRetryMs = 1_000
+
+/** These refusals would have met an earlier attempt too. */
+const certainCodes: readonly ErrorCode[] = [
+  'ERR_HOTPAIR_ARGUMENTS',
+  'ERR_HOTPAIR_KEY_REUSED',
+  'ERR_HOTPAIR_INPUT_TOO_LARGE',
+]
+
+export interface Members {
+  readonly endpoints: readonly string[]
+  /** The index of the endpoint to try first. */
+  preferred: number
+  /** For every request. Rejects if there is no token. */
+  headers(): Promise<Record<string, string>>
+  fetch(url: string, init: RequestInit): Promise<Response>
+}
+
+export interface Question<Value> {
+  /** Begins an error message. */
+  readonly subject: string
+  readonly path: string
+  readonly headers?: Record<string, string>
+  readonly body?: string
+  readonly timeoutMs: number
+  readonly signal: AbortSignal | undefined
+  /** Nothing is sent before this resolves. */
+  readonly after?: Promise<unknown>
+  /** For a command: how long the pair certainly remembers its key. */
+  readonly repeatableMs?: number
+  read(response: Response): Promise<{ readonly value: Value } | undefined>
+}
+
+export interface Answer<Value> {
+  readonly value: Value
+  /** The index of the endpoint that has answered. */
+  readonly index: number
+}
+
+/** Rejects with CallError. */
+export function ask<Value>(members: Members, question: Question<Value>): Promise<Answer<Value>> {
+  return new Promise((resolve, reject) =>
+    new Exchange(members, question, { resolve, reject }).start(),
+  )
+}
+
+interface Settlers<Value> {
+  resolve(answer: Answer<Value>): void
+  reject(error: CallError): void
+}
+
+class Exchange<Value> {
+  readonly #members: Members
+  readonly #question: Question<Value>
+  readonly #settlers: Settlers<Value>
+  /** By the index of the endpoint. */
+  readonly #running = new Map<number, AbortController>()
+  readonly #failures = new Map<number, Failure>()
+  readonly #startedAt = wallMs()
+  #turn: number
+  #failureCount = 0
+  /** The attempts that were sent, and may have run. */
+  #uncertainCount = 0
+  #isSettled = false
+  #clearRetry: (() => void) | undefined
+  #clearTimeout: (() => void) | undefined
+
+  constructor(members: Members, question: Question<Value>, settlers: Settlers<Value>) {
+    this.#members = members
+    this.#question = question
+    this.#settlers = settlers
+    this.#turn = members.preferred
+  }
+
+  start(): void {
+    const { signal, timeoutMs, after } = this.#question
+    if (signal?.aborted) return this.#onAbort()
+    signal?.addEventListener('abort', this.#onAbort)
+    this.#clearTimeout = setTimer(timeoutMs, () =>
+      this.#giveUp('ERR_HOTPAIR_TIMEOUT', `timed out (${this.#describe()})`),
+    )
+    void Promise.resolve(after).then(this.#tryNext)
+  }
+
+  readonly #onAbort = (): void =>
+    this.#giveUp('ERR_HOTPAIR_ABORTED', 'was aborted', this.#question.signal?.reason)
+
+  readonly #tryNext = (): void => {
+    const { length } = this.#members.endpoints
+    const { repeatableMs = Number.POSITIVE_INFINITY } = this.#question
+    this.#clearRetry?.()
+    if (this.#isSettled || this.#running.size === length) return
+    if (this.#uncertainCount > 0 && wallMs() - this.#startedAt >= repeatableMs) {
+      const text =
+        'is not sent again, because the pair may have forgotten its key (limits.keyRetentionMs)'
+      if (this.#running.size === 0) this.#giveUp('ERR_HOTPAIR_EVICTED', text)
+      return
+    }
+    while (this.#running.has(this.#turn % length)) this.#turn += 1
+    this.#clearRetry = setTimer(hedgeMs, this.#tryNext)
+    this.#try(this.#turn++ % length).catch((error) =>
+      this.#fail(refusal('ERR_HOTPAIR_UNAUTHORIZED', `it got no token: ${reasonOf(error)}`, error)),
+    )
+  }
+
+  async #try(index: number): Promise<void> {
+    const { path, body, read } = this.#question
+    const controller = new AbortController()
+    this.#running.set(index, controller)
+    const headers = { ...(await this.#members.headers()), ...this.#question.headers }
+    if (this.#isSettled) return
+    const init = { headers, signal: controller.signal, ...(body && { method: 'POST', body }) }
+    this.#uncertainCount += 1
+    const result = await attempt(
+      this.#members.fetch(this.#members.endpoints[index] + path, init),
+      read,
+    )
+    if (this.#isSettled) return
+    this.#running.delete(index)
+    if ('value' in result || result.kind === 'final') this.#members.preferred = index
+    if ('value' in result) {
+      this.#end()
+      return this.#settlers.resolve({ value: result.value, index })
+    }
+    controller.abort()
+    this.#onFailure(index, result)
+  }
+
+  #onFailure(index: number, failure: Failure): void {
+    const { endpoints } = this.#members
+    if (failure.error.outcome === 'not-executed') this.#uncertainCount -= 1
+    if (failure.kind === 'final') return this.#fail(failure.error)
+    this.#failures.set(index, failure)
+    if (endpoints.every((_, at) => this.#failures.get(at)?.kind === 'unusable')) {
+      return this.#giveUp(failure.error.code, `failed (${this.#describe()})`)
+    }
+    const rounds = Math.floor(++this.#failureCount / endpoints.length)
+    if (rounds === 0) return this.#tryNext()
+    this.#clearRetry?.()
+    this.#clearRetry = setTimer(
+      jittered(Math.min(maxRetryMs, minRetryMs * 2 ** (rounds - 1))),
+      this.#tryNext,
+    )
+  }
+
+  #describe(): string {
+    const conditions = this.#members.endpoints.map((endpoint, index) => {
+      const failure = this.#failures.get(index)
+      return `${endpoint}: ${failure ? bareMessage(failure.error) : 'no answer'}`
+    })
+    return conditions.join('; ')
+  }
+
+  #giveUp(code: ErrorCode, text: string, cause?: unknown): void {
+    const options = cause === undefined ? {} : { cause }
+    this.#fail(new CallError(code, 'not-executed', `${this.#question.subject} ${text}`, options))
+  }
+
+  /** One member's refusal says nothing about a command's attempt at the other. */
+  #fail(error: CallError): void {
+    const { code, outcome } = error
+    const mayHaveRun = this.#uncertainCount > 0 && this.#question.repeatableMs !== undefined
+    const isUnknown = mayHaveRun && outcome === 'not-executed' && !certainCodes.includes(code)
+    this.#end()
+    this.#settlers.reject(
+      isUnknown ? new CallError(code, 'unknown', bareMessage(error), error) : error,
+    )
+  }
+
+  #end(): void {
+    this.#isSettled = true
+    this.#clearRetry?.()
+    this.#clearTimeout?.()
+    this.#question.signal?.removeEventListener('abort', this.#onAbort)
+    for (const controller of this.#running.values()) controller.abort()
+  }
+}

@@ -1,0 +1,17 @@
+/** What `hotpair/web` and the HTTP handler agree on, beyond the routes of docs/WEB.md. */
+
+/** Answers with a `Greeting`, once the member can serve. */
+export const greetingPath = '/_hotpair'
+
+export interface Greeting {
+  readonly pair: string
+  readonly keyRetentionMs: number
+}
+
+/** With the value `tagged`, the request and its answer use the JSON of `values.ts`. */
+export const valuesHeader = 'hotpair-values'
+/** The percent-encoded name of the pair. A member of any other answers 421. */
+export const pairHeader = 'hotpair-pair'
+
+/** How often an idle event stream gets a comment. */
+export const heartbeatMs = 1_000
