@@ -15,19 +15,18 @@ import {
   clientProtocol,
   fieldsOfCalls,
   isPending,
-  maxSharedMessageBytes,
   packTexts,
   type Request,
   ranks,
   readRequest,
   responseTypes,
-  retryReply,
   ticketOf,
   waitsFeature,
 } from '../calls/messages.js'
 import type { ClockPort } from '../ports/clock.js'
 import { Deque } from '../util/deque.js'
 import type { Answer } from './app.js'
+import type { CallCosts } from './call-costs.js'
 import {
   type Admission,
   type Credentials,
@@ -46,7 +45,7 @@ import { ReplyQueue } from './reply-queue.js'
 import type { Statistics } from './statistics.js'
 import type { Measured, ServiceMember, Submissions, Submitter } from './submissions.js'
 import type { CallTracer } from './tracing.js'
-import { smallBytes, type TurnBudget } from './turn-budget.js'
+import type { TurnBudget } from './turn-budget.js'
 
 /** Bounds the replies that one client can make this member buffer, and its share of a turn. */
 const maxSubmittedPerClient = 32
@@ -62,7 +61,6 @@ const maxRepliesBytes = 1_048_576
 /** Calls are cheap below these averages. A window of them then takes about 20 ms. */
 const cheapMs = 0.02
 const cheapBytes = 4_096
-const maxRatedNames = 1_024
 
 /** More than the calls that a client can have pending. */
 const maxWaitsPerClient = 500_000
@@ -87,10 +85,9 @@ export interface Shared extends ConnectionOptions {
   readonly names: CommandNames
   readonly polls: EventPolls
   readonly waits: AnswerWaits
-  readonly budget: TurnBudget
+  readonly costs: CallCosts
+  readonly sendBudget: TurnBudget
   readonly statistics: Statistics
-  /** By name, the size of the last reply if it was large. The next call is expected to cost as much. */
-  readonly largeReplies: Map<string, number>
   readonly connections: Set<Connection>
   /** The authenticated connections that count against `maxClients`. */
   readonly clients: Set<Connection>
@@ -128,7 +125,7 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
     this.#link = link
     this.#isLocal = isLocal
     this.#exposed = isLocal ? undefined : shared.exposed
-    this.#replies = new ReplyQueue(shared.budget, shared.submissions)
+    this.#replies = new ReplyQueue(shared.sendBudget, shared.submissions)
   }
 
   get unsentBytes(): number {
@@ -188,6 +185,7 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
   }
 
   onAnswer(answer: Answer, request: Request, measured: Measured): void {
+    this.#shared.costs.learn(request, answer, measured.tookMs)
     this.#replies.add(measured.answerBytes, () => this.#sendAnswer(answer, request, measured))
   }
 
@@ -200,7 +198,8 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
     } else if (request.type === 'calls' && answer.type === 'replies') {
       const replies = this.#shared.names.explain(request, answer.replies, this.#exposed)
       if (!this.#isClosed) this.#sendReplies(request, replies, measured)
-      this.#record(request, replies, measured)
+      const { statistics, clock } = this.#shared
+      statistics.add(request.calls, replies, clock.now() - measured.submittedAt)
       this.#tracer?.onReplies(request, replies)
       for (const fault of answer.faults) this.#shared.member.report(fault)
     }
@@ -325,27 +324,16 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
     return callCount >= maxCallsPerTurn || submissions.bytes > queueBytes / 4
   }
 
-  /** Charges the budget for a request that is large, or whose reply is expected to be. */
-  #affordsNext(): boolean {
-    const { budget, largeReplies } = this.#shared
-    const { request, data } = this.#inbox.first ?? {}
-    const isRated = largeReplies.size > 0 && request?.type === 'calls'
-    let bytes = data && data.length > maxSharedMessageBytes ? data.length : 0
-    for (const { name } of isRated ? request.calls : []) bytes += largeReplies.get(name) ?? 0
-    const mustWait = bytes > 0 && budget.isSpent
-    if (mustWait) budget.run(this.#submit)
-    else budget.spend(bytes)
-    return !mustWait
-  }
-
   readonly #submit = (): void => {
-    const { waiting, isClosing } = this.#shared
+    const { waiting, isClosing, costs } = this.#shared
     while (!isClosing && this.#submittedCount < maxSubmittedPerClient && !this.isCongested) {
       if (this.#inbox.length > 0 && this.#mustWait) waiting.add(this)
-      const next = this.#mustWait || !this.#affordsNext() ? undefined : this.#inbox.shift()
-      if (next === undefined) break
+      const next = this.#mustWait ? undefined : this.#inbox.first
+      const submitter = next && costs.admit(next, this, this.#submit)
+      if (next === undefined || submitter === undefined) break
+      this.#inbox.shift()
       this.#submittedCount += 1
-      this.#submitSettled(next.request, next.data)
+      this.#submitSettled(next.request, next.data, submitter)
       if (next.request.type === 'calls') this.#countCalls(next.request.calls.length)
     }
     const shouldPause = this.#inbox.length > 0 || this.isCongested
@@ -354,13 +342,17 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
     this.#link.setPaused(shouldPause)
   }
 
-  #submitSettled(request: Request, data: Uint8Array): void {
+  #submitSettled(request: Request, data: Uint8Array, submitter: Submitter): void {
     const { submissions, names, codec } = this.#shared
-    if (request.type !== 'calls') return submissions.submit(request, data, this)
+    if (request.type !== 'calls') return submissions.submit(request, data, submitter)
     const settled = names.settle(withCallers(request, this.#caller), this.#exposed)
     this.#tracer?.onRequest(settled)
-    if (settled === request) return submissions.submit(request, data, this)
-    submissions.submit(settled, Buffer.from(codec.messages.encode(fieldsOfCalls(settled))), this)
+    if (settled === request) return submissions.submit(request, data, submitter)
+    submissions.submit(
+      settled,
+      Buffer.from(codec.messages.encode(fieldsOfCalls(settled))),
+      submitter,
+    )
   }
 
   #countCalls(count: number): void {
@@ -386,18 +378,6 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
     this.#submittedCount -= 1
     this.#resumeWaiting()
     this.#submit()
-  }
-
-  #record({ calls }: CallsRequest, replies: readonly string[], measured: Measured): void {
-    const { statistics, largeReplies, clock } = this.#shared
-    statistics.add(calls, replies, clock.now() - measured.submittedAt)
-    if (largeReplies.size === 0 && measured.answerBytes <= smallBytes) return
-    for (const [at, { name }] of calls.entries()) {
-      const reply = replies[at] ?? ''
-      const isLarge = reply.length > smallBytes && largeReplies.size < maxRatedNames
-      if (isLarge) largeReplies.set(name, reply.length)
-      else if (reply !== retryReply) largeReplies.delete(name)
-    }
   }
 
   #sendReplies(

@@ -14,6 +14,7 @@ import { statusIntervalMs } from '../calls/messages.js'
 import type { Timer } from '../ports/clock.js'
 import { millis } from '../util/branded.js'
 import type { Awaited, Observer } from './app.js'
+import { CallCosts } from './call-costs.js'
 import { CommandNames, type ServiceNames } from './command-names.js'
 import { Connection, type ConnectionOptions, type Shared } from './connection.js'
 import type { ParsedService } from './definition.js'
@@ -34,7 +35,6 @@ export interface GatewayOptions extends ConnectionOptions {
 
 export class Gateway implements Observer {
   /** The HTTP handlers share these. */
-  readonly budget: TurnBudget
   readonly backlog: Backlog
   readonly statistics: Statistics
   readonly #limits: ServiceLimits
@@ -47,11 +47,11 @@ export class Gateway implements Observer {
     const { limits } = service
     const codec = new Codec()
     const submissions = new Submissions(member, clock, createId)
-    this.budget = new TurnBudget(clock)
     this.backlog = new Backlog(clock)
     this.statistics = new Statistics(service)
     this.#limits = limits
-    const { budget, backlog, statistics } = this
+    const budget = new TurnBudget(clock)
+    const { backlog, statistics } = this
     const polls = new EventPolls({ member, submissions, clock, budget, backlog, limits })
     const sets = {
       connections: new Set<never>(),
@@ -65,9 +65,10 @@ export class Gateway implements Observer {
       submissions,
       names: new CommandNames(service, member, codec),
       polls,
-      budget,
+      // With the same budget, requests would delay the replies that free their memory.
+      costs: new CallCosts(service, new TurnBudget(clock)),
+      sendBudget: budget,
       statistics,
-      largeReplies: new Map(),
       waits: new AnswerWaits({ member, submissions, clock, codec }),
       ...sets,
       callCount: 0,

@@ -42,6 +42,7 @@ import { type Access, accessKeys, parseAccess, type ServiceOptions } from './opt
 import { Relay } from './relay.js'
 import { TokenThrottle } from './token-throttle.js'
 import { CallTracer, outsideRequests } from './tracing.js'
+import { TurnBudget } from './turn-budget.js'
 import { warmUpGateway } from './warmup.js'
 
 /** One member of a service. Its own calls work on the primary and on the standby. */
@@ -217,14 +218,15 @@ class ServiceHost<State> {
       endpoints: [{ name: `member ${config.member}`, dial: this.#dial }],
     })
     this.calls = tracer.wrap(this.client)
-    const { budget, backlog, statistics } = this.#gateway
+    const budget = new TurnBudget(systemClock)
+    const { backlog, statistics } = this.#gateway
     const { origins, behindTlsProxy, maxViewers, tls } = access
     this.#httpTarget = {
       ...{ ...rules, origins, behindTlsProxy, budget, statistics },
       client: this.calls,
       member: this.member,
       greeting: { pair: config.pair, keyRetentionMs: service.limits.keyRetentionMs },
-      viewers: new Viewers({ client: this.client, backlog, maxViewers }),
+      viewers: new Viewers({ client: this.client, backlog, budget, maxViewers }),
       bodies: new Bodies(inputBytes),
     }
     const onFault = this.member.report.bind(this.member)

@@ -8,6 +8,8 @@ import type { ClockPort } from '../ports/clock.js'
 const bytesPerTurn = 1_048_576
 /** What a message costs apart from its content. */
 export const messageCost = 4_096
+/** What it costs to begin or end an HTTP request. */
+export const requestCost = 8_192
 /** A reply or request up to this size never waits. The bound on calls per turn covers it. */
 export const smallBytes = 16_384
 

@@ -5,7 +5,7 @@ import { reasonOf } from '../../api/errors.js'
 import { maxNameLength } from '../../calls/messages.js'
 import { describeValue } from '../../config/check.js'
 import { fromTagged } from '../../web/values.js'
-import { smallBytes, type TurnBudget } from '../turn-budget.js'
+import { smallBytes } from '../turn-budget.js'
 import type { Body } from './bodies.js'
 import { checkParsedJson, parseExactJson } from './json.js'
 import { isTagged, Refusal } from './responses.js'
@@ -75,7 +75,6 @@ export function keyOf({ headers }: IncomingMessage): string | undefined {
 interface Sources {
   readonly parameters: Parameters
   readonly body: Body
-  readonly budget: TurnBudget
 }
 
 /**
@@ -87,7 +86,7 @@ export async function readArgs(
   sources: Sources,
 ): Promise<(() => unknown) | undefined> {
   const inUrl = sources.parameters.take('args')
-  const inBody = await readBody(request, sources)
+  const inBody = await readBody(request, sources.body)
   if (inUrl !== undefined && inBody)
     throw new Refusal(400, 'both the URL and the body have arguments; send one')
   const parse = inUrl === undefined ? inBody : () => parseExactJson(inUrl)
@@ -106,7 +105,7 @@ export async function readArgs(
 
 async function readBody(
   request: IncomingMessage,
-  { body, budget }: Sources,
+  body: Body,
 ): Promise<(() => unknown) | undefined> {
   const { headers, method, readableEnded: isRead } = request
   const isJson = /^application\/([\w.-]+\+)?json\s*(;|$)/i.test(headers['content-type'] ?? '')
@@ -118,7 +117,7 @@ async function readBody(
   const content: unknown = isRead ? Reflect.get(request, 'body') : await body.read()
   const bytes = content instanceof Uint8Array ? content.length : (body.declaredBytes ?? smallBytes)
   if (isRead) await body.reserve(bytes)
-  if (bytes > smallBytes) await budget.take(bytes)
+  await body.untilParseTurn(bytes)
   if (!isRead && /gzip|deflate|br|zstd|compress/i.test(headers['content-encoding'] ?? '')) {
     throw new Refusal(415, 'the body is compressed; send it without a Content-Encoding')
   }

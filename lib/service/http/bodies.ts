@@ -7,11 +7,13 @@ import type { IncomingMessage } from 'node:http'
 import type { Usage } from '../../api/service-status.js'
 import { systemClock } from '../../runtime/clock.js'
 import { millis } from '../../util/branded.js'
-import { smallBytes } from '../turn-budget.js'
+import { smallBytes, TurnBudget } from '../turn-budget.js'
 import { Refusal } from './responses.js'
 import { Semaphore } from './semaphore.js'
 
 const allowanceBytes = 32 * 1_048_576
+/** What a byte of JSON costs of a turn's budget. */
+export const parseCost = 4
 /** Node.js buffers up to 64 KiB for each. */
 const maxWaiting = 1_024
 /** While others wait, an upload must bring `smallBytes` in this time. */
@@ -21,6 +23,7 @@ export class Bodies {
   readonly maxBytes: number
   readonly small: Semaphore = new Semaphore(allowanceBytes)
   readonly large: Semaphore
+  readonly parseBudget: TurnBudget = new TurnBudget(systemClock)
 
   constructor(maxBytes: number) {
     this.maxBytes = maxBytes
@@ -84,6 +87,11 @@ export class Body {
       )
     }
     this.#held = { allowance, bytes }
+  }
+
+  /** Resolves in a turn that has time to parse `bytes`. */
+  async untilParseTurn(bytes: number): Promise<void> {
+    if (bytes > smallBytes) await this.#bodies.parseBudget.take(parseCost * bytes)
   }
 
   release(): void {

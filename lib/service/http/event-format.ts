@@ -8,7 +8,7 @@ import type { IncomingMessage } from 'node:http'
 import { Codec, isJsonText } from '../../calls/codec.js'
 import type { Cursor } from '../../client/subscription.js'
 import { tagKey } from '../../web/values.js'
-import { Refusal, stringify } from './responses.js'
+import { isTagged, Refusal, stringify } from './responses.js'
 
 export interface EventId extends Cursor {
   readonly count: number
@@ -20,7 +20,31 @@ const noPosition = 'none'
 const retry = 'retry: 250\n'
 export const heartbeat: Buffer = Buffer.from(':\n\n')
 
-const codec = new Codec()
+const maxConvertedBytes = 4 * 1_048_576
+
+/** Converts an encoded event to JSON, once for all its viewers. */
+export class EventConverter {
+  readonly #codec = new Codec()
+  readonly #converted = { plain: new Map<string, string>(), tagged: new Map<string, string>() }
+  #bytes = 0
+
+  toJson(event: string, request: IncomingMessage): string {
+    if (isJsonText(event) && !event.includes(tagKey)) return event
+    const converted = this.#converted[isTagged(request) ? 'tagged' : 'plain']
+    const known = converted.get(event)
+    if (known !== undefined) return known
+    if (this.#bytes > maxConvertedBytes) this.clear()
+    const json = stringify(this.#codec.decode(event), request)
+    converted.set(event, json)
+    this.#bytes += event.length + json.length
+    return json
+  }
+
+  clear(): void {
+    for (const converted of Object.values(this.#converted)) converted.clear()
+    this.#bytes = 0
+  }
+}
 
 /** Throws a Refusal. */
 export function parseEventId(text: string | undefined): EventId | undefined {
@@ -43,11 +67,10 @@ export function formatStart(id: EventId, state?: string): Buffer {
   )
 }
 
-/** The encoded `events` from `start` to the position `next`, without the first `start.count`. */
+/** The JSON `events` from `start` to the position `next`, without the first `start.count`. */
 export function formatEvents(
   events: readonly string[],
   { start, next }: { readonly start: EventId; readonly next: number },
-  request: IncomingMessage,
 ): Buffer {
   const end = idLine(
     { history: start.history, from: next },
@@ -55,10 +78,7 @@ export function formatEvents(
   )
   let text = ''
   for (let at = start.count; at < events.length; at += 1) {
-    const event = events[at] ?? ''
-    const json =
-      isJsonText(event) && !event.includes(tagKey) ? event : stringify(codec.decode(event), request)
-    text += `${at + 1 === events.length ? end : idLine(start, at + 1)}data: {"event":${json}}\n\n`
+    text += `${at + 1 === events.length ? end : idLine(start, at + 1)}data: {"event":${events[at]}}\n\n`
   }
   return Buffer.from(text || `${end}\n`)
 }

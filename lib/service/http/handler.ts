@@ -11,10 +11,10 @@ import { type Greeting, greetingPath, pairHeader } from '../../web/protocol.js'
 import { type Exposable, guardCanWatch, parseExpose, type Reporter } from '../callers.js'
 import { isTopicExposed, type TopicRules } from '../events/topic-access.js'
 import type { Statistics } from '../statistics.js'
-import type { TurnBudget } from '../turn-budget.js'
+import { requestCost, smallBytes, type TurnBudget } from '../turn-budget.js'
 import { type AccessRules, admitOrigin, authenticate, unauthorized } from './access.js'
 import { decodePercent, keyOf, Parameters, readArgs } from './arguments.js'
-import { type Bodies, Body } from './bodies.js'
+import { type Bodies, Body, parseCost } from './bodies.js'
 import { parseEventId } from './event-format.js'
 import { checkHttpOptions, checkOrigins, type HttpOptions } from './options.js'
 import { problemOf, Refusal, respond, stringify } from './responses.js'
@@ -127,9 +127,12 @@ class Exchange {
 
   /** Never rejects. */
   async run(): Promise<void> {
-    const { origins, viewers, greeting } = this.#settings
+    const { origins, viewers, greeting, budget } = this.#settings
     const { kind } = this.#route
     try {
+      const cost = requestCost + parseCost * Math.min(smallBytes, this.#body.declaredBytes || 0)
+      if (budget.isSpent) await budget.take(cost)
+      else budget.spend(cost)
       if (origins && admitOrigin(this.#request, this.#response, origins)) return
       this.#checkPair()
       this.#caller = await authenticate(this.#request, this.#settings)
@@ -187,11 +190,10 @@ class Exchange {
   }
 
   async #readArgs(): ReturnType<typeof readArgs> {
-    const { budget, caller } = this.#settings
+    const { caller } = this.#settings
     const args = await readArgs(this.#request, {
       parameters: this.#parameters,
       body: this.#body,
-      budget,
     })
     // Without arguments, other parameters are probably meant as such, unless `caller` may read them.
     const isGetOfQuery = this.#route.kind === 'queries' && this.#request.method === 'GET'

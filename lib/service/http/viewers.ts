@@ -16,8 +16,9 @@ import { systemClock } from '../../runtime/clock.js'
 import { millis } from '../../util/branded.js'
 import { heartbeatMs } from '../../web/protocol.js'
 import type { Backlog, Reader } from '../events/backlog.js'
-import { broadcast } from '../turn-budget.js'
+import { broadcast, requestCost, type TurnBudget } from '../turn-budget.js'
 import {
+  EventConverter,
   type EventId,
   formatEvents,
   formatFailure,
@@ -50,6 +51,7 @@ export interface WatchRequest {
 interface ViewersOptions {
   readonly client: Pick<ServiceClient, 'follow' | 'locate'>
   readonly backlog: Backlog
+  readonly budget: TurnBudget
   readonly maxViewers: number
 }
 
@@ -57,6 +59,7 @@ export class Viewers {
   readonly #options: ViewersOptions
   readonly #viewers = new Set<Viewer>()
   readonly #joining = new Semaphore(maxJoining)
+  readonly #converter = new EventConverter()
   #confirming: Promise<unknown> | undefined
   #timer: Timer | undefined
   #isClosed = false
@@ -87,7 +90,7 @@ export class Viewers {
 
   /** Streams until the viewer leaves. Any other end rejects with CallError, and leaves `response` open. */
   async serve(response: ServerResponse, watch: WatchRequest): Promise<void> {
-    const { client, backlog, maxViewers } = this.#options
+    const { client, backlog, budget, maxViewers } = this.#options
     this.checkOpen()
     if (response.destroyed) return
     if (this.#viewers.size >= maxViewers) {
@@ -99,6 +102,8 @@ export class Viewers {
     }
     const viewer = new Viewer(response, backlog)
     this.#viewers.add(viewer)
+    // All viewers leave at once when a proxy restarts.
+    response.on('close', () => void budget.take(requestCost).then(() => viewer.stop()))
     this.#timer ??= systemClock.setTimer(millis(heartbeatMs), this.#beat)
     try {
       const chunks = client.follow(this.#feedOf(watch, response), viewer.signal)
@@ -139,18 +144,25 @@ export class Viewers {
         values: [formatStart({ ...cursor, count }, query && stringify(state, request))],
       }
     }
-    const resume =
-      lastId &&
-      (() => this.confirm().then(() => ({ cursor: lastId, values: [formatStart(lastId)] })))
+    const resume = async (cursor: EventId) => {
+      await this.confirm()
+      await this.#options.budget.take(requestCost)
+      return { cursor, values: [formatStart(cursor)] }
+    }
     return {
       topic,
       isLazy: true,
-      start: resume ?? join,
+      start: lastId ? () => resume(lastId) : join,
       restart: query && join,
       read: (events, cursor, next) => {
         const start = { ...cursor, count }
         count = Math.max(0, count - events.length)
-        return [formatEvents(events, { start, next }, request)]
+        return [
+          formatEvents(
+            events.map((event) => this.#converter.toJson(event, request)),
+            { start, next },
+          ),
+        ]
       },
     }
   }
@@ -174,6 +186,7 @@ export class Viewers {
   }
 
   readonly #beat = (): void => {
+    this.#converter.clear()
     const finish = (isLive: boolean) => {
       broadcast(systemClock, this.#viewers, (viewer) => viewer.onInterval(isLive))
       const goesOn = this.#viewers.size > 0 && !this.#isClosed
@@ -196,7 +209,7 @@ class Viewer implements Reader {
   constructor(response: ServerResponse, backlog: Backlog) {
     this.#response = response
     this.#backlog = backlog
-    response.on('close', () => this.stop()).on('drain', () => this.#onDrain?.(true))
+    response.on('drain', () => this.#onDrain?.(true))
   }
 
   get signal(): AbortSignal {
