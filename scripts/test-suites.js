@@ -133,6 +133,7 @@ export const suites = {
       ...filesOf('full'),
       command('seeds 61 to 1,000', `${sim} --seed 61 --seeds 940`),
       command('checkout with 30 kills', 'build-dev/test/examples/checkout.test.js 30'),
+      command('1,000 viewers over HTTP', 'build-dev/test/process/viewers.test.js 1'),
       command('canaries', `${sim} --canaries`),
       command('storage seeds 16 to 500', `${sim} --storage --seed 16 --seeds 485`),
       command('deployment seeds 16 to 500', `${sim} --deploy --seed 16 --seeds 485`),

@@ -20,6 +20,7 @@ import {
 } from '../compat/support.js'
 import { eventually, soon } from '../member/support.js'
 import { until } from '../operator/support.js'
+import { take } from '../service/support.js'
 import { patient, start, startProgram } from './commands.js'
 import { installFormer, releases, skip } from './former.js'
 
@@ -176,6 +177,7 @@ t.test('a rolling upgrade from 0.2.0 loses no call', { skip, timeout: 300_000 },
   ]
   const counting = Promise.all(callers.map(({ count }) => count()))
   const keyed = []
+  const watches = []
   for (const [name, step] of Object.entries({
     'both old': () => {},
     'a new standby': () => pair.replace('b', 'new'),
@@ -187,6 +189,7 @@ t.test('a rolling upgrade from 0.2.0 loses no call', { skip, timeout: 300_000 },
     'a clean stop of the old primary, and both new': () => pair.replace('a', 'new'),
     'a kill of both': () => Promise.all(ids.map((id) => pair.replace(id, 'new', 'SIGKILL'))),
   })) {
+    watches.push(callers[1].client.watch('count', { query: 'count' }))
     await step()
     await assertServes(t, { pair, callers, keyed }, name)
   }
@@ -205,6 +208,10 @@ t.test('a rolling upgrade from 0.2.0 loses no call', { skip, timeout: 300_000 },
   )
   for (const { version, events } of callers)
     t.same(events, counts, `events of the ${version} client`)
+  for (const watch of watches) {
+    const later = counts.slice((await watch.next()).value.state).map((event) => ({ event }))
+    t.equal(JSON.stringify(await take(watch, later.length)), JSON.stringify(later), 'a watch')
+  }
   const { count, refused, rung, total } = await callers[0].client.query('all')
   const orders = keyed.length / 2
   t.same([count, refused.length, total], [counts.length, orders, 5n * BigInt(orders)])

@@ -1,11 +1,16 @@
-/** A service over HTTP, on both members, with `node:http` and in Express. */
+/** A service over HTTP, on both members, with `node:http` and in frameworks. */
 
 import { once } from 'node:events'
-import { createServer, request } from 'node:http'
+import { request } from 'node:http'
+import { getRequestListener } from '@hono/node-server'
+import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response'
 import express from 'express'
+import Fastify from 'fastify'
+import { Hono } from 'hono'
 import { defineService } from 'hotpair/service'
 import t from 'tap'
-import { portsOfPair } from '../member/support.js'
+import { eventually, portsOfPair } from '../member/support.js'
+import { ask, serve } from './http-support.js'
 import { openServer, openServers } from './support.js'
 
 const service = defineService({
@@ -24,23 +29,6 @@ const service = defineService({
   },
 })
 const json = { 'content-type': 'application/json' }
-
-async function ask(address, line, body, headers = {}) {
-  const [method, path] = line.split(' ')
-  const sent = request(`http://${address}${path}`, { method, headers, agent: false })
-  const [response] = await once(sent.end(body), 'response')
-  sent.on('error', () => {})
-  const text = Buffer.concat(await response.toArray()).toString()
-  const isJson = /json$/.test(response.headers['content-type'])
-  return { status: response.statusCode, ...(isJson ? JSON.parse(text) : { text }) }
-}
-
-async function serve(t, handler) {
-  const server = createServer(handler).listen(0, '127.0.0.1')
-  t.teardown(() => server.close())
-  await once(server, 'listening')
-  return `127.0.0.1:${server.address().port}`
-}
 
 const { primary, standby } = await openServers(t, service, { http: '127.0.0.1:0' })
 const [first, second] = [primary.httpAddress, standby.httpAddress]
@@ -83,6 +71,13 @@ t.test('bad requests get a status and a code, and change nothing', async (t) => 
     [400, 'HTTP_REQUEST', 'POST /commands/%ff'],
     [400, 'HTTP_REQUEST', 'GET /queries/echo?a=1'],
     [400, 'ARGUMENTS', 'POST /commands/add', '{'],
+    [400, 'HTTP_REQUEST', 'POST /commands/add?amount=5'],
+    [400, 'HTTP_REQUEST', 'POST /commands/add?args=1', '2'],
+    [400, 'HTTP_REQUEST', 'POST /commands/add?args=1&args=2'],
+    [400, 'HTTP_REQUEST', 'POST /commands/add?args=%22Z%FCrich%22'],
+    [415, 'HTTP_REQUEST', 'POST /commands/add', '{}', { 'content-encoding': 'gzip' }],
+    [421, 'WRONG_PAIR', 'POST /commands/add', '', { 'hotpair-pair': 'another' }],
+    [400, 'ARGUMENTS', 'POST /commands/add', '{"$hotpair":1}', { 'hotpair-values': 'tagged' }],
     [400, 'ARGUMENTS', 'POST /commands/add', Buffer.from([34, 255, 34])],
     [400, 'ARGUMENTS', 'POST /commands/add', '{"__proto__":{"amount":1}}'],
     [400, 'ARGUMENTS', 'POST /commands/add', '['.repeat(100_000) + ']'.repeat(100_000)],
@@ -98,6 +93,103 @@ t.test('bad requests get a status and a code, and change nothing', async (t) => 
   t.equal(await count(), before)
 })
 
+t.test('arguments arrive unchanged from the URL or the body, or are refused', async (t) => {
+  const everyWay = (text) =>
+    Promise.all([
+      ask(first, 'POST /queries/echo', text),
+      ask(first, 'GET /queries/echo', text, { 'transfer-encoding': 'chunked' }),
+      ask(first, `POST /queries/echo?${new URLSearchParams({ args: text, _: 1 })}`),
+    ])
+  for (const text of [
+    '[9007199254740991, -1000000000000000000, 1.2345678901234567E19, 0e-999, 5e-324]',
+    '[0.10000000000000001, 0.10000000000000000555, 1.50000000000000000000]',
+    String.raw`{"a": {"a": "\\", "b": "\":{9007199254740993"}, "b": [{"a": 1}, {"a": "+49 ü"}]}`,
+  ]) {
+    t.same(await everyWay(text), Array(3).fill({ status: 200, result: JSON.parse(text) }), text)
+  }
+  for (const text of [
+    ...['9007199254740993', '[-1152921504606846976]', '9007199254740993.0', '1e999', '1e-999'],
+    ...['1.000000000000000001', '{"a": 1, "b": {}, "a": 2}', String.raw`{"a": 1, "\u0061": 2}`],
+  ]) {
+    t.match(
+      await everyWay(text),
+      Array(3).fill({ status: 400, code: 'ERR_HOTPAIR_ARGUMENTS' }),
+      text,
+    )
+  }
+})
+
+t.test('a refused upload is read to its end, so that the client sees the answer', async (t) => {
+  for (const [path, status, headers] of [
+    ['/commands/add', 413, {}],
+    ['/commands/add', 413, { 'transfer-encoding': 'chunked' }],
+    ['/nowhere', 404, {}],
+  ]) {
+    const sent = request(`http://${first}${path}`, { method: 'POST', headers, agent: false })
+    const [[response]] = await Promise.all([
+      once(sent, 'response'),
+      once(sent.end(Buffer.alloc(16e6)), 'finish'),
+    ])
+    t.equal(JSON.parse(Buffer.concat(await response.toArray())).status, status)
+  }
+})
+
+t.test('uploads beyond the bound wait or get 503, and small calls pass them', async (t) => {
+  const usedBytes = () => primary.member.status().service.bodyBytes.used
+  const options = { method: 'POST', headers: { 'content-length': 2 ** 20 }, agent: false }
+  const stalled = Array.from({ length: 32 }, () => request(`http://${first}/queries/echo`, options))
+  for (const each of stalled) each.on('error', () => {}).write('"')
+  await eventually(() => usedBytes() === 32 * 2 ** 20, 'the allowance is taken')
+  const text = 'x'.repeat(20_000)
+  const waiting = [{}, { 'transfer-encoding': 'chunked' }].map((headers) =>
+    ask(first, 'POST /queries/echo', `"${text}"`, headers),
+  )
+  const hasty = await serve(t, primary.httpHandler({ timeoutMs: 20 }))
+  t.match(await ask(hasty, 'POST /queries/echo', `"${text}"`), {
+    status: 503,
+    code: 'ERR_HOTPAIR_QUEUE_FULL',
+  })
+  t.equal((await ask(first, 'POST /queries/echo', '1')).result, 1)
+  for (const each of stalled) each.destroy()
+  for (const { result } of await Promise.all(waiting)) t.equal(result, text)
+  await eventually(() => usedBytes() === 0, 'all is released')
+})
+
+t.test('it mounts in Fastify and Hono', async (t) => {
+  const handler = standby.httpHandler({ prefix: '/seats', canWatch: () => true })
+  const fastify = Fastify().get('/else', () => 'other')
+  fastify.addHook('onRequest', (request, reply, next) => handler(request.raw, reply.raw, next))
+  await fastify.ready()
+  const hono = new Hono().get('/else', (context) => context.text('other'))
+  hono.all('/seats/*', ({ env }) => handler(env.incoming, env.outgoing) ?? RESPONSE_ALREADY_SENT)
+  for (const listener of [fastify.routing, getRequestListener(hono.fetch)]) {
+    const address = await serve(t, listener)
+    const args = { text: 'x'.repeat(500_000) }
+    t.same(
+      (await ask(address, 'POST /seats/queries/echo', JSON.stringify(args), json)).result,
+      args,
+    )
+    t.equal((await ask(address, 'GET /else')).text, 'other')
+    const [stream] = await once(
+      request(`http://${address}/seats/watch/t?query=echo&args=7`).end(),
+      'response',
+    )
+    t.match(String(await once(stream, 'data')), '{"state":7}')
+    stream.destroy()
+  }
+})
+
+t.test('a body that the server has read and dropped is its own error', async (t) => {
+  const handler = primary.httpHandler()
+  const address = await serve(t, (request, response) =>
+    request.toArray().then(() => handler(request, response)),
+  )
+  t.match(await ask(address, 'POST /commands/add', '{}', json), {
+    status: 500,
+    outcome: 'not-executed',
+  })
+})
+
 t.test('it mounts in Express, with or without a body parser', async (t) => {
   const app = express()
     .use('/raw', standby.httpHandler())
@@ -108,6 +200,11 @@ t.test('it mounts in Express, with or without a body parser', async (t) => {
     t.same((await ask(address, `POST ${path}/queries/echo`, '{"a":1}', json)).result, { a: 1 })
     t.same((await ask(address, `POST ${path}/queries/echo`, '', json)).result, null)
     t.equal((await ask(address, `GET ${path}/else`)).text, 'other')
+    t.equal((await ask(address, `GET ${path}/watch/video`)).text, 'other')
+    t.equal(
+      (await ask(address, `POST ${path}/queries/echo`, '[9007199254740993]', json)).status,
+      400,
+    )
   }
   const form = { 'content-type': 'application/x-www-form-urlencoded' }
   t.equal((await ask(address, 'POST /parsed/commands/add', '{}', form)).status, 415)

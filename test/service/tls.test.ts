@@ -1,16 +1,17 @@
 /** A service with TLS and a token, as other hosts must use it. */
 
 import { once } from 'node:events'
-import { readFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { get } from 'node:https'
 import { connect } from 'hotpair/client'
 import t from 'tap'
-import { codeOf } from '../member/support.js'
-import { Authority } from '../peer/authority.js'
+import { codeOf, eventually, portsOfPair } from '../member/support.js'
+import { Authority, dayMs, replace } from '../peer/authority.js'
 import { ledger } from './ledger.js'
-import { openClient, openServers } from './support.js'
+import { openClient, openServer, openServers } from './support.js'
 
-const { cert, key, ca: caPath } = new Authority(t).issue()
+const authority = new Authority(t)
+const { cert, key, ca: caPath } = authority.issue()
 const ca = readFileSync(caPath)
 const token = 'a token for the clients'
 const access = { tls: { cert, key: readFileSync(key) }, token, http: '127.0.0.1:0' }
@@ -26,6 +27,51 @@ t.test('calls survive a switchover', async (t) => {
   const url = `https://${primary.httpAddress}/queries/length`
   const [response] = await once(get(url, { ca, headers, agent: false }), 'response')
   t.same(JSON.parse(Buffer.concat(await response.toArray())), { result: 2_000 })
+})
+
+t.test(
+  'an expired certificate is a problem until its files are renewed, in any PEM form',
+  async (t) => {
+    const paths = authority.issue({ from: -2 * dayMs, until: -dayMs })
+    const tls = { cert: paths.cert, key: paths.key }
+    const server = await openServer(t, ledger, ['a', await portsOfPair()], { ...access, tls })
+    const problems = () =>
+      server.member
+        .status()
+        .problems.map(({ kind }) => kind)
+        .join()
+    t.equal(problems(), 'service-certificate-invalid')
+    t.equal(
+      await codeOf(openClient(t, [server], { tls: { ca }, token })),
+      'ERR_HOTPAIR_UNAUTHORIZED',
+    )
+    replace(paths, authority.issue({ from: -90 * dayMs, until: dayMs }))
+    writeFileSync(
+      tls.cert,
+      `\ufeff  ${readFileSync(tls.cert, 'utf8').replaceAll('\n', ' ')}`,
+      'utf16le',
+    )
+    await eventually(() => problems() === 'service-certificate-expiring', 'the files are reloaded')
+    await openClient(t, [server], { tls: { ca }, token })
+    const [response] = await once(
+      get(`https://${server.httpAddress}/`, { ca, agent: false }),
+      'response',
+    )
+    t.equal(response.resume().statusCode, 401)
+    t.match(server.faults, [{ code: 'ERR_HOTPAIR_CERTIFICATE' }])
+  },
+)
+
+t.test('behind a proxy, http is plain and needs a credential', async (t) => {
+  const open = async (changes) =>
+    openServer(t, ledger, ['a', await portsOfPair()], {
+      ...access,
+      behindTlsProxy: true,
+      ...changes,
+    })
+  await t.rejects(open({ token: undefined }), { key: 'token' })
+  await t.rejects(open({ tls: undefined, listen: '0.0.0.0:0' }), { key: 'tls' })
+  t.equal((await fetch(`http://${(await open({})).httpAddress}/`)).status, 401)
 })
 
 t.test('an untrusted certificate, or no TLS, does not connect', async (t) => {

@@ -91,7 +91,7 @@ export class Source implements Load {
 }
 
 /**
- * Production clients that call, query and subscribe. Their records must be linearizable. After a
+ * Production clients that call, subscribe and watch. Their records must be linearizable. After a
  * reported loss, which the judge checks, the answers that were lost count as unknown outcomes.
  */
 export class ServiceClients implements Load {
@@ -102,6 +102,11 @@ export class ServiceClients implements Load {
   readonly #events: string[] = []
   /** The fee in the reply to each call. */
   readonly #fees = new Map<string, number>()
+  readonly #watcher
+  /** The last state of each watch, and the events since. */
+  readonly #views = []
+  readonly #watchFaults = []
+  #feeds = 0
   #isSubscribed = false
   #hasLostState = false
   #unanswered = 0
@@ -111,6 +116,7 @@ export class ServiceClients implements Load {
     this.#world = world
     this.#random = random
     this.#clients = Array.from({ length: 6 }, connect)
+    this.#watcher = connect()
     // A new history ends the subscription.
     this.#subscribe(connect()).catch(() => {})
   }
@@ -121,6 +127,7 @@ export class ServiceClients implements Load {
 
   feed(): void {
     if (!this.#world.isFeeding || !this.#isSubscribed || this.#unanswered >= ahead) return
+    if (this.#feeds++ % 20 === 0) void this.#watch()
     const below = (bound: number) => Math.floor(this.#random() * bound)
     const client = this.#clients[below(this.#clients.length)]
     for (let burst = 1 + below(3); burst > 0; burst -= 1) {
@@ -146,6 +153,14 @@ export class ServiceClients implements Load {
     const mayFail = this.#world.settings.isTight || this.#hasLostState
     const found = violations(this.#records.operations, inputs, { mayFail })
     found.push(...this.alteredIn(state).map((id) => `the state disagrees with the answer to ${id}`))
+    const isWrong = ({ length, events, isEnded }) =>
+      isEnded
+        ? !this.#hasLostState &&
+          events.join() !== inputs.slice(length, length + events.length).join()
+        : length > inputs.length || events.join() !== inputs.slice(length).join()
+    if (this.#views.some(isWrong))
+      found.push('a watch did not get exactly the events after its state')
+    found.push(...this.#watchFaults)
     if (this.#hasLostState || this.#events.join() === inputs.join()) return found
     return [...found, 'the subscriber did not get each event once, in order']
   }
@@ -185,6 +200,21 @@ export class ServiceClients implements Load {
       call: (name, id, options) =>
         client.call(name, id, options).then((reply) => withoutFee(id, reply)),
     }
+  }
+
+  /** The first watch lasts, and each later one ends after three events. */
+  async #watch(): Promise<void> {
+    const view = { length: 0, events: [], isEnded: false }
+    const isFirst = this.#views.push(view) === 1
+    try {
+      for await (const { state, event } of this.#watcher.watch('ids', { query: 'length' })) {
+        if (state !== undefined) Object.assign(view, { length: state, events: [] })
+        else if (view.events.push(event) === 3 && !isFirst) break
+      }
+    } catch (error) {
+      this.#watchFaults.push(`a watch failed: ${error.message}`)
+    }
+    view.isEnded = true
   }
 
   async #subscribe(client): Promise<void> {
