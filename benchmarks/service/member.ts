@@ -21,6 +21,7 @@ serve({
     })
   },
   ping: ({ count, bytes }: Block) => pingPong(() => set(), count, bytes),
+  cpuMs: () => (process.cpuUsage().user + process.cpuUsage().system) / 1_000,
   differs: () => differs,
   switchover: (deadlineMs: number) => member?.switchover({ deadlineMs }),
   /** Returns the time of one serialization in milliseconds. */

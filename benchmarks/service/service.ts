@@ -15,6 +15,7 @@ import {
 } from '../support/findings.js'
 import { isInstalled, untilIdle } from '../support/machine.js'
 import { median, summarize } from '../support/statistics.js'
+import { fanOut } from './fan-out.js'
 import { deployed, Stage } from './stage.js'
 
 const bytes = 256
@@ -162,11 +163,12 @@ async function memory(stage: Stage, { isQuick }: Scale): Promise<Part> {
 
 export const service: Benchmark = {
   name: 'service',
-  what: 'calls of a typed service: latency, rate, memory and the cost of atomic',
+  what: 'a typed service: latency, rate, memory, fan-out and the cost of atomic',
   async run(scale, signal) {
     const parts = [
       await Stage.use((stage) => speed(stage, scale, signal)),
       await Stage.use((stage) => memory(stage, scale)),
+      ...(await fanOut(scale, signal)),
     ]
     for (const entries of scale.isQuick ? [10_000] : [10_000, 1_000_000]) {
       parts.push(await Stage.use((stage) => atomic(stage, entries, scale, signal)))

@@ -21,6 +21,7 @@ type MemberId = 'a' | 'b'
 export interface ServicePair {
   readonly members: Record<MemberId, Child>
   readonly client: Child
+  readonly endpoints: readonly string[]
   /** Resolves when the members are paired. */
   primary(): Promise<MemberId>
   /** Starts a member that has ended. */
@@ -108,7 +109,8 @@ export class Stage {
       members[member] = await open(member, store)
     }
     await primary()
-    const client = await this.child('client.js', ['hotpair', [listen.a, listen.b]])
-    return { members, client, primary, start }
+    const endpoints = [listen.a, listen.b]
+    const client = await this.child('client.js', ['hotpair', endpoints])
+    return { members, client, endpoints, primary, start }
   }
 }

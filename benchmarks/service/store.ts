@@ -26,6 +26,12 @@ export const store = defineService({
       values.set(key, value)
       return reply
     },
+    publish: (_state, { topic, value }: Record<'topic' | 'value', string>, ctx) =>
+      ctx.publish(topic, value),
+    /** One event for each of `count` topics. */
+    notify(_state, { count, value }: { count: number; value: string }, ctx) {
+      for (let index = 0; index < count; index++) ctx.publish(`user/${index}`, value)
+    },
     transfer({ orders }, { from, to, amount }: Record<'from' | 'to' | 'amount', number>) {
       const [source, target] = [orders.get(from), orders.get(to)]
       if (source === undefined || target === undefined) throw new Error('no such entry')
