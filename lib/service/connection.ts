@@ -41,11 +41,11 @@ import type { AnswerWaits, Waiter } from './effects/answer-waits.js'
 import type { WaitingCall } from './effects/tables.js'
 import type { EventPolls, Subscriber } from './events/polls.js'
 import { PollFilter, type TopicRules } from './events/topic-access.js'
-import { ReplyQueue } from './reply-queue.js'
+import { PacedQueue } from './paced-queue.js'
 import type { Statistics } from './statistics.js'
 import type { Measured, ServiceMember, Submissions, Submitter } from './submissions.js'
 import type { CallTracer } from './tracing.js'
-import type { TurnBudget } from './turn-budget.js'
+import { smallBytes, type TurnBudget } from './turn-budget.js'
 
 /** Bounds the replies that one client can make this member buffer, and its share of a turn. */
 const maxSubmittedPerClient = 32
@@ -61,6 +61,9 @@ const maxRepliesBytes = 1_048_576
 /** Calls are cheap below these averages. A window of them then takes about 20 ms. */
 const cheapMs = 0.02
 const cheapBytes = 4_096
+
+/** What decoding a message costs of a turn's budget. */
+const readCost = 512
 
 /** More than the calls that a client can have pending. */
 const maxWaitsPerClient = 500_000
@@ -86,6 +89,7 @@ export interface Shared extends ConnectionOptions {
   readonly polls: EventPolls
   readonly waits: AnswerWaits
   readonly costs: CallCosts
+  readonly readBudget: TurnBudget
   readonly sendBudget: TurnBudget
   readonly statistics: Statistics
   readonly connections: Set<Connection>
@@ -107,7 +111,9 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
   /** The awaited tickets. For a client that cannot wait by itself, each with the calls to answer. */
   readonly #tickets = new Map<string, Pick<CallsRequest, 'session' | 'first'>[]>()
   readonly #exposed: Exposed
-  readonly #replies: ReplyQueue
+  readonly #replies: PacedQueue
+  /** Messages that are not decoded yet. After a failover, all subscriptions poll at once. */
+  readonly #unread: PacedQueue
   /** Undefined for a local connection. */
   #pollFilter: PollFilter | undefined
   #caller: string | undefined
@@ -125,7 +131,8 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
     this.#link = link
     this.#isLocal = isLocal
     this.#exposed = isLocal ? undefined : shared.exposed
-    this.#replies = new ReplyQueue(shared.sendBudget, shared.submissions)
+    this.#replies = new PacedQueue(shared.sendBudget)
+    this.#unread = new PacedQueue(shared.readBudget)
   }
 
   get unsentBytes(): number {
@@ -137,8 +144,14 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
   }
 
   onMessage(message: Uint8Array): void {
-    const { codec, polls } = this.#shared
     const data = Buffer.from(message)
+    this.#unread.add(readCost + data.length / 8, () => this.#read(data))
+    if (!this.#unread.isEmpty) this.#updatePause()
+  }
+
+  #read(data: Uint8Array): void {
+    const { codec, polls } = this.#shared
+    if (this.#isClosed) return
     let request: Request
     try {
       request = readRequest(codec, data)
@@ -186,7 +199,16 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
 
   onAnswer(answer: Answer, request: Request, measured: Measured): void {
     this.#shared.costs.learn(request, answer, measured.tookMs)
-    this.#replies.add(measured.answerBytes, () => this.#sendAnswer(answer, request, measured))
+    this.#queueReply(measured.answerBytes, () => this.#sendAnswer(answer, request, measured))
+  }
+
+  #queueReply(bytes: number, send: () => void): void {
+    const { submissions } = this.#shared
+    submissions.answerBytes += bytes
+    this.#replies.add(bytes > smallBytes ? bytes : 0, () => {
+      submissions.answerBytes -= bytes
+      send()
+    })
   }
 
   #sendAnswer(answer: Answer, request: Request, measured: Measured): void {
@@ -210,7 +232,7 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
     const { statistics, clock } = this.#shared
     const calls = this.#tickets.get(ticket) ?? []
     this.#tickets.delete(ticket)
-    this.#replies.add(reply.length, () => {
+    this.#queueReply(reply.length, () => {
       if (this.#canWait) this.send([responseTypes.answer, ticket, ...packTexts([reply])])
       for (const { session, first } of calls) {
         this.send([responseTypes.replies, session, first, 0, ...packTexts([reply])])
@@ -336,7 +358,11 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
       this.#submitSettled(next.request, next.data, submitter)
       if (next.request.type === 'calls') this.#countCalls(next.request.calls.length)
     }
-    const shouldPause = this.#inbox.length > 0 || this.isCongested
+    this.#updatePause()
+  }
+
+  #updatePause(): void {
+    const shouldPause = !this.#unread.isEmpty || this.#inbox.length > 0 || this.isCongested
     if (shouldPause === this.#isPaused || this.#isClosed) return
     this.#isPaused = shouldPause
     this.#link.setPaused(shouldPause)

@@ -67,6 +67,7 @@ export class Gateway implements Observer {
       polls,
       // With the same budget, requests would delay the replies that free their memory.
       costs: new CallCosts(service, new TurnBudget(clock)),
+      readBudget: new TurnBudget(clock),
       sendBudget: budget,
       statistics,
       waits: new AnswerWaits({ member, submissions, clock, codec }),

@@ -16,6 +16,8 @@ import type { Access } from './options.js'
 const handshakeTimeout = 5_000
 /** Connections beyond `maxClients` that may be authenticating or being refused. */
 const maxUnaccepted = 1_024
+/** HTTP connections beyond two for each viewer, whose page also makes calls. */
+const maxCalling = 10_000
 /** How long open connections may take to send their last responses. */
 const closeGraceMs = millis(200)
 
@@ -45,12 +47,13 @@ export class Listener {
     return new Listener(server)
   }
 
-  static forHttp({ tls, behindTlsProxy }: Access, handler: RequestListener): Listener {
-    return new Listener(
+  static forHttp({ tls, behindTlsProxy, maxViewers }: Access, handler: RequestListener): Listener {
+    const server =
       tls && !behindTlsProxy
         ? createHttpsServer({ ...tls.initial.options, handshakeTimeout }, handler)
-        : createHttpServer(handler),
-    )
+        : createHttpServer(handler)
+    server.maxConnections = 2 * maxViewers + maxCalling
+    return new Listener(server)
   }
 
   /** `key` names the option. Rejects with `ERR_HOTPAIR_ADDRESS` or `ERR_HOTPAIR_ADDRESS_IN_USE`. */

@@ -222,7 +222,7 @@ class ServiceHost<State> {
     const { backlog, statistics } = this.#gateway
     const { origins, behindTlsProxy, maxViewers, tls } = access
     this.#httpTarget = {
-      ...{ ...rules, origins, behindTlsProxy, budget, statistics },
+      ...{ ...rules, origins, behindTlsProxy, budget, backlog, statistics },
       client: this.calls,
       member: this.member,
       greeting: { pair: config.pair, keyRetentionMs: service.limits.keyRetentionMs },

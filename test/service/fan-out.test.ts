@@ -117,6 +117,15 @@ for (const when of ['before', 'after']) {
   })
 }
 
+t.test('a burst of polls is read over several turns', async (t) => {
+  const { subscribe, settle, gateway } = setUp()
+  for (const link of times(5, () => subscribe('quiet')))
+    times(1_000, (id) => link.request([requestTypes.poll, id, 'quiet', '', 0]))
+  t.ok(gateway.status.subscriptions < 2_048)
+  await settle()
+  t.equal(gateway.status.subscriptions, 5_000)
+})
+
 t.test('a burst beyond the log is lost for a quiet poll too, not skipped', async (t) => {
   const { subscribe, publish, settle } = setUp({ limits: { events: 16 } })
   const link = subscribe('rare')

@@ -1,6 +1,6 @@
 /**
- * Bounds the memory of large events that are written to connections and have not left yet. Each
- * subscriber has its own copy, and the network may be much slower than this member.
+ * Bounds the memory of large events and HTTP results that are written and have not left yet. Each
+ * reader has its own copy, and the network may be much slower than this member.
  */
 
 import type { ClockPort, Timer } from '../../ports/clock.js'
@@ -39,7 +39,7 @@ export class Backlog {
     if (bytes <= smallBytes) return
     this.#readers.set(reader, this.#clock.now())
     this.#bytes += bytes
-    if (this.isFull) this.#timer ??= this.#clock.setTimer(millis(0), this.#check)
+    if (this.isFull && this.#timer === undefined) this.#measure()
   }
 
   /** Calls `work` now, or once there is room. */
@@ -52,14 +52,18 @@ export class Backlog {
     this.#timer?.clear()
   }
 
-  readonly #check = (): void => {
-    const now = this.#clock.now()
+  #measure(): void {
     this.#bytes = 0
     for (const reader of this.#readers.keys()) {
       if (reader.unsentBytes > smallBytes) this.#bytes += reader.unsentBytes
       else this.#readers.delete(reader)
     }
     this.#timer = this.isFull ? this.#clock.setTimer(checkEveryMs, this.#check) : undefined
+  }
+
+  readonly #check = (): void => {
+    const now = this.#clock.now()
+    this.#measure()
     for (const [reader, at] of this.isFull ? this.#readers : []) {
       if (now - at > maxStallMs && this.#readers.delete(reader)) reader.drop()
     }

@@ -9,6 +9,7 @@ import { defaultTimeoutMs } from '../../client/options.js'
 import { describeValue } from '../../config/check.js'
 import { type Greeting, greetingPath, pairHeader } from '../../web/protocol.js'
 import { type Exposable, guardCanWatch, parseExpose, type Reporter } from '../callers.js'
+import type { Backlog } from '../events/backlog.js'
 import { isTopicExposed, type TopicRules } from '../events/topic-access.js'
 import type { Statistics } from '../statistics.js'
 import { requestCost, smallBytes, type TurnBudget } from '../turn-budget.js'
@@ -17,7 +18,7 @@ import { decodePercent, keyOf, Parameters, readArgs } from './arguments.js'
 import { type Bodies, Body, parseCost } from './bodies.js'
 import { parseEventId } from './event-format.js'
 import { checkHttpOptions, checkOrigins, type HttpOptions } from './options.js'
-import { problemOf, Refusal, respond, stringify } from './responses.js'
+import { problemOf, Refusal, readerOf, respond, stringify } from './responses.js'
 import { failStream, type Viewers } from './viewers.js'
 
 /** With `next`, as in Express, it passes on the paths that are not its own. */
@@ -35,6 +36,7 @@ export interface HttpTarget extends AccessRules, TopicRules {
   readonly greeting: Greeting
   readonly viewers: Viewers
   readonly bodies: Bodies
+  readonly backlog: Backlog
   readonly budget: TurnBudget
   readonly statistics: Statistics
 }
@@ -143,10 +145,7 @@ class Exchange {
       const result = await (kind === 'greeting'
         ? viewers.confirm().then(() => greeting)
         : this.#call(name))
-      respond(this.#response, {
-        status: 200,
-        text: `{"result":${stringify(result, this.#request)}}`,
-      })
+      this.#succeed(result)
     } catch (error) {
       // Anything else comes from the option `caller`, whose errors are not for clients to read.
       this.#fail(error instanceof CallError ? error : new Refusal(500, 'authentication failed'))
@@ -244,6 +243,21 @@ class Exchange {
     // Such a topic may belong to one user.
     if (!canWatch && caller !== undefined && !service.events.has(topic))
       throw refuse('must be declared in events, or allowed by canWatch')
+  }
+
+  #succeed(result: unknown): void {
+    const { backlog } = this.#settings
+    const text = `{"result":${stringify(result, this.#request)}}`
+    const isLarge = text.length > smallBytes
+    if (isLarge && backlog.isFull && this.#route.kind === 'queries') {
+      throw new Refusal(
+        503,
+        'too many bytes of results have not left yet; try again',
+        'ERR_HOTPAIR_QUEUE_FULL',
+      )
+    }
+    respond(this.#response, { status: 200, text })
+    if (isLarge) backlog.add(readerOf(this.#response), text.length)
   }
 
   #fail(error: CallError): void {

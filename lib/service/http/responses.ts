@@ -7,6 +7,7 @@ import { systemClock } from '../../runtime/clock.js'
 import { millis } from '../../util/branded.js'
 import { valuesHeader } from '../../web/protocol.js'
 import { tagKey, toTagged } from '../../web/values.js'
+import type { Reader } from '../events/backlog.js'
 import { throttleWindowMs } from '../token-throttle.js'
 import { toJson } from './json.js'
 
@@ -68,6 +69,15 @@ export function problemOf(
   // `data` may be as deep as a value can be, so it is converted on its own.
   const end = data === undefined ? '}' : `,"data":${stringify(data, request)}}`
   return { status, text: stringify(problem, request).slice(0, -1) + end }
+}
+
+export function readerOf(response: ServerResponse): Reader {
+  return {
+    get unsentBytes() {
+      return response.destroyed ? 0 : response.writableLength
+    },
+    drop: () => response.destroy(),
+  }
 }
 
 export function respond(

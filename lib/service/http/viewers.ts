@@ -25,12 +25,12 @@ import {
   formatStart,
   heartbeat,
 } from './event-format.js'
-import { isTagged, Refusal, stringify } from './responses.js'
+import { isTagged, Refusal, readerOf, stringify } from './responses.js'
 import { Semaphore } from './semaphore.js'
 
 const confirmMs = 5_000
 /** The own client's calls run in order, so more queries at once would hold up its commands. */
-const maxJoining = 32
+const maxJoining = 16
 
 const streamHeaders = {
   'content-type': 'text/event-stream',
@@ -199,9 +199,10 @@ export class Viewers {
   }
 }
 
-class Viewer implements Reader {
+class Viewer {
   readonly #response: ServerResponse
   readonly #backlog: Backlog
+  readonly #reader: Reader
   readonly #stopping = new AbortController()
   #writtenAt = systemClock.now()
   #onDrain: ((goesOn: boolean) => void) | undefined
@@ -209,15 +210,12 @@ class Viewer implements Reader {
   constructor(response: ServerResponse, backlog: Backlog) {
     this.#response = response
     this.#backlog = backlog
+    this.#reader = readerOf(response)
     response.on('drain', () => this.#onDrain?.(true))
   }
 
   get signal(): AbortSignal {
     return this.#stopping.signal
-  }
-
-  get unsentBytes(): number {
-    return this.#response.destroyed ? 0 : this.#response.writableLength
   }
 
   /** Gives true once the connection takes more, or false if the stream is over. */
@@ -226,8 +224,9 @@ class Viewer implements Reader {
     if (this.signal.aborted || response.writableEnded) return false
     if (!response.headersSent) response.writeHead(200, streamHeaders)
     this.#writtenAt = systemClock.now()
-    this.#backlog.add(this, chunk.length)
-    if (response.write(chunk)) return true
+    const takesMore = response.write(chunk)
+    this.#backlog.add(this.#reader, chunk.length)
+    if (takesMore) return true
     return new Promise((resolve) => {
       this.#onDrain = resolve
     })
@@ -243,10 +242,6 @@ class Viewer implements Reader {
   stop(): void {
     this.#stopping.abort(null)
     this.#onDrain?.(false)
-  }
-
-  drop(): void {
-    this.#response.destroy()
   }
 }
 
