@@ -86,3 +86,19 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: 'Pair {{ $labels.pair }}: the certificate of member {{ $labels.member }} expires within a week'
+      # Sessions, keys and events drop their oldest entries, so a busy service keeps them full.
+      - alert: HotpairServiceLimitNear
+        expr: hotpair_service_used{resource!~"sessions|keys|keyBytes|events|eventBytes"} / hotpair_service_limit > 0.8
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'Pair {{ $labels.pair }}: member {{ $labels.member }} is near its limit of {{ $labels.resource }}'
+      # Declared errors count too, so exclude the commands that often refuse by design.
+      - alert: HotpairCallsFailing
+        expr: >
+          sum by (pair, kind, name) (rate(hotpair_service_call_errors_total{name!=""}[5m]))
+          / sum by (pair, kind, name) (rate(hotpair_service_calls_total[5m])) > 0.5
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'Pair {{ $labels.pair }}: most calls of the {{ $labels.kind }} {{ $labels.name }} fail'

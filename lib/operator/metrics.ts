@@ -13,8 +13,11 @@ import type {
   TakeoverEvent,
 } from '../api/events.js'
 import { problemKinds } from '../api/problems.js'
+import type { Usage } from '../api/service-status.js'
+import { callMetrics } from './call-metrics.js'
 import type { Entry, EventLog } from './event-log.js'
 import type { MemberStatus } from './status.js'
+import { resourcesOf } from './text/service.js'
 
 type Client = typeof import('prom-client')
 /** `read` returns one value, one per value of `label`, or undefined to omit the metric. */
@@ -165,6 +168,18 @@ const gauges: readonly Metric[] = [
     'Whether this member began a new history because the last inputs may be lost',
     ({ storage }) => storage && Number(storage.loss !== undefined),
   ],
+  ['service_used', 'Use of a bounded resource of the service', usageOf('used'), 'resource'],
+  ['service_limit', 'Limit of a bounded resource of the service', usageOf('limit'), 'resource'],
+  [
+    'service_subscriptions',
+    'Subscriptions and watches that read from this member',
+    ({ service }) => service?.subscriptions,
+  ],
+  [
+    'service_certificate_expiry_timestamp_seconds',
+    'When the certificate for clients expires; absent without one',
+    ({ service }) => service?.certificate && service.certificate.validUntil / 1_000,
+  ],
 ]
 
 /** Counters that the member keeps itself. */
@@ -194,6 +209,17 @@ const counters: readonly Metric[] = [
     'Refused heartbeats, connections and data links',
     ({ refused }) => Object.entries(refused),
     'what',
+  ],
+  [
+    'service_events_delivered_total',
+    'Events sent, counted once for each subscription',
+    ({ service }) => service?.eventsDelivered,
+  ],
+  [
+    'service_refused_total',
+    'Connections and HTTP requests that were refused before they became calls',
+    ({ service }) => service && Object.entries(service.refused),
+    'reason',
   ],
 ]
 
@@ -246,6 +272,8 @@ export class Metrics {
   /** Loaded at once: by the first scrape there may be no free descriptor. */
   readonly #client = import('prom-client').catch(() => undefined)
   #registry: Registry | undefined
+  /** Taken once per scrape, because its cost grows with a service's commands. */
+  #scraped: MemberStatus | undefined
 
   constructor(eventLog: EventLog, status: () => MemberStatus) {
     this.#status = status
@@ -261,7 +289,8 @@ export class Metrics {
       const text = 'metrics need the package prom-client; run: npm install prom-client\n'
       return void response.writeHead(501, { 'content-type': 'text/plain' }).end(text)
     }
-    const text = await this.#registry.metrics()
+    this.#scraped = this.#status()
+    const text = (await this.#registry.metrics()) + callMetrics(this.#scraped)
     const headers = { 'content-type': this.#registry.contentType, 'cache-control': 'no-store' }
     response.writeHead(200, headers).end(text)
   }
@@ -297,7 +326,7 @@ export class Metrics {
     [name, help, read, label]: Metric,
   ): void {
     const values = (): readonly (readonly [Record<string, string>, number])[] => {
-      const value = read(this.#status())
+      const value = this.#scraped && read(this.#scraped)
       if (value === undefined) return []
       if (typeof value === 'number') return [[{}, value]]
       return value.map(([key, each]) => [label === undefined ? {} : { [label]: key }, each])
@@ -319,11 +348,18 @@ export class Metrics {
         ...options,
         collect() {
           this.reset()
+          // Unlike these, `storage_compactions_total` is 0 without its source.
+          if (label === undefined && name.startsWith('service_')) this.remove()
           for (const [labels, value] of values()) this.inc(labels, value)
         },
       })
     }
   }
+}
+
+function usageOf(field: keyof Usage): Metric[2] {
+  return ({ service }) =>
+    service && resourcesOf(service).map(([name, usage]) => [name, usage[field]])
 }
 
 function errorCodeOf(error: unknown): string {

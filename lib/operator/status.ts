@@ -5,6 +5,7 @@
 
 import type { Mode, PairEvents, Role, RoleCause, TakeoverEvent, Verdict } from '../api/events.js'
 import type { Member, Status } from '../api/member.js'
+import { isWarning, type Problem } from '../api/problems.js'
 import type { BeatStatistics, Histogram } from '../api/status.js'
 import type { ClockPort, Timer } from '../ports/clock.js'
 import { type MemberId, type Millis, millis, peerOf } from '../util/branded.js'
@@ -85,6 +86,8 @@ export interface MemberStatus {
   readonly arbiter: Status['arbiter']
   readonly record: Status['record']
   readonly storage?: Status['storage']
+  /** Absent without a service, and for a member before 0.3.0. */
+  readonly service?: Status['service']
   readonly secrets: Status['secrets']
   readonly certificate: Status['certificate']
   readonly refused: Status['refused']
@@ -137,6 +140,8 @@ export interface PairHealth {
   readonly ruler: MemberId | undefined
   /** The reason, in English. */
   readonly because: string
+  /** Present if only the primary's service certificate makes the pair `at-risk`. */
+  readonly remedy?: 'switchover'
 }
 
 /** Whether the member's operator server responded. */
@@ -186,6 +191,7 @@ export function memberStatusOf(
     arbiter: status.arbiter,
     record: status.record,
     storage: status.storage,
+    service: status.service,
     secrets: status.secrets,
     certificate: status.certificate,
     refused: status.refused,
@@ -215,15 +221,34 @@ export function pairHealthOf({ a, b }: PairStatus['members']): PairHealth {
   }
   if (primary !== undefined) {
     const notReady = [primary, ...members].find(({ readiness }) => !readiness.isReady)
-    return healthFrom(notReady ?? primary, primary.member)
+    return healthFrom(notReady ?? primary, primary.member, members)
   }
   // The primary's operator server may be down while its heartbeats still arrive.
   const follower = members.find(
     ({ peer }) => peer?.role === 'primary' && peer.condition === 'alive',
   )
-  if (follower !== undefined) return healthFrom(follower, peerOf(follower.member))
+  if (follower !== undefined) return healthFrom(follower, peerOf(follower.member), members)
   const because = members.map(({ readiness }) => readiness.because).join('; ')
   return { state: 'down', ruler: undefined, because }
+}
+
+/** Whether `problem` is that clients cannot verify the certificate of `member`. */
+export function isInvalidCertificateOf(member: MemberId, problem: Problem): boolean {
+  return problem.kind === 'service-certificate-invalid' && problem.member === member
+}
+
+/** In one member's view, clients cannot connect to the primary, but its standby could take over. */
+export function hasOnlyPrimaryCertificateFailed(
+  status: Pick<MemberStatus, 'role' | 'mode' | 'peer' | 'arbiter' | 'problems'>,
+  primary: MemberId,
+): boolean {
+  const { role, mode, peer, arbiter, problems = [] } = status
+  const isInSync = (mode === 'paired' || role === 'standby') && peer?.condition === 'alive'
+  if (!isInSync || arbiter?.isRecordLost) return false
+  const blocking = problems.filter(
+    (each) => !isWarning(each) && !(each.kind === 'broker-unreachable' && each.member === primary),
+  )
+  return blocking.length > 0 && blocking.every((each) => isInvalidCertificateOf(primary, each))
 }
 
 /** Turns the member's cumulative heartbeat statistics into those of about the last minute. */
@@ -258,8 +283,17 @@ export class RecentHeartbeats {
   }
 }
 
-function healthFrom({ readiness }: MemberStatus, primary: MemberId): PairHealth {
-  return { state: readiness.isReady ? 'ok' : 'at-risk', ruler: primary, because: readiness.because }
+function healthFrom(
+  { readiness }: MemberStatus,
+  primary: MemberId,
+  members: readonly MemberStatus[],
+): PairHealth {
+  const { isReady, because } = readiness
+  if (isReady) return { state: 'ok', ruler: primary, because }
+  const isRemedied = members.every(
+    (each) => each.readiness.isReady || hasOnlyPrimaryCertificateFailed(each, primary),
+  )
+  return { state: 'at-risk', ruler: primary, because, ...(isRemedied && { remedy: 'switchover' }) }
 }
 
 function summarizeTakeover({ type: _, inDoubt, ...rest }: TakeoverEvent) {

@@ -103,6 +103,42 @@ export const standby: MemberStatus = {
   lastEvent: 5,
 }
 
+const usage = (used: number) => ({ used, limit: 100 })
+
+/** A service with one command, whose name needs escaping everywhere. */
+export const service: NonNullable<MemberStatus['service']> = {
+  calls: [
+    {
+      kind: 'command',
+      name: '<b>"\\',
+      count: 200,
+      errors: 3,
+      totalMs: 500,
+      latencyCounts: [150, 199],
+    },
+    { kind: 'query', name: '', count: 0, errors: 0, totalMs: 0, latencyCounts: [0, 0] },
+  ],
+  latencyBoundsMs: [1, 10],
+  clients: usage(2),
+  viewers: usage(90),
+  bodyBytes: usage(0),
+  subscriptions: 91,
+  eventsDelivered: 4_000,
+  refused: { unauthorized: 6, throttled: 0, overloaded: 0, invalid: 0 },
+  tables: {
+    sessions: usage(2),
+    replyBytes: usage(0),
+    keys: usage(100),
+    keyBytes: usage(0),
+    events: usage(0),
+    eventBytes: usage(0),
+    effects: usage(0),
+    effectBytes: usage(0),
+    answerBytes: usage(0),
+  },
+  certificate: { path: 'service.pem', validUntil: Date.UTC(2027, 5, 1), isFailing: true },
+}
+
 /** The pair as member a reports it, with changes to either member. */
 export function pairOf(
   a: Partial<MemberStatus> | UnreachableStatus = {},

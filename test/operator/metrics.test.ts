@@ -17,6 +17,7 @@ import { EventLog } from '#lib/operator/event-log.js'
 import { Metrics } from '#lib/operator/metrics.js'
 import type { MemberStatus } from '#lib/operator/status.js'
 import { undocumented } from '../agree/documents.js'
+import { service } from '../cli/statuses.js'
 import { echo, nextEvent, open, optionsOf, portsOfPair, soon } from '../member/support.js'
 import { answerOf, ask, openServedPair } from './support.js'
 
@@ -35,6 +36,8 @@ const link = {
   roundTripMs: { p50: 2, p99: 3, max: 4 },
   jitterMs: { p50: 1, p99: 5, max: 6 },
 }
+
+const call = String.raw`kind="command",name="<b>\"\\"`
 
 /** Each metric, what makes it move, and the line that then stands there. */
 const provoked: readonly (readonly [changes: Changes, line: string])[] = [
@@ -78,6 +81,17 @@ const provoked: readonly (readonly [changes: Changes, line: string])[] = [
   [{ storage: { compactions: 15 } }, 'storage_compactions_total 15'],
   [{ orphanedFrames: 11 }, 'orphaned_frames_total 11'],
   [{ refused: { beats: 5, connections: 0, links: 0 } }, 'refused_total{what="beats"} 5'],
+  [{ service }, 'service_used{resource="viewers"} 90'],
+  [{ service }, 'service_limit{resource="keys"} 100'],
+  [{ service }, 'service_subscriptions 91'],
+  [{ service }, 'service_certificate_expiry_timestamp_seconds 1811808000'],
+  [{ service }, 'service_events_delivered_total 4000'],
+  [{ service }, 'service_refused_total{reason="unauthorized"} 6'],
+  [{ service }, `service_calls_total{${call}} 200`],
+  [{ service }, `service_call_errors_total{${call}} 3`],
+  [{ service }, `service_call_duration_seconds_bucket{le="0.01",${call}} 199`],
+  [{ service }, `service_call_duration_seconds_bucket{le="+Inf",${call}} 200`],
+  [{ service }, `service_call_duration_seconds_sum{${call}} 0.5`],
 ]
 
 /** Events, and the line that stands there after two of them. */
@@ -138,7 +152,7 @@ t.test('each metric follows what it is named for', async (t) => {
     const full = `hotpair_${line}`
     t.notOk(before.split('\n').includes(full), `not yet: ${full}`)
     t.ok(text.split('\n').includes(full), full)
-    seen.add(full.replace(/[{ ].*$/, ''))
+    seen.add(full.replace(/(_bucket)?[{ ].*$/, ''))
   }
   for (const [changes, line] of provoked) check(line, await read(changes))
   for (const [event, line] of emitted) {
@@ -146,7 +160,9 @@ t.test('each metric follows what it is named for', async (t) => {
     events.emit(String(event['type']), event)
     check(line, await read())
   }
-  const named = [...before.matchAll(/^# TYPE (\w+) /gm)].map(([, name = '']) => name)
+  const all = await read({ service })
+  promtool(t, ['check', 'metrics'], all)
+  const named = [...all.matchAll(/^# TYPE (\w+) /gm)].map(([, name = '']) => name)
   t.same(
     named.filter((name) => !seen.has(name)),
     [],
@@ -158,7 +174,7 @@ t.test('each metric follows what it is named for', async (t) => {
 t.test('an unknown value is omitted, not 0', async (t) => {
   const { read } = await played(t)
   const text = await read()
-  for (const name of ['peer_silence_seconds', 'arbiter_reachable', 'record_failing']) {
+  for (const name of ['peer_silence_seconds', 'arbiter_reachable', 'record_failing', 'service_']) {
     t.notMatch(text, new RegExp(`^hotpair_${name}`, 'm'))
   }
 })
@@ -190,6 +206,14 @@ const healthy = {
   'hotpair_queue_used_ratio{queue="outbox",pair="x",member="a"}': '0.1+0x120',
   'hotpair_arbiter_reachable{pair="x",member="a"}': '1+0x120',
   'hotpair_record_failing{pair="x",member="a"}': '0+0x120',
+  'hotpair_service_used{resource="keys",pair="x"}': '100+0x120',
+  'hotpair_service_limit{resource="keys",pair="x"}': '100+0x120',
+  'hotpair_service_used{resource="effects",pair="x"}': '10+0x120',
+  'hotpair_service_limit{resource="effects",pair="x"}': '100+0x120',
+  'hotpair_service_calls_total{name="add",pair="x"}': '0+10x120',
+  'hotpair_service_call_errors_total{name="add",pair="x"}': '0+1x120',
+  'hotpair_service_calls_total{pair="x"}': '0+10x120',
+  'hotpair_service_call_errors_total{pair="x"}': '0+10x120',
   // The test's clock begins in 1970.
   'hotpair_certificate_expiry_timestamp_seconds{pair="x",member="a"}': '10000000+0x120',
   'up{job="hotpair",instance="a:7480"}': '1+0x120',
@@ -214,6 +238,8 @@ const alarms: Readonly<Record<string, readonly [series: keyof typeof healthy, va
   HotpairBoundNear: ['hotpair_queue_used_ratio{queue="outbox",pair="x",member="a"}', '0.9+0x120'],
   HotpairArbiterGone: ['hotpair_arbiter_reachable{pair="x",member="a"}', '0+0x120'],
   HotpairRecordFailing: ['hotpair_record_failing{pair="x",member="a"}', '1+0x120'],
+  HotpairServiceLimitNear: ['hotpair_service_used{resource="effects",pair="x"}', '90+0x120'],
+  HotpairCallsFailing: ['hotpair_service_call_errors_total{name="add",pair="x"}', '0+9x120'],
   HotpairCertificateEnds: [
     'hotpair_certificate_expiry_timestamp_seconds{pair="x",member="a"}',
     '600000+0x120',

@@ -63,3 +63,15 @@ t.test('an untransferable state allows one failover, if nothing else prevents it
     t.same([headlineOf(pair).level, headlineOf(pair).answer], ['no', answer], name)
   }
 })
+
+t.test('a switchover remedies a certificate only if nothing else is wrong', async (t) => {
+  const invalid = { kind: 'service-certificate-invalid', member: 'a', message: '' }
+  const remedyOf = (more: object[], changes = {}) => {
+    const readiness = { isReady: false, because: '' }
+    return pairOf({ readiness, problems: [invalid, ...more], ...changes }).outlook.remedy
+  }
+  t.equal(remedyOf([{ kind: 'service-certificate-expiring', member: 'b' }]), 'switchover')
+  t.equal(remedyOf([{ ...invalid, member: 'b' }]), undefined)
+  t.equal(remedyOf([{ kind: 'standby-unusable', member: 'a' }]), undefined)
+  t.equal(remedyOf([], { mode: 'solo' }), undefined)
+})

@@ -15,6 +15,7 @@ import type { EventLog } from '../event-log.js'
 import { maxMeasurementMs, measureHost } from '../host-stats.js'
 import { Metrics } from '../metrics.js'
 import {
+  isInvalidCertificateOf,
   type MemberStatus,
   memberStatusOf,
   type PairStatus,
@@ -244,8 +245,9 @@ function healthCheck(
 }
 
 /** Whether a clean stop of the primary would leave this member serving its clients. */
-function acceptsHandover({ role, mixed, problems }: Status): boolean {
+function acceptsHandover({ member, role, mixed, problems }: Status): boolean {
   if (problems.some(({ kind }) => kind === 'standby-unusable')) return false
+  if (problems.some((each) => isInvalidCertificateOf(member, each))) return false
   return role === 'standby' || (role === 'loading' && mixed?.awaitsHandover === true)
 }
 

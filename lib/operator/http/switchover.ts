@@ -8,6 +8,7 @@ import type { Status } from '../../api/member.js'
 import { isWarning, type Problem } from '../../api/problems.js'
 import { type Instant, peerOf } from '../../util/branded.js'
 import type { SwitchoverAnswer, SwitchoverRequest } from '../client.js'
+import { hasOnlyPrimaryCertificateFailed, isInvalidCertificateOf } from '../status.js'
 import { counted } from '../text/format.js'
 import { forcePeer, forceSelf, isAlreadyPrimary, type SwitchoverParts } from './force.js'
 import { noPeerAddress } from './peer-proxy.js'
@@ -46,7 +47,8 @@ export class SwitchoverHandler {
     if (request.force === true) return this.#force({ ...request, deadlineMs }, by)
     if (!isPrimary) return this.#forward(request, deadlineMs)
     const isRemedy = hasOnlyOwnDiskFailed(status)
-    if (!readiness.isReady && !isRemedy && !canCopyState(status))
+    const isPeerReady = readiness.isReady || hasOnlyPrimaryCertificateFailed(status, self)
+    if (!isPeerReady && !isRemedy && !canCopyState(status))
       throw refused(`the peer cannot take over: ${readiness.because}`)
     if (arbiter?.isReachable === false && !isRemedy) {
       throw refused('the arbiter, which must record the new primary, is unreachable')
@@ -145,8 +147,11 @@ export function parseSwitchoverRequest(body: unknown): SwitchoverRequest | strin
 }
 
 /** The peer's results have differed, and nothing else keeps it from taking the state. */
-function canCopyState({ mixed, problems }: Status): boolean {
-  const isBlocking = (problem: Problem) => problem.kind !== 'results-differ' && !isWarning(problem)
+function canCopyState({ member, mixed, problems }: Status): boolean {
+  const isBlocking = (problem: Problem) =>
+    problem.kind !== 'results-differ' &&
+    !isWarning(problem) &&
+    !isInvalidCertificateOf(member, problem)
   return mixed?.awaitsHandover === true && !problems.some(isBlocking)
 }
 

@@ -57,3 +57,31 @@ export function setTexts(parent: Element, tag: string, texts: readonly string[])
   const children = resizeChildren(parent, texts.length, () => create(tag))
   for (const [index, child] of children.entries()) setText(child, texts[index] ?? '')
 }
+
+/** Fills a table's body. The first text of each row is its heading. */
+export function setRows(body: Element, rows: readonly (readonly string[])[]): void {
+  const children = resizeChildren(body, rows.length, () => create('tr', {}, create('th')))
+  for (const [index, child] of children.entries()) setTexts(child, 'td', rows[index] ?? [])
+}
+
+interface Bar {
+  readonly name: string
+  /** 1 is full. */
+  readonly usage: number
+  readonly text: string
+  readonly isHigh: boolean
+}
+
+export function setBars(list: Element, bars: readonly Bar[]): void {
+  const createRow = () =>
+    create('li', {}, create('span'), create('i', {}, create('i')), create('b'))
+  const rows = resizeChildren(list, bars.length, createRow)
+  for (const [index, { name, usage, text, isHigh }] of bars.entries()) {
+    const row = rows[index]
+    if (row === undefined) continue
+    setText(find(row, 'span'), name)
+    setText(find(row, 'b'), text)
+    row.classList.toggle('high', isHigh)
+    find(row, 'i > i').style.width = `${Math.min(1, usage) * 100}%`
+  }
+}

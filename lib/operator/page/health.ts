@@ -27,6 +27,10 @@ export function headlineOf({
   const question = `If member ${primary} failed now, would the service continue?`
   const takeover = `member ${primary === 'a' ? 'b' : 'a'} would take over`
   if (state === 'ok') return { level: 'yes', question, answer: `Yes, ${takeover}`, reason }
+  if (outlook.remedy === 'switchover') {
+    const answer = `Yes, but clients cannot connect to member ${primary}: switch over`
+    return { level: 'no', question, answer, reason }
+  }
   const answer = canFailOverOnce(seenMembers(members))
     ? `Only once: ${takeover}, but no new standby could sync`
     : 'No, the service would stop'
@@ -37,12 +41,13 @@ export function headlineOf({
 function canFailOverOnce(members: readonly MemberStatus[]): boolean {
   const problems = members.flatMap((status) => status.problems ?? [])
   const standby = members.map(standbyOf)[0]
-  const isArbiterBlocking = problems.some(
+  const isBlocked = problems.some(
     ({ kind, member }) =>
-      kind === 'arbiter-unwritable' || (kind === 'arbiter-unreachable' && member === standby),
+      kind === 'arbiter-unwritable' ||
+      (['arbiter-unreachable', 'service-certificate-invalid'].includes(kind) && member === standby),
   )
   const isUntransferable = problems.some(({ kind }) => kind === 'state-not-transferable')
-  return isUntransferable && !isArbiterBlocking && members.every(isInSync)
+  return isUntransferable && !isBlocked && members.every(isInSync)
 }
 
 function standbyOf({ role, member }: MemberStatus): PairStatus['asked'] {

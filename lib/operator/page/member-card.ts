@@ -18,7 +18,7 @@ import {
   timeOfDay,
 } from '../text/format.js'
 import { wall } from './clock.js'
-import { cloneTemplate, create, find, resizeChildren, setShape, setText, setTexts } from './dom.js'
+import { cloneTemplate, find, setBars, setRows, setShape, setText, setTexts } from './dom.js'
 
 type MemberId = PairStatus['asked']
 
@@ -106,30 +106,24 @@ export class MemberCard {
   }
 
   #showLinks(links: readonly LinkStatus[]): void {
-    const createRow = () => create('tr', {}, create('th'))
-    const rows = resizeChildren(find(this.#card, 'tbody'), links.length, createRow)
     const range = ({ p50, p99 }: LinkStatus['jitterMs']) =>
       `${roundMillis(p50)} / ${roundMillis(p99)} ms`
-    for (const [index, { roundTripMs, jitterMs, lost, sent }] of links.entries()) {
-      const row = rows[index]
-      const cells = [range(roundTripMs), range(jitterMs), `${lost} of ${count(sent)}`]
-      if (row !== undefined) setTexts(row, 'td', [`${index + 1}`, ...cells])
-    }
+    const rows = links.map(({ roundTripMs, jitterMs, lost, sent }, index) => [
+      `${index + 1}`,
+      range(roundTripMs),
+      range(jitterMs),
+      `${lost} of ${count(sent)}`,
+    ])
+    setRows(find(this.#card, 'tbody'), rows)
   }
 
   #showQueues(queues: readonly QueueStatus[]): void {
-    const createRow = () =>
-      create('li', {}, create('span'), create('i', {}, create('i')), create('b'))
-    const rows = resizeChildren(find(this.#card, '.queues ul'), queues.length, createRow)
-    for (const [index, { name, used, most: limit }] of queues.entries()) {
-      const row = rows[index]
-      if (row === undefined) continue
+    const bars = queues.map(({ name, used, most: limit }) => {
       const usage = Math.min(1, used / limit)
-      setText(find(row, 'span'), queueLabels[name] ?? name)
-      setText(find(row, 'b'), used > 0 && usage < 0.01 ? '< 1 %' : `${Math.round(usage * 100)} %`)
-      row.classList.toggle('high', usage >= highUsage)
-      find(row, 'i > i').style.width = `${usage * 100}%`
-    }
+      const text = used > 0 && usage < 0.01 ? '< 1 %' : `${Math.round(usage * 100)} %`
+      return { name: queueLabels[name] ?? name, usage, text, isHigh: usage >= highUsage }
+    })
+    setBars(find(this.#card, '.queues ul'), bars)
   }
 
   #set(field: string, text: string): void {

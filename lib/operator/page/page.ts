@@ -9,6 +9,7 @@ import { create, find, setShape, setText, setTexts } from './dom.js'
 import { type Headline, headlineOf, seenMembers } from './health.js'
 import { MemberCard } from './member-card.js'
 import { Throughput } from './series.js'
+import { showService } from './service.js'
 
 export class Page {
   readonly #client: Client
@@ -45,7 +46,8 @@ export class Page {
     })
     this.#charts.update(pair, rates)
     this.#announce(pair, headline)
-    this.#switchButton.disabled = headline.level !== 'yes'
+    this.#switchButton.disabled = headline.level !== 'yes' && pair.outlook.remedy === undefined
+    showService(pair)
     showLimits(pair)
     this.#showFallback(pair)
     const warning = headline.level === 'yes' ? '' : '⚠ '

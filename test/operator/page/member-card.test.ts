@@ -2,7 +2,7 @@
 
 import type { MemberStatus, PairStatus } from 'hotpair/operator'
 import t from 'tap'
-import { night, pairOf } from '../../cli/statuses.js'
+import { night, pairOf, service } from '../../cli/statuses.js'
 import { openServedPair } from '../support.js'
 import { openBrowser, openPage, waitForText, whyNoBrowser } from './browser.js'
 
@@ -42,5 +42,19 @@ t.test('member cards', { skip: whyNoBrowser() }, async (t) => {
     await waitForText(page, '#pair', 'old')
     t.equal(await page.textContent(summary), `Paired\n${primarySince}`)
     t.same(await listed('a').allTextContents(), [a.url])
+  })
+
+  await t.test('are followed by the service, whose names stay text', async (t) => {
+    const page = await openPage(t, browser, a.url, { viewport: { width: 320, height: 700 } })
+    await waitForText(page, '#pair', 'test')
+    t.ok(await page.isHidden('#service'))
+    const problems = [{ kind: 'service-certificate-invalid', member: 'a', message: '' }]
+    const json = pairOf({ service, problems, readiness: { isReady: false, because: 'expired' } })
+    await page.route('**/status', (route) => route.fulfill({ json }))
+    await page.waitForSelector('#service')
+    const cells = await page.locator('#calls tbody tr > *').allTextContents()
+    t.same(cells, ['command <b>"\\', '200', '3', '2.5 ms', '≤ 10 ms'])
+    t.equal(await page.evaluate('document.documentElement.scrollWidth'), 320)
+    t.ok(await page.isEnabled('#switch'), 'a switchover remedies the certificate')
   })
 })
