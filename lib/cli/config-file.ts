@@ -160,6 +160,14 @@ export function tokenInFile(key: string, path: unknown): string {
   return token
 }
 
+/** The token in the file that the variable `NAME_FILE` names, or else in `NAME`. Throws ConfigError. */
+export function tokenFromEnv(env: NodeJS.ProcessEnv, name: string): string | undefined {
+  const [path, token] = [env[`${name}_FILE`], env[name]]
+  if (path) return tokenInFile(`${name}_FILE`, path)
+  if (token) checkTokenCharacters(name, token)
+  return token || undefined
+}
+
 /** Variables of shells, Windows and template engines, and `<fill this in>`. */
 const placeholder =
   /\$\{\w+(:?[-?=][^{}]*)?\}|^(\$\{.+\}|\$\(.+\)|\$([A-Z_][A-Z\d_]*|[a-z]+_\w+|env:\w+)|%\w+%|\{\{.+\}\}|<[\w %=.-]+>)$/

@@ -8,6 +8,7 @@ import { type MemberId, peerOf } from '../util/branded.js'
 import { printable } from '../util/printable.js'
 import { alignColumns } from './output.js'
 import { type QueryResult, queryPair, type Summary, summarize } from './query.js'
+import { serviceWarnings } from './service-status.js'
 
 export type PartitionState = Summary['state'] | 'unreachable'
 
@@ -129,7 +130,10 @@ function cellsOf({ partition, pair }: PartitionResult): readonly string[] {
 function warningsOf({ pair, failures, mismatch }: PartitionResult): readonly string[] {
   if (pair === undefined) return failures
   const causes = pair.outlook.state === 'ok' ? problemsOf(pair) : [pair.outlook.because]
-  return mismatch === undefined ? causes : [mismatch, ...causes]
+  const ofService = [pair.members.a, pair.members.b]
+    .filter(isSeen)
+    .flatMap((status) => serviceWarnings(status).map((line) => `${status.member} ${line}`))
+  return [...(mismatch === undefined ? [] : [mismatch]), ...causes, ...ofService]
 }
 
 function problemsOf({ members }: PairStatus): readonly string[] {

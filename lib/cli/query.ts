@@ -8,7 +8,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ConfigError, reasonOf } from '../api/errors.js'
 import type { SettingsObject } from '../config/check.js'
-import { checkTokenCharacters, withoutCredentials } from '../config/check.js'
+import { withoutCredentials } from '../config/check.js'
 import { OperatorClient, OperatorError } from '../operator/client.js'
 import { defaultListen, operatorSettings, operatorUrl } from '../operator/options.js'
 import {
@@ -24,7 +24,7 @@ import { type Layout, parseLayout } from '../partitions/layout.js'
 import { type MemberId, peerOf } from '../util/branded.js'
 import { formatAddress } from '../util/net.js'
 import { printable } from '../util/printable.js'
-import { operatorSection, readSettings, tokenInFile } from './config-file.js'
+import { operatorSection, readSettings, tokenFromEnv, tokenInFile } from './config-file.js'
 import { connectableUrl } from './output.js'
 import { isPartitionsFile, partitionFlag, rejectPartitionFlag } from './partitions-file.js'
 
@@ -49,7 +49,7 @@ const defaultPort = defaultListen.split(':')[1]
 /** Longer than a member caches the status of its peer. */
 const requeryMs = 300
 
-interface QueryFlags {
+export interface QueryFlags {
   readonly url?: readonly string[] | undefined
   readonly config?: readonly string[] | undefined
   readonly partition?: string | undefined
@@ -102,7 +102,7 @@ export function createClients(
   const [key, urls] = sources.find(([, urls]) => urls.length > 0) ?? ['--url', [defaultListen]]
   if (urls.length > 2)
     throw new ConfigError(key, `${key} names ${urls.length} addresses, but a pair has two members`)
-  const token = flagToken ?? files[0]?.token ?? tokenFromEnv(env)
+  const token = flagToken ?? files[0]?.token ?? tokenFromEnv(env, 'HOTPAIR_TOKEN')
   return urls.map((url) => new OperatorClient(parseUrl(key, url), token))
 }
 
@@ -140,7 +140,7 @@ export function allPartitions(
   const flagToken = tokenFile === undefined ? undefined : tokenInFile('--token-file', tokenFile)
   const check = (given: SettingsObject) => {
     if (!isPartitionsFile(given)) return undefined
-    const token = sharedToken(given['operator'], flagToken) ?? tokenFromEnv(env)
+    const token = sharedToken(given['operator'], flagToken) ?? tokenFromEnv(env, 'HOTPAIR_TOKEN')
     return { layout: parseLayout(given), token }
   }
   // A member's file is read again by `createClients`, which prints its warnings.
@@ -149,13 +149,6 @@ export function allPartitions(
 
 function sharedToken(section: unknown, flagToken: string | undefined): string | undefined {
   return operatorSettings(operatorSection(section ?? {}, flagToken)).token
-}
-
-function tokenFromEnv(env: NodeJS.ProcessEnv): string | undefined {
-  const { HOTPAIR_TOKEN_FILE: path, HOTPAIR_TOKEN: token } = env
-  if (path) return tokenInFile('HOTPAIR_TOKEN_FILE', path)
-  if (token) checkTokenCharacters('HOTPAIR_TOKEN', token)
-  return token || undefined
 }
 
 /** A host alone gets the default port; a port alone means this host. */
@@ -264,6 +257,7 @@ function describeRoles(pair: PairStatus): string {
     return state === 'split' ? 'both members are primary' : 'nobody is primary'
   const start = `${primary} is primary, ${peerOf(primary)}`
   if (state === 'ok') return `${start} can take over`
+  if (pair.outlook.remedy === 'switchover') return `${start} can take over and should`
   return isOnlyRejoinAtRisk(pair, primary)
     ? `${start} is standby, but no new standby could sync after a failover`
     : `${start} CANNOT take over`
@@ -276,9 +270,10 @@ function describeRoles(pair: PairStatus): string {
 function isOnlyRejoinAtRisk({ members }: PairStatus, primary: MemberId): boolean {
   const seen = [members.a, members.b].filter(isSeen)
   const problems = seen.flatMap(({ problems = [] }) => problems)
-  const needsArbiter = problems.some(
+  const isBlocked = problems.some(
     ({ kind, member }) =>
-      kind === 'arbiter-unwritable' || (kind === 'arbiter-unreachable' && member !== primary),
+      kind === 'arbiter-unwritable' ||
+      (['arbiter-unreachable', 'service-certificate-invalid'].includes(kind) && member !== primary),
   )
   const isInSync = seen.every(
     ({ member, role, mode, peer, arbiter }) =>
@@ -286,7 +281,7 @@ function isOnlyRejoinAtRisk({ members }: PairStatus, primary: MemberId): boolean
       peer?.condition === 'alive' &&
       !arbiter?.isRecordLost,
   )
-  return isInSync && !needsArbiter && problems.some(({ kind }) => kind === 'state-not-transferable')
+  return isInSync && !isBlocked && problems.some(({ kind }) => kind === 'state-not-transferable')
 }
 
 function describePromotion(primary: MemberStatus | undefined): string | undefined {

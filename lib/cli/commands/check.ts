@@ -5,12 +5,16 @@ import { ConfigError } from '../../api/errors.js'
 import { isLoopback } from '../../config/addresses.js'
 import type { SettingsObject, Warn } from '../../config/check.js'
 import type { Config } from '../../config/index.js'
+import { checkPartitionSettings } from '../../partitions/settings.js'
+import { CertificateWatcher } from '../../peer/certificate-watcher.js'
+import { systemClock } from '../../runtime/clock.js'
+import { certificateProblems, parseTls } from '../../service/certificate.js'
 import { type Address, formatAddress } from '../../util/net.js'
 import { commonFlags, parseFlags, parseOrExit } from '../args.js'
 import { readSettings } from '../config-file.js'
 import { checkMemberSettings, type MemberSettings } from '../member-config.js'
-import { print, printJson } from '../output.js'
-import { checkPartitionsFile, isPartitionsFile } from '../partitions-file.js'
+import { print, printJson, printWarning } from '../output.js'
+import { isPartitionsFile } from '../partitions-file.js'
 
 const usage = `usage: hotpair check FILE [FILE] [--json]
 
@@ -58,16 +62,37 @@ function parseOptions(args: readonly string[]) {
 
 /** Returns undefined for a valid partitions file, which has no peer file to compare with. */
 function settingsOrError(path: string, warnings: string[]): MemberSettings | string | undefined {
-  const check = (given: SettingsObject, warn: Warn) =>
-    isPartitionsFile(given)
-      ? void checkPartitionsFile(given, warn)
-      : checkMemberSettings(given, warn)
+  const check = (given: SettingsObject, warn: Warn) => {
+    let member: MemberSettings | undefined
+    const checkMember: typeof checkMemberSettings = (...file) => {
+      member = checkMemberSettings(...file)
+      return member
+    }
+    const settings = isPartitionsFile(given)
+      ? void checkPartitionSettings(given, warn, checkMember)
+      : checkMember(given, warn)
+    // All partitions share one certificate.
+    if (member) checkServiceCertificate(member, warn)
+    return settings
+  }
   try {
     return readSettings(path, check, (message) => warnings.push(message))
   } catch (error) {
     if (error instanceof ConfigError) return error.message
     throw error
   }
+}
+
+/** Finds the problems that the member would report. One that expires soon does not fail the check. */
+function checkServiceCertificate({ service }: MemberSettings, fail: Warn): void {
+  const { tls, listen, http, behindTlsProxy } = service
+  if (tls === undefined || !(listen || (http && !behindTlsProxy))) return
+  const options = { clock: systemClock, onFault: () => {} }
+  const watcher = new CertificateWatcher(parseTls('service.tls', tls), options)
+  const { 'service-certificate-invalid': invalid, 'service-certificate-expiring': expiring } =
+    certificateProblems(watcher, systemClock.wall())
+  if (invalid !== undefined) fail(invalid)
+  if (expiring !== undefined) printWarning(expiring)
 }
 
 /** One message for each reason why two valid files do not form a pair. */

@@ -18,6 +18,7 @@ import {
   size,
   storageText,
 } from '../../operator/text/format.js'
+import { summarizeService } from '../../operator/text/service.js'
 import type { Layout } from '../../partitions/layout.js'
 import { peerOf } from '../../util/branded.js'
 import { printable, printableData } from '../../util/printable.js'
@@ -41,6 +42,7 @@ import {
   unreachableExitCode,
   unreachableText,
 } from '../query.js'
+import { serviceLines, serviceWarnings } from '../service-status.js'
 
 const usage = `usage: hotpair status [URL [URL]] [OPTION...]
 
@@ -75,6 +77,7 @@ const maxHeartbeatLoss = 0.01
 /** Two weeks, which leaves time to renew a certificate. */
 const expiryWarningMs = 1_209_600_000
 const maxLoopStallMs = 100
+const maxListedCalls = 5
 
 /** Colour only repeats what the label says. */
 const labels: Readonly<Record<PartitionState, readonly [string, 'green' | 'yellow' | 'red']>> = {
@@ -190,12 +193,14 @@ export function statusText(
 ): string {
   const { state, answer, because, reign: promotion } = summarize(pair)
   const label = labelOf(state, hasColour)
+  const service = summarizeService(pair, maxListedCalls)
   const warnings = [...new Set([...pairWarnings(pair), ...failures])]
   return [
     `${label}  ${pair.pair}: ${answer}${because === undefined ? '' : `: ${because}`}`,
     ...(promotion === undefined ? [] : [promotion]),
     '',
     ...table(pair),
+    ...(service === undefined ? [] : serviceLines(service)),
     ...(warnings.length === 0 ? [] : ['', 'warnings:', ...warnings.map((line) => `  ${line}`)]),
   ].join('\n')
 }
@@ -258,7 +263,9 @@ function pairWarnings({ members, outlook }: PairStatus): readonly string[] {
     .filter((problem) => !isShownElsewhere(problem))
     .map(({ member, message }) => `${member} reports: ${message}`)
   const own = seen.flatMap((status) =>
-    [...currentWarnings(status), ...pastWarnings(status)].map((line) => `${status.member} ${line}`),
+    [...currentWarnings(status), ...serviceWarnings(status), ...pastWarnings(status)].map(
+      (line) => `${status.member} ${line}`,
+    ),
   )
   return [...missing, ...problems, ...own, ...(isSeen(a) && isSeen(b) ? differences(a, b) : [])]
 }

@@ -5,7 +5,7 @@ import { statusText } from '#lib/cli/commands/status.js'
 import { summarize } from '#lib/cli/query.js'
 import { describeCause } from '#lib/operator/text/events.js'
 import { historyId } from '#lib/util/branded.js'
-import { night, pairOf, primary } from '../statuses.js'
+import { night, pairOf, primary, service } from '../statuses.js'
 
 process.env['TZ'] = 'UTC'
 
@@ -209,4 +209,23 @@ t.test('each problem is shown once, even if its member is unreachable', async (t
     t.equal(show(a, { problems }).split('a reports: ctx.now is behind').length, 2)
   }
   t.match(show({ stateLost: { at: night, formerHistory: 'abc' } }), /empty state.*abc/)
+})
+
+t.test('a service, also beside a member that reports none', async (t) => {
+  t.match(show({ service }, { service }), /\ncommand <b>"\\ +400 +6 +2\.5 ms +≤ 10 ms\n\n/)
+  const text = show({}, { service })
+  t.match(text, /\ncertificate +\? +until 2027-06-01, cannot reload\n.*sessions 2 %, keys 100 %\n/)
+  t.same(warningsOf({}, { service }), [
+    'b is at 90 % of a service limit: viewers',
+    "b cannot reload its service's certificate service.pem",
+  ])
+  const calls = Array.from({ length: 1_000 }, (_, at) => ({
+    ...service.calls[0],
+    name: `c${at}`,
+    count: 200 + at,
+  }))
+  t.match(
+    show({ service: { ...service, calls } }),
+    /p99\ncommand c999 .*> 10 ms\n(.+\n){4}.*995 more/,
+  )
 })
