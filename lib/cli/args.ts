@@ -46,7 +46,7 @@ export function parseFlags<const Config extends ParseArgsConfig>(
 
 function describeParseError(error: unknown, flags: readonly string[]): string {
   const message = reasonOf(error)
-  // Drops the advice of Node.js on positional arguments that begin with a dash: we have none.
+  // Drops the advice of Node.js on positional arguments that begin with two dashes: we have none.
   const unknown = /^Unknown option '--([^']+)'/.exec(message)
   if (unknown === null) return message
   const match = closestMatch(unknown[1] ?? '', flags)

@@ -45,6 +45,18 @@ const commands: Readonly<Record<string, Command>> = {
     summary: 'Run a member with your application',
     load: async () => (await import('./commands/run.js')).runCommand,
   },
+  call: {
+    summary: 'Run a command of a service',
+    load: async () => (await import('./commands/call.js')).callCommand,
+  },
+  query: {
+    summary: 'Run a query of a service',
+    load: async () => (await import('./commands/call.js')).queryCommand,
+  },
+  watch: {
+    summary: "Follow a service's state and events",
+    load: async () => (await import('./commands/call.js')).watchCommand,
+  },
   backup: {
     summary: "Copy a member's stored state to a file",
     load: async () => (await import('./commands/backup.js')).backupCommand,

@@ -50,11 +50,11 @@ for (const name of commands) {
   t.test(`hotpair ${name}`, async (t) => {
     const { stdout: help } = hotpair(name, '--help')
     const options = optionsIn(help)
-    const connecting = sectionOf('Connecting')
-    const connects = connecting.includes(`\`${name}\``)
+    const shared = ['Connecting', 'Calling a service'].map(sectionOf)
+    const connecting = shared.find((section) => section.includes(`\`${name}\``))
     const documented = [
       ...optionsBelow(sectionOf(`hotpair ${name}`)),
-      ...(connects ? optionsBelow(connecting) : []),
+      ...optionsBelow(connecting ?? ''),
     ]
     t.same([...documented].sort(), [...options].sort(), 'the same options')
     t.ok(options.includes('--json'), 'it has JSON output')
@@ -66,7 +66,7 @@ for (const name of commands) {
       .split('\n')
       .find((line) => line.startsWith(`| \`${name}\` |`))
     const [, , zero, one] = (row ?? '').split('|').map((cell) => cell.trim())
-    const inPage = [zero && '0', one && '1', '2', connects && '3'].filter(Boolean)
+    const inPage = [zero && '0', one && '1', '2', connecting && '3'].filter(Boolean)
     t.same(inPage, inHelp, 'the same exit codes')
     t.ok(inHelp.length >= 3)
 

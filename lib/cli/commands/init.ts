@@ -76,7 +76,9 @@ export function initCommand(args: readonly string[]): void {
     `2. Start a: hotpair run ${shellQuote(app)} --config ${a}`,
     `3. Start b, which a new pair waits for: hotpair run ${shellQuote(app)} --config ${b}`,
     `4. Check the pair: hotpair status --config ${a}`,
-    `5. Call it: curl -X POST http://127.0.0.1:${servicePorts(newPair.members, 'a').http}/commands/add`,
+    `5. Call it: hotpair call add '{"amount":5}' --config ${a}`,
+    `   or: curl -X POST http://127.0.0.1:${servicePorts(newPair.members, 'a').http}/commands/add`,
+    `6. Watch it: hotpair watch added --query count --config ${a} --config ${b}`,
   )
 }
 
@@ -124,6 +126,7 @@ export const service = {
       if (!Number.isSafeInteger(amount)) throw new Error('amount must be a whole number')
       state.count += amount
       ctx.send(Buffer.from(\`count \${state.count}\`))
+      ctx.publish('added', amount)
       return state.count
     },
   },
