@@ -33,7 +33,10 @@ export class WebClient {
   readonly #settings: WebSettings
   readonly #calls = new Set<Promise<unknown>>()
   readonly #streams = new Set<EventStream<unknown>>()
-  /** Commands wait for it, so that an earlier subscription includes their events. */
+  /**
+   * Commands wait for it, so that an earlier subscription includes their events. They need not wait
+   * for a watch, whose state includes them.
+   */
   #opened: Promise<unknown> = Promise.resolve()
   #isClosed = false
 
@@ -65,7 +68,9 @@ export class WebClient {
 
   subscribe(topic: string, options: QueryOptions = {}): AsyncIterableIterator<unknown> {
     const { signal } = checkOptions(options, subscribeKeys)
-    return this.#stream(topic, { search: '', signal }, ({ event }) => event)
+    const stream = this.#stream(topic, { search: '', signal }, ({ event }) => event)
+    this.#opened = this.#opened.then(() => stream.opened)
+    return stream
   }
 
   watch(topic: string, options: WatchOptions): AsyncIterableIterator<unknown> {
@@ -100,12 +105,16 @@ export class WebClient {
     }
   }
 
-  async #ask(prepare: () => Question<unknown>): Promise<unknown> {
+  #ask(prepare: () => Question<unknown>): Promise<unknown> {
+    const call: Promise<unknown> = this.#resultOf(prepare).finally(() => this.#calls.delete(call))
+    this.#calls.add(call)
+    return call
+  }
+
+  async #resultOf(prepare: () => Question<unknown>): Promise<unknown> {
     if (this.#isClosed) throw refusal('ERR_HOTPAIR_CLOSED', 'the client is closed')
     try {
-      const answer = ask(this.#members, prepare())
-      this.#calls.add(answer)
-      return (await answer.finally(() => this.#calls.delete(answer))).value
+      return (await ask(this.#members, prepare())).value
     } catch (error) {
       throw error instanceof CallError
         ? error
@@ -117,7 +126,7 @@ export class WebClient {
     topic: string,
     { search, signal }: { readonly search: string; readonly signal: AbortSignal | undefined },
     select: (item: Watched) => unknown,
-  ): AsyncIterableIterator<unknown> {
+  ): EventStream<unknown> {
     if (this.#isClosed) throw new ClosedError('the client is closed')
     const stream: EventStream<unknown> = new EventStream(this.#members, {
       path: `/watch/${encodeName('topic', topic)}${search}`,
@@ -130,7 +139,6 @@ export class WebClient {
       },
     })
     this.#streams.add(stream)
-    this.#opened = this.#opened.then(() => stream.opened)
     signal?.addEventListener('abort', stream.end)
     if (signal?.aborted) stream.end()
     return stream

@@ -1,5 +1,8 @@
 /** Time, timers and randomness for `hotpair/web`, from what browsers have too. */
 
+const minRetryMs = 50
+const maxRetryMs = 1_000
+
 /** Unlike the monotonic clock, the wall clock goes on while a laptop sleeps. */
 export function wallMs(): number {
   return Date.now()
@@ -16,9 +19,23 @@ export function setTimer(delayMs: number, fire: () => void): () => void {
   return () => clearTimeout(handle)
 }
 
-/** From half of `delayMs` to all of it, so that clients do not retry in step. */
-export function jittered(delayMs: number): number {
-  return (delayMs * (1 + Math.random())) / 2
+/** Resolves early if `signal` aborts. */
+export function pause(delayMs: number, signal: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    const finish = () => {
+      clear()
+      signal.removeEventListener('abort', finish)
+      resolve()
+    }
+    const clear = setTimer(delayMs, finish)
+    signal.addEventListener('abort', finish)
+    if (signal.aborted) finish()
+  })
+}
+
+/** The delay after that many `retries`. It has jitter, so that clients do not retry in step. */
+export function backoffMs(retries: number): number {
+  return (Math.min(maxRetryMs, minRetryMs * 2 ** retries) * (1 + Math.random())) / 2
 }
 
 /** `crypto.randomUUID` exists only on pages from HTTPS. */

@@ -1,14 +1,14 @@
 /** Reads a topic's server-sent events, and resumes at the other member when the stream ends or stalls. */
 
+import { asPairError } from '../api/errors.js'
 import type { Watched } from '../api/service.js'
 import { failureOf, hasType } from './attempt.js'
-import { jittered, setTimer } from './clock.js'
+import { backoffMs, pause, setTimer } from './clock.js'
 import { type Answer, ask, type Members } from './exchange.js'
 import { heartbeatMs } from './protocol.js'
 import { fromTagged } from './values.js'
 
 const maxSilenceMs = 3 * heartbeatMs
-const reconnectMs = 50
 
 type Reader = ReadableStreamDefaultReader<Uint8Array>
 type Message = Partial<Record<string, string>>
@@ -24,19 +24,21 @@ interface StreamOptions<Value> {
 
 export class EventStream<Value> implements AsyncIterableIterator<Value> {
   /** Resolves once the start is fixed, or has failed. */
-  readonly opened: Promise<unknown>
+  readonly opened: Promise<void>
   readonly #members: Members
   readonly #options: StreamOptions<Value>
   readonly #ending = new AbortController()
   readonly #items: AsyncGenerator<Value>
   #reader: Reader | undefined
   #lastId: string | undefined
+  /** Reconnects since a stream last had more than its first message. */
+  #retries = 0
 
   constructor(members: Members, options: StreamOptions<Value>) {
     this.#members = members
     this.#options = options
     const opening = this.#open(options.timeoutMs)
-    this.opened = opening.catch(() => {})
+    this.opened = opening.then(() => {}, this.#options.onEnd)
     this.#items = this.#read(opening)
   }
 
@@ -88,24 +90,28 @@ export class EventStream<Value> implements AsyncIterableIterator<Value> {
       for (let opening = first; !signal.aborted; ) {
         const { value, index } = await opening
         yield* this.#readStream(value)
+        if (signal.aborted) return
         this.#disconnect()
         this.#members.preferred = (index + 1) % this.#members.endpoints.length
-        await new Promise<void>((resolve) => setTimer(jittered(reconnectMs), resolve))
+        await pause(backoffMs(this.#retries++), signal)
         if (!signal.aborted) opening = this.#open(Number.POSITIVE_INFINITY)
       }
     } catch (error) {
-      if (!signal.aborted) throw error
+      if (!signal.aborted) throw asPairError(error, 'ERR_HOTPAIR_CLIENT_PROTOCOL')
     } finally {
       this.end()
     }
   }
 
   async *#readStream({ first, more }: Opened): AsyncGenerator<Value> {
-    for (let messages = first; messages.length > 0; messages = await more()) {
+    let count = 0
+    // Emptying `first` frees the state, which may be large.
+    for (let messages = first.splice(0); messages.length > 0; messages = await more()) {
       for (const { id, event, data } of messages) {
         const failure = event === 'failure' ? failureOf(JSON.parse(data ?? '')) : undefined
         if (failure?.kind === 'final') throw failure.error
         if (failure || this.#ending.signal.aborted) return
+        if (++count > 1) this.#retries = 0
         this.#lastId = id ?? this.#lastId
         if (data && !event) yield this.#options.select(Object(fromTagged(JSON.parse(data))))
       }
@@ -115,9 +121,9 @@ export class EventStream<Value> implements AsyncIterableIterator<Value> {
 
 interface Opened {
   readonly reader: Reader
-  readonly first: readonly Message[]
+  readonly first: Message[]
   /** Resolves with no messages once the stream has ended, broken or stalled. */
-  more(): Promise<readonly Message[]>
+  more(): Promise<Message[]>
 }
 
 async function readStart(response: Response): Promise<{ value: Opened } | undefined> {

@@ -6,12 +6,18 @@
 import { CallError, type ErrorCode, reasonOf } from '../api/errors.js'
 import { refusal } from '../client/options.js'
 import { attempt, bareMessage, type Failure } from './attempt.js'
-import { jittered, setTimer, wallMs } from './clock.js'
+import { backoffMs, setTimer, wallMs } from './clock.js'
 
 /** A frozen member keeps its connections open. */
 const hedgeMs = 1_000
-const minRetryMs = 50
-const maxRetryMs = 1_000
+/**
+ * A request without a response is replaced after this time, which doubles with each round. Its
+ * connection may be dead, or a load balancer may have given it to a frozen member.
+ */
+const minReplaceMs = 3_000
+const maxReplaceMs = 48_000
+/** A body gets at least the time of a slow upload. */
+const uploadBytesPerMs = 3
 
 /** These refusals would have met an earlier attempt too. */
 const certainCodes: readonly ErrorCode[] = [
@@ -62,16 +68,24 @@ interface Settlers<Value> {
   reject(error: CallError): void
 }
 
+interface Running {
+  readonly controller: AbortController
+  /** By `wallMs`. Infinite before the request is sent, and once its answer is being read. */
+  replaceAt: number
+}
+
 class Exchange<Value> {
   readonly #members: Members
   readonly #question: Question<Value>
   readonly #settlers: Settlers<Value>
   /** By the index of the endpoint. */
-  readonly #running = new Map<number, AbortController>()
+  readonly #running = new Map<number, Running>()
   readonly #failures = new Map<number, Failure>()
-  readonly #startedAt = wallMs()
+  /** When the first attempt that may have run was sent. */
+  #sentAt = 0
   #turn: number
   #failureCount = 0
+  #replacedCount = 0
   /** The attempts that were sent, and may have run. */
   #uncertainCount = 0
   #isSettled = false
@@ -100,42 +114,68 @@ class Exchange<Value> {
 
   readonly #tryNext = (): void => {
     const { length } = this.#members.endpoints
-    const { repeatableMs = Number.POSITIVE_INFINITY } = this.#question
     this.#clearRetry?.()
-    if (this.#isSettled || this.#running.size === length) return
-    if (this.#uncertainCount > 0 && wallMs() - this.#startedAt >= repeatableMs) {
+    if (this.#isSettled) return
+    if (this.#mayBeForgotten()) {
       const text =
         'is not sent again, because the pair may have forgotten its key (limits.keyRetentionMs)'
       if (this.#running.size === 0) this.#giveUp('ERR_HOTPAIR_EVICTED', text)
       return
     }
-    while (this.#running.has(this.#turn % length)) this.#turn += 1
     this.#clearRetry = setTimer(hedgeMs, this.#tryNext)
-    this.#try(this.#turn++ % length).catch((error) =>
+    const index = Array.from({ length }, (_, step) => (this.#turn + step) % length).find(
+      (at) => (this.#running.get(at)?.replaceAt ?? 0) <= wallMs(),
+    )
+    if (index === undefined) return
+    this.#turn = index + 1
+    this.#try(index).catch((error) =>
       this.#fail(refusal('ERR_HOTPAIR_UNAUTHORIZED', `it got no token: ${reasonOf(error)}`, error)),
     )
   }
 
+  #mayBeForgotten(): boolean {
+    const { repeatableMs = Number.POSITIVE_INFINITY } = this.#question
+    return this.#uncertainCount > 0 && wallMs() - this.#sentAt >= repeatableMs
+  }
+
+  #replaceMs(): number {
+    const rounds = Math.ceil(this.#replacedCount / this.#members.endpoints.length)
+    const uploadMs = (this.#question.body?.length ?? 0) / uploadBytesPerMs
+    return Math.max(uploadMs, Math.min(maxReplaceMs, minReplaceMs * 2 ** rounds))
+  }
+
+  /** Replaces any earlier attempt at this endpoint, which stays uncertain. */
   async #try(index: number): Promise<void> {
     const { path, body, read } = this.#question
-    const controller = new AbortController()
-    this.#running.set(index, controller)
+    const earlier = this.#running.get(index)
+    earlier?.controller.abort()
+    if (earlier) this.#replacedCount += 1
+    const running = { controller: new AbortController(), replaceAt: Number.POSITIVE_INFINITY }
+    this.#running.set(index, running)
+    const { signal } = running.controller
     const headers = { ...(await this.#members.headers()), ...this.#question.headers }
-    if (this.#isSettled) return
-    const init = { headers, signal: controller.signal, ...(body && { method: 'POST', body }) }
-    this.#uncertainCount += 1
-    const result = await attempt(
-      this.#members.fetch(this.#members.endpoints[index] + path, init),
-      read,
-    )
-    if (this.#isSettled) return
+    if (signal.aborted) return
+    // The token may have taken any time.
+    if (this.#mayBeForgotten()) {
+      this.#running.delete(index)
+      return this.#tryNext()
+    }
+    const init = { headers, signal, ...(body && { method: 'POST', body }) }
+    if (this.#uncertainCount++ === 0) this.#sentAt = wallMs()
+    running.replaceAt = wallMs() + this.#replaceMs()
+    const responding = this.#members.fetch(this.#members.endpoints[index] + path, init)
+    const result = await attempt(responding, (response) => {
+      running.replaceAt = Number.POSITIVE_INFINITY
+      return read(response)
+    })
+    if (signal.aborted) return
     this.#running.delete(index)
     if ('value' in result || result.kind === 'final') this.#members.preferred = index
     if ('value' in result) {
       this.#end()
       return this.#settlers.resolve({ value: result.value, index })
     }
-    controller.abort()
+    running.controller.abort()
     this.#onFailure(index, result)
   }
 
@@ -150,10 +190,7 @@ class Exchange<Value> {
     const rounds = Math.floor(++this.#failureCount / endpoints.length)
     if (rounds === 0) return this.#tryNext()
     this.#clearRetry?.()
-    this.#clearRetry = setTimer(
-      jittered(Math.min(maxRetryMs, minRetryMs * 2 ** (rounds - 1))),
-      this.#tryNext,
-    )
+    this.#clearRetry = setTimer(backoffMs(rounds - 1), this.#tryNext)
   }
 
   #describe(): string {
@@ -185,6 +222,6 @@ class Exchange<Value> {
     this.#clearRetry?.()
     this.#clearTimeout?.()
     this.#question.signal?.removeEventListener('abort', this.#onAbort)
-    for (const controller of this.#running.values()) controller.abort()
+    for (const { controller } of this.#running.values()) controller.abort()
   }
 }

@@ -1,5 +1,7 @@
 /** `hotpair/web`: calls and watches a service through `fetch` (docs/WEB.md). It imports nothing of Node.js. */
 
+/// <reference lib="esnext.disposable" preserve="true" />
+
 import { CallError, PairError } from '../api/errors.js'
 import type { Client, ServiceShape, UntypedService } from '../api/service.js'
 import { checkOptions, checkTimeout, defaultTimeoutMs } from '../client/options.js'
@@ -87,9 +89,9 @@ export async function connect<Of extends ServiceShape = UntypedService>(
       path: greetingPath,
       timeoutMs,
       signal,
-      read: readResult,
+      read: readGreeting,
     }
-    const greeting: Greeting = Object((await ask(members, question)).value)
+    const { value: greeting } = await ask(members, question)
     pair = greeting.pair
     // The types are the caller's claim about the far end.
     return new WebClient(members, { ...greeting, timeoutMs }) as unknown as Client<Of>
@@ -101,6 +103,12 @@ export async function connect<Of extends ServiceShape = UntypedService>(
       bareMessage(error),
     )
   }
+}
+
+async function readGreeting(response: Response): Promise<{ value: Greeting } | undefined> {
+  const { pair, keyRetentionMs } = Object((await readResult(response))?.value)
+  const isValid = typeof pair === 'string' && typeof keyRetentionMs === 'number'
+  return isValid ? { value: { pair, keyRetentionMs } } : undefined
 }
 
 function bearer(token: unknown): string {
