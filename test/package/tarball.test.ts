@@ -58,6 +58,7 @@ for (const version of ['this', 'the latest']) {
       '',
       '/service',
       '/client',
+      '/web',
       '/receiver',
       '/operator',
       '/testing',
@@ -96,6 +97,13 @@ t.test('the shipped declarations are complete', async (t) => {
   app.write('entries.mts', lines.join('\n'))
   const flags = `--noEmit --declaration --strict --module nodenext --types node --typeRoots ${root}node_modules/@types`
   await t.resolves(app.run(`${root}node_modules/.bin/tsc`, ...flags.split(' '), 'entries.mts'))
+
+  app.write('page.mts', "export * from 'hotpair/web'")
+  const browser = '--noEmit --strict --module preserve --lib es2022,dom page.mts'
+  await t.resolves(
+    app.run(`${root}node_modules/.bin/tsc`, ...browser.split(' ')),
+    'hotpair/web needs no @types/node',
+  )
 })
 
 t.test('pnpm 9', async (t) => {

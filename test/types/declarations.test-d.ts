@@ -12,6 +12,7 @@ import {
   validated,
 } from 'hotpair/service'
 import { simulateService } from 'hotpair/testing'
+import * as web from 'hotpair/web'
 import { z } from 'zod'
 
 type Same<One, Other> =
@@ -105,4 +106,30 @@ export async function typed(options: ServiceOptions, thrown: unknown): Promise<v
   is<Order | undefined>()(await pair.query('order', '', { caller: 'a' }))
   is<Date>()(await pair.connect({ caller: 'a' }).call('ping'))
   pair.install('a', { service: shop })
+}
+
+export async function watched(): Promise<void> {
+  const client = await web.connect<typeof shop>({ endpoints: [], token: async () => '', fetch })
+  // So what follows holds for both clients.
+  is<typeof client>()(await connect<typeof shop>({ endpoints: [] }))
+  for await (const item of client.watch('count', { query: 'order', args: '1' })) {
+    is<web.Watched<Order | undefined, number>>()(item)
+    if ('state' in item) is<Order | undefined>()(item.state)
+    else is<number>()(item.event)
+  }
+  // @ts-expect-error there is no such event.
+  client.watch('other', { query: 'order', args: '1' })
+  // @ts-expect-error that is a command.
+  client.watch('paid', { query: 'notify', args: '1' })
+  // @ts-expect-error the query needs its argument.
+  client.watch('paid', { query: 'order' })
+  // @ts-expect-error the argument is a string.
+  client.watch('paid', { query: 'order', args: 1 })
+  // @ts-expect-error a client cannot name its caller.
+  client.watch('paid', { query: 'order', args: '1', caller: 'a' })
+  // @ts-expect-error the URL selects TLS.
+  await web.connect({ endpoints: [], tls: true })
+
+  const untyped = await web.connect({ endpoints: [] })
+  for await (const item of untyped.watch('any', { query: 'any' })) is<web.Watched>()(item)
 }
