@@ -3,6 +3,9 @@
 import { CallError, type CallOutcome, type ErrorCode, reasonOf } from '../api/errors.js'
 import { fromTagged } from './values.js'
 
+/** For the body, the URL with a watch's arguments, and the headers. */
+const tooLargeStatuses = [413, 414, 431]
+
 /** `final` ends the call. `unusable` ends it once every endpoint is; `transient` never does. */
 export type Failure = {
   readonly kind: 'final' | 'unusable' | 'transient'
@@ -29,6 +32,13 @@ export async function attempt<Value>(
     const isProblem = hasType(response, 'application/problem+json')
     const answer = ok ? await read(response) : isProblem && failureOf(await response.json())
     if (answer) return answer
+    if (tooLargeStatuses.includes(status)) {
+      const text = `the request is too large for the HTTP server or a proxy (status ${status})`
+      return {
+        kind: 'unusable',
+        error: new CallError('ERR_HOTPAIR_HTTP_REQUEST', 'not-executed', text),
+      }
+    }
     const text = `status ${status} did not come from a service of hotpair 0.3 or later; check the URL`
     const kind = status >= 500 || status === 408 || status === 429 ? 'transient' : 'unusable'
     return { kind, error: new CallError('ERR_HOTPAIR_CLIENT_PROTOCOL', 'unknown', text) }

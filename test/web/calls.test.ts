@@ -72,6 +72,8 @@ t.test('a command is not-executed only if no attempt may have run', async (t) =>
     [hold, denied, 'UNAUTHORIZED unknown'],
     [down, problem(422, 'KEY_REUSED'), 'KEY_REUSED not-executed'],
     [down, problem(503, 'HANDLER', 'executed'), 'HANDLER executed'],
+    [full, answer(413, 'text/html', ''), 'HTTP_REQUEST not-executed'],
+    [down, answer(413, 'text/html', ''), 'HTTP_REQUEST unknown'],
     [full, answer(200, 'text/html', 'Welcome'), 'CLIENT_PROTOCOL unknown'],
   ]) {
     const { client } = await openWeb(t, endpoints, [first], { otherwise })
