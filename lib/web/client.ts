@@ -25,6 +25,7 @@ const json = { 'content-type': 'application/json' }
 interface WebSettings {
   readonly timeoutMs: number
   readonly keyRetentionMs: number
+  readonly onStale: ((isStale: boolean) => void) | undefined
 }
 
 export class WebClient {
@@ -33,6 +34,7 @@ export class WebClient {
   readonly #settings: WebSettings
   readonly #calls = new Set<Promise<unknown>>()
   readonly #streams = new Set<EventStream<unknown>>()
+  readonly #stale = new Set<EventStream<unknown>>()
   /**
    * Commands wait for it, so that an earlier subscription includes their events. They need not wait
    * for a watch, whose state includes them.
@@ -122,6 +124,14 @@ export class WebClient {
     }
   }
 
+  #setStale(stream: EventStream<unknown>, isStale: boolean): void {
+    const wasStale = this.#stale.size > 0
+    if (isStale) this.#stale.add(stream)
+    else this.#stale.delete(stream)
+    // An error in the callback must not end the stream.
+    if (wasStale !== this.#stale.size > 0) queueMicrotask(() => this.#settings.onStale?.(!wasStale))
+  }
+
   #stream(
     topic: string,
     { search, signal }: { readonly search: string; readonly signal: AbortSignal | undefined },
@@ -133,7 +143,9 @@ export class WebClient {
       subject: `the subscription to ${JSON.stringify(topic)}`,
       timeoutMs: this.#settings.timeoutMs,
       select,
+      onStale: (isStale) => this.#setStale(stream, isStale),
       onEnd: () => {
+        this.#setStale(stream, false)
         this.#streams.delete(stream)
         signal?.removeEventListener('abort', stream.end)
       },

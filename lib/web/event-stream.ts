@@ -20,6 +20,8 @@ interface StreamOptions<Value> {
   readonly timeoutMs: number
   readonly select: (item: Watched) => Value
   readonly onEnd: () => void
+  /** Called when the stream has broken, and when it has resumed. */
+  readonly onStale: (isStale: boolean) => void
 }
 
 export class EventStream<Value> implements AsyncIterableIterator<Value> {
@@ -89,9 +91,11 @@ export class EventStream<Value> implements AsyncIterableIterator<Value> {
     try {
       for (let opening = first; !signal.aborted; ) {
         const { value, index } = await opening
+        this.#options.onStale(false)
         yield* this.#readStream(value)
         if (signal.aborted) return
         this.#disconnect()
+        this.#options.onStale(true)
         this.#members.preferred = (index + 1) % this.#members.endpoints.length
         await pause(backoffMs(this.#retries++), signal)
         if (!signal.aborted) opening = this.#open(Number.POSITIVE_INFINITY)

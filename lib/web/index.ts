@@ -43,6 +43,8 @@ export interface WebClientOptions {
   readonly timeoutMs?: number | undefined
   /** Cancels connecting. */
   readonly signal?: AbortSignal | undefined
+  /** Called with `true` when a watch or subscription is reconnecting, and with `false` once none is. */
+  readonly onStale?: ((isStale: boolean) => void) | undefined
   /** Default: the global `fetch`. */
   readonly fetch?: ((url: string, init: RequestInit) => Promise<Response>) | undefined
 }
@@ -55,6 +57,7 @@ const optionKeys: ReadonlySet<string> = new Set([
   'timeoutMs',
   'signal',
   'fetch',
+  'onStale',
 ])
 
 /**
@@ -67,12 +70,19 @@ const optionKeys: ReadonlySet<string> = new Set([
 export async function connect<Of extends ServiceShape = UntypedService>(
   options: WebClientOptions,
 ): Promise<Client<Of>> {
-  const { token, credentials, signal, fetch: send = fetch } = checkOptions(options, optionKeys)
+  const {
+    token,
+    credentials,
+    signal,
+    onStale,
+    fetch: send = fetch,
+  } = checkOptions(options, optionKeys)
   const timeoutMs = checkTimeout(options.timeoutMs ?? defaultTimeoutMs)
   let pair = options.pair === undefined ? undefined : checkString('pair', options.pair, 1, 64)
   if (token !== undefined && typeof token !== 'function') bearer(token)
   checkOneOf('credentials', credentials ?? 'omit', ['omit', 'same-origin', 'include'])
   checkFunction('fetch', send)
+  if (onStale !== undefined) checkFunction('onStale', onStale)
   const members: Members = {
     endpoints: parseEndpoints(options.endpoints),
     preferred: 0,
@@ -94,7 +104,7 @@ export async function connect<Of extends ServiceShape = UntypedService>(
     const { value: greeting } = await ask(members, question)
     pair = greeting.pair
     // The types are the caller's claim about the far end.
-    return new WebClient(members, { ...greeting, timeoutMs }) as unknown as Client<Of>
+    return new WebClient(members, { ...greeting, timeoutMs, onStale }) as unknown as Client<Of>
   } catch (error) {
     signal?.throwIfAborted()
     if (!(error instanceof CallError)) throw error

@@ -244,9 +244,22 @@ t.test('other hosts need TLS and a credential', async (t) => {
 t.test('with a token; and without a primary, a timeout is 503', async (t) => {
   const token = 'a token for the clients'
   const changes = { token, startWindowMs: 600_000 }
-  const server = await openServer(t, service, ['a', await portsOfPair()], changes)
+  const ports = await portsOfPair()
+  const server = await openServer(t, service, ['a', ports], changes)
   const address = await serve(t, server.httpHandler({ timeoutMs: 20 }))
   t.equal((await ask(address, 'POST /commands/add')).status, 401)
   const answer = await ask(address, 'POST /commands/add', '', { authorization: `Bearer ${token}` })
   t.match(answer, { status: 503, code: 'ERR_HOTPAIR_TIMEOUT', outcome: 'not-executed' })
+
+  const headers = { authorization: `Bearer ${token}`, 'hotpair-values': 'tagged' }
+  const url = `http://${await serve(t, server.httpHandler())}/commands/add`
+  const sent = request(url, { method: 'POST', headers })
+    .on('error', () => {})
+    .end('{"amount":1}')
+  const usedBytes = () => server.member.status().service.bodyBytes.used
+  await eventually(() => usedBytes() > 0, 'the call waits')
+  sent.destroy()
+  await eventually(() => usedBytes() === 0, 'it is given up')
+  await openServer(t, service, ['b', ports], changes)
+  t.equal(await server.query('count'), 0, 'a call that a web client has left does not run later')
 })

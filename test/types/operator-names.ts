@@ -37,6 +37,7 @@ export const keys: Readonly<Record<keyof MemberStatus, true>> = {
   arbiter: true,
   record: true,
   storage: true,
+  service: true,
   secrets: true,
   certificate: true,
   refused: true,

@@ -190,7 +190,8 @@ t.test('a closed client lets its process exit', async (t) => {
 })
 
 t.test('a watch goes on when its member closes', async (t) => {
-  const { client, requests } = await openWeb(t, endpoints)
+  const stale = []
+  const { client, requests } = await openWeb(t, endpoints, [], { onStale: (is) => stale.push(is) })
   const items = client.watch('added', { query })
   const { state } = (await items.next()).value
   const reading = take(items, 2)
@@ -199,4 +200,5 @@ t.test('a watch goes on when its member closes', async (t) => {
   await standby.call('add')
   while (requests.length < 2) await advance(10)
   t.same(await reading, [{ event: state + 1 }, { event: state + 2 }])
+  t.same(stale, [true, false])
 })

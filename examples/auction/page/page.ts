@@ -35,7 +35,10 @@ function showBid(bid: Bid): void {
 
 async function run(): Promise<void> {
   const endpoints = [1, 2].map((offset) => `http://127.0.0.1:${Number(location.port) + offset}`)
-  const client = await connect<typeof auction>({ endpoints })
+  const onStale = (isStale: boolean) => {
+    element('#stale', HTMLElement).hidden = !isStale
+  }
+  const client = await connect<typeof auction>({ endpoints, onStale })
 
   function explain(error: unknown): string {
     if (client.isError(error, 'TOO_LOW')) return `Bid at least ${price(error.data.minimum)}.`

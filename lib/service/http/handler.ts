@@ -18,7 +18,7 @@ import { decodePercent, keyOf, Parameters, readArgs } from './arguments.js'
 import { type Bodies, Body, parseCost } from './bodies.js'
 import { parseEventId } from './event-format.js'
 import { checkHttpOptions, checkOrigins, type HttpOptions } from './options.js'
-import { problemOf, Refusal, readerOf, respond, stringify } from './responses.js'
+import { isTagged, problemOf, Refusal, readerOf, respond, stringify } from './responses.js'
 import { failStream, type Viewers } from './viewers.js'
 
 /** With `next`, as in Express, it passes on the paths that are not its own. */
@@ -206,13 +206,25 @@ class Exchange {
     const isQuery = this.#route.kind === 'queries'
     this.#checkExposed(isQuery ? 'query' : 'command', name)
     const args = await this.#readArgs()
-    const options = { timeoutMs, caller: this.#caller }
+    const options = { timeoutMs, caller: this.#caller, signal: this.#abandonment() }
     // An `await` here or below would keep the parsed arguments alive.
     if (isQuery) return client.query(name, args?.(), options)
     const idempotencyKey = keyOf(this.#request)
     if (idempotencyKey === undefined && requireKey)
       throw new Refusal(400, 'a command needs the header Idempotency-Key')
     return client.call(name, args?.(), { ...options, idempotencyKey })
+  }
+
+  /**
+   * A web client closes a request once the other member has answered it. A member that wakes from a
+   * long freeze must not run it, because the key may be forgotten by then.
+   */
+  #abandonment(): AbortSignal | undefined {
+    if (!isTagged(this.#request)) return undefined
+    if (this.#response.destroyed) return AbortSignal.abort()
+    const controller = new AbortController()
+    this.#response.once('close', () => this.#response.writableEnded || controller.abort())
+    return controller.signal
   }
 
   async #watch(topic: string): Promise<void> {
