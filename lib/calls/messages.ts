@@ -105,6 +105,8 @@ export interface PollRequest {
   readonly topic: string
   readonly history: string
   readonly from: number
+  /** Unless it is 0, the member may answer several times, and repeats this number each time. */
+  readonly pollNo: number
 }
 
 export type Request =
@@ -146,6 +148,9 @@ export type Response =
       readonly from: number
       readonly next: number
       readonly values: readonly string[]
+      readonly pollNo: number
+      /** The poll stays open, from `next`. */
+      readonly goesOn: boolean
     }
   | {
       readonly type: 'eventsLost'
@@ -173,6 +178,11 @@ class Fields {
     const value = this.#fields[this.#at++]
     if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 0) return value
     throw malformed()
+  }
+
+  /** A field that release 0.2.0 does not send. */
+  countOrZero(): number {
+    return this.isDone ? 0 : this.count()
   }
 
   text(maxLength = maxNameLength): string {
@@ -258,7 +268,7 @@ export function readRequest(codec: Codec, bytes: Uint8Array): Request {
     case requestTypes.hello: {
       const [protocol, token] = [fields.count(), fields.text(maxTokenLength)]
       const pair = fields.isDone ? '' : fields.text(64)
-      return { type: 'hello', protocol, token, pair, features: fields.isDone ? 0 : fields.count() }
+      return { type: 'hello', protocol, token, pair, features: fields.countOrZero() }
     }
     case requestTypes.open:
       return { type: 'open', client: fields.text(64) }
@@ -268,7 +278,8 @@ export function readRequest(codec: Codec, bytes: Uint8Array): Request {
       return { type: 'barrier' }
     case requestTypes.poll: {
       const [id, topic] = [fields.count(), fields.text()]
-      return { type: 'poll', id, topic, history: fields.text(), from: fields.count() }
+      const [history, from] = [fields.text(), fields.count()]
+      return { type: 'poll', id, topic, history, from, pollNo: fields.countOrZero() }
     }
     case requestTypes.wait:
       return { type: 'wait', ticket: fields.text(64) }
@@ -321,7 +332,9 @@ export function readResponse(codec: Codec, bytes: Uint8Array): Response {
       return { type: 'evicted', session: fields.count(), first: fields.count() }
     case responseTypes.events: {
       const [id, from, next] = [fields.count(), fields.count(), fields.count()]
-      return { type: 'events', id, from, next, values: fields.packed() }
+      const values = fields.packed()
+      const pollNo = fields.countOrZero()
+      return { type: 'events', id, from, next, values, pollNo, goesOn: fields.countOrZero() === 1 }
     }
     case responseTypes.eventsLost: {
       const [id, message] = [fields.count(), fields.text(1_000)]

@@ -49,6 +49,7 @@ export class Subscription<Value> implements AsyncIterableIterator<Value> {
   /** Set while the feed starts. */
   #starting: AbortController | undefined
   #isPolling = false
+  #pollNo = 0
   #isEnded = false
   /** Thrown once, after the values. */
   #error: unknown
@@ -68,16 +69,24 @@ export class Subscription<Value> implements AsyncIterableIterator<Value> {
     const { id, feed, send } = this.#options
     if (feed.isLazy && this.#readers.length === 0) return
     this.#isPolling = true
-    send([requestTypes.poll, id, feed.topic, this.#cursor.history, this.#cursor.from])
+    send([
+      requestTypes.poll,
+      id,
+      feed.topic,
+      this.#cursor.history,
+      this.#cursor.from,
+      ++this.#pollNo,
+    ])
   }
 
   onResponse(response: Extract<Response, { type: 'events' | 'eventsLost' }>): void {
     if (this.#cursor === undefined) return
     if (response.type === 'eventsLost') return this.#onLost(response)
     if (response.from !== this.#cursor.from) return
+    if (response.pollNo !== 0 && response.pollNo !== this.#pollNo) return
     const values = this.#options.feed.read(response.values, this.#cursor, response.next)
     this.#cursor = { history: this.#cursor.history, from: response.next }
-    this.#isPolling = false
+    this.#isPolling &&= response.goesOn
     for (const value of values) this.#values.push(value)
     this.#serve()
   }

@@ -2,6 +2,7 @@
 
 import { simulateService } from 'hotpair/testing'
 import t from 'tap'
+import { Subscription } from '#lib/client/subscription.js'
 import { ledger } from './ledger.js'
 import { failureOf, take } from './support.js'
 
@@ -63,11 +64,45 @@ t.test(
     const next = async () => (await pair.run(watch.next())).value
     t.strictSame(await next(), { state: '0 ids' })
     for (let id = 0; id < 40; id++) await pair.call('append', id)
-    t.strictSame([await next(), await next()], [{ event: 0 }, { state: '40 ids' }])
+    let item = await next()
+    for (let id = 0; item.event === id; id++) item = await next()
+    t.strictSame(item, { state: '40 ids' })
     await pair.call('append', 'last')
     t.strictSame(await next(), { event: 'last' })
   },
 )
+
+t.test('an answer to a former poll is ignored, and an open poll is not repeated', async (t) => {
+  const sent = []
+  const feed = {
+    topic: 't',
+    start: async () => ({ cursor: { history: 'h', from: 0 }, values: [] }),
+    read: (events) => events,
+  }
+  const subscription = new Subscription({
+    id: 1,
+    feed,
+    send: (request) => sent.push(request.slice(4)),
+    onEnd() {},
+  })
+  const answer = (pollNo, from, values, goesOn) =>
+    subscription.onResponse({
+      type: 'events',
+      pollNo,
+      from,
+      next: from + values.length,
+      values,
+      goesOn,
+    })
+  await feed.start()
+  const read = Promise.all([1, 2, 3].map(async () => (await subscription.next()).value))
+  subscription.rewind()
+  subscription.poll()
+  answer(1, 0, ['x'], true)
+  answer(2, 0, ['x', 'y'], true)
+  answer(2, 2, ['z'], false)
+  t.same([await read, sent.join(' ')], [['x', 'y', 'z'], '0,1 0,2 3,3'])
+})
 
 t.test('a new history gives a fresh state, after an outage beyond the timeout', async (t) => {
   const pair = await simulateService(ledger, { onLoss: 'go' })

@@ -19,6 +19,8 @@ import type { Backlog, Reader } from './backlog.js'
 import { type Batch, lookupCost, TopicIndex } from './topic-index.js'
 
 const maxResponseBytes = 262_144
+/** A poll stays open for this much, with `messageCost` for each answer. It saves most round trips. */
+const pollCredit = 65_536
 /**
  * A quiet topic's subscriber is told its position whenever other topics have used this share of the
  * log, so that it can still resume after a failover.
@@ -36,7 +38,10 @@ interface Poll {
   readonly request: PollRequest
   /** Barriers up to this number were submitted before the poll arrived. */
   readonly barrierNo: number
-  /** No event of the topic lies between `request.from` and this position. */
+  /** The subscriber's position. */
+  from: number
+  credit: number
+  /** No event of the topic lies between `from` and this position. */
   scanned: number
   queue: Set<Poll> | undefined
 }
@@ -116,6 +121,8 @@ export class EventPolls {
       client,
       request,
       barrierNo: this.#barrierNo,
+      from: request.from,
+      credit: request.pollNo === 0 ? 0 : pollCredit,
       scanned: request.from,
       queue: undefined,
     }
@@ -250,7 +257,7 @@ export class EventPolls {
     this.#submitBarrier()
   }
 
-  /** Answers the poll, or returns the queue in which it must wait. */
+  /** Sends what is due, and returns the queue in which the poll waits if it stays open. */
   #serve(poll: Poll): Set<Poll> | undefined {
     if (poll.client.subscriber.isCongested) return poll.client.congested
     const safe = this.#safe
@@ -268,13 +275,16 @@ export class EventPolls {
     const text = isKnown
       ? 'fell behind the event log; read faster, or raise limits.events and limits.eventBytes'
       : 'has ended, because the pair continues from another state'
-    return this.#answer(poll, [responseTypes.eventsLost, id, text])
+    this.remove(poll.client.subscriber, id)
+    poll.client.subscriber.send([responseTypes.eventsLost, id, text])
+    this.#options.budget.spend(messageCost)
+    return undefined
   }
 
   #deliver(poll: Poll, { index, end, mark }: SafeLog): Set<Poll> | undefined {
     const { budget, backlog, clock } = this.#options
     const { client, scanned: from, request } = poll
-    const { topic, id } = request
+    const { topic, id, pollNo } = request
     const isSame = this.#last?.topic === topic && this.#last.from === from && !backlog.isFull
     const last = isSame ? this.#last : undefined
     const maxBytes = backlog.isFull ? smallBytes : maxResponseBytes
@@ -283,22 +293,36 @@ export class EventPolls {
     if (backlog.isFull && bytes > smallBytes) return this.#large
     poll.scanned = next
     if (values.length === 0 && next < end) return this.#due
-    if (values.length === 0 && request.from >= mark) {
-      return this.#quiet.get(topic) ?? this.#quiet.set(topic, new Set()).get(topic)
-    }
+    if (values.length === 0 && poll.from >= mark) return this.#quietPolls(topic)
     this.#last = last ?? { topic, from, batch, packed: packToKeep(values) }
-    this.#answer(poll, [responseTypes.events, id, request.from, next, ...this.#last.packed])
-    client.answered.set(id, clock.now())
+    const [lengths, texts] = this.#last.packed
+    const cost = messageCost + bytes + lookupCost * values.length
+    poll.credit -= cost
+    const goesOn = poll.credit > 0
+    client.subscriber.send([
+      responseTypes.events,
+      id,
+      poll.from,
+      next,
+      lengths,
+      texts,
+      pollNo,
+      Number(goesOn),
+    ])
+    poll.from = next
     this.deliveredCount += values.length
-    budget.spend(bytes + lookupCost * values.length)
+    budget.spend(cost)
     backlog.add(client.subscriber, bytes)
+    if (goesOn) return next < end ? this.#due : this.#quietPolls(topic)
+    this.remove(client.subscriber, id)
+    client.answered.set(id, clock.now())
     return undefined
   }
 
-  #answer({ client, request }: Poll, response: readonly unknown[]): undefined {
-    this.remove(client.subscriber, request.id)
-    client.subscriber.send(response)
-    this.#options.budget.spend(messageCost)
+  #quietPolls(topic: string): Set<Poll> {
+    const polls = this.#quiet.get(topic) ?? new Set()
+    if (polls.size === 0) this.#quiet.set(topic, polls)
+    return polls
   }
 }
 
