@@ -12,11 +12,11 @@ type Measure = () => Promise<number>
 /** The values of each of `measures`, from alternating blocks after a warm-up. */
 async function inBlocks(
   measures: readonly Measure[],
-  { isQuick }: Scale,
+  blocks: number,
   signal: AbortSignal,
 ): Promise<number[][]> {
   const all = measures.map((): number[] => [])
-  for (let block = isQuick ? 0 : -2; block < (isQuick ? 1 : 10); block++) {
+  for (let block = blocks === 1 ? 0 : -2; block < blocks; block++) {
     for (const [index, measure] of measures.entries()) {
       signal.throwIfAborted()
       const value = await measure()
@@ -26,41 +26,43 @@ async function inBlocks(
   return all
 }
 
-async function rates(stage: Stage, scale: Scale, signal: AbortSignal): Promise<Part[]> {
+const loads = [
+  { burst: 1, rounds: 30 },
+  { burst: 100, rounds: 3 },
+]
+
+/** The subjects take turns to run alone, because 1,000 idle clients of a pair exchange heartbeats. */
+async function rates(scale: Scale, signal: AbortSignal): Promise<Part[]> {
   const subscribers = scale.isQuick ? 100 : 1_000
-  const audience = { subscribers, connections: subscribers }
-  const { endpoints } = await stage.deployedPair()
-  const children = [await stage.child('subscribers.js', ['hotpair', { ...audience, endpoints }])]
-  if (isInstalled('redis-server')) {
-    children.push(
-      await stage.child('subscribers.js', [
-        'redis',
-        { ...audience, port: await stage.redis().start() },
-      ]),
+  const subjects = isInstalled('redis-server') ? [deployed, 'Redis, ioredis'] : [deployed]
+  const measure = async (stage: Stage, subject: string) => {
+    const audience = { subscribers, connections: subscribers }
+    const child = await stage.child(
+      'subscribers.js',
+      subject === deployed
+        ? ['hotpair', { ...audience, endpoints: (await stage.deployedPair()).endpoints }]
+        : ['redis', { ...audience, port: await stage.redis().start() }],
     )
+    const measures = loads.map((load) => () => child.ask<number>('deliver', load))
+    return await inBlocks(measures, scale.isQuick ? 1 : 4, signal)
   }
-  const parts: Part[] = []
-  for (const load of [
-    { burst: 1, rounds: 30 },
-    { burst: 100, rounds: 5 },
-  ]) {
-    const measures = children.map((child) => () => child.ask<number>('deliver', load))
-    const values = await inBlocks(measures, scale, signal)
-    const [own = [], peer] = values
-    const what = `deliveries to ${subscribers.toLocaleString('en-US')}, ${load.burst} at a time`
-    parts.push({
-      rows: values.map(
-        (each, index): Row => ({
-          subject: index === 0 ? deployed : 'Redis, ioredis',
-          case: what,
-          unit: '/s',
-          ...summarize(each),
-        }),
+  const runs: { subject: string; byLoad: number[][] }[] = []
+  for (let turn = 0; turn < (scale.isQuick ? 1 : 3); turn++) {
+    for (const subject of subjects)
+      runs.push({ subject, byLoad: await Stage.use((stage) => measure(stage, subject)) })
+  }
+  return loads.map(({ burst }, index) => {
+    const ratesOf = (subject: string) =>
+      runs.filter((run) => run.subject === subject).flatMap(({ byLoad }) => byLoad[index] ?? [])
+    const [own = [], peer] = subjects.map(ratesOf)
+    const what = `deliveries to ${subscribers.toLocaleString('en-US')}, ${burst} at a time`
+    return {
+      rows: subjects.map(
+        (subject): Row => ({ subject, case: what, unit: '/s', ...summarize(ratesOf(subject)) }),
       ),
       targets: peer ? [atLeast(`${what}: hotpair / ioredis`, pairedRatio(own, peer), 0.7)] : [],
-    })
-  }
-  return parts
+    }
+  })
 }
 
 /** The CPU time of both members for one event to every subscriber. A connection has 100. */
@@ -84,7 +86,7 @@ async function growth(
       return ((await cpuMs()) - before) / rounds
     })
   }
-  const values = await inBlocks(measures, scale, signal)
+  const values = await inBlocks(measures, scale.isQuick ? 1 : 10, signal)
   const what = hasOwnTopics ? 'a topic each' : 'one topic'
   const caseOf = (index: number) =>
     `CPU for ${counts[index]?.toLocaleString('en-US')} subscribers, ${what}`
@@ -108,7 +110,7 @@ async function growth(
 }
 
 export async function fanOut(scale: Scale, signal: AbortSignal): Promise<Part[]> {
-  const parts = await Stage.use((stage) => rates(stage, scale, signal))
+  const parts = await rates(scale, signal)
   for (const hasOwnTopics of [false, true]) {
     parts.push(await Stage.use((stage) => growth(stage, { ...scale, hasOwnTopics }, signal)))
   }
