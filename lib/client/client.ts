@@ -43,6 +43,9 @@ const optionKeys = {
   },
 }
 
+/** One for each of many clients would not stay in the processor's cache. */
+const sharedCodec = new Codec()
+
 interface CallParts {
   readonly name: string
   readonly args?: unknown
@@ -58,7 +61,7 @@ export interface ClientSettings extends EndpointOptions {
 
 export class ServiceClient implements Client {
   readonly #settings: ClientSettings
-  readonly #codec = new Codec()
+  readonly #codec = sharedCodec
   readonly #endpoints: Endpoints
   readonly #session: Session
   readonly #subscriptions = new Map<number, Subscription<unknown>>()

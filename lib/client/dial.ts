@@ -89,9 +89,11 @@ function parseTls(tls: AccessOptions['tls']): ConnectionOptions | undefined {
   }
 }
 
+/** Each read is consumed before the next, so all connections share it. */
+const buffer = new Uint8Array(65_536)
+
 function dialer({ host, port }: Address, tls: ConnectionOptions | undefined): Dial {
   const name = isIP(host) === 0 ? { servername: host } : {}
-  const buffer = new Uint8Array(65_536)
   return (handler) => {
     // Reading into one buffer bypasses the stream, and an allocation for each read.
     const callback = (length: number) => {

@@ -56,6 +56,9 @@ const maxSubmittedPerClient = 32
 const maxCallsPerTurn = 128
 /** Status intervals within which a client must send `hello`. */
 const maxHelloIntervals = 10
+/** A connection with this many messages per interval gets its status only once in `busyIntervals`. */
+const busyMessages = 4
+const busyIntervals = 8
 /** Replies beyond this go into a further message. */
 const maxRepliesBytes = 1_048_576
 /** Calls are cheap below these averages. A window of them then takes about 20 ms. */
@@ -122,6 +125,8 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
   #hasHello = false
   #submittedCount = 0
   #intervals = 0
+  /** In this status interval. */
+  #sentCount = 0
   #isAccepted = false
   #isPaused = false
   #isClosed = false
@@ -192,9 +197,12 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
 
   onInterval(): void {
     this.#intervals += 1
+    // Any message shows the client that the connection works.
+    const isBusy = this.#sentCount >= busyMessages && this.#intervals % busyIntervals !== 0
+    this.#sentCount = 0
     this.#shared.polls.forgetIdle(this)
     if (!this.#isAccepted && this.#intervals > maxHelloIntervals) this.drop()
-    else if (!this.isCongested) this.sendStatus()
+    else if (!this.isCongested && !isBusy) this.sendStatus()
   }
 
   onAnswer(answer: Answer, request: Request, measured: Measured): void {
@@ -253,6 +261,7 @@ export class Connection implements LinkHandler, Submitter, Subscriber, Waiter {
   }
 
   send(response: readonly unknown[]): void {
+    this.#sentCount += 1
     if (!this.#isClosed) this.#link.send(this.#shared.codec.messages.encode(response))
   }
 

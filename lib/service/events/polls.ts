@@ -20,7 +20,7 @@ import { type Batch, lookupCost, TopicIndex } from './topic-index.js'
 
 const maxResponseBytes = 262_144
 /** A poll stays open for this much, with `messageCost` for each answer. It saves most round trips. */
-const pollCredit = 65_536
+const pollCredit = maxResponseBytes
 /**
  * A quiet topic's subscriber is told its position whenever other topics have used this share of the
  * log, so that it can still resume after a failover.
