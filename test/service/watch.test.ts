@@ -63,10 +63,10 @@ t.test(
     args.unit = 'changed'
     const next = async () => (await pair.run(watch.next())).value
     t.strictSame(await next(), { state: '0 ids' })
-    for (let id = 0; id < 90; id++) await pair.call('append', id)
+    for (let id = 0; id < 40; id++) await pair.call('append', id)
     let item = await next()
     for (let id = 0; item.event === id; id++) item = await next()
-    t.strictSame(item, { state: '90 ids' })
+    t.strictSame(item, { state: '40 ids' })
     await pair.call('append', 'last')
     t.strictSame(await next(), { event: 'last' })
   },

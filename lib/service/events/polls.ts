@@ -282,7 +282,7 @@ export class EventPolls {
   }
 
   #deliver(poll: Poll, { index, end, mark }: SafeLog): Set<Poll> | undefined {
-    const { budget, backlog, clock } = this.#options
+    const { budget, backlog, clock, limits } = this.#options
     const { client, scanned: from, request } = poll
     const { topic, id, pollNo } = request
     const isSame = this.#last?.topic === topic && this.#last.from === from && !backlog.isFull
@@ -298,7 +298,8 @@ export class EventPolls {
     const [lengths, texts] = this.#last.packed
     const cost = messageCost + bytes + lookupCost * values.length
     poll.credit -= cost
-    const goesOn = poll.credit > 0
+    // The log, and not the client's buffer, decides how far a reader may fall behind.
+    const goesOn = poll.credit > 0 && next - request.from < limits.events * progressShare
     client.subscriber.send([
       responseTypes.events,
       id,
