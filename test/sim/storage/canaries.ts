@@ -98,6 +98,6 @@ export const storageCanaries: Readonly<Record<string, Canary>> = {
   },
   'arbiter-not-told-of-solo': { breaks: 'S2', firstSeed: 27, wraps: { step: soloUnrecorded } },
   'replaced-primary-keeps-sending': { breaks: 'S1', firstSeed: 43, plant: acknowledgeAll },
-  'effect-before-disk': { breaks: 'S2', wraps: { server: effectBeforeDisk } },
+  'effect-before-disk': { breaks: 'S2', firstSeed: 46, wraps: { server: effectBeforeDisk } },
   'results-not-compared': { breaks: 'S2', deploys: true, wraps: { server: comparisonSkipped } },
 }

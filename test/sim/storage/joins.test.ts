@@ -75,9 +75,10 @@ t.test('a compaction during the transfer keeps the logs that it still needs', as
   await emptyDisk(world, 'b')
   let compactions: number | undefined
   watch(world, 'b', (step) => {
-    if (step !== 'log' || compactions !== undefined) return
-    compactions = storageOf(world, 'a').status.compactions
-    world.pause('b', 400, 'block')
+    if (step !== 'log') return
+    const count = storageOf(world, 'a').status.compactions
+    compactions ??= count
+    if (count === compactions) world.pause('b', 400, 'block')
   })
   t.ok(await world.until(() => world.pair.isPaired))
   t.ok(storageOf(world, 'a').status.compactions > compactions)
