@@ -41,6 +41,7 @@ interface Poll {
   /** The subscriber's position. */
   from: number
   credit: number
+  sentCount: number
   /** No event of the topic lies between `from` and this position. */
   scanned: number
   queue: Set<Poll> | undefined
@@ -123,6 +124,7 @@ export class EventPolls {
       barrierNo: this.#barrierNo,
       from: request.from,
       credit: request.pollNo === 0 ? 0 : pollCredit,
+      sentCount: 0,
       scanned: request.from,
       queue: undefined,
     }
@@ -298,8 +300,9 @@ export class EventPolls {
     const [lengths, texts] = this.#last.packed
     const cost = messageCost + bytes + lookupCost * values.length
     poll.credit -= cost
+    poll.sentCount += values.length
     // The log, and not the client's buffer, decides how far a reader may fall behind.
-    const goesOn = poll.credit > 0 && next - request.from < limits.events * progressShare
+    const goesOn = poll.credit > 0 && poll.sentCount < limits.events * progressShare
     client.subscriber.send([
       responseTypes.events,
       id,
