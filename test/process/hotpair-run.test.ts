@@ -117,7 +117,11 @@ t.test('init, check and run set up a working pair', async (t) => {
   b.child.kill('SIGTERM')
   t.match(await soon(b.ended, 'b has ended'), { code: 0, err: '' })
   const roles = readFileSync(join(folder, 'roles'), 'utf8')
-  t.match(roles, /^b: line-4 b standby paired \d+\nb: line-4 b primary takeover \d+\n/m)
+  // A clean stop is a switchover only if an output is pending at that moment.
+  const { cause, epoch } = JSON.parse(/^(?=.*"type":"role").*"role":"primary".*/m.exec(b.out)[0])
+  t.match(cause, /^(takeover|switchover)$/)
+  const promotion = `b: line-4 b primary ${cause} ${epoch}`
+  t.match(roles, new RegExp(`^b: line-4 b standby paired \\d+\n${promotion}\n`, 'm'))
   t.match(roles, /^b: line-4 b stopped closed \d+\n$/m, 'the last change is reported too')
 })
 
