@@ -12,6 +12,7 @@ export interface ClientAccess {
   readonly authenticate?: unknown
   readonly canWatch?: unknown
   readonly origins?: unknown
+  readonly behindTlsProxy?: boolean
   readonly tokens: readonly string[]
 }
 
@@ -26,7 +27,7 @@ export function describeAccess(access: ClientAccess, pair: string): string {
   ).filter((key) => access[key] !== undefined)
   const digestOf = (token: string) => createHmac('sha256', token).update(pair).digest('hex')
   const tokens = access.tokens.map((token) => tokenPrefix + digestOf(token).slice(0, digestLength))
-  return [...features, ...tokens].join(' ')
+  return [...features, ...(access.behindTlsProxy ? ['behindTlsProxy'] : []), ...tokens].join(' ')
 }
 
 /** Why the clients of a primary with the one description could not use a standby with the other. */
@@ -40,6 +41,11 @@ export function findAccessProblem(ofPrimary: string, ofStandby: string): string 
   if (missing !== undefined) return `it lacks the service option ${missing}; set that`
   if (primary.includes('tls') !== standby.includes('tls')) {
     return 'only one member has the service option tls; set it on both'
+  }
+  const servesHttps = (words: string[]) =>
+    words.includes('tls') && !words.includes('behindTlsProxy')
+  if (listeners.includes('http') && servesHttps(primary) !== servesHttps(standby)) {
+    return 'only one member serves HTTPS; set the service option behindTlsProxy on both or neither'
   }
   const tokens = standby.filter((word) => word.startsWith(tokenPrefix))
   if (tokens.length === 0 || tokens.some((token) => primary.includes(token))) return undefined

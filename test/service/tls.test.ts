@@ -74,6 +74,18 @@ t.test('behind a proxy, http is plain and needs a credential', async (t) => {
   t.equal((await fetch(`http://${(await open({})).httpAddress}/`)).status, 401)
 })
 
+t.test('a pair in which only one member serves HTTPS is not ready', async (t) => {
+  const ports = await portsOfPair()
+  const open = (id) => openServer(t, ledger, [id, ports], { ...access, behindTlsProxy: id === 'a' })
+  for (const { member } of await Promise.all(['a', 'b'].map(open))) {
+    await member.until('paired')
+    t.match(member.status(), {
+      readiness: { isReady: false },
+      problems: [{ kind: 'standby-unusable' }],
+    })
+  }
+})
+
 t.test('an untrusted certificate, or no TLS, does not connect', async (t) => {
   t.equal(await codeOf(connect({ endpoints, token, tls: true })), 'ERR_HOTPAIR_UNAUTHORIZED')
   const otherName = { ca, servername: 'other.example' }
